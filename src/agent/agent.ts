@@ -27,7 +27,7 @@ import { Alarm } from "./alarm.ts";
 import { type ClusterPorts, ClusterShell } from "./cluster_shell.ts";
 import { changeMessage, ConfigFile, type FileState } from "./config_file.ts";
 import { Exchange } from "./exchange/exchange.ts";
-import { type FencePorts, FenceRunner } from "./fencing/fence_runner.ts";
+import { FenceRunner } from "./fencing/fence_runner.ts";
 import { Groups } from "./groups/groups.ts";
 import type { GroupsPorts } from "./groups/groups_ports.ts";
 import { HealthWatch } from "./health/health_watch.ts";
@@ -48,7 +48,7 @@ import { volumeEvents } from "./volumes/volume_ports.ts";
 import { passRecord, promote } from "./volumes/record_orders.ts";
 import { Volumes } from "./volumes/volumes.ts";
 import type { VoterStore } from "./state/voter_store.ts";
-import { WatchdogKeeper } from "./fencing/watchdog.ts";
+import { WatchdogKeeper, watchdogOf } from "./fencing/watchdog.ts";
 import { WatchdogMark } from "./fencing/watchdog_mark.ts";
 import type { Rule } from "../journal/rules.ts";
 import { Requests, serveRequests } from "./requests.ts";
@@ -56,6 +56,7 @@ import { HoldFile } from "./state/hold_file.ts";
 import { Hooks } from "./notify/hooks.ts";
 import type { AgentInit } from "./agent_init.ts";
 import { EndpointWatch } from "./endpoints/endpoint_watch.ts";
+import { hasDevice, stayResident } from "./residence.ts";
 
 /** A stop that has to wait for an adoption is tried again after this many milliseconds. */
 const STOP_RETRY = 10;
@@ -107,20 +108,21 @@ export class Agent {
     this.#store = init.voter.store;
     this.#seenVotes = new SeenVotesFile(config.paths.state);
     const reporter = { node: node.name, note: this.#note.bind(this) };
+    const ports = { event: this.#dispatch.bind(this), note: init.note };
     this.#stateWatch = new StateWatch(node.name, config.paths.state, reporter.note);
     this.#files = new KnownFiles(config.paths.state);
     this.#hooks = new Hooks(config, node.name, init.note);
-    this.#pushes = new PushWatch(
-      (it) => this.#requests.handlePushNeedingRestart(it, this.#file.state.differences.restart),
-    );
+    this.#pushes = new PushWatch((it) => this.#volumes.replicas.followPeers(it, false));
     let serving: StatusApi | null = null;
     try {
       // Open the API socket first. This detects an agent that is already running before any of its
       // resources are touched.
       this.#api = serving = api(this);
-      this.#fences = new FenceRunner(config, node.name, this.#fencePorts());
-      const runsGroups = config.groups.some(({ candidates }) => candidates.includes(node.name));
-      this.#watchdog = new WatchdogKeeper(runsGroups ? config.cluster.watchdog : undefined, {
+      this.#fences = new FenceRunner(config, node.name, {
+        ...ports,
+        lastHeard: (peer) => this.#shell.state.membership.peers.get(peer)?.lastHeard ?? null,
+      });
+      this.#watchdog = new WatchdogKeeper(watchdogOf(config, node.name), {
         active: () => this.#groups.active,
         unfit: (reason) => this.#dispatch({ type: "unfit", reason }),
         ...reporter,
@@ -138,10 +140,7 @@ export class Agent {
       this.#exchange = new Exchange(state, init.journal, this.#keys, this.#links, this.health);
       this.#network = new NetworkWatch({ event: (event) => this.#dispatch(event), ...reporter });
       this.#network.follow(config);
-      this.#endpoints = new EndpointWatch(state, {
-        event: (it) => this.#dispatch(it),
-        note: init.note,
-      });
+      this.#endpoints = new EndpointWatch(state, ports);
       this.#port = new StatusPort({
         status: () => this.status(),
         exchange: this.#exchange,
@@ -210,7 +209,7 @@ export class Agent {
         if (frame !== null) this.#dispatch({ type: "frame", link, frame });
       },
       exchangeReceived: (datagram) => this.#exchange.receive(datagram),
-      state: (link, error) => this.#note(...linkNote(node, link, error)),
+      state: (link, error, own) => this.#note(...linkNote(own, link, error)),
     });
   }
 
@@ -299,14 +298,6 @@ export class Agent {
     return withDetachments(this.#shell.state, this.#file.read());
   }
 
-  #fencePorts(): FencePorts {
-    return {
-      event: (event) => this.#dispatch(event),
-      note: this.#init.note,
-      lastHeard: (peer) => this.#shell.state.membership.peers.get(peer)?.lastHeard ?? null,
-    };
-  }
-
   #groupsPorts(): GroupsPorts {
     return {
       promote: (volume, record) => promote(this.#shell.state, this.#volumes, volume, record),
@@ -379,13 +370,23 @@ export class Agent {
       },
       enforceLeases: (on) => void this.#groups.enforceLeases(on),
       config: (config) => this.#follow(config),
+      prepare: (effect) => {
+        if (effect.type === "trim") this.#groups.trim(effect.group, effect.next);
+        else this.#volumes.replicas.openAhead(effect.config);
+      },
       shutdownDone: () => void this.#close(),
       note: (note) => this.#init.note(note),
     };
   }
 
   #follow(config: Config): void {
-    this.#links.follow(config.nodes);
+    const { node: { name }, config: first, note } = this.#init;
+    if (hasDevice(config, name) && !hasDevice(first, name)) stayResident(config, name, note);
+    this.#watchdog.follow(watchdogOf(config, name));
+    this.#fences.follow(config);
+    this.health.follow(config);
+    this.#links.follow(config);
+    this.#keys.deadtime = config.cluster.deadtime;
     this.#keys.follow(config.nodes);
     this.#network.follow(config);
     this.#endpoints.follow(config);

@@ -104,6 +104,8 @@ export interface ClusterPorts {
   enforceLeases(on: boolean): void;
   /** Applies a new configuration. */
   config(config: Config): void;
+  /** Opens replicas or stops resources for a configuration that is about to be applied. */
+  prepare(effect: Extract<ClusterEffect, { type: "openAhead" | "trim" }>): void;
   /** Reports that all groups have been stopped and released, or that the shutdown has timed out. */
   shutdownDone(): void;
   /** Writes an event to the process log and the event log. */
@@ -322,6 +324,9 @@ export class ClusterShell {
         return ports.enforceLeases(effect.on);
       case "config":
         return ports.config(effect.config);
+      case "openAhead":
+      case "trim":
+        return ports.prepare(effect);
       case "shutdownDone":
         return ports.shutdownDone();
       case "note":

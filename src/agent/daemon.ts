@@ -11,7 +11,7 @@ import type { ClusterKeys } from "../config/secrets/key_file.ts";
 import type { Config, NodeConfig } from "../config/types.ts";
 import { bootId, boottimeMs } from "../os/clock.ts";
 import { type ServiceManager, takeServiceManager } from "../os/process/notify.ts";
-import { lockProgramText, protectFromOomKiller } from "../os/process/resident.ts";
+import { stayResident } from "./residence.ts";
 import { reserveDescriptors, runInRealTime } from "../os/process/scheduling.ts";
 import { Journal } from "../status/journal.ts";
 import { BOOT_ALONE_RISK, SURVIVOR_RISK } from "../config/sections/cluster.ts";
@@ -30,7 +30,6 @@ import { VoterStore } from "./state/voter_store.ts";
 import { reapInherited } from "../os/process/process_end.ts";
 import { Program } from "./restart/program.ts";
 import { unblockSignals } from "../os/process/exec.ts";
-import { volumesServedOn } from "../config/constraints/shared.ts";
 import { watchPauses } from "../os/process/running_time.ts";
 import { CrashRecord } from "./state/crash_record.ts";
 import { reportHangs } from "../os/process/hang_alarm.ts";
@@ -229,25 +228,6 @@ function notifySystemd({ notify }: ServiceManager, state: string, complains = tr
     );
     return false;
   }
-}
-
-/**
- * A page of the program that the kernel has evicted makes the heartbeats wait for the disk. With a kernel
- * device this is essential, because memory that waits for that device is freed only while the agent runs.
- */
-function stayResident(config: Config, node: string, note: (entry: LogEvent) => void): void {
-  const isDisk = volumesServedOn(config, node).some(({ device }) => device !== undefined);
-  const refused = isDisk || config.cluster.realtime ? lockProgramText() : null;
-  if (!isDisk) return;
-  const isSpared = protectFromOomKiller();
-  if (refused === null && isSpared) return;
-  const what = refused === null
-    ? "lower its oom_score_adj"
-    : `lock its program in memory (${refused})`;
-  const text =
-    `The agent on ${node} is not permitted to ${what}, so ${node} may lose its groups when ` +
-    "memory is low. Give the agent CAP_IPC_LOCK and CAP_SYS_RESOURCE";
-  note({ level: "warning", rule: "scheduling", node, text, known: {} });
 }
 
 /**

@@ -1,13 +1,13 @@
-/** Notifies the agent of a pushed configuration that requires a restart. */
+/** Notifies the agent of a pushed configuration that is not in effect yet. */
 import { pushedConfig, type ReadonlyState } from "../cluster/queries.ts";
 import type { Config } from "../config/types.ts";
 
-/** Reports once that a pushed configuration requires a restart. */
+/** Reports once that a pushed configuration is not in effect yet. */
 export class PushWatch {
   readonly #waits: (config: Config) => void;
   #reported: Config | null = null;
 
-  /** @param waits called once for each pushed configuration that requires a restart */
+  /** @param waits called once for each pushed configuration that is not in effect yet */
   constructor(waits: (config: Config) => void) {
     this.#waits = waits;
   }

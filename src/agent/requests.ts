@@ -1,17 +1,14 @@
 /** Routes each administrator's command to the part of the agent that carries it out. */
 import type { AgentCommand } from "../api/commands.ts";
-import type { Change } from "../config/changes/change.ts";
 import { formatChange } from "../config/changes/change_text.ts";
 import type { ClusterEvent } from "../protocol/events.ts";
 import type { LogEvent } from "../protocol/messages.ts";
 import type { OperatorCommand } from "../protocol/operator_command.ts";
-import { restartsItself } from "../config/changes/self_restart.ts";
 import type { Config } from "../config/types.ts";
 import { ApiError, serveApi, type StatusApi, type StatusProvider } from "../api/api.ts";
 import { AgentError, inDirectory } from "./agent_error.ts";
 import type { FenceRunner } from "./fencing/fence_runner.ts";
 import { restartGroup } from "./restart/group_restart.ts";
-import { restartInTurn } from "./restart/pushed_restart.ts";
 import { restartInPlace, type RestartParts } from "./restart/restart.ts";
 import { rollbackObstacle, startObstacle } from "./volumes/rollback_guard.ts";
 import { firstChanged } from "../config/changes/resource_changes.ts";
@@ -113,24 +110,6 @@ export class Requests {
   done(id: number, error: string | null): void {
     this.#answers.get(id)?.(error);
     this.#answers.delete(id);
-  }
-
-  /**
-   * Handles a pushed configuration that requires a restart, and restarts the agent automatically if
-   * `differences` allow it.
-   */
-  async handlePushNeedingRestart(pushed: Config, differences: readonly Change[]): Promise<void> {
-    const { state, volumes, note } = this.#parts;
-    volumes.followPeers(pushed, false);
-    if (!restartsItself(differences) || state.config.cluster.quorum !== "majority") return;
-    const refusal = await restartInTurn(state, pushed, () => this.#restart(false));
-    if (refusal === null) return;
-    note(
-      "warning",
-      "config-file",
-      `The pushed configuration requires a restart of the agent on ${state.self.node}, but ` +
-        `the automatic restart failed: ${refusal}`,
-    );
   }
 
   /**

@@ -50,7 +50,7 @@ export type ServedState = Pick<VolumeReport, "role" | "epoch" | "size" | "frozen
 /** Each turn of the data plane calls `tick`, then passes its events, and then calls `turn`. */
 export class Admission<Link> {
   readonly #io: AdmissionIo<Link>;
-  readonly #settings: AttachmentSettings;
+  #settings: AttachmentSettings;
   readonly #header = new FrameHeader();
   readonly #connections = new Map<Link, Connection<Link>>();
   readonly #presence: Presence;
@@ -71,6 +71,12 @@ export class Admission<Link> {
     this.#io = io;
     this.#settings = settings;
     this.#presence = new Presence(settings.unresponsiveAfter);
+  }
+
+  /** Applies new settings. */
+  tune(settings: AttachmentSettings): void {
+    this.#settings = settings;
+    this.#presence.limit = settings.unresponsiveAfter;
   }
 
   /** Sets the time in milliseconds. */

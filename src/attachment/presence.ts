@@ -8,7 +8,7 @@ import { isInstance } from "../config/constraints/instances.ts";
 
 /** The instances that use a volume, during one epoch of its Primary. Times are in milliseconds. */
 export class Presence {
-  readonly #limit: number;
+  limit: number;
   /**
    * The time of each instance's last message, or Infinity if the instance has not attached since it
    * was last without an owner.
@@ -17,7 +17,7 @@ export class Presence {
 
   /** An instance is missing after `limit` without a message. */
   constructor(limit: number) {
-    this.#limit = limit;
+    this.limit = limit;
   }
 
   /**
@@ -52,12 +52,12 @@ export class Presence {
 
   /** Whether all requests must wait for this group. */
   isMissing(group: string, now: number): boolean {
-    return now - (this.#heardAt.get(group) ?? Infinity) >= this.#limit;
+    return now - (this.#heardAt.get(group) ?? Infinity) >= this.limit;
   }
 
   /** Whether no instance is missing. */
   isComplete(now: number): boolean {
-    for (const at of this.#heardAt.values()) if (now - at >= this.#limit) return false;
+    for (const at of this.#heardAt.values()) if (now - at >= this.limit) return false;
     return true;
   }
 }

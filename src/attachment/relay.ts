@@ -30,7 +30,7 @@ interface Clients {
 /** Each turn of the data plane calls `tick`, then passes its events, and then calls `turn`. */
 export class Relay {
   readonly #io: RelayIo;
-  readonly #settings: AttachmentSettings;
+  settings: AttachmentSettings;
   readonly #backlog: Backlog;
   #assignment: Assignment = { primary: null, ticket: null, mustReach: false, probes: false };
   /** Why the ticket must not be used any more. */
@@ -58,7 +58,7 @@ export class Relay {
 
   constructor(io: RelayIo, settings: AttachmentSettings) {
     this.#io = io;
-    this.#settings = settings;
+    this.settings = settings;
     this.#backlog = new Backlog(io);
   }
 
@@ -78,13 +78,13 @@ export class Relay {
   get dueAt(): number {
     if (!this.#wantsLink) return Infinity;
     if (this.#link === "down") return this.#dialAt;
-    return this.#pingAt > this.#now ? this.#pingAt : this.#now + this.#settings.pingInterval;
+    return this.#pingAt > this.#now ? this.#pingAt : this.#now + this.settings.pingInterval;
   }
 
   /** Sets the time in milliseconds, and the lease of the group. */
   tick(now: number, lease: { readonly epoch: number; readonly until: number }): void {
     const { ticket, mustReach } = this.#assignment;
-    const passed = Math.min(now - this.#now, 2 * this.#settings.pingInterval);
+    const passed = Math.min(now - this.#now, 2 * this.settings.pingInterval);
     this.#unreachedFor = mustReach ? this.#unreachedFor + passed : 0;
     this.#now = now;
     this.#running += passed;
@@ -125,7 +125,7 @@ export class Relay {
     this.#link = "up";
     this.#problem = "the Primary has not admitted the node yet";
     this.#heardAt = this.#running;
-    this.#pingAt = this.#now + this.#settings.pingInterval;
+    this.#pingAt = this.#now + this.settings.pingInterval;
     this.#io.sendControl({ type: "ATTACH", ticket: this.#assignment.ticket });
   }
 
@@ -137,7 +137,7 @@ export class Relay {
     this.#hangUp();
     this.#problem = why;
     this.#dialAt = this.#now + this.#pause;
-    this.#pause = Math.min(2 * this.#pause, this.#settings.pingInterval);
+    this.#pause = Math.min(2 * this.#pause, this.settings.pingInterval);
   }
 
   /** Handles a data frame, and releases its buffer. */
@@ -163,7 +163,7 @@ export class Relay {
       case "FAILED":
         return this.#answered(this.#backlog.failed(message.seq, message.errno));
       case "PONG":
-        if (probes) this.#io.tell({ type: "primaryReached", volume: this.#settings.volume });
+        if (probes) this.#io.tell({ type: "primaryReached", volume: this.settings.volume });
         return this.#answered(true);
       default:
         this.#answered(false);
@@ -172,7 +172,7 @@ export class Relay {
 
   /** Acts on everything that has happened since `tick`. */
   turn(): void {
-    if (this.#unreachedFor >= this.#settings.attachTimeout && this.#fault === null) {
+    if (this.#unreachedFor >= this.settings.attachTimeout && this.#fault === null) {
       this.#fail("unreachable");
     }
     if (this.#clients !== null) this.#serve(this.#clients);
@@ -233,11 +233,11 @@ export class Relay {
       this.#heardAt = this.#running;
       return this.#io.dial(primary!.node);
     }
-    if (this.#running - this.#heardAt >= this.#settings.redialAfter) {
+    if (this.#running - this.#heardAt >= this.settings.redialAfter) {
       return this.disconnected(`${primary!.node} is not responding`);
     }
     if (this.#link !== "up" || now < this.#pingAt || ticket !== null && !this.#hasLease) return;
-    this.#pingAt = now + this.#settings.pingInterval;
+    this.#pingAt = now + this.settings.pingInterval;
     // The PING follows the resent requests, so its arrival proves that the path carries those too.
     this.#io.sendControl({ type: "PING", session: this.#attached === null ? 0 : ATTACHED_SESSION });
   }
@@ -256,7 +256,7 @@ export class Relay {
     // Report the fault before failing the requests, so that the clients' errors do not count as
     // failures of the group.
     if (epoch) {
-      this.#io.tell({ type: "attachmentFailed", volume: this.#settings.volume, epoch, fault });
+      this.#io.tell({ type: "attachmentFailed", volume: this.settings.volume, epoch, fault });
     }
     if (clients !== null) {
       clients.fault ??= fault;
@@ -284,6 +284,6 @@ export class Relay {
   }
 
   #note(rule: "attached" | "attachment-lost", text: string): void {
-    this.#io.note(noteAbout(this.#settings, "info", rule, `${this.#settings.node} ${text}`));
+    this.#io.note(noteAbout(this.settings, "info", rule, `${this.settings.node} ${text}`));
   }
 }

@@ -83,6 +83,7 @@ import {
   forgetSendingTimes,
   groupOfRegister,
   requestHeartbeat,
+  storeReport,
   takeEffects,
   takeLocalMessage,
 } from "./state/cluster_state.ts";
@@ -103,6 +104,7 @@ import { handleFile } from "./voters/config_push.ts";
 import { acceptAndFollowEra } from "./voters/era_change.ts";
 import { handleFenced } from "./voters/fencing.ts";
 import { voterProgress } from "./voters/restored_voters.ts";
+import { TransitionState } from "./state/transition_state.ts";
 
 export type { ClusterInit, ClusterState } from "./state/cluster_state.ts";
 export { EffectQueue, type PromptEffect } from "./effect_queue.ts";
@@ -159,9 +161,7 @@ export function createCluster(init: ClusterInit): ClusterState {
     seenVotes: new Map(Object.entries(init.seenVotes ?? {})),
     pair: createPair(),
     fencing: createFencing(),
-    registers: tables.registers,
-    groups: tables.groups,
-    groupOfVolume: tables.groupOfVolume,
+    ...tables,
     outcomes: [],
     review: null,
     replicas: new Map(),
@@ -175,6 +175,7 @@ export function createCluster(init: ClusterInit): ClusterState {
     withdrawnUntil: -Infinity,
     pushed: config,
     file: null,
+    transition: new TransitionState(),
     ran: init.files?.ran ?? [],
     oldFile: [],
     unready: {},
@@ -216,7 +217,7 @@ function createRegisters(
   const registers = new Map<RegisterName, Register>([["cluster", createRegister("cluster")]]);
   const groups = new Map<string, Group>();
   const epochs = new Map(Object.entries(left));
-  const tables = { registers, groups, groupOfVolume: new Map<string, Group>() };
+  const tables = { registers, groups, groupOfVolume: new Map<string, Group>(), removed: new Map() };
   configureGroups(tables, config);
   // A removed group can return while the peer decides alone, so its record must be shared too.
   for (const name of fencesForQuorum(config) ? accepted.keys() : []) {
@@ -269,9 +270,7 @@ function handleEvent(state: ClusterState, event: ClusterEvent): void {
     case "frame":
       return handleFrame(state, event.link, event.frame);
     case "replica":
-      state.replicas.set(event.volume, event.report);
-      requestHeartbeat(state);
-      return;
+      return storeReport(state, event.volume, event.report);
     case "minted":
       if (!event.unfit) confirmAnnouncement(state, event);
       return handleMinted(state, event, event.unfit === true);

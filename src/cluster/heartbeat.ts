@@ -79,6 +79,7 @@ export function sendHeartbeat(state: ClusterState): void {
     known: knownVersions(state),
     configHash: state.config.hash,
     ...(state.file === null ? {} : { fileHash: state.file.config.hash }),
+    ...(state.transition.target !== null && { applying: true }),
     ...statedPush(state),
     ...statedReservations(state),
     ...statedUnready(state),

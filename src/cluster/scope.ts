@@ -79,6 +79,7 @@ export function planReview(state: ClusterState, scope: Scope): void {
   }
   // A small cluster would save little, and the start and the end of an agent concern every group.
   const allowsPartial = batchTime(state) > 0 && state.phase === "running" &&
-    state.shutdown === null && state.restart === null;
+    state.shutdown === null && state.restart === null && state.transition.target === null &&
+    state.transition.trimmed.size === 0;
   state.review = allowsPartial ? { at: nextReview(state, null), facts: factsOf(state) } : null;
 }

@@ -179,7 +179,7 @@ export interface ConfigView {
   readonly pushed: string | null;
   /** Voters that the running configuration does not name any more. */
   readonly leaving: readonly string[];
-  /** What an unfinished change of the voters is waiting for, or null. */
+  /** What an unfinished push is waiting for, or null. */
   readonly waitsFor: string | null;
   /** A difference between the voters and the configuration that requires a push, or null. */
   readonly voters: string | null;

@@ -17,21 +17,26 @@ import { CLIENTS_SINCE, NO_HOLES_SINCE } from "../wire/link_versions.ts";
 import { type DataHeader, NO_HEAD } from "../wire/replication.ts";
 import { allocationOf } from "../disk/disk.ts";
 import type { ReplicaDisk } from "../disk/replica_disk.ts";
-import { blockDigest, blockSums, gatherBlocks } from "./block_sums.ts";
+import { PlaneBuffers } from "./plane_buffers.ts";
 import { payloadPool } from "./clients/client_memory.ts";
 import { type ExportHost, ExportServer } from "./clients/export_server.ts";
 import { requestOf } from "./clients/requests.ts";
 import { LeaseCell } from "./control/lease_cell.ts";
-import type { PassedClient, WorkerCommand, WorkerInit, WorkerMessage } from "./control/messages.ts";
+import type {
+  PassedClient,
+  WorkerCommand,
+  WorkerInit,
+  WorkerMessage,
+  WorkerTuning,
+} from "./control/messages.ts";
 import { CommandReceiver } from "./control/command_receiver.ts";
 import { DiskIo } from "./disk_io.ts";
 import { DiskWatch } from "./disk_watch.ts";
-import type { BufferPool } from "./memory/buffers.ts";
 import { IoStats } from "./memory/io_stats.ts";
 import { Operations } from "./memory/operations.ts";
 import type { ReplicationEvents } from "./peers/link_events.ts";
 import { Replication } from "./peers/replication.ts";
-import { SnapshotService } from "./snapshots/service.ts";
+import { LayerSlot } from "./snapshots/layer_slot.ts";
 import { TurnTimer } from "./turn_timer.ts";
 import {
   diskFiles,
@@ -43,6 +48,7 @@ import {
 import { ATTACHMENT_BYTES, AttachmentServer } from "./attachments/server.ts";
 import { FIRST_ATTACHED_REQUEST } from "../attachment/admission_types.ts";
 import { ReplicaRecorder } from "./replica_recorder.ts";
+import { exemptFromWriteback } from "../os/process/scheduling.ts";
 
 /** Opens a volume. Tests can substitute their own implementation. */
 export type OpenVolume = (io: VolumeIo, init: VolumeInit, metadata: Uint8Array) => Volume;
@@ -55,10 +61,9 @@ const HOUSEKEEPING = 1000;
 const CLOSE_TIMEOUT_MS = 8000;
 
 /** The data plane of one volume. */
-export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
+export class DataPlane extends PlaneBuffers implements VolumeIo, ExportHost, ReplicationEvents {
   readonly engine: Engine;
   readonly operations: Operations;
-  readonly pool: BufferPool;
   readonly stats: IoStats;
   readonly #init: WorkerInit;
   readonly #post: (message: WorkerMessage) => void;
@@ -71,11 +76,10 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
   readonly #links: Replication;
   readonly #commands: CommandReceiver;
   readonly #timer: TurnTimer;
-  readonly #snapshots: SnapshotService | null;
+  readonly #slot: LayerSlot;
   readonly #attachments: AttachmentServer | undefined;
   /** The current epoch serves attachments instead of the export. */
   #isShared = false;
-  #volume!: Volume;
   readonly #engineReason: string;
   #now = boottimeMs();
   #wakeBy = 0;
@@ -85,7 +89,6 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
   #until = 0;
   #report: VolumeReport | null = null;
   #buffersFreed = false;
-  #volumeStarved = false;
   #peerMakesHoles = true;
   #housekeepingAt = 0;
   /** The deadline for closing the volume, once `end` has been received. */
@@ -100,6 +103,7 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
     post: (message: WorkerMessage) => void,
     sockets: readonly number[],
   ) {
+    super(payloadPool(init.export.connections, init.sharing && ATTACHMENT_BYTES));
     this.#init = init;
     this.#post = post;
     this.#lease = new LeaseCell(init.lease);
@@ -111,15 +115,19 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
     this.engine = engine;
     this.#engineReason = reason;
     this.operations = new Operations();
-    this.pool = payloadPool(init.export.connections, init.sharing && ATTACHMENT_BYTES);
     this.pool.onFree = () => void (this.#buffersFreed = true);
     this.#attachments = init.sharing && new AttachmentServer(this, init.sharing, post);
     this.#links = new Replication(this, linkSettings(init, sockets, this.#attachments), this.#now);
     const places = diskFiles(replica, init.io);
-    const done = (tag: number, errno: number) => this.#volume.done(tag, errno);
+    const done = (tag: number, errno: number) => this.#slot.done(tag, errno);
     this.#disk = new DiskIo(engine, this.operations, this.pool, places, this.stats, done);
     this.#watch = new DiskWatch(this.#disk, init.disk, (...said) => this.note(...said));
-    this.#snapshots = SnapshotService.of(init, this, this.#links, replica.disk.fd);
+    this.#slot = new LayerSlot(init, {
+      plane: this,
+      links: this.#links,
+      dataFd: places.dataFd,
+      post,
+    });
     this.#exports = new ExportServer(this, exportSettings(init, this.#replica));
     this.#commands = new CommandReceiver(engine, this.operations, init.orders, {
       handleCommand: (command) => this.#handleCommand(command),
@@ -132,8 +140,10 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
    */
   start(open: OpenVolume): void {
     const init = volumeInit(this.#init, this.#replica, this.#now);
-    open = this.#snapshots?.around(open) ?? open;
-    this.#volume = openOrExplain(init.name, () => open(this, init, this.#replica.metadata));
+    this.#slot.open(
+      init,
+      (io) => openOrExplain(init.name, () => open(io, init, this.#replica.metadata)),
+    );
     this.#links.listen();
     this.#commands.receive();
     const [{ port }, { alignment: sector }] = [this.#links, this.#replica.disk];
@@ -144,7 +154,7 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
   /** The time of the next turn, unless the engine reports something earlier. */
   get dueAt(): number {
     if (this.#buffersFreed) return this.#now;
-    const isWaiting = this.#exports.network.isWaiting || this.#snapshots?.isWaiting === true;
+    const isWaiting = this.#exports.network.isWaiting || this.#slot.isWaiting;
     return this.#timer.dueAt(this.#now, this.#until, isWaiting);
   }
 
@@ -156,6 +166,7 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
     this.#refresh();
     this.#links.attend(this.stats.running);
     if (this.#buffersFreed) this.#shareBuffers();
+    if (this.#endBy === null) this.#slot.turn();
     this.#exports.turn();
     this.#attachments?.turn();
     // Flush last, so that the requests of this iteration are replicated without further delay.
@@ -164,7 +175,7 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
     if (this.#now >= this.#housekeepingAt + HOUSEKEEPING) {
       this.#housekeepingAt = this.#now;
       this.#links.tick();
-      this.#volume.reportDiskStall(this.#watch.check(this.#now));
+      this.#slot.volume.reportDiskStall(this.#watch.check(this.#now));
       this.#exports.tick(this.#watch.slow);
     }
     if (this.#endBy !== null && this.stats.running >= this.#endBy) {
@@ -188,19 +199,16 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
     if (epoch !== this.#epoch || until !== this.#until) {
       this.#epoch = epoch;
       this.#until = until;
-      this.#volume.lease(epoch, until);
+      this.#slot.volume.lease(epoch, until);
     }
-    this.#volume.tick(this.#now, this.stats.running);
+    this.#slot.volume.tick(this.#now, this.stats.running);
     this.#attachments?.admission.tick(this.#now);
   }
 
   #shareBuffers(): void {
     this.#buffersFreed = false;
     this.#links.bufferFree();
-    if (this.#volumeStarved) {
-      this.#volumeStarved = false;
-      this.#volume.bufferFree();
-    }
+    if (this.takeStarvation()) this.#slot.volume.bufferFree();
     this.#exports.memory.wakeWaiters();
   }
 
@@ -210,7 +218,11 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
       case "wake":
         return;
       case "store":
-        return this.#snapshots?.store.opened(message.store);
+        return this.#slot.opened(message.serial, message.store);
+      case "reopenStore":
+        return this.#slot.reopen();
+      case "tune":
+        return this.#tune(message.tuning);
       case "listen":
         return this.#exports.listen(message.fd);
       case "exports":
@@ -230,18 +242,28 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
       case "order":
         if (message.order.type === "promote") this.#isShared = message.order.shared === true;
         if (message.order.type === "demote") this.#exports.stopServing();
-        return this.#volume.handleCommand(message.order);
+        return this.#slot.handleCommand(message.order);
       case "end":
         if (this.#endBy !== null) return;
         this.#endBy = this.stats.running + CLOSE_TIMEOUT_MS;
         this.#exports.stopServing();
-        this.#volume.handleCommand({ type: "close" });
+        this.#slot.volume.handleCommand({ type: "close" });
     }
+  }
+
+  #tune(tuning: WorkerTuning): void {
+    if (tuning.device) exemptFromWriteback();
+    this.#slot.follow({ ...this.#init, ...tuning, store: tuning.store });
+    this.#slot.handleCommand({ type: "tune", settings: tuning });
+    this.#timer.useTimeout(tuning.timeout);
+    this.#links.useTimeout(tuning.timeout);
+    this.#exports.follow(tuning.export);
+    this.#attachments?.admission.tune(tuning.sharing!);
   }
 
   /** Closes all sockets. Operations that end later must be reported to `operations.discard`. */
   stop(): void {
-    this.#snapshots?.close();
+    this.#slot.close();
     this.#exports.close();
     this.#links.close();
     this.#commands.close();
@@ -273,15 +295,15 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
     at: number,
     durable: boolean,
   ): void {
-    this.#disk.write(tag, offset, length, buffer, at, durable);
+    this.#disk.write(this.#slot.track(tag), offset, length, buffer, at, durable);
   }
 
   discard(tag: number, offset: number, length: number): void {
-    this.#disk.discard(tag, offset, length);
+    this.#disk.discard(this.#slot.track(tag), offset, length);
   }
 
   zero(tag: number, offset: number, length: number, keepAllocated: boolean): void {
-    this.#disk.zero(tag, offset, length, keepAllocated);
+    this.#disk.zero(this.#slot.track(tag), offset, length, keepAllocated);
   }
 
   flush(tag: number): void {
@@ -298,13 +320,14 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
     return missing;
   }
 
-  // The replication and buffer methods of `VolumeIo`.
+  // The replication methods of `VolumeIo`.
 
   dial(peer: number): void {
     this.#links.dial(peer);
   }
 
   hangUp(peer: number): void {
+    this.#slot.forgetPeer();
     this.#links.hangUp(peer);
   }
 
@@ -316,32 +339,6 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
 
   sendControl(peer: number, message: ControlMessage): void {
     this.#links.sendControl(peer, message);
-  }
-
-  acquire(length: number): number {
-    const buffer = this.pool.acquire(length);
-    if (buffer < 0) this.#volumeStarved = true;
-    return buffer;
-  }
-
-  release(buffer: number): void {
-    this.pool.release(buffer);
-  }
-
-  sums(buffer: number, blocks: number): ReturnType<typeof blockSums> {
-    return blockSums(this.pool.slab.bytes, this.pool.offset(buffer), blocks);
-  }
-
-  digest(buffer: number, picks: Uint8Array): Uint8Array {
-    return blockDigest(this.pool.slab.bytes, this.pool.offset(buffer), picks);
-  }
-
-  gather(buffer: number, picks: Uint8Array): void {
-    gatherBlocks(this.pool.slab.bytes, this.pool.offset(buffer), picks);
-  }
-
-  copy(from: number, fromOffset: number, to: number, toOffset: number, length: number): void {
-    this.pool.copy(from, fromOffset, to, toOffset, length);
   }
 
   // The client and cluster methods of `VolumeIo`.
@@ -385,7 +382,7 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
     // Report the new role before answering a promotion or demotion, because the main thread acts on
     // the answer immediately.
     const leavesPrimary = ask.type === "demoted" && this.#report?.role === "Primary";
-    if (ask.type === "promoted" || leavesPrimary) this.report(this.#volume.report());
+    if (ask.type === "promoted" || leavesPrimary) this.report(this.#slot.volume.report());
     this.#post({ type: "ask", ask });
   }
 
@@ -414,7 +411,7 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
     // identical.
     const makeHoles = this.#disk.makesHoles && this.#peerMakesHoles;
     if (kind === RequestKind.Trim && !makeHoles) return this.answer(request, 0);
-    this.#volume.request(request, kind, offset, length, fua, buffer, 0);
+    this.#slot.volume.request(request, kind, offset, length, fua, buffer, 0);
   }
 
   allocation(offset: number, length: number, extents: Uint32Array, most: number): number {
@@ -428,7 +425,7 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
   }
 
   dirty(offset: number, length: number, extents: Uint32Array, most: number): number {
-    return this.#volume.dirty(offset, length, extents, most);
+    return this.#slot.volume.dirty(offset, length, extents, most);
   }
 
   zeroesFast(offset: number, length: number, keepAllocated: boolean): boolean {
@@ -463,28 +460,31 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
 
   connected(peer: number, version: number): void {
     this.#peerMakesHoles = true;
-    this.#volume.connected(peer, version);
+    this.#slot.forgetPeer();
+    this.#slot.volume.connected(peer, version);
     this.#exports.network.resendToPeer();
   }
 
   accepted(peer: number): void {
     if (!this.#disk.makesHoles) this.#links.sendControl(peer, { type: "NO_HOLES" }, NO_HOLES_SINCE);
-    this.#volume.accepted(peer);
+    this.#slot.forgetPeer();
+    this.#slot.volume.accepted(peer);
   }
 
   disconnected(peer: number, why: string): void {
-    this.#volume.disconnected(peer, why);
+    this.#slot.forgetPeer();
+    this.#slot.volume.disconnected(peer, why);
   }
 
   frame(peer: number, header: DataHeader, buffer: number, head: Uint8Array): void {
     const { kind, seq } = header;
     if (kind === FrameKind.Wrote || kind === FrameKind.Flushed) this.stats.acknowledged(seq);
-    this.#volume.frame(peer, header, buffer, head);
+    this.#slot.volume.frame(peer, header, buffer, head);
   }
 
   control(peer: number, message: ControlMessage): void {
     if (message.type === "CLIENTS") this.#exports.network.learn(message.clients);
     else if (message.type === "NO_HOLES") this.#peerMakesHoles = false;
-    else this.#volume.control(peer, message);
+    else this.#slot.control(peer, message);
   }
 }

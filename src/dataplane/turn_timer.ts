@@ -21,11 +21,16 @@ export class TurnTimer {
   requests = 0;
   /** The time of the last command, answer or change of state. */
   activeAt = 0;
-  readonly #idlePeriod: number;
+  #idlePeriod = 0;
   #isSettled = false;
 
   /** `timeout` is the volume's setting of that name. */
   constructor(timeout: number) {
+    this.useTimeout(timeout);
+  }
+
+  /** Follows a change of that setting. */
+  useTimeout(timeout: number): void {
     const ping = timeout / PINGS_PER_TIMEOUT + SLACK;
     this.#idlePeriod = Math.ceil(ping / Math.ceil(ping / MAX_SLEEP_MS.idle));
   }

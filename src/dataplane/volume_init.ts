@@ -11,7 +11,7 @@ import { closeQuietly } from "../os/libc.ts";
 import { listenTcp } from "../os/net/sockets.ts";
 import type { VolumeInit } from "../volume/types.ts";
 import type { Volume } from "../volume/volume.ts";
-import type { ExportSettings } from "./clients/export_server.ts";
+import type { ExportSettings } from "./clients/export_settings.ts";
 import type { WorkerInit } from "./control/messages.ts";
 import type { DiskFiles } from "./disk_io.ts";
 import type { ReplicationSettings } from "./peers/settings.ts";

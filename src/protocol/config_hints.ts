@@ -45,6 +45,8 @@ export interface ConfigHints {
    * The hash of the configuration file, if it is valid and differs from the running configuration.
    */
   readonly fileHash?: string;
+  /** The sender knows that this file was pushed, and applies it as soon as its groups allow. */
+  readonly applying?: boolean;
   /**
    * A summary of the last push. It is sent if the sender has that configuration and another node
    * may not.

@@ -5,7 +5,7 @@
  * ClusterEffect}s **in sequence**. An effect that follows a `persist` must wait until that
  * `persist` is durable.
  */
-import type { Config } from "../config/types.ts";
+import type { Config, GroupConfig } from "../config/types.ts";
 import type { FileMemory } from "./config_hints.ts";
 import type {
   Frame,
@@ -260,6 +260,10 @@ export type ClusterEffect =
   | { readonly type: "enforceLeases"; readonly on: boolean }
   /** Switch to this configuration. None of its changes requires a restart. */
   | { readonly type: "config"; readonly config: Config }
+  /** Open the new replicas of a configuration that is about to be applied. Null closes them again. */
+  | { readonly type: "openAhead"; readonly config: Config | null }
+  /** Stop the resources that cannot continue in the group's next definition. Null undoes this. */
+  | { readonly type: "trim"; readonly group: string; readonly next: GroupConfig | null }
   | MigrationEffect
   | { readonly type: "shutdownDone" }
   | SharingEffect

@@ -119,6 +119,8 @@ export interface ResourceKind {
    * nothing.
    */
   warmUp?(): void;
+  /** Follows a change of `ResourceContext.addressLifetime`. Never throws. */
+  useAddressLifetime?(seconds: number | undefined): void;
   /**
    * Resolves once the resource is serving. Rejects with {@linkcode MissingPrerequisite} if a prerequisite is
    * missing that may appear later.

@@ -86,13 +86,17 @@ export interface Before {
   readonly adopted: readonly string[];
 }
 
-/** Adds or renews an address with a lifetime in seconds. Throws an OsError on failure. */
-export function putVirtualIp(kept: KeptAddress, lifetime: number): Before {
+/**
+ * Adds or renews an address with a lifetime in seconds. It may have been added with the `former`
+ * lifetime. Throws an OsError on failure.
+ */
+export function putVirtualIp(kept: KeptAddress, lifetime: number, former = 0): Before {
   const { address, prefix, on } = kept;
   const entries = listAddresses(address);
   const here = entries.filter(({ interfaceIndex }) => interfaceIndex === on.index);
   const present = here.length > 0;
-  const isForeign = (entry: InterfaceAddress) => !wasAddedByAgent(entry, lifetime);
+  const isForeign = (entry: InterfaceAddress) =>
+    !wasAddedByAgent(entry, Math.max(lifetime, former));
   // Leave an existing loopback address alone. It is harmless, and the machine may need it.
   if (on.loopback && here.some(isForeign)) return { present, adopted: [] };
   const foreign = placesOf(entries.filter(isForeign), kept.zone).filter((place) =>

@@ -44,10 +44,11 @@ export class Keeper implements StoreHost {
    * How long the store may delay a write. It is at most half of the time after which the Primary
    * would remove a silent replica from the in-sync set.
    */
-  readonly #patience: number;
+  #patience = 0;
   #now: number;
   #hasStarted = false;
   #isClosed = false;
+  #retirement: "begun" | "durable" | null = null;
   #progress = { at: 0, finished: 0 };
   /**
    * The accumulated delay of writes. It grows while a write is waiting, and shrinks at other times
@@ -66,7 +67,7 @@ export class Keeper implements StoreHost {
     this.volume = init.name;
     this.node = init.node;
     this.#now = init.now;
-    this.#patience = Math.min(init.timeout / 2, MAX_DELAY_MS);
+    this.useTimeout(init.timeout);
     this.#onChange = onChange;
     this.store = new Store(this);
     this.reader = new SnapshotReader(this.store);
@@ -152,6 +153,22 @@ export class Keeper implements StoreHost {
     if (store.failure !== null && clock - this.#failure!.at >= RETRY_AFTER) this.#retry();
   }
 
+  /** Follows the volume's `timeout`. */
+  useTimeout(timeout: number): void {
+    this.#patience = Math.min(timeout / 2, MAX_DELAY_MS);
+  }
+
+  /** Drops all snapshots permanently. Returns true once writes may bypass the store. */
+  retire(): boolean {
+    if (this.port.hasFailed()) return true;
+    if (this.#retirement === null && this.#hasStarted) {
+      this.#retirement = "begun";
+      this.store.fail("the store was removed from the configuration");
+      this.port.setToken(undefined, () => this.#retirement = "durable");
+    }
+    return this.#retirement === "durable";
+  }
+
   /** Leaves the store as a crash would, which loses nothing. */
   close(): void {
     this.#isClosed = true;
@@ -191,7 +208,7 @@ export class Keeper implements StoreHost {
   }
 
   failed(why: string): void {
-    if (why !== this.#failure?.why) {
+    if (why !== this.#failure?.why && this.#retirement === null) {
       const text = `the snapshot store on ${this.node} cannot be used: ${why}`;
       this.port.note("warning", "store-failed", text);
     }
@@ -230,6 +247,7 @@ export class Keeper implements StoreHost {
   }
 
   #retry(): void {
+    if (this.#retirement !== null) return;
     const { medium, isEmpty } = this.store;
     if (medium.pending > 0 || !isEmpty || this.io.unusable !== null || this.port.hasFailed()) {
       return;

@@ -105,6 +105,28 @@ export class SnapshotLayer implements Volume {
     this.#rollback.review();
   }
 
+  /** Tells the peer about a layer that was inserted while the replicas were connected. */
+  announce(): void {
+    this.#coordinator.announce();
+  }
+
+  /**
+   * Prepares the removal of the layer, and must be repeated until it returns true. Unless another
+   * layer follows, the superblock is left as if the replica had been opened without a store.
+   */
+  retire(isReplaced: boolean): boolean {
+    const [rollback, { port }] = [this.#rollback, this.#keeper];
+    if (rollback.isRunning) return false;
+    rollback.restore.revoke();
+    if (!this.#keeper.retire()) return false;
+    if (this.isWaiting || this.#safeguard.isWaiting || rollback.hasRequests) return false;
+    this.#coordinator.disconnected();
+    if (isReplaced || port.hasFailed()) return true;
+    port.setCopied(undefined);
+    port.setRollback(undefined, () => {});
+    return true;
+  }
+
   /** Starts no further I/O on the store. */
   close(): void {
     this.#keeper.close();
@@ -179,6 +201,7 @@ export class SnapshotLayer implements Volume {
     // Submit held requests before the role changes, so that they run in the role in which they were
     // accepted.
     if (command.type === "demote" || command.type === "promote") this.#requests.release();
+    if (command.type === "tune") this.#keeper.useTimeout(command.settings.timeout);
     if (command.type !== "snapshot") return this.#volume.handleCommand(command);
     this.#provenance.review();
     const { id } = command;

@@ -69,6 +69,11 @@ export class Rollback {
     return this.#run !== null;
   }
 
+  /** Whether the volume has requests of a rollback or a restore. */
+  get hasRequests(): boolean {
+    return this.#requests.size + this.#answered.length > 0;
+  }
+
   /** The part of the report that describes the latest rollback. */
   get report(): RollbackProgress {
     const run = this.#run;

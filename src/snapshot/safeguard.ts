@@ -26,6 +26,11 @@ export class Safeguard {
     this.#keeper = keeper;
   }
 
+  /** Whether a resync is waiting for its snapshot. */
+  get isWaiting(): boolean {
+    return this.#waiting !== null;
+  }
+
   /** See `LayerHooks.beforeResync`. A new session replaces the request of an earlier one. */
   request(discards: boolean, proceed: () => void): void {
     if (!discards && !this.#keeper.io.beforeResync) return proceed();

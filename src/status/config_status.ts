@@ -21,7 +21,7 @@ export interface ConfigStatus {
   readonly groups?: readonly GroupChange[];
   /** The voters that are no longer in the running configuration. */
   readonly leaving: readonly string[];
-  /** The condition for which a change of the voters is waiting, or null. */
+  /** The condition for which a push is waiting, or null. */
   readonly waitsFor?: string | null;
   /** How the voters differ from the configured nodes until the next push, or null if they match. */
   readonly voters?: string | null;

@@ -17,7 +17,7 @@ import { ResyncThrottle } from "./resync_throttle.ts";
 import { Disconnection } from "./disconnect_reason.ts";
 import { Callbacks } from "./tags.ts";
 import { TaskQueue } from "./task_queue.ts";
-import type { ReplicaCommand, VolumeInit, VolumeIo } from "./types.ts";
+import type { ReplicaCommand, VolumeInit, VolumeIo, VolumeTuning } from "./types.ts";
 import type { Rule } from "../journal/rules.ts";
 
 /** The errno for a request to a replica that is not Primary. */
@@ -47,7 +47,7 @@ export const enum Detach {
 
 /** The state that all parts of one volume share. */
 export class VolumeContext {
-  readonly io: VolumeIo;
+  io: VolumeIo;
   init: VolumeInit;
   /** The layout of the metadata region. It changes when the volume grows. */
   layout: Geometry;
@@ -124,6 +124,8 @@ export class VolumeContext {
    * proposal is presumed to be over.
    */
   taking = { epoch: 0, until: 0 };
+  /** A generation with which the replica may be promoted again in an epoch that it has left. */
+  rejoinsWith: string | null = null;
   /** The in-sync set according to the newest known-chosen record. */
   upToDate: readonly string[] = [];
   #join: JoinState = OUT;
@@ -205,6 +207,13 @@ export class VolumeContext {
   /** Changes the name of the other replica's node. */
   renamePeer(node: string): void {
     this.init = { ...this.init, peers: [node] };
+    this.changed = true;
+  }
+
+  /** Applies new settings. */
+  tune(settings: VolumeTuning): void {
+    this.init = { ...this.init, ...settings };
+    this.pace.settings = settings.resync;
     this.changed = true;
   }
 

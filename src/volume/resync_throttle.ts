@@ -49,7 +49,7 @@ const BUSY: BatchLimits = { blocks: 32, window: 4 };
 
 /** The rate limit of a resync or verification. All times are in milliseconds. */
 export class ResyncThrottle {
-  readonly #settings: ResyncSettings;
+  settings: ResyncSettings;
   /** This volume's share of the node's total resync rate, in bytes per second. */
   #ceiling = Infinity;
   #windowFrom: number;
@@ -72,7 +72,7 @@ export class ResyncThrottle {
   #filledAt: number;
 
   constructor(settings: ResyncSettings, now: number) {
-    this.#settings = settings;
+    this.settings = settings;
     this.#windowFrom = now;
     this.#filledAt = now;
   }
@@ -84,12 +84,12 @@ export class ResyncThrottle {
 
   /** The current limit in bytes per second, or Infinity. */
   get limit(): number {
-    return Math.min(this.#limit, this.#ceiling, this.#settings.rateMax ?? Infinity);
+    return Math.min(this.#limit, this.#ceiling, this.settings.rateMax ?? Infinity);
   }
 
   /** The rate below which client latency does not push the limit, in bytes per second. */
   get floor(): number {
-    return Math.max(MIN_RATE, this.#best * this.#settings.floor);
+    return Math.max(MIN_RATE, this.#best * this.settings.floor);
   }
 
   get baselineLatency(): number {
@@ -190,7 +190,7 @@ export class ResyncThrottle {
       // Pause to measure the baseline only now, so that a short resync finishes without a pause.
       this.#pause(this.#copied);
     } else {
-      const maxLatency = this.#settings.latencyFactor * Math.max(LATENCY_NOISE, this.#baseline);
+      const maxLatency = this.settings.latencyFactor * Math.max(LATENCY_NOISE, this.#baseline);
       this.#limit = Math.max(this.floor, this.#limit * (mean > maxLatency ? SLOWER : FASTER));
       this.#windows++;
       if (this.#windows >= PAUSE_EVERY) this.#pause(this.#copied);

@@ -360,6 +360,9 @@ export type ReplicaCommand =
   | { readonly type: "operate"; readonly id: number; readonly what: VolumeOperation }
   /** Only for a volume with the snapshot layer, which answers by `operated`. */
   | { readonly type: "snapshot"; readonly id: number } & LayerCommand
+  /** The volume has left its group. The versions of the next group's records are unrelated. */
+  | { readonly type: "leaveGroup" }
+  | { readonly type: "tune"; readonly settings: VolumeTuning }
   /** The configured size, in bytes, has changed. */
   | { readonly type: "resize"; readonly size: number }
   /**
@@ -427,3 +430,9 @@ export interface VolumeInit {
   /** The current monotonic time in milliseconds. */
   readonly now: number;
 }
+
+/** The settings that can change while the replica is open. */
+export type VolumeTuning = Pick<
+  VolumeInit,
+  "soleBoot" | "timeout" | "resync" | "verify" | "afterSplitBrain" | "onIoError" | "diskTimeout"
+>;

@@ -118,6 +118,8 @@ export interface Volume {
    * Returns the current state. The volume also sends it through `io.report` whenever it changes.
    */
   report(): VolumeReport;
+  /** Continues on another interface to the same disk, to insert or remove the snapshot layer. */
+  rewire?(io: VolumeIo): void;
 }
 
 /**
@@ -328,6 +330,7 @@ class VolumeMachine implements Volume {
     if (command.type === "operate") this.#operate(command.id, command.what);
     else if (command.type === "resize") this.#resizing.setConfiguredSize(command.size);
     else if (command.type === "peer") this.#context.renamePeer(command.node);
+    else if (command.type === "tune") this.#context.tune(command.settings);
     else if (command.type === "giveWay") this.#context.disconnection.giveWay();
     else if (command.type === "pace") this.#context.pace.ceiling = command.ceiling ?? Infinity;
     else this.#resizing.growBeforeCommand(command, () => this.#roles.handleCommand(command));
@@ -370,6 +373,12 @@ class VolumeMachine implements Volume {
 
   report(): VolumeReport {
     return volumeReport(this.#context, this.#parts);
+  }
+
+  rewire(io: VolumeIo): void {
+    this.#context.io = io;
+    this.#context.changed = true;
+    io.layer?.bind(layerPort(this.#context, this.#parts));
   }
 
   /** Queues an operator command behind any pending role changes. */

@@ -190,6 +190,7 @@ const heartbeat = shapeOf<Heartbeat>()(object({
   ),
   configHash: id,
   fileHash: optional(id),
+  applying: optional(flag),
   pushed: optional(object({ hash: id, groups: list(id), supersedes: optional(list(id)) }, "drop")),
   layout: optional(map(name, list(id))),
   reservations: optional(list(reservation)),

@@ -1,9 +1,7 @@
-/** Tests the conditions that an agent checks before it restarts itself or a group. */
+/** Tests the conditions that an agent checks before it restarts a group. */
 import assert from "node:assert/strict";
 import type { Groups } from "../../src/agent/groups/groups.ts";
 import { restartGroup } from "../../src/agent/restart/group_restart.ts";
-import { restartInTurn } from "../../src/agent/restart/pushed_restart.ts";
-import { pushedConfig } from "../../src/cluster/groups/conditions/missed_push.ts";
 import { DEADTIME } from "../cluster/configs.ts";
 import { ask, constrained, settled } from "../cluster/constraint_world.ts";
 
@@ -12,24 +10,6 @@ function withStoppedGroup() {
   assert.equal(ask(world, { type: "stop", group: "web" }), null);
   return { world, state: world.node("a").state! };
 }
-
-// Breaks when the attempts are used up in five seconds, and the node keeps its old configuration
-// permanently.
-Deno.test("an automatic restart after a push waits while a group is stopped, and then tries five times", async () => {
-  const { world, state } = withStoppedGroup();
-  assert.equal(ask(world, { type: "push", hash: state.pushed.hash }), null);
-  world.until("a knows of the push", () => pushedConfig(state) !== null, 10 * DEADTIME);
-  let looks = 0;
-  const attempts: number[] = [];
-  const refusal = await restartInTurn(state, pushedConfig(state)!, () => {
-    attempts.push(looks);
-    return Promise.resolve("refused");
-  }, () => {
-    if (++looks === 100) assert.equal(ask(world, { type: "start", group: "web" }), null);
-    return Promise.resolve();
-  });
-  assert.deepEqual([refusal, attempts], ["refused", [100, 101, 102, 103, 104]]);
-});
 
 Deno.test("restarting a stopped group is refused with the command that starts it", async () => {
   const { state } = withStoppedGroup();

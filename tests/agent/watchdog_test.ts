@@ -49,6 +49,7 @@ class Fixture {
           this.fedAt = this.#now;
           if (this.told.at(-1) !== "feed") this.told.push("feed");
         },
+        setTimeout: (seconds: number) => this.told.push(`timeout ${seconds}`),
         disarm: () => this.told.push("disarm"),
         expire: () => this.told.push("expire"),
         restart: () => this.told.push("restart"),
@@ -259,4 +260,11 @@ Deno.test("an exit logs a warning if the watchdog cannot be disarmed", () => {
   fixture.rules.length = 0;
   fixture.keeper.close();
   assert.deepEqual(fixture.rules, ["watchdog-stays"]);
+});
+
+Deno.test("a new timeout reaches the armed device without disarming it", () => {
+  const fixture = new Fixture();
+  fixture.steps(0, 1000);
+  fixture.keeper.follow({ ...CONFIG, timeout: 2000 });
+  assert.deepEqual(fixture.told, ["arm 5", "feed", "timeout 2"]);
 });

@@ -66,8 +66,18 @@ withDirectory("a push that adds a volume with a mount warns, also in a dry run",
     for (const [pushes, words] of [["--dry-run"], []].entries()) {
       const [code, out, err] = await tell("config", "push", ...words);
       assert.deepEqual([code, err, commands.length], [0, "", pushes]);
-      assert.match(out, /web will be DOWN ON EVERY NODE[^]*create logs" on a and b[^]*format logs/);
+      assert.match(out, /web will be DOWN ON EVERY NODE[^]*format logs[^]*create logs" on a and b/);
     }
+  });
+});
+
+withDirectory("a push that adds a blank volume with its mount is refused", async (dir) => {
+  Deno.writeFileSync(`${dir}/blank.img`, new Uint8Array(2 << 20));
+  const { before, mount } = files(`${dir}/blank.img`);
+  await withAgent(dir, { runs: before, file: mount }, async (tell, commands) => {
+    const [code, , err] = await tell("config", "push");
+    assert.deepEqual([code, commands.length], [1, 0]);
+    assert.match(err, /logs has no file system on a[^]*the last resource of web/);
   });
 });
 

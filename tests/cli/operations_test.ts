@@ -1,10 +1,5 @@
 import assert from "node:assert/strict";
-import {
-  changeLine,
-  differenceLines,
-  outcomeLines,
-  selfRestartLines,
-} from "../../src/cli/config/config_push.ts";
+import { changeLine, differenceLines, outcomeLines } from "../../src/cli/config/config_push.ts";
 import { explainGroup } from "../../src/cli/inspect/explain.ts";
 import { statusLines } from "../../src/cli/inspect/status_table.ts";
 import { parseChange } from "../../src/config/changes/change_text.ts";
@@ -149,16 +144,9 @@ Deno.test("config push lists the differences, the result and the agents to resta
   };
   assert.equal(changeLine(change, DOCUMENT), "web: node1 keeps k; restarts r; starts s");
   assert.match(
-    changeLine({ ...change, restarts: ["volume:data"] }, DOCUMENT),
-    /stops the whole group/,
+    changeLine({ ...change, leaves: ["node1", "node2"] }, DOCUMENT),
+    /may no longer run the group/,
   );
-});
-
-Deno.test("config push lists the conditions that prevent an automatic agent restart", () => {
-  const groups = [{ name: "web", owner: "node2", state: "stopped", resources: [] }] as const;
-  const [, stopped, clients] = selfRestartLines({ ...DOCUMENT, groups }, "bbbb");
-  assert.match(stopped!, /^The agent on node2 will not restart .*"bascule start web"/);
-  assert.match(clients!, /NBD clients.*--disconnect/);
 });
 
 Deno.test("status shows maintenance mode and the ping targets that a node cannot reach", () => {

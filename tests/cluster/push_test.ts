@@ -105,7 +105,7 @@ Deno.test("the old witness keeps its vote until the new one is online, and the p
   world.addNode("v", SWAPPED);
   world.copy(SWAPPED, ["a", "b"]);
   push(world, SWAPPED, 1);
-  assert.match(answer(world, 1, "a", 60 * DEADTIME) ?? "", /waiting for v to come online/);
+  assert.equal(answer(world, 1, "a", 5 * DEADTIME), null);
   assert.equal(voters(world), "a b w");
   assert.deepEqual(world.view("a").config.leaving, ["w"]);
   assert.match(world.view("b").config.waitsFor ?? "", /v to come online and join the voters/);

@@ -8,7 +8,7 @@ import {
   withoutChangedValues,
 } from "../../src/config/changes/change_text.ts";
 import { diffConfigs } from "../../src/config/changes/diff.ts";
-import { restartKind } from "../../src/config/changes/self_restart.ts";
+import { restartKind } from "../../src/config/changes/restart_kind.ts";
 import type { Config } from "../../src/config/types.ts";
 
 /** Returns the changes as text, and checks that the text implies the same restart as the change. */

@@ -59,7 +59,7 @@ Deno.test("a node that was removed from the configuration is notified of it", ()
   assert.deepEqual(restart, ["nodes.w: w is no longer listed in the configuration"]);
 });
 
-Deno.test("resources after the volumes change live, but volumes and earlier ones need a restart", () => {
+Deno.test("resources change live, and the volumes among them keep running", () => {
   const { restart, live, groups } = differences([
     ["ip:192.0.2.3/24", "ip:192.0.2.4/24"],
     ['"20GiB"', '"20GiB"\nprotocol = "B"'],
@@ -73,7 +73,8 @@ Deno.test("resources after the volumes change live, but volumes and earlier ones
     "ip:192.0.2.4/24",
   ]]);
   const before = differences([['"volume:data",', '"ip:192.0.2.4/24", "volume:data",']]);
-  assert.match(before.restart.join(), /^groups\.web\.resources differ: ip:192.0.2.4\/24 is new$/);
+  assert.deepEqual(before.groups![0]!.keeps, ["volume:data", "volume:logs"]);
+  assert.match(before.live.join(), /^groups\.web\.resources differ: ip:192.0.2.4\/24 is new$/);
 });
 
 Deno.test("a changed resource is shown with its changed keys, but without passwords", () => {
@@ -88,7 +89,7 @@ Deno.test("a changed resource is shown with its changed keys, but without passwo
   ]);
 });
 
-Deno.test("adding a group and its constraints needs no restart, but removing the group does", () => {
+Deno.test("adding and removing a group and its constraints needs no restart", () => {
   const more: Edit = [
     "[groups.web]",
     '[groups.db]\nresources = ["ip:192.0.2.4/24"]\n[groups.web]\nafter = ["db"]',
@@ -99,7 +100,7 @@ Deno.test("adding a group and its constraints needs no restart, but removing the
     "groups.db is new",
   ], []]);
   const back = diffLines(configOf(edited(more)), configOf(edited()), "a");
-  assert.deepEqual(back.restart, ["groups.db is removed"]);
+  assert.deepEqual([back.restart, back.groups![0]!.stops], [[], ["ip:192.0.2.4/24"]]);
 });
 
 Deno.test("opening or moving the status port needs no restart", () => {
@@ -137,7 +138,7 @@ Deno.test("changing deadtime, renaming the cluster or shrinking a volume is refu
     ['name = "web"', 'name = "other"'],
     ['"20GiB"', '"10GiB"'],
   ]);
-  assert.deepEqual(live, []);
+  assert.ok(live.every((line) => line.includes("timeout")));
   // The defaults that derive from deadtime change with it.
   assert.ok(restart.every((line) => /warntime|initdead|shrink_after|timeout/.test(line)));
   assert.equal(refused.length, 3);

@@ -82,13 +82,11 @@ Deno.test("a push applies checks immediately, and does not show their arguments"
   });
 });
 
-Deno.test("a push that takes a group from a node requires a restart", () => {
+Deno.test("a push that takes a group from a node names that node", () => {
   const [plain, onA] = [group("g", ""), 'nodes = ["a"]'];
-  assert.deepEqual(["a", "b"].map((node) => diff(plain, group("g", onA), node).restart.length), [
-    0,
-    1,
-  ]);
-  assert.deepEqual(diff(plain, group("g", ALL)).restart, ["groups.g is removed"]);
+  const { restart, groups } = diff(plain, group("g", onA), "b");
+  assert.deepEqual([restart, groups![0]!.leaves], [[], ["b"]]);
+  assert.deepEqual(diff(plain, group("g", ALL)).restart, []);
   assert.deepEqual(diff(group("g", `${ALL}\n${onA}`), group("g", ALL), "b").live, [
     "groups.g@b is new",
   ]);

@@ -185,7 +185,6 @@ e2eTest(
         "the export has moved",
         () => Deno.stat(socket).then(() => true, () => false),
       );
-      await cluster.until("beta has restarted itself", () => beta.log.includes("adopted mail"));
       assert.deepEqual([...pidsOf(alpha), pidOf(beta, "mail")], pids);
 
       // Breaks when a group stays banned because of resources that have been replaced.

@@ -68,10 +68,14 @@ export async function digest(node: Node, name?: string): Promise<string> {
   return createHash("sha256").update(await Deno.readFile(file)).digest("hex");
 }
 
-/** Waits until the witness reports a problem. */
-export function waitForProblem(cluster: Cluster, id: string): Promise<void> {
+/** Waits until a node, by default the witness, reports a problem. */
+export function waitForProblem(
+  cluster: Cluster,
+  id: string,
+  node = cluster.witness,
+): Promise<void> {
   return cluster.until(
     `the problem ${id} is reported`,
-    async () => JSON.stringify(await cluster.witness.status()).includes(`"id":"${id}`),
+    async () => JSON.stringify(await node.status()).includes(`"id":"${id}`),
   );
 }

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { elapsedSeconds, PHRASE, withElapsed } from "../../src/base/phrases.ts";
 import { parseChange } from "../../src/config/changes/change_text.ts";
-import { restartKind } from "../../src/config/changes/self_restart.ts";
+import { restartKind } from "../../src/config/changes/restart_kind.ts";
 
 Deno.test("the phrases that other versions recognize keep their wording", () => {
   assert.deepEqual(Object.values(PHRASE), [
@@ -37,9 +37,9 @@ Deno.test("the duration of an operation is read from a stored event", () => {
 
 Deno.test("the configuration changes that older agents report imply the right kind of restart", () => {
   const kinds = {
-    "volumes.logs is new": "automatic",
-    "groups.db is new": "automatic",
-    "volumes.data.export changes": "automatic",
+    "volumes.logs is new": "in-place",
+    "groups.db is new": "in-place",
+    "volumes.data.export changes": "in-place",
     "volumes.export is removed": "in-place",
     'cluster.keepalive was "1s", becomes "2s"': "in-place",
     "nodes.w: w is no longer listed in the configuration": "in-place",

@@ -178,7 +178,7 @@ Deno.test("P3 is violated if an address or a process runs twice in different gro
   }
 });
 
-Deno.test("an edit is applied at once, waits for a restart or is refused, as diffConfigs decides", () => {
+Deno.test("an edit is applied at once or is refused, as diffConfigs decides", () => {
   const afterPush = (layout: string) => {
     const lines: string[] = [];
     let active: string[] = [];
@@ -199,7 +199,7 @@ Deno.test("an edit is applied at once, waits for a restart or is refused, as dif
     answer: "done",
   });
   assert.deepEqual(afterPush("web@n1=job1,ip3;app@n2=job2,ip2"), {
-    active: before,
+    active: ["process:job1", "ip:192.0.2.103"],
     answer: "done",
   });
   const refused = afterPush("web@n1=data,job1;app@n2=job2,ip2,ip1");

@@ -240,8 +240,10 @@ Deno.test("agents are restarted for a pushed configuration in one problem, the a
   for (const change of [quorum({ mode: "fencing" }), pushing("x was 1", "groups.db is removed")]) {
     assert.match(commands({ ...pushed, ...change })[0]!, /^node2: systemctl restart bascule; /);
   }
-  const others = node({ node2: { config: "bbbb" }, witness: { config: "bbbb" } });
-  assert.equal(first({ ...pushing("volumes.new is new"), ...others }).planned, true);
+  const older = { findings: [{ ...findings[0]!, name: "automatic" }] };
+  const done = { config: "bbbb" };
+  const mixed = node({ node1: done, node2: older, witness: done });
+  assert.equal(first({ ...config({ pushed: "bbbb", running: "bbbb" }), ...mixed }).planned, true);
   assert.equal(first(pushed).planned, undefined);
 });
 

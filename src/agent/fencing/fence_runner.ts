@@ -24,10 +24,10 @@ export interface FencePorts {
 
 /** The configured fence methods. */
 export class FenceRunner {
-  readonly #config: Config;
+  #config: Config;
   readonly #node: string;
   readonly #ports: FencePorts;
-  readonly #devices: DeviceWatch;
+  #devices: DeviceWatch;
   readonly #closing = new AbortController();
   #running: Promise<void> = Promise.resolve();
 
@@ -36,8 +36,24 @@ export class FenceRunner {
     this.#config = config;
     this.#node = node;
     this.#ports = ports;
-    this.#devices = new DeviceWatch(config, node, {
-      lastHeard: (node) => ports.lastHeard(node),
+    this.#devices = this.#watchDevices();
+  }
+
+  /** Applies a new configuration. A fence that is running finishes with the previous methods. */
+  follow(config: Config): void {
+    const methods = ({ nodes }: Config) => JSON.stringify(nodes.map((it) => [it.name, it.fence]));
+    const isSame = methods(config) === methods(this.#config);
+    this.#config = config;
+    if (isSame) return;
+    this.#running = this.#running.then(async () => {
+      await this.#devices.close();
+      if (!this.#closing.signal.aborted) this.#devices = this.#watchDevices();
+    });
+  }
+
+  #watchDevices(): DeviceWatch {
+    return new DeviceWatch(this.#config, this.#node, {
+      lastHeard: (node) => this.#ports.lastHeard(node),
       changed: (now, before) => this.#deviceChanged(now, before),
     });
   }

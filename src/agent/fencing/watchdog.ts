@@ -16,7 +16,7 @@
 import { errorMessage } from "../../base/errors.ts";
 import { pause } from "../../os/process/timers.ts";
 import type { LogEvent } from "../../protocol/messages.ts";
-import type { WatchdogConfig } from "../../config/types.ts";
+import type { Config, WatchdogConfig } from "../../config/types.ts";
 import { OsError } from "../../os/libc.ts";
 import { armWatchdog, type Watchdog } from "../../os/device/watchdog.ts";
 import type { WatchdogStatus } from "../../status/types.ts";
@@ -64,7 +64,7 @@ export class WatchdogKeeper {
    * running.
    */
   readonly inherited: boolean;
-  readonly #config: WatchdogConfig | undefined;
+  #config: WatchdogConfig | undefined;
   readonly #ports: WatchdogPorts;
   readonly #mark: Pick<WatchdogMark, "read" | "write">;
   readonly #arm: typeof armWatchdog;
@@ -101,6 +101,22 @@ export class WatchdogKeeper {
     if (left === null) return;
     this.#earlyCrashes = left + 1;
     mark.write(this.#earlyCrashes);
+  }
+
+  /** Applies a new timeout, or begins to use the device when the node gets its first group. */
+  follow(config: WatchdogConfig | undefined): void {
+    // After the last group, the device is still managed, because some cannot be disarmed.
+    if (config === undefined || config.timeout === this.#config?.timeout) return;
+    this.#config = config;
+    this.recheck();
+    if (this.#armed === null || this.#reset !== null) return;
+    try {
+      this.#armed.setTimeout(config.timeout / 1000);
+    } catch (error) {
+      // The next message reports the timeout that the device has kept.
+      if (!(error instanceof OsError)) throw error;
+    }
+    this.#logArmed(config, this.#armed);
   }
 
   /**
@@ -311,6 +327,11 @@ export class WatchdogKeeper {
     this.#ports.note("error", "watchdog-failed", `${problem}. ${harm}`);
     if (required) this.#ports.unfit(problem);
   }
+}
+
+/** The watchdog that a node uses. One that can run no group needs none. */
+export function watchdogOf({ cluster, groups }: Config, node: string): WatchdogConfig | undefined {
+  return groups.some(({ candidates }) => candidates.includes(node)) ? cluster.watchdog : undefined;
 }
 
 /** The problem and its fix. */

@@ -16,7 +16,7 @@ import { RestartCounts } from "./restart_counts.ts";
 import { Migrations } from "./migrations.ts";
 import type { MigrationEffect } from "../../protocol/migration.ts";
 import { ServedAddresses } from "../state/served_addresses.ts";
-import { keepsVolumes } from "../../config/changes/resource_changes.ts";
+import { keepsVolumes, keptResources } from "../../config/changes/resource_changes.ts";
 import type { GroupContext } from "../../resource/runner/group_ports.ts";
 import { RunningResources } from "../../resource/runner/running_resources.ts";
 import type { GroupsPorts } from "./groups_ports.ts";
@@ -35,7 +35,7 @@ export interface RunningGroup {
 interface Managed extends RunningGroup {
   readonly leftovers: Leftovers;
   readonly migration: Migrations;
-  /** The group's record at the time of its latest start. */
+  /** The group's record in the epoch of its latest start. */
   started: GroupRecord | null;
   /** Newest known-chosen record. */
   known: GroupRecord | null;
@@ -50,8 +50,9 @@ export class Groups {
   readonly #ports: GroupsPorts;
   readonly #node: string;
   readonly #instance: string;
-  readonly #deadtime: number;
-  readonly #volumes: Config["volumes"];
+  #deadtime: number;
+  /** Shared with all resources, which therefore see the volumes of the running configuration. */
+  readonly #storage: { volumes: Config["volumes"]; readonly paths: Config["paths"] };
   readonly #managed = new Map<string, Managed>();
   readonly #restarts = new RestartCounts();
   /** Whether the cluster is in maintenance mode. */
@@ -70,7 +71,7 @@ export class Groups {
     this.#ports = ports;
     this.#node = node;
     this.#deadtime = config.cluster.deadtime;
-    this.#volumes = config.volumes;
+    this.#storage = { volumes: config.volumes, paths: config.paths };
     this.#instance = instanceOf(config.paths.state);
     const configured = config.groups.flatMap(({ resources }) =>
       resources.flatMap((each) => each.kind === "ip" ? [each.address] : [])
@@ -104,15 +105,37 @@ export class Groups {
     return [...this.#managed.values()].filter(({ runner }) => !isStopped(runner));
   }
 
-  /** Applies a new configuration. */
-  follow({ groups, textHash }: Config): void {
+  /** Applies a new configuration. The groups that may no longer run here must have been stopped. */
+  follow({ cluster, volumes, groups, textHash }: Config): void {
     this.#textHash = textHash;
-    for (const group of groups.filter(({ candidates }) => candidates.includes(this.#node))) {
+    this.#deadtime = cluster.deadtime;
+    this.#storage.volumes = volumes;
+    const own = groups.filter(({ candidates }) => candidates.includes(this.#node));
+    for (const [name, { runner, guard, leftovers }] of this.#managed) {
+      guard?.useDeadtime(cluster.deadtime);
+      runner.useContext(this.#contextOf(name));
+      // A resource that survived its stop keeps its runner, which tries again.
+      if (own.some((each) => each.name === name) || !runner.isIdle || leftovers.mayRun) continue;
+      leftovers.close();
+      runner.close();
+      this.#restarts.clear(name);
+      this.#managed.delete(name);
+    }
+    for (const group of own) {
       const managed = this.#managed.get(group.name);
       if (managed === undefined) void this.#manage(group, false).leftovers.begin(Promise.resolve());
       else managed.config = group;
       if (managed?.leftovers.epoch === null) managed.runner.follow(group);
     }
+  }
+
+  /** Stops the resources that cannot continue in a group's next definition. Null undoes this. */
+  trim(group: string, next: GroupConfig | null): void {
+    const { config, runner } = this.#expect(group);
+    runner.follow({
+      ...config,
+      resources: keptResources(config.resources, (next ?? config).resources),
+    });
   }
 
   /**
@@ -141,6 +164,7 @@ export class Groups {
     if (!managed) return;
     const cleanups = managed.known?.cleanups ?? 0;
     managed.known = record;
+    if (managed.started?.epoch === record.epoch) managed.started = record;
     if ((record.cleanups ?? 0) <= cleanups) return;
     this.#restarts.clear(group);
     managed.runner.retryStop();
@@ -359,10 +383,10 @@ export class Groups {
       node,
       instance: this.#instance,
       runtimeDir: this.#paths.runtime,
-      storage: { volumes: this.#volumes, paths: this.#paths },
+      storage: this.#storage,
       addressLifetime: Math.ceil(this.#deadtime / 1000),
       addresses: this.addresses,
-      backingDisks: backingDisksOf(this.#volumes, node),
+      backingDisks: backingDisksOf(this.#storage.volumes, node),
       leaseHolds: () => (this.#managed.get(group)?.leaseUntil ?? 0) > boottimeMs(),
       requiresFence: () => this.#managed.get(group)?.config.requiresFence === true,
       log: (level, text, id) => note({ level, rule: "resource", text, ...about(id) }),
@@ -371,11 +395,11 @@ export class Groups {
       volumes: (volume) =>
         volumeControl(
           this.#ports,
-          this.#volumes,
+          this.#storage.volumes,
           { group, volume, node },
           () => this.#expect(group).started,
         ),
-      stopTime: (resource) => stopTimeOf(resource, this.#volumes),
+      stopTime: (resource) => stopTimeOf(resource, this.#storage.volumes),
       runsElsewhere: () => this.#ports.runsElsewhere?.(group) ?? false,
       vacate,
     };
@@ -393,7 +417,7 @@ export class Groups {
         void this.#expect(group).leftovers.sweepAgain();
         const tell = () => {
           event({ type: "stopped", group, epoch, clean });
-          this.#expect(group).stopped?.();
+          this.#managed.get(group)?.stopped?.();
         };
         const left = this.#unstoppableResources(group);
         if (left === "") tell();

@@ -31,7 +31,7 @@ export interface ReadinessPorts
 /** Runs the readiness checks of one agent. The first check starts immediately. */
 export class Readiness {
   #groups: readonly GroupConfig[];
-  readonly #volumes: Config["volumes"];
+  #volumes: Config["volumes"];
   readonly #paths: Config["paths"];
   readonly #node: string;
   readonly #ports: ReadinessPorts;
@@ -49,7 +49,13 @@ export class Readiness {
   }
 
   /** Applies a new configuration. */
-  follow({ groups }: Config): void {
+  follow({ groups, volumes }: Config): void {
+    const gone = [...this.#missing.keys()].filter((group) =>
+      !groups.some(({ name, candidates }) => name === group && candidates.includes(this.#node))
+    );
+    for (const group of gone) this.#missing.delete(group);
+    if (gone.length > 0) this.#ports.unready(Object.fromEntries(this.#missing));
+    this.#volumes = volumes;
     this.#groups = groups;
     void this.#check();
   }

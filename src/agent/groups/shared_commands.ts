@@ -48,7 +48,8 @@ function activeUser(state: ReadonlyState, volume: string): string | undefined {
 export function withDetachments(state: ReadonlyState, file: FileState): FileState {
   const { found, differences } = file;
   const more = state.pushed.groups.flatMap((group): Change[] => {
-    const change = found && detachingChange(state.pushed, found, group);
+    const change = found &&
+      detachingChange(state.pushed, found, group, differences.restart.length === 0);
     if (change === null || !isActive(state, group.name)) return [];
     const text = `${change}, so the group's I/O would fail. Run "bascule stop ${group.name}" first`;
     return [{ kind: "other", section: "groups", name: group.name, text }];

@@ -19,17 +19,24 @@ interface Watched {
 
 /** The backing files of this node's replicas. */
 export class BackingFiles {
-  readonly #paths: ReadonlyMap<string, readonly string[]>;
+  #paths: ReadonlyMap<string, readonly string[]> = new Map();
+  readonly #node: string;
   readonly #opening: (volume: string) => object | null;
   readonly #watched = new Map<string, Watched>();
   #isLooking = false;
 
   /** @param opening returns an object that is the same for as long as the replica stays open */
-  constructor({ volumes }: Config, node: string, opening: (volume: string) => object | null) {
+  constructor(config: Config, node: string, opening: (volume: string) => object | null) {
     this.#opening = opening;
+    this.#node = node;
+    this.follow(config);
+  }
+
+  /** Applies a new configuration. */
+  follow({ volumes }: Config): void {
     this.#paths = new Map(volumes.map(({ name, replicas }) => [
       name,
-      replicas.filter((replica) => replica.node === node)
+      replicas.filter((replica) => replica.node === this.#node)
         .flatMap(({ disk, metaDisk }) => metaDisk === "internal" ? [disk] : [disk, metaDisk]),
     ]));
   }

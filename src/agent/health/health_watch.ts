@@ -55,6 +55,11 @@ export class HealthWatch {
     this.#schedule(PAUSES.idle);
   }
 
+  /** Applies a new configuration. */
+  follow(config: Config): void {
+    this.#files.follow(config);
+  }
+
   /** Returns the current status document, including `health`. */
   status(): StatusDocument & { readonly health: ClusterHealth } {
     const document = this.#withStops(this.#files.described(this.#ports.document()));

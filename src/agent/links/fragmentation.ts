@@ -39,7 +39,7 @@ const MAX_INCOMPLETE = 4;
  * milliseconds.
  */
 export class Fragmenter {
-  readonly #silence: number;
+  silence: number;
   #id = Math.floor(Math.random() * 2 ** 32);
   /** When a datagram last arrived, either whole or reassembled. */
   #heardAt: number;
@@ -58,7 +58,7 @@ export class Fragmenter {
 
   /** @param silence the milliseconds of silence after which fragments are requested */
   constructor(silence: number, now: number) {
-    this.#silence = silence;
+    this.silence = silence;
     this.#heardAt = now;
   }
 
@@ -109,7 +109,7 @@ export class Fragmenter {
     }
     const whole = this.#keep(id, index, count, datagram.subarray(HEADER));
     // The peer keeps sending fragments for a while after whole datagrams get through again.
-    if (whole !== null && now - this.#longAt > this.#silence) {
+    if (whole !== null && now - this.#longAt > this.silence) {
       this.#long = true;
       this.#heardAt = this.#joinedAt = now;
     }
@@ -120,7 +120,7 @@ export class Fragmenter {
     if (now < this.#joinedAt + REQUEST_PERIOD_MS) return true;
     const silent = now - this.#heardAt;
     if (silent >= REQUEST_PERIOD_MS) this.#long = false;
-    return silent > this.#silence && (silent < REQUEST_PERIOD_MS || now < this.#fragmentUntil);
+    return silent > this.silence && (silent < REQUEST_PERIOD_MS || now < this.#fragmentUntil);
   }
 
   #keep(id: number, index: number, count: number, bytes: Uint8Array): Uint8Array | null {

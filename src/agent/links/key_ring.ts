@@ -42,7 +42,7 @@ export interface KeyRingPorts {
  */
 export class KeyRing {
   readonly #cluster: string;
-  readonly #deadtime: number;
+  deadtime: number;
   readonly #path: string;
   readonly #ports: KeyRingPorts;
   readonly #now: () => number;
@@ -72,7 +72,7 @@ export class KeyRing {
   constructor(cluster: ClusterConfig, keys: ClusterKeys, ports: KeyRingPorts, now = boottimeMs) {
     const path = cluster.keyFile;
     this.#cluster = cluster.name;
-    this.#deadtime = cluster.deadtime;
+    this.deadtime = cluster.deadtime;
     this.#path = path;
     this.#ports = ports;
     this.#now = now;
@@ -153,7 +153,7 @@ export class KeyRing {
   }
 
   #isOnline(node: string): boolean {
-    return this.#now() - (this.#heardAt.get(node) ?? -Infinity) < this.#deadtime;
+    return this.#now() - (this.#heardAt.get(node) ?? -Infinity) < this.deadtime;
   }
 
   /** Stops tolerating a removed key once the node that used it has gone offline. */

@@ -67,14 +67,14 @@ interface Peer {
 /** The measurements of one node. Times are monotonic milliseconds. */
 export class LinkMeter {
   readonly #node: string;
-  readonly #deadtime: number;
+  deadtime: number;
   readonly #peers = new Map<string, Peer>();
   #sent = 0;
 
   /** @param node the name of the measuring node */
   constructor(node: string, deadtime: number) {
     this.#node = node;
-    this.#deadtime = deadtime;
+    this.deadtime = deadtime;
   }
 
   /** Adds the probe to a heartbeat that is about to be sent to all nodes. */
@@ -83,7 +83,7 @@ export class LinkMeter {
     const echoes = [...this.#peers].map(([node, { links }]) => [
       node,
       links.map(({ newest }) =>
-        newest === null || now - newest.at >= this.#deadtime
+        newest === null || now - newest.at >= this.deadtime
           ? null
           : (newest.sent + timestamp(now - newest.at)) % WRAP
       ),
@@ -123,7 +123,7 @@ export class LinkMeter {
     if (peer?.links[link] === undefined) return {};
     settle(peer, now);
     const { received, lost, isLossy, recent, trips, newest } = peer.links[link];
-    const isCurrent = newest !== null && now - newest.at < this.#deadtime && trips.length > 0;
+    const isCurrent = newest !== null && now - newest.at < this.deadtime && trips.length > 0;
     return {
       received,
       lost,
@@ -154,7 +154,7 @@ export class LinkMeter {
     // After a long partition, the oldest of the missing heartbeats are counted all at once.
     const first = Math.max(peer.number + 1, number - RECENT);
     for (const link of peer.links) link.lost += first - (peer.number + 1);
-    const [{ incarnation }, due] = [peer, now + this.#deadtime];
+    const [{ incarnation }, due] = [peer, now + this.deadtime];
     for (let next = first; next <= number; next++) {
       peer.expected.push({ incarnation, number: next, due, arrivedOn: new Set() });
     }
@@ -165,7 +165,7 @@ export class LinkMeter {
     // A duplicate or a replay would give too long a time.
     if (link.newest !== null && n <= link.newest.number) return;
     const echoed = echo[this.#node]?.[index] ?? null;
-    const wasSilent = link.newest === null || now - link.newest.at >= this.#deadtime;
+    const wasSilent = link.newest === null || now - link.newest.at >= this.deadtime;
     if (wasSilent || echoed === null) link.trips.length = 0;
     link.newest = { number: n, sent: at % WRAP, at: now };
     if (echoed === null) return;

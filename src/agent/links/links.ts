@@ -9,7 +9,7 @@
  */
 import { errorMessage } from "../../base/errors.ts";
 import type { LogEvent } from "../../protocol/messages.ts";
-import type { Config, NodeConfig } from "../../config/types.ts";
+import type { Config, LinkConfig, NodeConfig } from "../../config/types.ts";
 import { isExchange } from "../../wire/exchange.ts";
 import type { Carrier, CarrierEvents, Reply } from "./carrier.ts";
 import { openSerial } from "./serial_link.ts";
@@ -25,7 +25,7 @@ export interface LinkEvents {
   /** A datagram of the event exchange arrived. It is no sign of life for the cluster core. */
   exchangeReceived?(datagram: Uint8Array): void;
   /** Reports that a link was opened (`error` is null) or is unusable. Called only on changes. */
-  state(link: number, error: string | null): void;
+  state(link: number, error: string | null, node: NodeConfig): void;
 }
 
 /**
@@ -45,26 +45,28 @@ export function linkNote(
     : ["warning", "link-unbound", `${what} is unusable: ${error}. Retrying`];
 }
 
+/** One local end of a link. It stays open if a push only changes its position in the list. */
+interface OwnLink {
+  readonly config: LinkConfig;
+  carrier: Carrier | null;
+  /** Null while the link is open, and undefined until the first attempt has ended. */
+  error?: string | null;
+  timer?: ReturnType<typeof setTimeout>;
+}
+
 /** All heartbeat links of this node. */
 export class Links {
-  readonly #self: NodeConfig;
-  readonly #silence: number;
-  #peers: readonly NodeConfig[];
+  #self: NodeConfig;
+  #silence = 0;
+  #peers: readonly NodeConfig[] = [];
   readonly #events: LinkEvents;
-  readonly #carriers: (Carrier | null)[];
-  readonly #errors: (string | null | undefined)[];
-  readonly #timers = new Set<ReturnType<typeof setTimeout>>();
-  #closed = false;
+  #own: readonly OwnLink[] = [];
 
   /** Opens every link of `node`. */
   constructor(config: Config, node: NodeConfig, events: LinkEvents) {
     this.#self = node;
-    this.#silence = SILENT_BEATS * config.cluster.keepalive;
-    this.#peers = config.nodes.filter((peer) => peer.name !== node.name);
     this.#events = events;
-    this.#carriers = node.links.map(() => null);
-    this.#errors = node.links.map(() => undefined);
-    for (let link = 0; link < node.links.length; link++) this.#open(link);
+    this.follow(config);
   }
 
   /**
@@ -75,9 +77,9 @@ export class Links {
     for (const peer of this.#peers) {
       if (to !== "*" && to !== peer.name) continue;
       const datagram = datagramFor(peer.name);
-      const shared = Math.min(peer.links.length, this.#carriers.length);
+      const shared = Math.min(peer.links.length, this.#own.length);
       for (let link = 0; link < shared; link++) {
-        if (this.bound(link)) this.#carriers[link]!.send(peer.links[link]!, datagram);
+        if (this.bound(link)) this.#own[link]!.carrier!.send(peer.links[link]!, datagram);
       }
     }
   }
@@ -85,74 +87,86 @@ export class Links {
   /** Sends a datagram of the event exchange. Serial links are too slow to carry it as well. */
   sendExchange(to: string, datagram: Uint8Array): void {
     this.#peers.find(({ name }) => name === to)?.links.forEach((address, link) => {
-      if (!("device" in address) && this.bound(link)) this.#carriers[link]!.send(address, datagram);
+      if (!("device" in address) && this.bound(link)) {
+        this.#own[link]!.carrier!.send(address, datagram);
+      }
     });
   }
 
-  /** Updates the list of peers. The local links are not changed. */
-  follow(nodes: readonly NodeConfig[]): void {
+  /** Applies a configuration: updates the peers, closes removed links and opens new ones. */
+  follow({ cluster, nodes }: Config): void {
+    this.#self = nodes.find(({ name }) => name === this.#self.name) ?? this.#self;
+    this.#silence = SILENT_BEATS * cluster.keepalive;
     this.#peers = nodes.filter((peer) => peer.name !== this.#self.name);
+    this.#use(this.#self.links);
   }
 
   /** Whether a link is open now. */
   bound(link: number): boolean {
-    return this.#errors[link] === null;
+    return this.#own[link]?.error === null;
   }
 
   /** Whether long datagrams from the node `from` arrive only as fragments on this link. */
   isNarrow(from: string, link: number): boolean {
     const to = this.#peers.find(({ name }) => name === from)?.links[link];
-    return to !== undefined && this.#carriers[link]?.isNarrow(to) === true;
+    return to !== undefined && this.#own[link]?.carrier?.isNarrow(to) === true;
   }
 
   /** Closes every link; nothing is received afterwards. */
   close(): void {
-    this.#closed = true;
-    for (const timer of this.#timers) clearTimeout(timer);
-    for (const carrier of this.#carriers) carrier?.close();
-    this.#carriers.fill(null);
+    this.#use([]);
   }
 
-  #open(link: number): void {
+  #use(configs: readonly LinkConfig[]): void {
+    const before = this.#own;
+    this.#own = configs.map((config) =>
+      before.find((old) => JSON.stringify(old.config) === JSON.stringify(config)) ??
+        { config, carrier: null }
+    );
+    for (const link of before.filter((old) => !this.#own.includes(old))) {
+      clearTimeout(link.timer);
+      link.carrier?.close();
+    }
+    for (const link of this.#own) if (!before.includes(link)) this.#open(link);
+  }
+
+  #open(link: OwnLink): void {
     let carrier: Carrier | null = null;
-    const current = () => !this.#closed && this.#carriers[link] === carrier;
+    const current = () => this.#own.includes(link) && link.carrier === carrier;
     const events: CarrierEvents = {
       received: (datagram, reply) => {
         if (!current()) return;
         if (isExchange(datagram)) this.#events.exchangeReceived?.(datagram);
-        else this.#events.received(link, datagram, reply);
+        else this.#events.received(this.#own.indexOf(link), datagram, reply);
       },
       opened: () => {
         if (current()) this.#report(link, null);
       },
       failed: (error) => {
         if (!current()) return;
-        this.#carriers[link] = null;
+        link.carrier = null;
         carrier?.close();
         this.#lost(link, error);
       },
     };
-    const own = this.#self.links[link]!;
+    const { config } = link;
     try {
-      carrier = "device" in own ? openSerial(own, events) : openUdp(own, this.#silence, events);
-      this.#carriers[link] = carrier;
+      link.carrier = carrier = "device" in config
+        ? openSerial(config, events)
+        : openUdp(config, () => this.#silence, events);
     } catch (error) {
       this.#lost(link, errorMessage(error));
     }
   }
 
-  #lost(link: number, error: string): void {
+  #lost(link: OwnLink, error: string): void {
     this.#report(link, error);
-    const timer = setTimeout(() => {
-      this.#timers.delete(timer);
-      this.#open(link);
-    }, REOPEN_INTERVAL);
-    this.#timers.add(timer);
+    link.timer = setTimeout(() => this.#open(link), REOPEN_INTERVAL);
   }
 
-  #report(link: number, error: string | null): void {
-    if (this.#errors[link] === error) return;
-    this.#errors[link] = error;
-    this.#events.state(link, error);
+  #report(link: OwnLink, error: string | null): void {
+    if (link.error === error) return;
+    link.error = error;
+    this.#events.state(this.#own.indexOf(link), error, this.#self);
   }
 }

@@ -125,6 +125,7 @@ export class Reception {
     const peer = membership.peers.get(frame.node);
     if (peer?.incarnation !== frame.incarnation) return;
     const own = config.nodes.find(({ name }) => name === this.#node)?.links.length ?? 0;
+    this.#meter.deadtime = this.#state.timing.deadtime;
     this.#meter.hear(frame, link, Math.min(own, peer.links.length), now);
     if (frame.seq >= peer.heartbeatSeq) this.#notices.hear(frame);
   }

@@ -9,7 +9,7 @@ import type { Carrier, CarrierEvents } from "./carrier.ts";
 import { Fragmenter, isFragment } from "./fragmentation.ts";
 
 /** Binds `own`, and reports the result. See {@linkcode Fragmenter} for `silence`. */
-export function openUdp(own: UdpLinkConfig, silence: number, events: CarrierEvents): Carrier {
+export function openUdp(own: UdpLinkConfig, silence: () => number, events: CarrierEvents): Carrier {
   /** The fragmentation state by peer address. A peer sends from the address on which it listens. */
   const paths = new Map<string, Fragmenter>();
   const sockaddrs = new WeakMap<object, Uint8Array<ArrayBuffer>>();
@@ -36,7 +36,8 @@ export function openUdp(own: UdpLinkConfig, silence: number, events: CarrierEven
       if (isExchange(datagram)) return send(datagram, to);
       const now = monotonicMs();
       const place = addressKey(to.host, to.port);
-      const path = paths.get(place) ?? new Fragmenter(silence, now);
+      const path = paths.get(place) ?? new Fragmenter(silence(), now);
+      path.silence = silence();
       paths.set(place, path);
       for (const one of path.split(datagram, now)) send(one, to);
     },

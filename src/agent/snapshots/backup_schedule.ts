@@ -103,7 +103,7 @@ export class BackupSchedule {
   close(): void {
     clearInterval(this.#timer);
     this.#isClosed = true;
-    this.#attempt.abort("the agent is stopping");
+    this.#attempt.abort("its schedule has ended");
   }
 
   /** Kills a running backup, which is not a failure, and pauses the schedule. */

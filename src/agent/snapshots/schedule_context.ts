@@ -17,8 +17,16 @@ export class ScheduleContext {
 
   constructor(config: Config) {
     this.config = config;
+    this.follow(config);
+  }
+
+  /** Applies a new configuration. */
+  follow(config: Config): void {
+    this.config = config;
     for (const { name, snapshots } of config.volumes) {
-      if (snapshots) this.#ages.set(name, openAges(config.paths.state, name, "write"));
+      if (snapshots && !this.#ages.has(name)) {
+        this.#ages.set(name, openAges(config.paths.state, name, "write"));
+      }
     }
   }
 

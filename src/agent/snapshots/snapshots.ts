@@ -31,6 +31,7 @@ import { KeyWatch } from "./key_watch.ts";
 import { RestoreSchedule } from "./restore_schedule.ts";
 import { ScheduleContext } from "./schedule_context.ts";
 import { runningTimeout } from "../../os/process/running_time.ts";
+import type { BackupSettings, OffsiteSettings } from "../../config/backup_types.ts";
 
 /** Milliseconds between two checks of a schedule, and until a lost snapshot is taken again. */
 const SCHEDULE_INTERVAL = 10_000;
@@ -41,13 +42,21 @@ export function timeName(): string {
   return new Date().toISOString().replace(/[-:]|\.\d+/g, "");
 }
 
+/** The periodic work for one table of a volume. */
+interface Tasks {
+  readonly volume: string;
+  readonly timer?: ReturnType<typeof setInterval>;
+  readonly copies?: BackupSchedule;
+  readonly tests?: RestoreSchedule;
+  readonly watches?: readonly (CopyWatch | KeyWatch)[];
+}
+
 /** The snapshots of all volumes that have a store on this node. */
 export class Snapshots {
   /** What the schedules know about the cluster. */
   readonly context: ScheduleContext;
-  readonly #copies: BackupSchedule[] = [];
-  readonly #tests = new Map<string, RestoreSchedule>();
-  readonly #watches: (CopyWatch | KeyWatch)[] = [];
+  /** The key contains the volume and the settings, so that a push leaves unchanged tasks running. */
+  readonly #tasks = new Map<string, Tasks>();
   readonly #config: Config;
   readonly #node: string;
   readonly #volumes: SnapshotVolumes;
@@ -56,7 +65,8 @@ export class Snapshots {
   readonly #busy = new Map<string, Promise<unknown>>();
   readonly #attempts = new Map<string, number>();
   readonly #setAttempts = new Map<string, number>();
-  readonly #timers: ReturnType<typeof setInterval>[] = [];
+  /** The volumes that have a store. Former ones keep their settings, for hooks that are still due. */
+  #stored: readonly string[] = [];
 
   constructor(
     { config, node }: { readonly config: Config; readonly node: string },
@@ -68,29 +78,30 @@ export class Snapshots {
     this.#node = node;
     this.#volumes = volumes;
     this.#note = note;
-    for (const { name, replicas, snapshots, backup, offsite, shared } of config.volumes) {
-      if (snapshots === undefined || !replicas.some((replica) => replica.node === node)) continue;
+    this.follow(config);
+  }
+
+  /** Applies a configuration. A running copy is ended only if its own settings have changed. */
+  follow(config: Config): void {
+    this.context.follow(config);
+    const own = config.volumes.filter(({ snapshots, replicas }) =>
+      snapshots && replicas.some(({ node }) => node === this.#node)
+    );
+    this.#stored = own.map(({ name }) => name);
+    const wanted = new Map<string, () => Tasks>();
+    for (const { name, snapshots, backup, offsite, shared } of own) {
+      if (!this.#settings.has(name)) void thawLeftover(this.#marker(name));
       // The file system of a shared volume may be mounted on other nodes, so it cannot be frozen.
-      this.#settings.set(name, shared ? { ...snapshots, freeze: false } : snapshots);
-      void thawLeftover(this.#marker(name));
-      if (backup?.every !== undefined) {
-        this.#scheduleCopies(name, {
-          ...backup,
-          kind: "backup",
-          every: backup.every,
-          warnAfter: 2 * backup.every,
-        });
-      }
-      if (backup) this.#tests.set(name, new RestoreSchedule(this.#partsOf(name), backup.test));
-      if (offsite !== undefined) this.#scheduleCopies(name, { ...offsite, kind: "offsite" });
-      if (backup?.keyFile) this.#watches.push(new KeyWatch(this.#partsOf(name), backup.keyFile));
-      if (backup) this.#watchCopies(name, "backup", backup.every !== undefined);
-      if (offsite) this.#watchCopies(name, "offsite", true);
-      const { every, keep } = snapshots;
-      if (every === undefined) continue;
-      const interval = Math.min(every / 4, SCHEDULE_INTERVAL);
-      this.#timers.push(setInterval(() => this.#followSchedule(name, every, keep), interval));
+      this.#settings.set(name, shared ? { ...snapshots!, freeze: false } : snapshots!);
+      const { every, keep } = snapshots!;
+      const want = (settings: object, begin: () => Tasks) =>
+        wanted.set(JSON.stringify([name, settings]), begin);
+      if (backup) want({ backup }, () => this.#backupTasks(name, backup));
+      if (offsite) want({ offsite }, () => this.#offsiteTasks(name, offsite));
+      if (every) want({ every, keep }, () => this.#snapshotTasks(name, every, keep));
     }
+    for (const key of this.#tasks.keys()) if (!wanted.has(key)) this.#endTasks(key);
+    for (const [key, begin] of wanted) if (!this.#tasks.has(key)) this.#tasks.set(key, begin());
   }
 
   /** Whether hooks or a freeze are in progress, which a restart would interrupt. */
@@ -146,15 +157,14 @@ export class Snapshots {
 
   /** The state of those scheduled copies of a volume for which this node is responsible. */
   copiesOf(volume: string): CopiesStatus {
-    const restoreTest = this.#tests.get(volume)?.status;
+    const tasks = [...this.#tasks.values()].filter((each) => each.volume === volume);
+    const restoreTest = tasks.find(({ tests }) => tests)?.tests?.status;
     const copies = Object.fromEntries(
       this.#copies.filter(({ parts }) => parts.volume === volume).flatMap(({ parts, status }) =>
         status ? [[parts.kind, status]] : []
       ),
     );
-    const copyProblems = this.#watches.flatMap((each) =>
-      each.volume === volume ? each.problems : []
-    );
+    const copyProblems = tasks.flatMap(({ watches = [] }) => watches).flatMap((it) => it.problems);
     return {
       ...copies,
       ...(restoreTest && { restoreTest }),
@@ -164,9 +174,40 @@ export class Snapshots {
 
   /** Ends the schedules. */
   close(): void {
-    for (const timer of this.#timers) clearInterval(timer);
-    for (const schedule of [...this.#copies, ...this.#tests.values()]) schedule.close();
-    for (const watch of this.#watches) watch.close();
+    for (const key of this.#tasks.keys()) this.#endTasks(key);
+  }
+
+  get #copies(): BackupSchedule[] {
+    return [...this.#tasks.values()].flatMap(({ copies }) => copies ?? []);
+  }
+
+  #endTasks(key: string): void {
+    const { timer, copies, tests, watches = [] } = this.#tasks.get(key)!;
+    this.#tasks.delete(key);
+    clearInterval(timer);
+    for (const each of [copies, tests, ...watches]) each?.close();
+  }
+
+  #snapshotTasks(volume: string, every: number, keep: number): Tasks {
+    const interval = Math.min(every / 4, SCHEDULE_INTERVAL);
+    return {
+      volume,
+      timer: setInterval(() => this.#followSchedule(volume, every, keep), interval),
+    };
+  }
+
+  #backupTasks(volume: string, backup: BackupSettings): Tasks {
+    const [{ every, test, keyFile }, parts] = [backup, this.#partsOf(volume)];
+    const copies = every &&
+      this.#scheduleCopies(volume, { ...backup, kind: "backup", every, warnAfter: 2 * every });
+    const keys = keyFile ? [new KeyWatch(parts, keyFile)] : [];
+    const watches = [...keys, this.#watchCopies(volume, "backup", every !== undefined)];
+    return { volume, ...(copies && { copies }), tests: new RestoreSchedule(parts, test), watches };
+  }
+
+  #offsiteTasks(volume: string, offsite: OffsiteSettings): Tasks {
+    const copies = this.#scheduleCopies(volume, { ...offsite, kind: "offsite" });
+    return { volume, copies, watches: [this.#watchCopies(volume, "offsite", true)] };
   }
 
   #cancelParts(): CancelParts {
@@ -178,18 +219,18 @@ export class Snapshots {
     };
   }
 
-  #scheduleCopies(volume: string, timing: Timing): void {
+  #scheduleCopies(volume: string, timing: Timing): BackupSchedule {
     const isSetRunning = () =>
       this.#copies.some(({ parts, isRunning }) =>
         isRunning && parts.kind === timing.kind &&
         scheduledSet(this.context.config, volume, timing.kind).includes(parts.volume)
       );
-    this.#copies.push(new BackupSchedule({ ...this.#partsOf(volume), ...timing, isSetRunning }));
+    return new BackupSchedule({ ...this.#partsOf(volume), ...timing, isSetRunning });
   }
 
-  #watchCopies(volume: string, kind: Timing["kind"], isScheduled: boolean): void {
+  #watchCopies(volume: string, kind: Timing["kind"], isScheduled: boolean): CopyWatch {
     const reportOf = (name: string) => this.#volumes.report(name);
-    this.#watches.push(new CopyWatch({ ...this.#partsOf(volume), kind, isScheduled, reportOf }));
+    return new CopyWatch({ ...this.#partsOf(volume), kind, isScheduled, reportOf });
   }
 
   #partsOf(volume: string): Omit<ScheduleParts, keyof Timing> {
@@ -283,7 +324,7 @@ export class Snapshots {
   }
 
   #againstMembers(members: readonly string[]): string | null {
-    const lacking = members.find((volume) => !this.#settings.has(volume));
+    const lacking = members.find((volume) => !this.#stored.includes(volume));
     if (lacking) return `the agent on ${this.#node} has no snapshot store for volume ${lacking}`;
     const group = groupVolumes(this.context.config, members[0]!).map(({ name }) => name);
     if (members.every((volume) => group.includes(volume))) return null;

@@ -4,7 +4,7 @@ import type { RelayCommand, RelayStatus } from "../../attachment/relay_types.ts"
 import { tryRemove } from "../../os/best_effort.ts";
 import type { VolumeEvents, VolumesInit } from "./volume_ports.ts";
 import type { KernelDevice } from "./kernel_device.ts";
-import type { VolumeConfig } from "../../config/types.ts";
+import type { ClusterConfig, VolumeConfig } from "../../config/types.ts";
 import { RelayWorker } from "../../dataplane/attachments/relay_worker.ts";
 import { type Assignment, FAULT_TEXTS } from "../../protocol/shared.ts";
 import type { IoSnapshot } from "../../dataplane/memory/io_stats.ts";
@@ -12,9 +12,10 @@ import type { VolumeControl } from "../../resource/kind.ts";
 import { orAborted } from "../../resource/kinds/volume.ts";
 import { addressesOf, keysCommand, LOOPBACK } from "../../dataplane/control/handle.ts";
 import { primaryGroupName } from "../../config/constraints/shared.ts";
-import { grantAccess } from "./export_access.ts";
+import { changesAccess, grantAccess, renewAccess } from "./export_access.ts";
 import { noteAbout } from "../../attachment/types.ts";
 import type { ManagedVolume } from "./managed.ts";
+import type { NbdExport } from "../../nbd/mod.ts";
 
 /** What an attachment needs from the agent. */
 export interface AttachmentParts extends VolumesInit {
@@ -26,7 +27,7 @@ export interface AttachmentParts extends VolumesInit {
 
 /** Controls the Worker of the relay and the kernel's device. */
 export class Attachment {
-  readonly device: KernelDevice | null;
+  device: KernelDevice | null;
   status: RelayStatus | null = null;
   /** The export and the device belong to the attachment, from `inherit` or `open` until `close`. */
   isInUse = false;
@@ -34,6 +35,8 @@ export class Attachment {
   /** Stores the continuity that the clients have seen, for a restarted agent that adopts them. */
   readonly #file: string;
   #volume: VolumeConfig;
+  #cluster: ClusterConfig;
+  #served: NbdExport | null = null;
   #worker: RelayWorker | null;
   #assignment: Assignment | null = null;
   #lease = { epoch: 0, until: 0 };
@@ -44,6 +47,7 @@ export class Attachment {
   constructor(volume: VolumeConfig, parts: AttachmentParts) {
     this.#volume = volume;
     this.#parts = parts;
+    this.#cluster = parts.config.cluster;
     this.device = parts.device;
     this.#file = `${parts.config.paths.runtime}/${volume.name}.continuity`;
     this.#worker = this.#startWorker();
@@ -85,9 +89,25 @@ export class Attachment {
   }
 
   /** The replicas' addresses or the cluster's keys may have changed. */
-  follow(volume = this.#volume): void {
-    this.#volume = { ...this.#volume, replicas: volume.replicas };
+  follow(): void {
     this.#direct(true);
+  }
+
+  /** Applies a new configuration. */
+  tune(cluster: ClusterConfig, volume: VolumeConfig, device: KernelDevice | null): void {
+    const [isNew, before] = [device !== this.device, this.#volume.export];
+    [this.#cluster, this.#volume, this.device] = [cluster, volume, device];
+    this.#worker?.tune(cluster, volume, this.#parts.node);
+    if (isNew && this.#worker && this.#served) device?.serving(this.#worker, this.#served);
+    if (this.#served && changesAccess(before, volume.export)) this.#renewAccess();
+    this.follow();
+  }
+
+  #renewAccess(): void {
+    const [{ events, node }, { name: volume, export: exported }] = [this.#parts, this.#volume];
+    renewAccess(exported).catch(({ message }) =>
+      events.note(noteAbout({ volume, node }, "error", "export-listen", message))
+    );
   }
 
   /** Sets the lease of the group that uses the volume. */
@@ -102,8 +122,9 @@ export class Attachment {
   }
 
   #startWorker(): RelayWorker {
-    const { config, node } = this.#parts;
-    return new RelayWorker(config.cluster, this.#volume, node, (message) => this.#hear(message));
+    const { node } = this.#parts;
+    this.#served = null;
+    return new RelayWorker(this.#cluster, this.#volume, node, (message) => this.#hear(message));
   }
 
   #revive(): void {
@@ -149,7 +170,7 @@ export class Attachment {
     const continuity = await this.#ask({ type: "open", id, epoch, continuity: this.#inherited });
     if (id === this.#orders) await Deno.writeTextFile(this.#file, continuity, { mode: 0o600 });
     if (id !== this.#orders) throw new Error(`volume ${name} was detached in the meantime`);
-    await this.device?.attach();
+    if (this.#volume.device !== undefined) await this.device?.attach();
     await grantAccess(exported);
   }
 
@@ -185,6 +206,8 @@ export class Attachment {
       case "status":
         return void (this.status = message.status);
       case "serving":
+        if (this.#served && message.export && this.#volume.export.access) this.#renewAccess();
+        this.#served = message.export;
         return this.device?.serving(this.#worker!, message.export);
       case "note":
         return this.#parts.events.note(message.note);

@@ -37,18 +37,26 @@ export class Attachments {
     return this.of(volume)!.control(() => 0);
   }
 
-  /** Applies a configuration, which may have new groups or new addresses of replicas. */
-  follow({ volumes, groups }: Config): void {
-    const [init, events] = [this.#init, this.#events];
-    for (const volume of volumes.filter(({ shared }) => shared)) {
+  /** Applies a configuration. A group that no longer uses a volume must have stopped. */
+  follow(config: Config): void {
+    const [init, events] = [{ ...this.#init, config }, this.#events];
+    const userOf = (volume: string) =>
+      usersOf(config.groups, volume).find(({ candidates }) => candidates.includes(init.node))?.name;
+    for (const [name, { group, attachment }] of this.#own) {
+      if (userOf(name) === group) continue;
+      this.#own.delete(name);
+      if (!this.#replicas.has(name)) void attachment.device?.close();
+      void attachment.end();
+    }
+    for (const volume of config.volumes.filter(({ shared }) => shared)) {
       const { name } = volume;
-      const user = usersOf(groups, name).find(({ candidates }) => candidates.includes(init.node));
-      this.of(name)?.follow(volume);
-      if (user === undefined || this.#own.has(name)) continue;
-      const replica = this.#replicas.get(name);
-      const device = replica?.device ?? createDevice(init, volume, (note) => events.note(note));
-      const attachment = new Attachment(volume, { ...init, device, events, replica });
-      this.#own.set(name, { group: user.name, attachment });
+      const [group, replica, existing] = [userOf(name), this.#replicas.get(name), this.of(name)];
+      if (group === undefined) continue;
+      const device = replica?.device ??
+        createDevice(init, volume, (note) => events.note(note), existing?.device);
+      existing?.tune(config.cluster, volume, device);
+      const attachment = existing ?? new Attachment(volume, { ...init, device, events, replica });
+      this.#own.set(name, { group, attachment });
     }
   }
 

@@ -9,6 +9,24 @@ export async function grantAccess({ path, access }: ExportConfig): Promise<void>
   setSocketAccess(path, ...await idsOf(access), access.mode);
 }
 
+/** Whether the owner, group or mode of a socket changes while its path stays the same. */
+export function changesAccess(before: ExportConfig, after: ExportConfig): boolean {
+  return before.path === after.path &&
+    JSON.stringify(before.access) !== JSON.stringify(after.access);
+}
+
+/** Applies a changed owner, group or mode to a socket that exists. Omitted ones are reset. */
+export function renewAccess(exported: ExportConfig): Promise<void> {
+  if (exported.tcp !== undefined) return Promise.resolve();
+  const access = {
+    owner: `${Deno.uid()}`,
+    group: `${Deno.gid()}`,
+    mode: 0o600,
+    ...exported.access,
+  };
+  return grantAccess({ ...exported, access });
+}
+
 /** Lists the export owners and groups that this machine does not know, each with its fix. */
 export async function unknownOwners(volumes: readonly VolumeConfig[]): Promise<string[]> {
   const unknown: string[] = [];

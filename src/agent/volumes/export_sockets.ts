@@ -22,7 +22,7 @@ const RETRY = 2000;
 interface SharedSocket {
   readonly config: ExportConfig;
   /** The volumes in configuration order, which is the order in which clients see them listed. */
-  readonly volumes: readonly string[];
+  volumes: readonly string[];
   readonly serving: Map<string, { readonly entry: NbdExport; readonly worker: VolumeWorker }>;
   /**
    * The listening socket, or null if no volume is being served or the socket could not be opened.
@@ -42,17 +42,26 @@ export class ExportSockets {
     note: (level: LogEvent["level"], rule: Rule, text: string) => void,
   ) {
     this.#note = note;
-    const byAddress = Map.groupBy(volumes, (volume) => volume.export.address);
-    for (const sharing of byAddress.values()) {
+    this.follow(volumes);
+  }
+
+  /** Applies a configuration. A Worker that joins a socket reports that with `serving`. */
+  follow(volumes: readonly VolumeConfig[]): void {
+    const before = new Map(this.#sockets.values().map((it) => [it.config.address, it]));
+    this.#sockets.clear();
+    for (const [address, sharing] of Map.groupBy(volumes, (volume) => volume.export.address)) {
       if (sharing.length < 2) continue;
-      const socket: SharedSocket = {
-        config: sharing[0]!.export,
-        volumes: sharing.map((volume) => volume.name),
-        serving: new Map(),
-        fd: null,
-        timer: undefined,
-      };
+      const socket: SharedSocket = before.get(address) ??
+        { config: sharing[0]!.export, volumes: [], serving: new Map(), fd: null, timer: undefined };
+      socket.volumes = sharing.map((volume) => volume.name);
       for (const name of socket.volumes) this.#sockets.set(name, socket);
+    }
+    for (const socket of before.values()) {
+      for (const name of socket.serving.keys()) {
+        if (this.#sockets.get(name) !== socket) socket.serving.delete(name);
+      }
+      if (socket.serving.size === 0) this.#shut(socket);
+      else this.#announce(socket);
     }
   }
 

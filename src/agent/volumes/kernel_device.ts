@@ -48,7 +48,7 @@ const RESEND = { ordinary: 2_000, restart: 250 } as const;
 
 /** The `/dev/nbdN` device of one volume. It is attached while this node serves the volume. */
 export class KernelDevice {
-  readonly #settings: KernelDeviceSettings;
+  settings: KernelDeviceSettings;
   readonly #note: (level: LogEvent["level"], rule: Rule, text: string) => void;
   readonly #owners: DeviceOwner;
   /** The index of the most recently used device, or -1 if there has been none. */
@@ -87,7 +87,7 @@ export class KernelDevice {
     settings: KernelDeviceSettings,
     note: (level: LogEvent["level"], rule: Rule, text: string) => void,
   ) {
-    this.#settings = settings;
+    this.settings = settings;
     this.#note = note;
     this.#owners = new DeviceOwner(settings);
   }
@@ -130,7 +130,7 @@ export class KernelDevice {
   /** Adopts the device that the previous agent process left, to which the symbolic link points. */
   inherit(): void {
     try {
-      this.#index = indexOf(Deno.readLinkSync(this.#settings.link));
+      this.#index = indexOf(Deno.readLinkSync(this.settings.link));
     } catch {
       this.#index = this.#owners.own()[0] ?? -1;
     }
@@ -238,7 +238,7 @@ export class KernelDevice {
     if (this.#owner() !== "us") this.#close();
     else if (this.#inherited) await this.#reconnect();
     this.#inherited = false;
-    const spared = this.#settings.reserved.map(indexOf);
+    const spared = this.settings.reserved.map(indexOf);
     while (this.#socket < 0) {
       await this.#choose(spared);
       try {
@@ -266,7 +266,7 @@ export class KernelDevice {
   }
 
   async #choose(spared: readonly number[]): Promise<void> {
-    const { device } = this.#settings;
+    const { device } = this.settings;
     this.#index = device === "auto" ? this.#owners.free(spared) : indexOf(device);
     const owner = this.#owner();
     // A previous agent process left this device, and its last user may have just closed it.
@@ -285,9 +285,9 @@ export class KernelDevice {
         fd,
         size: entry.size,
         // Keep the backing disk's sector size, because partition tables count in sectors.
-        blockSize: this.#settings.shared ? SECTOR : Math.max(SECTOR, worker.ready?.sector ?? 1),
+        blockSize: this.settings.shared ? SECTOR : Math.max(SECTOR, worker.ready?.sector ?? 1),
         flags: transmissionFlags(entry, HeaderStyle.Simple, []),
-        reconnect: Math.ceil(this.#settings.reconnect / 1000),
+        reconnect: Math.ceil(this.settings.reconnect / 1000),
       })
     );
     this.#owners.remember(this.#index);
@@ -314,7 +314,7 @@ export class KernelDevice {
 
   /** Gives one end of a new connection to the kernel, and the other to the Worker. */
   async #handOver(take: (fd: number) => Promise<void>): Promise<void> {
-    const { volume } = this.#settings;
+    const { volume } = this.settings;
     const [kernel, server] = socketPair();
     try {
       for (const fd of [kernel, server]) setSendBuffer(fd, SEND_BYTES);
@@ -405,7 +405,7 @@ export class KernelDevice {
    */
   #updateLink(): void {
     const { path } = this;
-    const { link } = this.#settings;
+    const { link } = this.settings;
     clearInterval(this.#timer);
     try {
       Deno.removeSync(link);

@@ -7,11 +7,16 @@ import { KernelDevice } from "./kernel_device.ts";
 import type { VolumesInit } from "./volume_ports.ts";
 import type { LogEvent } from "../../protocol/messages.ts";
 import { deviceSettings } from "./device_settings.ts";
+import type { NbdExport } from "../../nbd/mod.ts";
 
 /** A volume with its data plane, which is null while the disk is not open. */
 export interface ManagedVolume {
   config: VolumeConfig;
-  readonly device: KernelDevice | null;
+  device: KernelDevice | null;
+  /** The export, while the Worker serves it. */
+  served: NbdExport | null;
+  /** The volume is no longer configured, so its Worker is not started again. */
+  isRemoved: boolean;
   /** The replica itself serves the export and the device. A shared one does so only while stopped. */
   isDirect: boolean;
   worker: VolumeWorker | null;
@@ -43,6 +48,8 @@ export function createManagedVolume(
     config,
     device,
     isDirect: config.shared === undefined,
+    served: null,
+    isRemoved: false,
     worker: null,
     report: null,
     failure: null,
@@ -54,14 +61,22 @@ export function createManagedVolume(
   };
 }
 
-/** The kernel's device for a volume, or null if the configuration gives it none. */
+/**
+ * The kernel's device for a volume, or null if it has never had one. An `existing` device is kept,
+ * because it may still be in use, and gets the new settings for its next connection.
+ */
 export function createDevice(
   { config, node }: VolumesInit,
   volume: VolumeConfig,
   note: (note: LogEvent) => void,
+  existing: KernelDevice | null = null,
 ): KernelDevice | null {
   const { name } = volume;
   const settings = deviceSettings(config, node, volume);
+  if (existing !== null) {
+    existing.settings = settings ?? existing.settings;
+    return existing;
+  }
   return settings && new KernelDevice(settings, (level, rule, text) => {
     note({ level, rule, node, text: aboutVolume(name, text), known: { volume: name } });
   });

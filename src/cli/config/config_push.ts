@@ -11,7 +11,7 @@ import { option } from "@optique/core/primitives";
 import { path } from "@optique/run/valueparser";
 import type { ChangeSubject, GroupChange } from "../../config/changes/change.ts";
 import { parseChange } from "../../config/changes/change_text.ts";
-import { restartKind, restartsItself } from "../../config/changes/self_restart.ts";
+import { restartKind } from "../../config/changes/restart_kind.ts";
 import type { Config } from "../../config/types.ts";
 import type { ConfigStatus, StatusDocument } from "../../status/types.ts";
 import { restartSequence } from "../../status/health/config_problems.ts";
@@ -97,6 +97,7 @@ export async function runConfigPush(
     for (const change of before.groups) printLine(`  ${changeLine(change, status)}`);
     for (const line of checkNewMounts(config, before, status)) printLine(line);
   }
+  for (const line of creationLines(config, status)) printLine(line);
   if (copy) {
     checkPushable(before, config);
     const [lack] = await copyToNodes(config, options, immediatelyChangedGroups(before, status));
@@ -115,17 +116,10 @@ export async function runConfigPush(
       ? new CommandError(`${error.message}\n${COPIED}`)
       : error;
   });
-  const restart = before.restart.map(parseChange);
-  // The local agent may already be restarting, so it must not be queried again.
-  if (config.cluster.quorum === "majority" && restartsItself(restart)) {
-    for (const line of selfRestartLines(status, hash)) printLine(line);
-    return EXIT.done;
-  }
   const after = await askAgent(directory, "GET", "/v1/status") as StatusDocument;
-  // A change of the candidates requires a restart only on the nodes that it adds or removes.
-  const elsewhere = before.live.map(parseChange)
-    .filter(({ section, key }) => section === "groups" && key === "candidates");
-  for (const line of outcomeLines(after, hash, [...restart, ...elsewhere])) printLine(line);
+  // An agent that needs a restart, for example because it is older, applies all changes only then.
+  const changes = [...before.restart, ...before.live].map(parseChange);
+  for (const line of outcomeLines(after, hash, changes)) printLine(line);
   return EXIT.done;
 }
 
@@ -158,20 +152,19 @@ function immediatelyChangedGroups(
   );
 }
 
-/** Explains that the agents now restart in place automatically, and what can delay a restart. */
-export function selfRestartLines({ groups }: StatusDocument, hash: string): string[] {
-  return [
-    `Configuration ${
-      hash.slice(0, 12)
-    } is applied. The agents now restart in place automatically, ` +
-    'one at a time, and their groups keep running. Run "bascule status" to follow the progress',
-    ...groups.filter(({ owner, state }) => owner !== null && state === "stopped")
-      .map(({ name, owner }) =>
-        `The agent on ${owner} will not restart until you run "bascule start ${name}"`
-      ),
-    "An agent with external NBD clients does not restart automatically. " +
-    'Run "bascule restart --disconnect" on such a node',
-  ];
+/** Names the commands that create the new replicas and stores, which the push does not create. */
+export function creationLines({ volumes }: Config, status: StatusDocument): string[] {
+  return volumes.flatMap(({ name, replicas, snapshots }) => {
+    const known = status.volumes.find((each) => each.name === name);
+    const where = `on ${
+      replicas.map(({ node }) => node).join(" and ")
+    }, unless you have already done so`;
+    if (known === undefined) {
+      return `Volume ${name} is new. Run "bascule volume create ${name}" ${where}`;
+    }
+    if (!snapshots || known.store || known.disk === "Diskless") return [];
+    return `Volume ${name} gets snapshots. Run "bascule volume create ${name} --store" ${where}`;
+  });
 }
 
 /** Lists the differences between the running configuration and the file. */
@@ -198,13 +191,13 @@ export function changeLine(change: GroupChange, { groups, maintenance }: StatusD
     return `${group} is new: ${starts.join(", ")} will start ${when}`;
   }
   const { owner, state } = groups.find(({ name }) => name === group) ?? {};
-  if (!owner || state === "stopped" || state === "failed") {
-    return `${group} is not running and will use the new resources when it next starts`;
+  const isRemoved = change.keeps.length + change.restarts.length + starts.length === 0;
+  if (isRemoved && !owner) return `${group} is not running and will be removed`;
+  if (owner && change.leaves?.includes(owner)) {
+    return `${group}: ${owner} may no longer run the group, so it moves to another node`;
   }
-  if (
-    [...change.stops, ...change.restarts, ...starts].some((id) => /^(volume|attachment):/.test(id))
-  ) {
-    return `${group}: ${owner} stops the whole group, because the change affects a volume`;
+  if (!owner || !isRemoved && (state === "stopped" || state === "failed")) {
+    return `${group} is not running and will use the new resources when it next starts`;
   }
   const steps = (["keeps", "stops", "restarts", "starts"] as const)
     .filter((verb) => change[verb].length > 0).map((verb) => `${verb} ${change[verb].join(", ")}`);
@@ -222,7 +215,7 @@ function howToRestart({ quorum }: StatusDocument, changes: readonly ChangeSubjec
 
 /**
  * Describes the result of a push, and names the agents that must be restarted. `restart` lists the
- * differences that require the restart.
+ * differences that such an agent would apply.
  */
 export function outcomeLines(
   status: StatusDocument,

@@ -12,6 +12,8 @@ import { CommandError } from "../base/exit.ts";
 /** Every file system has nonzero data within this many bytes of the start of its device. */
 const BEGINNING = 1 << 20;
 
+type Content = "signature" | "zeroes" | "unknown";
+
 /**
  * The warnings about new mounts whose volumes may have no file system.
  *
@@ -29,7 +31,17 @@ export function checkNewMounts(
       if (mount.kind !== "mount" || !starts.includes(mount.id)) return [];
       const volume = config.volumes.find(({ name }) => name === mount.volume);
       if (volume === undefined) return [];
-      if (starts.includes(`volume:${volume.name}`)) return newVolumeLines(group, mount.id, volume);
+      if (starts.includes(`volume:${volume.name}`)) {
+        // Only the replica on the active node can become the source of a gained volume.
+        const source = owner === status.node ? localContent(volume, owner) : "unknown";
+        if (source === "zeroes" && state === "running" && restart.length === 0) {
+          throw new CommandError([
+            `the configuration was not applied: volume ${volume.name} has no file system on ${owner}, so ${mount.id} would fail`,
+            ...formatSteps(group, mount.id, volume.name),
+          ].join("\n"));
+        }
+        return source === "signature" ? [] : newVolumeLines(group, mount.id, volume);
+      }
       const content = contentOf(volume, status);
       if (content === "signature") return [];
       const format = `"bascule volume format ${volume.name}" on ${owner ?? "a data node"}`;
@@ -47,19 +59,22 @@ export function checkNewMounts(
   });
 }
 
-function newVolumeLines(group: string, mount: string, { name, replicas }: VolumeConfig): string[] {
-  const nodes = replicas.map(({ node }) => node).join(" and ");
+function newVolumeLines(group: string, mount: string, { name }: VolumeConfig): string[] {
   return [
     `WARNING: ${group} gains volume ${name} together with ${mount}. If ${name} has no file system yet,`,
-    `${group} will be DOWN ON EVERY NODE from the restart of the agents until you run`,
-    `"bascule volume format ${name}". To avoid this outage, follow these steps before you restart an agent:`,
-    `  1. In the configuration file, keep "volume:${name}" but remove ${mount} and any new resource that needs it.`,
+    `${group} will be DOWN ON EVERY NODE until you run "bascule volume format ${name}".`,
+    ...formatSteps(group, mount, name),
+  ];
+}
+
+function formatSteps(group: string, mount: string, name: string): string[] {
+  return [
+    `To format the volume while ${group} runs, follow these steps:`,
+    `  1. In the configuration file, make "volume:${name}" the last resource of ${group}, and remove ${mount}.`,
     `     Set device = "auto" under [volumes.${name}], unless it names a device.`,
     `  2. Copy the file to every node, and run "bascule config push".`,
-    `  3. Run "bascule volume create ${name}" on ${nodes}, unless you have already done so.`,
-    `  4. Run "systemctl restart bascule" on one node at a time, and last on the active node of ${group}.`,
-    `  5. Run "bascule volume format ${name}" on the node that now runs ${group}.`,
-    `  6. Create the mount point, add ${mount} again, copy the file to every node, and run "bascule config push".`,
+    `  3. Run "bascule volume format ${name}" on the node that runs ${group}.`,
+    `  4. Move "volume:${name}" to its place, add ${mount} again, and push the file in the same way.`,
   ];
 }
 
@@ -67,13 +82,14 @@ function newVolumeLines(group: string, mount: string, { name, replicas }: Volume
  * Classifies the start of a volume's data by reading the local backing disk, where it begins at
  * offset 0. The result is "unknown" unless the local replica is in sync.
  */
-function contentOf(
-  { name, size, replicas }: VolumeConfig,
-  { node, volumes }: StatusDocument,
-): "signature" | "zeroes" | "unknown" {
+function contentOf(volume: VolumeConfig, { node, volumes }: StatusDocument): Content {
+  const isInSync = volumes.find(({ name }) => name === volume.name)?.upToDate.includes(node);
+  return isInSync ? localContent(volume, node) : "unknown";
+}
+
+function localContent({ size, replicas }: VolumeConfig, node: string): Content {
   const disk = replicas.find((replica) => replica.node === node)?.disk;
-  const isInSync = volumes.find((each) => each.name === name)?.upToDate.includes(node);
-  if (disk === undefined || !isInSync) return "unknown";
+  if (disk === undefined) return "unknown";
   try {
     if (signaturesOf(disk, size).length > 0) return "signature";
     const beginning = readAt(disk, 0, BEGINNING);

@@ -60,6 +60,11 @@ export function driveSharedVolumes(
   }
 }
 
+/** Has all assignments and rosters sent again, because a new configuration may have new relays. */
+export function repeatSharing(state: ClusterState): void {
+  state.sharing.clear();
+}
+
 /** Handles a report of the node's relay. */
 export function handleAttachment(state: ClusterState, event: AttachmentEvent): void {
   const { node } = state.self;

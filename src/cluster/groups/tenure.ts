@@ -62,6 +62,11 @@ export function followRecord(state: ClusterState, group: Group): void {
   if (fresh) emitRecord(state, group, record);
 }
 
+/** Passes the last record to the volumes and resources that a new configuration has added. */
+export function repeatRecord(state: ClusterState, group: Group): void {
+  if (group.followedRecord !== null) emitRecord(state, group, group.followedRecord);
+}
+
 /** A volume that has moved to another group must not see its former group's records. */
 function emitRecord(state: ClusterState, group: Group, record: GroupRecord): void {
   const own = Object.entries(record.volumes)
@@ -117,6 +122,10 @@ function continueInNewEpoch(state: ClusterState, group: Group, record: GroupReco
  */
 export function startTaken(state: ClusterState, group: Group): void {
   if (group.pendingStopReason !== null) return;
+  // A take that had failed under the previous configuration may still have been chosen.
+  if (!group.config.candidates.includes(state.self.node)) {
+    return beginStop(state, group, `${state.self.node} may no longer run it`);
+  }
   const { stopped, bare } = knownGroup(state, group) ?? {};
   if (group.volumeSubset === null && (stopped || bare)) {
     if (!bare) return;

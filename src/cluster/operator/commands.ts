@@ -35,10 +35,17 @@ import { confirmOff, forceQuorum, promote } from "./forced.ts";
 import { hold } from "./hold.ts";
 import { confirmEndWithOwners } from "./maintenance.ts";
 import { move, unmove } from "./move.ts";
-import { clusterChange, ensureCurrent, explainWait, markRecorded } from "./progress.ts";
+import {
+  clusterChange,
+  ensureCurrent,
+  explainWait,
+  markRecorded,
+  stillWaiting,
+} from "./progress.ts";
 import { push } from "./push.ts";
 import { shutDown } from "./shutdown.ts";
 import { stopOrStart } from "./stop.ts";
+import { affectedGroups } from "../../config/constraints/group_transition.ts";
 
 /**
  * The minimum milliseconds that a command waits for a quorum, which is enough for an agent that has
@@ -92,7 +99,14 @@ export function handleCommand(state: ClusterState, id: number, command: Operator
 }
 
 /** Returns the groups that a command may stop or start, whose timeouts extend its deadline. */
-function movedBy({ groups }: ReadonlyState, command: OperatorCommand): ReadonlyGroup[] {
+function movedBy(
+  { groups, file, pushed }: ReadonlyState,
+  command: OperatorCommand,
+): ReadonlyGroup[] {
+  if (command.type === "push" && file !== null) {
+    const affected = affectedGroups(pushed, file.config);
+    return [...affected.keys()].map((name) => groups.get(name)!);
+  }
   const endsMaintenance = command.type === "maintenance" && !command.on && !command.force;
   if (command.type === "standby" || endsMaintenance) return [...groups.values()];
   if (!("group" in command) || command.type === "unmove" || command.type === "cleanup") return [];
@@ -130,8 +144,7 @@ function advance(state: ClusterState, pending: PendingCommand): boolean {
   if (state.now < pending.deadline && !trackLackOfQuorum(state, pending)) return false;
   const { votes, needed, expected } = countVotes(state);
   const error = votes >= needed && pending.waitsFor !== null
-    ? `the request has been recorded and is waiting for ${pending.waitsFor}. It will continue ` +
-      'automatically; run "bascule status" to follow it'
+    ? stillWaiting(pending.waitsFor)
     : votes < needed
     ? `no quorum (${votes} of ${expected} votes, ${needed} needed)` +
       (pending.proposed

@@ -41,3 +41,9 @@ export function markRecorded(pending: PendingCommand): void {
 export function explainWait(pending: PendingCommand, waitsFor: string | null): void {
   pending.waitsFor = waitsFor;
 }
+
+/** The answer to a command that has been recorded, but cannot finish yet. */
+export function stillWaiting(waitsFor: string): string {
+  return `the request has been recorded and is waiting for ${waitsFor}. It will continue ` +
+    'automatically; run "bascule status" to follow it';
+}

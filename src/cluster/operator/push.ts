@@ -1,12 +1,20 @@
 /** `config push`, which records the hash of a configuration. See `voters/config_push.ts`. */
-import { reservationAgainst } from "../groups/lease/conflicts.ts";
 import { type ClusterState, knownCluster } from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
 import { isRunByAll, lacksFile, pushRefusal, pushWaitsFor } from "../voters/config_push.ts";
-import { clusterChange, ensureCurrent, explainWait, markRecorded } from "./progress.ts";
+import {
+  clusterChange,
+  ensureCurrent,
+  explainWait,
+  markRecorded,
+  stillWaiting,
+} from "./progress.ts";
+import { isAlive } from "../state/peer_state.ts";
 
 /** The milliseconds within which an agent notices a configuration file that was just copied. */
 const COPY_TIMEOUT_MS = 3000;
+/** The milliseconds within which busy agents open their new replicas. */
+const OBSTACLE_TIMEOUT_MS = 10_000;
 
 /** Records the hash, and waits for as much of the change as needs no restart. */
 export function push(state: ClusterState, pending: PendingCommand, hash: string): Progress {
@@ -36,23 +44,25 @@ export function push(state: ClusterState, pending: PendingCommand, hash: string)
   }
   markRecorded(pending);
   if (state.pushed !== config) {
-    const reservation = reservationAgainst(state, config);
-    explainWait(
-      pending,
-      reservation &&
-        `${reservation.node} to apply it, because a resource is still part of group ` +
-          `${reservation.group} on that node`,
-    );
+    explainWait(pending, state.transition.waitsFor);
     // Do not wait for a change that requires a restart.
-    return state.file?.live ? "waiting" : { done: true };
+    if (!state.file?.live) return { done: true };
+    const { isUnderWay, waitsFor } = state.transition;
+    const isBlocked = !isUnderWay && waitsFor !== null &&
+      state.now - pending.at >= OBSTACLE_TIMEOUT_MS + state.timing.deadtime;
+    return isBlocked ? { done: true, error: stillWaiting(waitsFor) } : "waiting";
   }
   explainWait(pending, pushWaitsFor(state, record));
   if (pending.waitsFor !== null) {
-    // Do not keep waiting for a new node with a replica, which is usually set up after the push.
-    const comesLater = config.volumes.flatMap(({ replicas }) => replicas)
-      .some(({ node }) => !record.voters.some((voter) => voter.node === node));
+    // Do not keep waiting for a new node whose agent is usually started after the push.
+    const comesLater = state.membership.peers.values().some((peer) =>
+      !isAlive(peer) && !record.voters.some(({ node }) => node === peer.node)
+    );
     return comesLater && state.now - pending.at >= COPY_TIMEOUT_MS ? { done: true } : "waiting";
   }
+  const busy = state.membership.peers.values().find((it) => isAlive(it) && it.heartbeat?.applying);
+  explainWait(pending, busy ? `${busy.node} to apply it` : null);
+  if (busy) return "waiting";
   // Give the other agents time to poll their files, but do not wait for those that need a restart.
   return isRunByAll(state) || state.now - pending.at >= COPY_TIMEOUT_MS
     ? { done: true }

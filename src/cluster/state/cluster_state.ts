@@ -33,6 +33,8 @@ import type { Fencing, Pair } from "./pair_state.ts";
 import type { Membership } from "./peer_state.ts";
 import type { PowerState } from "./power_state.ts";
 import { createRegister, type Outcome, type Register } from "./register_state.ts";
+import type { TransitionState } from "./transition_state.ts";
+import { fencesForQuorum } from "./quorum_policy.ts";
 
 /** What the core needs to know at the start of an agent. */
 export interface ClusterInit {
@@ -179,6 +181,9 @@ export interface ClusterState {
   pushed: Config;
   /** The content of the configuration file, if it differs from the running configuration. */
   file: { readonly config: Config; readonly live: boolean } | null;
+  readonly transition: TransitionState;
+  /** The last epoch and ballot number of removed groups, which must not be used again. */
+  readonly removed: Map<string, { readonly epoch: number; readonly maxN: number }>;
   /** Hashes of the files that this node has run, the newest last, see `groups/conditions/missed_push.ts`. */
   ran: readonly string[];
   /** Groups that this node does not take, because it has missed a push that changed them. */
@@ -315,14 +320,21 @@ export function isRetired(state: ReadonlyState, name: RegisterName): boolean {
 }
 
 /**
- * Applies a configuration to the existing groups, and creates the state and register of each new
- * group.
+ * Applies a configuration to the existing groups, creates the state and register of each new
+ * group, and forgets the removed groups, which must be idle.
  */
 export function configureGroups(
-  state: Pick<ClusterState, "groups" | "registers" | "groupOfVolume">,
+  state: Pick<ClusterState, "groups" | "registers" | "groupOfVolume" | "removed">,
   all: Config,
 ): void {
-  const { groups, registers, groupOfVolume } = state;
+  const { groups, registers, groupOfVolume, removed } = state;
+  for (const [name, { epoch, register }] of groups) {
+    if (all.groups.some((each) => each.name === name)) continue;
+    removed.set(name, { epoch, maxN: registers.get(register)!.maxN });
+    groups.delete(name);
+    // A removed group can return while the peer decides alone, so its record must stay shared.
+    if (!fencesForQuorum(all)) registers.delete(register);
+  }
   for (const config of all.groups) {
     const register = groupRegister(config.name);
     const volumes = volumesOf(config, all.volumes);
@@ -333,8 +345,9 @@ export function configureGroups(
       group.volumes = volumes;
       group.constraints = ties;
     } else {
-      if (!registers.has(register)) registers.set(register, createRegister(register));
-      groups.set(config.name, new Group(config, volumes, register, ties));
+      const { epoch = 0, maxN = 0 } = removed.get(config.name) ?? {};
+      if (!registers.has(register)) registers.set(register, { ...createRegister(register), maxN });
+      groups.set(config.name, new Group(config, volumes, register, ties, epoch));
     }
   }
   for (const [name, related] of relatedGroups(all.groups)) groups.get(name)!.related = related;
@@ -346,6 +359,20 @@ export function configureGroups(
       ...group.volumes,
       ...all.volumes.filter(({ name }) => attached.includes(name)),
     ];
+  }
+}
+
+/** Stores the report of a local replica, unless the replica has been closed in the meantime. */
+export function storeReport(state: ClusterState, volume: string, report: ReplicaReport): void {
+  const isIn = (config: Config | null) => config?.volumes.some(({ name }) => name === volume);
+  if (isIn(state.config) || isIn(state.transition.target)) state.replicas.set(volume, report);
+  requestHeartbeat(state);
+}
+
+/** Forgets the local replicas that the running configuration does not have. */
+export function forgetReports({ config, replicas }: ClusterState): void {
+  for (const volume of replicas.keys()) {
+    if (config.volumes.every(({ name }) => name !== volume)) replicas.delete(volume);
   }
 }
 

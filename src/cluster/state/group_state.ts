@@ -37,7 +37,7 @@ export class Group implements HasLifecycle {
 
   lifecycle: Lifecycle = { phase: "idle" };
   /** The epoch of the current tenure or, while the group is idle, of the last one. */
-  epoch = 0;
+  epoch: number;
   epochBeganAt = 0;
 
   readonly lease = new LeaseState();
@@ -78,7 +78,9 @@ export class Group implements HasLifecycle {
     public volumes: readonly VolumeConfig[],
     readonly register: RegisterName,
     public constraints: Constraints,
+    epoch = 0,
   ) {
+    this.epoch = epoch;
     this.related = [config.name];
     this.usedVolumes = volumes;
   }

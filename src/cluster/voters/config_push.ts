@@ -3,11 +3,11 @@
  *
  * `config push` stores the hash of a configuration in the cluster's record. Every agent that has
  * this configuration on disk then applies all of it. If any part requires a restart, the agent
- * applies none of it until the restart. The voters follow according to `voter_change.ts`.
+ * applies none of it until the restart. The groups are prepared by
+ * `groups/transition/transition.ts`, and the voters follow according to `voter_change.ts`.
  */
 import type { Config, NodeConfig } from "../../config/types.ts";
 import type { ClusterRecord } from "../../protocol/messages.ts";
-import { reservationAgainst } from "../groups/lease/conflicts.ts";
 import { changeMembers, forgetReplicas } from "../liveness.ts";
 import { ownEra } from "../register/era.ts";
 import {
@@ -20,8 +20,11 @@ import {
   type ReadonlyState,
   requestHeartbeat,
 } from "../state/cluster_state.ts";
-import { isPinned } from "../state/group_state.ts";
+import { isPinned, type ReadonlyGroup } from "../state/group_state.ts";
 import { isAlive, type ReadonlyPeer } from "../state/peer_state.ts";
+import { endTransition, prepareGroups } from "../groups/transition/transition.ts";
+import { repeatRecord } from "../groups/tenure.ts";
+import { repeatSharing } from "../groups/shared_volumes.ts";
 
 /** Returns the nodes that the pushed configuration has removed, but that are still voters. */
 export function leavingNodes({ config, pushed }: ReadonlyState): readonly NodeConfig[] {
@@ -36,6 +39,8 @@ export function leavingNodes({ config, pushed }: ReadonlyState): readonly NodeCo
 export function followPush(state: ClusterState): void {
   const record = knownCluster(state);
   const { file } = state;
+  const isPushed = file?.live && file.config.hash === record?.config && !state.shutdown;
+  const isPrepared = prepareGroups(state, isPushed ? file.config : null);
   if (record === null) {
     if (!file?.live || state.shutdown || state.acceptor.accepted.size > 0) return;
     const { config } = file;
@@ -46,15 +51,15 @@ export function followPush(state: ClusterState): void {
     logEvent(state, "info", "config", text, { before: state.config.hash.slice(0, 12) });
     return applyConfig(state, config, []);
   }
-  if (file?.live && file.config.hash === record.config && !state.shutdown) {
-    const { config } = file;
-    if (reservationAgainst(state, config) !== null) return;
+  if (isPrepared) {
+    const { config } = file!;
     state.file = null;
     const left = state.config.nodes.filter(({ name }) => !config.nodes.some(sameName(name)));
     const text = `${state.self.node} applied the pushed configuration ${config.hash.slice(0, 12)}`;
     logEvent(state, "info", "config", text, { before: state.config.hash.slice(0, 12) });
     applyConfig(state, config, left);
   }
+  if (state.transition.target !== null || state.transition.trimmed.size > 0) return;
   const leaving = leavingNodes(state);
   const stays = leaving.filter(({ name }) => record.voters.some(({ node }) => node === name));
   if (stays.length < leaving.length) applyConfig(state, state.pushed, stays);
@@ -69,13 +74,23 @@ function sameName(name: string): (node: NodeConfig) => boolean {
  * as voters.
  */
 function applyConfig(state: ClusterState, config: Config, leaving: readonly NodeConfig[]): void {
+  const layouts = new Map(state.groups.values().map((group) => [group, layoutOf(group)]));
   state.pushed = config;
   state.config = { ...config, nodes: [...config.nodes, ...leaving] };
   changeMembers(state, state.config.nodes);
   for (const { name } of leaving) forgetReplicas(state, name);
   configureGroups(state, config);
-  requestHeartbeat(state);
+  endTransition(state);
+  repeatSharing(state);
+  const changed = [...state.groups.values()].filter((it) => layouts.get(it) !== layoutOf(it));
+  // A running group starts its new volumes at once. An idle one may not exist in the agent yet.
+  for (const group of changed) if (group.phase !== "idle") repeatRecord(state, group);
   emit(state, { type: "config", config: state.config });
+  for (const group of changed) if (group.phase === "idle") repeatRecord(state, group);
+}
+
+function layoutOf({ config, volumes }: ReadonlyGroup): string {
+  return `${config.candidates} ${volumes.map(({ name }) => name)}`;
 }
 
 /**
@@ -145,12 +160,12 @@ function removalRefusal(state: ReadonlyState, peer: ReadonlyPeer): string | null
 
 /**
  * Describes what an unfinished push is waiting for. Returns null if it is complete, or if this node
- * does not run the pushed configuration.
+ * neither runs nor prepares the pushed configuration.
  */
 export function pushUnderWay(state: ReadonlyState): string | null {
   const record = knownCluster(state);
   return record === null || record.config !== state.pushed.hash
-    ? null
+    ? state.transition.waitsFor
     : pushWaitsFor(state, record);
 }
 
@@ -189,7 +204,11 @@ export function pushWaitsFor(state: ReadonlyState, record: ClusterRecord): strin
     return `${stale}, a former voter, to be reset. On ${stale}, stop the agent, move ` +
       "voter.log and voter.mark out of the state directory, and start the agent again";
   }
-  if (absent.length > 0) return `${absent.join(", ")} to come online and join the voters`;
+  if (absent.length > 0) {
+    return `${absent.join(", ")} to come online and join the voters. Start the agent on ${
+      absent.join(", ")
+    } if it is not running`;
+  }
   const extra = record.voters.filter(({ node }) => !wanted.includes(node)).map(({ node }) => node);
   return extra.length > 0 ? `${extra.join(", ")} to leave the voters` : null;
 }

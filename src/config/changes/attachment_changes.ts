@@ -5,11 +5,20 @@
 import { attachedVolumes } from "../constraints/shared.ts";
 import type { Config, GroupConfig, ReplicaConfig, VolumeConfig } from "../types.ts";
 
-/** Describes the change for which a group must be stopped first. Returns null if there is none. */
-export function detachingChange(running: Config, next: Config, group: GroupConfig): string | null {
+/**
+ * Describes the change for which a group must be stopped first. Returns null if there is none.
+ * `isLive` means that the agents apply the file while they run, and so stop the users first.
+ */
+export function detachingChange(
+  running: Config,
+  next: Config,
+  group: GroupConfig,
+  isLive = false,
+): string | null {
   const successor = next.groups.find(({ name }) => name === group.name);
   for (const volume of attachedVolumes(group)) {
     if (successor === undefined || !attachedVolumes(successor).includes(volume)) {
+      if (isLive) continue;
       return `${group.name} would no longer use shared volume ${volume}`;
     }
     const [before, after] = [running, next].map(({ volumes }) =>

@@ -35,7 +35,7 @@ export interface Differences<T = Change> {
   readonly restart: readonly T[];
   /** These changes cannot be made in a running cluster. */
   readonly refused: readonly T[];
-  /** Absent if no resources differ. */
+  /** Absent if no resources differ. A removed group has only `stops`. */
   readonly groups?: readonly GroupChange[];
 }
 
@@ -43,6 +43,8 @@ export interface Differences<T = Change> {
 export interface GroupChange {
   readonly group: string;
   readonly isNew: boolean;
+  /** The nodes that may no longer run the group. If one of them is active, the whole group moves. */
+  readonly leaves?: readonly string[];
   readonly keeps: readonly string[];
   readonly stops: readonly string[];
   readonly restarts: readonly string[];

@@ -9,10 +9,12 @@ import { formatNetwork } from "../values/address.ts";
 import { discreetUrl } from "../sections/notify.ts";
 import type { Change, Differences, GroupChange } from "./change.ts";
 import { formatChange } from "./change_text.ts";
-import { changesSharing, firstChanged, keepsVolumes } from "./resource_changes.ts";
+import { changesSharing, firstChanged, keptResources } from "./resource_changes.ts";
 import { renumberings } from "../groups/ocfs2.ts";
 import type { Config, ExportConfig, GroupConfig, NodeConfig, ReplicaConfig } from "../types.ts";
 import { formatDuration, formatSize } from "../syntax/units.ts";
+import { transitionOf } from "../constraints/group_transition.ts";
+import { isLiveVolumeChange } from "./volume_changes.ts";
 
 /** How a change takes effect, or the reason why it is refused. */
 type ApplyMode = "live" | "restart" | { readonly refused: string };
@@ -38,21 +40,6 @@ const CLUSTER: Readonly<Record<string, ApplyMode>> = {
   keyFile: "restart",
   watchdog: "restart",
 };
-
-/** The keys of a group that can change without a restart of the agent. */
-const GROUP_LIVE = [
-  "prefer",
-  "failback",
-  "failureTimeout",
-  "requiresFence",
-  "onNetworkLoss",
-  "endpoint",
-  "ping",
-  "checks",
-  "after",
-  "togetherWith",
-  "neverWith",
-];
 
 const TWICE =
   "the resource could start in the new group before it has stopped in the old one; remove it " +
@@ -84,7 +71,7 @@ export function diffConfigs(running: Config, next: Config, node: string): Differ
   for (const change of diffEntries("volumes", running.volumes, next.volumes)) {
     add(volumeApplyMode(running, next, change, node), change);
   }
-  groupsDiffer(running, next, node, add);
+  groupsDiffer(running, next, add);
   for (const text of renumberings(running.groups, next.groups)) {
     add(
       { refused: `two nodes could use the same number for a moment; ${FULL_RESTART_ADVICE}` },
@@ -104,7 +91,11 @@ export function diffConfigs(running: Config, next: Config, node: string): Differ
       other("nodes", `nodes.${node}: ${node} is no longer listed in the configuration`),
     );
   }
-  const groups = next.groups.flatMap((group) => changeOf(running, group));
+  const groups = [
+    ...next.groups.flatMap((group) => changeOf(running, next, group)),
+    ...running.groups.filter(({ name }) => next.groups.every((each) => each.name !== name))
+      .flatMap((group) => changeOf(running, next, { ...group, resources: [] })),
+  ];
   return groups.length === 0 ? found : { ...found, groups };
 }
 
@@ -118,63 +109,30 @@ function volumeApplyMode(
   { name, key }: EntryChange,
   node: string,
 ): ApplyMode {
-  if (key === "replicas") return replicaApplyMode(running, next, name, node);
+  if (key === undefined) return "live";
   if (key === "shared" && changesSharing(running, next, name)) return { refused: SHARING };
-  if (key !== "size") return "restart";
-  const sizeIn = ({ volumes }: Config) => volumes.find((each) => each.name === name)?.size ?? 0;
-  return sizeIn(next) > sizeIn(running) ? "live" : { refused: SHRINKS };
-}
-
-/**
- * Classifies a change of a volume's replicas. A running data plane can switch to a new address of
- * its peer, or to a replacement node. Taking a replica from a node that stays in the cluster
- * requires a restart, because that node may be the Primary and must hand over first.
- */
-function replicaApplyMode(running: Config, next: Config, volume: string, node: string): ApplyMode {
-  const replicasIn = ({ volumes }: Config) => volumes.find(({ name }) => name === volume)!.replicas;
-  const [before, after] = [replicasIn(running), replicasIn(next)];
-  const [was, is] = [before, after].map((all) => all.find((replica) => replica.node === node));
-  const givesUp = next.nodes.some(({ name }) =>
-    before.some(({ node }) => node === name) && !after.some(({ node }) => node === name)
-  );
-  const isSame = JSON.stringify(was) === JSON.stringify(is) && before.length === after.length;
-  return isSame && !givesUp ? "live" : "restart";
+  const volumeIn = ({ volumes }: Config) => volumes.find((each) => each.name === name)!;
+  const [was, is] = [volumeIn(running), volumeIn(next)];
+  if (key === "size") return is.size > was.size ? "live" : { refused: SHRINKS };
+  return isLiveVolumeChange([was, is], key, next, node) ? "live" : "restart";
 }
 
 function groupsDiffer(
   running: Config,
   next: Config,
-  node: string,
   add: (mode: ApplyMode, change: Change) => void,
 ): void {
   diffEntries("groups", running.groups, next.groups).forEach((change) => {
-    const { name, key } = change;
-    const [was, is] = [running, next].map(({ groups }) =>
-      groups.find((each) => each.name === name)
-    );
-    const liveIf = (holds: boolean) => add(holds ? "live" : "restart", change);
-    if (was !== undefined && (is === undefined || key === "resources")) {
-      const isLive = is !== undefined && keepsVolumes(was.resources, is.resources);
-      for (const moved of movesOut(running, next, was, isLive)) {
-        add({ refused: TWICE }, other("groups", moved));
-      }
+    const { name, key, kind } = change;
+    if (key !== "resources" && kind !== "removed") return add("live", change);
+    const was = running.groups.find((each) => each.name === name)!;
+    const { next: is, stops } = transitionOf(running, next, was);
+    for (const moved of movesOut(running, next, was, !stops)) {
+      add({ refused: TWICE }, other("groups", moved));
     }
-    if (is === undefined) return add("restart", change);
-    if (was === undefined) {
-      // An agent opens the watchdog only at startup, and only if it is a candidate for some group.
-      const isFirst = is.candidates.includes(node) &&
-        running.groups.every(({ candidates }) => !candidates.includes(node));
-      if (isFirst && running.cluster.watchdog !== undefined) return add("restart", change);
-      const isOpen = (volume: string) => running.volumes.some((each) => each.name === volume);
-      return liveIf(is.resources.every((each) => each.kind !== "volume" || isOpen(each.volume)));
-    }
-    if (key === "candidates") {
-      return liveIf(was.candidates.includes(node) === is.candidates.includes(node));
-    }
-    if (key !== "resources") return liveIf(GROUP_LIVE.includes(key ?? ""));
-    const isLive = keepsVolumes(was.resources, is.resources);
+    if (is === undefined) return add("live", change);
     const text = `groups.${name}.resources differ: ${howResourcesDiffer(was, is)}`;
-    add(isLive ? "live" : "restart", { ...other("groups", text), name, key });
+    add("live", { ...other("groups", text), name, key: "resources" });
   });
 }
 
@@ -186,17 +144,17 @@ function howResourcesDiffer(before: GroupConfig, after: GroupConfig): string {
 
 /**
  * Finds the resources that would move from this group to another, and so could run twice. Volumes
- * are exempt, as are new target groups if the change requires a restart, because both wait until
+ * are exempt, as are new target groups if this group stops first, because both wait until
  * all agents run the same configuration.
  */
 function movesOut(
   running: Config,
   next: Config,
   { name, resources }: GroupConfig,
-  isLive: boolean,
+  keepsRunning: boolean,
 ): string[] {
   const isOld = (group: GroupConfig) => running.groups.some(({ name }) => name === group.name);
-  const targets = next.groups.filter((group) => isLive || isOld(group));
+  const targets = next.groups.filter((group) => keepsRunning || isOld(group));
   const has = ({ groups }: Config, group: string, id: string) =>
     groups.some((each) => each.name === group && each.resources.some((one) => one.id === id));
   return resources.filter(({ id, kind }) => kind !== "volume" && !has(next, name, id)).flatMap((
@@ -207,16 +165,22 @@ function movesOut(
   );
 }
 
-function changeOf(running: Config, { name, resources }: GroupConfig): GroupChange[] {
-  const old = running.groups.find((each) => each.name === name)?.resources;
-  const from = firstChanged(old ?? [], resources);
-  if (from === null) return [];
-  const before = (old ?? []).slice(from).map(({ id }) => id);
-  const after = resources.slice(from).map(({ id }) => id);
+function changeOf(running: Config, next: Config, group: GroupConfig): GroupChange[] {
+  const was = running.groups.find(({ name }) => name === group.name);
+  const [old, { resources }] = [was?.resources ?? [], group];
+  const leaves = was?.candidates.filter((node) => !group.candidates.includes(node)) ?? [];
+  if (firstChanged(old, resources) === null && leaves.length === 0) return [];
+  const ids = (list: GroupConfig["resources"]) => list.map(({ id }) => id);
+  const keeps = was && transitionOf(running, next, was).stops
+    ? []
+    : ids(keptResources(old, resources));
+  const before = ids(old).filter((id) => !keeps.includes(id));
+  const after = ids(resources).filter((id) => !keeps.includes(id));
   return [{
-    group: name,
-    isNew: old === undefined,
-    keeps: resources.slice(0, from).map(({ id }) => id),
+    group: group.name,
+    isNew: was === undefined,
+    ...(leaves.length > 0 && { leaves }),
+    keeps,
     stops: before.filter((id) => !after.includes(id)),
     restarts: after.filter((id) => before.includes(id)),
     starts: after.filter((id) => !before.includes(id)),
@@ -279,13 +243,31 @@ function nodesDiffer(
         refused: `the nodes of a two-node cluster cannot be changed while it is running; ${PAIR}`,
       }, change);
     }
-    add(key === undefined || (key === "links" && name !== self) ? "live" : "restart", change);
+    const isCutOff = key === "links" && name === self && !staysConnected(running, next, self);
+    add(key === "witness" || isCutOff ? "restart" : "live", change);
   });
   const order = (config: Config) => config.nodes.map(({ name }) => name).join(", ");
   const sorted = (config: Config) => config.nodes.map(({ name }) => name).toSorted().join(", ");
   if (sorted(running) === sorted(next) && order(running) !== order(next)) {
     add("live", other("nodes", `nodes: the order was ${order(running)}, becomes ${order(next)}`));
   }
+}
+
+/**
+ * Whether a node keeps one link to every other node unchanged at both ends. The nodes apply a push
+ * at different times, and need that link to learn of it and to renew their leases in between.
+ */
+function staysConnected(running: Config, next: Config, self: string): boolean {
+  const paths = ({ nodes }: Config, peer: string) => {
+    const [own = [], its = []] = [self, peer].map((node) =>
+      nodes.find(({ name }) => name === node)?.links
+    );
+    return new Set(own.slice(0, its.length).map((link, at) => JSON.stringify([link, its[at]])));
+  };
+  return running.nodes.filter(({ name }) => name !== self).every(({ name }) => {
+    const after = paths(next, name);
+    return after.size === 0 || !paths(running, name).isDisjointFrom(after);
+  });
 }
 
 /** A change of a node, volume, group or other named entry. */

@@ -18,9 +18,17 @@ export function firstChanged(before: Resources, after: Resources): number | null
 }
 
 /**
- * Whether a running group can switch lists without restarting a volume, which can be promoted only
- * once per epoch.
+ * The resources that keep running during a change: those before the first difference, and all
+ * volumes that stay in the group, because a volume depends on no other resource.
  */
+export function keptResources(before: Resources, after: Resources): ResourceConfig[] {
+  const from = firstChanged(before, after) ?? Infinity;
+  return before.filter(({ id, kind }, index) =>
+    index < from || providesVolume(kind) && after.some((each) => each.id === id)
+  );
+}
+
+/** Whether two lists agree up to their last volume, which the adoption of a group requires. */
 export function keepsVolumes(before: Resources, after: Resources): boolean {
   const from = firstChanged(before, after) ?? Infinity;
   return [...before.slice(from), ...after.slice(from)].every(({ kind }) => !providesVolume(kind));

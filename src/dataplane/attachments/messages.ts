@@ -27,6 +27,7 @@ export interface RelayInit extends
  */
 export type RelayWorkerCommand =
   | RelayCommand
+  | { readonly type: "tune" } & Pick<RelayInit, "settings" | "export" | "device">
   | Extract<WorkerCommand, { type: "wake" | "keys" | "peer" | "client" | "end" }>;
 
 /** The messages that the Worker posts to the main thread. */

@@ -146,6 +146,11 @@ class RelayPlane {
         return this.#links.useKeys(command.active, command.keys);
       case "peer":
         return this.#links.usePeer(PRIMARY, command.peer);
+      case "tune":
+        if (command.device) exemptFromWriteback();
+        this.#relay.settings = command.settings;
+        this.#links.useTimeout(command.settings.redialAfter);
+        return this.#exports.follow(command.export);
       case "client":
         return this.#exports.adopt(command.client);
       case "end":

@@ -25,6 +25,7 @@ export class RelayWorker {
   readonly #pipe: CommandPipe<RelayWorkerCommand>;
   readonly #ended = Promise.withResolvers<void>();
   #isOver = false;
+  #attachTimeout: number;
 
   constructor(
     cluster: ClusterConfig,
@@ -35,7 +36,8 @@ export class RelayWorker {
     const thread = new Thread<RelayInit, RelayMessage>(`attachment ${volume.name}`);
     const settings = attachmentSettings(cluster, volume, node);
     const fail = (reason: string) => thread.onMessage({ type: "fatal", reason });
-    const stopWatching = this.#watch(settings.attachTimeout, fail);
+    this.#attachTimeout = settings.attachTimeout;
+    const stopWatching = this.#watch(fail);
     thread.onMessage = (message) => {
       if (this.#isOver) return;
       if (message.type === "ended" || message.type === "fatal") {
@@ -68,12 +70,12 @@ export class RelayWorker {
    * Calls `hangs` if the Worker stops running. Otherwise the main thread would keep renewing the
    * lease of the hung relay, and all instances would wait for it.
    */
-  #watch(limit: number, hangs: (reason: string) => void): () => void {
+  #watch(hangs: (reason: string) => void): () => void {
     const silence = new StallTimer(CHECK_INTERVAL);
     return every(CHECK_INTERVAL, () => {
       const { iterations: signs } = this.stats;
       const silentFor = silence.sample(boottimeMs(), true, signs);
-      if (silentFor < limit + (signs === 0 ? LOADING_TIME : 0)) return;
+      if (silentFor < this.#attachTimeout + (signs === 0 ? LOADING_TIME : 0)) return;
       hangs(`the I/O thread has not responded for ${Math.round(silentFor / 1000)} s`);
     });
   }
@@ -81,6 +83,14 @@ export class RelayWorker {
   /** Sends a command to the Worker, which executes commands in order. */
   send(order: RelayWorkerCommand): void {
     this.#pipe.send(order);
+  }
+
+  /** Applies the settings of a new configuration. */
+  tune(cluster: ClusterConfig, volume: VolumeConfig, node: string): void {
+    const settings = attachmentSettings(cluster, volume, node);
+    this.#attachTimeout = settings.attachTimeout;
+    const device = volume.device !== undefined;
+    this.send({ type: "tune", settings, export: exportInit(volume, false), device });
   }
 
   /** Hands over the connection of the kernel's device. */

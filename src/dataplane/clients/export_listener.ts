@@ -46,7 +46,7 @@ export interface ListenerHost {
 /** Accepts clients and passes them to the export server. */
 export class ExportListener implements Completion {
   readonly #host: ListenerHost;
-  readonly #settings: ExportInit;
+  settings: ExportInit;
   #fd = -1;
   #accepting = false;
   /** Identifies the Unix socket that this listener created last. */
@@ -54,7 +54,7 @@ export class ExportListener implements Completion {
 
   constructor(host: ListenerHost, settings: ExportInit) {
     this.#host = host;
-    this.#settings = settings;
+    this.settings = settings;
   }
 
   /**
@@ -62,7 +62,7 @@ export class ExportListener implements Completion {
    * path or address.
    */
   open(): void {
-    const { path, tcp, shared } = this.#settings;
+    const { path, tcp, shared } = this.settings;
     if (shared || this.#fd >= 0) return;
     this.#fd = tcp === null ? listenUnix(path) : listenTcp(tcp.host, tcp.port, { foreign: true });
     if (tcp === null) this.#inode = inodeOf(path);
@@ -80,7 +80,7 @@ export class ExportListener implements Completion {
   close(): void {
     if (this.#fd >= 0) this.#host.engine.close(this.#fd);
     this.#fd = -1;
-    const { path, tcp, shared } = this.#settings;
+    const { path, tcp, shared } = this.settings;
     if (shared || tcp !== null) return;
     // A thread that resumes after a hang must not remove the socket of its successor.
     if (this.#inode === null || this.#inode === inodeOf(path)) tryRemove(path);
@@ -92,7 +92,7 @@ export class ExportListener implements Completion {
     if (!this.#accepting) this.#accept();
     // A new client wakes only one listener of a shared socket, which may be closing. Restart the
     // accept to pick up such a client.
-    else if (this.#settings.shared) this.#host.engine.cancel(this.#fd);
+    else if (this.settings.shared) this.#host.engine.cancel(this.#fd);
   }
 
   completed(_what: number, result: number): void {
@@ -117,7 +117,7 @@ export class ExportListener implements Completion {
 
   #isAllowed(fd: number): boolean {
     if (this.#fd < 0) return false;
-    const { tcp } = this.#settings;
+    const { tcp } = this.settings;
     if (tcp !== null) return this.#isAllowedOverTcp(fd, tcp);
     setSendBuffer(fd, UNIX_SEND_BYTES);
     return true;
@@ -135,7 +135,7 @@ export class ExportListener implements Completion {
       this.#host.note(
         "warning",
         "export-refused",
-        `refused a connection from ${host} to ${this.#settings.address}, because the address ` +
+        `refused a connection from ${host} to ${this.settings.address}, because the address ` +
           "is not in the export's allow list",
       );
     } catch (error) {

@@ -5,10 +5,8 @@ import type { IoStats } from "../memory/io_stats.ts";
 import type { Operations } from "../memory/operations.ts";
 import {
   BASCULE_DIRTY,
-  BASE_ALLOCATION,
   type ExportTable,
   exportTable,
-  MAX_PAYLOAD,
   NBD_ERROR,
   type NbdError,
   type NbdExport,
@@ -35,9 +33,12 @@ import {
   timeoutError,
 } from "./requests.ts";
 import type { Rule } from "../../journal/rules.ts";
+import { exportEntry, type ExportSettings } from "./export_settings.ts";
 
 /** While the disk is slow but making progress, `freeze_limit` is multiplied by this factor. */
 const SLOW_DISK_FACTOR = 10;
+/** Another volume may still be using a changed address, so it is tried once in each tick. */
+const LISTEN_ATTEMPTS = 10;
 
 /** The parts of the data plane that the export server uses. */
 export interface ExportHost extends NetworkHost {
@@ -81,18 +82,6 @@ export interface ExportHost extends NetworkHost {
   note(level: "debug" | "warning", rule: Rule, text: string): void;
 }
 
-/**
- * The settings of an export. Its capabilities must not depend on the local disk, because QEMU
- * aborts if the node to which it reconnects lacks FAST_ZERO or requires larger blocks.
- */
-export interface ExportSettings extends ExportInit {
-  readonly name: string;
-  readonly size: number;
-  readonly rotational: boolean;
-  /** Whether the volume has a second replica. */
-  readonly replicated: boolean;
-}
-
 /** The export's socket and all its clients. */
 export class ExportServer implements ConnectionHost {
   /** The number of options is generous, because some clients query each listed export twice. */
@@ -108,7 +97,7 @@ export class ExportServer implements ConnectionHost {
   readonly extents = new Uint32Array(EXTENT_WORDS);
   readonly gateBytes = 512;
   readonly #host: ExportHost;
-  readonly #settings: ExportSettings;
+  #settings: ExportSettings;
   #own: NbdExport;
   #exports: ExportTable;
   readonly #slab: Slab;
@@ -119,8 +108,8 @@ export class ExportServer implements ConnectionHost {
   readonly #scheduled: RequestOwner[] = [];
   readonly memory: ClientMemory;
   readonly #numbers = new RequestNumbers();
-  /** `freeze_limit`, formatted for messages. */
-  readonly #limit: string;
+  /** The remaining attempts to listen at a changed address. */
+  #attempts = 0;
   /** The number of timed-out requests that the volume has not finished yet. */
   #overdue = 0;
   #serving = false;
@@ -136,29 +125,11 @@ export class ExportServer implements ConnectionHost {
     this.operations = host.operations;
     this.pool = host.pool;
     this.stats = host.stats;
-    this.#limit = `${settings.freezeLimit / 1000} s`;
     this.memory = new ClientMemory(host.pool, settings.connections, (one) => this.schedule(one));
     this.network = new NetworkClients(host);
     this.#connections = new Array(settings.connections).fill(null);
     this.#slab = Slab.allocate(settings.connections * CONNECTION_BYTES);
-    this.#own = {
-      name: settings.name,
-      description: `bascule volume ${settings.name}`,
-      size: settings.size,
-      readOnly: false,
-      rotational: settings.rotational,
-      flush: true,
-      fua: true,
-      trim: true,
-      writeZeroes: true,
-      fastZero: true,
-      cache: true,
-      multiConn: true,
-      minimumBlock: 1,
-      preferredBlock: 4096,
-      maximumPayload: MAX_PAYLOAD,
-      contexts: settings.replicated ? [BASE_ALLOCATION, BASCULE_DIRTY] : [BASE_ALLOCATION],
-    };
+    this.#own = exportEntry(settings);
     this.#exports = exportTable([this.#own]);
     this.#listener = new ExportListener({
       engine: host.engine,
@@ -195,6 +166,33 @@ export class ExportServer implements ConnectionHost {
     this.#listener.open();
     this.#serving = true;
     this.#host.serving(this.#own);
+  }
+
+  /** Applies new settings, except the number of connections. Connected clients stay connected. */
+  follow(settings: ExportInit): void {
+    const { address, shared, connections } = this.#settings;
+    const moves = settings.address !== address || settings.shared !== shared;
+    if (moves && this.#serving) this.#listener.close();
+    this.#listener.settings = this.#settings = { ...this.#settings, ...settings, connections };
+    if (!moves) return;
+    this.#exports = exportTable([this.#own]);
+    this.#attempts = LISTEN_ATTEMPTS;
+    this.#listenAgain();
+  }
+
+  /** The last failure ends the data plane, as at a start, so that another node can serve. */
+  #listenAgain(): void {
+    try {
+      this.occupy();
+      this.#attempts = 0;
+      if (this.#serving) this.#host.serving(this.#own);
+    } catch (error) {
+      if (--this.#attempts === 0) throw error;
+    }
+  }
+
+  get #limit(): string {
+    return `${this.#settings.freezeLimit / 1000} s`;
   }
 
   /** Starts accepting clients from a shared socket, and takes ownership of the descriptor. */
@@ -322,6 +320,7 @@ export class ExportServer implements ConnectionHost {
    * long-outstanding request but is making progress.
    */
   tick(slow: boolean): void {
+    if (this.#attempts > 0) this.#listenAgain();
     this.#listener.tick();
     const { freezeLimit } = this.#settings;
     if (this.#frozenAt !== null && this.stats.running - this.#frozenAt >= freezeLimit) {

@@ -30,7 +30,6 @@ import {
 } from "../../config/types.ts";
 import type { NbdExport } from "../../nbd/mod.ts";
 import { boottimeMs } from "../../os/clock.ts";
-import { closeInBackground, openInBackground } from "../../os/disk/background_open.ts";
 import type { EngineName } from "../../os/io/engine.ts";
 import { closeQuietly } from "../../os/libc.ts";
 import { every } from "../../os/process/periodic.ts";
@@ -44,6 +43,7 @@ import type {
   WorkerInit,
   WorkerMessage,
   WorkerReady,
+  WorkerTuning,
 } from "./messages.ts";
 import { CommandPipe } from "./command_pipe.ts";
 import type { SharedThreads } from "./shared_threads.ts";
@@ -53,6 +53,7 @@ import { StallWatch } from "../../attachment/stall_watch.ts";
 import { BlockedThread } from "./blocked_thread.ts";
 import type { Roster } from "../../protocol/shared.ts";
 import { afterRunning } from "../../os/process/running_time.ts";
+import { StoreOpener } from "./store_opener.ts";
 
 /** The options of {@linkcode VolumeWorker.start}. */
 export interface VolumeWorkerOptions {
@@ -85,11 +86,6 @@ const CHECK_INTERVAL_MS = 1000;
 const VACATE_TIMEOUT_MS = 2000;
 /** How long `close` waits for the Worker before abandoning it, in milliseconds. */
 const CLOSE_TIMEOUT_MS = 10_000;
-/**
- * How often opening the snapshot store is retried, because the kernel may still hold its lock for
- * an agent that was killed.
- */
-const STORE_RETRIES = 100;
 
 /**
  * The main thread's handle for the Worker of one volume. The callbacks must be set before control
@@ -134,13 +130,15 @@ export class VolumeWorker {
    * How long the Worker's thread may be blocked in the kernel before it is abandoned, in
    * milliseconds.
    */
-  readonly #blockedTimeout: number;
+  #blockedTimeout: number;
   readonly #stopChecking = every(CHECK_INTERVAL_MS, () => this.#checkThread());
   /** Whether this replica is a Primary whose peer is up to date and could take over. */
   #replaceable = false;
   #hasEnded = false;
   #isClosing = false;
-  readonly #store: string | undefined;
+  readonly #store = new StoreOpener((command) => this.#sendIfOpen(command));
+  /** The JSON of the settings that the Worker has. */
+  #tuning: string;
   #vacated = () => {};
 
   /** Starts the Worker. Its errors are reported through `onFatal`. */
@@ -154,7 +152,7 @@ export class VolumeWorker {
     );
     this.#blockedTimeout = options.volume.diskTimeout ?? DEFAULT_DISK_TIMEOUT;
     const init = workerInit(options, this.#pipe.workerEnd, this.#lease.buffer, this.#stats.buffer);
-    this.#store = init.store;
+    this.#tuning = JSON.stringify(tuningOf(options));
     this.#stall = init.sharing && new StallWatch(init.sharing, {
       onReport: (report) => this.#blocked.onReport(report),
       onNote: (note) => this.onNote(note),
@@ -192,6 +190,14 @@ export class VolumeWorker {
     if (!this.#hasEnded) {
       this.#pipe.send({ type: "peer", peer: { node, addresses: addressesOf(replica) } });
     }
+  }
+
+  /** Applies the settings of a new configuration. */
+  tune(options: TuningOptions): void {
+    const [tuning, before] = [tuningOf(options), this.#tuning];
+    this.#tuning = JSON.stringify(tuning);
+    this.#blockedTimeout = tuning.diskTimeout;
+    if (this.#tuning !== before) this.#sendIfOpen({ type: "tune", tuning });
   }
 
   /** Hands over a client that has already completed its handshake. */
@@ -259,13 +265,10 @@ export class VolumeWorker {
     cancel();
   }
 
-  /**
-   * The Worker does not open the store itself, because it must serve even if that never returns.
-   */
-  async #passStore(path: string): Promise<void> {
-    const store = await openInBackground(path, STORE_RETRIES);
-    if (!this.#hasEnded && !this.#isClosing) this.#pipe.send({ type: "store", store });
-    else if ("fd" in store) await closeInBackground(store.fd);
+  #sendIfOpen(command: WorkerCommand): boolean {
+    const isOpen = !this.#hasEnded && !this.#isClosing;
+    if (isOpen) this.#pipe.send(command);
+    return isOpen;
   }
 
   #message(message: WorkerMessage): void {
@@ -275,9 +278,11 @@ export class VolumeWorker {
     switch (message.type) {
       case "ready":
         this.ready = message.ready;
-        if (this.#store !== undefined) void this.#passStore(this.#store);
         return this.onReady(message.ready);
+      case "storeWanted":
+        return void this.#store.open(message.path, message.serial);
       case "report": {
+        this.#store.failure = message.report.store?.failure;
         const { role, peers } = message.report;
         this.#replaceable = role === "Primary" && peers.some(({ disk }) => disk === "UpToDate");
         if (this.#stall) this.#stall.report = message.report;
@@ -305,6 +310,7 @@ export class VolumeWorker {
    * thread, which then cannot detect the hang itself.
    */
   #checkThread(): void {
+    void this.#store.check();
     this.#stall?.check(this.#stats.iterations);
     this.#blocked.check(boottimeMs(), this.#stats.iterations);
     const still = this.#stallTimer.sample(boottimeMs(), this.#replaceable, this.#stats.iterations);
@@ -353,27 +359,16 @@ function workerInit(
     node,
     size: volume.size,
     protocol: volume.protocol,
-    soleBoot: volume.soleBoot,
+    ...tuningOf(options),
     alExtents: volume.alExtents,
-    timeout: volume.timeout,
-    resync: volume.resync,
-    verify: volume.verify,
-    afterSplitBrain: volume.afterSplitBrain,
     survivor: config.cluster.quorum === "survivor",
     encrypt: volume.encrypt === true,
     authenticate: volume.authenticate === true,
-    onIoError: volume.onIoError,
-    diskTimeout: volume.diskTimeout ?? DEFAULT_DISK_TIMEOUT,
     io: volume.io,
     disk: own.disk,
     metaDisk: own.metaDisk,
-    store: own.store,
-    snapshotBeforeResync: volume.snapshots?.beforeResync,
     state: config.paths.state,
     runtime: config.paths.runtime,
-    export: exportInit(volume, options.shared === true),
-    sharing: volume.shared && attachmentSettings(config.cluster, volume, node),
-    device: volume.device !== undefined,
     stats,
     listen: [...volume.shared ? [{ host: LOOPBACK, port: 0 }] : [], ...addressesOf(own)],
     peers: volume.replicas
@@ -385,6 +380,27 @@ function workerInit(
     engine: options.engine,
     orders,
     lease,
+  };
+}
+
+/** The options from which the changeable settings of a Worker follow. */
+export type TuningOptions = Pick<VolumeWorkerOptions, "config" | "volume" | "node" | "shared">;
+
+function tuningOf({ config, volume, node, shared }: TuningOptions): WorkerTuning {
+  return {
+    soleBoot: volume.soleBoot,
+    timeout: volume.timeout,
+    resync: volume.resync,
+    verify: volume.verify,
+    afterSplitBrain: volume.afterSplitBrain,
+    onIoError: volume.onIoError,
+    // JSON has no Infinity.
+    diskTimeout: Math.min(volume.diskTimeout ?? DEFAULT_DISK_TIMEOUT, Number.MAX_VALUE),
+    store: volume.replicas.find((replica) => replica.node === node)?.store,
+    snapshotBeforeResync: volume.snapshots?.beforeResync,
+    export: exportInit(volume, shared === true),
+    sharing: volume.shared && attachmentSettings(config.cluster, volume, node),
+    device: volume.device !== undefined,
   };
 }
 

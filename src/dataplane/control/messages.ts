@@ -20,7 +20,12 @@ import type {
 import type { HeaderStyle, NbdExport } from "../../nbd/mod.ts";
 import type { OpenedDisk } from "../../os/disk/background_open.ts";
 import type { EngineName } from "../../os/io/engine.ts";
-import type { ReplicaCommand, VolumeMessage, VolumeReport } from "../../volume/types.ts";
+import type {
+  ReplicaCommand,
+  VolumeMessage,
+  VolumeReport,
+  VolumeTuning,
+} from "../../volume/types.ts";
 import type { DiskRelease, LockedReplica } from "../../disk/replica_disk.ts";
 import type { AttachmentSettings, AttachmentStatus } from "../../attachment/types.ts";
 import type { Roster } from "../../protocol/shared.ts";
@@ -91,6 +96,12 @@ export interface WorkerInit {
   readonly lease: SharedArrayBuffer;
 }
 
+/** The settings that a running Worker can change. */
+export type WorkerTuning = Pick<
+  WorkerInit,
+  keyof VolumeTuning | "store" | "snapshotBeforeResync" | "export" | "sharing" | "device"
+>;
+
 /** The address and settings of the export through which clients use the volume. */
 export interface ExportInit {
   /** The export's address as written in the configuration. */
@@ -146,7 +157,10 @@ export type WorkerCommand =
   | { readonly type: "wake" }
   | { readonly type: "roster"; readonly roster: Roster }
   /** The snapshot store, which the Worker closes. */
-  | { readonly type: "store"; readonly store: OpenedDisk }
+  | { readonly type: "store"; readonly serial: number; readonly store: OpenedDisk }
+  /** A store that was missing has been created. */
+  | { readonly type: "reopenStore" }
+  | { readonly type: "tune"; readonly tuning: WorkerTuning }
   /** A listening socket that several volumes share; the Worker closes it. */
   | { readonly type: "listen"; readonly fd: number }
   /** The cluster's keys, in hex by id. The removal of a key ends the links. */
@@ -190,6 +204,8 @@ export type WorkerMessage =
   /** The export has started or changed its size or, with null, has stopped. */
   | { readonly type: "serving"; readonly export: NbdExport | null }
   | { readonly type: "vacated" }
+  /** The Worker does not open its store itself, because it must serve even if that never returns. */
+  | { readonly type: "storeWanted"; readonly path: string; readonly serial: number }
   | { readonly type: "attachments"; readonly attachments: readonly AttachmentStatus[] }
   /** A client to hand over to the Worker of another volume. */
   | { readonly type: "pass"; readonly client: PassedClient }

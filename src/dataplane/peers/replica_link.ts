@@ -24,6 +24,7 @@ import { Views } from "../../wire/views.ts";
 import type { Completion } from "../memory/operations.ts";
 import { FrameSender } from "./frame_sender.ts";
 import type { LinkHost } from "./link_events.ts";
+import { tuneTcp } from "../../os/net/sockets.ts";
 
 /** The size of the receive buffer. */
 const RECEIVE_BYTES = 32 * 1024;
@@ -165,6 +166,11 @@ export class ReplicaLink implements Completion {
    */
   get stalled(): boolean {
     return this.open && retransmissions(this.#fd) >= STALLED;
+  }
+
+  /** Changes the timeouts of the socket. */
+  tune(tuning: Parameters<typeof tuneTcp>[1]): void {
+    tuneTcp(this.#fd, tuning);
   }
 
   /** Whether TCP is retransmitting, or nothing has been received for `since` milliseconds. */

@@ -44,7 +44,7 @@ export class Replication implements Completion, ReplicationHost {
   keys: LinkKeys;
   names: LinkNames;
   readonly #events: ReplicationEvents;
-  readonly #settings: ReplicationSettings;
+  #settings: ReplicationSettings;
   readonly #slab: Slab;
   readonly #links: (ReplicaLink | null)[];
   readonly #peers: Peer[];
@@ -427,6 +427,13 @@ export class Replication implements Completion, ReplicationHost {
     const link = new ReplicaLink(this, index, fd, this.#slab, index * LINK_BYTES, peer, deadline);
     this.#links[index] = link;
     return link;
+  }
+
+  /** Applies a new timeout, also to the connections that are open. */
+  useTimeout(timeout: number): void {
+    if (timeout === this.#settings.timeout) return;
+    this.#settings = { ...this.#settings, timeout };
+    for (const link of this.#links) if (link?.open) link.tune(this.#tuning());
   }
 
   #tuning(): { userTimeout: number; keepalive: number } {

@@ -7,12 +7,11 @@ import { listenUnix } from "../../os/net/sockets.ts";
 import { CHUNK_BYTES } from "../../snapshot/format.ts";
 import { SnapshotLayer } from "../../snapshot/layer.ts";
 import { CHANGED_CONTEXT, isCopyKind } from "../../snapshot/names.ts";
-import type { VolumeIo } from "../../volume/types.ts";
-import type { openVolume } from "../../volume/volume.ts";
+import type { VolumeInit, VolumeIo } from "../../volume/types.ts";
+import type { Volume } from "../../volume/volume.ts";
 import type { WorkerInit } from "../control/messages.ts";
-import type { Replication } from "../peers/replication.ts";
 import { MAX_READ, SnapshotConnection } from "./connection.ts";
-import { type PlaneParts, StoreFile } from "./store_io.ts";
+import type { PlaneParts, StoreFile } from "./store_io.ts";
 
 const MAX_CLIENTS = 16;
 const MAX_CONTEXTS = 4;
@@ -37,40 +36,22 @@ export class SnapshotService implements ExportTable {
   #layer: SnapshotLayer | null = null;
   #listener = -1;
 
-  /** Returns null if the replica has no store. */
-  static of(
-    init: WorkerInit,
-    plane: PlaneParts & VolumeIo,
-    links: Replication,
-    dataFd: number,
-  ): SnapshotService | null {
-    if (init.store === undefined) return null;
-    return new SnapshotService(init, plane, new StoreFile(init, plane, links, dataFd));
-  }
-
-  private constructor(init: WorkerInit, plane: PlaneParts & VolumeIo, store: StoreFile) {
+  constructor(init: WorkerInit, plane: PlaneParts & VolumeIo, store: StoreFile) {
     this.#init = init;
     this.#plane = plane;
     this.store = store;
   }
 
-  /** See `SnapshotLayer.isWaiting`. */
-  get isWaiting(): boolean {
-    return this.#layer?.isWaiting === true;
-  }
-
-  /** Returns a function that opens the volume like `open`, but inside the snapshot layer. */
-  around(open: typeof openVolume): typeof openVolume {
-    return (io, init, metadata) => {
-      this.#layer = new SnapshotLayer(io, this.store, init, (io) => open(io, init, metadata));
-      try {
-        this.#listener = listenUnix(snapshotSocket(this.#init.runtime, init.name));
-        this.#accept();
-      } catch (error) {
-        this.#complain(errorMessage(error));
-      }
-      return this.#layer;
-    };
+  /** Creates the layer around the volume that `open` returns, and begins to export the snapshots. */
+  around(init: VolumeInit, open: (io: VolumeIo) => Volume): SnapshotLayer {
+    this.#layer = new SnapshotLayer(this.#plane, this.store, init, open);
+    try {
+      this.#listener = listenUnix(snapshotSocket(this.#init.runtime, init.name));
+      this.#accept();
+    } catch (error) {
+      this.#complain(errorMessage(error));
+    }
+    return this.#layer;
   }
 
   list(): NbdExport[] {

@@ -29,7 +29,7 @@ export interface PlaneParts {
 
 /** The open store of one replica. */
 export class StoreFile implements StoreIo {
-  readonly beforeResync: boolean;
+  beforeResync: boolean;
   bytes = 0;
   unusable: string | null = null;
   readonly #slab = Slab.allocate(MEMORY_BYTES);

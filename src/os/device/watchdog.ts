@@ -38,6 +38,8 @@ export interface Watchdog {
   readonly hasFired: boolean;
   /** Sends a keepalive. Throws an OsError if that fails. */
   feed(): void;
+  /** Changes the timeout without disarming. Throws an OsError if the device refuses it. */
+  setTimeout(seconds: number): void;
   /** Disarms the watchdog if the driver allows it. */
   disarm(): void;
   /** Makes the device reset the machine as soon as possible. It must not be fed afterwards. */
@@ -71,7 +73,7 @@ export function armWatchdog(path: string, seconds: number): Watchdog {
 
 class KernelWatchdog implements Watchdog {
   readonly identity: string;
-  readonly timeout: number;
+  timeout = 0;
   readonly stays: boolean;
   readonly hasFired: boolean;
   readonly #fd: number;
@@ -87,14 +89,18 @@ class KernelWatchdog implements Watchdog {
     if (driver.unusable !== null) {
       throw new Error(`${path} (${this.identity}) cannot be used, because ${driver.unusable}`);
     }
-    this.#ioctl("SETTIMEOUT", seconds);
-    this.timeout = this.#ioctl("GETTIMEOUT");
+    this.setTimeout(seconds);
     this.stays = driver.stays;
     // The IPMI timer starts with the first keepalive, and not when the device is opened.
     this.feed();
     const boot = new Int32Array(1);
     const knows = libc.ioctl(fd, WDIOC.GETBOOTSTATUS, boot) === 0;
     this.hasFired = knows && (boot[0]! & WDIOF_CARDRESET) !== 0;
+  }
+
+  setTimeout(seconds: number): void {
+    this.#ioctl("SETTIMEOUT", seconds);
+    this.timeout = this.#ioctl("GETTIMEOUT");
   }
 
   feed(): void {
@@ -134,7 +140,7 @@ class PipeWatchdog implements Watchdog {
   readonly identity = "a program";
   readonly stays = false;
   readonly hasFired = false;
-  readonly timeout: number;
+  timeout: number;
   readonly #fd: number;
   readonly #path: string;
 
@@ -143,6 +149,10 @@ class PipeWatchdog implements Watchdog {
     this.#path = path;
     this.timeout = seconds;
     this.feed();
+  }
+
+  setTimeout(seconds: number): void {
+    this.timeout = seconds;
   }
 
   feed(): void {

@@ -135,6 +135,11 @@ export class Cell {
     if (this.setEnd(end)) this.#set("until", until);
   }
 
+  /** Sets for how many milliseconds the group stays frozen before it is killed under a live agent. */
+  setGrace(grace: number): void {
+    this.#set("grace", grace);
+  }
+
   /** Stores a value for the next agent process. */
   storeForSuccessor(word: "kept" | "epoch" | "deaths", value: number): void {
     this.#set(word, value);

@@ -64,11 +64,13 @@ export interface GuardOptions {
 export class GroupGuard implements ResourceGuard {
   /** Called when a guard has killed the group. */
   onFired: () => void = () => {};
-  readonly #options: GuardOptions;
+  #options: GuardOptions;
   /** For each resource, the rtnetlink message that removes its address or route. */
   readonly #addresses = new Map<string, readonly ["address" | "withdrawal", string]>();
   readonly #left: Cell[];
   #life: Life | null = null;
+  /** For each supervised life, the function that ends the renewals of its cell. */
+  readonly #renewals = new Map<Life, () => void>();
   #kept = Promise.resolve();
   #lease = 0;
   #keptUntil = 0;
@@ -162,6 +164,20 @@ export class GroupGuard implements ResourceGuard {
   setMaintenance(on: boolean): void {
     this.#inMaintenance = on;
     this.#renew();
+  }
+
+  /** Applies a new deadtime to the running guard and to later ones. */
+  useDeadtime(deadtime: number): void {
+    if (deadtime === this.#options.deadtime) return;
+    this.#options = { ...this.#options, deadtime };
+    this.#renew();
+    this.#life?.process?.wake();
+    for (const life of this.#renewals.keys()) this.#renewPeriodically(life);
+  }
+
+  #renewPeriodically(life: Life): void {
+    this.#renewals.get(life)?.();
+    this.#renewals.set(life, every(this.#options.deadtime / 4, () => this.#renew(life)));
   }
 
   /** Whether the group has been without a lease at any moment since `time`. */
@@ -384,9 +400,9 @@ export class GroupGuard implements ResourceGuard {
 
   /** Keeps a guard process running on the cell until it fires or is dismissed. */
   async #supervise(life: Life, isAdopted: boolean): Promise<void> {
-    const { program, group, deadtime } = this.#options;
+    const { program, group } = this.#options;
     const { cell } = life;
-    const stopRenewing = every(deadtime / 4, () => this.#renew(life));
+    this.#renewPeriodically(life);
     for (let lostAt = -Infinity; cell.get("end") !== DISMISSED; lostAt = boottimeMs()) {
       const wasFired = cell.get("end") === FIRED;
       // Except in maintenance mode, the previous agent's guard stays until the new one has started.
@@ -399,7 +415,8 @@ export class GroupGuard implements ResourceGuard {
       if (boottimeMs() - lostAt < RESPAWN_PAUSE) await pause(RESPAWN_PAUSE);
       else this.#note("warning", "guard-lost", text);
     }
-    stopRenewing();
+    this.#renewals.get(life)!();
+    this.#renewals.delete(life);
     if (this.#life !== life) return;
     this.#reportAndRemove(cell);
     this.onFired();
@@ -429,6 +446,7 @@ export class GroupGuard implements ResourceGuard {
       Math.min(this.#keptUntil, now + Math.max(ADOPTION_WINDOW_MS, 0.8 * deadtime)),
     );
     if (now > this.#stableAt) cell.storeForSuccessor("deaths", 1);
+    cell.setGrace(deadtime);
     cell.renew(until, Math.max(until, this.#stopping ? 0 : now) + deadtime);
     // Wake the guard if it may still be acting on the previous deadline.
     if (until < before || (before <= boottimeMs() && until > now)) process?.wake();

@@ -51,7 +51,9 @@ export function nextAnnouncement(
 export class AddressKeeper {
   readonly #carriers = new Carriers();
   readonly #kept: AnnouncedAddress;
-  readonly #lifetime: number;
+  #lifetime: number;
+  /** The longest earlier lifetime, with which the address may still be on its interface. */
+  #formerLifetime = 0;
   readonly #mayServe: () => boolean;
   readonly #log: ResourceLog;
   readonly #record: AddressRecord | undefined;
@@ -107,6 +109,17 @@ export class AddressKeeper {
     if (this.#mayServe()) putVirtualIp(this.#kept, Math.max(this.#lifetime, RESTART_LIFETIME));
   }
 
+  /** Changes the lifetime, and renews an address that is being held. */
+  useLifetime(lifetime: number): void {
+    if (lifetime === this.#lifetime) return;
+    this.#formerLifetime = Math.max(this.#formerLifetime, this.#lifetime);
+    this.#lifetime = lifetime;
+    if (this.#attemptedAt === null) return;
+    clearTimeout(this.#renewal);
+    this.#renewedAt = boottimeMs();
+    this.#renew();
+  }
+
   /** Removes the address synchronously. Throws an OsError on failure. */
   drop(): void {
     this.#clearTimers();
@@ -135,7 +148,7 @@ export class AddressKeeper {
     if (this.#record?.has(address) === false) this.#record.add(address);
     // While the interface was down, the switches may have learned a different port.
     if (this.#kept.link?.raise()) this.#announcedMac = "";
-    const before = putVirtualIp(this.#kept, this.#lifetime);
+    const before = putVirtualIp(this.#kept, this.#lifetime, this.#formerLifetime);
     this.#renewedAt = boottimeMs();
     if (before.adopted.length > 0) {
       const where = before.adopted.join(", ");

@@ -53,7 +53,7 @@ const WITH_MAC = { metric: 65_535, announceInterval: 30_000 } as const;
  */
 export class IpKind implements ResourceKind {
   readonly #config: IpResource;
-  readonly #context: ResourceContext;
+  #context: ResourceContext;
   #interface: NetworkInterface | null = null;
   #keeper: AddressKeeper | null = null;
   #link: VirtualMac | undefined;
@@ -113,6 +113,11 @@ export class IpKind implements ResourceKind {
       if (signal.aborted) throw new Error(`aborted: ${signal.reason}`);
       this.#keep(on);
     });
+  }
+
+  useAddressLifetime(seconds: number | undefined): void {
+    this.#context = { ...this.#context, addressLifetime: lifetimeOf(seconds) };
+    this.#keeper?.useLifetime(lifetimeOf(seconds));
   }
 
   #keep(parent: NetworkInterface): void {

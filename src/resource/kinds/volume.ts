@@ -8,10 +8,15 @@ import { MissingPrerequisite } from "../process/prerequisite_watch.ts";
 
 /** Implements `"volume:NAME"` and attachments to shared volumes. */
 export class VolumeKind implements ResourceKind {
-  readonly #control: VolumeControl;
+  readonly #currentControl: () => VolumeControl;
 
   constructor(config: VolumeResource | AttachmentResource, context: ResourceContext) {
-    this.#control = context.volumes(config.volume);
+    this.#currentControl = () => context.volumes(config.volume);
+  }
+
+  /** A push may change the settings of the volume without replacing this resource. */
+  get #control(): VolumeControl {
+    return this.#currentControl();
   }
 
   inherit(): void {

@@ -35,7 +35,7 @@ interface Running {
 /** Runs the resources of one group. No call blocks, and callbacks may be invoked synchronously. */
 export class GroupRunner {
   #config: GroupConfig;
-  readonly #context: GroupContext;
+  #context: GroupContext;
   readonly #callbacks: GroupCallbacks;
   readonly #create: typeof createResource;
   #resources: readonly ResourceKind[];
@@ -115,6 +115,14 @@ export class GroupRunner {
     const resources = [...this.#resources.slice(0, from), ...this.#createFrom(config, from)];
     this.#next = { config, resources };
     this.#feed({ type: "replace", from, resources: forRunner(config, resources, this.#context) });
+  }
+
+  /** Applies the values of a new configuration that restart no resource. */
+  useContext(context: Partial<GroupContext>): void {
+    const { addressLifetime } = this.#context = { ...this.#context, ...context };
+    for (const each of [...this.#resources, ...this.#next?.resources ?? []]) {
+      each.useAddressLifetime?.(addressLifetime);
+    }
   }
 
   /** Restarts the resource at index `from` and all later ones, without counting a failure. */

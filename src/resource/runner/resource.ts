@@ -82,7 +82,10 @@ export function forRunner(
   return resources.map((each, index) => ({
     ...each,
     startTimeout: each.startTimeout + healthWaitOf(each),
-    stopTimeout: stopTime?.(each) ?? each.stopTimeout,
+    // A push may change the timeout of a volume without replacing its resource.
+    get stopTimeout() {
+      return stopTime?.(each) ?? each.stopTimeout;
+    },
     suspends: kinds[index]!.suspend !== undefined,
   }));
 }

@@ -32,6 +32,7 @@ import {
 import { claimRestart, forgetCauses } from "./restart_window.ts";
 import { EffectCollector } from "./effect_collector.ts";
 import * as counts from "./check_counts.ts";
+import { keepsRunning, markKept, newSlots } from "./replacement.ts";
 
 /** Drives the resources of one group. */
 export class Runner {
@@ -115,6 +116,7 @@ export class Runner {
         return this.#slots.forEach((slot) => slot.state = "left");
       case "replace":
         this.#replacement = event;
+        markKept(this.#slots, event);
         return this.#rewindTo(now, event.from, "it is being replaced");
       case "suspend":
         return this.#handleSuspend();
@@ -363,8 +365,8 @@ export class Runner {
 
   #rewindTo(now: number, resource: number, reason: string): void {
     this.#rewind = Math.min(this.#rewind, resource);
-    for (const { operation } of this.#slots.slice(resource)) {
-      if (operation?.action === "start") this.#out.abort(now, operation, reason);
+    for (const { operation, isKept } of this.#slots.slice(resource)) {
+      if (operation?.action === "start" && !isKept) this.#out.abort(now, operation, reason);
     }
   }
 
@@ -401,7 +403,8 @@ export class Runner {
       return;
     }
     const resource = this.#slots.findLastIndex((slot, index) =>
-      index >= down && slot.state !== "stopped" && !slot.givenUp
+      index >= down && slot.state !== "stopped" && !slot.givenUp &&
+      !(this.#goal === "up" && keepsRunning(slot))
     );
     if (resource >= 0) return this.#out.run(now, resource, this.#forced ? "forcedStop" : "stop");
     this.#replace();
@@ -410,6 +413,7 @@ export class Runner {
     if (!this.#held) {
       if (now < this.#retryAt) return;
       this.#rewind = Infinity;
+      for (const slot of this.#slots) slot.isKept &&= this.#replacement !== null;
       this.#lost = false;
       this.#retryAt = 0;
       const next = this.#slots.findIndex((slot, index) =>
@@ -437,10 +441,10 @@ export class Runner {
    */
   #replace(): void {
     if (this.#replacement === null || (this.#only !== null && this.#goal === "up")) return;
-    const { from, resources } = this.#replacement;
-    if (this.#slots.slice(from).some(({ state }) => state !== "stopped")) return;
+    const [{ from }, slots] = [this.#replacement, newSlots(this.#slots, this.#replacement)];
+    if (slots === null) return;
     this.#replacement = null;
-    this.#slots.splice(from, Infinity, ...resources.slice(from).map(slotOf));
+    this.#slots.splice(from, Infinity, ...slots);
     this.#out.add({ type: "replaced", from });
   }
 

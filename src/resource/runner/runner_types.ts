@@ -155,6 +155,8 @@ export interface Slot {
    * The resource was down when a restarted agent tried to adopt it, and has not been started since.
    */
   awaitsAdoption: boolean;
+  /** A volume that keeps running while the resources around it are replaced. */
+  isKept: boolean;
 }
 
 /** Returns the initial state of a resource. */
@@ -174,6 +176,7 @@ export function slotOf(config: RunnerResource): Slot {
     pending: null,
     givenUp: false,
     awaitsAdoption: false,
+    isKept: false,
   };
 }
 

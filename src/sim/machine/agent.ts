@@ -24,6 +24,7 @@ import { VolumeShell } from "./volume_shell.ts";
 import { AttachmentShell } from "./attachment_shell.ts";
 import { attachedVolumes } from "../../config/constraints/shared.ts";
 import { assertInvariants } from "./core_invariants.ts";
+import { groupWithVolume } from "../../config/constraints/group_transition.ts";
 
 /** One simulated agent process, with its cluster core, volumes and groups. */
 export class Agent {
@@ -33,6 +34,9 @@ export class Agent {
   readonly volumes = new Map<string, VolumeShell>();
   /** By the name of the volume. */
   readonly attachments = new Map<string, AttachmentShell>();
+  /** The replicas of removed volumes, until they are closed. */
+  readonly #closing = new Map<string, VolumeShell>();
+  #config: Config;
   readonly #queue: EventQueue;
   readonly #effects: EffectQueue;
   /** The votes that are being written to a slow disk. */
@@ -76,11 +80,50 @@ export class Agent {
       },
       persist: (records) => this.#persist(records),
     }, () => machine.now);
+    this.#config = config;
     this.#addGroups(config);
-    for (const volume of config.volumes) {
-      const disk = machine.disks.get(volume.name);
-      if (disk !== undefined) this.volumes.set(volume.name, new VolumeShell(this, volume, disk));
+    this.#addVolumes(config);
+  }
+
+  #addVolumes({ volumes }: Config): VolumeShell[] {
+    return volumes.flatMap((volume) => {
+      const disk = this.machine.disks.get(volume.name);
+      if (disk === undefined || this.volumes.has(volume.name)) return [];
+      this.volumes.set(volume.name, new VolumeShell(this, volume, disk));
+      return this.volumes.get(volume.name)!;
+    });
+  }
+
+  /** Closes the replicas that the running configuration lacks, and opens those of `next`. */
+  #openVolumes(next: Config): void {
+    for (const [name, shell] of this.volumes) {
+      if (this.#config.volumes.some((each) => each.name === name)) continue;
+      this.volumes.delete(name);
+      if (this.#closing.has(name)) continue;
+      this.#closing.set(name, shell);
+      shell.close(() => {
+        if (this.#closing.get(name) !== shell) return;
+        this.#closing.delete(name);
+        this.volumes.get(name)?.open();
+      });
     }
+    for (const shell of this.#addVolumes(next)) {
+      if (!this.#closing.has(shell.config.name)) shell.open();
+    }
+  }
+
+  #follow(config: Config): void {
+    for (const [name, shell] of this.volumes) {
+      const group = groupWithVolume(this.#config, name);
+      if (group && group !== groupWithVolume(config, name)) shell.order({ type: "leaveGroup" });
+    }
+    this.#config = config;
+    this.#openVolumes(config);
+    const own = config.groups.filter(({ candidates }) => candidates.includes(this.machine.name));
+    for (const name of this.groups.keys()) {
+      if (own.every((each) => each.name !== name)) this.groups.delete(name);
+    }
+    this.#addGroups(config);
   }
 
   #addGroups({ groups, volumes }: Config): void {
@@ -157,7 +200,9 @@ export class Agent {
       const written = this.machine.voteDisk.random.below(this.#votes.length + 1);
       for (const record of this.#votes.slice(0, written)) this.#durable(record);
     }
-    for (const volume of this.volumes.values()) volume.crashed(power);
+    for (const volume of [...this.volumes.values(), ...this.#closing.values()]) {
+      volume.crashed(power);
+    }
     for (const attachment of this.attachments.values()) attachment.ended(power);
   }
 
@@ -237,13 +282,8 @@ export class Agent {
       case "keepHold":
         return this.#keepHold(effect.length);
       case "sweep":
-        world.say(machine.name, () => `--- leftover resources are stopped: ${effect.reason}`);
-        return machine.guards.sweep(this, effect.group);
       case "search":
-        return machine.guards.whenSwept(
-          effect.group,
-          () => this.dispatch({ type: "searched", group: effect.group }),
-        );
+        return this.#stopStrays(effect);
       case "deferStarts":
         return this.groups.get(effect.group)?.deferStarts(effect.on);
       case "migration":
@@ -286,13 +326,26 @@ export class Agent {
       case "enforceLeases":
         return machine.guards.enforceLeases(this, effect.on);
       case "config":
-        return this.#addGroups(effect.config);
+        return this.#follow(effect.config);
+      case "openAhead":
+        return this.#openVolumes(effect.config ?? this.#config);
+      case "trim":
+        return this.#group(effect.group).trim(effect.next);
       case "shutdownDone":
         machine.guards.runs = null;
         return this.#close();
       case "note":
         return world.note(machine.name, effect.note);
     }
+  }
+
+  #stopStrays(effect: Extract<PromptEffect, { type: "sweep" | "search" }>): void {
+    const [{ guards, world, name }, { group }] = [this.machine, effect];
+    if (effect.type === "search") {
+      return guards.whenSwept(group, () => this.dispatch({ type: "searched", group }));
+    }
+    world.say(name, () => `--- leftover resources are stopped: ${effect.reason}`);
+    guards.sweep(this, group);
   }
 
   #send(effect: Extract<PromptEffect, { type: "send" }>): void {

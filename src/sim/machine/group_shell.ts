@@ -6,7 +6,7 @@ import { stopTimeOf } from "../../config/constraints/resource_times.ts";
 import { ownVolumes } from "../../config/constraints/volume_sets.ts";
 import type { ClusterEvent } from "../../protocol/events.ts";
 import type { GroupRecord } from "../../protocol/messages.ts";
-import { firstChanged } from "../../config/changes/resource_changes.ts";
+import { firstChanged, keptResources } from "../../config/changes/resource_changes.ts";
 import type { GroupConfig } from "../../config/types.ts";
 import { Runner } from "../../resource/runner/runner.ts";
 import {
@@ -67,6 +67,8 @@ export interface GroupAgent extends Core {
 export class GroupShell {
   readonly #agent: GroupAgent;
   #config: GroupConfig;
+  /** The configuration without the effect of `trim`. */
+  #whole: GroupConfig;
   readonly #runner: Runner;
   #parts: SimulatedResource[] = [];
   readonly #running = new Map<number, Abort>();
@@ -93,12 +95,12 @@ export class GroupShell {
   #frozen = false;
   services: Service[] = [];
   /** The names of the group's volumes. */
-  readonly volumes: readonly string[];
+  volumes: readonly string[];
   #addresses: Service[] = [];
 
   constructor(agent: GroupAgent, config: GroupConfig) {
     this.#agent = agent;
-    this.#config = config;
+    this.#config = this.#whole = config;
     this.volumes = ownVolumes(config);
     this.#use(config, this.#partsFrom(config, 0));
     this.#runner = new Runner(this.#forRunner(config));
@@ -143,6 +145,21 @@ export class GroupShell {
 
   /** Applies a pushed configuration by replacing the first changed resource and all later ones. */
   follow(config: GroupConfig): void {
+    this.volumes = ownVolumes(config);
+    this.#whole = config;
+    this.#replace(config);
+  }
+
+  /** Stops the resources that cannot continue in the next definition. Null undoes this. */
+  trim(next: GroupConfig | null): void {
+    const whole = this.#whole;
+    this.#replace({
+      ...whole,
+      resources: keptResources(whole.resources, (next ?? whole).resources),
+    });
+  }
+
+  #replace(config: GroupConfig): void {
     const changed = firstChanged(this.#config.resources, config.resources);
     if (changed === null && this.#next === null) return;
     const from = changed ?? config.resources.length;
@@ -194,8 +211,11 @@ export class GroupShell {
     }));
   }
 
-  /** A newly chosen record does not affect the resources. */
-  record(_record: GroupRecord): void {}
+  /** A later record of the same epoch may name further volumes. */
+  record(record: GroupRecord): void {
+    if (this.#started?.epoch !== record.epoch) return;
+    this.#started = record;
+  }
 
   /** Starts the resources in order or, if `part` is given, only those volumes. */
   start(record: GroupRecord, part?: readonly string[]): void {

@@ -56,6 +56,7 @@ export class VolumeShell implements MainThread {
     this.#later("orders", () => {
       const plane = new DataPlane(this, machine, this.#disk);
       machine.onWorker(() => {
+        if (this.#closed !== null) return;
         const found = newestSuperblock(this.#disk.metadata).superblock!;
         const peers = this.config.replicas.map(({ node }) => node);
         // A disk that belongs to another replica stays unopened until an administrator fixes it.
@@ -75,6 +76,7 @@ export class VolumeShell implements MainThread {
   /** Sends a command to the volume's thread. */
   order(order: ReplicaCommand): void {
     if (order.type === "record") this.#record = order;
+    if (order.type === "leaveGroup") this.#record = null;
     this.#later("orders", () => this.plane?.turn(() => this.plane!.order(order)));
   }
 

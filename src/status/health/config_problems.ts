@@ -5,7 +5,7 @@ import type { StatusDocument } from "../types.ts";
 import { copy, manual, problem, remedy, restart, run } from "./problem.ts";
 import { isActiveNode, type Report, type Survey } from "./survey.ts";
 import type { Problem, Remedy } from "../health_types.ts";
-import { restartKind } from "../../config/changes/self_restart.ts";
+import { restartKind } from "../../config/changes/restart_kind.ts";
 
 const DEFAULT_FILE = "/etc/bascule/bascule.toml";
 
@@ -27,10 +27,11 @@ export function configProblems(survey: Survey): Problem[] {
       remedies: [remedy("Update the voters", run(node, "Apply the file", "bascule config push"))],
     }));
   }
-  if (config?.waitsFor) {
+  const waitsFor = config?.waitsFor ?? survey.reports("push-waiting")[0]?.detail;
+  if (waitsFor) {
     found.push(problem("push-waiting", "cluster", cluster, {
-      summary: `The cluster is waiting for ${config.waitsFor}`,
-      consequence: "The change of the voters is not complete",
+      summary: `The cluster is waiting for ${waitsFor}`,
+      consequence: "The pushed configuration has not taken full effect",
     }));
   }
   return found;
@@ -112,6 +113,7 @@ function restartRequired(survey: Survey): Problem[] {
   const kinds = reports.map(({ name, detail }) =>
     name || restartKind(document.quorum.mode, [parseChange(detail)])
   );
+  // Only agents of earlier releases restart automatically.
   const planned = kinds.every((kind) => kind === "automatic");
   const inPlace = (node: string) => run(node, "Restart the agent in place", "bascule restart");
   const order = nodes.length === 1
@@ -136,7 +138,9 @@ function mismatches(survey: Survey): Problem[] {
   const { config, groups } = survey.document;
   const hash = reference(survey);
   if (config === undefined || hash === null) return [];
-  const waiting = survey.reports("restart-required").map(({ node }) => node);
+  const waiting = [...survey.reports("restart-required"), ...survey.reports("push-waiting")].map((
+    { node },
+  ) => node);
   const cluster = config.pushed === null ? "the other nodes" : "the one that was pushed";
   return restartSequence(survey.document, hash)
     .filter((node) => !config.leaving.includes(node) && !waiting.includes(node))

@@ -10,7 +10,7 @@ import { count, formatBytes } from "../../base/format.ts";
 import type { GroupStatus, StatusDocument, VolumeStatus } from "../types.ts";
 import type { Code } from "../../journal/problem_codes.ts";
 import { REPEATED } from "./crashes.ts";
-import { restartKind } from "../../config/changes/self_restart.ts";
+import { restartKind } from "../../config/changes/restart_kind.ts";
 
 /** The most findings in one heartbeat, which must not become too long for a serial link. */
 export const MAX_SENT = 12;
@@ -247,16 +247,17 @@ function linkFindings({ node, nodes }: StatusDocument): Finding[] {
 /** Heartbeats are not encrypted, and problems leave the node, so no configured value is quoted. */
 function configFindings({ config, quorum }: StatusDocument): Finding[] {
   if (config === undefined) return [];
-  const { problem, file, pushed, restart, refused } = config;
+  const { problem, file, pushed, live, restart, refused } = config;
   const key = (line = "") => withoutChangedValues(line);
   if (problem !== null) {
     return [found("config-invalid", "", problem.replace(/(:\d+:\d+): .*$/s, "$1"))];
   }
   if (file === null) return [];
   if (file !== pushed) return [found("config-not-applied", "", key(refused[0]))];
+  if (config.waitsFor) return [found("push-waiting", "", config.waitsFor)];
   const [first] = [...refused, ...restart];
   const kind = refused.length > 0
     ? "switchover"
-    : restartKind(quorum.mode, restart.map(parseChange));
+    : restartKind(quorum.mode, [...restart, ...live].map(parseChange));
   return first === undefined ? [] : [found("restart-required", kind, key(first))];
 }

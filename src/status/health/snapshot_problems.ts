@@ -27,7 +27,6 @@ export function snapshotProblems(survey: Survey, volume: VolumeStatus): Problem[
             remedy(
               "If the store is missing or not initialized, create it",
               run(node, "Create the store", `bascule volume create ${name} --store`),
-              restart(node),
             ),
             remedy(
               "If the store was slow or had I/O errors, the agent tries it again every 30 seconds",

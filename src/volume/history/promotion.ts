@@ -33,6 +33,8 @@ export function promotionError(context: VolumeContext, command: Promote): string
   const resumes = command.epoch === own.epoch && own.sole?.epoch === command.epoch &&
     (own.sole.bootId === init.bootId || init.soleBoot);
   if (resumes) return null;
+  const isOwnEpoch = command.epoch === own.epoch && context.ownRecord?.epoch === own.epoch;
+  if (isOwnEpoch && record.generation === context.rejoinsWith) return null;
   return `epoch ${command.epoch} is outdated, because its replica has reached epoch ${own.epoch}`;
 }
 

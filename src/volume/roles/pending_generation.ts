@@ -29,6 +29,7 @@ export function storePendingGeneration(
       return done();
     }
     context.taking = { epoch, until: now + init.timeout };
+    if (generation !== superblock.value.generations.current) context.rejoinsWith = generation;
     target.closeIfOlderThan(epoch);
   }
   const minted = (): void => {

@@ -113,6 +113,10 @@ export class Roles {
         case "mint":
           storePendingGeneration(context, this.#parts.target, command, done);
           return;
+        case "leaveGroup":
+          context.version = 0;
+          context.ownRecord = null;
+          return done();
         case "disown":
           this.ensureSecondary("its disk is a copy", () => disown(context, command.node));
           return;
@@ -261,6 +265,7 @@ export class Roles {
       context.draining = false;
       context.epoch = epoch;
       context.resumed = resumed;
+      context.rejoinsWith = null;
       context.version = Math.max(context.version, command.version);
       context.upToDate = record.upToDate;
       context.stepJoin({ type: "ended" });

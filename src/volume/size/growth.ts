@@ -197,11 +197,11 @@ export function zeroVacated(context: VolumeContext, done: () => void): void {
 }
 
 /** Zeroes a range of the disk, durably. */
-function* zeroes({ io }: VolumeContext, start: number, end: number): Generator<Step> {
+function* zeroes(context: VolumeContext, start: number, end: number): Generator<Step> {
   for (let at = start; at < end; at += ZERO_BYTES) {
-    yield (tag) => io.zero(tag, at, Math.min(ZERO_BYTES, end - at), false);
+    yield (tag) => context.io.zero(tag, at, Math.min(ZERO_BYTES, end - at), false);
   }
-  yield (tag) => io.flush(tag);
+  yield (tag) => context.io.flush(tag);
 }
 
 /**

@@ -80,7 +80,9 @@ export function hasGainedResource(
 /** A reservation that keeps a running group from being changed as a pushed file says; null: none. */
 export function reservationAgainst(state: ReadonlyState, config: Config): Reservation | null {
   const file = { node: state.self.node, config: config.hash, layout: layoutOf(config) };
-  const own = [...state.groups.values()].filter(({ phase }) => phase !== "idle");
+  const own = [...state.groups.values()].filter(({ phase, config: { name } }) =>
+    phase !== "idle" && !state.transition.groups.get(name)?.stops
+  );
   return own.map((group) => conflictingReservation(state, file, group.config.name)).find(Boolean) ??
     null;
 }

@@ -184,6 +184,23 @@ export function takeChange(
   return takes ? { ...change, takes } : change;
 }
 
+/** Builds the change that adds volumes in the present epoch, with only the local replica in sync. */
+export function gainChange(
+  state: ReadonlyState,
+  group: ReadonlyGroup,
+  base: GroupRecord,
+  gains: readonly string[],
+): Change {
+  const volumes = { ...base.volumes };
+  const mints = gains.map((volume) => {
+    const gained = deriveGeneration(state, group, base, volume);
+    volumes[volume] = { generation: gained, upToDate: [state.replicas.get(volume)!.replicaId] };
+    return { volume, generation: gained, epoch: base.epoch };
+  });
+  const change = plainChange("gain-volume", base, { volumes });
+  return { ...change, draft: () => ({ ...change.draft(), mints }) };
+}
+
 /** Builds a change of a group's record that needs no `takes` and no new generation. */
 export function plainChange(
   purpose: string,

@@ -31,7 +31,7 @@ export function statedVolumeUses(state: ReadonlyState): Pick<GroupHints, "volume
 /** Where the records of other groups name volumes of this group, as far as any voter has told. */
 export function usesElsewhere(
   state: ReadonlyState,
-  { config, volumes }: ReadonlyGroup,
+  { config, volumes }: Pick<ReadonlyGroup, "config"> & { volumes: readonly { name: string }[] },
 ): VolumeUse[] {
   if (volumes.length === 0) return [];
   const told = [...state.membership.peers.values()].flatMap(({ heartbeat }) =>

@@ -1,0 +1,135 @@
+/** Pushes that change the volumes of running groups, also with a failure at each of their steps. */
+import assert from "node:assert/strict";
+import { QUORUM_MODES } from "../../src/config/types.ts";
+import { FULL } from "../size.ts";
+import { DEADTIME } from "./configs.ts";
+import { LiveCluster } from "./live_volumes.ts";
+import { execute, logged, stopAgent } from "./operator.ts";
+
+const [ONE, TWO] = ["web=data,db,app", "web=data,db,logs,app"];
+
+const CHANGES = {
+  "gains a volume": [ONE, TWO],
+  "loses a volume": [TWO, ONE],
+  "exchanges its only volume": ["web=data,app", "web=logs,app"],
+  "is renamed": [ONE, "www=data,db,app"],
+  "passes a volume to another group": ["web=data,logs,db;two=app", "web=data,db;two=logs,app"],
+} as const;
+
+for (const mode of QUORUM_MODES) {
+  Deno.test(`${mode}: a group gains, moves, loses and regains a volume within one epoch`, () => {
+    const cluster = new LiveCluster(mode, ONE);
+    const { world } = cluster;
+    const services = () => world.node("a").agent!.groups.get("web")!.services;
+    const [db] = services();
+    for (const layout of [`${ONE},logs`, TWO, ONE, TWO]) {
+      assert.equal(cluster.push(layout), null);
+      cluster.assertServes(layout);
+    }
+    assert.equal(logged(world, "start"), 1);
+    assert.equal(services()[0], db);
+    world.crash("a");
+    cluster.assertServes(TWO);
+  });
+
+  Deno.test(`${mode}: a gain waits for a node that returns with the old file`, () => {
+    const cluster = new LiveCluster(mode, ONE);
+    const { world } = cluster;
+    stopAgent(world, "b");
+    world.run(2 * DEADTIME);
+    assert.match(cluster.push(TWO)!, /waiting for volume logs.*b, which is unreachable/);
+    world.start("b");
+    world.run(3 * DEADTIME);
+    cluster.assertServes(ONE);
+    cluster.copy(TWO);
+    cluster.assertServes(TWO);
+    assert.equal(logged(world, "start"), 1);
+  });
+
+  Deno.test(`${mode}: a replica that missed the loss of its volume does not become its source`, () => {
+    const cluster = new LiveCluster(mode, TWO);
+    const { world } = cluster;
+    stopAgent(world, "b");
+    world.run(2 * DEADTIME);
+    assert.equal(cluster.push(ONE), null);
+    world.start("b");
+    world.run(3 * DEADTIME);
+    assert.notEqual(execute(world, "a", { type: "move", group: "web", to: "b" }), null);
+    cluster.copy(ONE);
+    world.run(DEADTIME);
+    assert.equal(execute(world, "a", { type: "move", group: "web", to: "b" }), null);
+    assert.match(cluster.push(TWO)!, /Its data are on a.*bascule move web a/);
+    assert.equal(execute(world, "a", { type: "move", group: "web", to: "a" }), null);
+    cluster.assertServes(TWO);
+  });
+
+  for (const [what, [from, to]] of Object.entries(CHANGES)) {
+    Deno.test(`${mode}: no write is lost if a push is interrupted while a group ${what}`, () => {
+      const begin = () => {
+        const cluster = new LiveCluster(mode, from);
+        cluster.beginPush(to);
+        return cluster;
+      };
+      const faults = [
+        "a",
+        "b",
+        "a returns with the old file",
+        "b returns with the old file",
+        "undo",
+      ];
+      const cases = begin().steps().flatMap((time) => faults.map((fault) => ({ time, fault })));
+      for (const { time, fault } of cases.filter((_, index) => FULL || index % 23 === 11)) {
+        const cluster = begin();
+        cluster.world.run(time);
+        interrupt(cluster, fault, from, to, `after "${fault}" at ${time.toFixed(1)} ms`);
+      }
+    });
+  }
+}
+
+function interrupt(cluster: LiveCluster, fault: string, from: string, to: string, when: string) {
+  const [{ world }, node] = [cluster, fault[0]!];
+  if (fault !== "undo") {
+    world.crash(node);
+    world.node(node).rebooted();
+    world.run(5 * DEADTIME);
+    // A new volume has one good replica at first, so only the loss of that node may stop the group.
+    if (to === ONE || from === ONE && to === TWO && node === "b") {
+      assert.notEqual(world.owner(), null, `down ${when}\n${world.recentEvents()}`);
+    }
+    if (fault !== node) cluster.copy(from, [node]);
+    world.start(node);
+    world.run(3 * DEADTIME);
+  }
+  const last = fault === "undo" ? from : to;
+  // The interrupted push may still overtake this one, and a replica may have fallen behind.
+  for (let attempt = 0; attempt < 2; attempt++) {
+    const [, group, holder] = cluster.push(last)?.match(/bascule move (\w+) (\w)/) ?? [];
+    if (group) execute(world, "a", { type: "move", group, to: holder! });
+  }
+  cluster.assertServes(last, when);
+}
+
+Deno.test("a removed group stops when maintenance ends, and can return", () => {
+  const both = `${ONE};two=logs,job`;
+  const cluster = new LiveCluster("majority", both);
+  const { world } = cluster;
+  assert.equal(execute(world, "a", { type: "maintenance", on: true }), null);
+  assert.match(cluster.push(ONE)!, /the end of maintenance mode/);
+  cluster.assertServes(both);
+  assert.equal(execute(world, "a", { type: "maintenance", on: false }), null);
+  world.run(DEADTIME);
+  assert.equal(logged(world, "released"), 1);
+  assert.equal(cluster.push(both), null);
+  cluster.assertServes(both);
+  assert.equal(logged(world, "start"), 3);
+});
+
+Deno.test("a stopped group gains a volume and stays stopped", () => {
+  const cluster = new LiveCluster("majority", ONE);
+  assert.equal(execute(cluster.world, "a", { type: "stop", group: "web" }), null);
+  assert.equal(cluster.push(TWO), null);
+  assert.ok(!cluster.serves(TWO, 2));
+  assert.equal(execute(cluster.world, "a", { type: "start", group: "web" }), null);
+  cluster.assertServes(TWO);
+});
