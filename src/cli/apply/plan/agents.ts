@@ -1,7 +1,7 @@
 /** Plans the starts, restarts and stops of agents. */
 import { listed } from "../../../base/format.ts";
 import { parseChange } from "../../../config/changes/change_text.ts";
-import { restartKind } from "../../../config/changes/self_restart.ts";
+import { restartKind } from "../../../config/changes/restart_kind.ts";
 import { isActiveNode } from "../../../status/health/survey.ts";
 import type { Step } from "../steps.ts";
 import { interruptedByReturn, interruptedOn } from "./interruptions.ts";
@@ -36,7 +36,9 @@ export function restartSteps(situation: Situation): Step[] {
   }
   const stopped: string[] = [];
   return due.map(({ node, status, unstartable }) => {
-    const changes = situation.differences(node).restart.map(parseChange);
+    // An agent that needs a restart takes its other changes only then.
+    const { live, restart } = situation.differences(node);
+    const changes = [...live, ...restart].map(parseChange);
     const inPlace = restartKind(status!.quorum.mode, changes) !== "switchover";
     if (inPlace) return step(node, { action: "restart-agent", inPlace });
     if (unstartable !== null) obstacles.push(`${node}: ${unstartable}`);

@@ -32,7 +32,12 @@ export function interruptedByChange(situation: Situation): Interruption[] {
     const { live, restart, groups = [] } = situation.differences(group.owner!);
     if (mayLeave(situation, group, [...live, ...restart])) return [whole(group)];
     const { stops = [], restarts = [] } = groups.find((each) => each.group === group.name) ?? {};
-    const resources = [...stops, ...restarts];
+    // The NBD clients of a volume lose their connections when its export or device changes.
+    const exported = live.flatMap((line) =>
+      /^volumes\.(\S+)\.(export|device was ")/.exec(line)?.[1] ?? []
+    )
+      .map((name) => `volume:${name}`).filter((id) => whole(group).resources.includes(id));
+    const resources = [...new Set([...exported, ...stops, ...restarts])];
     return resources.length === 0 ? [] : [{ group: group.name, resources }];
   });
   return withDependents(situation, direct);
