@@ -65,6 +65,9 @@ export const DECISION_RULES = {
   "after-you": informational(
     "Another node has priority to start the group. The node takes over if the other node does not.",
   ),
+  "push-first": informational(
+    "The group starts only after a push that changes it has taken effect.",
+  ),
   "other-takes": informational("Another node is expected to start the group."),
   "no-candidate": actNow(
     "No node can run the group. The message gives the reason for each node.",

@@ -113,7 +113,9 @@ const TABLE = {
   "config-mismatch": warning("A node runs a different configuration from the rest of the cluster."),
   "restart-required": warning("A pushed configuration takes effect only after agents restart."),
   "voters-outdated": warning("The voters differ from the nodes in the configuration file."),
-  "push-waiting": warning("A change of the voters has begun and is waiting for a node."),
+  "push-waiting": warning(
+    "A pushed configuration is waiting for a node, a replica, a group or the end of maintenance mode.",
+  ),
   "file-differs": info("A script or certificate differs between nodes, which may be intended."),
   "channel-failed": warning("No node can deliver the messages of a notification channel."),
   "hook-failed": info("The last run of a hook on a node failed or exceeded its timeout."),

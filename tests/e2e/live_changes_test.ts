@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { sleep } from "../../src/os/process/timers.ts";
+import { LAST_RELEASE, releasedExecutable } from "../released/releases.ts";
 import { FULL } from "../size.ts";
 import { type Cluster, withCluster } from "./cluster.ts";
 import { blocks, Ledger } from "./ledger.ts";
@@ -111,12 +112,21 @@ for (const pair of FULL ? [undefined, "fencing", "survivor"] as const : [undefin
           );
           await started(2);
           await use(socketOf(alpha, "logs"), "logs", (nbd) => logs.writeAll(nbd, blocks(0, 64)));
+          if (!pair) {
+            cluster.witness.pause();
+            await cluster.until("the witness is offline", async () =>
+              (await beta.status())!.quorum.votes === 2);
+          }
           await push(cluster, ...gain.map(([from, to]): [string, string] => [to, from]));
           await started(3);
+          if (!pair) {
+            cluster.witness.resume();
+          }
           assert.ok(!existsSync(socketOf(alpha, "logs")));
           await push(cluster, ...gain, ['"64MiB"', '"80MiB"']);
           await started(4);
-          await use(socketOf(alpha, "logs"), "logs", (nbd) => logs.writeAll(nbd, blocks(32, 64)));
+          await use(socketOf(alpha, "logs"), "logs", (nbd) =>
+            logs.writeAll(nbd, blocks(32, 64)));
         });
         await alpha.powerCut();
         await cluster.waitForOwner(beta);
@@ -134,8 +144,18 @@ e2eTest(
       const { alpha, beta } = cluster;
       const [job, each] = [service(cluster, "job"), service(cluster, "each")];
       const [own, pool] = [new Ledger(), new Ledger()];
+      const ownSocket = async () => {
+        for (const node of [alpha, beta]) await settled(cluster, node);
+        return [alpha, beta].map((node) => socketOf(node, "own")).find(existsSync)!;
+      };
       const tables = (node: string) =>
-        volumeTable(cluster, "own", 6950) + volumeTable(cluster, "pool", 6951, "shared = true") +
+        volumeTable(cluster, "own", 6950) +
+        volumeTable(
+          cluster,
+          "pool",
+          6951,
+          `shared = true\nattach_timeout = "${node === "alpha" ? 20 : 30}s"`,
+        ) +
         `[groups.disk]\nprefer = ["alpha"]\nresources = ["volume:own"]\n` +
         `[groups.one]\nnodes = ["${node}"]\nresources = [${job.toml}]\n` +
         `[groups.all]\neverywhere = true\nresources = ["volume:pool", ${each.toml}]\n[groups.web]`;
@@ -144,8 +164,7 @@ e2eTest(
         cluster.reconfigure(["[groups.web]", tables("alpha")]);
         await Promise.all([create(cluster, "own"), create(cluster, "pool")]);
         await push(cluster);
-        await settled(cluster, alpha);
-        await use(socketOf(alpha, "own"), "own", (nbd) => own.writeAll(nbd, blocks(0, 16)));
+        await use(await ownSocket(), "own", (nbd) => own.writeAll(nbd, blocks(0, 16)));
         await use(socketOf(alpha, "pool"), "pool", (nbd) => pool.writeAll(nbd, blocks(0, 16)));
         assert.match(await push(cluster, [tables("alpha"), tables("beta")]), /alpha may no longer/);
         await settled(cluster, beta);
@@ -155,9 +174,7 @@ e2eTest(
           assert.ok(!existsSync(`/proc/${pid}/cwd`));
         }
         await push(cluster, ["[groups.web]", tables("beta")]);
-        await settled(cluster, beta);
-        await settled(cluster, alpha);
-        await use(socketOf(alpha, "own"), "own", (nbd) => own.verify(nbd));
+        await use(await ownSocket(), "own", (nbd) => own.verify(nbd));
         await use(socketOf(beta, "pool"), "pool", (nbd) => pool.verify(nbd));
       });
       for (const node of cluster.nodes) assert.doesNotMatch(node.log, /by force/);
@@ -249,3 +266,45 @@ e2eTest(
       await use(beta.socket, "data", (nbd) => ledger.verify(nbd));
     }),
 );
+
+if (FULL) {
+  e2eTest(`a gain waits for the restart of an agent of ${LAST_RELEASE}`, ["xz", "cc"], async () => {
+    const released = await releasedExecutable();
+    await withCluster({}, async (cluster) => {
+      const [{ alpha, beta }, logs] = [cluster, new Ledger()];
+      beta.executable = released;
+      await cluster.start();
+      const restartBeta = async (advice: RegExp) => {
+        const { stdout, stderr } = await alpha.bascule("config", "push");
+        assert.match(stdout + stderr, advice);
+        await beta.stop();
+        beta.start();
+        await cluster.until("the push has taken effect", async () => {
+          const { nodes, config } = (await alpha.status())!;
+          return nodes.every((node) => node.config === config!.pushed);
+        });
+        await settled(cluster, alpha);
+      };
+      addStores(cluster, 'size = "32MiB"');
+      await create(cluster, "data", "--store");
+      await restartBeta(/restart is required .*: beta\./);
+      await waitForStores(cluster, alpha);
+      cluster.reconfigure(
+        ["[groups.web]", `${volumeTable(cluster, "logs", 6950)}[groups.web]`],
+        ['/24"', '/24", "volume:logs"'],
+      );
+      Deno.writeFileSync(`${alpha.disk}.logs`, new Uint8Array(8 << 20).fill(7));
+      await must(alpha.command("volume", "create", "logs", "--keep-data"));
+      await must(beta.command("volume", "create", "logs"));
+      await restartBeta(/"systemctl restart bascule" on beta/);
+      assert.equal(await cluster.epoch(alpha), 1);
+      await use(socketOf(alpha, "logs"), "logs", (nbd) => logs.writeAll(nbd, blocks(1, 16)));
+      await alpha.powerCut();
+      await cluster.waitForOwner(beta);
+      await use(socketOf(beta, "logs"), "logs", async (nbd) => {
+        await logs.verify(nbd);
+        assert.deepEqual(await nbd.read(0, 512), new Uint8Array(512).fill(7));
+      });
+    });
+  });
+}

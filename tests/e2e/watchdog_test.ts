@@ -181,3 +181,25 @@ e2eTest(
       assert.equal(await services(cluster, alpha) + await services(cluster, beta), 0);
     }, { cluster: [`watchdog = { device = "/dev/no-watchdog", required = true }`] }),
 );
+
+e2eTest(
+  "the first group that a push gives to a node arms its watchdog",
+  [],
+  () =>
+    withWatchdog([], async (cluster) => {
+      const { alpha, configuration } = cluster;
+      const text = Deno.readTextFileSync(configuration);
+      Deno.writeTextFileSync(configuration, text.slice(0, text.indexOf("[groups.web]")));
+      await cluster.createVolumes();
+      for (const node of cluster.nodes) node.start();
+      await cluster.until("there is a quorum", async () => !!(await alpha.status())?.quorum.have);
+      // Only alpha may use the pipe.
+      Deno.writeTextFileSync(
+        configuration,
+        text.replace('"volume:data",', "").replace("prefer", "nodes"),
+      );
+      await must(alpha.command("config", "push"));
+      await cluster.waitForOwner(alpha);
+      assert.equal((await alpha.status())?.watchdog?.state, "armed");
+    }),
+);

@@ -395,3 +395,16 @@ guardTest(
     }
   },
 );
+
+guardTest("a shorter deadtime applies to the guard that is running", async (dir, make) => {
+  const group = make([daemon(dir)], 600_000);
+  await group.start();
+  await seenPid(dir);
+  group.lease(false);
+  group.guard.useDeadtime(200);
+  const [cell] = leftCells(dir, "web");
+  assert.equal(cell!.get("grace"), 200);
+  // Without a lease, the stop ends only when the guard has killed the group.
+  await group.stop();
+  cell!.remove();
+});

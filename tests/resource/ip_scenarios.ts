@@ -95,10 +95,11 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
   async "an address is added by a start, renewed while it runs, and removed by a stop"() {
     const kind = new IpKind(
       config("10.9.0.5", 24),
-      testContext({ addressLifetime: 2 }),
+      testContext({ addressLifetime: 60 }),
     );
     assert.equal((await kind.monitor(never())).state, "stopped");
     await kind.start(never());
+    kind.useAddressLifetime(2);
     assert.equal(where("10.9.0.5"), "v0 2");
     assert.deepEqual(await kind.monitor(never()), { state: "running" });
     await sleep(3_200);

@@ -62,11 +62,14 @@ export class Hooks {
     const known = this.#triggers.told.length;
     if (this.#hooks.length === 0 && known === 0) return;
     const { left } = agent;
-    const groups = this.#config.groups.filter(({ name, candidates }) =>
-      candidates.includes(this.#node) && !Object.hasOwn(left, name)
-    ).map(({ name }) => name);
+    const own = this.#config.groups.filter(({ candidates }) => candidates.includes(this.#node)).map(
+      ({ name }) => name,
+    );
+    const groups = own.filter((name) => !Object.hasOwn(left, name));
     const times = { now: boottimeMs(), delay: problemDelay(this.#config) };
-    const calls = this.#triggers.step(document, { hooks: this.#hooks, groups, ...times });
+    const calls = this.#triggers.step(document, { hooks: this.#hooks, groups, ...times }).concat(
+      this.#triggers.shutdown(own),
+    );
     if (calls.length > 0 || this.#triggers.told.length !== known) this.#enqueue(calls);
   }
 

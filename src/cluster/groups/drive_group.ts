@@ -35,6 +35,7 @@ import { endWithoutReplication } from "./stopping/lost_replication.ts";
 import { isShutDown } from "./stopping/shutdown_plan.ts";
 import { applyDeferredFailure, followRecord, startTaken } from "./tenure.ts";
 import { warmUpAhead } from "./warm_up.ts";
+import { afterPush } from "./transition/volume_changes.ts";
 
 /** Applies all rules to one group. */
 export function driveGroup(state: ClusterState, group: Group): void {
@@ -96,7 +97,7 @@ function decideAndLeave(state: ClusterState, group: Group): Decision {
 /** Decides where the group belongs and logs a change. The decision may begin a live migration. */
 function updateDecision(state: ClusterState, group: Group): Decision {
   const placed = withMigration(state, group, decideWithConstraints(state, group));
-  const decision = afterFence(state, group, placed);
+  const decision = afterFence(state, group, afterPush(state, group, placed));
   const before = group.placement.decision;
   setDecision(group, decision);
   trackPrecedence(state, group, decision);

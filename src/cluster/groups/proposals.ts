@@ -31,7 +31,7 @@ import { leave } from "./stop_order.ts";
 import { endByForce } from "./stopping/stop_group.ts";
 import { followRecord, isPromoted } from "./tenure.ts";
 import { warmUp } from "./warm_up.ts";
-import { awaitsConfig, nextVolumeChange } from "./transition/volume_changes.ts";
+import { nextVolumeChange } from "./transition/volume_changes.ts";
 
 /** Continues a waiting proposal, or begins a new one. `decision` is null while a read is due. */
 export function driveProposals(state: ClusterState, group: Group, decision: Decision | null): void {
@@ -102,7 +102,6 @@ function nextChange(state: ClusterState, group: Group, decision: Decision): Chan
   const retake = group.servesAsSoleReplica && (phase === "running" || phase === "starting");
   if ((phase !== "idle" && !retake) || decision.action !== "take" || state.shutdown) return null;
   if (state.restart !== null) return null;
-  if (awaitsConfig(state, group)) return null;
   // A pending forced promotion has priority over a take for a resync.
   if (decision.leaves && isPromoted(state, group)) return null;
   const change = takeChange(state, group, record, { leaves: decision.leaves });

@@ -365,7 +365,10 @@ export function configureGroups(
 /** Stores the report of a local replica, unless the replica has been closed in the meantime. */
 export function storeReport(state: ClusterState, volume: string, report: ReplicaReport): void {
   const isIn = (config: Config | null) => config?.volumes.some(({ name }) => name === volume);
-  if (isIn(state.config) || isIn(state.transition.target)) state.replicas.set(volume, report);
+  const isKnown = state.groupOfVolume.has(volume) || state.replicas.has(volume);
+  if (isKnown || isIn(state.config) || isIn(state.transition.target)) {
+    state.replicas.set(volume, report);
+  }
   requestHeartbeat(state);
 }
 

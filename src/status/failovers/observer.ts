@@ -51,6 +51,7 @@ export class FailoverObserver {
     const blind = state.quorumSince === null ||
       state.now - this.#observedAt > state.timing.deadtime;
     this.#observedAt = state.now;
+    for (const name of this.#traces.keys()) if (!state.groups.has(name)) this.#traces.delete(name);
     const moves: Move[] = [];
     for (const [name, group] of state.groups) {
       const trace = this.#traces.get(name);

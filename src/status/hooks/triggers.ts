@@ -68,9 +68,9 @@ export class Triggers {
       .filter((call) => this.#changes(call));
   }
 
-  /** Returns the events of an agent that stops. */
-  shutdown(): Call[] {
-    return this.told.filter(({ event }) => event !== "problem")
+  /** Returns the events of an agent that stops, or that from now on runs only the `remaining` groups. */
+  shutdown(remaining: readonly string[] = []): Call[] {
+    return this.told.filter(({ event, about }) => event !== "problem" && !remaining.includes(about))
       .map((call): Call => ({ ...call, event: "shutdown" })).filter((call) => this.#changes(call));
   }
 

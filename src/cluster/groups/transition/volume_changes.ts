@@ -9,6 +9,8 @@ import { gainChange, plainChange } from "../record/record_changes.ts";
 import { usesElsewhere } from "../record/volume_uses.ts";
 import { digestOf } from "../../../protocol/layout.ts";
 import { fileOf } from "../../register/reservations.ts";
+import type { Decision } from "../../../protocol/decision.ts";
+import { wait } from "../../ownership/decision.ts";
 
 /** The gained volumes that the group's record does not name yet. */
 export function unrecordedGains(
@@ -97,8 +99,17 @@ export function nextVolumeChange(
   return gains.length === 0 ? null : gainChange(state, group, record, gains);
 }
 
-/** Whether the group must be taken under the pushed configuration, and not under the running one. */
-export function awaitsConfig(state: ReadonlyState, group: ReadonlyGroup): boolean {
+/** Postpones the take of a group that must be taken under the pushed configuration. */
+export function afterPush(
+  state: ReadonlyState,
+  group: ReadonlyGroup,
+  decision: Decision,
+): Decision {
+  if (decision.action !== "take" || !awaitsConfig(state, group)) return decision;
+  return wait("push-first", `${state.self.node} must first apply the pushed configuration`);
+}
+
+function awaitsConfig(state: ReadonlyState, group: ReadonlyGroup): boolean {
   const step = state.transition.groups.get(group.config.name);
   if (step === undefined || group.phase !== "idle" || group.leftoverEpoch !== null) return false;
   // A second member proves that the last owner has served the gained volume.
