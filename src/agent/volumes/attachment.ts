@@ -95,19 +95,24 @@ export class Attachment {
 
   /** Applies a new configuration. */
   tune(cluster: ClusterConfig, volume: VolumeConfig, device: KernelDevice | null): void {
-    const [isNew, before] = [device !== this.device, this.#volume.export];
+    const [isNew, before] = [!this.#volume.device && volume.device, this.#volume.export];
     [this.#cluster, this.#volume, this.device] = [cluster, volume, device];
     this.#worker?.tune(cluster, volume, this.#parts.node);
-    if (isNew && this.#worker && this.#served) device?.serving(this.#worker, this.#served);
+    if (isNew && this.#worker && this.#served) {
+      device!.serving(this.#worker, this.#served);
+      this.#logFailure("device", device!.attach());
+    }
     if (this.#served && changesAccess(before, volume.export)) this.#renewAccess();
     this.follow();
   }
 
   #renewAccess(): void {
-    const [{ events, node }, { name: volume, export: exported }] = [this.#parts, this.#volume];
-    renewAccess(exported).catch(({ message }) =>
-      events.note(noteAbout({ volume, node }, "error", "export-listen", message))
-    );
+    this.#logFailure("export-listen", renewAccess(this.#volume.export));
+  }
+
+  #logFailure(rule: "device" | "export-listen", work: Promise<void>): void {
+    const [{ events, node }, volume] = [this.#parts, this.#volume.name];
+    work.catch(({ message }) => events.note(noteAbout({ volume, node }, "error", rule, message)));
   }
 
   /** Sets the lease of the group that uses the volume. */

@@ -164,7 +164,12 @@ export class Replicas {
     const volume = managed.config = { ...next, replicas };
     managed.device = createDevice(this.#init, volume, (it) => this.#logRateLimited(it), device);
     worker?.tune({ config, volume, node, shared: this.sockets.shared(name) });
-    if (device === null && worker && served) managed.device?.serving(worker, served);
+    if (before.device === undefined && volume.device !== undefined && worker && served) {
+      managed.device!.serving(worker, served);
+      managed.device!.attach().catch(({ message }) =>
+        this.#note(managed, "error", "device", message)
+      );
+    }
     if (served && changesAccess(before.export, volume.export)) this.#renewAccess(managed);
     if (size !== before.size) this.order(name, { type: "resize", size });
     if (formerGroup === undefined || formerGroup === groupWithVolume(config, name)) return;
