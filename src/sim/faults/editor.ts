@@ -18,6 +18,7 @@ import {
 import { EDIT_TIME } from "../ground/themes.ts";
 import type { World } from "../world.ts";
 import type { ScheduleFault } from "./drawn_faults.ts";
+import { affectedGroups } from "../../config/constraints/group_transition.ts";
 
 const GROUP_NAMES = ["web", "app", "www", "db"];
 
@@ -167,17 +168,17 @@ function planRollout(
   let at = during(1.2, 1.5);
   later(at, { fault: "edit", nodes, layout });
   const node = all.find((each) => each !== away)!;
-  later(at += during(0.1, 0.5), {
-    fault: "command",
-    node,
-    command: { type: "push", hash: layout },
-  });
+  const push = { fault: "command", node, command: { type: "push", hash: layout } } as const;
+  // Agents also get a file by being restarted, which is the only way for those of older releases.
+  const restartsFirst = options.seed % 2 === 1 && affectedGroups(before!, file!).size > 0;
+  at += during(0.1, 0.5);
+  if (!restartsFirst) later(at, push);
   // The manual asks for the owner to go last. Reboots come in any order.
   const order = random.is(0.7) ? nodes.toReversed() : nodes;
   const restarted = random.is(0.65) ? order : order.slice(0, -1);
   for (const node of restarted) {
     const { restart, refused } = diffConfigs(before!, file!, node);
-    if (restart.length + refused.length === 0) continue;
+    if (restart.length + refused.length === 0 && !restartsFirst) continue;
     later(at += during(1.5, 2.8), {
       fault: "shutdown",
       node,
@@ -185,4 +186,5 @@ function planRollout(
       reboot: false,
     });
   }
+  if (restartsFirst) later(at + options.deadtime, push);
 }
