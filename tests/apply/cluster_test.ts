@@ -107,7 +107,7 @@ if (FULL) {
     assert.equal(stepsOf(await admin.apply("applied")).at(-1), "witness retire-agent");
     await admin.apply("unchanged");
     assert.equal(await admin.pids(), `${pid} 0`);
-  }, ["client"]);
+  }, { more: ["client"] });
 
   siteTest("another node finishes a run that was killed, and restores the file", async (admin) => {
     const killAt = (word: string) => admin.killAt(word);
@@ -121,6 +121,42 @@ if (FULL) {
     await killAt("verify");
     await admin.apply("restored", "--yes", "node2");
     await admin.apply("unchanged");
+  });
+
+  siteTest(
+    "apply holds its lock while it asks, and does not depend on the clock",
+    async (admin) => {
+      await setUp(admin);
+      await admin.edit(HARMLESS);
+      await admin.sh(
+        "node1",
+        "mkdir -p /dev/pts /dev/shm; mount -t devpts pts /dev/pts; ln -s pts/ptmx /dev/",
+      );
+      const answer = (word: string) =>
+        admin.site.run(
+          "node1",
+          `: >/run/log
+        { until grep -q 'Type yes' /run/log; do sleep 0.1; done
+          ssh -n 10.88.0.2 bascule apply --yes >&2; echo ${word}
+        } | script -qfec 'faketime --exclude-monotonic -f -400d bascule apply' /run/log`,
+        );
+      const declined = await answer("no");
+      assert.match(declined.stdout, /No service is interrupted.*nothing was changed/s);
+      assert.match(declined.stderr, /"bascule apply" is running/);
+      assert.match((await answer("yes")).stdout, /OK: no problems/);
+    },
+    { programs: ["script", "faketime"] },
+  );
+
+  siteTest("a restored group keeps no trace of the failures of the edit", async (admin) => {
+    await admin.init();
+    await admin.edit(
+      's|"systemd:app"|{ kind = "process", name = "job", command = ["sleep", "1d"] }|',
+    );
+    await admin.apply("applied");
+    await admin.edit('s/"1d"/"typo"/');
+    await admin.apply("restored");
+    assert.doesNotMatch(await admin.sh("node1", "bascule status --json"), /unstable|group-banned/);
   });
 
   siteTest("apply restarts agents for a change that needs it", async (admin) => {

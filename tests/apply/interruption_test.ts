@@ -103,6 +103,12 @@ Deno.test("doubts about data and outdated files are refused before any order", a
     [BASE, (it) => [photos("b", "data")(it), it.adopt.set("data", "b")], /but no replica/],
     [BASE.replaceAll("-data", "-typo"), () => {}, /used this volume before/],
     [BASE.replace("a-data", "new"), () => {}, /active node.*move web b/],
+    [BASE.replace("8MiB", "9MiB"), (it) => it.skipped = "b", /cannot grow while b is skipped/],
+    [
+      BASE.replace("/srv", "/new"),
+      (it) => delete it.hosts.a!.disks.get("/dev/a-data")!.data,
+      /no file system for mount:.new/,
+    ],
     [BASE.replace("8MiB", "4MiB"), () => {}, /cannot shrink/],
     [BASE, (it) => [it.hosts.a!.disks.clear(), it.skipped = "b"], /used this volume before/],
     [BASE, ({ hosts }) => {

@@ -223,5 +223,10 @@ function diskFacts(disk: Disk | undefined): DiskFacts {
   if (disk === undefined) return { holds: "nothing" };
   if (disk.replica === undefined) return { holds: "data", content: disk.data! };
   const { served, size } = disk.replica;
-  return { holds: "replica", use: served ? "served" : disk.data ? "adopted" : "untouched", size };
+  return {
+    holds: "replica",
+    use: served ? "served" : disk.data ? "adopted" : "untouched",
+    size,
+    isBlank: !disk.data,
+  };
 }

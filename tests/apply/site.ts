@@ -97,9 +97,9 @@ export class Administrator {
 export function siteTest(
   name: string,
   body: (admin: Administrator) => Promise<void>,
-  more: readonly "client"[] = [],
+  { more = [], programs = [] }: { more?: "client"[]; programs?: string[] } = {},
 ): void {
-  const reason = namespacesMissing(["cc", "systemctl", "ssh", "sshd", "flock"]);
+  const reason = namespacesMissing(["cc", "systemctl", "ssh", "sshd", "flock", ...programs]);
   testUnless(
     reason ?? (systemdMissing || undefined),
     name,

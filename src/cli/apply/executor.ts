@@ -197,11 +197,15 @@ class Execution {
     }
   }
 
-  /** Returns false if the group has no bans. */
+  /** Also clears the restarts that a rejected edit has caused. Returns false if nothing is to clear. */
   async #liftBans(group: string, node: string): Promise<boolean> {
     const { nodes, now } = this.#ports;
     const isBanned = ({ groups }: StatusDocument) =>
-      groups.some(({ name, failed = {} }) => name === group && Object.keys(failed).length > 0);
+      groups.some(({ name, failed = {}, resources }) =>
+        name === group &&
+        (Object.keys(failed).length > 0 ||
+          this.#isRestoring && resources.some((it) => it.recentRestarts))
+      );
     if (!(await this.#watch.until(() => undefined)).some(isBanned)) return false;
     await nodes.order(node, { action: "command", command: { type: "cleanup", group } });
     // The wait is limited, because the group may fail again between two polls.
@@ -215,7 +219,7 @@ class Execution {
   async #primaryOf(volume: string): Promise<string> {
     const serves = ({ volumes }: StatusDocument) =>
       volumes.some(({ name, role, peers, upToDate }) =>
-        name === volume && role === "Primary" && upToDate.length > peers.length
+        name === volume && role === "Primary" && peers.every(({ node }) => upToDate.includes(node))
       );
     const statuses = await this.#watch.until(
       (all) => all.some(serves) ? undefined : `volume ${volume} is not active and in sync`,

@@ -21,6 +21,8 @@ export type DiskFacts =
     readonly holds: "replica";
     readonly use: "untouched" | "empty" | "adopted" | "served";
     readonly size: number;
+    /** The data begins with zeroes, so it is not a file system. */
+    readonly isBlank: boolean;
   }
   | { readonly holds: "nothing" }
   /** `formatted`: an interrupted run has created the file system, but not the replica. */

@@ -77,7 +77,9 @@ export class Watch {
       if (problemsOf(statuses).some(isResync)) since = now();
       if (!handsOver || now() - since > RECONNECT_MS) return undefined;
       const behind = statuses.flatMap(({ volumes }) => volumes)
-        .find(({ role, peers, upToDate }) => role === "Primary" && upToDate.length <= peers.length);
+        .find(({ role, peers, upToDate }) =>
+          role === "Primary" && peers.some(({ node }) => !upToDate.includes(node))
+        );
       return behind && `the replicas of volume ${behind.name} are not in sync`;
     }, true);
   }

@@ -8,6 +8,7 @@ import { checkAdoption } from "../../../disk/adoption.ts";
 import { checkSize, type Disk, DiskError, lockDisk, releaseDisk } from "../../../disk/disk.ts";
 import { contentOf, readAt, signaturesOf, volumeAtEnd } from "../../../disk/disk_content.ts";
 import { ReplicaStateFile } from "../../../disk/replica_state_file.ts";
+import { HEAD_BYTES } from "../../../disk/signatures.ts";
 import { findHeader, TABLE_OFFSET } from "../../../snapshot/format.ts";
 import { META_PAGE_BYTES, SUPERBLOCK_OFFSETS } from "../../../volume/disk/layout.ts";
 import { locateRegion } from "../../../volume/disk/locate.ts";
@@ -52,9 +53,15 @@ function inspectDisk(config: Config, volume: VolumeConfig, replica: ReplicaConfi
     checkSize(disk, { ...volume, ...replica, volume: volume.name });
   }
   if (found && disk) {
+    const isBlank = beginsBlank(disk, Math.min(found.size, HEAD_BYTES));
     const isUntouched = () => !hasOpened(config, volume.name) && beginsBlank(disk, found.size);
     const unused = () => found.blank === "no" ? "adopted" : isUntouched() ? "untouched" : "empty";
-    return { holds: "replica", use: found.epoch > 0 ? "served" : unused(), size: found.size };
+    return {
+      holds: "replica",
+      use: found.epoch > 0 ? "served" : unused(),
+      size: found.size,
+      isBlank,
+    };
   }
   const other = meta && volumeAtEnd(meta.path, meta.size);
   if (other) {

@@ -10,6 +10,7 @@ import { mountOf } from "../../../config/groups/mounts.ts";
 import { parseConfig } from "../../../config/parse.ts";
 import { DEFAULT_PATHS } from "../../../config/values/default_paths.ts";
 import { writeFileAtomically } from "../../../os/disk/durable_file.ts";
+import { toolsOf } from "../../../resource/mount/file_systems.ts";
 import { askAgent } from "../../base/ask_agent.ts";
 import type { Command } from "../../base/command.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
@@ -152,7 +153,8 @@ class Session {
         if (!order.inPlace) return runProgram("systemctl", "restart", "bascule");
         return runRestart({ ...options, group: undefined, resource: undefined, disconnect: false });
       case "grow": {
-        const filesystem = mountOf(config.groups, order.volume) !== undefined;
+        const mount = mountOf(config.groups, order.volume);
+        const filesystem = mount !== undefined && toolsOf(mount.type ?? "ext4") !== undefined;
         return runVolumeResize({ ...options, volume: order.volume, filesystem });
       }
       case "command":

@@ -5,6 +5,7 @@
 import { listed } from "../../../base/format.ts";
 import { mountOf } from "../../../config/groups/mounts.ts";
 import type { VolumeConfig } from "../../../config/types.ts";
+import { isStoppedByOperator } from "../../../status/health/survey.ts";
 import type { DiskFacts, ReplicaFacts } from "../facts.ts";
 import type { Step } from "../steps.ts";
 import { groupOfVolume, type Situation, step } from "./situation.ts";
@@ -26,7 +27,7 @@ export function diskSteps(situation: Situation): Step[] {
     );
     if (flaws.length > 0) return flaws.flatMap(refuse);
     const steps = isKnown(situation, volume.name, sides)
-      ? rebuild(situation, volume, sides)
+      ? whyUnmountable(situation, volume, sides) ?? rebuild(situation, volume, sides)
       : create(situation, volume, sides);
     if (typeof steps === "string") return refuse(steps);
     // A running agent opens the store as soon as the replica exists.
@@ -39,10 +40,23 @@ export function diskSteps(situation: Situation): Step[] {
 /** The volumes that are smaller than configured, or whose growth an earlier run did not finish. */
 export function growingVolumes(situation: Situation): string[] {
   const unfinished = situation.hosts.flatMap(({ pending }) => pending?.grows ?? []);
-  return situation.config.volumes.filter((volume) =>
+  const { config, skipped, status, obstacles } = situation;
+  // A volume grows only while a group serves it.
+  return config.volumes.filter(({ name }) => groupOfVolume(config, name)).filter((volume) =>
     unfinished.includes(volume.name) ||
     sidesOf(situation, volume).some(({ disk }) => "size" in disk && disk.size < volume.size)
-  ).map(({ name }) => name);
+  ).map(({ name, replicas }) => {
+    const group = status?.groups.find((each) => each.name === groupOfVolume(config, name)!.name);
+    if (group && isStoppedByOperator(group) && mountOf(config.groups, name)) {
+      obstacles.push(
+        `volume ${name}: its file system can grow only while it is mounted. Run "bascule start ${group.name}"`,
+      );
+    }
+    for (const { node } of replicas.filter(({ node }) => skipped.includes(node))) {
+      obstacles.push(`volume ${name}: it cannot grow while ${node} is skipped`);
+    }
+    return name;
+  });
 }
 
 function sidesOf(situation: Situation, { name, replicas }: VolumeConfig): Side[] {
@@ -61,6 +75,21 @@ function isKnown({ hosts, statuses }: Situation, name: string, sides: readonly S
 
 function on({ node, volume, path }: Side, action: "create-replica" | "format" | "adopt"): Step {
   return step(node, { action, volume, disk: path });
+}
+
+/** A known volume is never formatted, so a new mount of a blank one would stop its group. */
+function whyUnmountable(
+  situation: Situation,
+  { name }: VolumeConfig,
+  sides: Side[],
+): string | null {
+  const mount = mountOf(situation.config.groups, name);
+  const active = sides.find(({ node }) => node === situation.ownerOf(name));
+  if (!mount || active?.disk.holds !== "replica" || !active.disk.isBlank) return null;
+  const { groups = [] } = situation.differences(active.node);
+  if (!groups.some(({ starts }) => starts.includes(mount.id))) return null;
+  return `it has no file system for ${mount.id}, and is not new. Apply it with device = "auto" ` +
+    `and without the mount, and run "bascule volume format ${name}" on ${active.node} first`;
 }
 
 /** Replaces a missing replica of a known volume with an empty one, or returns why it cannot. */
