@@ -23,6 +23,9 @@ export interface Site {
 /** Every occurrence of a text or a global pattern, and its replacement. */
 export type Change = readonly [from: string | RegExp, to: string];
 
+/** The steps run without a terminal. */
+const CONFIRMED: Change = ["bascule apply", "bascule apply --yes"];
+
 /** Runs a script that must succeed, and returns its standard output. */
 export async function mustRun(site: Site, host: string, script: string): Promise<string> {
   const { code, stdout, stderr } = await site.run(host, `set -e\n${script}`);
@@ -44,7 +47,7 @@ export async function follow(
     ["-I lanplus", "-I lanplus -C 3"],
     ["lanplus = true", "lanplus = true, cipher = 3"],
   ];
-  const changed = [...more, ...site.changes, ...networks]
+  const changed = [...more, ...site.changes, ...networks, CONFIRMED]
     .reduce((all, [from, to]) => all.replaceAll(from, to), text);
   for (const step of stepsOf(changed)) {
     // No host may still be busy when a failure ends the test.

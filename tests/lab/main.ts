@@ -14,6 +14,7 @@ import { DEBIAN, type Debian } from "./debian.ts";
 import { Lab, missingLabPrerequisites } from "./lab.ts";
 import { Ledger } from "./ledger.ts";
 import { type Figures, secondsOf, type Trial } from "./trial.ts";
+import { appliedEditsOn } from "./trials/apply.ts";
 import { ARM_WITNESSES } from "./trials/arm_witness.ts";
 import { DATABASE } from "./trials/database.ts";
 import { DISASTER } from "./trials/disaster.ts";
@@ -50,6 +51,7 @@ const trialsOn = (debian: Debian) => [
   installationOn(debian),
   cableOn(debian),
   lifeCycleOn(debian),
+  ...appliedEditsOn(debian),
   ...guidesOn(debian),
 ];
 const NAMES = Map.groupBy(trialsOn(DEBIAN[12]), ({ plan }) => plan.installed !== undefined);

@@ -14,6 +14,11 @@ export const PUSH = Array(4).fill("bascule config push --copy").join(" || ");
 export const RELAX_TIMEOUTS = `sed -i 's/^deadtime.*/deadtime = "40s"/; ` +
   `s/^keepalive.*/keepalive = "3s"\\nrealtime = false/' /etc/bascule/bascule.toml`;
 
+/** Removes the read-only disk with the package from /usr/local/bin, now and at every boot. */
+export const WITHOUT_PACKAGE = `umount /usr/local/bin
+printf '[Service]\\nExecStartPre=-/bin/umount /usr/local/bin\\n' \\
+  >/etc/systemd/system/bascule.service.d/bare.conf`;
+
 /** Replacements that adapt the manual's addresses, disk and commands to the lab. */
 const HERE = [
   ["192.0.2.3", VIRTUAL_ADDRESS],
@@ -21,7 +26,7 @@ const HERE = [
   ["192.0.2.", "10.89.0."],
   ["198.51.100.", "10.89.1."],
   ["/dev/vg0/data", "/dev/vdc"],
-  ["bascule config push --copy", `${RELAX_TIMEOUTS}\n${PUSH}`],
+  ["bascule apply", `${RELAX_TIMEOUTS}\nbascule apply --yes`],
 ] as const;
 
 /** Lets root log in from node1 to the other nodes, and disables the systemd watchdog of the agent. */
@@ -46,22 +51,16 @@ async function prepare(lab: Lab): Promise<void> {
     systemctl start nginx`);
 }
 
-/** Runs each step of the quick start on the nodes that it names. */
+/** Runs each step of the quick start. */
 async function type(lab: Lab, timeouts = RELAX_TIMEOUTS): Promise<void> {
-  const machines = new Map([
-    ["all three nodes", lab.guests],
-    ["both data nodes", [lab.a, lab.b]],
-    ["node1", [lab.a]],
-    ["witness", [lab.witness]],
-  ]);
+  for (const guest of [lab.b, lab.witness]) await guest.must(WITHOUT_PACKAGE);
   for (const { nodes, command } of quickStartSteps()) {
-    const guests = machines.get(nodes);
-    assert.ok(guests, `the quick start names nodes that the trial does not know: ${nodes}`);
+    assert.equal(nodes, "node1");
     const lines = HERE.reduce((text, [from, to]) => text.replaceAll(from, to), command).replace(
       RELAX_TIMEOUTS,
       timeouts,
     );
-    await Promise.all(guests.map((guest) => guest.must(`set -e; cd /usr/local/bin\n${lines}`)));
+    await lab.a.must(`set -e; cd /usr/local/bin\n${lines}`);
   }
 }
 
@@ -72,7 +71,8 @@ async function serves(lab: Lab, word: string): Promise<void> {
 
 /** Reinstalls the package, as an upgrade would, and checks that nginx keeps running. */
 async function reinstall(lab: Lab): Promise<void> {
-  const owner = await lab.owner();
+  await lab.settle();
+  const owner = lab.a;
   const pids = () => owner.must("systemctl show --property MainPID bascule nginx");
   const [before, log] = [await pids(), await lab.logFromNow(owner)];
   await owner.must("dpkg --install /usr/local/bin/bascule_*.deb");
@@ -85,7 +85,7 @@ async function reinstall(lab: Lab): Promise<void> {
 export const installationOn = (debian: Debian): Trial => ({
   name: "installation",
   about:
-    "apt install and bascule init as in docs/quick-start.md; the cluster serves again after a reboot of all nodes",
+    "apt install, init and apply as in docs/quick-start.md; the cluster serves again after a reboot of all nodes",
   plan: { ...PLAIN, installed: debian, fresh: true, memoryMiB: 1024 },
   async play(lab) {
     await prepare(lab);

@@ -11,9 +11,11 @@ import { secondsOf, type Trial } from "../trial.ts";
 import { assertPresent, PSQL } from "./database.ts";
 import { prepareSsh, PUSH, RELAX_TIMEOUTS } from "./installation.ts";
 
-const SIZE_MIB = 160;
+/** The initial size of the volume. */
+export const SIZE_MIB = 160;
 const GROWTH_MIB = 32;
-const ROWS = "/var/lib/rows";
+/** The file in which a client records its committed rows. */
+export const ROWS = "/var/lib/rows";
 /** The client runs on every node, so that the load continues while any one of them reboots. */
 const CLIENT = {
   "/etc/db-client": String.raw`for ((;;)); do
@@ -24,7 +26,19 @@ done >>${ROWS}`,
     "StandardError=null\n[Install]\nWantedBy=multi-user.target\n",
 };
 
-async function onDataNodes(lab: Lab, command: string): Promise<void> {
+/** Configures PostgreSQL for a data directory on /srv, and creates the logical volume for it. */
+export function serverScript(version: number): string {
+  return `cd /etc/postgresql/${version}/main
+    echo manual >start.conf
+    echo 'host all all 10.89.0.0/24 trust' >>pg_hba.conf
+    echo "listen_addresses = '*'" >conf.d/lab.conf
+    pg_conftool ${version} main set data_directory /srv/main
+    systemctl daemon-reload
+    vgcreate vg0 $(realpath /dev/vdc) && lvcreate --name data --size ${SIZE_MIB + 8}M vg0`;
+}
+
+/** Runs a script on both data nodes. */
+export async function onDataNodes(lab: Lab, command: string): Promise<void> {
   await Promise.all([lab.a, lab.b].map((guest) => guest.must(`set -e\n${command}`)));
 }
 
@@ -33,16 +47,7 @@ async function install(lab: Lab, version: number): Promise<void> {
   await lab.everywhere(
     "systemctl add-wants --no-reload multi-user.target ssh && apt install /usr/local/bin/bascule_*.deb",
   );
-  await onDataNodes(
-    lab,
-    `cd /etc/postgresql/${version}/main
-    echo manual >start.conf
-    echo 'host all all 10.89.0.0/24 trust' >>pg_hba.conf
-    echo "listen_addresses = '*'" >conf.d/lab.conf
-    pg_conftool ${version} main set data_directory /srv/main
-    systemctl daemon-reload
-    vgcreate vg0 $(realpath /dev/vdc) && lvcreate --name data --size ${SIZE_MIB + 8}M vg0`,
-  );
+  await onDataNodes(lab, serverScript(version));
   await lab.a.must(`set -e
     bascule init --cluster web --server node1=10.89.0.1,10.89.1.1 \\
       --server node2=10.89.0.2,10.89.1.2 --witness-node witness=10.89.0.3,10.89.1.3 \\
@@ -55,8 +60,13 @@ async function install(lab: Lab, version: number): Promise<void> {
   await lab.b.must("bascule volume create data");
   await onDataNodes(lab, "bascule check --host");
   await lab.everywhere("systemctl enable --now bascule");
+  await startClients(lab, await lab.owner());
+}
+
+/** Creates the table, and starts to commit rows from every node. */
+export async function startClients(lab: Lab, owner: Guest): Promise<void> {
   const schema = "create role nobody superuser login; create table rows (id uuid)";
-  await (await lab.owner()).must(`runuser -u postgres -- psql -c '${schema}'`);
+  await owner.must(`runuser -u postgres -- psql -c '${schema}'`);
   for (const [path, text] of Object.entries(CLIENT)) {
     await Promise.all(lab.guests.map((guest) => guest.write(path, text)));
   }
@@ -69,7 +79,8 @@ async function acknowledged(guest: Guest): Promise<{ id: string }[]> {
   return [...text.matchAll(/^\S{36}$/gm)].map(([id]) => ({ id }));
 }
 
-async function assertHealthy(lab: Lab): Promise<void> {
+/** Waits for the verdict OK and for new commits, and checks that no committed row is missing. */
+export async function assertHealthy(lab: Lab): Promise<void> {
   await lab.waitInSync();
   await lab.until("the verdict is OK", async () => {
     return (await lab.status(lab.a))?.health?.verdict === "OK";
