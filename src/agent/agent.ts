@@ -52,7 +52,7 @@ import { WatchdogKeeper, watchdogOf } from "./fencing/watchdog.ts";
 import { WatchdogMark } from "./fencing/watchdog_mark.ts";
 import type { Rule } from "../journal/rules.ts";
 import { Requests, serveRequests } from "./requests.ts";
-import { HoldFile } from "./state/hold_file.ts";
+import { storeHold } from "./state/hold_file.ts";
 import { Hooks } from "./notify/hooks.ts";
 import type { AgentInit } from "./agent_init.ts";
 import { EndpointWatch } from "./endpoints/endpoint_watch.ts";
@@ -321,12 +321,9 @@ export class Agent {
 
   #ports(): ClusterPorts {
     const { paths } = this.#init.config;
-    const hold = new HoldFile(
-      paths.state,
-      (durable) => this.#dispatch({ type: "holdKept", durable }),
-    );
     return {
-      keepHold: (length) => hold.keep(length),
+      keepHold: async (length) =>
+        this.#dispatch({ type: "holdKept", durable: await storeHold(paths.state, length) }),
       sweep: (group, reason) => this.#groups.abandonAdoption(group, reason),
       search: (group) => void this.#groups.search(group),
       deferStarts: (group, on) => this.#groups.deferStarts(group, on),

@@ -44,9 +44,7 @@ export interface ClusterPorts {
   remember(seen: Readonly<Record<string, SeenVotes>>): void;
   /** Stores the known configuration files for the next agent process, without waiting. */
   rememberFiles(memory: FileMemory): void;
-  /**
-   * Stores the length of a granted hold durably; answered by `holdKept`. 0 removes the stored hold.
-   */
+  /** Stores the length of the voter's longest window durably; answered by `holdKept`. */
   keepHold(length: number): void;
   /** Stops the resources of a group that the previous agent process left; answered by `swept`. */
   sweep(group: string, reason: string): void;

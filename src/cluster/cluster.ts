@@ -32,7 +32,13 @@
  * @module
  */
 import type { ClusterEffect, ClusterEvent } from "../protocol/events.ts";
-import type { Frame, Message, RegisterName } from "../protocol/messages.ts";
+import type {
+  ClusterRecord,
+  Frame,
+  Message,
+  ProtocolRange,
+  RegisterName,
+} from "../protocol/messages.ts";
 import { createRandom, nextBetween } from "../protocol/random.ts";
 import { protocolMismatch, SUPPORTED_PROTOCOLS, UnfitProgram } from "../protocol/versions.ts";
 import { drive } from "./drive.ts";
@@ -74,12 +80,13 @@ import {
 } from "./register/proposer.ts";
 import { restoreReservations } from "./register/reservations.ts";
 import { readRank } from "./register/retry.ts";
-import { handleHoldKept } from "./register/windows.ts";
+import { createHold, handleHoldKept } from "./register/windows.ts";
 import { including, isNodeUnchanged, planReview, type Scope, scopeOf } from "./scope.ts";
 import {
   type ClusterInit,
   type ClusterState,
   configureGroups,
+  createTiming,
   forgetSendingTimes,
   groupOfRegister,
   requestHeartbeat,
@@ -126,15 +133,14 @@ const MAX_ROUNDS = 1000;
  */
 export function createCluster(init: ClusterInit): ClusterState {
   const { config, node, incarnation, now, hold = 0 } = init;
-  const { keepalive, warntime, deadtime, initdead, shrinkAfter } = config.cluster;
-  checkNodeName(init);
+  const { keepalive, deadtime } = config.cluster;
   const random = createRandom(init.seed);
   const speaks = init.speaks ?? SUPPORTED_PROTOCOLS;
-  const acceptor = createAcceptor(init.log, init.voterId, now + Math.max(deadtime, hold), hold > 0);
+  const held = createHold(now, deadtime, Math.max(deadtime, hold));
+  const acceptor = createAcceptor(init.log, init.voterId, now + held.stored, held);
   restoreReservations(acceptor, init.files?.reservations ?? []);
   const accepted = acceptedCluster(acceptor);
-  const unfit = protocolMismatch(accepted, speaks);
-  if (unfit !== null) throw new UnfitProgram(`${node}: ${unfit}`);
+  checkCanJoin(init, accepted, speaks);
   // Until the record has been read, rely on the local voter's copy, so that an administrator's work
   // is not disturbed.
   const maintenance = accepted?.maintenance ?? false;
@@ -144,7 +150,9 @@ export function createCluster(init: ClusterInit): ClusterState {
     config,
     self: { node, incarnation },
     speaks,
-    timing: { keepalive, warntime, deadtime, initdead, shrinkAfter, lease: 0.8 * deadtime },
+    timing: createTiming(config.cluster),
+    timingNeededAt: now,
+    timesDifferedAt: -Infinity,
     startedAt: now,
     listenedFor: 0,
     now,
@@ -191,7 +199,13 @@ export function createCluster(init: ClusterInit): ClusterState {
   };
 }
 
-function checkNodeName({ config, node }: ClusterInit): void {
+function checkCanJoin(
+  { config, node }: ClusterInit,
+  record: ClusterRecord | null,
+  speaks: ProtocolRange,
+): void {
+  const unfit = protocolMismatch(record, speaks);
+  if (unfit !== null) throw new UnfitProgram(`${node}: ${unfit}`);
   if (config.nodes.some(({ name }) => name === node)) return;
   throw new Error(
     `${config.file}: there is no node named ${node}. Specify the node's name with --node`,

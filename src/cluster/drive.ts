@@ -10,7 +10,7 @@ import { driveLeaving } from "./groups/stop_order.ts";
 import { drivePower } from "./groups/stopping/battery_shutdown.ts";
 import { driveCommands } from "./operator/commands.ts";
 import { hasQuorum } from "./register/quorum.ts";
-import { forgetHold } from "./register/windows.ts";
+import { driveHoldFile } from "./register/windows.ts";
 import type { Scope } from "./scope.ts";
 import { driveShutdown } from "./shutdown.ts";
 import {
@@ -23,6 +23,7 @@ import { followPush } from "./voters/config_push.ts";
 import { driveFencing } from "./voters/fencing.ts";
 import { drivePair } from "./voters/joint.ts";
 import { refreshPromises } from "./voters/restored_voters.ts";
+import { driveTiming } from "./voters/timing.ts";
 import { driveRead, driveVoters } from "./voters/voters.ts";
 
 /** Applies the rules of the groups in the scope and, in a full step, those of the whole node. */
@@ -39,7 +40,7 @@ export function drive(state: ClusterState, scope: Scope): void {
   if (scope === null) driveFencing(state);
   driveCommands(state);
   if (scope === null) driveEnforcement(state);
-  forgetHold(state);
+  driveHoldFile(state);
   driveShutdown(state);
 }
 
@@ -47,6 +48,7 @@ function driveNode(state: ClusterState): void {
   drivePair(state);
   driveVoters(state);
   followPush(state);
+  driveTiming(state);
   driveMissedPush(state);
   followMaintenance(state);
   refreshPromises(state);

@@ -43,6 +43,7 @@ import {
 import type { Peer } from "./state/peer_state.ts";
 import type { ReadonlyRegister } from "./state/register_state.ts";
 import { checkVoterProgress, statedVotes } from "./voters/restored_voters.ts";
+import { statedTiming } from "./voters/timing.ts";
 
 /**
  * The milliseconds between heartbeats that request a hold, so that the restart begins with a nearly
@@ -83,7 +84,8 @@ export function sendHeartbeat(state: ClusterState): void {
     ...statedPush(state),
     ...statedReservations(state),
     ...statedUnready(state),
-    deadtime: state.timing.deadtime,
+    deadtime: state.config.cluster.deadtime,
+    timing: statedTiming(state),
     voterId: state.acceptor.voterId,
     votersVersion: ownVotersVersion(state),
     lacks: lackedRegisters(state),

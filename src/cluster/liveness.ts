@@ -8,6 +8,7 @@
  * incarnation, so frames recorded before this agent started cannot make a peer appear alive.
  */
 import type { Frame, Heartbeat } from "../protocol/messages.ts";
+import type { HeartbeatTimes } from "../protocol/timing.ts";
 import {
   confirmSecondMachine,
   forgetSecondMachine,
@@ -117,19 +118,18 @@ function keepHeartbeat(state: ClusterState, peer: Peer, seq: number, heartbeat: 
 }
 
 /**
- * Whether the peer's agent uses a different `deadtime`. The value is fixed for each process, so one
- * heartbeat decides for all its frames.
+ * Whether the peer has a different `deadtime`, and is too old to adapt to this node. Its last
+ * heartbeat decides for its other frames.
  */
 function rejectOtherDeadtime(state: ClusterState, peer: Peer, { body }: Frame): boolean {
-  const { deadtime } = state.timing;
-  if (body.type !== "HEARTBEAT" || body.deadtime === deadtime || peer.otherDeadtime) {
-    return peer.otherDeadtime;
-  }
-  peer.otherDeadtime = true;
+  if (body.type !== "HEARTBEAT") return peer.otherDeadtime;
+  const [{ deadtime }, wasRejected] = [state.config.cluster, peer.otherDeadtime];
+  peer.otherDeadtime = body.timing === undefined && body.deadtime !== deadtime;
+  if (wasRejected || !peer.otherDeadtime) return peer.otherDeadtime;
   const text = `${peer.node} has a deadtime of ${body.deadtime} ms, but ${state.self.node} has ` +
-    `${deadtime} ms. ${state.self.node} rejects the heartbeats of ${peer.node}, because ` +
-    "different values could let both nodes run a group. Stop all agents, copy the same " +
-    "configuration file to every node, and start the agents again";
+    `${deadtime} ms. ${state.self.node} rejects the heartbeats of ${peer.node}, whose older ` +
+    `version requires equal values. Upgrade bascule on ${peer.node}, or copy the same ` +
+    "configuration file to every node and restart the agents";
   logEvent(state, "error", "other-deadtime", text, { deadtime: body.deadtime, own: deadtime }, {
     node: peer.node,
   });
@@ -306,6 +306,21 @@ export function resetPeerTimers(state: ClusterState): void {
     if (!isAlive(peer)) continue;
     peer.lastHeard = peer.answeredAt = state.now;
     for (const link of peer.links) if (link.up) link.lastHeard = state.now;
+  }
+}
+
+/** Prepares the peers for other times. A longer `deadtime` must not make a dead peer appear alive. */
+export function rescalePeers(
+  { membership, timing, now }: ClusterState,
+  next: HeartbeatTimes,
+): void {
+  const expired = (at: number) =>
+    now - at < timing.deadtime ? at : Math.min(at, now - next.deadtime - 1);
+  for (const peer of membership.peers.values()) {
+    if (next.keepalive !== timing.keepalive) peer.silences.length = 0;
+    peer.answeredAt = expired(peer.answeredAt);
+    peer.lastHeard &&= expired(peer.lastHeard);
+    for (const link of peer.links) link.lastHeard &&= expired(link.lastHeard);
   }
 }
 

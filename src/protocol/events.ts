@@ -126,7 +126,7 @@ export type ClusterEvent =
     readonly type: "file";
     readonly found: { readonly config: Config; readonly live: boolean } | null;
   }
-  /** The result of a `keepHold` effect with a nonzero length. */
+  /** The result of a `keepHold` effect. */
   | { readonly type: "holdKept"; readonly durable: boolean }
   /** All resources of the group that a previous agent process left running have been stopped. */
   | { readonly type: "swept"; readonly group: string }
@@ -167,7 +167,7 @@ export type ClusterEffect =
   | { readonly type: "rememberFiles"; readonly memory: FileMemory }
   /**
    * Record durably that the voter must refuse takes for `length` milliseconds after a restart, and
-   * answer with `holdKept`. A length of 0 removes that record.
+   * answer with `holdKept`.
    */
   | { readonly type: "keepHold"; readonly length: number }
   /**

@@ -10,6 +10,7 @@ import type { GroupHints } from "./group_hints.ts";
 import type { StatedPower } from "./power.ts";
 import type { MigrationHints } from "./migration.ts";
 import type { StatedShutdown } from "./shutdown_plan.ts";
+import type { StatedTiming } from "./timing.ts";
 import type { Rule } from "../journal/rules.ts";
 import type { StatedNetwork } from "./client_network.ts";
 import type { EndpointReports } from "./endpoint_reports.ts";
@@ -263,10 +264,11 @@ export interface Heartbeat extends ConfigHints, GroupHints, MigrationHints {
     Record<string, { readonly version: number; readonly ballot: Ballot }>
   >;
   /**
-   * The sender's `deadtime` in milliseconds. It must match, because leases of different lengths
-   * would allow two owners.
+   * The sender's configured `deadtime` in milliseconds. It must match unless the sender has
+   * `timing`, because leases of different lengths would allow two owners.
    */
   readonly deadtime: number;
+  readonly timing?: StatedTiming;
   readonly voterId: string;
   /** The version of the voter list that the sender's voter accepted last. */
   readonly votersVersion?: number;

@@ -204,6 +204,12 @@ const heartbeat = shapeOf<Heartbeat>()(object({
   inflates: optional(flag),
   outsider: optional(object({ node: name, incarnation: count }, "drop")),
   deadtime: count,
+  timing: optional(
+    object(
+      { keepalive: count, warntime: count, deadtime: count, window: count, longest: count },
+      "drop",
+    ),
+  ),
   voterId: id,
   votersVersion: optional(count),
   lacks: count,

@@ -128,6 +128,9 @@ function progressOf({ nodes }: World): string {
   return [...nodes.values()].map(({ voterLog, state, plane }) => [
     voterLog.filter(({ kind }) => kind === "accept").length,
     state?.restart,
+    state?.config.hash,
+    state?.timing.deadtime,
+    state?.timing.keepalive,
     state?.groups.get("web")?.phase,
     plane?.state.role,
     plane?.state.disk,

@@ -6,6 +6,8 @@
 import assert from "node:assert/strict";
 import type { Config } from "../../src/config/types.ts";
 import { DEADTIME, makeConfig, type Shape } from "./configs.ts";
+import { withoutHolds } from "../../src/sim/machine/first_release.ts";
+import { started } from "./operator.ts";
 import { World } from "./world.ts";
 import { HOLD } from "../../src/cluster/register/windows.ts";
 
@@ -310,8 +312,8 @@ Deno.test("the protocol version is not raised while a node is down, and an incom
   assert.match(said[0]!.text, /w uses version 4 .* Upgrade bascule on a/);
 });
 
-Deno.test("an agent with a different deadtime is ignored, and its peer logs the reason", () => {
-  const world = settled();
+Deno.test("an older agent with a different deadtime is ignored, and its peer logs the reason", () => {
+  const world = started(makeConfig(), { wire: withoutHolds });
   world.crash("b");
   world.node("b").file = makeConfig({ hash: "long", deadtime: 3 * DEADTIME });
   world.start("b");

@@ -45,7 +45,10 @@ Deno.test("a restart in place may take longer than deadtime, with or without mai
     world.until("a serves", () => world.owner() === "a", 300);
     assert.deepEqual([adoptions(world), hasNoted(world, "b", "start")], [1, false]);
     world.run(2 * HOLD);
-    assert.deepEqual([...world.nodes.values()].map(({ keptHold }) => keptHold), [0, 0, 0]);
+    assert.deepEqual(
+      [...world.nodes.values()].map(({ keptHold }) => keptHold),
+      Array(3).fill(DEADTIME),
+    );
   }
 });
 

@@ -96,7 +96,7 @@ export const RESTART_MUTATIONS: readonly Mutation[] = [
     ...held({ drift: 0.1 }),
     patches: [{
       file: LEASE,
-      before: "window * state.timing.lease / state.timing.deadtime",
+      before: "leaseWithin(window)",
       after: "window",
     }],
   },

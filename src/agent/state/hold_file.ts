@@ -1,52 +1,39 @@
 /**
- * Records that this voter has granted a hold longer than deadtime. This is a separate file because
+ * Stores for how long this voter must refuse takes after a restart, because the next agent process
+ * may have a shorter deadtime than a window that is still open. This is a separate file because
  * older versions must still be able to read the voter's log.
  */
 import { HOLD } from "../../cluster/queries.ts";
+import { replaceFile, replaceFileInBackground } from "../../os/disk/durable_file.ts";
 
 /** The name of the file in the state directory. */
 const FILE = "hold";
 
-/**
- * Returns the length in milliseconds of a hold that the previous agent process may have granted,
- * during which takes must be refused. Returns 0 if no hold exceeded deadtime.
- */
-export function readHold(directory: string): number {
+const encode = (length: number) => new TextEncoder().encode(`${length}\n`);
+
+/** Returns the stored length in milliseconds, and raises it durably to at least `deadtime`. */
+export function recoverHold(directory: string, deadtime: number): number {
+  const stored = readHold(directory);
+  if (stored < deadtime) replaceFile(directory, FILE, encode(deadtime)).close();
+  return stored;
+}
+
+function readHold(directory: string): number {
   try {
-    return Math.max(HOLD, Number(Deno.readTextFileSync(`${directory}/${FILE}`)) || 0);
+    // Older versions write the file in place, so a crash may have left it empty.
+    const length = Number(Deno.readTextFileSync(`${directory}/${FILE}`));
+    return Number.isSafeInteger(length) && length > 0 ? length : HOLD;
   } catch (error) {
     return error instanceof Deno.errors.NotFound ? 0 : HOLD;
   }
 }
 
-/** Writes and removes the hold file in the background, in the order of the requests. */
-export class HoldFile {
-  readonly #directory: string;
-  readonly #kept: (durable: boolean) => void;
-  #work = Promise.resolve();
-
-  /** @param kept called after each write, with whether it became durable */
-  constructor(directory: string, kept: (durable: boolean) => void) {
-    this.#directory = directory;
-    this.#kept = kept;
-  }
-
-  /**
-   * Stores the length of a hold, or removes the file if it is 0. A failed removal only makes the
-   * next agent process wait.
-   */
-  keep(length: number): void {
-    const path = `${this.#directory}/${FILE}`;
-    const remove = () => Deno.remove(path).catch(() => {});
-    const write = () => this.#write(path, length).then(() => true, () => false).then(this.#kept);
-    this.#work = this.#work.then(length === 0 ? remove : write);
-  }
-
-  async #write(path: string, length: number): Promise<void> {
-    await Deno.writeTextFile(path, `${length}\n`, { mode: 0o600 });
-    for (const each of [path, this.#directory]) {
-      using file = await Deno.open(each);
-      await file.sync();
-    }
+/** Replaces the stored length, and resolves to whether it is durable. Calls must not overlap. */
+export async function storeHold(directory: string, length: number): Promise<boolean> {
+  try {
+    (await replaceFileInBackground(directory, FILE, encode(length))).close();
+    return true;
+  } catch {
+    return false;
   }
 }

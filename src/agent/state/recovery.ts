@@ -12,7 +12,7 @@ import { boottimeMs } from "../../os/clock.ts";
 import { inDirectory } from "../agent_error.ts";
 import { raiseIncarnation } from "./incarnation.ts";
 import { KnownFiles } from "./known_files.ts";
-import { readHold } from "./hold_file.ts";
+import { recoverHold } from "./hold_file.ts";
 import type { CrashRecord } from "./crash_record.ts";
 import type { SeenVotesFile } from "./seen_votes_file.ts";
 import { freshVoterId, type VoterStoreOpening } from "./voter_store.ts";
@@ -47,10 +47,12 @@ export function recoverState(
     note({ level: "warning", rule: "voter-log-torn", node, text: torn, known: {} });
   }
   const { state } = config.paths;
+  const inState = (work: () => number) =>
+    inDirectory(state, "the agent's state", "--state-dir", work);
   const cluster = createCluster({
     config,
     node,
-    incarnation: inDirectory(state, "the agent's state", "--state-dir", () => {
+    incarnation: inState(() => {
       const incarnation = raiseIncarnation(state, Date.now() / 1000);
       store.reserve();
       return incarnation;
@@ -60,7 +62,7 @@ export function recoverState(
     seed: crypto.getRandomValues(new Uint32Array(1))[0] ?? 0,
     log: votedLog(records),
     seenVotes: seenVotes.read(),
-    hold: readHold(state),
+    hold: inState(() => recoverHold(state, config.cluster.deadtime)),
     left,
     files: new KnownFiles(state).read(),
   });

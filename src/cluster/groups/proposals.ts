@@ -23,7 +23,7 @@ import {
 } from "../state/register_state.ts";
 import { canContinueInNewEpoch, needsLaterEpoch } from "./after_reunion.ts";
 import { nextMemberChange } from "./in_sync_set.ts";
-import { addVote, holdsLease, isSole } from "./lease/lease.ts";
+import { addVote, hasSameDeadtime, holdsLease, isSole } from "./lease/lease.ts";
 import { setAwaitingRead, yieldLease } from "./lease/suspension.ts";
 import { abandonedMove } from "./migration/migration_source.ts";
 import { releaseChange, takeChange } from "./record/record_changes.ts";
@@ -144,5 +144,7 @@ export function handleGroupOutcome(state: ClusterState, group: Group, outcome: O
   if (filesDiffer(state)) return;
   // After slow votes, the group would start under a lease that is nearly over.
   if (state.now - acceptSentAt > state.timing.lease / 4) return;
-  for (const node of accepted) addVote(state, group, node, acceptSentAt, 0);
+  for (const node of accepted) {
+    if (hasSameDeadtime(state, node)) addVote(state, group, node, acceptSentAt, 0);
+  }
 }

@@ -41,6 +41,7 @@ import { tallyAcceptance } from "./learner.ts";
 import { acceptedCluster, acceptedGroup, isListed } from "./own_voter.ts";
 import {
   closeWindows,
+  createHold,
   openWindow,
   prepareWindow,
   refusalLasts,
@@ -55,7 +56,7 @@ export function createAcceptor(
   log: readonly VoterLogRecord[],
   freshId: string,
   restartedUntil: number,
-  hadHold = false,
+  hold = createHold(0, 0, 0),
 ): Acceptor {
   let voterId: string | null = null;
   const promised: Acceptor["promised"] = new Map();
@@ -101,7 +102,7 @@ export function createAcceptor(
     accepted,
     volumeRegisters,
     restartedUntil,
-    hold: hadHold ? { file: "durable", until: restartedUntil } : { file: "absent", until: 0 },
+    hold,
     granted: new Map(),
     windows: new Map(),
     reservations: [],

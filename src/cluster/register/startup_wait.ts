@@ -18,8 +18,8 @@ const STALL = { from: 1.1, counts: 0.25 };
  * Whether the peers have had time to report an outdated voter log, so that this node may decide
  * alone.
  */
-export function hasListened({ listenedFor, timing }: ReadonlyState): boolean {
-  return listenedFor >= timing.deadtime;
+export function hasListened({ listenedFor }: ReadonlyState): boolean {
+  return listenedFor === Infinity;
 }
 
 /** Returns the time at which the listening period ends if no peer is reachable. */
@@ -41,7 +41,9 @@ export function listen(state: ClusterState, gap: number): void {
     state.listenedFor += gap > STALL.from * keepalive ? STALL.counts * keepalive : Math.max(0, gap);
   }
   const peers = [...state.membership.peers.values()];
-  if (peers.every((peer) => hadTimeToObject(state, peer))) state.listenedFor = deadtime;
+  if (state.listenedFor >= deadtime || peers.every((peer) => hadTimeToObject(state, peer))) {
+    state.listenedFor = Infinity;
+  }
 }
 
 /**

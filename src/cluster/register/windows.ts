@@ -3,7 +3,9 @@
  * lasts `deadtime`. A hold is a longer window, in which the owner's agent can restart in place.
  */
 import type { NodeIncarnation, RegisterName, Takes } from "../../protocol/messages.ts";
+import type { HoldState } from "../state/acceptor_state.ts";
 import { type ClusterState, emit, type ReadonlyState } from "../state/cluster_state.ts";
+import { isAlive } from "../state/peer_state.ts";
 import { needsMajority } from "../state/quorum_policy.ts";
 import { reserve } from "./reservations.ts";
 
@@ -24,6 +26,7 @@ export function openWindow(
   if (!windows.has(group)) windows.set(group, new Map());
   const end = Math.max(windowEnd(state, group, owner), now + length);
   windows.get(group)!.set(owner.node, end);
+  reserveWindow(state, length);
   reserve(state, group, owner.node, now + length);
 }
 
@@ -73,16 +76,25 @@ export function refusalLasts(state: ReadonlyState, group: string, takes: Takes):
  * it is durable, so that this voter honours it after a restart.
  */
 export function prepareWindow(state: ClusterState, asked = 0): number {
-  const { acceptor: { hold }, timing: { deadtime }, shutdown } = state;
+  const { timing: { deadtime }, shutdown } = state;
   const length = Math.min(asked, HOLD);
   if (length <= deadtime || shutdown !== null) return deadtime;
-  keepHold(state);
-  return hold.file === "durable" ? length : deadtime;
+  return keepHold(state) ? length : deadtime;
 }
 
 /** Milliseconds after which every lease has ended that rests on an earlier list of voters. */
-export function newcomerWindow({ timing: { deadtime }, config }: ReadonlyState): number {
+export function newcomerWindow(
+  { timing, config }: ReadonlyState,
+  deadtime = timing.deadtime,
+): number {
   return needsMajority(config) ? Math.max(deadtime, HOLD) : deadtime;
+}
+
+/** Returns the longest window that this voter or a live peer may still have open. */
+export function longestWindow({ acceptor, membership }: ReadonlyState): number {
+  const stated = membership.peers.values().filter(isAlive)
+    .map(({ heartbeat }) => heartbeat?.timing?.longest ?? 0);
+  return Math.max(acceptor.hold.stored, ...stated);
 }
 
 /**
@@ -96,25 +108,54 @@ export function refuseAsNewcomer(state: ClusterState): void {
   if (length > deadtime) keepHold(state);
 }
 
-function keepHold(state: ClusterState): void {
-  const { hold } = state.acceptor;
-  hold.until = state.now + HOLD;
-  if (hold.file !== "absent") return;
-  hold.file = "asked";
-  emit(state, { type: "keepHold", length: HOLD });
+function keepHold(state: ClusterState): boolean {
+  state.acceptor.hold.until = state.now + HOLD;
+  return reserveWindow(state, HOLD);
+}
+
+/** Creates the state of the hold file, which contains `stored`, for a starting agent. */
+export function createHold(now: number, deadtime: number, stored: number): HoldState {
+  const until = stored > deadtime ? now + Math.min(stored, HOLD) : 0;
+  return { stored, writing: null, retryAt: 0, needed: new Map([[stored, now + stored]]), until };
+}
+
+/** Makes the hold file cover a window that begins now, and returns whether it already does. */
+export function reserveWindow({ acceptor: { hold }, now }: ClusterState, length: number): boolean {
+  hold.needed.set(length, now + length);
+  return hold.stored >= length;
+}
+
+/** Lengthens the open windows and a refusal of all takes, if `deadtime` is about to increase. */
+export function extendWindows({ acceptor, timing, now }: ClusterState, deadtime: number): void {
+  if (deadtime <= timing.deadtime) return;
+  const extended = (end: number) => end > now ? Math.max(end, now + deadtime) : end;
+  acceptor.restartedUntil = extended(acceptor.restartedUntil);
+  for (const ends of acceptor.windows.values()) {
+    for (const [node, end] of ends) ends.set(node, extended(end));
+  }
+}
+
+/** Keeps the hold file at the length of the longest window that may be open. */
+export function driveHoldFile(state: ClusterState): void {
+  const { acceptor: { hold }, now } = state;
+  let length = state.timing.deadtime;
+  for (const [each, until] of hold.needed) {
+    if (until <= now) hold.needed.delete(each);
+    else length = Math.max(length, each);
+  }
+  if (length === hold.stored || hold.writing !== null || now < hold.retryAt) return;
+  // A crash during the write may leave either length.
+  hold.stored = Math.min(hold.stored, length);
+  hold.writing = length;
+  emit(state, { type: "keepHold", length });
 }
 
 /** Handles the result of the `keepHold` effect, which writes the hold file. */
-export function handleHoldKept({ acceptor: { hold } }: ClusterState, durable: boolean): void {
-  hold.file = durable ? "durable" : "absent";
-}
-
-/** Removes the hold file once the last hold has expired. */
-export function forgetHold(state: ClusterState): void {
+export function handleHoldKept(state: ClusterState, durable: boolean): void {
   const { hold } = state.acceptor;
-  if (hold.file !== "durable" || state.now < hold.until) return;
-  hold.file = "absent";
-  emit(state, { type: "keepHold", length: 0 });
+  if (durable) hold.stored = hold.writing!;
+  else hold.retryAt = state.now + state.timing.keepalive;
+  hold.writing = null;
 }
 
 /** Refuses all takes for `length` milliseconds, because the voter may not know of every lease. */

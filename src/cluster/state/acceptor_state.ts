@@ -17,11 +17,7 @@ export interface Acceptor {
    * still valid.
    */
   restartedUntil: number;
-  /**
-   * The state of the file that tells a restarted agent of a granted hold, and when the last hold
-   * ends.
-   */
-  readonly hold: { file: "absent" | "asked" | "durable"; until: number };
+  readonly hold: HoldState;
   readonly granted: Map<string, Granted>;
   /**
    * The end of each refusal window, by group and owner node. No other node may take the group
@@ -30,6 +26,20 @@ export interface Acceptor {
   readonly windows: Map<string, Map<string, number>>;
   /** The reservations, oldest first. They survive a restart, but their end times do not. */
   reservations: readonly KeptReservation[];
+}
+
+/** The file that tells a restarted agent for how long it must refuse takes. */
+export interface HoldState {
+  /** The durable length in milliseconds. No longer window may be granted. */
+  stored: number;
+  /** The length that is being written, or null. */
+  writing: number | null;
+  /** After a failed write, no other begins before this time. */
+  retryAt: number;
+  /** For each length of a window, the time until which the file must cover it. */
+  readonly needed: Map<number, number>;
+  /** When the last hold for a restart in place ends. */
+  until: number;
 }
 
 /** A reservation with the end of the last window that it was made for. */

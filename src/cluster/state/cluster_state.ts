@@ -55,7 +55,10 @@ export interface ClusterInit {
   readonly seenVotes?: Readonly<Record<string, SeenVotes>>;
   /** The content of the last `rememberFiles` effect of a previous agent process. */
   readonly files?: FileMemory;
-  /** The length in milliseconds that the last `keepHold` effect stored. */
+  /**
+   * The length in milliseconds that the last `keepHold` effect stored. If `deadtime` is longer, the
+   * caller must have stored that instead.
+   */
   readonly hold?: number;
   /**
    * The groups that a previous agent process left running, each with the epoch in which it was
@@ -76,11 +79,21 @@ export interface Timing {
   readonly deadtime: number;
   readonly initdead: number;
   readonly shrinkAfter: number;
-  /**
-   * The length of a lease, 0.8 × deadtime. This tolerates clocks that drift by 10% in opposite
-   * directions, because 0.8 / 0.9 < 1 / 1.1.
-   */
   readonly lease: number;
+}
+
+/**
+ * Returns the length of the lease that a voter's window protects. This tolerates clocks that drift by
+ * 10% in opposite directions, because 0.8 / 0.9 < 1 / 1.1.
+ */
+export function leaseWithin(window: number): number {
+  return 0.8 * window;
+}
+
+/** Selects the times from the cluster's settings. */
+export function createTiming(cluster: Config["cluster"]): Timing {
+  const { keepalive, warntime, deadtime, initdead, shrinkAfter } = cluster;
+  return { keepalive, warntime, deadtime, initdead, shrinkAfter, lease: leaseWithin(deadtime) };
 }
 
 /** The complete state of the core, which `step` modifies. */
@@ -89,7 +102,12 @@ export interface ClusterState {
   config: Config;
   readonly self: NodeIncarnation;
   readonly speaks: ProtocolRange;
-  readonly timing: Timing;
+  /** The times in use, which may be more tolerant than the configured ones (`voters/timing.ts`). */
+  timing: Timing;
+  /** When some node last needed all the tolerance of `timing`. */
+  timingNeededAt: number;
+  /** When this node last saw a `deadtime` other than its configured one. */
+  timesDifferedAt: number;
   readonly startedAt: number;
   /** Milliseconds spent listening for peers after the start, see `register/startup_wait.ts`. */
   listenedFor: number;

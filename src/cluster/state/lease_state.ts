@@ -13,12 +13,14 @@ export class LeaseState {
   frozenSince: number | null = null;
   /** By voter: the sending time of the newest heartbeat that it has granted in this epoch. */
   readonly votes = new Map<string, number>();
+  /** By voter: the end of its grants, by the `deadtime` that was configured when each arrived. */
+  readonly ends = new Map<string, number>();
   /** By voter: the end of its grants that state their window. */
   readonly keeps = new Map<string, number>();
   /** Grants under a newer list of voters. They count when this node has learned that list. */
   readonly earlyVotes = new Map<
     string,
-    { readonly sent: number; readonly votersVersion: number }
+    { readonly sent: number; readonly end: number; readonly votersVersion: number }
   >();
   /** By voter: its newest grant to any owner. */
   readonly seenGrants = new Map<string, Granted>();

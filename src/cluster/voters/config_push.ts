@@ -25,6 +25,7 @@ import { isAlive, type ReadonlyPeer } from "../state/peer_state.ts";
 import { endTransition, prepareGroups } from "../groups/transition/transition.ts";
 import { repeatRecord } from "../groups/tenure.ts";
 import { repeatSharing } from "../groups/shared_volumes.ts";
+import { timingWaitsFor } from "./timing.ts";
 
 /** Returns the nodes that the pushed configuration has removed, but that are still voters. */
 export function leavingNodes({ config, pushed }: ReadonlyState): readonly NodeConfig[] {
@@ -40,7 +41,8 @@ export function followPush(state: ClusterState): void {
   const record = knownCluster(state);
   const { file } = state;
   const isPushed = file?.live && file.config.hash === record?.config && !state.shutdown;
-  const isPrepared = prepareGroups(state, isPushed ? file.config : null);
+  const target = isPushed ? file.config : null;
+  const isPrepared = prepareGroups(state, target, target && timingWaitsFor(state, target));
   if (record === null) {
     if (!file?.live || state.shutdown || state.acceptor.accepted.size > 0) return;
     const { config } = file;
@@ -129,9 +131,24 @@ export function pushRefusal(state: ReadonlyState, config: Config): string | null
     }
   }
   return config.nodes.some(({ name }) => name === state.self.node)
-    ? null
+    ? versionRefusal(state, config)
     : `${state.self.node} is not in the new configuration. Run "bascule config push" on a node ` +
       "that remains in the cluster";
+}
+
+/** Older versions, which report no `timing`, cannot change `deadtime` or `quorum` while running. */
+export function versionRefusal(state: ReadonlyState, { cluster, nodes }: Config): string | null {
+  const key = (["deadtime", "quorum"] as const).find((it) =>
+    cluster[it] !== state.pushed.cluster[it]
+  );
+  const old = state.membership.peers.values().find(({ node, heartbeat }) =>
+    heartbeat?.timing === undefined && nodes.some(sameName(node))
+  );
+  if (key === undefined || old === undefined) return null;
+  return `cluster.${key} cannot change while ${old.node} ` +
+    (old.heartbeat === null
+      ? "is unreachable and may run an older version. Start its agent first"
+      : "runs an older version. Upgrade it first");
 }
 
 /**

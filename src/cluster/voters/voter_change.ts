@@ -12,7 +12,7 @@ import { isHeard, reportedVoterId } from "../register/electorate.ts";
 import { ensureReadSince } from "../register/proposer.ts";
 import { majorityOf, voteOf } from "../register/quorum.ts";
 import { formerOf } from "../register/voter_swap.ts";
-import { newcomerWindow } from "../register/windows.ts";
+import { longestWindow, newcomerWindow } from "../register/windows.ts";
 import { type ClusterState, logEvent, type ReadonlyState } from "../state/cluster_state.ts";
 import { fencesForQuorum, needsMajority } from "../state/quorum_policy.ts";
 import type { Change } from "../state/register_state.ts";
@@ -35,9 +35,7 @@ export function changeOfVoters(
 ): Change | null {
   const step = nextStep(state, record);
   if (step === null || !staysReadable(state, record, step)) return null;
-  // A lease may rest on the list before the present one. A new voter waits for its end before it lets
-  // a group be taken; without a new voter, the step has to wait.
-  if (step.comes === undefined && state.now - knownAt < newcomerWindow(state)) return null;
+  if (!outlastsLeases(state, step, knownAt)) return null;
   if (!readGroupsSince(state, knownAt)) return null;
   // The only voter of an era remains solo until its peer has caught up, as it would after a fence.
   const staysSolo = fencesForQuorum(state.config) && record.voters.length === 1;
@@ -47,6 +45,17 @@ export function changeOfVoters(
     return { proposal: { value }, mints: [] };
   };
   return { purpose: "change-voter", baseVersion: record.version, draft };
+}
+
+/**
+ * A lease may rest on an earlier list. A new voter waits for its end before it lets a group be taken.
+ * Without a new voter, the step has to wait.
+ */
+function outlastsLeases(state: ReadonlyState, { comes }: Step, knownAt: number): boolean {
+  const longest = longestWindow(state);
+  if (comes === undefined) return state.now - knownAt >= newcomerWindow(state, longest);
+  const { timing, deadtime } = state.membership.peers.get(comes.node)!.heartbeat!;
+  return longest <= newcomerWindow(state, timing?.window ?? deadtime);
 }
 
 /** The nodes that are to vote. Only a push changes their names, and none does in a complete pair. */

@@ -72,6 +72,7 @@ export class Agent {
       left: machine.guards.left,
       speaks,
     });
+    machine.keptHold = Math.max(machine.keptHold, config.cluster.deadtime);
     this.#queue = new EventQueue(this.state);
     this.#effects = new EffectQueue(this.state, {
       carryOut: (effect) => {
@@ -374,7 +375,7 @@ export class Agent {
 
   #keepHold(length: number): void {
     const { machine } = this;
-    if (length === 0) return void (machine.keptHold = 0);
+    machine.keptHold = Math.min(machine.keptHold, length);
     machine.world.schedule.after(machine.voteDisk.latency?.[1] ?? 5, () => {
       if (machine.agent !== this) return;
       machine.keptHold = length;

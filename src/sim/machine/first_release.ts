@@ -6,7 +6,7 @@ import type { Core } from "./host.ts";
 /** Removes the heartbeat fields that the first release does not know. */
 export function withoutHolds(frame: Frame): Frame {
   if (frame.body.type !== "HEARTBEAT") return frame;
-  const { hold: _hold, ...body } = frame.body;
+  const { hold: _hold, timing: _timing, ...body } = frame.body;
   const grants = Object.entries(body.grants).map((
     [group, { window: _window, ...grant }],
   ) => [group, grant]);

@@ -22,6 +22,7 @@ import {
   type ClusterState,
   emit,
   knownCluster,
+  leaseWithin,
   logEvent,
   type ReadonlyState,
   requestHeartbeat,
@@ -104,26 +105,49 @@ export function addVote(
   votersVersion: number,
   window?: number,
 ): void {
+  const { deadtime } = state.config.cluster;
+  // The guard, the watchdog and the lifetime of addresses all rely on the configured deadtime.
+  if (window !== undefined && window < deadtime) return;
+  const end = sent + leaseWithin(deadtime);
   if (countsForLease(state, votersVersion)) {
-    group.lease.votes.set(voter, Math.max(group.lease.votes.get(voter) ?? -Infinity, sent));
+    countVote(group, voter, sent, end);
     if (window === undefined) return;
-    const until = sent + window * state.timing.lease / state.timing.deadtime;
+    const until = sent + leaseWithin(window);
     group.lease.keeps.set(voter, Math.max(group.lease.keeps.get(voter) ?? 0, until));
-  } else group.lease.earlyVotes.set(voter, { sent, votersVersion });
+  } else group.lease.earlyVotes.set(voter, { sent, end, votersVersion });
+}
+
+function countVote({ lease }: Group, voter: string, sent: number, end: number): void {
+  lease.votes.set(voter, Math.max(lease.votes.get(voter) ?? -Infinity, sent));
+  lease.ends.set(voter, Math.max(lease.ends.get(voter) ?? -Infinity, end));
+}
+
+/**
+ * Whether a voter's ACCEPTED, which states no window, has opened one of the configured `deadtime`.
+ * A voter does not shorten its windows within `deadtime` of hearing this node.
+ */
+export function hasSameDeadtime(state: ReadonlyState, voter: string): boolean {
+  const { now, self, timing, config: { cluster: { deadtime } } } = state;
+  if (now - state.timesDifferedAt < timing.deadtime) return false;
+  if (voter === self.node) return true;
+  const heartbeat = state.membership.peers.get(voter)?.heartbeat;
+  const heardAt = sendingTime(state, heartbeat?.heard[self.node]?.seq ?? 0);
+  return heartbeat?.deadtime === deadtime && heardAt !== null && now - heardAt < timing.lease;
 }
 
 /** Counts the deferred grants whose voter list has since become known. */
 function countEarlyVotes(state: ClusterState, group: Group): void {
-  for (const [voter, { sent, votersVersion }] of group.lease.earlyVotes) {
+  for (const [voter, { sent, end, votersVersion }] of group.lease.earlyVotes) {
     if (!countsForLease(state, votersVersion)) continue;
     group.lease.earlyVotes.delete(voter);
-    addVote(state, group, voter, sent, votersVersion);
+    countVote(group, voter, sent, end);
   }
 }
 
 /** Discards all grants that the group has received. */
 export function clearVotes(group: Group): void {
   group.lease.votes.clear();
+  group.lease.ends.clear();
   group.lease.keeps.clear();
   group.lease.earlyVotes.clear();
 }
@@ -187,10 +211,10 @@ function heldUntil(state: ReadonlyState, group: ReadonlyGroup): number {
   const voters = knownCluster(state)?.voters;
   const fencesPeer = state.fencing.pending !== null && fencesForQuorum(state.config);
   if (!voters || group.lease.awaitingRead || group.servesAsSoleReplica || fencesPeer) return 0;
-  const base = leasesAlone(state, group)
-    ? group.lease.votes.get(state.self.node) ?? null
-    : majorityTime(voters, (node) => group.lease.votes.get(node));
-  return base === null ? 0 : Math.max(base + state.timing.lease, keptByVotes(state, group));
+  const end = leasesAlone(state, group)
+    ? group.lease.ends.get(state.self.node) ?? null
+    : majorityTime(voters, (node) => group.lease.ends.get(node));
+  return end === null ? 0 : Math.max(end, keptByVotes(state, group));
 }
 
 /**

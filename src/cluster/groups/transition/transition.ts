@@ -37,8 +37,16 @@ interface Affected {
   readonly step: GroupTransition;
 }
 
-/** Works towards `target`, and returns whether it can be applied now. Null abandons the work. */
-export function prepareGroups(state: ClusterState, target: Config | null): boolean {
+/**
+ * Works towards `target`, and returns whether it can be applied now. Null abandons the work.
+ *
+ * @param awaited an obstacle that does not concern the groups, or null
+ */
+export function prepareGroups(
+  state: ClusterState,
+  target: Config | null,
+  awaited: string | null,
+): boolean {
   const { transition } = state;
   if (target?.hash !== transition.target?.hash) {
     aimAt(state, target);
@@ -51,7 +59,7 @@ export function prepareGroups(state: ClusterState, target: Config | null): boole
     }));
     const unready = all.filter(({ group, step }) => !isReady(state, group, step, target));
     const obstacle = (unready.length > 0 ? obstacleToChanges(state, target) : null) ??
-      unusableVolume(state, target) ?? reservedResource(state, target);
+      unusableVolume(state, target) ?? reservedResource(state, target) ?? awaited;
     transition.isUnderWay = obstacle === null;
     const [first] = [...unready, ...all.filter(({ group }) => isUnsettled(state, group))];
     transition.waitsFor = obstacle ??
