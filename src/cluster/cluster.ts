@@ -110,6 +110,7 @@ import { handleVoteTime } from "./vote_time.ts";
 import { handleFile } from "./voters/config_push.ts";
 import { acceptAndFollowEra } from "./voters/era_change.ts";
 import { handleFenced } from "./voters/fencing.ts";
+import { startingConfig } from "./voters/pair_growth.ts";
 import { voterProgress } from "./voters/restored_voters.ts";
 import { TransitionState } from "./state/transition_state.ts";
 
@@ -147,7 +148,7 @@ export function createCluster(init: ClusterInit): ClusterState {
   // Delay the first read randomly, so that nodes that start together do not compete.
   const tables = createRegisters(init, nextBetween(random, 0, keepalive / 2), acceptor);
   return {
-    config,
+    config: startingConfig(config, accepted, init.files?.quorum),
     self: { node, incarnation },
     speaks,
     timing: createTiming(config.cluster),

@@ -1,4 +1,5 @@
 /** The heartbeat fields that report a node's running configuration and its configuration file. */
+import type { QuorumMode } from "../config/types.ts";
 
 /** A summary of the pushed configuration, for nodes that do not have the file. */
 export interface PushedGroups {
@@ -26,6 +27,8 @@ export interface FileMemory {
   /** Hashes of the files that it has run, the newest last. */
   readonly ran: readonly string[];
   readonly reservations: readonly Reservation[];
+  /** The quorum mode that was in force. See `voters/pair_growth.ts`. */
+  readonly quorum?: QuorumMode;
 }
 
 /** A condition that only the affected node can see. It is for display and affects no decision. */

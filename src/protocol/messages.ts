@@ -127,8 +127,8 @@ export interface ClusterRecord {
    */
   readonly dropped?: readonly string[];
   /**
-   * The previous voter list, if this record replaces one voter with another. See
-   * `register/voter_swap.ts`.
+   * The previous voter list, if this record replaces one voter with another or adds a third voter
+   * to a pair. See `register/voter_swap.ts`.
    */
   readonly former?: readonly Voter[];
 }

@@ -129,6 +129,7 @@ function progressOf({ nodes }: World): string {
     voterLog.filter(({ kind }) => kind === "accept").length,
     state?.restart,
     state?.config.hash,
+    state?.config.cluster.quorum,
     state?.timing.deadtime,
     state?.timing.keepalive,
     state?.groups.get("web")?.phase,

@@ -3,15 +3,20 @@
  * that it has run, and the reservations of its voter. No decision waits for this file to be
  * written.
  */
+import { QUORUM_MODES } from "../../config/types.ts";
 import type { FileMemory } from "../../protocol/config_hints.ts";
 import { reservation } from "../../wire/messages.ts";
-import { list, name, object, ShapeError } from "../../wire/shape.ts";
+import { list, name, object, oneOf, optional, ShapeError } from "../../wire/shape.ts";
 import { LazyFile } from "./lazy_file.ts";
 
 const FILE = "known-files.json";
 /** Earlier releases wrote the hash of the configuration that ran into the first line of this file. */
 const EARLIER_FILE = "seen-push";
-const shape = object({ ran: list(name), reservations: list(reservation) }, "drop");
+const shape = object({
+  ran: list(name),
+  reservations: list(reservation),
+  quorum: optional(oneOf(...QUORUM_MODES)),
+}, "drop");
 
 export class KnownFiles {
   readonly #directory: string;

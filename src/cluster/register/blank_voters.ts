@@ -14,6 +14,7 @@ import { reportedVoterId } from "./electorate.ts";
 import { ownEra } from "./era.ts";
 import { acceptedCluster, ownVotersVersion } from "./own_voter.ts";
 import { majorityOf } from "./quorum.ts";
+import { isGrownPair } from "./voter_swap.ts";
 
 /**
  * How many of so many voters must answer if blank ones are counted. Without the one that may be new,
@@ -25,10 +26,13 @@ export function answersNeeded(voters: number): number {
 
 /** Whether promises and blank answers together show every value that may have been chosen. */
 export function hasEnoughAnswers(state: ReadonlyState, attempt: DeepReadonly<Attempt>): boolean {
-  const { promises, blank, electorate: { voters, needed } } = attempt;
+  const { promises, blank, electorate: { voters, votersVersion, needed } } = attempt;
   const answers = promises.size + blank.size;
   if (answers < needed) return false;
   if (answers >= answersNeeded(voters.length)) return true;
+  // A majority of a pair is the whole pair, so either former voter holds every chosen value.
+  const record = knownCluster(state);
+  if (record?.votersVersion === votersVersion && isGrownPair(record)) return true;
   // A voter is replaced only after every register was read, so a register that all other voters
   // find empty must not wait for that voter.
   return [...promises.values()].every((found) => found === null) &&

@@ -18,7 +18,7 @@ const PATIENCE = 2;
 
 /** The node that took the group in the record's epoch, see `nextEpoch` in `groups/record/record_changes.ts`. */
 export function takerOf({ config: { nodes } }: ReadonlyState, record: GroupRecord): string {
-  return record.owner?.node ?? nodes[record.epoch % nodes.length]!.name;
+  return record.owner?.node ?? nodes[record.epoch % 2]!.name;
 }
 
 /** The claims for the next heartbeat, and the own epochs that a reunion has discarded. */

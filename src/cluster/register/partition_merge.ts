@@ -61,7 +61,11 @@ export function mergeRecords(
 ): Proposal | null {
   if (!decidesApart(state.config) || counted.length < 2) return null;
   const sides = counted.filter((found) => found !== null);
-  if (sides.length === 0) return null;
+  // The ballots decide about a third voter, so a node that has decided alone cancels its admission.
+  const hasThirdVoter = sides.some(({ proposal: { value } }) =>
+    isClusterRecord(value) && value.voters.length > 2
+  );
+  if (sides.length === 0 || hasThirdVoter) return null;
   const claimed = byClaims(state, register, counted);
   const best = claimed !== null && claimed !== "undecided"
     ? claimed

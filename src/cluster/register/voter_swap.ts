@@ -99,3 +99,8 @@ export function withoutFormer(register: ReadonlyRegister, proposal: Proposal): P
   const { former: _settled, ...rest } = value;
   return { ...proposal, value: rest };
 }
+
+/** Whether the record adds a third voter to a pair. See `voters/pair_growth.ts`. */
+export function isGrownPair({ former, voters }: ClusterRecord): boolean {
+  return former?.length === 2 && voters.length === 3;
+}

@@ -194,7 +194,7 @@ export interface ClusterState {
   } | null;
   /**
    * The running configuration exactly as in its file. `config` additionally lists the nodes that
-   * are being removed.
+   * are being removed, and has the quorum mode that is in force.
    */
   pushed: Config;
   /** The content of the configuration file, if it differs from the running configuration. */
@@ -266,7 +266,8 @@ export function rememberFiles(state: ClusterState): void {
   const reservations = state.acceptor.reservations.map(({ until: _until, ...reservation }) =>
     reservation
   );
-  emit(state, { type: "rememberFiles", memory: { ran: state.ran, reservations } });
+  const { ran, config: { cluster: { quorum } } } = state;
+  emit(state, { type: "rememberFiles", memory: { ran, reservations, quorum } });
 }
 
 /** Emits an entry for the event log. */

@@ -10,6 +10,7 @@ import type { Config, NodeConfig } from "../../config/types.ts";
 import type { ClusterRecord } from "../../protocol/messages.ts";
 import { changeMembers, forgetReplicas } from "../liveness.ts";
 import { ownEra } from "../register/era.ts";
+import { otherVoter } from "../register/pair_quorum.ts";
 import {
   type ClusterState,
   configureGroups,
@@ -18,6 +19,7 @@ import {
   knownGroup,
   logEvent,
   type ReadonlyState,
+  rememberFiles,
   requestHeartbeat,
 } from "../state/cluster_state.ts";
 import { isPinned, type ReadonlyGroup } from "../state/group_state.ts";
@@ -25,6 +27,9 @@ import { isAlive, type ReadonlyPeer } from "../state/peer_state.ts";
 import { endTransition, prepareGroups } from "../groups/transition/transition.ts";
 import { repeatRecord } from "../groups/tenure.ts";
 import { repeatSharing } from "../groups/shared_volumes.ts";
+import { forgetLentVote } from "./fencing.ts";
+import { endJoint } from "./joint.ts";
+import { modeInForce, withModeInForce } from "./pair_growth.ts";
 import { timingWaitsFor } from "./timing.ts";
 
 /** Returns the nodes that the pushed configuration has removed, but that are still voters. */
@@ -61,10 +66,14 @@ export function followPush(state: ClusterState): void {
     logEvent(state, "info", "config", text, { before: state.config.hash.slice(0, 12) });
     applyConfig(state, config, left);
   }
+  const { quorum } = state.config.cluster;
+  const changesMode = modeInForce(state.pushed, record, quorum) !== quorum;
+  // The mode must follow the voters even while another push is being prepared.
+  if (changesMode) setRunning(state, state.pushed, leavingNodes(state));
   if (state.transition.target !== null || state.transition.trimmed.size > 0) return;
   const leaving = leavingNodes(state);
   const stays = leaving.filter(({ name }) => record.voters.some(({ node }) => node === name));
-  if (stays.length < leaving.length) applyConfig(state, state.pushed, stays);
+  if (stays.length < leaving.length || changesMode) applyConfig(state, state.pushed, stays);
 }
 
 function sameName(name: string): (node: NodeConfig) => boolean {
@@ -77,8 +86,7 @@ function sameName(name: string): (node: NodeConfig) => boolean {
  */
 function applyConfig(state: ClusterState, config: Config, leaving: readonly NodeConfig[]): void {
   const layouts = new Map(state.groups.values().map((group) => [group, layoutOf(group)]));
-  state.pushed = config;
-  state.config = { ...config, nodes: [...config.nodes, ...leaving] };
+  setRunning(state, config, leaving);
   changeMembers(state, state.config.nodes);
   for (const { name } of leaving) forgetReplicas(state, name);
   configureGroups(state, config);
@@ -93,6 +101,20 @@ function applyConfig(state: ClusterState, config: Config, leaving: readonly Node
 
 function layoutOf({ config, volumes }: ReadonlyGroup): string {
   return `${config.candidates} ${volumes.map(({ name }) => name)}`;
+}
+
+function setRunning(state: ClusterState, config: Config, leaving: readonly NodeConfig[]): void {
+  const previous = state.config;
+  const running = withModeInForce(config, knownCluster(state), previous);
+  state.pushed = config;
+  state.config = { ...running, nodes: [...running.nodes, ...leaving] };
+  const { quorum } = running.cluster;
+  if (quorum === previous.cluster.quorum) return;
+  // What this node knew as one of a pair no longer holds, because other voters may decide.
+  endJoint(state);
+  forgetLentVote(state);
+  rememberFiles(state);
+  logEvent(state, "info", "config", `${state.self.node} now uses quorum = "${quorum}"`, { quorum });
 }
 
 /**
@@ -221,10 +243,14 @@ export function pushWaitsFor(state: ReadonlyState, record: ClusterRecord): strin
     return `${stale}, a former voter, to be reset. On ${stale}, stop the agent, move ` +
       "voter.log and voter.mark out of the state directory, and start the agent again";
   }
-  if (absent.length > 0) {
-    return `${absent.join(", ")} to come online and join the voters. Start the agent on ${
-      absent.join(", ")
-    } if it is not running`;
+  const partner = otherVoter(state, record);
+  const names = absent.join(", ");
+  if (names && partner && (!isAlive(partner) || partner.heartbeat?.configHash !== record.config)) {
+    return `${partner.node} to run the pushed configuration, so that ${names} can join the voters`;
+  }
+  if (names) {
+    return `${names} to come online and join the voters. Start the agent on ${names} if it is ` +
+      "not running";
   }
   const extra = record.voters.filter(({ node }) => !wanted.includes(node)).map(({ node }) => node);
   return extra.length > 0 ? `${extra.join(", ")} to leave the voters` : null;

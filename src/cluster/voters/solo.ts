@@ -3,6 +3,8 @@
  * returns the peer's vote, and how it hands its own vote to the peer at a planned shutdown.
  */
 import type { ClusterRecord } from "../../protocol/messages.ts";
+import { requestRead } from "../register/attempts.ts";
+import { acceptedCluster } from "../register/own_voter.ts";
 import { isEraSuperseded } from "../register/era.ts";
 import { otherVoter } from "../register/pair_quorum.ts";
 import { isFree, needsRead, startChange, startRead } from "../register/proposer.ts";
@@ -43,6 +45,8 @@ function electorate(record: ClusterRecord, alone: string | null): Electorate {
 export function becomeSolo(state: ClusterState, record: ClusterRecord, peer: ReadonlyPeer): void {
   const register = state.registers.get("cluster")!;
   if (!isFree(state, register) || needsRead(register)) return;
+  // The peer may have completed the admission of a third voter. See `pair_growth.ts`.
+  if (acceptedCluster(state.acceptor)!.voters.length > 2) return requestRead(register);
   const { node } = state.self;
   const text = `${node} is running the cluster alone until ${peer.node} rejoins`;
   logEvent(state, "warning", "solo", text, { version: record.version + 1 }, { node });

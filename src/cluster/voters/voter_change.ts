@@ -16,6 +16,7 @@ import { longestWindow, newcomerWindow } from "../register/windows.ts";
 import { type ClusterState, logEvent, type ReadonlyState } from "../state/cluster_state.ts";
 import { fencesForQuorum, needsMajority } from "../state/quorum_policy.ts";
 import type { Change } from "../state/register_state.ts";
+import { isPairReady } from "./pair_growth.ts";
 
 /** One change of the list. A voter that lost its state is in both, with its old and its new id. */
 interface Step {
@@ -44,7 +45,17 @@ export function changeOfVoters(
     noteStep(state, record, step);
     return { proposal: { value }, mints: [] };
   };
-  return { purpose: "change-voter", baseVersion: record.version, draft };
+  const change = { purpose: "change-voter", baseVersion: record.version, draft };
+  if (!growsPair(record, step)) return change;
+  // The peer may begin to decide alone while its promise is delayed.
+  const mayAccept = () => isPairReady(state, record);
+  return mayAccept() ? { ...change, mayAccept } : null;
+}
+
+/** Whether the step adds a third voter to two nodes that may be using a two-node mode. */
+function growsPair({ voters, dropped }: ClusterRecord, { comes, goes }: Step): boolean {
+  return voters.length === 2 && comes !== undefined && goes === undefined &&
+    !dropped?.includes(comes.node);
 }
 
 /**
@@ -151,7 +162,7 @@ function recordAfter(record: ClusterRecord, { comes, goes }: Step): ClusterRecor
   const voters = comes !== undefined && comes.node === goes?.node
     ? record.voters.map((voter) => voter === goes ? comes : voter)
     : [...record.voters.filter((voter) => voter !== goes), ...comes ? [comes] : []];
-  const former = formerOf(record, voters);
+  const former = growsPair(record, { comes, goes }) ? record.voters : formerOf(record, voters);
   const outside = dropped.filter((node) => node !== comes?.node);
   return {
     ...rest,

@@ -28,6 +28,7 @@ import {
 } from "../register/own_voter.ts";
 import { isFree, needsRead, startChange, startRead } from "../register/proposer.ts";
 import { hasQuorum, voteOf } from "../register/quorum.ts";
+import { isGrownPair } from "../register/voter_swap.ts";
 import {
   type ClusterState,
   knownCluster,
@@ -66,8 +67,7 @@ export function driveRead(state: ClusterState, register: Register): void {
  */
 function repeatOwnList(state: ClusterState): void {
   const record = acceptedCluster(state.acceptor);
-  if (record === null || record.votersVersion === 1 || record.former !== undefined) return;
-  if (!needsMajority(state.config)) return;
+  if (record === null || record.votersVersion === 1 || mayBeWithheld(state, record)) return;
   const { ballot, proposal } = state.acceptor.accepted.get("cluster")!;
   const { voters, votersVersion, era } = record;
   const under = era === undefined ? { votersVersion } : { votersVersion, era };
@@ -76,6 +76,17 @@ function repeatOwnList(state: ClusterState): void {
     if (heartbeat?.voterId !== voterId || (heartbeat.votersVersion ?? 0) >= votersVersion) continue;
     sendTo(state, node, { type: "ACCEPT", register: "cluster", ...under, ballot, proposal });
   }
+}
+
+/**
+ * A pair's third voter may receive its record once no node can decide alone: both have accepted the
+ * record, or this node has accepted it and has fenced the other.
+ */
+function mayBeWithheld(state: ReadonlyState, record: ClusterRecord): boolean {
+  if (isGrownPair(record)) {
+    return !state.fencing.lent && knownCluster(state)?.votersVersion !== record.votersVersion;
+  }
+  return record.former !== undefined || !needsMajority(state.config);
 }
 
 /**

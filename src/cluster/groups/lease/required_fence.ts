@@ -20,6 +20,7 @@ import {
 } from "../../state/cluster_state.ts";
 import type { Group, ReadonlyGroup } from "../../state/group_state.ts";
 import { isAlive, isMutuallyReachable, type ReadonlyPeer } from "../../state/peer_state.ts";
+import { fencesForQuorum } from "../../state/quorum_policy.ts";
 
 /** Milliseconds between the turns of nodes that hear each other: enough for a fence to take effect. */
 const TURN = 5000;
@@ -34,6 +35,8 @@ export function afterFence(
   decision: Decision,
 ): Decision {
   if (decision.action !== "take" || !group.config.requiresFence) return decision;
+  // A pair that is still waiting for its third voter fences before every failover anyway.
+  if (fencesForQuorum(state.config)) return decision;
   const { owner = null, epoch = 0 } = knownGroup(state, group) ?? {};
   const { node } = state.self;
   if (owner === null || owner.node === node || group.lease.fencedIn === epoch) return decision;

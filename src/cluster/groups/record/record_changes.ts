@@ -46,15 +46,13 @@ function deriveGeneration(
 
 /**
  * Returns the epoch for a take. In `survivor` mode, both nodes may take the group during a
- * partition. The epoch modulo the number of nodes then identifies the node, so no epoch has two
- * owners.
+ * partition. The parity of the epoch then identifies the node, so no epoch has two owners.
  */
 function nextEpoch(state: ReadonlyState, after: number): number {
   const { config: { nodes }, self } = state;
   if (!decidesApart(state.config)) return after + 1;
   const place = nodes.findIndex(({ name }) => name === self.node);
-  const rest = (after + 1) % nodes.length;
-  return after + 1 + (place - rest + nodes.length) % nodes.length;
+  return (after + 1) % 2 === place ? after + 1 : after + 2;
 }
 
 /** Returns the highest epoch that this node knows from any record or replica of the group. */

@@ -1,0 +1,174 @@
+/** A two-node cluster gains a witness, and changes to mode `majority`, while it serves. */
+import assert from "node:assert/strict";
+import { ownVotersVersion } from "../../src/cluster/register/own_voter.ts";
+import type { Config } from "../../src/config/types.ts";
+import { SUPPORTED_PROTOCOLS } from "../../src/protocol/versions.ts";
+import { DEADTIME, makeConfig } from "./configs.ts";
+import { type Fault, interruptions, SERVERS, Trial } from "./interrupted.ts";
+import { execute, logged, MODES, started, stopAgent, submit } from "./operator.ts";
+import type { World } from "./world.ts";
+
+const FULL = Deno.env.has("BASCULE_FULL");
+
+/** The witness comes first and no node has a fence method, which the pair must not be affected by. */
+function withWitness(pair: Config): Config {
+  const { cluster, nodes } = makeConfig({ nodes: ["w", "a", "b"] });
+  return { ...pair, hash: "three", cluster, nodes: nodes.map((node) => ({ ...node, fence: [] })) };
+}
+
+/** Begins the push on the running nodes. The witness is not started. */
+function push(world: World): void {
+  const config = withWitness(world.config);
+  world.copy(config, SERVERS.filter((name) => world.node(name).agent));
+  world.addNode("w", config);
+  world.node("w").speaks = SUPPORTED_PROTOCOLS;
+  submit(world, "a", { type: "push", hash: config.hash });
+  world.run(DEADTIME / 2);
+}
+
+function awaitMajority(world: World, when = ""): void {
+  const isComplete = (name: string) => {
+    // A fence may have powered the node off.
+    if (world.node(name).agent === null) world.start(name);
+    const { mode, votes } = world.view(name).quorum;
+    return mode === "majority" && votes === 3;
+  };
+  world.until(
+    `three nodes vote ${when}`,
+    () => ["a", "b", "w"].map(isComplete).every(Boolean),
+    30 * DEADTIME,
+  );
+}
+
+for (const mode of ["fencing", "survivor"] as const) {
+  const pair = () => started(makeConfig(MODES[mode]));
+
+  Deno.test(`${mode}: a witness joins without an interruption, and then decides a partition`, () => {
+    for (const [owner, other] of [["a", "b"], ["b", "a"]] as const) {
+      const world = started(makeConfig({ ...MODES[mode], prefer: [owner], volume: false }));
+      world.watch = () => assert.equal(world.owner(), owner, world.recentEvents());
+      push(world);
+      world.start("w");
+      awaitMajority(world);
+      world.run(4 * DEADTIME);
+      world.watch = null;
+      world.cut(owner, [other, "w"]);
+      world.until(`${other} serves`, () => world.owner() === other, 2 * DEADTIME);
+      world.run(3 * DEADTIME);
+      assert.equal(logged(world, "fence"), 0);
+    }
+  });
+
+  Deno.test(`${mode}: the pair can fail over until the witness joins, also after a restart`, () => {
+    const world = pair();
+    push(world);
+    assert.deepEqual(world.node("b").state!.config.nodes.map(({ fence }) => fence.length), [
+      1,
+      1,
+      0,
+    ]);
+    world.crash("b");
+    world.start("b");
+    world.run(world.config.cluster.initdead);
+    assert.equal(world.view("b").quorum.mode, mode);
+    world.crash("a");
+    world.until("b serves", () => world.owner() === "b", 4 * DEADTIME);
+    awaitMajority(world);
+  });
+
+  Deno.test(`${mode}: the witness waits for a node that returns with the old file`, () => {
+    const world = pair();
+    stopAgent(world, "b");
+    world.run(2 * DEADTIME);
+    push(world);
+    world.start("w");
+    world.start("b");
+    world.run(4 * DEADTIME);
+    assert.match(world.view("a").config.waitsFor!, /^b to run the pushed configuration/);
+    assert.deepEqual([world.owner(), world.view("a").quorum.mode], ["a", mode]);
+    world.copy(withWitness(world.config), ["b"]);
+    awaitMajority(world);
+  });
+
+  Deno.test(`${mode}: a node whose old file is restored does not continue alone`, () => {
+    const world = started(makeConfig({ ...MODES[mode], volume: false, bootAlone: true }));
+    push(world);
+    awaitMajority(world);
+    world.crash("b");
+    world.node("b").file = world.config;
+    world.start("b");
+    world.run(3 * DEADTIME);
+    world.cut("b", ["a", "w"]);
+    world.run(12 * DEADTIME);
+    assert.deepEqual([world.serving(), logged(world, "fence")], [["a"], 0]);
+  });
+
+  Deno.test(`${mode}: pushing the old file cancels the wait for a witness`, () => {
+    const world = pair();
+    push(world);
+    world.copy(world.config, SERVERS);
+    assert.equal(execute(world, "b", { type: "push", hash: world.config.hash }), null);
+    assert.deepEqual([world.view("a").nodes.length, logged(world, "lease-lost")], [2, 0]);
+  });
+
+  const begin = () => {
+    const trial = new Trial(mode, "normal operation");
+    push(trial.world);
+    trial.world.start("w");
+    return trial;
+  };
+
+  Deno.test(`${mode}: the admission of a witness survives the loss of a node at any step`, () => {
+    for (
+      const { trial, fault, when } of interruptions(
+        begin,
+        2 * DEADTIME,
+        FULL ? ["a", "b", "w"] : ["a", "b"],
+      )
+    ) {
+      const { world } = trial;
+      world.run(2 * DEADTIME);
+      const { state } = world.node(fault === "a" ? "b" : "a");
+      // Without a fence, the remaining node cannot tell which of the two lists its peer uses.
+      const isInDoubt = state!.config.cluster.quorum === "survivor" &&
+        ownVotersVersion(state!) > 1 &&
+        ownVotersVersion(world.node("w").state ?? state!) === 0;
+      if (isInDoubt) world.start(fault);
+      trial.assertServes(when);
+      trial.assertNothingLost(when);
+      awaitMajority(world, when);
+    }
+  });
+
+  Deno.test(`${mode}: the admission of a witness completes after a partition at any step`, () => {
+    const faults: Fault[] = FULL ? ["a>b", "b>a"] : ["a>b"];
+    for (const isMutual of FULL ? [true, false] : [true]) {
+      for (const { trial, when } of interruptions(begin, 2 * DEADTIME, faults)) {
+        if (isMutual) trial.world.cut("a", ["b"]);
+        trial.world.run(7 * DEADTIME);
+        trial.world.heal();
+        awaitMajority(trial.world, when);
+        trial.assertServes(when);
+        assert.deepEqual(
+          [trial.world.serving().length, logged(trial.world, "voters-rolled-back")],
+          [1, 0],
+          when,
+        );
+        if (logged(trial.world, "split-brain") === 0) trial.assertNothingLost(when);
+      }
+    }
+  });
+}
+
+Deno.test("a witness joins a fencing pair whose agents were stopped one after the other", () => {
+  const world = started(makeConfig(MODES.fencing));
+  for (const name of ["b", "a"]) stopAgent(world, name);
+  for (const node of world.nodes.values()) {
+    node.file = withWitness(world.config);
+    // Older versions do not store the mode.
+    node.knownFiles = { ran: [], reservations: [] };
+    world.start(node.name);
+  }
+  push(world);
+  awaitMajority(world);
+});
