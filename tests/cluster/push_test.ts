@@ -6,8 +6,6 @@
 import assert from "node:assert/strict";
 import type { Config } from "../../src/config/types.ts";
 import { DEADTIME, makeConfig, type Shape } from "./configs.ts";
-import { withoutHolds } from "../../src/sim/machine/first_release.ts";
-import { started } from "./operator.ts";
 import { World } from "./world.ts";
 import { HOLD } from "../../src/cluster/register/windows.ts";
 
@@ -310,23 +308,6 @@ Deno.test("the protocol version is not raised while a node is down, and an incom
   const said = world.node("a").notes.filter(({ rule }) => rule === "other-protocol");
   assert.equal(said.length, 1);
   assert.match(said[0]!.text, /w uses version 4 .* Upgrade bascule on a/);
-});
-
-Deno.test("an older agent with a different deadtime is ignored, and its peer logs the reason", () => {
-  const world = started(makeConfig(), { wire: withoutHolds });
-  world.crash("b");
-  world.node("b").file = makeConfig({ hash: "long", deadtime: 3 * DEADTIME });
-  world.start("b");
-  world.run(5 * DEADTIME);
-  assert.equal(world.owner(), "a");
-  assert.equal(world.view("b").quorum.have, false);
-  const said = world.node("a").notes.filter(({ rule }) => rule === "other-deadtime");
-  assert.deepEqual(said.map(({ node }) => node), ["b"]);
-  assert.match(said[0]!.text, /3000 ms, but . has 1000 ms.*copy the same conf/);
-  world.crash("b");
-  world.node("b").file = world.config;
-  world.start("b");
-  world.until("b is back", () => world.view("a").nodes[1]?.state === "online", 3 * DEADTIME);
 });
 
 Deno.test("a voter swap that only one former voter has accepted cannot be completed by the new voter", () => {

@@ -133,3 +133,20 @@ Deno.test("deadtime cannot be pushed while a node runs an older version", () => 
   const world = started(makeConfig(), { wire });
   assert.match(execute(world, "a", prepare(world, LONG))!, /w runs an older version. Upgrade/);
 });
+
+Deno.test("an older agent with a different deadtime is ignored, and its peer logs the reason", () => {
+  const world = started(makeConfig(), { wire: withoutHolds });
+  world.crash("b");
+  world.node("b").file = makeConfig({ hash: "long", deadtime: 3 * DEADTIME });
+  world.start("b");
+  world.run(5 * DEADTIME);
+  assert.equal(world.owner(), "a");
+  assert.equal(world.view("b").quorum.have, false);
+  const said = world.node("a").notes.filter(({ rule }) => rule === "other-deadtime");
+  assert.deepEqual(said.map(({ node }) => node), ["b"]);
+  assert.match(said[0]!.text, /3000 ms, but . has 1000 ms.*copy the same conf/);
+  world.crash("b");
+  world.node("b").file = world.config;
+  world.start("b");
+  world.until("b is back", () => world.view("a").nodes[1]?.state === "online", 3 * DEADTIME);
+});

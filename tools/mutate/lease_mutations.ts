@@ -96,9 +96,9 @@ export const LEASE_MUTATIONS: readonly Mutation[] = [
     name: "lease-too-long",
     seeds: 400,
     patches: [{
-      file: "src/cluster/cluster.ts",
-      before: "lease: 0.8 * deadtime }",
-      after: "lease: 0.9 * deadtime }",
+      file: "src/cluster/state/cluster_state.ts",
+      before: "return 0.8 * window;",
+      after: "return 0.9 * window;",
     }],
   },
   {

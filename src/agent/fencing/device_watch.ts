@@ -27,10 +27,17 @@ export class DeviceWatch {
   #round = new AbortController();
 
   /** A witness runs no group, so it never fences and checks nothing. */
-  constructor({ nodes }: Config, self: string, ports: DevicePorts) {
+  constructor({ nodes, cluster }: Config, self: string, ports: DevicePorts) {
     this.#ports = ports;
     const isWitness = nodes.some(({ name, witness }) => name === self && witness);
     for (const { name: node, fence } of nodes.filter(({ name }) => name !== self && !isWitness)) {
+      // An agent that restarts while its pair waits for a third voter may have no method any more.
+      const isPartner = cluster.quorum === "fencing" &&
+        nodes.slice(0, 2).some(({ name }) => name === node);
+      if (isPartner && fence.length === 0) {
+        const detail = `nodes.${node}.fence is required until the third voter has joined`;
+        this.#states.push({ node, method: 0, device: "none", state: "failed", detail });
+      }
       for (const [method, devices] of fence.map(devicesOf).entries()) {
         const unusable = whyUnusable(fence[method]!);
         for (const each of devices) {
