@@ -7,7 +7,7 @@ import { Groups } from "../../src/agent/groups/groups.ts";
 import type { GroupsPorts } from "../../src/agent/groups/groups_ports.ts";
 import type { ClusterEvent } from "../../src/protocol/events.ts";
 import type { GroupRecord } from "../../src/protocol/messages.ts";
-import type { CommandResource, ProcessResource } from "../../src/config/types.ts";
+import type { CommandResource, ProcessResource, ResourceConfig } from "../../src/config/types.ts";
 import { nameWith } from "../needs.ts";
 
 const unused = () => assert.fail("no group runs");
@@ -22,6 +22,15 @@ const NOTHING: GroupsPorts = {
   selfFence: unused,
   vacate: unused,
 };
+
+const script = (what: string) => ["/bin/sh", "-c", what];
+
+/** The sample configuration with its directories in `dir`, and only this resource in its group. */
+function configWith(dir: string, resource: ResourceConfig) {
+  const base = configOf(edited());
+  const groups = base.groups.map((group) => ({ ...group, resources: [resource] }));
+  return { ...base, paths: { state: dir, runtime: dir }, groups };
+}
 
 Deno.test("the cleanup at startup waits until maintenance mode ends", async () => {
   // Breaks when an agent undoes an administrator's work because maintenance mode began while it was
@@ -48,8 +57,6 @@ Deno.test("a leftover service that cannot be stopped counts as active until a cl
   // Breaks when the watchdog resets the machine at the agent's next exit, although the service was
   // fixed long ago.
   const dir = await Deno.makeTempDir();
-  const base = configOf(edited());
-  const script = (what: string) => ["/bin/sh", "-c", what];
   const resource: CommandResource = {
     kind: "command",
     id: "command:old",
@@ -58,11 +65,7 @@ Deno.test("a leftover service that cannot be stopped counts as active until a cl
     stop: script(`test ! -e ${dir}/stuck && rm ${dir}/runs`),
     status: script(`test -e ${dir}/runs || exit 3`),
   };
-  const config = {
-    ...base,
-    paths: { state: dir, runtime: dir },
-    groups: base.groups.map((group) => ({ ...group, resources: [resource] })),
-  };
+  const config = configWith(dir, resource);
   const rules: string[] = [];
   const groups = new Groups(config, "a", {
     ...NOTHING,
@@ -84,8 +87,6 @@ Deno.test("a leftover service that cannot be stopped counts as active until a cl
 Deno.test("a search ends although a stray copy cannot be stopped, and reports the copy", async () => {
   // Breaks when such a copy keeps the group down on other nodes, or goes unnoticed.
   const dir = await Deno.makeTempDir();
-  const base = configOf(edited());
-  const script = (what: string) => ["/bin/sh", "-c", what];
   const resource: CommandResource = {
     kind: "command",
     id: "command:web",
@@ -96,11 +97,7 @@ Deno.test("a search ends although a stray copy cannot be stopped, and reports th
   };
   const said: string[] = [];
   const groups = new Groups(
-    {
-      ...base,
-      paths: { state: dir, runtime: dir },
-      groups: base.groups.map((group) => ({ ...group, resources: [resource] })),
-    },
+    configWith(dir, resource),
     "a",
     { ...NOTHING, note: ({ rule }) => said.push(rule), event: ({ type }) => said.push(type) },
   );
@@ -128,16 +125,11 @@ Deno.test({
     // every container. Also breaks when processes that an agent of commit 4ba41b5 marked with only
     // that path survive the cleanup.
     const dir = await Deno.makeTempDir();
-    const base = configOf(edited());
     const id = "process:web";
     const command = ["/bin/sleep", "60"];
     const resource: ProcessResource = { kind: "process", id, ...TIMES, environment: {}, command };
     const groups = new Groups(
-      {
-        ...base,
-        paths: { state: dir, runtime: dir },
-        groups: base.groups.map((group) => ({ ...group, resources: [resource] })),
-      },
+      configWith(dir, resource),
       "a",
       { ...NOTHING, note: () => {} },
     );
@@ -168,14 +160,9 @@ Deno.test({
 
 Deno.test("a volume that waits for an unresponsive replica is not stopped by force", async () => {
   const dir = await Deno.makeTempDir();
-  const base = configOf(edited());
-  const { name: volume } = base.volumes[0]!;
+  const volume = "data";
   const resource = { kind: "volume", id: `volume:${volume}`, volume, ...TIMES } as const;
-  const config = {
-    ...base,
-    paths: { state: dir, runtime: dir },
-    groups: [{ ...base.groups[0]!, resources: [{ ...resource, stopTimeout: 10 }] }],
-  };
+  const config = configWith(dir, { ...resource, stopTimeout: 10 });
   const events: ClusterEvent[] = [];
   const groups = new Groups(config, "a", {
     ...NOTHING,
@@ -198,7 +185,6 @@ Deno.test("a volume that waits for an unresponsive replica is not stopped by for
 Deno.test("the active node stops a service that began at boot before it gives up its group", async () => {
   // Breaks when a node reboots in maintenance mode, its agent is stopped, and the peer takes over.
   const dir = await Deno.makeTempDir();
-  const base = configOf(edited());
   const resource: CommandResource = {
     kind: "command",
     id: "command:web",
@@ -207,11 +193,7 @@ Deno.test("the active node stops a service that began at boot before it gives up
     stop: ["/bin/rm", `${dir}/runs`],
     status: ["/bin/sh", "-c", `test -e ${dir}/runs || exit 3`],
   };
-  const config = {
-    ...base,
-    paths: { state: dir, runtime: dir },
-    groups: base.groups.map((group) => ({ ...group, resources: [resource] })),
-  };
+  const config = configWith(dir, resource);
   const groups = new Groups(config, "a", { ...NOTHING, note() {}, event() {} });
   const survivesWith = async (owner: { node: string } | null) => {
     groups.record("web", { version: 1, epoch: 1, owner, volumes: {} } as GroupRecord);
@@ -234,7 +216,6 @@ Deno.test("the active node stops a service that began at boot before it gives up
 Deno.test("after a failure of the core, a service is killed, except in maintenance mode", async () => {
   // Breaks when a service that ignores SIGTERM keeps running for its whole stop timeout.
   const dir = await Deno.makeTempDir();
-  const base = configOf(edited());
   const resource: ProcessResource = {
     kind: "process",
     id: "process:web",
@@ -243,11 +224,7 @@ Deno.test("after a failure of the core, a service is killed, except in maintenan
     environment: {},
     command: ["/bin/sh", "-c", `trap '' TERM; echo $$ >${dir}/pid; sleep 60; : >${dir}/survived`],
   };
-  const config = {
-    ...base,
-    paths: { state: dir, runtime: dir },
-    groups: base.groups.map((group) => ({ ...group, resources: [resource] })),
-  };
+  const config = configWith(dir, resource);
   const events: string[] = [];
   const ports: GroupsPorts = { ...NOTHING, note: () => {}, event: ({ type }) => events.push(type) };
   const groups = new Groups(config, "a", ports);

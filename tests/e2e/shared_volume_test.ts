@@ -117,7 +117,12 @@ e2eTest(
       await assert.rejects(alpha.nbd());
 
       const client = await diskless.nbd();
-      await underLoad([client], () => restart(cluster, alpha));
+      cluster.reconfigure([":6941", ":6951"]);
+      await underLoad([client], () =>
+        refused(alpha, "config push", /I\/O would fail. Run "bascule stop web"/));
+      cluster.reconfigure([":6951", ":6941"]);
+      await underLoad([client], () =>
+        restart(cluster, alpha));
       await restart(cluster, diskless, /NBD clients of data would lose their connections/);
       await client.disconnect();
       await restart(cluster, diskless);

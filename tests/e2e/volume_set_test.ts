@@ -115,3 +115,34 @@ e2eTest(
       await spoilRepository(cluster);
     }),
 );
+
+e2eTest(
+  "the schedule takes the snapshots of a group at one moment",
+  [],
+  () =>
+    withCluster({ sizeMiB: 8, second: "wal" }, async (cluster) => {
+      const { alpha } = cluster;
+      configure(cluster);
+      cluster.reconfigure(["snapshots = { ", 'snapshots = { every = "2s", keep = 30, ']);
+      await cluster.start();
+      const common = async () => {
+        const [one = [], other = []] = (await alpha.status())!.volumes.map(({ store }) =>
+          store?.snapshots
+        );
+        return one.filter(({ id }) => other.some((each) => each.id === id)).map(({ name }) => name);
+      };
+      let name: string | undefined;
+      await underLoad(alpha, async () => {
+        await cluster.until("the client has written", async () => (await recordsOn(alpha))[1]! > 0);
+        // The next snapshot may have been cut already.
+        const index = (await common()).length + 1;
+        await cluster.until(
+          "both have a new snapshot",
+          async () => !!(name = (await common())[index]),
+        );
+      });
+      await bascule(alpha, "stop web");
+      await bascule(alpha, `snapshot rollback wal ${name} --group --yes`);
+      expectOneMoment(await recordsOn(alpha));
+    }),
+);
