@@ -3,12 +3,11 @@ import assert from "node:assert/strict";
 import { ownVotersVersion } from "../../src/cluster/register/own_voter.ts";
 import type { Config } from "../../src/config/types.ts";
 import { SUPPORTED_PROTOCOLS } from "../../src/protocol/versions.ts";
+import { FULL } from "../size.ts";
 import { DEADTIME, makeConfig } from "./configs.ts";
 import { type Fault, interruptions, SERVERS, Trial } from "./interrupted.ts";
 import { execute, logged, MODES, started, stopAgent, submit } from "./operator.ts";
 import type { World } from "./world.ts";
-
-const FULL = Deno.env.has("BASCULE_FULL");
 
 /** The witness comes first and no node has a fence method, which the pair must not be affected by. */
 function withWitness(pair: Config): Config {

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import type { Config, QuorumMode } from "../../src/config/types.ts";
 import { withoutHolds } from "../../src/sim/machine/first_release.ts";
+import { FULL } from "../size.ts";
 import { DEADTIME, makeConfig } from "./configs.ts";
 import { type Fault, interruptions, Trial } from "./interrupted.ts";
 import { CHECKED, execute, logged, MODES, started, submit } from "./operator.ts";
@@ -95,7 +96,7 @@ for (const to of [3 * DEADTIME, DEADTIME / 2]) {
       submit(trial.world, "a", prepare(trial.world, to));
       return trial;
     };
-    const faults: Fault[] = Deno.env.has("BASCULE_FULL") ? ["a", "b", "w", "a>b", "b>a"] : ["a"];
+    const faults: Fault[] = FULL ? ["a", "b", "w", "a>b", "b>a"] : ["a"];
     for (const { trial, when } of interruptions(begin, 4 * DEADTIME, faults)) {
       trial.world.run(to);
       trial.assertServes(when);

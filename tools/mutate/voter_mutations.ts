@@ -64,8 +64,8 @@ export const VOTER_MUTATIONS: readonly Mutation[] = [
     test: "tests/cluster/voter_change_test.ts",
     patches: [{
       file: "src/cluster/voters/voter_change.ts",
-      before: "state.now - knownAt < newcomerWindow(state)",
-      after: "state.now < knownAt",
+      before: "state.now - knownAt >= newcomerWindow(state, longest)",
+      after: "state.now >= knownAt",
     }],
   },
   {
