@@ -36,7 +36,8 @@ import { linkNote, Links } from "./links/links.ts";
 import { NetworkWatch } from "./network/network_watch.ts";
 import { KnownFiles } from "./state/known_files.ts";
 import { PushWatch } from "./push_watch.ts";
-import { withDetachments } from "./groups/shared_commands.ts";
+import { settingsInForce } from "../cluster/queries.ts";
+import { withRefusals } from "./push_refusals.ts";
 import { Readiness } from "./groups/readiness.ts";
 import { Reception } from "./links/reception.ts";
 import { recoverState } from "./state/recovery.ts";
@@ -133,13 +134,15 @@ export class Agent {
       const changed = () => this.#volumes.rekey();
       this.#keys = new KeyRing(config.cluster, keys, { changed, ...reporter });
       const keysFor = (peer: string) => this.#keys.keysFor(peer);
-      const own = { config, node: node.name, keys: keysFor, bootId: bootId() };
+      const running = settingsInForce(state);
+      const own = { config: running, node: node.name, keys: keysFor, bootId: bootId() };
       this.#volumes = new Volumes(own, volumeEvents((event) => this.#dispatch(event), init.note));
       this.#reception = new Reception(state, this.#keys, init.note, init.alerts);
       this.#links = this.#openLinks(init);
       this.#exchange = new Exchange(state, init.journal, this.#keys, this.#links, this.health);
       this.#network = new NetworkWatch({ event: (event) => this.#dispatch(event), ...reporter });
       this.#network.follow(config);
+      this.#fences.follow(running);
       this.#endpoints = new EndpointWatch(state, ports);
       this.#port = new StatusPort({
         status: () => this.status(),
@@ -147,7 +150,7 @@ export class Agent {
         note: (level, rule, text) => this.#note(level, rule, text),
       });
       this.#port.follow(config);
-      this.#file = new ConfigFile(config, node.name, (file) => this.#fileChanged(file));
+      this.#file = new ConfigFile(running, node.name, (file) => this.#fileChanged(file));
       this.#requests = new Requests({
         ...{ state, groups: this.#groups, volumes: this.#volumes, program: init.program },
         ...{ fences: this.#fences, hooks: this.#hooks, network: this.#network },
@@ -295,7 +298,7 @@ export class Agent {
   /** Rereads the configuration file and the keys. Called on SIGHUP and before a push. */
   readFile(): FileState {
     this.#keys.read();
-    return withDetachments(this.#shell.state, this.#file.read());
+    return withRefusals(this.#shell.state, this.#file.read());
   }
 
   #groupsPorts(): GroupsPorts {
@@ -391,7 +394,7 @@ export class Agent {
     this.#init.alerts.follow(config);
     this.#hooks.follow(config);
     this.#port.follow(config);
-    this.#file.setRunning(this.#shell.state.pushed);
+    this.#file.setRunning(settingsInForce(this.#shell.state));
     this.#groups.follow(config);
     this.#readiness?.follow(config);
   }

@@ -132,25 +132,17 @@ Deno.test("growing a volume needs no restart", () => {
   assert.deepEqual(live, ['volumes.data.size was "20GiB", becomes "30GiB"']);
 });
 
-Deno.test("changing deadtime, renaming the cluster or shrinking a volume is refused with a fix", () => {
-  const { refused, live, restart } = differences([
-    ['deadtime = "1s"', 'deadtime = "3s"'],
+Deno.test("renaming the cluster or shrinking a volume is refused with a fix", () => {
+  const { refused } = differences([
     ['name = "web"', 'name = "other"'],
     ['"20GiB"', '"10GiB"'],
   ]);
-  assert.ok(live.every((line) => line.includes("timeout")));
-  // The defaults that derive from deadtime change with it.
-  assert.ok(restart.every((line) => /warntime|initdead|shrink_after|timeout/.test(line)));
-  assert.equal(refused.length, 3);
+  assert.equal(refused.length, 2);
   assert.match(
     refused[0]!,
     /cluster\.name .*stop the agents on all nodes, copy the configuration file/,
   );
-  assert.match(
-    refused[1]!,
-    /cluster\.deadtime was "1s", becomes "3s": while nodes use different lease durations/,
-  );
-  assert.match(refused[2]!, /volumes\.data\.size .*cannot shrink/);
+  assert.match(refused[1]!, /volumes\.data\.size .*cannot shrink/);
 });
 
 Deno.test("replacing a node of a running two-node cluster is refused", () => {
@@ -219,4 +211,35 @@ Deno.test("a push cannot move a resource from a removed group into an existing o
   const refused = (text: string) => diffLines(running, withGroups(text), "a").refused.join();
   assert.match(refused(`[groups.x]\nresources = ["lsb:x", "lsb:y"]`), /^lsb:y moves from groups.y/);
   assert.equal(refused(`[groups.z]\nresources = ["lsb:x", "lsb:y"]`), "");
+});
+
+Deno.test("deadtime and the defaults that derive from it change without a restart", () => {
+  const timed = (time: string) =>
+    configOf(edited(['deadtime = "1s"', `deadtime = "${time}"\nwatchdog = "/dev/watchdog0"`]));
+  const { live, restart, refused } = diffLines(timed("1s"), timed("30s"), "a");
+  assert.match(live.join(), /cluster\.watchdog/);
+  assert.deepEqual([restart, refused], [[], []]);
+});
+
+Deno.test("a running pair can change to majority, but not back or to the other two-node mode", () => {
+  const pair = configOf(edited(
+    ['quorum = "majority"', 'quorum = "survivor"\nboot_alone = true'],
+    ['[nodes.w]\nwitness = true\nlinks = ["udp://192.0.2.9:6940"]\n', ""],
+  ));
+  const three = configOf(edited());
+  const obstacles = (from: typeof pair, to: typeof pair) => {
+    const { restart, refused } = diffLines(from, to, "a");
+    return [...restart, ...refused].join();
+  };
+  assert.equal(obstacles(pair, three), "");
+  assert.equal(obstacles({ ...three, cluster: pair.cluster }, pair), "");
+  for (
+    const from of [three, { ...pair, cluster: { ...pair.cluster, quorum: "fencing" as const } }]
+  ) {
+    assert.match(obstacles(from, pair), /cluster\.quorum.*stop the agents.*config push/);
+  }
+  assert.match(
+    obstacles(pair, configOf(edited(['"20GiB"', '"20GiB"\nshared = true']))),
+    /add that node first/,
+  );
 });

@@ -83,6 +83,7 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/e2e/busy_clients_test.ts": 20,
   "tests/e2e/changed_disk_test.ts": 8,
   "tests/e2e/clone_test.ts": 13,
+  "tests/e2e/cluster_change_test.ts": 25,
   "tests/e2e/dashboard_test.ts": 30,
   "tests/e2e/database_test.ts": 35,
   "tests/e2e/drill_test.ts": 17,

@@ -41,7 +41,8 @@ export class FenceRunner {
 
   /** Applies a new configuration. A fence that is running finishes with the previous methods. */
   follow(config: Config): void {
-    const methods = ({ nodes }: Config) => JSON.stringify(nodes.map((it) => [it.name, it.fence]));
+    const methods = ({ cluster, nodes }: Config) =>
+      JSON.stringify([cluster.quorum, nodes.map((it) => [it.name, it.fence])]);
     const isSame = methods(config) === methods(this.#config);
     this.#config = config;
     if (isSame) return;

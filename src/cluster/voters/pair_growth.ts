@@ -67,3 +67,8 @@ export function isPairReady(state: ReadonlyState, record: ClusterRecord): boolea
       return known[register]?.version === version;
     });
 }
+
+/** Returns the running file, with the settings that a pair keeps until its third voter has joined. */
+export function settingsInForce({ config, pushed }: ReadonlyState): Config {
+  return needsMajority(pushed) && !needsMajority(config) ? config : pushed;
+}

@@ -15,31 +15,12 @@ import type { Config, ExportConfig, GroupConfig, NodeConfig, ReplicaConfig } fro
 import { formatDuration, formatSize } from "../syntax/units.ts";
 import { transitionOf } from "../constraints/group_transition.ts";
 import { isLiveVolumeChange } from "./volume_changes.ts";
-
-/** How a change takes effect, or the reason why it is refused. */
-type ApplyMode = "live" | "restart" | { readonly refused: string };
-
-const FULL_RESTART_ADVICE =
-  "to make this change, stop the agents on all nodes, copy the configuration file to " +
-  "every node, and start the agents again";
-
-const PAIR = "to replace a node, give the new machine the old node's name, and it is admitted " +
-  "automatically; otherwise stop both agents, copy the configuration file to both nodes, and " +
-  "start the agents again";
-
-/** How each key of `[cluster]` takes effect. A change to any other key is refused. */
-const CLUSTER: Readonly<Record<string, ApplyMode>> = {
-  alert: "live",
-  pingInterval: "live",
-  pingSettle: "live",
-  keepalive: "restart",
-  warntime: "restart",
-  initdead: "restart",
-  shrinkAfter: "restart",
-  realtime: "restart",
-  keyFile: "restart",
-  watchdog: "restart",
-};
+import {
+  type ApplyMode,
+  clusterApplyMode,
+  FULL_RESTART_ADVICE,
+  membershipApplyMode,
+} from "./cluster_changes.ts";
 
 const TWICE =
   "the resource could start in the new group before it has stopped in the old one; remove it " +
@@ -62,10 +43,7 @@ export function diffConfigs(running: Config, next: Config, node: string): Differ
     else found.refused.push({ ...change, refusal: mode.refused });
   };
   for (const change of diffKeys("cluster", running.cluster, next.cluster)) {
-    const why = change.key === "deadtime"
-      ? "while nodes use different lease durations, a group could be active on two nodes"
-      : "nodes with different values for this key cannot work together";
-    add(CLUSTER[change.key] ?? { refused: `${why}; ${FULL_RESTART_ADVICE}` }, change);
+    add(clusterApplyMode(running, next, change.key), change);
   }
   nodesDiffer(running, next, node, add);
   for (const change of diffEntries("volumes", running.volumes, next.volumes)) {
@@ -235,14 +213,9 @@ function nodesDiffer(
   self: string,
   add: (mode: ApplyMode, change: Change) => void,
 ): void {
-  const isPair = running.cluster.quorum !== "majority";
   diffEntries("nodes", running.nodes, next.nodes).forEach((change) => {
     const { name, key } = change;
-    if (key === undefined && isPair) {
-      return add({
-        refused: `the nodes of a two-node cluster cannot be changed while it is running; ${PAIR}`,
-      }, change);
-    }
+    if (key === undefined) return add(membershipApplyMode(running, next), change);
     const isCutOff = key === "links" && name === self && !staysConnected(running, next, self);
     add(key === "witness" || isCutOff ? "restart" : "live", change);
   });
