@@ -1,10 +1,11 @@
 /** A two-node cluster gains a witness, and changes to mode `majority`, while it serves. */
 import assert from "node:assert/strict";
-import { ownVotersVersion } from "../../src/cluster/register/own_voter.ts";
+import { acceptedGroup, ownVotersVersion } from "../../src/cluster/register/own_voter.ts";
 import type { Config } from "../../src/config/types.ts";
 import { SUPPORTED_PROTOCOLS } from "../../src/protocol/versions.ts";
 import { FULL } from "../size.ts";
 import { DEADTIME, makeConfig } from "./configs.ts";
+import { FENCE_FAILS, FENCE_WORKS } from "./devices.ts";
 import { type Fault, interruptions, SERVERS, Trial } from "./interrupted.ts";
 import { execute, logged, MODES, started, stopAgent, submit } from "./operator.ts";
 import type { World } from "./world.ts";
@@ -170,4 +171,48 @@ Deno.test("a witness joins a fencing pair whose agents were stopped one after th
   }
   push(world);
   awaitMajority(world);
+});
+
+/** Separates a from b when only a has accepted the record that lists the witness. */
+function halfAccepted(mode: "fencing" | "survivor"): World {
+  const world = started(makeConfig({ ...MODES[mode], volume: false }), {
+    wire: (frame, from) => {
+      const isAdmission = frame.body.type === "ACCEPT" && "former" in frame.body.proposal.value;
+      if (isAdmission && logged(world, "peer-dead") === 0) world.cut(from, ["b"]);
+      return frame;
+    },
+  });
+  world.fenceDevice = () => FENCE_FAILS;
+  push(world);
+  world.start("w");
+  world.run(6 * DEADTIME);
+  assert.deepEqual([...world.nodes.values()].map(({ state }) => ownVotersVersion(state!)), [
+    2,
+    1,
+    0,
+  ]);
+  return world;
+}
+
+Deno.test("fencing: a partly accepted admission waits for a fence, which either node may win", () => {
+  for (const winner of SERVERS) {
+    const world = halfAccepted("fencing");
+    world.fenceDevice = (_target, by) => by === winner ? FENCE_WORKS : FENCE_FAILS;
+    world.until(`${winner} serves`, () => world.owner() === winner, 20 * DEADTIME);
+    world.heal();
+    awaitMajority(world);
+    assert.equal(world.owner(), winner);
+  }
+});
+
+Deno.test("survivor: a node that has decided alone cancels a partly accepted admission", () => {
+  const world = halfAccepted("survivor");
+  assert.equal(world.owner(), "b");
+  world.heal();
+  world.until("w is listed", () => ownVotersVersion(world.node("w").state!) > 1, 20 * DEADTIME);
+  assert.equal(
+    acceptedGroup(world.node("a").state!.acceptor, "group:web")!.owner!.node,
+    "b",
+    world.recentEvents(),
+  );
 });

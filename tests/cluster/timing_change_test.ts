@@ -12,7 +12,7 @@ import type { World } from "./world.ts";
 const LONG = 6 * DEADTIME;
 
 function timed(config: Config, deadtime: number): Config {
-  const times = { deadtime, keepalive: deadtime / 5, warntime: deadtime / 2 };
+  const times = { deadtime, keepalive: deadtime / 5, warntime: deadtime / 2, initdead: deadtime };
   return { ...config, hash: `deadtime-${deadtime}`, cluster: { ...config.cluster, ...times } };
 }
 
@@ -77,12 +77,12 @@ for (const [from, to] of [[DEADTIME, LONG], [LONG, DEADTIME]] as const) {
   });
 
   Deno.test(`voters that restart with the shorter time during ${subject} honour their grants`, () => {
-    for (const delay of [0, 10, 30, 60, 100, 400, LONG, 1.3 * LONG]) {
+    for (const delay of [0, 10, 30, 60, 100, 400, LONG, 1.1 * LONG, 1.3 * LONG]) {
       const world = serving(from);
       submit(world, "a", prepare(world, to));
       world.run(delay);
       world.cut("a", ["b", "w"]);
-      world.run(5);
+      world.run(20);
       for (const name of ["b", "w"]) restart(world, name, DEADTIME);
       world.until("b serves", () => world.owner() === "b", 3 * LONG);
     }
@@ -122,6 +122,7 @@ Deno.test("no node applies a longer deadtime until every reachable voter has sto
 
 Deno.test("an owner gains no lease from windows that are shorter than its deadtime", () => {
   const world = serving(DEADTIME);
+  assert.equal(execute(world, "a", { type: "standby", node: "b", on: true }), null);
   for (const name of ["b", "w"]) blockHoldFile(world, name);
   restart(world, "a", LONG);
   world.watch = () => assert.notEqual(world.owner(), "a");
@@ -150,4 +151,14 @@ Deno.test("an older agent with a different deadtime is ignored, and its peer log
   world.node("b").file = world.config;
   world.start("b");
   world.until("b is back", () => world.view("a").nodes[1]?.state === "online", 3 * DEADTIME);
+});
+
+Deno.test("heartbeats keep their shorter interval until the shorter leases have ended", () => {
+  const world = serving(DEADTIME);
+  submit(world, "a", prepare(world, LONG));
+  const isApplied = () =>
+    world.nodes.values().every(({ state }) => state!.config.cluster.deadtime === LONG);
+  world.until("all nodes have applied the push", isApplied, DEADTIME);
+  world.run(DEADTIME);
+  assert.equal(world.node("a").state!.timing.keepalive, DEADTIME / 5);
 });

@@ -117,21 +117,21 @@ e2eTest(
     withCluster({ resources: [APP] }, async (cluster) => {
       const { alpha, beta, witness } = cluster;
       await cluster.start();
-      cluster.reconfigure([`deadtime = "${DEADTIME}ms"`, `deadtime = "${2 * DEADTIME}ms"`]);
+      cluster.reconfigure(['name = "e2e"', 'name = "other"']);
       const refused = await alpha.bascule("config", "push");
       assert.equal(refused.code, 1);
       assert.match(
         refused.stderr,
-        /cluster\.deadtime .*active on two nodes; .*stop the agents on all nodes/,
+        /cluster\.name .*cannot work together; .*stop the agents on all nodes/,
       );
 
       cluster.reconfigure(
-        [`deadtime = "${2 * DEADTIME}ms"`, `deadtime = "${DEADTIME}ms"`],
+        ['name = "other"', 'name = "e2e"'],
         ["86400", "86399"],
-        ["[cluster]", '[cluster]\nshrink_after = "77s"'],
+        ["[cluster]", "[cluster]\nrealtime = false"],
       );
       const told = await say(alpha, "config", "push");
-      assert.match(told, /cluster\.shrink_after .*\(requires an agent restart\)/);
+      assert.match(told, /cluster\.realtime .*\(requires an agent restart\)/);
       assert.match(told, /An agent restart is required .*: alpha, beta, witness\./);
       for (const node of [beta, witness, alpha]) {
         assert.equal(await node.stop(), 0);

@@ -55,9 +55,17 @@ export function driveRead(state: ClusterState, register: Register): void {
   const electorate = electorateFor(state, register.name);
   // A voter that has just returned may answer before its heartbeats show that it receives again.
   if (!electorate || !canReach(state, electorate, isHeard)) return;
-  if (electorate.votersVersion === 0 && !isMyTurn(state)) return;
+  if (electorate.votersVersion === 0 && (!isMyTurn(state) || isEstablished(state))) return;
   if (register.name === "cluster" && register.failures > 0) repeatOwnList(state);
   startRead(state, register, electorate);
+}
+
+/**
+ * Whether a peer has moved beyond the first record, and so refuses the reads of a node that has not
+ * joined. Such reads would only make the local voter promise ballots that obstruct its admission.
+ */
+function isEstablished({ membership: { peers } }: ReadonlyState): boolean {
+  return peers.values().some(({ heartbeat }) => (heartbeat?.known["cluster"]?.version ?? 0) > 1);
 }
 
 /**
