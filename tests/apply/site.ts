@@ -69,12 +69,15 @@ export class Administrator {
     return result;
   }
 
-  /** Kills the command at the step that mentions `word`, and waits until its sessions have ended. */
+  /**
+   * Kills the command at the step that mentions `word`, and waits until its sessions have ended.
+   */
   async killAt(word: string, host = "node1"): Promise<void> {
     await this.sh(
       host,
       `: >/run/log; bascule apply --yes >/run/log 2>&1 &
-      until grep -q '^\\[.*${word}' /run/log; do kill -0 $! || { cat /run/log; false; }; sleep 0.01; done
+      until grep -q '^\\[.*${word}' /run/log
+      do kill -0 $! || { cat /run/log; false; }; sleep 0.01; done
       kill -9 $! || :`,
     );
     for (const each of ["node1", "node2", "witness"]) {

@@ -1,6 +1,7 @@
 /**
- * Carries out a plan. It plans again before it keeps the copied files and before it pushes, and stops
- * if the cluster would now need a step or an interruption that the administrator has not confirmed.
+ * Carries out a plan. It plans again before it keeps the copied files and before it pushes, and
+ * stops if the cluster would now need a step or an interruption that the administrator has not
+ * confirmed.
  *
  * @module
  */
@@ -197,7 +198,9 @@ class Execution {
     }
   }
 
-  /** Also clears the restarts that a rejected edit has caused. Returns false if nothing is to clear. */
+  /**
+   * Also clears the restarts that a rejected edit has caused. Returns false if nothing is to clear.
+   */
   async #liftBans(group: string, node: string): Promise<boolean> {
     const { nodes, now } = this.#ports;
     const isBanned = ({ groups }: StatusDocument) =>

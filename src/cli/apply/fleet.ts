@@ -11,7 +11,9 @@ import type { HostFacts, Login, Survey, Target } from "./facts.ts";
 import type { Nodes } from "./ports.ts";
 import type { Order, Request } from "./requests.ts";
 
-/** The real nodes. Each stays locked against other runs and copies until the fleet is disposed of. */
+/**
+ * The real nodes. Each stays locked against other runs and copies until the fleet is disposed of.
+ */
 export class Fleet implements Nodes, AsyncDisposable {
   readonly #config: Config;
   readonly #options: CopyOptions;

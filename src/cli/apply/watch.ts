@@ -9,7 +9,9 @@ import type { Ports } from "./ports.ts";
 
 /** Milliseconds between two reports of a wait. */
 const REPORT_INTERVAL = 5_000;
-/** A changed group must run for this many milliseconds, because a service may exit after its start. */
+/**
+ * A changed group must run for this many milliseconds, because a service may exit after its start.
+ */
 const STEADY_MS = 3_000;
 /** Replicas with different settings may be unable to connect until both agents have restarted. */
 const RECONNECT_MS = 30_000;

@@ -1,6 +1,6 @@
 /**
- * Creates the file system of a new volume directly on a backing disk, before the replica exists. The
- * volume's group therefore keeps running meanwhile, and never finds the volume unformatted.
+ * Creates the file system of a new volume directly on a backing disk, before the replica exists.
+ * The volume's group therefore keeps running meanwhile, and never finds the volume unformatted.
  */
 import { usersOf } from "../../../config/constraints/shared.ts";
 import { mountOf } from "../../../config/groups/mounts.ts";

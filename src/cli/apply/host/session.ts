@@ -1,6 +1,7 @@
 /**
  * `bascule config session`: the part of `bascule apply` that runs on each node. It is hidden in the
- * help. If the sender disappears, the session finishes its current step before it releases its lock.
+ * help. If the sender disappears, the session finishes its current step before it releases its
+ * lock.
  */
 import { dirname } from "node:path";
 import { command, constant } from "@optique/core/primitives";

@@ -66,7 +66,9 @@ function hostSteps({ hosts }: Situation): Step[] {
   ]);
 }
 
-/** A service that an agent already controls is only disabled, because that agent may be running it. */
+/**
+ * A service that an agent already controls is only disabled, because that agent may be running it.
+ */
 function takeOverSteps({ hosts, config, status: cluster }: Situation): Step[] {
   return hosts.flatMap(({ node, services, status }) =>
     services.flatMap(({ id, enabled, active }) => {
@@ -127,7 +129,8 @@ function previousText(situation: Situation): string | null {
     : null;
   if (why === null) return previous!.text;
   notes.push(
-    `If a changed group does not start, the previous configuration cannot be restored, because ${why}`,
+    `If a changed group does not start, the previous configuration cannot be restored, ` +
+      `because ${why}`,
   );
   return null;
 }

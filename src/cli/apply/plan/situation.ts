@@ -1,4 +1,6 @@
-/** Combines the facts of all nodes into one picture of the cluster, for the parts of the planner. */
+/**
+ * Combines the facts of all nodes into one picture of the cluster, for the parts of the planner.
+ */
 import type { Differences } from "../../../config/changes/change.ts";
 import { formatDifferences } from "../../../config/changes/change_text.ts";
 import { diffConfigs } from "../../../config/changes/diff.ts";

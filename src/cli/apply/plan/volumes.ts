@@ -49,7 +49,8 @@ export function growingVolumes(situation: Situation): string[] {
     const group = status?.groups.find((each) => each.name === groupOfVolume(config, name)!.name);
     if (group && isStoppedByOperator(group) && mountOf(config.groups, name)) {
       obstacles.push(
-        `volume ${name}: its file system can grow only while it is mounted. Run "bascule start ${group.name}"`,
+        `volume ${name}: its file system can grow only while it is mounted. ` +
+          `Run "bascule start ${group.name}"`,
       );
     }
     for (const { node } of replicas.filter(({ node }) => skipped.includes(node))) {
