@@ -4,6 +4,7 @@ import type { ClusterEvent } from "../../src/protocol/events.ts";
 import type { OperatorCommand } from "../../src/protocol/operator_command.ts";
 import { DEADTIME, KEEPALIVE, makeConfig, type Shape } from "./configs.ts";
 import type { Wire } from "./devices.ts";
+import { execute, started } from "./operator.ts";
 import { World } from "./world.ts";
 
 const ON = { type: "maintenance", on: true } as const;
@@ -203,4 +204,15 @@ Deno.test("an older agent, which states no search, does not delay the start", ()
   slowSearch(world, "b");
   assert.equal(ask(world, "a", OFF), null);
   world.until("a serves", () => world.owner() === "a", 2 * KEEPALIVE);
+});
+
+Deno.test("maintenance ends although the node that confirmed the command dies at once", () => {
+  for (let seed = 1; seed <= 12; seed++) {
+    const world = started(makeConfig({ volume: false }), { seed });
+    execute(world, "a", ON);
+    world.run(DEADTIME);
+    assert.equal(execute(world, "a", OFF), null);
+    world.crash("a");
+    world.until(`b serves with seed ${seed}`, () => world.owner() === "b", 6 * DEADTIME);
+  }
 });

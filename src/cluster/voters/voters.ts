@@ -155,11 +155,17 @@ export function driveVoters(state: ClusterState): void {
 
 /**
  * Requests a read if the local voter has accepted a newer voter list than the known one. No lease
- * is renewed until it is clear which list applies.
+ * is renewed until it is clear which list applies. Any other newer record is read if its proposer is
+ * down, because no other node may know that it was chosen.
  */
 function readAhead(state: ClusterState, register: Register): void {
   const { now, timing, voters } = state;
-  const isAhead = register.known !== null && !countsForLease(state, ownVotersVersion(state));
+  const accepted = state.acceptor.accepted.get("cluster");
+  const proposer = accepted && state.membership.peers.get(accepted.ballot.node);
+  const isOrphaned = needsMajority(state.config) && proposer?.liveness === "dead" &&
+    accepted!.proposal.value.version > (register.known?.record?.version ?? Infinity);
+  const isAhead = isOrphaned ||
+    register.known !== null && !countsForLease(state, ownVotersVersion(state));
   voters.aheadSince = isAhead ? voters.aheadSince ?? now : null;
   if (voters.aheadSince === null || now - voters.aheadSince < timing.deadtime / 4) return;
   requestRead(register);
