@@ -216,3 +216,16 @@ Deno.test("survivor: a node that has decided alone cancels a partly accepted adm
     world.recentEvents(),
   );
 });
+
+Deno.test("both nodes use majority after the quorum was forced while they waited for a witness", () => {
+  const world = started(makeConfig({ ...MODES.fencing, volume: false }));
+  push(world);
+  for (const name of SERVERS) world.crash(name);
+  world.start("a");
+  world.run(11 * DEADTIME);
+  assert.equal(execute(world, "a", { type: "forceQuorum" }), null);
+  world.start("b");
+  world.run(5 * DEADTIME);
+  assert.deepEqual(SERVERS.map((name) => world.view(name).quorum.mode), ["majority", "majority"]);
+  awaitMajority(world);
+});

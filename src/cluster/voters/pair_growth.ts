@@ -12,17 +12,19 @@ import { decidesAlone, otherVoter } from "../register/pair_quorum.ts";
 import type { ReadonlyState } from "../state/cluster_state.ts";
 import { needsMajority } from "../state/quorum_policy.ts";
 
-type VoterList = Pick<ClusterRecord, "voters" | "solo">;
+type VoterList = Pick<ClusterRecord, "voters" | "solo" | "dropped">;
 
 /** Returns the mode that applies with this file and these voters, if `previous` applied until now. */
 export function modeInForce(
   file: Config,
-  { voters, solo }: VoterList,
+  { voters, solo, dropped }: VoterList,
   previous: QuorumMode,
 ): QuorumMode {
   if (voters.length > 2) return "majority";
   if (!needsMajority(file) || voters.length < 2) return file.cluster.quorum;
-  return solo === undefined ? previous : "fencing";
+  if (solo !== undefined) return "fencing";
+  // A forced quorum has ended the pair, and its nodes rejoin under the mode of the file.
+  return dropped === undefined ? previous : "majority";
 }
 
 /**
