@@ -124,7 +124,8 @@ function keepHeartbeat(state: ClusterState, peer: Peer, seq: number, heartbeat: 
 function rejectOtherDeadtime(state: ClusterState, peer: Peer, { body }: Frame): boolean {
   if (body.type !== "HEARTBEAT") return peer.otherDeadtime;
   const [{ deadtime }, wasRejected] = [state.config.cluster, peer.otherDeadtime];
-  peer.otherDeadtime = body.timing === undefined && body.deadtime !== deadtime;
+  peer.statesTiming = body.timing !== undefined;
+  peer.otherDeadtime = !peer.statesTiming && body.deadtime !== deadtime;
   if (wasRejected || !peer.otherDeadtime) return peer.otherDeadtime;
   const text = `${peer.node} has a deadtime of ${body.deadtime} ms, but ${state.self.node} has ` +
     `${deadtime} ms. ${state.self.node} rejects the heartbeats of ${peer.node}, whose older ` +

@@ -162,3 +162,12 @@ Deno.test("heartbeats keep their shorter interval until the shorter leases have 
   world.run(DEADTIME);
   assert.equal(world.node("a").state!.timing.keepalive, DEADTIME / 5);
 });
+
+Deno.test("deadtime can be pushed after the other node was fenced", () => {
+  const world = serving(DEADTIME, "fencing");
+  world.crash("a");
+  world.until("b serves", () => world.owner() === "b", 4 * DEADTIME);
+  world.watch = () => assert.equal(world.owner(), "b");
+  assert.equal(execute(world, "b", prepare(world, LONG)), null);
+  world.run(2 * LONG);
+});

@@ -67,6 +67,8 @@ export interface Peer {
   hasLostVotes: boolean;
   /** This incarnation uses a different `deadtime`, so all its frames are dropped. */
   otherDeadtime: boolean;
+  /** Its last heartbeat had `timing`. Unlike that heartbeat, this is kept after a fence. */
+  statesTiming: boolean;
   /** A higher incarnation that is being rejected as a possible second machine, or null. */
   second: SecondRun | null;
   /** The last unsupported protocol version that the peer used, so that it is logged only once. */
@@ -183,6 +185,7 @@ export function createPeer(node: string, links: number, now: number): Peer {
     unfit: null,
     hasLostVotes: false,
     otherDeadtime: false,
+    statesTiming: false,
     second: null,
   };
 }

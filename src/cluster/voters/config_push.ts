@@ -163,8 +163,8 @@ export function versionRefusal(state: ReadonlyState, { cluster, nodes }: Config)
   const key = (["deadtime", "quorum"] as const).find((it) =>
     cluster[it] !== state.pushed.cluster[it]
   );
-  const old = state.membership.peers.values().find(({ node, heartbeat }) =>
-    heartbeat?.timing === undefined && nodes.some(sameName(node))
+  const old = state.membership.peers.values().find(({ node, statesTiming }) =>
+    !statesTiming && nodes.some(sameName(node))
   );
   if (key === undefined || old === undefined) return null;
   return `cluster.${key} cannot change while ${old.node} ` +
