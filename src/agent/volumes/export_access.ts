@@ -39,6 +39,17 @@ export async function unknownOwners(volumes: readonly VolumeConfig[]): Promise<s
   return unknown;
 }
 
+/** Describes a TLS file without which an export refuses every client, or returns null. */
+export async function unreadableTlsFile(volumes: readonly VolumeConfig[]): Promise<string | null> {
+  for (const { name, export: { tcp } } of volumes) {
+    for (const path of Object.values<string>({ ...tcp?.tls })) {
+      const isReadable = await Deno.readFile(path).then(() => true, () => false);
+      if (!isReadable) return `volumes.${name}.export.tls: cannot read ${path}`;
+    }
+  }
+  return null;
+}
+
 async function idsOf(
   { owner, group }: NonNullable<ExportConfig["access"]>,
 ): Promise<[uid: number | null, gid: number | null]> {
