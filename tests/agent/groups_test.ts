@@ -246,3 +246,30 @@ Deno.test("after a failure of the core, a service is killed, except in maintenan
     await Deno.remove(dir, { recursive: true });
   }
 });
+
+Deno.test("a resource that a push has stopped in advance is listed until the push is applied", async () => {
+  const dir = await Deno.makeTempDir();
+  const command = ["/bin/true"];
+  const config = configWith(dir, {
+    kind: "process",
+    id: "process:web",
+    ...TIMES,
+    environment: {},
+    command,
+  });
+  const groups = new Groups(config, "a", { ...NOTHING, note() {} });
+  const next = { ...config.groups[0]!, resources: [] };
+  try {
+    groups.trim("web", next);
+    assert.deepEqual(groups.resources("web"), [{
+      id: "process:web",
+      kind: "process",
+      state: "stopped",
+    }]);
+    groups.follow({ ...config, groups: [next] });
+    assert.deepEqual(groups.resources("web"), []);
+  } finally {
+    groups.close();
+    await Deno.remove(dir, { recursive: true });
+  }
+});

@@ -13,6 +13,7 @@ import {
   addStores,
   digest,
   listed,
+  refused,
   snapshot,
   SNAPSHOT_TOOLS,
   waitForProblem,
@@ -308,3 +309,36 @@ if (FULL) {
     });
   });
 }
+
+e2eTest(
+  "a push spares one group while a removed one stops, and refuses a missing TLS file",
+  [],
+  () =>
+    withCluster({ sizeMiB: 8, second: "logs" }, async (cluster) => {
+      const { alpha, beta, network } = cluster;
+      const gate = `${network.directory}/gate`;
+      const script =
+        `trap 'until [ -e ${gate} ]; do sleep 0.1; done; exit' TERM; : >${gate}.set; sleep 300 & wait`;
+      const slow =
+        `[groups.two]\nnodes = ["beta"]\nresources = [{ kind = "process", name = "slow", ` +
+        `command = ["/bin/sh", "-c", "${script}"], stop_timeout = "2m" }]\n`;
+      cluster.reconfigure(["[groups.web]", `${slow}[groups.web]`]);
+      await cluster.start();
+      await cluster.until("the slow service runs", () => existsSync(`${gate}.set`));
+      const pushed = push(cluster, [slow, ""], ['"volume:logs",', ""]);
+      await cluster.until(
+        "two is stopping",
+        async () => (await beta.status())!.groups.some(({ state }) => state === "stopping"),
+      );
+      await sleep(1500);
+      const log = alpha.log;
+      Deno.writeTextFileSync(gate, "");
+      await pushed;
+      assert.doesNotMatch(log, /resource-stop/);
+      assert.match(alpha.log, /resource-stop/);
+
+      const tcp = `export = { address = "tcp://127.0.0.1:10809", tls = { psk = "${gate}.psk" } }`;
+      cluster.reconfigure(["[volumes.data]", `[volumes.data]\n${tcp}`]);
+      await refused(alpha, "config push", /gate\.psk does not exist on alpha/);
+    }),
+);

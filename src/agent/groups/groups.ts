@@ -6,7 +6,7 @@
  */
 import type { GroupRecord, LogEvent } from "../../protocol/messages.ts";
 import { stopTimeOf } from "../../config/constraints/resource_times.ts";
-import type { Config, GroupConfig } from "../../config/types.ts";
+import type { Config, GroupConfig, ResourceConfig } from "../../config/types.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import { GroupRunner } from "../../resource/runner/group_runner.ts";
 import type { GroupGuard } from "../../resource/guard/group_guard.ts";
@@ -41,6 +41,8 @@ interface Managed extends RunningGroup {
   known: GroupRecord | null;
   /** When the lease expires, in milliseconds of CLOCK_BOOTTIME. */
   leaseUntil: number;
+  /** The resources that a push has taken from the runner before it is applied. */
+  trimmed?: readonly ResourceConfig[];
   /** Called when the group has stopped, in addition to the event for the core. */
   stopped?: () => void;
 }
@@ -124,18 +126,18 @@ export class Groups {
     for (const group of own) {
       const managed = this.#managed.get(group.name);
       if (managed === undefined) void this.#manage(group, false).leftovers.begin(Promise.resolve());
-      else managed.config = group;
+      else Object.assign(managed, { config: group, trimmed: [] });
       if (managed?.leftovers.epoch === null) managed.runner.follow(group);
     }
   }
 
   /** Stops the resources that cannot continue in a group's next definition. Null undoes this. */
   trim(group: string, next: GroupConfig | null): void {
-    const { config, runner } = this.#expect(group);
-    runner.follow({
-      ...config,
-      resources: keptResources(config.resources, (next ?? config).resources),
-    });
+    const managed = this.#expect(group);
+    const { config, runner } = managed;
+    const resources = keptResources(config.resources, (next ?? config).resources);
+    managed.trimmed = config.resources.filter(({ id }) => resources.every((it) => it.id !== id));
+    runner.follow({ ...config, resources });
   }
 
   /**
@@ -300,8 +302,11 @@ export class Groups {
    * The states of a group's resources on this node, or null if this node is not a candidate for it.
    */
   resources(group: string): ResourceStatus[] | null {
-    const resources = this.#managed.get(group)?.runner.resources();
-    return resources?.map((resource) => this.#restarts.describe(group, resource)) ?? null;
+    const { runner, trimmed = [] } = this.#managed.get(group) ?? {};
+    if (runner === undefined) return null;
+    const listed = runner.resources().map((resource) => this.#restarts.describe(group, resource));
+    const absent = trimmed.filter(({ id }) => listed.every((each) => each.id !== id));
+    return [...listed, ...absent.map(({ id, kind }) => ({ id, kind, state: "stopped" as const }))];
   }
 
   /** Stray copies of a group's resources that could not be stopped, each with the reason. */

@@ -41,6 +41,18 @@ export function servedBy(
   )?.node ?? null;
 }
 
+/**
+ * Whether a removed group is still stopping. That may take minutes, so the groups that continue in
+ * their epoch are not touched yet. A group that passes its volumes on does not count.
+ */
+export function awaitsRemoval(state: ReadonlyState): boolean {
+  const { groups, target } = state.transition;
+  return groups.entries().some(([name, { next, loses }]) =>
+    next === undefined && !loses.some((volume) => groupWithVolume(target!, volume)) &&
+    servedBy(state, state.groups.get(name)!, target!) !== null
+  );
+}
+
 /** Describes why no running group may be changed yet, or returns null. */
 export function obstacleToChanges(state: ReadonlyState, target: Config): string | null {
   if (state.maintenance) return 'the end of maintenance mode. Run "bascule maintenance off"';

@@ -29,7 +29,13 @@ import { isUnderWay } from "../../state/migration_state.ts";
 import { reservationAgainst } from "../lease/conflicts.ts";
 import { holdsLease } from "../lease/lease.ts";
 import { leave } from "../stop_order.ts";
-import { arrivalsOf, obstacleToChanges, servedBy, unusableVolume } from "./obstacles.ts";
+import {
+  arrivalsOf,
+  awaitsRemoval,
+  obstacleToChanges,
+  servedBy,
+  unusableVolume,
+} from "./obstacles.ts";
 import { mustStop, unrecordedGains } from "./volume_changes.ts";
 
 interface Affected {
@@ -122,7 +128,9 @@ function reservedResource(state: ReadonlyState, target: Config): string | null {
 }
 
 function stopResources(state: ClusterState, unready: readonly Affected[], target: Config): void {
-  const own = unready.filter(({ group }) => group.phase !== "idle");
+  const own = unready.filter(({ group, step }) =>
+    group.phase !== "idle" && (step.stops || !awaitsRemoval(state))
+  );
   const staying = own.filter(({ group, step }) => !mustStop(state, group, step));
   // A gain needs the other node, so no service is interrupted before all gains are recorded.
   const mustWait = staying.some(({ group, step }) =>

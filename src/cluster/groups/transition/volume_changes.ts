@@ -11,6 +11,7 @@ import { digestOf } from "../../../protocol/layout.ts";
 import { fileOf } from "../../register/reservations.ts";
 import type { Decision } from "../../../protocol/decision.ts";
 import { wait } from "../../ownership/decision.ts";
+import { awaitsRemoval } from "./obstacles.ts";
 
 /** The gained volumes that the group's record does not name yet. */
 export function unrecordedGains(
@@ -96,7 +97,9 @@ export function nextVolumeChange(
   }
   if (!isUnderWay || step === undefined || mustStop(state, group, step)) return null;
   const gains = unrecordedGains(state, group, step);
-  return gains.length === 0 ? null : gainChange(state, group, record, gains);
+  return gains.length === 0 || awaitsRemoval(state)
+    ? null
+    : gainChange(state, group, record, gains);
 }
 
 /** Postpones the take of a group that must be taken under the pushed configuration. */
@@ -113,6 +116,6 @@ function awaitsConfig(state: ReadonlyState, group: ReadonlyGroup): boolean {
   const step = state.transition.groups.get(group.config.name);
   if (step === undefined || group.phase !== "idle" || group.leftoverEpoch !== null) return false;
   // A second member proves that the last owner has served the gained volume.
-  return state.transition.isUnderWay ||
+  return state.transition.isUnderWay && (step.stops || !awaitsRemoval(state)) ||
     step.gains.some((name) => (knownGroup(state, group)?.volumes[name]?.upToDate.length ?? 0) > 1);
 }
