@@ -36,7 +36,7 @@ import { linkNote, Links } from "./links/links.ts";
 import { NetworkWatch } from "./network/network_watch.ts";
 import { KnownFiles } from "./state/known_files.ts";
 import { PushWatch } from "./push_watch.ts";
-import { settingsInForce } from "../cluster/queries.ts";
+import { effectiveSettings } from "../cluster/queries.ts";
 import { withRefusals } from "./push_refusals.ts";
 import { Readiness } from "./groups/readiness.ts";
 import { Reception } from "./links/reception.ts";
@@ -134,7 +134,7 @@ export class Agent {
       const changed = () => this.#volumes.rekey();
       this.#keys = new KeyRing(config.cluster, keys, { changed, ...reporter });
       const keysFor = (peer: string) => this.#keys.keysFor(peer);
-      const running = settingsInForce(state);
+      const running = effectiveSettings(state);
       const own = { config: running, node: node.name, keys: keysFor, bootId: bootId() };
       this.#volumes = new Volumes(own, volumeEvents((event) => this.#dispatch(event), init.note));
       this.#reception = new Reception(state, this.#keys, init.note, init.alerts);
@@ -394,7 +394,7 @@ export class Agent {
     this.#init.alerts.follow(config);
     this.#hooks.follow(config);
     this.#port.follow(config);
-    this.#file.setRunning(settingsInForce(this.#shell.state));
+    this.#file.setRunning(effectiveSettings(this.#shell.state));
     this.#groups.follow(config);
     this.#readiness?.follow(config);
   }

@@ -33,4 +33,4 @@ export { isAlive, type ReadonlyPeer } from "./state/peer_state.ts";
 export { type ClusterView, type GroupView, view } from "./view.ts";
 export { copiedVoter, votedLog } from "./voters/copied_voter.ts";
 export { versionRefusal } from "./voters/config_push.ts";
-export { settingsInForce } from "./voters/pair_growth.ts";
+export { effectiveSettings } from "./voters/pair_growth.ts";

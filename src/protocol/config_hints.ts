@@ -27,7 +27,7 @@ export interface FileMemory {
   /** Hashes of the files that it has run, the newest last. */
   readonly ran: readonly string[];
   readonly reservations: readonly Reservation[];
-  /** The quorum mode that was in force. See `voters/pair_growth.ts`. */
+  /** The effective quorum mode. See `voters/pair_growth.ts`. */
   readonly quorum?: QuorumMode;
 }
 

@@ -194,7 +194,7 @@ export interface ClusterState {
   } | null;
   /**
    * The running configuration exactly as in its file. `config` additionally lists the nodes that
-   * are being removed, and has the quorum mode that is in force.
+   * are being removed, and has the effective quorum mode.
    */
   pushed: Config;
   /** The content of the configuration file, if it differs from the running configuration. */

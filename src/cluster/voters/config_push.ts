@@ -29,7 +29,7 @@ import { repeatRecord } from "../groups/tenure.ts";
 import { repeatSharing } from "../groups/shared_volumes.ts";
 import { forgetLentVote } from "./fencing.ts";
 import { endJoint } from "./joint.ts";
-import { modeInForce, withModeInForce } from "./pair_growth.ts";
+import { effectiveMode, withEffectiveMode } from "./pair_growth.ts";
 import { timingWaitsFor } from "./timing.ts";
 
 /** Returns the nodes that the pushed configuration has removed, but that are still voters. */
@@ -67,7 +67,7 @@ export function followPush(state: ClusterState): void {
     applyConfig(state, config, left);
   }
   const { quorum } = state.config.cluster;
-  const changesMode = modeInForce(state.pushed, record, quorum) !== quorum;
+  const changesMode = effectiveMode(state.pushed, record, quorum) !== quorum;
   // The mode must follow the voters even while another push is being prepared.
   if (changesMode) setRunning(state, state.pushed, leavingNodes(state));
   if (state.transition.target !== null || state.transition.trimmed.size > 0) return;
@@ -105,7 +105,7 @@ function layoutOf({ config, volumes }: ReadonlyGroup): string {
 
 function setRunning(state: ClusterState, config: Config, leaving: readonly NodeConfig[]): void {
   const previous = state.config;
-  const running = withModeInForce(config, knownCluster(state), previous);
+  const running = withEffectiveMode(config, knownCluster(state), previous);
   state.pushed = config;
   state.config = { ...running, nodes: [...running.nodes, ...leaving] };
   const { quorum } = running.cluster;

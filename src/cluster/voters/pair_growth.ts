@@ -15,7 +15,7 @@ import { needsMajority } from "../state/quorum_policy.ts";
 type VoterList = Pick<ClusterRecord, "voters" | "solo" | "dropped">;
 
 /** Returns the mode that applies with this file and these voters, if `previous` applied until now. */
-export function modeInForce(
+export function effectiveMode(
   file: Config,
   { voters, solo, dropped }: VoterList,
   previous: QuorumMode,
@@ -31,9 +31,9 @@ export function modeInForce(
  * Returns the configuration to run. A pair that waits for its third voter keeps the settings of its
  * mode from `previous`, and its two nodes come first, because their positions determine their epochs.
  */
-export function withModeInForce(file: Config, list: VoterList | null, previous: Config): Config {
+export function withEffectiveMode(file: Config, list: VoterList | null, previous: Config): Config {
   if (list === null) return file;
-  const quorum = modeInForce(file, list, previous.cluster.quorum);
+  const quorum = effectiveMode(file, list, previous.cluster.quorum);
   if (quorum === file.cluster.quorum) return file;
   const { fenceDelay, bootAlone } = previous.cluster;
   const isNew = (name: string) => Number(list.voters.every(({ node }) => node !== name));
@@ -52,7 +52,7 @@ export function startingConfig(
 ): Config {
   // An accepted change of the voters may not have been chosen.
   const list = accepted && { ...accepted, voters: accepted.former ?? accepted.voters };
-  return withModeInForce(file, list, { ...file, cluster: { ...file.cluster, quorum } });
+  return withEffectiveMode(file, list, { ...file, cluster: { ...file.cluster, quorum } });
 }
 
 /**
@@ -71,6 +71,6 @@ export function isPairReady(state: ReadonlyState, record: ClusterRecord): boolea
 }
 
 /** Returns the running file, with the settings that a pair keeps until its third voter has joined. */
-export function settingsInForce({ config, pushed }: ReadonlyState): Config {
+export function effectiveSettings({ config, pushed }: ReadonlyState): Config {
   return needsMajority(pushed) && !needsMajority(config) ? config : pushed;
 }
