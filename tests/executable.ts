@@ -9,7 +9,7 @@ import { compile } from "../tools/compile/compile.ts";
 import { currentInstallation } from "../tools/compile/denort.ts";
 
 const ROOT = new URL("../", import.meta.url).pathname.replace(/\/$/, "");
-const SOURCES = ["src", "main.ts", "deno.json", "deno.lock", "tools/compile"];
+const SOURCES = ["src", "config", "main.ts", "deno.json", "deno.lock", "tools/compile"];
 
 /** When `path` or anything in it last changed, in milliseconds since the epoch; 0 if it is missing. */
 function lastChange(path: string): number {

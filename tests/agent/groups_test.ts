@@ -257,7 +257,7 @@ Deno.test("a resource that a push has stopped in advance is listed until the pus
     environment: {},
     command,
   });
-  const groups = new Groups(config, "a", { ...NOTHING, note() {} });
+  const groups = new Groups(config, "a", { ...NOTHING, note() {}, event() {} });
   const next = { ...config.groups[0]!, resources: [] };
   try {
     groups.trim("web", next);

@@ -6,7 +6,7 @@ Deno.test("each step of the quick start names its nodes and has one command", ()
   const steps = quickStartSteps();
   assert.deepEqual(
     new Set(steps.map(({ nodes }) => nodes)),
-    new Set(["all three nodes", "both data nodes", "node1", "witness"]),
+    new Set(["node1"]),
   );
   assert.deepEqual(steps.filter(({ command }) => command.includes("\n")), []);
   assert.match(steps[0]!.command, /^apt install /);

@@ -4,7 +4,7 @@ import { applyPatch, type Mutation } from "./mutation.ts";
 
 const ROOT = new URL("../../", import.meta.url).pathname;
 /** The paths that are needed to run the simulator. */
-const COPIED = ["src", "tools/mutate", "main.ts", "deno.json", "deno.lock"];
+const COPIED = ["src", "config", "tools/mutate", "main.ts", "deno.json", "deno.lock"];
 /**
  * Disables the core's internal assertions, so that a mutation counts as detected only if it breaks
  * a guarantee.

@@ -13,6 +13,8 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/agent/persistence_crash_test.ts": 7,
   "tests/disk/volume_create_test.ts": 5,
   "tests/agent/watchdog_test.ts": 6,
+  "tests/apply/cluster_test.ts": 45,
+  "tests/apply/interruption_test.ts": 8,
   "tests/backup/model_test.ts": 6,
   "tests/backup/recovery_test.ts": 9,
   "tests/cli/check_host_test.ts": 4,
