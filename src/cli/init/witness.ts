@@ -127,7 +127,7 @@ function howToJoin({ nodes, cluster }: Config): string[] {
     (former === undefined ? ":" : `, in place of ${former}:`),
     ...[...table, "witness = true"].map((line) => `  ${line}`),
     ...(cluster.quorum === "majority" ? [] : [
-      'Also set quorum = "majority", remove any fence settings, stop both agents, and start them with the new file.',
+      'Also set quorum = "majority", and remove any fence settings.',
     ]),
     'Then run "bascule init --witness" again with the new file, start the agent on this machine, ' +
     'and run "bascule config push" on a server.',

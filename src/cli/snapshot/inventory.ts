@@ -56,7 +56,7 @@ export async function storeOf({ config, node, volume }: Subject): Promise<Snapsh
   if (store === undefined) {
     throw new CommandError(
       `the agent on ${node} has not opened the snapshot store of volume ${volume.name}` +
-        (failure ? `: ${failure}` : '. Run "bascule config push" and then "bascule restart"'),
+        (failure ? `: ${failure}` : '. Run "bascule config push"'),
     );
   }
   return store;

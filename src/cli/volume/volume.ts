@@ -95,7 +95,7 @@ export async function runVolumeCreate(
     }
     makeStateDirectory(config.paths.state, volume, node);
     makeStore(volume, store, options.force === true);
-    printLine(`The agent on ${node} opens the store when it is started or restarted.`);
+    printLine(`The agent on ${node} opens the store when it runs this configuration.`);
     return EXIT.done;
   }
   if (options.force === true && options.keepData !== true && isOnlyGoodCopy(volume, node)) {

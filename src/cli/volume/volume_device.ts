@@ -213,7 +213,7 @@ export function whyVolumeBusy(
   }
   if (mount === undefined) {
     return `the running agent on ${node} provides no device for volume ${volume}, so nothing was done; ` +
-      `run "bascule config push", and restart the agents as it describes`;
+      `and run "bascule config push"`;
   }
   const { state } = resources.find(({ id }) => id === mount.id) ?? {};
   return state === "running"
