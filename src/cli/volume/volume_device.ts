@@ -213,7 +213,7 @@ export function whyVolumeBusy(
   }
   if (mount === undefined) {
     return `the running agent on ${node} provides no device for volume ${volume}, so nothing was done; ` +
-      `and run "bascule config push"`;
+      'run "bascule config push" first';
   }
   const { state } = resources.find(({ id }) => id === mount.id) ?? {};
   return state === "running"
