@@ -26,6 +26,14 @@ export const stepsOf = ({ steps }: Result): string[] =>
 export const interruptedBy = ({ steps }: Result): string[] =>
   steps.flatMap(({ interrupts }) => interrupts).flatMap(({ resources }) => resources);
 
+/** A script for `sh -e` that kills the command `seconds` into the step that mentions `word`. */
+export function killScript(word: string, log: string, seconds = 0): string {
+  const isReached = `grep -q '^\\[.*${word}' ${log}`;
+  return `: >${log}; bascule apply --yes >${log} 2>&1 &
+    until ${isReached}; do kill -0 $! || ${isReached} || { cat ${log}; false; }; sleep 0.01; done
+    sleep ${seconds}; kill -9 $! || :`;
+}
+
 export class Administrator {
   constructor(readonly site: Site) {}
 
@@ -73,13 +81,7 @@ export class Administrator {
    * Kills the command at the step that mentions `word`, and waits until its sessions have ended.
    */
   async killAt(word: string, host = "node1"): Promise<void> {
-    await this.sh(
-      host,
-      `: >/run/log; bascule apply --yes >/run/log 2>&1 &
-      until grep -q '^\\[.*${word}' /run/log
-      do kill -0 $! || { cat /run/log; false; }; sleep 0.01; done
-      kill -9 $! || :`,
-    );
+    await this.sh(host, killScript(word, "/run/log"));
     for (const each of ["node1", "node2", "witness"]) {
       await this.sh(each, "[ ! -e /etc/bascule ] || flock /etc/bascule true");
     }
