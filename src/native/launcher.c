@@ -1,7 +1,7 @@
 /*
  * The first part of the single-file executable dist/bascule:
  *
- *     this launcher | the deno executable | the program's chunks | its main module | trailer
+ *     this launcher | the deno executable | glibc | the program's chunks | its main module | trailer
  *
  * The launcher maps the deno executable from its own file, and the dynamic loader, as the kernel
  * would for execve(2). It copies the main module into a sealed memory file and jumps to the loader
@@ -9,6 +9,9 @@
  * startup, all agents on a machine share the page cache, and no external copy of the program is
  * trusted. The process keeps its identity (signals, exit status, standard streams), and ps shows
  * the command as it was typed.
+ *
+ * The copy of glibc is optional, and is used only if the host's cannot run deno. Its loader is then
+ * mapped from this file, and preloads its libraries from sealed memory files.
  *
  * If the first argument is --guard, --guarded, --reaped, --session or --survey, the launcher loads
  * nothing and runs guard.h, guarded.h or survey.h.
@@ -27,10 +30,12 @@
 
 #include "guard.h"
 #include "guarded.h"
+#include "host_libc.h"
 #include "runtime.h"
 #include "survey.h"
 
 #define MAX_SEGMENTS 32
+#define MAX_LIBRARIES 8
 #define OPTIONS_BYTES 1024
 #define MAX_WORDS (OPTIONS_BYTES / 2) /* each word takes at least one letter and a NUL */
 #define SEALS (F_SEAL_SEAL | F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_WRITE)
@@ -39,19 +44,26 @@
 #define MFD_NOEXEC_SEAL 8U
 #endif
 
+struct library {
+    uint64_t offset, size; /* the size of an unused entry is 0 */
+    char name[32];
+};
+
 /* The last bytes of the file; tools/compile/executable_file.ts writes the same layout. */
 struct trailer {
     uint64_t deno_offset, deno_size;     /* offset is a multiple of 64 KiB */
     uint64_t bundle_offset, bundle_size;
     char options[OPTIONS_BYTES];         /* deno's arguments, NUL-separated, up to an empty string */
     char environment[OPTIONS_BYTES];     /* additional NAME=value entries, in the same format */
+    char needed[OPTIONS_BYTES];          /* the libraries that deno needs, in the same format */
+    uint64_t loader_offset;              /* a multiple of 64 KiB, or 0 without a copy of glibc */
+    struct library libraries[MAX_LIBRARIES];
     uint64_t file_size;                  /* used to reject a truncated or extended copy */
     char magic[16];
 };
 static const char MAGIC[16] = "bascule-file-01";
 
 #if defined(__x86_64__)
-#define MACHINE EM_X86_64
 __asm__(".globl _start\n_start:\n xor %ebp,%ebp\n mov %rsp,%rdi\n and $-16,%rsp\n call launch\n hlt\n");
 /* The ABI passes an atexit handler in rdx. There is none, so rdx is cleared. */
 __attribute__((noreturn)) static void jump(uintptr_t entry, void *stack) {
@@ -60,7 +72,6 @@ __attribute__((noreturn)) static void jump(uintptr_t entry, void *stack) {
     __builtin_unreachable();
 }
 #elif defined(__aarch64__)
-#define MACHINE EM_AARCH64
 __asm__(".globl _start\n_start:\n mov x29,#0\n mov x30,#0\n mov x0,sp\n bl launch\n brk #0\n");
 __attribute__((noreturn)) static void jump(uintptr_t entry, void *stack) {
     __asm__ volatile("mov sp,%0\n mov x0,#0\n mov x29,#0\n mov x30,#0\n br %1"
@@ -166,29 +177,25 @@ static void load(long fd, uint64_t file_offset, uintptr_t page_bytes, struct ima
     image->header_count = elf.e_phnum;
 }
 
-/* Copies the main module to a sealed, close-on-exec memory file, and stores its path in `path`. */
-static void publish_bundle(long fd, const struct trailer *t, char *path) {
-    const char *name = "bascule.js";
+/*
+ * Copies a part of the executable to a sealed, close-on-exec memory file, and appends its path to
+ * `path`. MFD_NOEXEC_SEAL forbids only execve(2), so libraries work with vm.memfd_noexec = 2.
+ */
+static void publish(long fd, const char *name, uint64_t offset, uint64_t size, char *path) {
     long memory = syscall6(__NR_memfd_create, (long)name,
                            MFD_CLOEXEC | MFD_ALLOW_SEALING | MFD_NOEXEC_SEAL, 0, 0, 0, 0);
     if (memory == -22) /* EINVAL: a kernel before 6.3 */
         memory = syscall6(__NR_memfd_create, (long)name, MFD_CLOEXEC | MFD_ALLOW_SEALING, 0, 0, 0, 0);
     must(memory, "cannot create a memory file for the program");
-    int64_t offset = (int64_t)t->bundle_offset;
-    for (uint64_t left = t->bundle_size; left > 0;) {
+    for (uint64_t left = size; left > 0;) {
         long n = must(syscall6(__NR_sendfile, memory, fd, (long)&offset, (long)left, 0, 0),
                       "cannot copy the program into memory");
         if (n == 0) fail(CUT, 0);
         left -= (uint64_t)n;
     }
     must(syscall6(__NR_fcntl, memory, F_ADD_SEALS, SEALS, 0, 0, 0), "cannot seal the program");
-    const char *prefix = "/proc/self/fd/";
-    size_t at = length(prefix);
-    memcpy(path, prefix, at);
-    long divisor = 1;
-    while (memory / divisor > 9) divisor *= 10;
-    for (; divisor > 0; divisor /= 10) path[at++] = (char)('0' + memory / divisor % 10);
-    path[at] = 0;
+    append(path, "/proc/self/fd/");
+    append(path, decimal((uint64_t)memory));
 }
 
 /* Whether `variable` (NAME=value) has the name of one of `added`. */
@@ -211,70 +218,135 @@ static void leave_lost_directory(void) {
         syscall6(__NR_chdir, (long)"/", 0, 0, 0, 0, 0);
 }
 
-/* Called with the stack as the kernel left it: argc, argv, NULL, environment, NULL, auxiliary vector. */
-__attribute__((noreturn, used)) void launch(uintptr_t *stack) {
-    static struct trailer t;
-    static char bundle_path[64];
-    static struct image runtime, loader;
+/* What the kernel has passed to this process. */
+static long argc;
+static char **argv, **environment;
+static uintptr_t *auxiliary;
 
-    long argc = (long)stack[0];
-    char **argv = (char **)(stack + 1), **environment = argv + argc + 1;
-    if (argc == 3 && same(argv[1], "--guard")) guard(argv[2]);
-    if (argc >= 7 && (same(argv[1], "--guarded") || same(argv[1], "--reaped"))) run_guarded(argv, environment);
-    if (argc >= 4 && same(argv[1], "--session")) run_in_session(argv, environment);
-    if (argc >= 2 && same(argv[1], "--survey")) survey(argv + 2);
+static struct trailer trailer;
+static struct image runtime, loader;
+static char bundle_path[PATH_BYTES];
+/* "LD_PRELOAD=..." and an empty string if the bundled glibc is used. The main module undoes it. */
+static char preload[PATH_BYTES];
 
-    long fd = must(syscall6(__NR_openat, AT_FDCWD, (long)"/proc/self/exe", O_RDONLY | O_CLOEXEC,
-                            0, 0, 0), "cannot open /proc/self/exe; is /proc mounted?");
-    uint64_t size = (uint64_t)must(syscall6(__NR_lseek, fd, 0, 2, 0, 0, 0), "cannot seek");
-    if (size < sizeof t) fail(CUT, 0);
-    read_fully(fd, &t, sizeof t, size - sizeof t);
-    if (!equal(t.magic, MAGIC, sizeof MAGIC) || t.file_size != size ||
-        t.options[OPTIONS_BYTES - 1] != 0 || t.environment[OPTIONS_BYTES - 1] != 0) fail(CUT, 0);
-
-    size_t variables = 0, pairs = 0;
-    while (environment[variables] != NULL) variables++;
-    uintptr_t *auxiliary = (uintptr_t *)(environment + variables + 1);
+/*
+ * Runs the loader, which links deno and then jumps to `entry`. Its initial stack is ours, with
+ * deno's arguments and variables added, and with an auxiliary vector that describes deno's image.
+ */
+__attribute__((noreturn)) static void run_loader(uintptr_t entry) {
+    size_t variables = (size_t)((char **)auxiliary - environment) - 1, pairs = 0;
     while (auxiliary[2 * pairs] != AT_NULL) pairs++;
-
-    load(fd, t.deno_offset, page_size(auxiliary), &runtime);
-    uintptr_t entry = runtime.entry;
-    if (runtime.interpreter[0] != 0) {
-        long loader_fd = must(syscall6(__NR_openat, AT_FDCWD, (long)runtime.interpreter,
-                                       O_RDONLY | O_CLOEXEC, 0, 0, 0),
-                              "cannot open the system's dynamic loader; is glibc installed?");
-        load(loader_fd, 0, page_size(auxiliary), &loader);
-        syscall6(__NR_close, loader_fd, 0, 0, 0, 0, 0);
-        entry = loader.entry;
-    }
-    publish_bundle(fd, &t, bundle_path);
-    syscall6(__NR_close, fd, 0, 0, 0, 0, 0);
-    leave_lost_directory();
-
-    /*
-     * Build deno's initial stack from ours. Add its arguments and environment variables, and make
-     * the auxiliary vector describe deno's image.
-     */
-    size_t words = 1 + ((size_t)argc + MAX_WORDS + 3) + (variables + MAX_WORDS + 1) + 2 * (pairs + 1);
+    size_t words = 1 + ((size_t)argc + MAX_WORDS + 3) + (variables + MAX_WORDS + 2) + 2 * (pairs + 1);
     uintptr_t *block = __builtin_alloca_with_align(words * sizeof *block, 128), *at = block + 1;
     *at++ = (uintptr_t)"deno";
-    for (char *word = t.options; *word != 0; word += length(word) + 1) *at++ = (uintptr_t)word;
+    for (char *word = trailer.options; *word != 0; word += length(word) + 1) *at++ = (uintptr_t)word;
     *at++ = (uintptr_t)bundle_path;
     for (long i = 1; i < argc; i++) *at++ = (uintptr_t)argv[i];
     *block = (uintptr_t)(at - block - 1);
     *at++ = 0;
     for (size_t i = 0; i < variables; i++)
-        if (!is_replaced(environment[i], t.environment)) *at++ = (uintptr_t)environment[i];
-    for (char *word = t.environment; *word != 0; word += length(word) + 1) *at++ = (uintptr_t)word;
+        if (!is_replaced(environment[i], trailer.environment) && !is_replaced(environment[i], preload))
+            *at++ = (uintptr_t)environment[i];
+    for (char *word = trailer.environment; *word != 0; word += length(word) + 1) *at++ = (uintptr_t)word;
+    if (*preload != 0) *at++ = (uintptr_t)preload;
     *at++ = 0;
     for (size_t i = 0; i <= pairs; i++) {
         uintptr_t key = auxiliary[2 * i], value = auxiliary[2 * i + 1];
         if (key == AT_PHDR) value = runtime.headers;
         if (key == AT_PHNUM) value = runtime.header_count;
-        if (key == AT_ENTRY) value = runtime.entry;
+        if (key == AT_ENTRY) value = entry;
         if (key == AT_BASE) value = loader.base;
         *at++ = key;
         *at++ = value;
     }
-    jump(entry, block);
+    jump(loader.entry, block);
+}
+
+static void report_linked(void) { leave(0); }
+
+/*
+ * Lets the host's loader link deno in a child process. This takes some milliseconds, but finds
+ * libraries wherever the host keeps them. The child has no exit signal, so it can be awaited even
+ * if SIGCHLD is ignored.
+ */
+static int host_can_link(long loader_fd) {
+    long child = CALL(clone, 0);
+    if (child == 0) {
+        load(loader_fd, 0, page_size(auxiliary), &loader);
+        CALL(close, 1);
+        CALL(close, 2);
+        run_loader((uintptr_t)report_linked);
+    }
+    int status = -1;
+    while (child > 0 && CALL(wait4, child, &status, __WALL) == -EINTR) {}
+    return status == 0;
+}
+
+/* The host's glibc is preferred for its security updates and its name services. */
+static int uses_host_libc(long loader_fd) {
+    static const char NAME[] = "BASCULE_LIBC=";
+    const char *choice = "";
+    for (char **variable = environment; *variable != NULL; variable++)
+        if (equal(*variable, NAME, sizeof NAME - 1)) choice = *variable + sizeof NAME - 1;
+    if (same(choice, "bundled")) return 0;
+    if (same(choice, "host")) return 1;
+    if (*choice != 0) fail("BASCULE_LIBC must be \"host\" or \"bundled\"; correct or unset it", 0);
+    if (trailer.loader_offset == 0) return 1;
+    return is_glibc_loader(loader_fd) &&
+           (has_libraries_beside(loader_fd, trailer.needed) || host_can_link(loader_fd));
+}
+
+static void load_bundled_libc(long fd) {
+    if (trailer.loader_offset == 0) fail("this executable contains no copy of glibc; unset BASCULE_LIBC", 0);
+    /* In secure-execution mode, the loader would ignore the paths in LD_PRELOAD. */
+    for (const uintptr_t *pair = auxiliary; pair[0] != AT_NULL; pair += 2)
+        if (pair[0] == AT_SECURE && pair[1] != 0)
+            fail("the bundled glibc cannot be used with a set-user-ID bit or file capabilities; "
+                 "remove them from the executable, or install glibc", 0);
+    load(fd, trailer.loader_offset, page_size(auxiliary), &loader);
+    append(preload, "LD_PRELOAD=");
+    for (int i = 0; i < MAX_LIBRARIES && trailer.libraries[i].size != 0; i++) {
+        const struct library *library = &trailer.libraries[i];
+        if (i > 0) append(preload, ":");
+        publish(fd, library->name, library->offset, library->size, preload);
+    }
+}
+
+static void read_trailer(long fd) {
+    uint64_t size = (uint64_t)must(CALL(lseek, fd, 0, 2), "cannot seek");
+    if (size < sizeof trailer) fail(CUT, 0);
+    read_fully(fd, &trailer, sizeof trailer, size - sizeof trailer);
+    if (!equal(trailer.magic, MAGIC, sizeof MAGIC) || trailer.file_size != size ||
+        trailer.options[OPTIONS_BYTES - 1] != 0 || trailer.environment[OPTIONS_BYTES - 1] != 0 ||
+        trailer.needed[OPTIONS_BYTES - 1] != 0) fail(CUT, 0);
+}
+
+/* Called with the stack as the kernel left it: argc, argv, NULL, environment, NULL, auxiliary vector. */
+__attribute__((noreturn, used)) void launch(uintptr_t *stack) {
+    argc = (long)stack[0];
+    argv = (char **)(stack + 1);
+    environment = argv + argc + 1;
+    if (argc == 3 && same(argv[1], "--guard")) guard(argv[2]);
+    if (argc >= 7 && (same(argv[1], "--guarded") || same(argv[1], "--reaped"))) run_guarded(argv, environment);
+    if (argc >= 4 && same(argv[1], "--session")) run_in_session(argv, environment);
+    if (argc >= 2 && same(argv[1], "--survey")) survey(argv + 2);
+
+    char **last = environment;
+    while (*last != NULL) last++;
+    auxiliary = (uintptr_t *)(last + 1);
+
+    long fd = must(CALL(openat, AT_FDCWD, "/proc/self/exe", O_RDONLY | O_CLOEXEC),
+                   "cannot open /proc/self/exe; is /proc mounted?");
+    read_trailer(fd);
+    load(fd, trailer.deno_offset, page_size(auxiliary), &runtime);
+    long loader_fd = CALL(openat, AT_FDCWD, runtime.interpreter, O_RDONLY | O_CLOEXEC);
+    if (uses_host_libc(loader_fd)) {
+        must(loader_fd, "cannot open the system's dynamic loader; is glibc installed?");
+        load(loader_fd, 0, page_size(auxiliary), &loader);
+    } else load_bundled_libc(fd);
+    CALL(close, loader_fd);
+    publish(fd, "bascule.js", trailer.bundle_offset, trailer.bundle_size, bundle_path);
+    CALL(close, fd);
+    leave_lost_directory();
+    run_loader(runtime.entry);
 }

@@ -2,7 +2,7 @@
  * `deno task compile` builds dist/bascule, a single executable file that needs no Deno
  * installation, cache or network access at run time.
  *
- * The file consists of a small launcher, the Deno executable and the bundled program.
+ * The file consists of a small launcher, the Deno executable, glibc and the bundled program.
  * src/native/launcher.c describes how it starts. If there is no C compiler but `denort` is
  * available, the file is built with `deno compile` instead. That form has no guard, because the
  * guard is part of the launcher. The program is bundled first in both cases, so both forms run the
@@ -11,9 +11,11 @@
  * @module
  */
 import { errorMessage } from "../../src/base/errors.ts";
+import { NATIVE } from "./architectures.ts";
 import { bundle, selfContained } from "./bundle.ts";
 import { currentInstallation, type DenoInstallation, findDenort } from "./denort.ts";
 import { compileLauncher, joinParts, writeExecutable } from "./executable_file.ts";
+import { librariesFor } from "./libraries.ts";
 
 /** The timeout of `deno compile`, in milliseconds. */
 const DENO_COMPILE_DEADLINE = 120_000;
@@ -56,8 +58,15 @@ export async function compile(options: CompileOptions): Promise<"deno compile" |
   }
   const deno = await readDeno();
   const program = await bundle(root, entry);
-  await writeExecutable(output, joinParts({ launcher, deno, program }));
-  say(`${output}: launcher, deno ${Deno.version.deno} and program in one file`);
+  // Only Debian and its derivatives provide the libraries. Other systems can still build for
+  // hosts that have glibc.
+  const libraries = await librariesFor(NATIVE).catch((error) => {
+    say(`${output} REQUIRES GLIBC ON THE HOST, because none was bundled: ${errorMessage(error)}`);
+    return undefined;
+  });
+  await writeExecutable(output, joinParts({ launcher, deno, program, libraries }));
+  const contents = ["launcher", `deno ${Deno.version.deno}`, ...libraries?.sources ?? []];
+  say(`${output}: ${contents.join(", ")} and program in one file`);
   return "launcher";
 }
 

@@ -1,15 +1,28 @@
 /**
- * The layout of the single-file executable: the launcher, Deno, the chunks of the program, the main
- * module that loads them, and a trailer. src/native/launcher.c reads the same layout.
+ * The layout of the single-file executable: the launcher, Deno, an optional copy of glibc, the
+ * chunks of the program, the main module that loads them, and a trailer. src/native/launcher.c
+ * reads the same layout.
  *
  * @module
  */
+import { Buffer } from "node:buffer";
 import type { Bundle } from "./bundle.ts";
 import { loaderOf } from "./chunks.ts";
 
 const OPTIONS_BYTES = 1024;
-const TRAILER_BYTES = 4 * 8 + 2 * OPTIONS_BYTES + 8 + 16;
+const MAX_LIBRARIES = 8;
+const LIBRARY_NAME_BYTES = 32;
 const MAGIC = "bascule-file-01\0";
+
+/** The libraries that Deno needs in addition to the loader. */
+export const DENO_LIBRARIES: readonly string[] = [
+  "libc.so.6",
+  "libdl.so.2",
+  "libgcc_s.so.1",
+  "libm.so.6",
+  "libpthread.so.0",
+  "librt.so.1",
+];
 
 /**
  * The alignment of mapped parts, which is a multiple of every page size on the supported
@@ -53,7 +66,7 @@ const DENO_ENVIRONMENT: Readonly<Record<string, string>> = {
  */
 const RESTORE_ENVIRONMENT = `if (typeof WorkerGlobalScope === "undefined") {
   const before = Deno.readTextFileSync("/proc/self/environ").split("\\0");
-  for (const name of ${JSON.stringify(Object.keys(DENO_ENVIRONMENT))}) {
+  for (const name of ${JSON.stringify([...Object.keys(DENO_ENVIRONMENT), "LD_PRELOAD"])}) {
     const given = before.find((variable) => variable.startsWith(name + "="));
     if (given === undefined) Deno.env.delete(name);
     else Deno.env.set(name, given.slice(name.length + 1));
@@ -78,14 +91,17 @@ const READ_CHUNK = `(name) => {
   return new TextDecoder().decode(bytes);
 }`;
 
-const COMPILER_FLAGS = [
-  "-O2",
+const LAUNCHER_FLAGS = [
   "-static",
   "-nostdlib",
   "-ffreestanding",
   "-fno-stack-protector",
   "-fno-pie",
   "-no-pie",
+];
+
+const COMPILER_FLAGS = [
+  "-O2",
   "-fno-asynchronous-unwind-tables",
   "-Wall",
   "-Wextra",
@@ -99,12 +115,25 @@ const COMPILER_FLAGS = [
  * Compiles the launcher with the system's C compiler or a cross-compiler.
  * @throws if the compiler is missing. The message lists the Debian packages to install.
  */
-export async function compileLauncher(compiler = "cc"): Promise<Uint8Array> {
-  const source = new URL("../../src/native/launcher.c", import.meta.url).pathname;
+export function compileLauncher(compiler = "cc"): Promise<Uint8Array> {
+  return compileNative(compiler, "launcher.c", LAUNCHER_FLAGS);
+}
+
+/** Compiles the library that keeps the bundled glibc from loading the host's modules. */
+export function compileNameServices(compiler: string): Promise<Uint8Array> {
+  return compileNative(compiler, "name_services.c", ["-shared", "-fPIC"]);
+}
+
+async function compileNative(
+  compiler: string,
+  file: string,
+  flags: readonly string[],
+): Promise<Uint8Array> {
+  const source = new URL(`../../src/native/${file}`, import.meta.url).pathname;
   const output = await Deno.makeTempFile({ prefix: "bascule-launcher-" });
   try {
     const command = new Deno.Command(compiler, {
-      args: [...COMPILER_FLAGS, "-o", output, source],
+      args: [...COMPILER_FLAGS, ...flags, "-o", output, source],
       stdin: "null",
       env: { LC_ALL: "C" },
     });
@@ -132,19 +161,28 @@ export async function compileLauncher(compiler = "cc"): Promise<Uint8Array> {
 /**
  * Encodes words as NUL-terminated strings in a field of fixed size. An empty string ends the list.
  */
-function wordField(words: readonly string[]): Uint8Array {
-  const field = new Uint8Array(OPTIONS_BYTES);
-  const text = new TextEncoder().encode(words.map((word) => `${word}\0`).join(""));
-  if (text.length >= OPTIONS_BYTES) {
-    throw new Error(`deno's options take ${text.length} bytes, the field holds ${OPTIONS_BYTES}`);
-  }
+function wordField(words: readonly string[], size = OPTIONS_BYTES): Uint8Array {
+  const field = new Uint8Array(size);
+  const text = Buffer.from(words.map((word) => `${word}\0`).join(""));
+  if (text.length >= size) throw new Error(`"${words.join(" ")}" does not fit in ${size} bytes`);
   field.set(text);
   return field;
 }
 
-/** Returns the zero bytes that align the next part after `size` bytes. */
-function padding(size: number): Uint8Array {
-  return new Uint8Array((PART_ALIGNMENT - size % PART_ALIGNMENT) % PART_ALIGNMENT);
+/** Encodes 64-bit integers. All supported architectures are little-endian. */
+function integers(...values: number[]): Uint8Array {
+  return new Uint8Array(BigUint64Array.from(values, BigInt).buffer);
+}
+
+/** A copy of glibc and libgcc. */
+export interface Libraries {
+  readonly loader: Uint8Array;
+  /** The libraries to preload, by name. */
+  readonly files: ReadonlyMap<string, Uint8Array>;
+  /** The source packages and their versions. */
+  readonly sources: readonly string[];
+  /** The licences, and how to obtain the sources. */
+  readonly notice: string;
 }
 
 /** The parts of an executable file. */
@@ -154,40 +192,51 @@ export interface Parts {
   /** The deno executable, an ELF file. */
   readonly deno: Uint8Array;
   readonly program: Bundle;
+  readonly libraries?: Libraries | undefined;
 }
 
-/** Joins the parts, in the order in which they are to be written. */
-export function joinParts({ launcher, deno, program }: Parts): Uint8Array[] {
-  const beforeDeno = padding(launcher.length);
-  const denoOffset = launcher.length + beforeDeno.length;
-  let moduleOffset = denoOffset + deno.length;
-  const places: Record<string, [offset: number, size: number]> = {};
-  const chunks = [...program.chunks].map(([name, script]) => {
-    const bytes = new TextEncoder().encode(script);
-    places[name] = [moduleOffset, bytes.length];
-    moduleOffset += bytes.length;
-    return bytes;
-  });
-  const code = new TextEncoder().encode(
-    `${RESTORE_ENVIRONMENT}const places = ${JSON.stringify(places)};\n` +
-      loaderOf(program.entry, READ_CHUNK),
-  );
+type Place = [offset: number, size: number];
 
-  const trailer = new Uint8Array(TRAILER_BYTES);
-  const view = new DataView(trailer.buffer);
-  view.setBigUint64(0, BigInt(denoOffset), true);
-  view.setBigUint64(8, BigInt(deno.length), true);
-  view.setBigUint64(16, BigInt(moduleOffset), true);
-  view.setBigUint64(24, BigInt(code.length), true);
-  trailer.set(wordField(DENO_OPTIONS), 32);
-  trailer.set(
-    wordField(Object.entries(DENO_ENVIRONMENT).map(([name, value]) => `${name}=${value}`)),
-    32 + OPTIONS_BYTES,
-  );
-  const size = moduleOffset + code.length + TRAILER_BYTES;
-  view.setBigUint64(32 + 2 * OPTIONS_BYTES, BigInt(size), true);
-  trailer.set(new TextEncoder().encode(MAGIC), TRAILER_BYTES - MAGIC.length);
-  return [launcher, beforeDeno, deno, ...chunks, code, trailer];
+/** Joins the parts, in the order in which they are to be written. */
+export function joinParts({ launcher, deno, program, libraries }: Parts): Uint8Array[] {
+  const parts = [launcher];
+  let size = launcher.length;
+  const add = (part: Uint8Array, alignment = 1): Place => {
+    const offset = Math.ceil(size / alignment) * alignment;
+    parts.push(new Uint8Array(offset - size), part);
+    size = offset + part.length;
+    return [offset, part.length];
+  };
+  const denoPlace = add(deno, PART_ALIGNMENT);
+  const loaderOffset = libraries ? add(libraries.loader, PART_ALIGNMENT)[0] : 0;
+  const libraryTable = new Uint8Array(MAX_LIBRARIES * (2 * 8 + LIBRARY_NAME_BYTES));
+  libraryTable.set(Buffer.concat([...libraries?.files ?? []].flatMap(([name, file]) => [
+    integers(...add(file)),
+    wordField([name], LIBRARY_NAME_BYTES),
+  ])));
+  const places: Record<string, Place> = {};
+  if (libraries) places.notice = add(Buffer.from(libraries.notice));
+  for (const [name, script] of program.chunks) places[name] = add(Buffer.from(script));
+  const modulePlace = add(Buffer.from(
+    `${RESTORE_ENVIRONMENT}const places = ${JSON.stringify(places)};\n` +
+      (libraries ? descriptionOf(libraries) : "") + loaderOf(program.entry, READ_CHUNK),
+  ));
+
+  add(integers(...denoPlace, ...modulePlace));
+  add(wordField(DENO_OPTIONS));
+  add(wordField(Object.entries(DENO_ENVIRONMENT).map(([name, value]) => `${name}=${value}`)));
+  add(wordField(DENO_LIBRARIES));
+  add(integers(loaderOffset));
+  add(libraryTable);
+  add(integers(size + 8 + MAGIC.length));
+  add(Buffer.from(MAGIC));
+  return parts;
+}
+
+/** The statement that describes the libraries to src/os/bundled_libc.ts. */
+function descriptionOf({ sources }: Libraries): string {
+  return `globalThis.bundledLibraries = { sources: ${JSON.stringify(sources)}, ` +
+    'notice: () => read("notice") };\n';
 }
 
 /** Writes the executable atomically, so that a running copy of the old file is not affected. */
