@@ -79,6 +79,8 @@ Deno.test("a copied configuration keeps the receiver's [paths] in every TOML not
   for (const next of forms) {
     for (const former of forms) {
       assert.deepEqual(configOf(withOwnPaths(next, former)!), configOf(former));
+      // Otherwise `bascule apply` on another node would find files to copy after a complete run.
+      assert.equal(withOwnPaths(withOwnPaths(next, former)!, next), next);
     }
   }
   assert.equal(withOwnPaths(text, "[broken"), text);

@@ -16,9 +16,20 @@ export function withOwnPaths(next: string, former: string): string | undefined {
   const own = pathsIn(former);
   if (own === undefined) return undefined;
   if (isDeepStrictEqual(own, pathsIn(next))) return next;
-  const rest = parse(next).body[0].body.filter(({ key }) => getStaticTOMLValue(key)[0] === "paths")
-    .reduceRight((text, { range: [from, to] }) => text.slice(0, from) + text.slice(to), next);
+  const rest = withoutPaths(next);
+  // Keep the node's own layout of the table, or an up-to-date file would be reported as different.
+  if (withoutPaths(former).trimEnd() === rest.trimEnd()) return former;
   return own.length === 0 ? rest : `${rest.trimEnd()}\n\n[paths]\n${own.join("")}`;
+}
+
+/** A malformed text is returned unchanged. */
+function withoutPaths(text: string): string {
+  try {
+    return parse(text).body[0].body.filter(({ key }) => getStaticTOMLValue(key)[0] === "paths")
+      .reduceRight((rest, { range: [from, to] }) => rest.slice(0, from) + rest.slice(to), text);
+  } catch {
+    return text;
+  }
 }
 
 function pathsIn(text: string): string[] | undefined {
