@@ -1,7 +1,7 @@
 /** The Debian package, with the real executable, against Debian's policy checker. */
 import assert from "node:assert/strict";
 import { writePackage } from "../../tools/package/debian.ts";
-import { NATIVE } from "../../tools/package/executable.ts";
+import { NATIVE } from "../../tools/compile/build.ts";
 import { textOf } from "../../tools/source_tree.ts";
 import { basculeExecutable } from "../executable.ts";
 import { ran, testWhere } from "../shell.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { writePackage } from "../../tools/package/debian.ts";
-import { NATIVE } from "../../tools/package/executable.ts";
+import { NATIVE } from "../../tools/compile/build.ts";
 import {
   CONFIGURATION_REFERENCE,
   configurationPage,
@@ -79,11 +79,15 @@ testWhere(
     assert.deepEqual(said.match(/(?<=asked: ).*/g), [
       "--system daemon-reload",
       "--quiet is-active bascule.service",
+      "reload bascule-witness@*.service",
       "restart",
     ]);
     await sh(dir, "ln -sf /bin/false bascule");
     assert.match(await underSystemd("postinst.sh configure 1"), /^ {2}systemctl restart bascule$/m);
-    assert.equal(await underSystemd("prerm.sh remove"), "asked: stop bascule.service\n");
+    assert.equal(
+      await underSystemd("prerm.sh remove"),
+      "asked: stop bascule.service bascule-witness@*.service\n",
+    );
   },
 );
 

@@ -1,11 +1,12 @@
 /**
- * `deno task package [--arch amd64|arm64] [--output DIR]`: builds the Debian package.
+ * `deno task package [--arch ARCH]... [--format FORMAT]... [--output DIR]`: builds the Debian package
+ * or other formats. `deno task release` builds and checks all formats for all architectures.
  *
  * @module
  */
 import { resolve } from "node:path";
 import { object } from "@optique/core/constructs";
-import { withDefault } from "@optique/core/modifiers";
+import { multiple, withDefault } from "@optique/core/modifiers";
 import { option } from "@optique/core/primitives";
 import { choice, string } from "@optique/core/valueparser";
 import { runSync } from "@optique/run";
@@ -13,8 +14,8 @@ import { errorMessage } from "../../src/base/errors.ts";
 import { printError, printLine } from "../../src/cli/base/output.ts";
 import { VERSION } from "../../src/cli/inspect/version.ts";
 import { ROOT } from "../source_tree.ts";
-import { writePackage } from "./debian.ts";
-import { executableFor, NATIVE } from "./executable.ts";
+import { buildExecutable, NATIVE } from "../compile/build.ts";
+import { FORMAT_NAMES, FORMATS, writeChecksums, writeServiceFiles } from "./formats.ts";
 import { outputOf } from "./programs.ts";
 
 /**
@@ -27,9 +28,13 @@ async function dateOfSources(): Promise<Date> {
   return changes === "" ? new Date((await git("log", "-1", "--format=%cI")).trim()) : new Date();
 }
 
-const { architecture, output } = runSync(
+const ARCHITECTURES = ["amd64", "arm64"] as const;
+
+const options = runSync(
   object({
-    architecture: withDefault(option("--arch", choice(["amd64", "arm64"])), NATIVE),
+    architectures: multiple(option("--arch", choice(ARCHITECTURES))),
+    formats: multiple(option("--format", choice(FORMAT_NAMES))),
+    isRelease: option("--release"),
     output: withDefault(option("--output", string({ metavar: "DIR" })), `${ROOT}/dist`),
   }),
   {
@@ -40,13 +45,30 @@ const { architecture, output } = runSync(
     showChoices: true,
   },
 );
+
+function selected<T>(given: readonly T[], all: readonly T[], usual: T): readonly T[] {
+  if (given.length > 0) return [...new Set(given)];
+  return options.isRelease ? all : [usual];
+}
+
 try {
-  await Deno.mkdir(output, { recursive: true });
+  const folder = resolve(options.output);
+  await Deno.mkdir(folder, { recursive: true });
   const date = await dateOfSources();
-  // The date in the version makes apt treat the package of a later commit as an upgrade.
+  // The date in the version makes apt and dnf treat the package of a later commit as an upgrade.
   const version = `${VERSION}+${date.toISOString().replace(/\D/g, "").slice(0, 14)}`;
-  const executable = await executableFor(architecture);
-  printLine(await writePackage({ version, date, architecture, executable }, resolve(output)));
+  const formats = selected(options.formats, FORMAT_NAMES, "deb");
+  const paths = formats.includes("executable") ? await writeServiceFiles(folder) : [];
+  for (const architecture of selected(options.architectures, ARCHITECTURES, NATIVE)) {
+    for (const { bundled, write, lint } of formats.map((name) => FORMATS[name])) {
+      const { executable } = await buildExecutable(architecture, { bundled });
+      const path = await write({ version, date, architecture, executable }, folder);
+      if (options.isRelease) await lint?.(path);
+      paths.push(path);
+      printLine(path);
+    }
+  }
+  if (options.isRelease) printLine(await writeChecksums(paths, folder));
 } catch (error) {
   printError(`package: ${errorMessage(error)}`);
   Deno.exitCode = 1;

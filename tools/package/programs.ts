@@ -3,7 +3,7 @@
 /**
  * Runs a program and returns its standard output.
  *
- * @throws with its error output if it fails, or with the Debian package `from` if it is missing
+ * @throws with its output if it fails, or with the Debian package `from` if it is missing
  */
 export async function outputOf(
   [program = "", ...args]: readonly string[],
@@ -19,5 +19,7 @@ export async function outputOf(
   }
   const decoder = new TextDecoder();
   if (result.success) return decoder.decode(result.stdout);
-  throw new Error(`${program} failed: ${decoder.decode(result.stderr).trim()}`);
+  // Linters report on standard output.
+  const output = decoder.decode(result.stdout) + decoder.decode(result.stderr);
+  throw new Error(`${program} failed: ${output.trim()}`);
 }

@@ -8,6 +8,7 @@ runs=no
 if [ -z "$DPKG_ROOT" ] && [ -d /run/systemd/system ]; then
   systemctl --system daemon-reload || true
   if systemctl --quiet is-active bascule.service; then runs=yes; fi
+  deb-systemd-invoke reload 'bascule-witness@*.service' || true
 fi
 
 for file in /usr/local/bin/bascule /etc/systemd/system/bascule.service; do

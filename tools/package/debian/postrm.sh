@@ -8,7 +8,9 @@ if [ "$1" = purge ]; then
   # Keep the link if it belongs to a manually installed unit.
   [ -f "$DPKG_ROOT/etc/systemd/system/bascule.service" ] ||
     rm -f "$DPKG_ROOT/etc/systemd/system/multi-user.target.wants/bascule.service"
-  for folder in /etc/bascule /var/lib/bascule; do
+  [ -f "$DPKG_ROOT/etc/systemd/system/bascule-witness@.service" ] ||
+    rm -f "$DPKG_ROOT"/etc/systemd/system/multi-user.target.wants/bascule-witness@*.service
+  for folder in /etc/bascule /var/lib/bascule /var/lib/bascule-witness; do
     if [ -n "$(ls -A "$DPKG_ROOT$folder" 2>/dev/null)" ]; then
       echo "bascule: $folder was not removed. Delete it manually when no cluster needs it."
     fi

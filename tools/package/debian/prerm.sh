@@ -3,5 +3,5 @@
 # stopped, the package stays installed.
 set -e
 if [ "$1" = remove ] && [ -z "$DPKG_ROOT" ] && [ -d /run/systemd/system ]; then
-  deb-systemd-invoke stop bascule.service
+  deb-systemd-invoke stop bascule.service 'bascule-witness@*.service'
 fi

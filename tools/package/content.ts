@@ -1,0 +1,133 @@
+/** The files and texts that the packages have in common. */
+import { Buffer } from "node:buffer";
+import { dirname } from "node:path";
+import { gzipSync } from "node:zlib";
+import { bash, fish, zsh } from "@optique/core/completion";
+import type { Architecture } from "../compile/build.ts";
+import { filesUnder, ROOT, textOf } from "../source_tree.ts";
+import { CONFIGURATION_REFERENCE, configurationPage } from "./configuration_page.ts";
+import { manualPage } from "./manual_page.ts";
+import { outputOf } from "./programs.ts";
+
+/** The inputs of a package build. Identical inputs produce an identical package. */
+export interface Release {
+  readonly version: string;
+  readonly date: Date;
+  readonly architecture: Architecture;
+  readonly executable: Uint8Array;
+}
+
+/** The contents of files, by relative path. */
+export type Files = Readonly<Record<string, string | Uint8Array>>;
+
+export const MAINTAINER = "the bascule authors <bascule@example.org>";
+export const EXECUTABLE = "usr/bin/bascule";
+export const DOC = "usr/share/doc/bascule";
+export const UNITS = ["bascule.service", "bascule-witness@.service"] as const;
+export const DESCRIPTION = `\
+bascule keeps services available when a server fails. It provides automatic
+failover of services, virtual IP addresses and file systems, synchronously
+replicated block devices, and protection against split brain through a
+witness or fencing (STONITH).
+
+It does the work of Heartbeat or Pacemaker, DRBD and keepalived in one
+program, with one configuration file.`;
+
+/** The files of every package. None may be in /etc/bascule, because a purge would delete it. */
+export function commonFiles(
+  { version, date, executable }: Release,
+  folders: { readonly units: string; readonly zsh: string },
+): Files {
+  // Keep the repository's layout, so that relative links between the pages work.
+  const samples = filesUnder("config").filter((path) => !/\.(service|openrc)$/.test(path));
+  const pages = ["README.md", ...samples, ...filesUnder("docs")];
+  return {
+    [EXECUTABLE]: executable,
+    ...Object.fromEntries(UNITS.map((unit) => [`${folders.units}/${unit}`, packagedUnit(unit)])),
+    "usr/share/bash-completion/completions/bascule": bash.generateScript("bascule", [
+      "completions",
+      "bash",
+    ]),
+    [`${folders.zsh}/_bascule`]: zsh.generateScript("bascule", [
+      "completions",
+      "zsh",
+    ]),
+    "usr/share/fish/vendor_completions.d/bascule.fish": fish.generateScript("bascule", [
+      "completions",
+      "fish",
+    ]),
+    "usr/share/man/man5/bascule.toml.5.gz": packed(
+      configurationPage(textOf(CONFIGURATION_REFERENCE), version, date),
+    ),
+    "usr/share/man/man8/bascule.8.gz": packed(manualPage(version, date)),
+    ...Object.fromEntries(
+      pages.map((page) => [`${DOC}/${page}`, Deno.readFileSync(`${ROOT}/${page}`)]),
+    ),
+  };
+}
+
+/** The leading comment is removed, because it describes manual installation. */
+function packagedUnit(unit: string): string {
+  return textOf(`config/${unit}`)
+    .replace(/^(#.*\n)*\[Unit\]\n/, "[Unit]\nDocumentation=man:bascule(8) man:bascule.toml(5)\n")
+    .replaceAll("/usr/local/bin/bascule", `/${EXECUTABLE}`);
+}
+
+/** The licences of bascule and of the software in its executable, as Debian refers to them. */
+export function copyright(): string {
+  return `${textOf("LICENSE")}\n${textOf("tools/package/debian/bundled.txt")}`;
+}
+
+/** The same for other systems, with the text of each licence that only Debian has in a file. */
+export function completeCopyright(): string {
+  const path = "/usr/share/common-licenses/Apache-2.0";
+  return copyright().replace(path, "the Apache License below") + Deno.readTextFileSync(path);
+}
+
+export function packed(text: string): Uint8Array {
+  return gzipSync(text, { level: 9 });
+}
+
+/** The time of a release as SOURCE_DATE_EPOCH specifies it. */
+export function epochOf({ date }: Release): string {
+  return String(Math.floor(date.getTime() / 1000));
+}
+
+/** The input of a packaging tool. */
+interface Tree {
+  readonly files: Files;
+  /** The paths of the files that are executable. */
+  readonly programs: readonly string[];
+  readonly emptyFolders: readonly string[];
+}
+
+/**
+ * Writes a tree into a temporary folder, from which `build` creates the file `draft`. That file then
+ * replaces `output` atomically.
+ */
+export async function buildFrom(
+  { files, programs, emptyFolders }: Tree,
+  output: string,
+  build: (folder: string, draft: string) => Promise<unknown>,
+): Promise<string> {
+  const draft = `${output}.${Deno.pid}.tmp`;
+  const folder = await Deno.makeTempDir({ prefix: "bascule-package-" });
+  try {
+    for (const [path, data] of Object.entries(files)) {
+      await Deno.mkdir(dirname(`${folder}/${path}`), { recursive: true });
+      const mode = programs.includes(path) ? 0o700 : 0o600;
+      await Deno.writeFile(`${folder}/${path}`, Buffer.from(data), { mode });
+    }
+    for (const path of emptyFolders) await Deno.mkdir(`${folder}/${path}`, { recursive: true });
+    // Make the modes independent of the umask.
+    await outputOf(["chmod", "-R", "u=rwX,go=rX", folder], "coreutils");
+    await build(folder, draft);
+    await Deno.rename(draft, output);
+    return output;
+  } finally {
+    await Deno.remove(draft).catch(() => {});
+    // Podman makes the root of a layer read-only.
+    await outputOf(["chmod", "-R", "u+w", folder], "coreutils");
+    await Deno.remove(folder, { recursive: true });
+  }
+}

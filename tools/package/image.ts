@@ -1,0 +1,61 @@
+/** Builds the container image with Podman, from tools/package/image/Containerfile. */
+import { compilerFor } from "../compile/architectures.ts";
+import { ROOT, textOf } from "../source_tree.ts";
+import { buildFrom, completeCopyright, epochOf, EXECUTABLE, type Release } from "./content.ts";
+import { outputOf } from "./programs.ts";
+
+const INIT = "root/usr/libexec/bascule-init";
+const FLAGS = ["-O2", "-s", "-static", "-nostdlib", "-ffreestanding", "-fno-stack-protector"];
+const WRITABLE = ["writable/var/lib/bascule", "writable/run/bascule"];
+/** A store in the build's folder, which needs no mounts and leaves the machine's images alone. */
+const podmanIn = (cwd: string) => (...args: string[]) =>
+  outputOf(
+    [
+      ...["podman", `--root=${cwd}/store`, `--runroot=${cwd}/run`, `--tmpdir=${cwd}/tmp`],
+      ...["--storage-driver=vfs", "--events-backend=none", ...args],
+    ],
+    "podman",
+    { cwd },
+  );
+
+/**
+ * Writes an archive for `podman load` and `docker load` into a folder, and returns its path. It has
+ * Docker's media types, because Podman drops the health check of an image with those of OCI.
+ */
+export async function writeImage(
+  release: Release,
+  folder: string,
+  compressor: "gzip" | "none" = "gzip",
+): Promise<string> {
+  const { version, architecture, executable } = release;
+  const files = {
+    "Containerfile": textOf("tools/package/image/Containerfile"),
+    [`root/${EXECUTABLE}`]: executable,
+    "root/etc/passwd": "root:x:0:0::/:/sbin/nologin\nbascule:x:65532:65532::/:/sbin/nologin\n",
+    "root/etc/group": "root:x:0:\nbascule:x:65532:\n",
+    "root/usr/share/licenses/bascule/LICENSE": completeCopyright(),
+  };
+  const emptyFolders = ["root/etc/bascule", "root/usr/libexec", ...WRITABLE];
+  const tree = { files, programs: [`root/${EXECUTABLE}`], emptyFolders };
+  const archive = compressor === "gzip" ? "image.tar.gz" : "image.tar";
+  const output = `${folder}/bascule_${version}_${architecture}.${archive}`;
+  // A tag cannot contain a plus sign.
+  const tags = ["latest", version.replace("+", "-")].map((tag) => `localhost/bascule:${tag}`);
+  return await buildFrom(tree, output, async (cwd, draft) => {
+    const podman = podmanIn(cwd);
+    const source = `${ROOT}/tools/package/image/init.c`;
+    await outputOf([await compilerFor(architecture), ...FLAGS, "-o", INIT, source], "gcc", { cwd });
+    await Deno.chmod(`${cwd}/${INIT}`, 0o755);
+    for (const path of WRITABLE) await Deno.chmod(`${cwd}/${path}`, 0o770);
+    await podman(
+      ...["build", "--format=docker", "--pull=never", "--network=none", "--layers=false"],
+      ...[`--platform=linux/${architecture}`, `--timestamp=${epochOf(release)}`],
+      `--label=org.opencontainers.image.version=${version}`,
+      ...tags.map((tag) => `--tag=${tag}`),
+      ".",
+    );
+    await podman("save", "--format=docker-archive", "--output=image.tar", ...tags);
+    if (compressor === "gzip") await outputOf(["gzip", "--no-name", "image.tar"], "gzip", { cwd });
+    await Deno.copyFile(`${cwd}/${archive}`, draft);
+  });
+}

@@ -1,0 +1,80 @@
+# tools/package/rpm.ts prepares the files, and replaces the words between at signs.
+
+# strip(1) would remove the runtime and the program, which follow the launcher in the executable.
+%global __os_install_post %{nil}
+%global debug_package %{nil}
+%global _build_id_links none
+%global _binary_payload w2.xzdio
+%global _binary_filedigest_algorithm 8
+# Identical inputs produce an identical package.
+%global _buildhost reproducible
+%global use_source_date_epoch_as_buildtime 1
+%global clamp_mtime_to_source_date_epoch 1
+
+Name: bascule
+Version: @VERSION@
+Release: 1
+Summary: High availability for two or three Linux machines
+License: MIT AND ISC AND Apache-2.0 AND BSD-3-Clause
+Group: System Environment/Daemons
+Packager: @MAINTAINER@
+# rpmbuild sees only the launcher, which needs no library.
+AutoReqProv: no
+Requires: libc.so.6(GLIBC_2.27)(64bit)
+Requires: libgcc_s.so.1()(64bit)
+Requires: /usr/bin/kill
+Recommends: kmod, openssh-clients, openssl-libs
+
+%description
+@DESCRIPTION@
+
+%install
+mkdir -p %{buildroot}
+cp -a %{_topdir}/usr %{_topdir}/etc %{buildroot}
+
+%post
+if [ "$1" = 1 ] && [ ! -e /etc/bascule/bascule.toml ]; then
+  echo 'bascule: to set up a cluster, run "bascule init" on one of its servers.'
+fi
+for file in /usr/local/bin/bascule /etc/systemd/system/bascule.service; do
+  if [ -f "$file" ]; then
+    echo "bascule: $file takes precedence over the packaged file. Remove it, then run:"
+    echo "  systemctl reenable bascule"
+  fi
+done
+# An upgrade never moves a group, so running agents are restarted in place.
+if [ -d /run/systemd/system ]; then
+  systemctl daemon-reload || :
+  systemctl reload --state=active 'bascule-witness@*.service' || :
+  if systemctl --quiet is-active bascule.service && ! /usr/bin/bascule restart; then
+    echo "bascule: the agent is still running the previous version. To finish the upgrade, run"
+    echo '"systemctl restart bascule" on one node at a time, while all disks are UpToDate.'
+  fi
+fi
+
+%preun
+# If the agent cannot be stopped, the package stays installed.
+if [ "$1" = 0 ] && [ -d /run/systemd/system ]; then
+  systemctl stop bascule.service 'bascule-witness@*.service' || exit
+  systemctl --quiet disable bascule.service bascule-witness@.service || :
+fi
+
+%postun
+if [ -d /run/systemd/system ]; then
+  systemctl daemon-reload || :
+fi
+
+%files
+%dir /etc/bascule
+/usr/bin/bascule
+/usr/lib/systemd/system/*
+/usr/share/bash-completion
+/usr/share/fish
+/usr/share/zsh
+/usr/share/man/man*/*
+%doc /usr/share/doc/bascule
+%license /usr/share/licenses/bascule
+
+%changelog
+* @DATE@ @MAINTAINER@ - @VERSION@-1
+- See the Git history for the changes.
