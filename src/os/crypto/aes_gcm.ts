@@ -3,6 +3,7 @@
  * about twenty times as fast as Deno's implementation. If the library is missing, callers fall back
  * to Deno's implementation.
  */
+import { openHostLibrary } from "../host_library.ts";
 
 /** AES-256-GCM with a 32-byte key and a 12-byte nonce. */
 export interface SystemGcm {
@@ -62,14 +63,14 @@ let found: SystemGcm | null | undefined;
 
 /** Returns the implementation from the system's OpenSSL, or null if the library is missing. */
 export function systemGcm(): SystemGcm | null {
-  found ??= load();
+  if (found === undefined) found = load();
   return found;
 }
 
 function load(): SystemGcm | null {
   for (const name of LIBRARIES) {
     try {
-      return gcmOf(Deno.dlopen(name, SYMBOLS).symbols);
+      return gcmOf(openHostLibrary(name, SYMBOLS).symbols);
     } catch {
       // Try the next library.
     }

@@ -6,6 +6,8 @@
  *
  * @module
  */
+import { usesBundledLibc } from "../bundled_libc.ts";
+import { openHostLibrary } from "../host_library.ts";
 
 /** All distributions use this name. The number is the ABI version. */
 const LIBRARY = "libssl.so.3";
@@ -52,11 +54,17 @@ let loaded: OpenSsl | undefined;
 /** Loads the library. If it is missing, throws an error that names the package to install. */
 export function openSsl(): OpenSsl {
   try {
-    return loaded ??= Deno.dlopen(LIBRARY, SYMBOLS).symbols;
+    if (loaded !== undefined) return loaded;
+    // The bundled loader does not search /usr/lib64 for the dependencies of a library.
+    if (usesBundledLibc()) openHostLibrary("libcrypto.so.3", {});
+    return loaded = openHostLibrary(LIBRARY, SYMBOLS).symbols;
   } catch (error) {
+    const musl = usesBundledLibc()
+      ? ". A build for musl cannot be used. On such a system, export the volume without TLS"
+      : "";
     throw new Error(
       `TLS requires OpenSSL 3, but ${LIBRARY} was not found. Install the ` +
-        "package libssl3 (Fedora: openssl-libs)",
+        `package libssl3 (Fedora: openssl-libs)${musl}`,
       { cause: error },
     );
   }
