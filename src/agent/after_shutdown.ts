@@ -1,10 +1,12 @@
-/** Tells systemd what has to follow a planned shutdown, after the agent has stopped its groups. */
+/** Tells init what has to follow a planned shutdown, after the agent has stopped its groups. */
 import type { ReadonlyState } from "../cluster/queries.ts";
 import type { UpsMemory } from "../protocol/power_supply.ts";
 import type { PowerConfig } from "../config/power_types.ts";
 import type { BatteryEnding, ShutdownAction } from "../protocol/shutdown_plan.ts";
 import { cgroupNameOf } from "../os/process/cgroup.ts";
-import { showUnit, systemctl } from "../resource/systemd/systemctl.ts";
+import { isBusyBox, systemPath } from "../resource/process/busybox.ts";
+import { runCommand } from "../resource/process/child.ts";
+import { hasSystemd, showUnit, systemctl } from "../resource/systemd/systemctl.ts";
 import { AgentError } from "./agent_error.ts";
 import { runningTimeout } from "../os/process/running_time.ts";
 
@@ -31,10 +33,13 @@ export function endingOf({ shutdown, config, power }: ReadonlyState): Ending {
  * Powers the machine off, reboots it, or stops the agent's unit, which would otherwise restart the
  * agent.
  *
- * @throws {AgentError} if systemd does not accept the request
+ * @throws {AgentError} if init does not accept the request
  */
 export async function afterShutdown(action: ShutdownAction, node: string): Promise<void> {
   const signal = runningTimeout(TIMEOUT_MS);
+  if (action !== "stop" && !hasSystemd() && await isBusyBox(action)) {
+    return await tellBusyBoxInit(action, node, signal);
+  }
   const unit = action === "stop" ? await ownUnit(signal) : null;
   if (action === "stop" && unit === null) return;
   const args = unit === null ? [action] : ["stop", "--", unit];
@@ -44,6 +49,17 @@ export async function afterShutdown(action: ShutdownAction, node: string): Promi
   throw new AgentError(
     `the agent on ${node} has stopped, but the request to systemd failed: ${text}. Run ` +
       `"systemctl ${args.join(" ")}" on ${node}`,
+  );
+}
+
+async function tellBusyBoxInit(program: string, node: string, signal: AbortSignal): Promise<void> {
+  const options = { command: [program], environment: { PATH: systemPath() }, onLine: () => {} };
+  const { code, text } = await runCommand(options, signal)
+    .catch(({ message }) => ({ code: null, text: message }));
+  if (code === 0) return;
+  throw new AgentError(
+    `the agent on ${node} has stopped, but the request to init failed: ${text}. Run ` +
+      `"${program}" on ${node}`,
   );
 }
 

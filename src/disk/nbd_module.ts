@@ -65,7 +65,8 @@ export async function whyNoNbdModuleAsync(): Promise<string | null> {
 function dryRun(): Deno.Command {
   // An ordinary user's PATH does not include modprobe on Debian.
   const modprobe = findProgram("modprobe", `${Deno.env.get("PATH") ?? ""}:/usr/sbin:/sbin`);
-  return new Deno.Command(modprobe, { args: ["--dry-run", "--verbose", "nbd"], stderr: "null" });
+  // Both kmod and BusyBox have -D, which shows the commands that would load the module.
+  return new Deno.Command(modprobe, { args: ["-D", "nbd"], stderr: "null" });
 }
 
 function resultOf({ success, stdout }: Deno.CommandOutput): string | null {

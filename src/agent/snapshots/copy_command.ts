@@ -2,6 +2,8 @@
 import { withoutVolume } from "../../base/phrases.ts";
 import type { Config } from "../../config/types.ts";
 import { afterRunning } from "../../os/process/running_time.ts";
+import { systemPath } from "../../resource/process/busybox.ts";
+import { locateProgram } from "../../resource/process/program.ts";
 import { runCommand } from "../../resource/process/child.ts";
 import type { CopyKind } from "../../snapshot/names.ts";
 import { formatDuration } from "../../base/format.ts";
@@ -35,6 +37,7 @@ export async function runCopy(order: CopyOrder, signal: AbortSignal): Promise<Co
   const { config, config: { file, paths }, node, volume, kind, patience } = order;
   const { words = ["run", volume, "--if-due"] } = order;
   const places = ["--config", file, "--state-dir", paths.state, "--runtime-dir", paths.runtime];
+  const nice = await locateProgram("nice", systemPath()).then((path) => [path], () => []);
   const [hung, over] = [Promise.withResolvers<CopyResult>(), new AbortController()];
   const watch = (limit: number) =>
     afterRunning(limit, () => {
@@ -43,7 +46,7 @@ export async function runCopy(order: CopyOrder, signal: AbortSignal): Promise<Co
   let stopWatching = watch(patience);
   let [results, error] = [[] as string[], ""];
   const ended = runCommand({
-    command: ["nice", ...selfCommand(), kind, ...words, "--node", node, ...places],
+    command: [...nice, ...selfCommand(), kind, ...words, "--node", node, ...places],
     title: `the ${kind} command`,
     environment: { [BY_AGENT]: "1" },
     input: JSON.stringify(config, (_, value) => value === Infinity ? Number.MAX_VALUE : value),

@@ -13,6 +13,7 @@ import {
   type TrialImage,
   withTimeLimit,
 } from "../../backup/attach/trial.ts";
+import { whyNoEnclosure } from "../../backup/attach/enclosure_needs.ts";
 import { newestSet, ownBackups } from "../../backup/attach/trial_choice.ts";
 import { BackupView } from "../../backup/attach/view.ts";
 import type { Listed } from "../../backup/folder.ts";
@@ -116,7 +117,7 @@ async function localHistory(options: Options): Promise<History | null> {
 async function testInTime(options: Options, history: History | null): Promise<Listed> {
   const settings = options.from === undefined ? settingsOf(options).test : undefined;
   const command = options.command === undefined ? settings?.command : ["sh", "-c", options.command];
-  const obstacle = obstacleTo("file");
+  const obstacle = obstacleTo("file") ?? await whyNoEnclosure();
   if (obstacle !== null) throw new Untestable(`a restore test is not possible: ${obstacle}`);
   const timeout = settings?.timeout ?? TEST_TIMEOUT;
   const late = new CommandError(

@@ -18,6 +18,7 @@ import type { Config } from "../../config/types.ts";
 import { whyNoNbdModule } from "../../disk/nbd_module.ts";
 import { count } from "../../base/format.ts";
 import { hostFindings } from "./check_host.ts";
+import { restrictionsOf } from "./system_programs.ts";
 import { defineCommand } from "../base/command.ts";
 import { EXIT } from "../base/exit.ts";
 import { findLocalNode, type GlobalOptions, localNode } from "../base/options.ts";
@@ -75,6 +76,8 @@ export async function runCheck(
   if (!hasKeys && !options.host) return EXIT.usage;
   const lacks = await hostFindings(config, findLocalNode(config, options));
   for (const text of lacks) printError(options.host ? text : `warning: ${text}`);
+  const notes = options.host ? restrictionsOf(config, localNode(config, options).name) : [];
+  for (const text of notes) printError(`note: ${text}`);
   if (!hasKeys) return EXIT.usage;
   if (options.host && lacks.length > 0) {
     printError(`${options.config}: valid, but this machine has ${count(lacks.length, "problem")}`);

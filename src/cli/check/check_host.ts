@@ -19,6 +19,7 @@ import { volumesServedOn } from "../../config/constraints/shared.ts";
 import { request } from "../../api/client.ts";
 import { isPortTaken } from "../../status/health/causes.ts";
 import type { StatusDocument } from "../../status/types.ts";
+import { systemProgramFindings } from "./system_programs.ts";
 import { secretFindings } from "./backup_secrets.ts";
 import { providersOf } from "../../resource/preflight.ts";
 
@@ -53,6 +54,7 @@ export async function hostFindings(
     ...(await Promise.all(own.map((volume) => exposureOf(volume, node.name)))).flat(),
     ...own.flatMap((volume) => secretFindings(volume, node.name)),
     ...kernelDevices(config, node.name),
+    ...await systemProgramFindings(config, node.name),
     ...serialLines(node),
     ...watchdogDevice(config, node.name),
     ...await channels(config, node.name),

@@ -3,7 +3,7 @@ import { basename } from "node:path";
 import { sysfsDirectory } from "../../disk/block_device.ts";
 import { holdersOf, inUseText, withPartitions } from "../../disk/holders.ts";
 import type { VolumeConfig } from "../../config/types.ts";
-import { type Identifiers, parseFstab, refersTo } from "./fstab.ts";
+import { type Identifiers, identifiersIn, parseFstab, refersTo } from "./fstab.ts";
 
 const FSTAB = "/etc/fstab";
 /** The timeout of blkid and lvm, in milliseconds. */
@@ -42,10 +42,10 @@ async function devicesOf(disk: string): Promise<Exposed[]> {
   if (!info.isBlockDevice) return [{ path: disk, identifiers: {} }];
   const partitions = withPartitions(sysfsDirectory(info.rdev ?? 0)).slice(1);
   const paths = [disk, ...partitions.map((directory) => `/dev/${basename(directory)}`)];
-  return await Promise.all(paths.map(async (path) => {
-    const lines = (await outputOf("blkid", "-p", "-o", "udev", path) ?? "").split("\n");
-    return { path, identifiers: Object.fromEntries(lines.map((line) => line.split(/=(.*)/, 2))) };
-  }));
+  return await Promise.all(paths.map(async (path) => ({
+    path,
+    identifiers: identifiersIn(await outputOf("blkid", "-p", "-o", "udev", path) ?? ""),
+  })));
 }
 
 function fstabFindings({ path, identifiers }: Exposed): string[] {

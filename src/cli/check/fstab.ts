@@ -1,4 +1,5 @@
 /** Reads fstab(5), and finds the entries that refer to a disk. */
+import { busyBoxTags } from "../../resource/mount/file_systems.ts";
 
 /** One line of the file. */
 export interface FstabEntry {
@@ -20,6 +21,17 @@ const TAGS: Readonly<Record<string, readonly [string, string]>> = {
   PARTLABEL: ["ID_PART_ENTRY_NAME", "by-partlabel"],
   ID: ["", "by-id"],
 };
+
+/** Parses the output of `blkid -o udev`. BusyBox ignores the option, and prints its own format. */
+export function identifiersIn(output: string): Identifiers {
+  return Object.fromEntries(
+    output.startsWith("/")
+      ? Object.entries(busyBoxTags(output)).flatMap((
+        [tag, value],
+      ) => [[`ID_FS_${tag}`, value], [`ID_FS_${tag}_ENC`, value]])
+      : output.split("\n").map((line) => line.split(/=(.*)/, 2)),
+  );
+}
 
 /** The entries in the text of an fstab. */
 export function parseFstab(text: string): FstabEntry[] {

@@ -12,6 +12,7 @@ import { redactIfChange } from "../../config/changes/change_text.ts";
 import { loadConfig } from "../../config/load.ts";
 import { discreetUrl } from "../../config/sections/notify.ts";
 import type { Config } from "../../config/types.ts";
+import { isBusyBox } from "../../resource/process/busybox.ts";
 import { runCommand } from "../../resource/process/child.ts";
 import { ScriptArguments } from "../../status/script_arguments.ts";
 import { defineCommand } from "../base/command.ts";
@@ -72,7 +73,11 @@ export async function runReport(options: GlobalOptions): Promise<number> {
   }
   heading(`${options.config}, as parsed`);
   printLine(configuration(secrets.hide(config)));
-  for (const command of SYSTEM_COMMANDS) await printOutput(command.join(" "), command, secrets);
+  for (const [program = "", ...args] of SYSTEM_COMMANDS) {
+    // BusyBox has none of the long options, which only shorten or extend the output.
+    const known = await isBusyBox(program) ? args.filter((word) => !/^-.{2}/.test(word)) : args;
+    await printOutput([program, ...known].join(" "), [program, ...known], secrets);
+  }
   return EXIT.done;
 }
 

@@ -63,12 +63,13 @@ export class Machines {
     }
   }
 
-  /** Asks systemd for a reboot. The connection may break before the answer arrives. */
+  /** Asks init for a reboot. The connection may break before the answer arrives. */
   async reboot(node: string): Promise<void> {
-    const { code, stderr } = await (await this.#start(node, ["systemctl", "reboot"])).output();
+    const script = "if command -v systemctl >/dev/null; then systemctl reboot; else reboot; fi";
+    const { code, stderr } = await (await this.#start(node, ["sh", "-c", script])).output();
     if (code === 0 || code === SSH_FAILED) return;
     const reason = lastErrorLine(new TextDecoder().decode(stderr));
-    throw new CommandError(`"systemctl reboot" failed on ${node}: ${reason}`);
+    throw new CommandError(`the request to reboot failed on ${node}: ${reason}`);
   }
 
   async #start(node: string, command: readonly string[]): Promise<Deno.ChildProcess> {

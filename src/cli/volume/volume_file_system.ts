@@ -21,6 +21,7 @@ import {
   FILE_SYSTEMS,
   maxSuccessCodeOf,
   probeCommand,
+  probedType,
   toolsOf,
 } from "../../resource/mount/file_systems.ts";
 import { mountTable } from "../../resource/mount/mount_table.ts";
@@ -237,7 +238,7 @@ function sizeOf(device: string): number {
 /** Returns the file system type that blkid(8) detects, or "" if it detects none. */
 async function typeOn(device: string): Promise<string> {
   const { stdout } = await spawn(probeCommand(device), "util-linux", "piped").output();
-  return new TextDecoder().decode(stdout).trim();
+  return probedType(new TextDecoder().decode(stdout).trim());
 }
 
 async function runTool(

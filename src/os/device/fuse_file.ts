@@ -67,7 +67,7 @@ export class FuseFile implements AsyncDisposable {
   async mount(path: string, pid?: number): Promise<void> {
     const [program, ...args] = [
       ...(pid === undefined ? [] : ["nsenter", "--mount", `--target=${pid}`]),
-      ...["mount", "-i", "-n", "-c", "-t", "fuse", "-o", OPTIONS, "bascule", path],
+      ...["mount", "-i", "-n", "-t", "fuse", "-o", OPTIONS, "bascule", path],
     ];
     // The runtime accepts a descriptor, although its types do not.
     const stdin = this.#fd as unknown as "inherit";

@@ -7,6 +7,7 @@ import { pause } from "../../os/process/timers.ts";
 import { childEnvironment } from "../kind.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
 import { runCommand } from "../process/child.ts";
+import { bindCommands } from "./commands.ts";
 import { type FileUser, nameUsers } from "./file_users.ts";
 import { checkBindPath, whyNotBindable, whyOccupied } from "./mount_needs.ts";
 import { isWithin, type Mount, mountTable, withSubmounts } from "./mount_table.ts";
@@ -63,8 +64,13 @@ export class BindMountKind implements ResourceKind {
       if (why !== null) throw new Error(why);
       // Mounts below a shared bind mount would be mirrored below its source, and so would their
       // removal. That would unmount other file systems of the group while they are in use.
-      const failure = await this.#run(["mount", "-o", `${options},rprivate`, source, path], signal);
-      if (failure !== null) throw new Error(failure);
+      for (const command of await bindCommands(source, path, options)) {
+        const failure = await this.#run(command, signal);
+        if (failure === null) continue;
+        // The next start must not accept a mount whose options were not applied.
+        await this.#unmount(signal, 0);
+        throw new Error(failure);
+      }
     }
     this.#bound = topOn(path, await mountTable()) ?? null;
   }
@@ -141,7 +147,7 @@ export class BindMountKind implements ResourceKind {
     for (let mounts = await this.#mounts(); mounts.length > 0; mounts = await this.#mounts()) {
       // An administrator may have made this mount, and then it is probably shared.
       if (mounts.length > 1) await this.#run(["mount", "--make-rprivate", mounts[0]!.path], signal);
-      const umount = ["umount", "--no-canonicalize", ...(lazy ? ["--lazy"] : [])];
+      const umount = ["umount", "-c", ...(lazy ? ["-l"] : [])];
       const why = await this.#run([...umount, mounts.at(-1)!.path], signal);
       if (why === null) continue;
       if (runningMs() >= end) return why;

@@ -97,6 +97,18 @@ export function probeCommand(device: string): string[] {
   return ["blkid", "-p", "-s", "TYPE", "-o", "value", device];
 }
 
+/** The type in the output of {@linkcode probeCommand}. BusyBox ignores the options of blkid. */
+export function probedType(output: string): string {
+  return output.includes('="') ? busyBoxTags(output).TYPE ?? "an unknown file system" : output;
+}
+
+/** Parses a line of BusyBox's blkid, such as `/dev/sda1: LABEL="a" UUID="b" TYPE="ext4"`. */
+export function busyBoxTags(line: string): Record<string, string> {
+  return Object.fromEntries(
+    line.matchAll(/ (LABEL|UUID|TYPE)="([^"]*)"/g).map((tag) => tag.slice(1)),
+  );
+}
+
 /** Converts a progress line of `e2fsck -C` to readable text. Returns null for any other line. */
 export function checkProgress(line: string): string | null {
   const [, pass, done, all] = /^([1-5]) (\d+) (\d+) \S/.exec(line) ?? [];

@@ -6,6 +6,7 @@
 import { errorMessage } from "../../base/errors.ts";
 import { identityOf, parentOf, type ProcessIdentity } from "../../os/process/process.ts";
 import { socketDevices } from "../../os/net/unix_diag.ts";
+import { fallbackFor } from "../process/busybox.ts";
 import { isWithin, majorAndMinor } from "./mount_table.ts";
 import { runUntilBlocked } from "./until_blocked.ts";
 
@@ -27,6 +28,13 @@ const PRINT_DEVICE = ["-exec", ...STAT, "{}", "+"];
  * and the number of links read per process.
  */
 const RECHECK = { processes: 16, links: 1000 } as const;
+
+/** A search among the links in /proc. */
+interface Query {
+  /** Each is "=" and the target of a link, or "^" and the beginning of a target. */
+  readonly patterns: readonly string[];
+  readonly prints: "targets" | "devices" | "both";
+}
 
 /** A file, or a directory and all its contents. */
 export interface Place {
@@ -57,11 +65,10 @@ export async function usersOf(
   const links = new Map<string, number>();
   const paths = [...new Set(places.map(({ path }) => path))];
   const sockets = await socketsIn(places, others);
-  const tests = [...paths.flatMap(linksTo), ...[...sockets.keys()].flatMap(linkNamed)];
-  const what = [
-    ...["(", ...tests.slice(1), ")", "-printf", "%p %l\\n"],
-    ...(others.size === 0 ? [] : PRINT_DEVICE),
-  ];
+  const what: Query = {
+    patterns: [...paths.flatMap(linksTo), ...sockets.keys().map((socket) => `=${socket}`)],
+    prints: others.size === 0 ? "targets" : "both",
+  };
   const isComplete = await search(paths.join(", "), what, complain, (line) => {
     const covered = linkTo(others, line);
     if (covered !== null) return void links.delete(covered);
@@ -124,26 +131,34 @@ export async function holdersOf(
 ): Promise<FileUser[]> {
   const { rdev } = await Deno.stat(device).catch(() => ({ rdev: null }));
   const pids: number[] = [];
-  await search(device, ["-lname", "/*", ...PRINT_DEVICE], complain, (line) => {
+  await search(device, { patterns: ["^/"], prints: "devices" }, complain, (line) => {
     const [, on, pid] = /^(\d+) \/proc\/(\d+)\//.exec(line) ?? [];
     if (Number(on) === rdev || Number(on) === shown) pids.push(Number(pid));
   });
   return othersAmong(pids);
 }
 
-/**
- * Runs find(1) with the expression `what` on the links of all processes. Returns whether it
- * finished.
- */
+async function commandFor({ patterns, prints }: Query): Promise<string[]> {
+  const launcher = await fallbackFor("find");
+  if (launcher !== null) return [launcher, "--links", prints, ...patterns];
+  const globs = patterns.map((each) => quote(each.slice(1)) + (each.startsWith("^") ? "*" : ""));
+  return [
+    ...["find", "/proc", "-maxdepth", "3", "(", ...OTHERS, ")", "-prune", "-o"],
+    ...["(", ...globs.flatMap((glob) => ["-o", "-lname", glob]).slice(1), ")"],
+    ...prints === "devices" ? [] : ["-printf", "%p %l\\n"],
+    ...prints === "targets" ? [] : PRINT_DEVICE,
+  ];
+}
+
+/** Searches the links of all processes. Returns whether the search finished. */
 async function search(
   where: string,
-  what: readonly string[],
+  what: Query,
   complain: (text: string) => void,
   onLine: (line: string) => void,
 ): Promise<boolean> {
-  const command = ["find", "/proc", "-maxdepth", "3", "(", ...OTHERS, ")", "-prune", "-o", ...what];
   try {
-    await runUntilBlocked(command, onLine);
+    await runUntilBlocked(await commandFor(what), onLine);
     return true;
   } catch (error) {
     complain(
@@ -164,22 +179,11 @@ function othersAmong(found: Iterable<number>): FileUser[] {
   });
 }
 
-/** Returns the find(1) arguments that match symbolic links to this path or to anything below it. */
+/** Returns the patterns that match symbolic links to this path or to anything below it. */
 function linksTo(path: string): string[] {
   // Every path is below a container's "/", so its processes are matched by their root directory
   // alone. For other paths, deleted files must match too.
-  if (path === "/") return linkNamed(path);
-  return [
-    ...linkNamed(path),
-    ...linkNamed(`${path} (deleted)`),
-    "-o",
-    "-lname",
-    `${quote(path)}/*`,
-  ];
-}
-
-function linkNamed(name: string): string[] {
-  return ["-o", "-lname", quote(name)];
+  return path === "/" ? ["=/"] : [`=${path}`, `=${path} (deleted)`, `^${path}/`];
 }
 
 /** Escapes the special characters of a shell pattern. */

@@ -5,23 +5,28 @@
  */
 import { spawnOrdinary } from "../../os/process/scheduling.ts";
 import { pause } from "../../os/process/timers.ts";
+import { systemPath } from "../process/busybox.ts";
 import { runCommand } from "../process/child.ts";
 
 /** Milliseconds for writing the cached data back and freezing. */
 const TIMEOUT_MS = 30_000;
 
-/** The working directory keeps the file system from being unmounted while it is frozen. */
+/**
+ * The working directory keeps the file system from being unmounted while it is frozen. BusyBox may
+ * have no mountpoint(1), and its timeout(1) leaves a process in its directory for up to a second.
+ */
 const HOLDER = `
-cd "$1" && mountpoint -q . || { echo "$1 is not mounted" >&2; exit 1; }
+mount_of() { grep mnt_id /proc/self/fdinfo/0 <"$1"; }
+cd "$1" && [ "$(mount_of .)" != "$(mount_of ..)" ] || { echo "$1 is not mounted" >&2; exit 1; }
 sync -f . || exit 1
 trap '' HUP INT PIPE TERM
 printf %s "$1" >"$2" || exit 1
-fsfreeze -f . || { rm -f "$2"; exit 1; }
+fsfreeze --freeze . || { rm -f "$2"; exit 1; }
 trap : TERM
 echo frozen
-timeout 10 cat; held=$?
+(cd / && exec timeout 10 cat); held=$?
 trap '' TERM
-fsfreeze -u . && rm -f "$2" && exit $held`;
+fsfreeze --unfreeze . && rm -f "$2" && exit $held`;
 
 /** The mount points that a child is using. */
 const held = new Set<string>();
@@ -38,7 +43,7 @@ export async function whileFrozen(
   if (held.has(path)) throw new Error(`an earlier attempt to freeze ${path} has not finished`);
   const child = spawnOrdinary("/bin/sh", {
     args: ["-c", HOLDER, "bascule-freeze", path, marker],
-    env: { PATH: searchPath() },
+    env: { PATH: systemPath() },
     stdin: "piped",
     stdout: "piped",
     stderr: "piped",
@@ -108,12 +113,8 @@ export async function whenThawed(path: string, signal: AbortSignal): Promise<voi
 export async function thawLeftover(marker: string): Promise<void> {
   const path = await Deno.readTextFile(marker).catch(() => null);
   if (path === null) return;
-  const thaw = { command: ["fsfreeze", "-u", path], environment: { PATH: searchPath() } };
+  const thaw = { command: ["fsfreeze", "--unfreeze", path], environment: { PATH: systemPath() } };
   // The command fails if the file system is not frozen.
   await runCommand({ ...thaw, onLine: () => {} }, new AbortController().signal).catch(() => {});
   await Deno.remove(marker).catch(() => {});
-}
-
-function searchPath(): string {
-  return `${Deno.env.get("PATH") ?? "/usr/bin:/bin"}:/usr/sbin:/sbin`;
 }

@@ -5,6 +5,7 @@ import { isClaimed } from "../../os/disk/claimed.ts";
 import { killProcess, type SIGNAL } from "../../os/process/process.ts";
 import { pause, waitAtMost } from "../../os/process/timers.ts";
 import { Child, runCommand } from "../process/child.ts";
+import { foreignUnmount } from "./commands.ts";
 import { type FileUser, holdersOf, nameUsers } from "./file_users.ts";
 import { whenThawed } from "./freeze.ts";
 import { childEnvironment } from "../kind.ts";
@@ -263,11 +264,11 @@ export class MountKind implements ResourceKind {
         await pause(RETRY, signal);
         return await this.#tryUnmount(signal, all);
       }
-      const where = foreign === undefined
-        ? [(others.at(-1) ?? mount!).path]
-        : ["--namespace", String(foreign.pid), foreign.path];
+      const command = foreign === undefined
+        ? ["umount", (others.at(-1) ?? mount!).path]
+        : await foreignUnmount(foreign);
       this.#unmounting = await Child.spawn({
-        command: ["umount", ...where],
+        command,
         environment: childEnvironment(this.#context, id),
         onLine: (line) => this.#context.log("debug", `${id}: ${line}`),
       });
@@ -396,7 +397,7 @@ export class MountKind implements ResourceKind {
   async #detachPath(path: string): Promise<void> {
     const { id } = this.#config;
     const child = await Child.spawn({
-      command: ["umount", "--lazy", path],
+      command: ["umount", "-l", path],
       environment: childEnvironment(this.#context, id),
       onLine: (line) => this.#context.log("debug", `${id}: ${line}`),
     });

@@ -100,7 +100,9 @@ export async function whyNotBindable(
     // A child resolves the path, because a thread that waits for a frozen volume cannot be killed.
     let real: string | undefined;
     const { code, text } = await runCommand({
-      command: ["realpath", "-e", each],
+      // BusyBox's realpath has no option that requires the file to exist.
+      command: ["sh", "-c", 'stat -L "$0" >/dev/null && realpath "$0"', each],
+      title: "realpath",
       environment: { LC_ALL: "C" },
       onLine: (line, from) => real = from === "stdout" ? line : real,
     }, signal);

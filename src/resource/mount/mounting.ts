@@ -1,8 +1,15 @@
 /** Mounts a device: runs the configured file system check, and then mount(8). */
 import { errorMessage } from "../../base/errors.ts";
 import type { MountResource } from "../../config/types.ts";
+import { isBusyBox } from "../process/busybox.ts";
 import { type CommandResult, runCommand } from "../process/child.ts";
-import { checkProgress, type FileSystemTools, probeCommand, toolsOf } from "./file_systems.ts";
+import {
+  checkProgress,
+  type FileSystemTools,
+  probeCommand,
+  probedType,
+  toolsOf,
+} from "./file_systems.ts";
 import { childEnvironment, operationOutput, type ResourceContext } from "../kind.ts";
 import { outletsOf } from "../process/output/outlet.ts";
 import { isAbsence } from "../process/program.ts";
@@ -66,7 +73,7 @@ export class Mounting {
 
   /** Runs mount(8). */
   async mount(): Promise<void> {
-    const { path, device, type, options } = this.#config;
+    const { path, device, type = await this.#typeForBusyBox(), options } = this.#config;
     const command = [
       "mount",
       ...(type === undefined ? [] : ["-t", type]),
@@ -85,6 +92,13 @@ export class Mounting {
     // Look for the actual error, because the last line of output may be only a hint.
     const why = said.find((line) => line.startsWith("mount: "))?.replace(/\.$/, "") ?? text;
     throw new Error(await this.#explain(why));
+  }
+
+  /** BusyBox's mount tries only the file systems whose kernel modules are already loaded. */
+  async #typeForBusyBox(): Promise<string | undefined> {
+    if (!await isBusyBox("mount")) return undefined;
+    const type = await this.#probe().catch(() => undefined);
+    return toolsOf(type) && type;
   }
 
   async #checkWith(command: readonly string[], tools: FileSystemTools): Promise<void> {
@@ -119,7 +133,7 @@ export class Mounting {
     const command = probeCommand(this.#config.device);
     const { code, text } = await this.#runOnDisk(command, (line) => found.push(line));
     if (code !== 0 && found.length > 0) throw new Error(text);
-    return found[0];
+    return found[0] && probedType(found[0]);
   }
 
   /** Extends a mount error with what the device contains, and with advice. */

@@ -47,7 +47,7 @@ export async function checkO2cb(signal: AbortSignal): Promise<void> {
     throw new MissingPrerequisite("cannot find mount.ocfs2. Install ocfs2-tools");
   });
   if (!await isLoaded()) {
-    await run(["modprobe", "--dry-run", "--all", ...MODULES], signal).catch((error) => {
+    await run(["modprobe", "-D", "-a", ...MODULES], signal).catch((error) => {
       throw new MissingPrerequisite(
         `the kernel has no OCFS2 support (${error.message}). Install a kernel that has the ocfs2 module`,
       );
@@ -84,7 +84,7 @@ export function configureO2cb(
 
 async function configure(config: O2cbConfig, self: string, signal: AbortSignal): Promise<void> {
   await checkO2cb(signal);
-  if (!await isLoaded()) await run(["modprobe", "--all", ...MODULES], signal);
+  if (!await isLoaded()) await run(["modprobe", "-a", ...MODULES], signal);
   await mountOnce("configfs", CONFIGFS, signal);
   await Deno.writeTextFile(STACK, "o2cb").catch(() => {
     throw new MissingPrerequisite(

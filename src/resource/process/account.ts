@@ -1,6 +1,7 @@
 /** Looks up the account that a process runs under. */
 
 import { spawnOrdinary } from "../../os/process/scheduling.ts";
+import { launcherProgram } from "./launcher.ts";
 import { MissingPrerequisite } from "./prerequisite_watch.ts";
 import { locateProgram } from "./program.ts";
 import { runningTimeout } from "../../os/process/running_time.ts";
@@ -17,7 +18,7 @@ export interface Account {
  * services. Rejects if the user does not exist.
  */
 export async function findAccount(user: string): Promise<Account> {
-  const local = parsePasswd(await Deno.readTextFile("/etc/passwd"), user);
+  const local = parsePasswd(await tableIn("/etc/passwd"), user);
   if (local !== undefined) return local;
   const named = parsePasswd(await ask("getent", "passwd", user), user);
   if (named !== undefined) return named;
@@ -27,19 +28,26 @@ export async function findAccount(user: string): Promise<Account> {
 }
 
 /**
- * Returns the command prefix that runs a program as this user with its supplementary groups, which
- * Deno cannot set. It is empty if the user has none, or if the agent is not root.
+ * Returns a function that gives the command prefix for running a file as this user with its
+ * supplementary groups, which Deno cannot set. Returns null if the user has none, or if the agent
+ * is not root.
  */
-export async function withGroups(user: string, { uid, gid }: Account): Promise<string[]> {
-  if (Deno.uid() !== 0) return [];
-  const groups = (await ask("id", "-G", "--", user)).match(/\d+/g) ?? [];
-  if (groups.every((each) => Number(each) === gid)) return [];
+export async function withGroups(
+  user: string,
+  { uid, gid }: Account,
+): Promise<((file: string) => string[]) | null> {
+  if (Deno.uid() !== 0) return null;
+  const groups = (await ask("id", "-G", "--", user)).match(/\d+/g) ??
+    [`${gid}`, ...await localGroupsOf(user)];
+  if (groups.every((each) => Number(each) === gid)) return null;
+  const launcher = launcherProgram();
+  if (launcher) return (file) => [launcher, "--as-user", [uid, gid, ...groups].join(" "), file];
   const setpriv = await locateProgram("setpriv", "/usr/bin:/bin").catch(() => {
     throw new Error(
       `user ${user} has supplementary groups, which requires setpriv. Install util-linux`,
     );
   });
-  return [setpriv, `--reuid=${uid}`, `--regid=${gid}`, `--groups=${groups.join(",")}`, "--"];
+  return () => [setpriv, `--reuid=${uid}`, `--regid=${gid}`, `--groups=${groups.join(",")}`, "--"];
 }
 
 /**
@@ -48,7 +56,7 @@ export async function withGroups(user: string, { uid, gid }: Account): Promise<s
 export async function findGroup(group: string): Promise<number> {
   const numberIn = (text: string) =>
     text.split("\n").map((line) => line.split(":")).find(([name]) => name === group)?.[2];
-  const gid = numberIn(await Deno.readTextFile("/etc/group")) ??
+  const gid = numberIn(await tableIn("/etc/group")) ??
     numberIn(await ask("getent", "group", group));
   if (gid !== undefined && /^\d+$/.test(gid)) return Number(gid);
   throw new MissingPrerequisite(
@@ -79,6 +87,24 @@ export function parsePasswd(text: string, user: string): Account | undefined {
     return { uid: Number(uid), gid: Number(gid), home: home || "/" };
   }
   return undefined;
+}
+
+/** For machines without id(1), and for a numeric user, which BusyBox's id does not accept. */
+async function localGroupsOf(user: string): Promise<string[]> {
+  const rowsIn = async (path: string) =>
+    (await tableIn(path)).split("\n").map((line) => line.split(":"));
+  const name = (await rowsIn("/etc/passwd")).find(([, , uid]) => uid === user)?.[0] ?? user;
+  return (await rowsIn("/etc/group"))
+    .flatMap(([, , gid = "", members]) =>
+      /^\d+$/.test(gid) && members?.split(",").includes(name) ? [gid] : []
+    );
+}
+
+/** A minimal container has neither /etc/passwd nor /etc/group. */
+function tableIn(path: string): Promise<string> {
+  return Deno.readTextFile(path).catch((error) =>
+    error instanceof Deno.errors.NotFound ? "" : Promise.reject(error)
+  );
 }
 
 async function ask(program: string, ...args: string[]): Promise<string> {

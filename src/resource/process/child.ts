@@ -211,7 +211,9 @@ async function launch(options: ChildOptions, output?: number): Promise<Deno.Chil
   const [program = "", ...args] = options.command;
   const account = options.user === undefined ? undefined : await findAccount(options.user);
   const environment = account === undefined ? {} : { HOME: account.home };
-  const login = account === undefined ? [] : await withGroups(options.user!, account);
+  const login = account === undefined ? null : await withGroups(options.user!, account);
+  // The launcher takes the file to execute, followed by its command line.
+  const executed = (file: string) => login ? [login(file)[0]!, ...login(file)] : [file];
   const isShut = account !== undefined && !mayEnter(Deno.cwd(), account);
   const directory = options.directory ?? (isShut ? "/" : undefined);
   const { enclosure } = options;
@@ -233,20 +235,18 @@ async function launch(options: ChildOptions, output?: number): Promise<Deno.Chil
     if (enclosure !== undefined) {
       const ids = account === undefined ? "" : `${account.uid} ${account.gid}`;
       const command = enclosure.command(output !== undefined);
-      const leader = (file: string) =>
-        login.length > 0
-          ? [...command, "", "", login[0]!, ...login]
-          : [...command, ids, directory ?? "", file];
+      const identity = login ? ["", ""] : [ids, directory ?? ""];
+      const leader = (file: string) => [...command, ...identity, ...executed(file)];
       // A reaper reports on its standard output.
       return await startSession(leader, program, args, { ...common, stdout: "piped" }, true);
     }
-    const [launcher, needsFork] = [launcherProgram(), account !== undefined && login.length === 0];
+    const [launcher, needsFork] = [launcherProgram(), account !== undefined && login === null];
     if (!needsFork && launcher !== null) {
-      const leader = (file: string) => [launcher, "--session", login[0] ?? file, ...login];
+      const leader = (file: string) => [launcher, "--session", ...executed(file)];
       return await startSession(leader, program, args, common, true);
     }
     if (!needsFork && SETSID !== null) {
-      const leader = [SETSID, ...login];
+      const leader = [SETSID, ...login?.(program) ?? []];
       return await startSession(() => leader, program, args, common);
     }
     const process = spawnOrdinary(program, {

@@ -86,7 +86,7 @@ async function killWhileFrozen(lab: Lab, round: number): Promise<void> {
   const victims = `$(systemctl show -P MainPID bascule)${round % 2 === 0 ? " $PPID" : ""}`;
   const wrapper = "/usr/local/sbin/fsfreeze";
   await owner.must(`mkdir -p /usr/local/sbin
-    printf '#!/bin/bash\\n%s "$@" || exit\\n[ $1 = -u ] || kill -9 ${victims}\\n' $(type -P fsfreeze) >/run/wrapper
+    printf '#!/bin/bash\\n%s "$@" || exit\\n[ $1 = --unfreeze ] || kill -9 ${victims}\\n' $(type -P fsfreeze) >/run/wrapper
     install /run/wrapper ${wrapper}`);
   assert.notEqual((await owner.run("bascule snapshot create data")).code, 0);
   await waitForCommits(lab);

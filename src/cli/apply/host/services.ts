@@ -58,5 +58,5 @@ export async function takeOver(
   const enabled = await enabledUnits(await stateOfUnit(unit));
   if (stops) await runProgram("systemctl", "stop", "--", ...enabled, unit);
   if (enabled.length > 0) await runProgram("systemctl", "disable", "--", ...enabled);
-  await runProgram("sync", "--file-system", "/etc/systemd");
+  await runProgram("sync", "-f", "/etc/systemd");
 }

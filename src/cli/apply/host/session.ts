@@ -134,7 +134,7 @@ class Session {
         return installUnit(origin === "uploaded" ? PROGRAM : Deno.execPath(), file);
       case "create-mount-point":
         Deno.mkdirSync(order.path, { recursive: true });
-        return runProgram("sync", "--file-system", order.path);
+        return runProgram("sync", "-f", order.path);
       case "create-store":
       case "create-replica":
       case "format":
@@ -174,6 +174,6 @@ class Session {
 
 async function switchAgent(verb: "enable" | "disable"): Promise<void> {
   await runProgram("systemctl", verb, "bascule");
-  await runProgram("sync", "--file-system", "/etc/systemd");
+  await runProgram("sync", "-f", "/etc/systemd");
   await runProgram("systemctl", verb === "enable" ? "start" : "stop", "bascule");
 }

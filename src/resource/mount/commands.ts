@@ -1,0 +1,27 @@
+/** The commands of mounts that differ between util-linux and BusyBox. */
+import { fallbackFor, isBusyBox } from "../process/busybox.ts";
+import type { ForeignMount } from "./mount_table.ts";
+
+/** The command that removes a mount from another mount namespace. */
+export async function foreignUnmount({ pid, path }: ForeignMount): Promise<string[]> {
+  const launcher = await fallbackFor("umount");
+  return [...launcher ? [launcher, "--unmount-in"] : ["umount", "--namespace"], `${pid}`, path];
+}
+
+/**
+ * The commands that create a private bind mount. BusyBox passes all options in one system call, in
+ * which the kernel silently ignores `ro`, `nosuid` and the propagation.
+ */
+export async function bindCommands(
+  source: string,
+  path: string,
+  options: string,
+): Promise<string[][]> {
+  if (!await isBusyBox("mount")) return [["mount", "-o", `${options},rprivate`, source, path]];
+  const flags = options.split(",").filter((option) => !/^r?bind$/.test(option));
+  return [
+    ["mount", "-o", options, source, path],
+    ["mount", "--make-rprivate", path],
+    ...flags.length > 0 ? [["mount", "-o", `remount,bind,${flags.join(",")}`, source, path]] : [],
+  ];
+}
