@@ -5,7 +5,7 @@
  * @module
  */
 import { must } from "../e2e/network.ts";
-import type { Architecture } from "../../tools/package/executable.ts";
+import type { Architecture } from "../../tools/compile/build.ts";
 
 /** A release of Debian. */
 export interface Debian {

@@ -10,7 +10,7 @@
 import { Buffer } from "node:buffer";
 import { existsSync } from "node:fs";
 import { basename } from "node:path";
-import type { Architecture } from "../../tools/package/executable.ts";
+import type { Architecture } from "../../tools/compile/build.ts";
 import { must } from "../e2e/network.ts";
 import { aptOf, type System } from "./debian.ts";
 

@@ -18,7 +18,7 @@ import { VERSION } from "../../src/cli/inspect/version.ts";
 import { createKeyFile } from "../../src/config/secrets/key_file.ts";
 import type { GroupStatus, StatusDocument } from "../../src/status/types.ts";
 import { writePackage } from "../../tools/package/debian.ts";
-import { executableFor } from "../../tools/package/executable.ts";
+import { buildExecutable } from "../../tools/compile/build.ts";
 import { ROOT } from "../../tools/source_tree.ts";
 import type { System } from "./debian.ts";
 import { Guest } from "./guest.ts";
@@ -54,7 +54,9 @@ export function missingLabPrerequisites(emulated: boolean, plan?: Plan): string 
     ...plan?.tools ?? [],
     ...emulated ? [EMULATORS.amd64.program, "qemu-img"] : [USER_MODE],
     ...plan?.installed ? ["debootstrap"] : [],
-    ...plan?.witness ? [EMULATORS.arm64.program, "qemu-img", "aarch64-linux-gnu-gcc", "npm"] : [],
+    ...(plan?.witness ?? plan?.node2)
+      ? [EMULATORS.arm64.program, "qemu-img", "aarch64-linux-gnu-gcc", "npm"]
+      : [],
   ];
   return whyNot(tools)?.replace("needs ", "") ?? "";
 }
@@ -111,7 +113,7 @@ export class Lab {
     ]);
     try {
       const servers = { emulated, image, programs: await lab.#makePrograms(executable, "servers") };
-      await lab.#makeGuests(servers, plan.witness ? await lab.#platformOf(plan.witness) : servers);
+      await lab.#makeGuests(servers);
       createKeyFile(`${lab.#directory}/key`);
       await Promise.all(lab.#guests.map((guest) => lab.#install(guest)));
       if (!plan.fresh) await lab.withLogsOnFailure(() => lab.#format());
@@ -349,12 +351,13 @@ export class Lab {
     await this.owner();
   }
 
-  async #platformOf(system: System): Promise<Platform> {
-    const programs = await this.#makePrograms(await executableFor(system.architecture), "witness");
+  async #platformOf(system: System, name: string): Promise<Platform> {
+    const { executable } = await buildExecutable(system.architecture, { bundled: true });
+    const programs = await this.#makePrograms(executable, name);
     return { emulated: true, image: await guestImage([], system), programs };
   }
 
-  async #makeGuests(servers: Platform, witness: Platform): Promise<void> {
+  async #makeGuests(usual: Platform): Promise<void> {
     const { memoryMiB = 512, processors = 1, sizeMiB, spareDisk } = this.plan;
     for (const [index, name] of ["node1", "node2", "witness"].entries()) {
       const cards = [];
@@ -366,9 +369,11 @@ export class Lab {
       }
       const directory = `${this.#directory}/${index}`;
       const disks = ["data", ...spareDisk ? ["spare"] : []].map((it) => `${directory}/${it}.img`);
+      const system = [undefined, this.plan.node2, this.plan.witness][index];
+      const platform = system ? await this.#platformOf(system, name) : usual;
       const own = name === "witness"
-        ? { ...witness, memoryMiB: 384, disks: [] }
-        : { ...servers, memoryMiB, processors, disks };
+        ? { ...platform, memoryMiB: 384, disks: [] }
+        : { ...platform, memoryMiB, processors, disks };
       const hardware = { ...own, name, cards, directory };
       this.#guests.push(await Guest.create(hardware, (sizeMiB + 40) * MIB, this.#namespace));
     }

@@ -15,6 +15,7 @@ import { Lab, missingLabPrerequisites } from "./lab.ts";
 import { Ledger } from "./ledger.ts";
 import { type Figures, secondsOf, type Trial } from "./trial.ts";
 import { appliedEditsOn } from "./trials/apply.ts";
+import { PORTABILITY } from "./trials/portability.ts";
 import { ARM_WITNESSES } from "./trials/arm_witness.ts";
 import { DATABASE } from "./trials/database.ts";
 import { DISASTER } from "./trials/disaster.ts";
@@ -47,6 +48,7 @@ const trialsOn = (debian: Debian) => [
   ...MACHINES,
   ...WATCHDOG,
   ...ARM_WITNESSES,
+  ...PORTABILITY,
   ...kindsOn(debian),
   installationOn(debian),
   cableOn(debian),

@@ -45,6 +45,8 @@ export interface Plan {
   readonly installed?: Debian;
   /** The witness runs this system under QEMU, whatever the data nodes run. */
   readonly witness?: System;
+  /** The second data node runs this system under QEMU. */
+  readonly node2?: System;
   /**
    * The guests get only bascule's Debian package, in /usr/local/bin. The trial installs and
    * configures it.
