@@ -21,6 +21,7 @@ testUnless(
       delay: 60_000,
       keepAgents: false,
       only: [],
+      changes: 1,
       logs,
     }, AbortSignal.timeout(600_000));
     assert.deepEqual(findings, [], `${Deno.inspect(findings)}\nThe logs are in ${logs}.`);

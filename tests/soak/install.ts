@@ -48,7 +48,7 @@ function installCommands(site: Site, { node, directory }: Machine): void {
   const ssh = `${site.directory}/ssh_config`;
   const [program, ...options] = node.command().slice(node.enter.length);
   const scripts = {
-    bascule: `case "$*" in *--copy*|*rotate-key*) set -- "$@" --ssh-config ${ssh};; esac
+    bascule: `case "$*" in apply*|*--copy*|*rotate-key*) set -- "$@" --ssh-config ${ssh};; esac
       exec ${shellLine(program!)} "$@" ${shellLine(...options)}`,
     scp: `exec /usr/bin/scp -O -F ${ssh} "$@"`,
   };

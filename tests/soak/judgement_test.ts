@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { growing, type Usage } from "./checkers/agents.ts";
 import { ACTIONS, FEATURES } from "./features/table.ts";
 import { dataOf, flawOf, imageAfter, offsetOf, SLOTS } from "./history.ts";
+import { unplanned } from "./observation.ts";
 import { drawPlan } from "./plan.ts";
 
 Deno.test("an image must be the content of the volume at one permitted moment", () => {
@@ -35,12 +36,22 @@ Deno.test("steady growth of any quantity is a leak, but peaks and a filling cach
   }
 });
 
+Deno.test("a plan excuses one interruption of each resource that it lists", () => {
+  // Breaks when a listed resource excuses the rest of its group, or may restart twice.
+  const sign = (id: string) => ({ subject: id, text: "ended", causes: [id] });
+  const judge = (...ids: string[]) =>
+    unplanned(ids.map(sign), [{ group: "web", resources: ["process:b"] }]);
+  assert.deepEqual(judge("process:b"), []);
+  assert.deepEqual(judge("process:a", "process:b"), ["process:a ended"]);
+  assert.deepEqual(judge("process:b", "process:b"), ["process:b ended again"]);
+});
+
 Deno.test("plans follow from the seed, use every action, and can spare the agents", () => {
   // Breaks when two features use one name for their actions, or a kept agent would be fenced.
   const draw = (keepAgents: boolean) =>
     Array.from(
       { length: 100 },
-      (_, round) => drawPlan({ seed: 1, mode: "fencing", keepAgents, only: [] }, round),
+      (_, round) => drawPlan({ seed: 1, mode: "fencing", keepAgents, only: [], changes: 1 }, round),
     );
   assert.deepEqual(draw(false), draw(false));
   const used = new Set(draw(false).flatMap(({ entries }) => entries.map(({ action }) => action)));

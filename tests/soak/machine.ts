@@ -110,7 +110,7 @@ export class Machine {
 
   /** Creates the file system. It disappears with the mount namespace of the test. */
   async mountDisk(): Promise<void> {
-    await sh(this.directory, "mkdir disk; mkfs.ext4 -qb4096 ext4 192M; mount -o loop ext4 disk");
+    await sh(this.directory, "mkdir disk; mkfs.ext4 -qb4096 ext4 256M; mount -o loop ext4 disk");
   }
 
   /** Makes all writes to the disk hang. The disk is thawed even if the test is killed. */

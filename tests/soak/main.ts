@@ -22,6 +22,7 @@ const options = run(
     seed: withDefault(option("--seed", integer({ min: 0 })), Date.now() % 1_000_000),
     round: withDefault(option("--round", integer({ min: 1 })), 1),
     deadtime: withDefault(option("--deadtime", float({ min: 2, metavar: "SECONDS" })), 3),
+    changes: withDefault(option("--changes", integer({ min: 0 })), 1),
     keepAgents: option("--keep-agents"),
     only: multiple(option("--only", choice(Object.keys(ACTIONS), { metavar: "ACTION" }))),
     logs: withDefault(option("--logs", string({ metavar: "DIR" })), `dist/soak-${Date.now()}`),
@@ -31,10 +32,11 @@ const options = run(
 
 /** Gives each mode an equal share of the time. A cluster that cannot be repaired is replaced. */
 async function soak(logs: string, signal: AbortSignal): Promise<Result[]> {
-  const { seed, keepAgents, only, minutes } = options;
+  const { seed, keepAgents, only, changes, minutes } = options;
   const modes = options.modes.length > 0 ? options.modes : MODES.slice(0, keepAgents ? 1 : 3);
   const deadtime = 1000 * options.deadtime;
-  const common = { seed, keepAgents, only, logs, deadtime, delay: 4 * deadtime + 10_000 };
+  const delay = 4 * deadtime + 10_000;
+  const common = { seed, keepAgents, only, changes, logs, deadtime, delay };
   const [begun, results] = [Date.now(), [] as Result[]];
   let firstRound = options.round;
   for (const [index, mode] of modes.entries()) {

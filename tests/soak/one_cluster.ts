@@ -4,6 +4,7 @@
  */
 import { withCluster } from "../e2e/cluster.ts";
 import { must, run } from "../e2e/network.ts";
+import { testChange } from "./checkers/interruptions.ts";
 import { followRemedies, isHealthy } from "./checkers/remedies.ts";
 import { CHECKERS } from "./checkers/table.ts";
 import { install } from "./install.ts";
@@ -47,6 +48,10 @@ async function playRound(site: Site, checkers: Checkers): Promise<boolean> {
   if (site.maySplit) {
     for (const writer of site.writers) await becomes(site.limits.repair, () => writer.rewrite());
     site.maySplit = false;
+  }
+  for (const change of plan.changes) {
+    // After a failed change, the nodes may have different files.
+    if (!await site.attempt(() => testChange(site, change).then(() => true))) return false;
   }
   for (const checker of checkers.values()) await site.attempt(() => checker.inspect?.());
   report.count(`rounds with ${settings.mode}`);

@@ -1,5 +1,6 @@
 /** Draws the plan of a round. The seed determines the plan, but not the timing of its effects. */
 import { SeededRandom } from "../../src/sim/ground/seeded_random.ts";
+import { type EditName, EDITS } from "./features/edits.ts";
 import { ACTIONS } from "./features/table.ts";
 import type { Settings } from "./settings.ts";
 
@@ -16,11 +17,20 @@ export interface Entry {
   readonly seed: number;
 }
 
+/** The edits that one `bascule apply` makes together. */
+export interface Change {
+  readonly edits: readonly EditName[];
+  /** Determines the details of the edits, the nodes, and the step at which the command is killed. */
+  readonly seed: number;
+}
+
 /** One round. */
 export interface Plan {
   readonly entries: readonly Entry[];
   /** Whether the forecast is tested with a power cut before the lasting faults end. */
   readonly cutsPower: boolean;
+  /** They follow the repair, so that no fault can explain an interruption. */
+  readonly changes: readonly Change[];
 }
 
 /** Many of the durations are near the deadtime, where a fault ends just as it is detected. */
@@ -36,13 +46,15 @@ export const FIXED_PLAN: Plan = {
     { action: "move", at: 0.2, duration: 0.1, seed: 5 },
   ],
   cutsPower: true,
+  changes: [{ edits: ["revision", "volume", "grow", "keep", "deadtime"], seed: 1 }],
 };
 
 /** Returns the plan of a random round. */
 export function drawPlan(
-  { seed, mode, keepAgents, only }: Pick<Settings, "seed" | "mode" | "keepAgents" | "only">,
+  settings: Pick<Settings, "seed" | "mode" | "keepAgents" | "only" | "changes">,
   round: number,
 ): Plan {
+  const { seed, mode, keepAgents, only } = settings;
   const random = SeededRandom.named(seed, `round ${round}`);
   // Restrict partitions, because they kill an agent with fencing, and suspend most checks with
   // "survivor".
@@ -60,5 +72,13 @@ export function drawPlan(
     ...(random.is(0.3) && { interrupt: random.between(200, 2000) }),
     seed: random.below(2 ** 32),
   }));
-  return { entries, cutsPower: !keepAgents && random.is(lasting > 0 ? 0.8 : 0.2) };
+  const cutsPower = !keepAgents && random.is(lasting > 0 ? 0.8 : 0.2);
+  const changes = Array.from({ length: settings.changes }, () => drawChange(random));
+  return { entries, cutsPower, changes };
+}
+
+function drawChange(random: SeededRandom): Change {
+  const names = Object.keys(EDITS) as EditName[];
+  const edits = Array.from({ length: 1 + random.below(4) }, () => random.pick(names));
+  return { edits: [...new Set(edits)], seed: random.below(2 ** 32) };
 }

@@ -2,13 +2,15 @@
 
 It answers HTTP requests with its node and its revision, and appends a line to the group's trace ten
 times a second. It exits while its node has the file broken-GROUP. After SIGUSR1, it answers no
-requests and ignores SIGTERM.
+requests and ignores SIGTERM. It records its start in the file "starts".
 """
 import os, select, signal, socket, sys
 
 directory, port = sys.argv[1], int(sys.argv[2])
 node, group = os.environ["BASCULE_NODE"], os.environ["BASCULE_GROUP"]
 body = f"{node} {os.environ.get('REVISION')}"
+with open(f"{directory}/starts", "a") as starts:
+    print(os.getpid(), group, os.environ.get("BASCULE_RESOURCE"), file=starts)
 trace = open(f"{directory}/traces/{group}", "a", buffering=1)
 # A second copy on the same node must be able to start, or it would not be noticed.
 listener = socket.create_server(("", port), reuse_port=True)

@@ -17,6 +17,8 @@ export interface Settings {
   readonly keepAgents: boolean;
   /** If not empty, only these actions are drawn. */
   readonly only: readonly string[];
+  /** How many changes are made with `bascule apply` after the repair of each round. */
+  readonly changes: number;
   /** Plays the fixed plan instead of random rounds, and then proves that each checker can fail. */
   readonly fixed: boolean;
   /** The directory that receives the logs. */

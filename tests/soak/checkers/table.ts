@@ -3,12 +3,14 @@ import type { CheckerFactory } from "../types.ts";
 import { crashes, growth, stackTraces } from "./agents.ts";
 import { backups, offsite, replicas, snapshots, writes } from "./data.ts";
 import { forecast } from "./forecast.ts";
+import { interruptions } from "./interruptions.ts";
 import { remedies } from "./remedies.ts";
 import { addresses, copies, features, verdict } from "./services.ts";
 
 /** The checkers by name. They are sabotaged in this order, so the most destructive ones are last. */
 export const CHECKERS: Readonly<Record<string, CheckerFactory>> = {
   "stack-traces": stackTraces,
+  interruptions,
   growth,
   copies,
   verdict,

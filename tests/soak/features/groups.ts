@@ -53,6 +53,7 @@ export const groups: Feature = {
       begin: ({ bascule, group, site }) => bascule(`restart ${group}`, site.active(group)),
     },
     "push": {
+      holds: ({ machine }) => [toml.editorOn(machine)],
       begin({ bascule, group, site }) {
         toml.increase(site, toml.revisionKey(group), 1);
         return bascule("config push");

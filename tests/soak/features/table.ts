@@ -1,5 +1,6 @@
 /** The features that the soak test enables together. A new feature adds an entry here. */
 import type { Actions, Feature } from "../types.ts";
+import { edits } from "./edits.ts";
 import { colocation, groups, placement } from "./groups.ts";
 import { networks } from "./networks.ts";
 import { nodes } from "./nodes.ts";
@@ -23,6 +24,7 @@ export const FEATURES: readonly Feature[] = [
   notifications,
   keys,
   power,
+  edits,
 ];
 
 /** The actions of all features. */

@@ -1,10 +1,15 @@
 /** Builds and edits the parts of the configuration that several features have. */
 import { Visitor } from "../clients.ts";
+import type { Machine } from "../machine.ts";
 import type { Site } from "../site.ts";
 
 /** Registers a volume, and returns its table. */
 export function volume(site: Site, name: string, settings: string): string {
-  const port = 7000 + site.volumes.push(name);
+  return volumeTable(site, name, 7000 + site.volumes.push(name), settings);
+}
+
+/** Returns the table of a volume. */
+export function volumeTable(site: Site, name: string, port: number, settings = ""): string {
   const replicas = site.servers.map(({ name: node, disk }) => {
     const paths = ([1, 0] as const).map((n) =>
       `"${site.cluster.network.address(node, n)}:${port}"`
@@ -64,8 +69,20 @@ export function sizeKey(name: string): string {
   return `[volumes.${name}]\nsize = "`;
 }
 
-function configuration({ machines }: Site): string {
-  return Deno.readTextFileSync(`${machines[0]!.directory}/etc/bascule.toml`);
+/** `bascule apply` finds the agents of the other nodes through their files. */
+function pathsOf({ node, directory }: Machine): string {
+  return `[paths]\nstate = "${node.state}"\nruntime = "${directory}/run"\n`;
+}
+
+/** Returns the text of the configuration file, without the table that differs between nodes. */
+export function configuration({ machines: [first] }: Site): string {
+  const text = Deno.readTextFileSync(`${first!.directory}/etc/bascule.toml`);
+  return text.replace(pathsOf(first!), "");
+}
+
+/** Returns the lock that an action holds while it edits the configuration. */
+export function editorOn({ name }: Machine): string {
+  return `editor on ${name}`;
 }
 
 /** Returns the number that follows `key` in the configuration file. */
@@ -73,16 +90,31 @@ export function numberAfter(site: Site, key: string): number {
   return parseInt(configuration(site).split(key)[1]!);
 }
 
+/** Returns a text in which the number that follows `key` is increased. */
+export function increased(text: string, key: string, step: number): string {
+  const old = parseInt(text.split(key)[1]!);
+  return text.replace(key + old, key + (old + step));
+}
+
+/** Returns a text in which a volume extends past its metadata, unless the disk could fill up. */
+export function grown(text: string, volume: string): string {
+  const key = sizeKey(volume);
+  return parseInt(text.split(key)[1]!) < 12_000 ? increased(text, key, 260) : text;
+}
+
 /** Increases the number that follows `key` in the configuration files of all nodes. */
 export function increase(site: Site, key: string, step: number): void {
-  const old = numberAfter(site, key);
-  distribute(site, configuration(site).replace(key + old, key + (old + step)));
+  distribute(site, increased(configuration(site), key, step));
+}
+
+/** Replaces the configuration file of one node. */
+export function write(machine: Machine, text: string): void {
+  const etc = `${machine.directory}/etc`;
+  Deno.writeTextFileSync(`${etc}/edited`, text + pathsOf(machine));
+  Deno.renameSync(`${etc}/edited`, `${etc}/bascule.toml`);
 }
 
 /** Replaces the configuration files of all nodes. */
 export function distribute({ machines }: Site, text: string): void {
-  for (const { directory } of machines) {
-    Deno.writeTextFileSync(`${directory}/etc/edited`, text);
-    Deno.renameSync(`${directory}/etc/edited`, `${directory}/etc/bascule.toml`);
-  }
+  for (const machine of machines) write(machine, text);
 }

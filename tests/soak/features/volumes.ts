@@ -50,7 +50,7 @@ export const volumes: Feature = {
       holds: holdsDisk,
       async begin({ server }) {
         // fallocate is expected to fail, but only after it has filled the disk.
-        await run(["fallocate", "-l", "192M", `${server.disk}/filler`]);
+        await run(["fallocate", "-l", "256M", `${server.disk}/filler`]);
         return () => Deno.remove(`${server.disk}/filler`);
       },
     },
@@ -65,10 +65,10 @@ export const volumes: Feature = {
       },
     },
     "resize": {
+      holds: ({ machine }) => [toml.editorOn(machine)],
       begin({ site, random, bascule }) {
         const { volume, group } = random.pick(site.writers);
-        const key = toml.sizeKey(volume);
-        if (toml.numberAfter(site, key) < 12_000) toml.increase(site, key, 260);
+        toml.distribute(site, toml.grown(toml.configuration(site), volume));
         return bascule(`volume resize ${volume}`, site.active(group));
       },
     },
