@@ -197,6 +197,8 @@ export interface ResourceContext {
   readonly addresses?: AddressRecord;
   /** Whether the group's lease is currently valid. It is checked before an address is renewed. */
   readonly leaseHolds?: () => boolean;
+  /** When the lease expires, in milliseconds of CLOCK_BOOTTIME. */
+  readonly leaseEnd?: () => number;
   /** Whether the group has `requires_fence`, so that its devices may be shared with other nodes. */
   readonly requiresFence?: () => boolean;
   /**

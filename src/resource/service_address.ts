@@ -56,6 +56,18 @@ export function lifetimeOf(seconds = LIFETIME): number {
   return Math.max(2, Math.ceil(seconds));
 }
 
+/**
+ * The kernel looks for expired addresses once a second, and rounds that time up by a quarter of a
+ * second at most. It thus removes an address up to this many milliseconds late, or this long after
+ * the last renewal if the lifetime is one second.
+ */
+export const EXPIRY_DELAY_MS = 1_250;
+
+/** The longest lifetime up to `most` seconds that ends within `left` ms, but at least one second. */
+export function lifetimeWithin(left: number, most: number): number {
+  return Math.max(1, Math.min(most, Math.floor((left - EXPIRY_DELAY_MS) / 1_000)));
+}
+
 /** Whether this address is on this interface, whatever its prefix. */
 export function addressPresent(address: string, interfaceIndex: number): boolean {
   return listAddresses(address).some((entry) => entry.interfaceIndex === interfaceIndex);
@@ -104,7 +116,7 @@ export function putVirtualIp(kept: KeptAddress, lifetime: number, former = 0): B
   );
   // Protect the other addresses now, because this one may expire when no agent is running.
   if (!here.some((entry) => entry.secondary && entry.prefix === prefix)) keepOthers(on, address);
-  if (isBeforeOwn(kept, lifetime, here)) deleteAddress(on.index, address, prefix);
+  if (isBeforeOwn(kept, Math.max(lifetime, former), here)) deleteAddress(on.index, address, prefix);
   // Add IPv6 addresses as deprecated. Otherwise the kernel would use the newest one as the source
   // of the node's own connections, including replication, and those would break when the address
   // moves.

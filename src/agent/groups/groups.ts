@@ -393,6 +393,7 @@ export class Groups {
       addresses: this.addresses,
       backingDisks: backingDisksOf(this.#storage.volumes, node),
       leaseHolds: () => (this.#managed.get(group)?.leaseUntil ?? 0) > boottimeMs(),
+      leaseEnd: () => this.#managed.get(group)?.leaseUntil ?? 0,
       requiresFence: () => this.#managed.get(group)?.config.requiresFence === true,
       log: (level, text, id) => note({ level, rule: "resource", text, ...about(id) }),
       output: (text, id) =>

@@ -224,21 +224,23 @@ export function queryInBackground(
   });
 }
 
+/** Opens a socket that receives these multicast groups of rtnetlink. Throws an OsError. */
+export function subscribe(groups: number, what: string): number {
+  const fd = open(NETLINK.ROUTE, what);
+  // struct sockaddr_nl: family and padding, port, multicast groups.
+  const address = new Uint32Array([AF_NETLINK, 0, groups]);
+  try {
+    check(libc.bind(fd, address, address.byteLength), "bind", "netlink");
+    return fd;
+  } catch (error) {
+    closeQuietly(fd);
+    throw error;
+  }
+}
+
 /** A subscription to the changes of network interfaces. It is far cheaper than listing them. */
 export class LinkChanges {
-  readonly #fd = open(NETLINK.ROUTE, "watch interfaces");
-
-  /** Subscribes to the changes, or throws an OsError. */
-  constructor() {
-    // struct sockaddr_nl: family and padding, port, multicast groups.
-    const address = new Uint32Array([AF_NETLINK, 0, RTMGRP_LINK]);
-    try {
-      check(libc.bind(this.#fd, address, address.byteLength), "bind", "netlink");
-    } catch (error) {
-      this.close();
-      throw error;
-    }
-  }
+  readonly #fd = subscribe(RTMGRP_LINK, "watch interfaces");
 
   /** Whether any interface has changed since the last call. */
   take(): boolean {

@@ -15,11 +15,14 @@ import {
   type AddressRecord,
   type Before,
   type KeptAddress,
+  lifetimeWithin,
   putVirtualIp,
   removeVirtualIp,
   RESTART_LIFETIME,
 } from "../service_address.ts";
 import type { VirtualMac } from "../virtual_mac.ts";
+import { watchRemoval } from "../../os/net/address_removals.ts";
+import { inTurn } from "../../os/process/turns.ts";
 import { Carriers } from "../../os/net/carrier.ts";
 
 /** The number of renewals per address lifetime, so that three can be missed. */
@@ -35,6 +38,8 @@ export interface AnnouncedAddress extends KeptAddress {
   readonly announceInterval?: number | undefined;
   /** Present if `on` is a macvlan interface. */
   readonly link?: VirtualMac | undefined;
+  /** Returns the end of the lease. Present if no guard would survive to remove the address then. */
+  readonly leaseEnd?: (() => number) | undefined;
 }
 
 /** Returns the time of the next announcement, or Infinity. Times count from the first one. */
@@ -59,6 +64,8 @@ export class AddressKeeper {
   readonly #record: AddressRecord | undefined;
   #renewal: ReturnType<typeof setTimeout> | undefined;
   #announcement: ReturnType<typeof setTimeout> | undefined;
+  /** Defined while the address is being renewed. */
+  #endWatch: (() => void) | undefined;
   #renewedAt = 0;
   /** The time of the last attempt to add or renew the address, or null while it is not held. */
   #attemptedAt: number | null = null;
@@ -93,11 +100,21 @@ export class AddressKeeper {
     if (!this.#mayServe()) {
       this.#renewedAt = boottimeMs();
       this.#attemptedAt = -Infinity;
-      return this.#renewLater(this.#interval / 2);
+      this.#renewLater(this.#interval / 2);
+    } else {
+      this.#put();
+      this.#announce(0);
+      this.#renewLater(this.#interval);
     }
-    this.#put();
-    this.#announce(0);
-    this.#renewLater(this.#interval);
+    // A network manager removes all addresses at once, and heartbeats must not wait for them.
+    this.#endWatch = watchRemoval(this.#kept.address, () => void inTurn(() => this.restore()));
+  }
+
+  /** Renews the address ahead of time, because something else has removed it. */
+  restore(): void {
+    if (this.#endWatch === undefined || this.awaitsRenewal() || !this.#mayServe()) return;
+    clearTimeout(this.#renewal);
+    this.#renew();
   }
 
   /**
@@ -139,7 +156,7 @@ export class AddressKeeper {
   }
 
   get #interval(): number {
-    return this.#lifetime * 1_000 / RENEWALS;
+    return (this.#kept.leaseEnd ? 1 : this.#lifetime) * 1_000 / RENEWALS;
   }
 
   #put(): Before {
@@ -148,7 +165,9 @@ export class AddressKeeper {
     if (this.#record?.has(address) === false) this.#record.add(address);
     // While the interface was down, the switches may have learned a different port.
     if (this.#kept.link?.raise()) this.#announcedMac = "";
-    const before = putVirtualIp(this.#kept, this.#lifetime, this.#formerLifetime);
+    const left = (this.#kept.leaseEnd?.() ?? Infinity) - boottimeMs();
+    const longest = Math.max(this.#lifetime, this.#formerLifetime);
+    const before = putVirtualIp(this.#kept, lifetimeWithin(left, this.#lifetime), longest);
     this.#renewedAt = boottimeMs();
     if (before.adopted.length > 0) {
       const where = before.adopted.join(", ");
@@ -236,6 +255,8 @@ export class AddressKeeper {
   }
 
   #clearTimers(): void {
+    this.#endWatch?.();
+    this.#endWatch = undefined;
     clearTimeout(this.#renewal);
     clearTimeout(this.#announcement);
   }

@@ -11,6 +11,7 @@ import {
   type NetworkInterface,
 } from "../../os/net/netlink.ts";
 import { findDuplicate } from "../../os/net/packet.ts";
+import { hasCapability, isInContainer, mayTuneInterfaces } from "../../os/process/container.ts";
 import { pause } from "../../os/process/timers.ts";
 import { inTurn } from "../../os/process/turns.ts";
 import { AddressKeeper } from "./address_keeper.ts";
@@ -98,6 +99,7 @@ export class IpKind implements ResourceKind {
   }
 
   preflight(before: Earlier): void {
+    if (isInContainer()) checkContainer(this.#config);
     if (!before.some(mayBringAnything)) this.#findInterface();
   }
 
@@ -129,8 +131,10 @@ export class IpKind implements ResourceKind {
     const link = this.#link = mac ? new VirtualMac(group, mac, parent, family) : undefined;
     const on = link?.on ?? parent;
     if (link) guard?.addWithdrawal(id, linkShutdown(on.name));
+    const zone = zoneOf(this.#config, node);
+    const leaseEnd = isInContainer() ? this.#context.leaseEnd : undefined;
     this.#keeper = new AddressKeeper(
-      { ...(link && WITH_MAC), ...this.#config, on, label, link, zone: zoneOf(this.#config, node) },
+      { ...(link && WITH_MAC), ...this.#config, on, label, link, zone, leaseEnd },
       lifetimeOf(this.#context.addressLifetime),
       this.#context.leaseHolds ?? (() => true),
       this.#context.log,
@@ -191,6 +195,9 @@ export class IpKind implements ResourceKind {
     }
     if (!on.up) return { state: "failed", reason: `interface ${on.name} is down` };
     const { index, name } = this.#link?.on ?? on;
+    if (addressPresent(address, index)) return { state: "running" };
+    // A network manager may just have removed the address, which is no reason to restart the group.
+    this.#keeper.restore();
     if (!addressPresent(address, index) && !this.#keeper.awaitsRenewal(this.#context.guard)) {
       return { state: "stopped", reason: `${address} is not on ${name}` };
     }
@@ -297,6 +304,22 @@ export function namedInterface(
   throw new MissingPrerequisite(
     `interface ${name} does not exist on ${node}. To list the interfaces, run "ip link"`,
   );
+}
+
+/** Throws if the container was created without a privilege that the address needs. */
+function checkContainer({ mac }: IpResource): void {
+  if (!hasCapability("NET_ADMIN") || !hasCapability("NET_RAW")) {
+    throw new MissingPrerequisite(
+      "the container may not manage addresses. Create it with " +
+        '"--network host --user 0 --cap-add NET_ADMIN --cap-add NET_RAW"',
+    );
+  }
+  if (mac && !mayTuneInterfaces()) {
+    throw new MissingPrerequisite(
+      "a virtual MAC address needs write access to /proc/sys/net. Create the container with " +
+        '"--security-opt unmask=/proc/sys" (Podman) or "--security-opt systempaths=unconfined"',
+    );
+  }
 }
 
 /** The interfaces that do not move with a group. */
