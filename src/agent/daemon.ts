@@ -18,7 +18,7 @@ import { BOOT_ALONE_RISK, SURVIVOR_RISK } from "../config/sections/cluster.ts";
 import { ScriptArguments } from "../status/script_arguments.ts";
 import { endLogging, logText, setUpLogging, writeEventToLog } from "../status/logging.ts";
 import { ResourceLogs } from "../status/resource_logs.ts";
-import { afterShutdown } from "./after_shutdown.ts";
+import { finishShutdown } from "./own_service.ts";
 import { Agent } from "./agent.ts";
 import { blockedExitNote, releaseUnit } from "./blocked_stop.ts";
 import { hasBlockedThread } from "../os/process/blocked_exit.ts";
@@ -111,11 +111,12 @@ export async function runAgent(options: DaemonOptions): Promise<void> {
     if (typeof outcome === "object") {
       // The notifier would otherwise keep reporting the last state that the agent saw.
       void state.alerts.close(end);
-      // With a blocked thread, execve(2) would not return, so systemd has to start the next agent.
-      if (!await afterBattery(outcome, outage) || isBlocked) return;
-      await close(end);
-      program.exec(signal.aborted);
-    } else if (outcome !== "stopped") await afterShutdown(outcome, node.name);
+      if (!await afterBattery(outcome, outage)) return;
+    } else if (outcome === "stopped" || !await finishShutdown(outcome, node.name)) return;
+    // With a blocked thread, execve(2) would not return, so systemd has to start the next agent.
+    if (isBlocked) return;
+    await close(end);
+    program.exec(signal.aborted);
   } finally {
     service.close();
     await close(end);

@@ -32,6 +32,9 @@ export const runCommand = defineCommand(
           message`The lowest level to log: debug, info, warning or error. Default: info.`,
       }),
     ),
+    witness: option("--witness", {
+      description: message`Refuse to start unless the local node is a witness.`,
+    }),
     dryRun: option("--dry-run", {
       description:
         message`Only check the configuration file and the key file. Print a line that begins with "fit" if the agent would accept them.`,
@@ -42,6 +45,7 @@ export const runCommand = defineCommand(
 
 export interface RunOptions extends GlobalOptions {
   readonly logLevel?: "debug" | "info" | "warning" | "error" | undefined;
+  readonly witness?: boolean;
   readonly dryRun?: boolean;
 }
 
@@ -51,6 +55,13 @@ export interface RunOptions extends GlobalOptions {
 export async function runRun(options: RunOptions): Promise<number> {
   const config = openConfig(options);
   const node = localNode(config, options);
+  if (options.witness && !node.witness) {
+    throw new CommandError(
+      `${config.file}: ${node.name} is not a witness. Run a data node with bascule.service, or ` +
+        "specify the witness with --node",
+      EXIT.usage,
+    );
+  }
   const noTls = whyNoTls(config, node.name);
   if (noTls !== null) throw new CommandError(`${config.file}: ${noTls}`, EXIT.usage);
   const { keyFile } = config.cluster;
@@ -63,7 +74,11 @@ export async function runRun(options: RunOptions): Promise<number> {
         EXIT.usage,
       );
     case "unchecked":
-      throw new CommandError(`${keyFile}: ${key.why}. Run the agent as root`, EXIT.usage);
+      throw new CommandError(
+        `${keyFile}: ${key.why}. Run the agent as root, or give the file to the agent's user with ` +
+          `"chown ${Deno.uid()}"`,
+        EXIT.usage,
+      );
     case "bad":
       throw new CommandError(
         key.problems.map((problem) => formatProblem(keyFile, problem)).join("\n"),

@@ -27,6 +27,8 @@ import {
 } from "./messages.ts";
 import { withOwnPaths } from "./own_paths.ts";
 import { lockFolderOf, Replacement } from "./replacement.ts";
+import { WITNESS_INSTANCES } from "../base/witness_instances.ts";
+import { toInstance } from "./witness_instance.ts";
 import { providersOf } from "../../resource/preflight.ts";
 
 /**
@@ -74,7 +76,7 @@ class Receiver {
         this.#node = request.node;
         return [];
       case "stage":
-        return this.#stage(request.parcels, request.hash);
+        return this.#stage(toInstance(request.parcels), request.hash);
       case "replace":
         this.#files.replace();
         return [];
@@ -82,13 +84,15 @@ class Receiver {
         this.#files.commit();
         return [];
       case "stageKey":
-        this.#stageKey(request.parcel);
+        this.#stageKey(toInstance([request.parcel])[0]!);
         return [];
       case "replaceKey":
         this.#files.replace();
         this.#files.commitWithoutBackup();
         return [];
       case "inspect":
+        // The agent of an instance sees other files and directories than this process does.
+        if (this.#config!.file.startsWith(`${WITNESS_INSTANCES}/`)) return [];
         return await hostFindings(
           this.#config!,
           this.#config!.nodes.find(({ name }) => name === this.#node),

@@ -1,0 +1,20 @@
+/** Adapts the end of `bascule shutdown` to the way in which the agent is run. */
+import { cgroupNameOf } from "../os/process/cgroup.ts";
+import { isInContainer } from "../os/process/container.ts";
+import type { ShutdownAction } from "../protocol/shutdown_plan.ts";
+import { afterShutdown } from "./after_shutdown.ts";
+import { ownOpenRcService, stopOpenRcService } from "./openrc.ts";
+
+/**
+ * Carries out the action, and returns whether the agent is to start again. A container and the
+ * witness of one of several clusters do not own their machine, so the action applies to the agent.
+ */
+export async function finishShutdown(action: ShutdownAction, node: string): Promise<boolean> {
+  if (isInContainer()) return action === "reboot";
+  const isInstance = cgroupNameOf("self").includes("/bascule-witness@");
+  if (isInstance && action === "reboot") return true;
+  const service = ownOpenRcService();
+  if (service !== undefined && action === "stop") await stopOpenRcService(service, node);
+  else await afterShutdown(isInstance ? "stop" : action, node);
+  return false;
+}
