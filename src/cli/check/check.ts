@@ -19,6 +19,7 @@ import { whyNoNbdModule } from "../../disk/nbd_module.ts";
 import { count } from "../../base/format.ts";
 import { hostFindings } from "./check_host.ts";
 import { restrictionsOf } from "./system_programs.ts";
+import { platformWarnings } from "./platform/platform.ts";
 import { defineCommand } from "../base/command.ts";
 import { EXIT } from "../base/exit.ts";
 import { findLocalNode, type GlobalOptions, localNode } from "../base/options.ts";
@@ -78,6 +79,8 @@ export async function runCheck(
   for (const text of lacks) printError(options.host ? text : `warning: ${text}`);
   const notes = options.host ? restrictionsOf(config, localNode(config, options).name) : [];
   for (const text of notes) printError(`note: ${text}`);
+  const risks = options.host ? await platformWarnings(config, localNode(config, options)) : [];
+  for (const text of risks) printError(`warning: ${text}`);
   if (!hasKeys) return EXIT.usage;
   if (options.host && lacks.length > 0) {
     printError(`${options.config}: valid, but this machine has ${count(lacks.length, "problem")}`);

@@ -21,6 +21,7 @@ import { isPortTaken } from "../../status/health/causes.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { systemProgramFindings } from "./system_programs.ts";
 import { secretFindings } from "./backup_secrets.ts";
+import { platformFindings } from "./platform/platform.ts";
 import { providersOf } from "../../resource/preflight.ts";
 
 /** One message for each problem. `node` is the local node; undefined if this host is not a node. */
@@ -49,6 +50,7 @@ export async function hostFindings(
     ...(hasSocket(config.paths.runtime)
       ? await takenBesideAgent(config)
       : await takenPorts(config, node)),
+    ...await platformFindings(config, node),
     ...await unknownOwners(volumesServedOn(config, node.name)),
     ...disks(config, node.name),
     ...(await Promise.all(own.map((volume) => exposureOf(volume, node.name)))).flat(),
