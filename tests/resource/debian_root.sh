@@ -1,6 +1,7 @@
 #!/bin/bash
-# debian_root.sh RELEASE FOLDER: makes a small Debian root with systemd and logind, from the mirror
-# that apt uses. The packages are only unpacked, because configuring them takes most of the time of
+# debian_root.sh RELEASE FOLDER [PACKAGE,...]: makes a small Debian root with systemd and logind,
+# from the mirror that apt uses.
+# The packages are only unpacked, because configuring them takes most of the time of
 # debootstrap. The few files that their scripts would create are written below.
 set -eu -o pipefail
 release=$1 root=$2
@@ -8,7 +9,8 @@ mirror=$(cd / && apt-get download --print-uris base-files | sed -E "s|^'(.*)/poo
 [ -n "$mirror" ] || { echo "apt has no package lists. Run: apt-get update" >&2 && exit 1; }
 mkdir -p "$root"
 debootstrap --download-only --variant=minbase --exclude=apt \
-  --include=systemd,dbus,libpam-systemd,procps,iproute2 "$release" "$root/download" "$mirror"
+  --include="systemd,dbus,libpam-systemd,procps,iproute2${3:+,$3}" \
+  "$release" "$root/download" "$mirror"
 
 mkdir -p "$root"/usr/{bin,sbin,lib,lib64}
 for name in bin sbin lib lib64; do ln -s "usr/$name" "$root/$name"; done

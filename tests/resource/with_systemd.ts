@@ -24,16 +24,17 @@ export const SYSTEMS = ["this machine", "Debian 13"] as const;
 export type System = typeof SYSTEMS[number];
 
 /** The root folder of a system. That of Debian 13 is built once, and kept in the cache. */
-async function rootOf(system: System): Promise<string> {
+export async function rootOf(system: System, packages = ""): Promise<string> {
   if (system === "this machine") return "/";
-  const recipe = createHash("sha256").update(Deno.readFileSync(MAKE_ROOT)).digest("hex");
+  const recipe = createHash("sha256").update(Deno.readFileSync(MAKE_ROOT)).update(packages)
+    .digest("hex");
   const root = `${CACHE}/bascule-systemd/trixie-${recipe.slice(0, 16)}`;
   await Deno.mkdir(`${CACHE}/bascule-systemd`, { recursive: true });
   using lock = await Deno.open(`${root}.lock`, { create: true, write: true });
   await lock.lock(true);
   if (existsSync(root)) return root;
   if (existsSync(`${root}.new`)) await Deno.remove(`${root}.new`, { recursive: true });
-  const args = ["900", "bash", MAKE_ROOT, "trixie", `${root}.new`];
+  const args = ["900", "bash", MAKE_ROOT, "trixie", `${root}.new`, packages];
   const { code, said } = await outputOf(new Deno.Command("timeout", { args, stdin: "null" }));
   assert.equal(code, 0, `cannot build the Debian 13 root:\n${said.slice(-2_000)}`);
   await Deno.rename(`${root}.new`, root);
@@ -48,13 +49,16 @@ export async function outputOf(command: Deno.Command): Promise<{ code: number; s
 
 /**
  * Builds a command that runs with a private systemd instance. Nothing that it starts outlives it.
+ *
+ * @param packages further packages for Debian 13, separated by commas
  */
 export async function besideSystemd(
   system: System,
   command: readonly string[],
   options: Deno.CommandOptions = { stdin: "null" },
+  packages = "",
 ): Promise<Deno.Command> {
-  const env = { BASCULE_ROOT: await rootOf(system), BASCULE_SHARED: SHARED.join(":") };
+  const env = { BASCULE_ROOT: await rootOf(system, packages), BASCULE_SHARED: SHARED.join(":") };
   return new Deno.Command("sh", { ...options, args: [BESIDE, ...command], env });
 }
 

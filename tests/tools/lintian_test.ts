@@ -1,10 +1,9 @@
-/** The Debian package, with the real executable, against Debian's policy checker. */
+/** The packages, with the real executable, against the policy checkers of their distributions. */
 import assert from "node:assert/strict";
-import { writePackage } from "../../tools/package/debian.ts";
-import { NATIVE } from "../../tools/compile/build.ts";
+import { buildExecutable, NATIVE } from "../../tools/compile/build.ts";
+import { FORMATS } from "../../tools/package/formats.ts";
 import { textOf } from "../../tools/source_tree.ts";
-import { basculeExecutable } from "../executable.ts";
-import { ran, testWhere } from "../shell.ts";
+import { testWhere } from "../shell.ts";
 import { FULL } from "../size.ts";
 
 Deno.test("each lintian override names one file and gives its reason", () => {
@@ -15,14 +14,12 @@ Deno.test("each lintian override names one file and gives its reason", () => {
 // This runs only with BASCULE_FULL=1, because packing and checking 100 MB takes about 40 s of
 // processor time.
 if (FULL) {
-  testWhere("which dpkg lintian", "lintian finds no error or warning", async (dir) => {
-    const executable = await Deno.readFile(await basculeExecutable());
-    const release = { version: "1+2", date: new Date(), architecture: NATIVE, executable };
-    const [code, said, errors] = await ran([
-      ...["lintian", "--no-cfg", "--allow-root", "--display-info", "--fail-on", "error,warning"],
-      await writePackage(release, dir),
-    ]);
-    assert.equal(code, 0, said + errors);
-    assert.doesNotMatch(said, /(unused|mismatched)-override/);
-  });
+  for (const [linter, format] of [["lintian", FORMATS.deb], ["rpmlint", FORMATS.rpm]] as const) {
+    testWhere(`which dpkg ${linter}`, `${linter} finds no error or warning`, async (dir) => {
+      const { executable } = await buildExecutable(NATIVE, format);
+      const release = { version: "1+2", date: new Date(), architecture: NATIVE, executable };
+      const said = await format.lint!(await format.write(release, dir));
+      assert.doesNotMatch(said, /(unused|mismatched)-override/);
+    });
+  }
 }

@@ -6,6 +6,8 @@ import {
   configurationPage,
 } from "../../tools/package/configuration_page.ts";
 import { manualPage } from "../../tools/package/manual_page.ts";
+import { FORMATS, writeChecksums, writeServiceFiles } from "../../tools/package/formats.ts";
+import { writeRpm } from "../../tools/package/rpm.ts";
 import { roff } from "../../tools/package/roff.ts";
 import { ROOT, textOf } from "../../tools/source_tree.ts";
 import { bascule } from "../cli/program.ts";
@@ -56,6 +58,36 @@ testWhere(
     );
   },
 );
+
+// Breaks when a removal deletes the key or the state, or a scriptlet needs more than a shell.
+testWhere(
+  "which root rpmbuild /usr/share/doc/busybox-static",
+  "rpm installs, upgrades and uninstalls; key and state stay",
+  async (dir) => {
+    const made = (version: string) => {
+      const executable = new TextEncoder().encode(`#!/bin/sh\necho ${version}\n`);
+      return writeRpm({ version, date, architecture: NATIVE, executable }, dir);
+    };
+    const rpm = (what: string) => sh(dir, `rpm --root="$PWD" --dbpath=/db --nodeps ${what} 2>&1`);
+    await sh(dir, "mkdir bin; cp /bin/busybox bin/sh");
+    assert.match(await rpm(`-i ${await made("1+9")}`), /bascule init/);
+    assert.equal(await rpm("--verify bascule"), "");
+    assert.doesNotMatch(await sh(dir, "cat usr/lib/systemd/system/*"), /usr\/local/);
+    const own = "etc/bascule/bascule.toml\netc/bascule/key\nvar/lib/bascule/voter.log\n";
+    await sh(dir, `mkdir -p var/lib/bascule; touch ${own.replaceAll("\n", " ")}`);
+    assert.doesNotMatch(await rpm(`-U ${await made("1+10")}`), /bascule init|failed/);
+    assert.equal(await sh(dir, "usr/bin/bascule"), "1+10\n");
+    assert.doesNotMatch(await rpm("-e bascule"), /failed/);
+    assert.equal(await sh(dir, "find etc usr var -type f | sort"), own);
+  },
+);
+
+testWhere("which dpkg", "sha256sum verifies the files of a release", async (dir) => {
+  const release = { version: "1", date, architecture: NATIVE, executable: Uint8Array.of(1) };
+  const path = await FORMATS.executable.write(release, dir);
+  await writeChecksums([path, ...await writeServiceFiles(dir)], dir);
+  assert.equal((await sh(dir, "sha256sum --check SHA256SUMS")).match(/: OK$/gm)?.length, 5);
+});
 
 // Breaks when an upgrade moves groups, or a removal leaves an agent without its program.
 testWhere(

@@ -6,7 +6,7 @@ import { outputOf } from "./programs.ts";
 
 const INIT = "root/usr/libexec/bascule-init";
 const FLAGS = ["-O2", "-s", "-static", "-nostdlib", "-ffreestanding", "-fno-stack-protector"];
-const WRITABLE = ["writable/var/lib/bascule", "writable/run/bascule"];
+const STATE = "writable/var/lib/bascule";
 /** A store in the build's folder, which needs no mounts and leaves the machine's images alone. */
 const podmanIn = (cwd: string) => (...args: string[]) =>
   outputOf(
@@ -35,7 +35,7 @@ export async function writeImage(
     "root/etc/group": "root:x:0:\nbascule:x:65532:\n",
     "root/usr/share/licenses/bascule/LICENSE": completeCopyright(),
   };
-  const emptyFolders = ["root/etc/bascule", "root/usr/libexec", ...WRITABLE];
+  const emptyFolders = ["root/etc/bascule", "root/usr/libexec", "root/run", STATE];
   const tree = { files, programs: [`root/${EXECUTABLE}`], emptyFolders };
   const archive = compressor === "gzip" ? "image.tar.gz" : "image.tar";
   const output = `${folder}/bascule_${version}_${architecture}.${archive}`;
@@ -46,7 +46,8 @@ export async function writeImage(
     const source = `${ROOT}/tools/package/image/init.c`;
     await outputOf([await compilerFor(architecture), ...FLAGS, "-o", INIT, source], "gcc", { cwd });
     await Deno.chmod(`${cwd}/${INIT}`, 0o755);
-    for (const path of WRITABLE) await Deno.chmod(`${cwd}/${path}`, 0o770);
+    await Deno.chmod(`${cwd}/${STATE}`, 0o770);
+    await Deno.symlink("/dev/shm/bascule", `${cwd}/root/run/bascule`);
     await podman(
       ...["build", "--format=docker", "--pull=never", "--network=none", "--layers=false"],
       ...[`--platform=linux/${architecture}`, `--timestamp=${epochOf(release)}`],

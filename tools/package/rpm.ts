@@ -15,7 +15,11 @@ import { outputOf } from "./programs.ts";
 const MACHINES = { amd64: "x86_64", arm64: "aarch64" } as const;
 
 /** Writes the package atomically into a folder, and returns its path. */
-export function writeRpm(release: Release, folder: string): Promise<string> {
+export function writeRpm(
+  release: Release,
+  folder: string,
+  compressor: "xz" | "none" = "xz",
+): Promise<string> {
   const machine = MACHINES[release.architecture];
   const name = `bascule-${release.version}-1.${machine}.rpm`;
   const files = {
@@ -28,7 +32,10 @@ export function writeRpm(release: Release, folder: string): Promise<string> {
   };
   const tree = { files, programs: [EXECUTABLE], emptyFolders: ["etc/bascule"] };
   return buildFrom(tree, `${folder}/${name}`, async (cwd, draft) => {
-    const macros = [`_topdir ${cwd}`, `_dbpath ${cwd}/db`].flatMap((it) => ["--define", it]);
+    const payload = `_binary_payload ${compressor === "xz" ? "w2.xzdio" : "w0.gzdio"}`;
+    const macros = [payload, `_topdir ${cwd}`, `_dbpath ${cwd}/db`].flatMap((
+      it,
+    ) => ["--define", it]);
     const command = ["rpmbuild", "-bb", "--target", `${machine}-linux`, ...macros, "bascule.spec"];
     await outputOf(command, "rpm", { cwd, env: { SOURCE_DATE_EPOCH: epochOf(release) } });
     await Deno.copyFile(`${cwd}/RPMS/${machine}/${name}`, draft);

@@ -154,6 +154,8 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/nbd/fuzz_slice_test.ts": 3,
   "tests/notify/cluster_test.ts": 8,
   "tests/os/namespace_test.ts": 6,
+  "tests/platform/image_test.ts": 25,
+  "tests/platform/services_test.ts": 30,
   "tests/power/systemd_test.ts": 20,
   "tests/portable/applets_test.ts": 12,
   "tests/portable/libc_test.ts": 6,

@@ -62,6 +62,7 @@ export const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   "qemu-system-x86": ["qemu-system-x86_64"],
   "qemu-utils": ["qemu-img", "qemu-io", "qemu-nbd"],
   "resource-agents": ["resource-agents", "/usr/lib/ocf/resource.d/heartbeat/IPaddr2"],
+  "rpm": ["rpmbuild"],
   "swtpm-tools": ["swtpm_setup"],
   "systemd": ["systemctl", "systemd-analyze"],
   "tcpdump": ["tcpdump"],

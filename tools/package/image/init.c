@@ -21,6 +21,11 @@ __attribute__((noreturn, used)) void supervise(uintptr_t *stack) {
     char **argv = (char **)(stack + 1), **environment = argv + stack[0] + 1;
     const uint64_t all = ~0UL;
     block_signals(all);
+    /*
+     * /run/bascule links here. The runtime directory must not survive a reboot, and /dev/shm is the
+     * only memory file system that every engine provides to every user.
+     */
+    CALL(mkdirat, AT_FDCWD, "/dev/shm/bascule", 0700);
     long program = must(CALL(clone, SIGCHLD), "cannot create a process");
     if (program == 0) {
         block_signals(0);
