@@ -1,6 +1,6 @@
 /** Owner, group and mode of an export's socket. */
 import assert from "node:assert/strict";
-import { grantAccess, unknownOwners } from "../../src/agent/volumes/export_access.ts";
+import { grantAccess, tlsProblem, unknownOwners } from "../../src/agent/volumes/export_access.ts";
 import { configOf, edited, problemsOf } from "../config/sample.ts";
 import { withDirectory } from "../status/fixtures.ts";
 
@@ -38,4 +38,13 @@ Deno.test("an export's mode is reported if it is malformed, world-writable, for 
     said('mode = "0660"', "unix:/run/bascule/logs.sock"),
     /has a different owner, group or mode/,
   );
+});
+
+withDirectory("a missing or invalid TLS file of an export is reported", async (dir) => {
+  const { volumes } = configOf(exported(`tls = { psk = "${dir}/psk" }`, "tcp://127.0.0.1:10809"));
+  assert.match(tlsProblem(volumes[0]!, "a")!, /psk does not exist on a/);
+  await Deno.writeTextFile(`${dir}/psk`, `alice:${"a1".repeat(32)}\n`, { mode: 0o600 });
+  assert.equal(tlsProblem(volumes[0]!, "a"), null);
+  await Deno.chmod(`${dir}/psk`, 0o644);
+  assert.match(tlsProblem(volumes[0]!, "a")!, /chmod 600/);
 });

@@ -7,7 +7,7 @@ import type { LogEvent } from "../../protocol/messages.ts";
 import { volumesOf } from "../../cluster/queries.ts";
 import type { Config, GroupConfig } from "../../config/types.ts";
 import { backingDisksOf, missingPrerequisite } from "../../resource/host/prerequisites.ts";
-import { unknownOwners, unreadableTlsFile } from "../volumes/export_access.ts";
+import { tlsProblem, unknownOwners } from "../volumes/export_access.ts";
 import { takenPort, type VolumePorts } from "./volume_control.ts";
 import type { GroupsPorts } from "./groups_ports.ts";
 import { whyNoNbdModuleAsync } from "../../disk/nbd_module.ts";
@@ -79,7 +79,8 @@ export class Readiness {
         device && resources.some((each) => "volume" in each && each.volume === name)
       );
       const noDevice = needsDevice ? await whyNoNbdModuleAsync() : null;
-      const lack = unknown ?? await unreadableTlsFile(volumes) ?? noDevice ?? taken.find(Boolean) ??
+      const tls = volumes.map((volume) => tlsProblem(volume, this.#node)).find(Boolean);
+      const lack = unknown ?? tls ?? noDevice ?? taken.find(Boolean) ??
         await missingPrerequisite(resources, this.#node, {
           group: name,
           providers: providersOf(groups, name, this.#node),

@@ -1,4 +1,5 @@
-/** Applies the configured owner and mode to an export's Unix socket, which starts as 0600. */
+/** Who can connect to an export: the owner and mode of its Unix socket, and its TLS files. */
+import { checkTlsFiles } from "../../config/secrets/tls_files.ts";
 import type { ExportConfig, VolumeConfig } from "../../config/types.ts";
 import { setSocketAccess } from "../../os/disk/files.ts";
 import { findAccount, findGroup } from "../../resource/process/account.ts";
@@ -39,15 +40,25 @@ export async function unknownOwners(volumes: readonly VolumeConfig[]): Promise<s
   return unknown;
 }
 
-/** Describes a TLS file without which an export refuses every client, or returns null. */
-export async function unreadableTlsFile(volumes: readonly VolumeConfig[]): Promise<string | null> {
-  for (const { name, export: { tcp } } of volumes) {
-    for (const path of Object.values<string>({ ...tcp?.tls })) {
-      const isReadable = await Deno.readFile(path).then(() => true, () => false);
-      if (!isReadable) return `volumes.${name}.export.tls: cannot read ${path}`;
-    }
+/** Why the TLS files of `node`, this machine, would make an export refuse every client. */
+export function tlsProblem({ name, export: { tcp } }: VolumeConfig, node: string): string | null {
+  if (!tcp?.tls) return null;
+  const problem = Object.values<string>({ ...tcp.tls }).map((path) => whyUnreadable(path, node))
+    .find(Boolean) ??
+    checkTlsFiles(tcp.tls, new Date()).find(({ severity }) => severity === "error")?.text;
+  return problem ? `volumes.${name}.export.tls: ${problem}` : null;
+}
+
+/** `checkTlsFiles` only warns about these files, because it also runs on other machines. */
+function whyUnreadable(path: string, node: string): string | null {
+  try {
+    Deno.openSync(path).close();
+    return null;
+  } catch (error) {
+    return error instanceof Deno.errors.NotFound
+      ? `${path} does not exist on ${node}; install the file, or correct its path`
+      : `the agent on ${node} cannot read ${path}; correct its owner or its path`;
   }
-  return null;
 }
 
 async function idsOf(
