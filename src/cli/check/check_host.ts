@@ -6,8 +6,14 @@ import { unknownOwners } from "../../agent/volumes/export_access.ts";
 import { whyNoNbdModule } from "../../disk/nbd_module.ts";
 import { NO_DEVICE } from "../../agent/fencing/watchdog.ts";
 import { errorMessage } from "../../base/errors.ts";
-import { type Config, devicesOf, type NodeConfig } from "../../config/types.ts";
-import { findingsOf, missingAddresses } from "../../resource/host/findings.ts";
+import {
+  type Config,
+  devicesOf,
+  type NodeConfig,
+  type ResourceConfig,
+} from "../../config/types.ts";
+import { findingsOf, missingAddresses, unitFindings } from "../../resource/host/findings.ts";
+import { scriptsIn, scriptsOf } from "../../resource/host/named_files.ts";
 import { hasSocket } from "../base/ask_agent.ts";
 import { exposureOf } from "./disk_exposure.ts";
 import { agentProblems, exposedFiles, methodProblems } from "./fence_agents.ts";
@@ -24,16 +30,28 @@ import { secretFindings } from "./backup_secrets.ts";
 import { platformFindings } from "./platform/platform.ts";
 import { providersOf } from "../../resource/preflight.ts";
 
+/** The changes that `bascule apply` is about to make. Checks that depend on them are left out. */
+export interface Planned {
+  /** The files that it writes, and the directories that it creates. */
+  readonly paths: readonly string[];
+  readonly disables: readonly string[];
+}
+
+function awaits({ paths }: Planned, ...needed: (string | undefined)[]): boolean {
+  return needed.some((path) => path !== undefined && paths.includes(path));
+}
+
 /** One message for each problem. `node` is the local node; undefined if this host is not a node. */
 export async function hostFindings(
   config: Config,
   node: NodeConfig | undefined,
+  planned: Planned = { paths: [], disables: [] },
 ): Promise<string[]> {
   const host = node?.name ?? Deno.hostname();
   const anywhere = [
-    ...await fencePrograms(config, host),
-    ...alertProgram(config, host),
-    ...hookPrograms(config, host),
+    ...await fencePrograms(config, host, planned),
+    ...alertProgram(config, host, planned),
+    ...hookPrograms(config, host, planned),
   ];
   if (node === undefined) {
     const text =
@@ -52,15 +70,16 @@ export async function hostFindings(
       : await takenPorts(config, node)),
     ...await platformFindings(config, node),
     ...await unknownOwners(volumesServedOn(config, node.name)),
-    ...disks(config, node.name),
+    ...disks(config, node.name, planned),
     ...(await Promise.all(own.map((volume) => exposureOf(volume, node.name)))).flat(),
-    ...own.flatMap((volume) => secretFindings(volume, node.name)),
+    ...own.filter(({ backup }) => !awaits(planned, backup?.keyFile, backup?.credentialsFile))
+      .flatMap((volume) => secretFindings(volume, node.name)),
     ...kernelDevices(config, node.name),
     ...await systemProgramFindings(config, node.name),
     ...serialLines(node),
     ...watchdogDevice(config, node.name),
     ...await channels(config, node.name),
-    ...await services(config, node.name),
+    ...await services(config, node.name, planned),
   ];
 }
 
@@ -100,7 +119,7 @@ function addresses({ volumes }: Config, { name, links }: NodeConfig): string[] {
 }
 
 /** Reports missing block devices, and backing files whose directory is missing. */
-function disks({ volumes }: Config, node: string): string[] {
+function disks({ volumes }: Config, node: string, planned: Planned): string[] {
   return volumes.flatMap(({ name, replicas }) => {
     const replica = replicas.find((one) => one.node === node);
     if (replica === undefined) return [];
@@ -108,7 +127,7 @@ function disks({ volumes }: Config, node: string): string[] {
     return [disk, ...(metaDisk === "internal" ? [] : [metaDisk])].flatMap((path) => {
       // "volume create" creates a backing file, so only its directory has to exist.
       const needed = path.startsWith("/dev/") ? path : path.slice(0, path.lastIndexOf("/")) || "/";
-      return isMissing(needed)
+      return isMissing(needed) && !awaits(planned, needed)
         ? [`volumes.${name}.replicas.${node}: ${needed} does not exist on ${node}`]
         : [];
     });
@@ -125,9 +144,10 @@ function isMissing(path: string): boolean {
 }
 
 /** Reports the prerequisites of checks, hooks and resources that are missing on this node. */
-async function services(config: Config, node: string): Promise<string[]> {
+async function services(config: Config, node: string, planned: Planned): Promise<string[]> {
   const found: string[] = [];
   for (const check of checksOn(config, node)) {
+    if ("command" in check && awaits(planned, ...scriptsIn(check.command))) continue;
     const lack = await missingCheckPrerequisite(check, node);
     if (lack !== null) found.push(`checks.${check.name}: on ${node}, ${lack}`);
   }
@@ -141,13 +161,25 @@ async function services(config: Config, node: string): Promise<string[]> {
     if (!candidates.includes(node)) continue;
     const providers = providersOf(config.groups, name, node);
     for (const [index, resource] of resources.entries()) {
-      const before = resources.slice(0, index);
-      for (const text of await findingsOf(resource, before, node, config, providers)) {
+      if (awaits(planned, ...pathsOf(resource, planned))) continue;
+      const texts = resource.kind === "systemd" && planned.disables.length > 0
+        ? await unitFindings(resource, planned.disables)
+        : await findingsOf(resource, resources.slice(0, index), node, config, providers);
+      for (const text of texts) {
         found.push(`groups.${name}: ${resource.id}: on ${node}, ${text}`);
       }
     }
   }
   return found;
+}
+
+/** A Heartbeat script is searched for, so its path is unknown until it has been copied. */
+function pathsOf(resource: ResourceConfig, { paths }: Planned): string[] {
+  if (resource.kind === "mount") return [resource.path];
+  const searched = paths.filter((path) =>
+    resource.kind === "heartbeat" && path.endsWith(`/${resource.script}`)
+  );
+  return [...scriptsOf(resource), ...searched];
 }
 
 /** Reports a missing nbd kernel module if a volume on this node needs a block device. */
@@ -177,11 +209,12 @@ function watchdogDevice({ cluster: { watchdog }, groups }: Config, node: string)
 }
 
 /** Reports fence methods that `host` could not use. A witness never fences. */
-async function fencePrograms({ nodes }: Config, host: string): Promise<string[]> {
+async function fencePrograms({ nodes }: Config, host: string, planned: Planned): Promise<string[]> {
   if (nodes.some(({ name, witness }) => name === host && witness)) return [];
   const findings = nodes.flatMap(({ name, fence }) =>
     fence.flatMap(devicesOf).map(async (device) => {
       const program = "agent" in device ? device.agent : device.command[0]!;
+      if (awaits(planned, program)) return [];
       const install = "agent" in device ? "the package fence-agents" : "the program and test it";
       const problems = !isProgram(program)
         ? [
@@ -201,17 +234,18 @@ async function fencePrograms({ nodes }: Config, host: string): Promise<string[]>
 }
 
 /** Reports an alert program that cannot be run on `host`. */
-function alertProgram({ cluster: { alert } }: Config, host: string): string[] {
+function alertProgram({ cluster: { alert } }: Config, host: string, planned: Planned): string[] {
   const program = alert?.command[0];
-  return program === undefined || isProgram(program) ? [] : [
+  return program === undefined || isProgram(program) || awaits(planned, program) ? [] : [
     `cluster.alert: ${program} is missing or not executable on ${host}, so ${host} cannot ` +
     "send alerts. Install the program",
   ];
 }
 
 /** Reports the hooks of `host` whose programs cannot be run. */
-function hookPrograms({ hooks = [], groups }: Config, host: string): string[] {
+function hookPrograms({ hooks = [], groups }: Config, host: string, planned: Planned): string[] {
   return hooks.filter((hook) => runsHook(hook, host, groups) && !isProgram(hook.command[0]!))
+    .filter(({ command }) => !awaits(planned, command[0]))
     .map(({ name, command }) =>
       `hooks.${name}: ${command[0]} is missing or not executable on ${host}. Install the program`
     );

@@ -184,7 +184,11 @@ function addressFindings(resource: IpResource, node: string): string[] {
   );
 }
 
-async function unitFindings({ unit }: SystemdResource): Promise<string[]> {
+/** The findings for a systemd unit, as they will be once the units in `disables` are disabled. */
+export async function unitFindings(
+  { unit }: SystemdResource,
+  disables: readonly string[] = [],
+): Promise<string[]> {
   const show = (name: string) => withTimeout(TIMEOUT_MS, (signal) => showUnit(name, signal));
   const { Id, LoadState, UnitFileState, ExecStart, ConsistsOf, TriggeredBy } = await show(unit);
   const why = whyNoUnit(unit, LoadState);
@@ -199,13 +203,14 @@ async function unitFindings({ unit }: SystemdResource): Promise<string[]> {
   if (UnitFileState === "generated") {
     // The unit was generated from an init script, so that script's runlevel links start it at boot.
     findings.push(...runlevelFindings(unit.replace(/\.service$/, "")));
-  } else if (UnitFileState.startsWith("enabled")) {
+  } else if (UnitFileState.startsWith("enabled") && !disables.includes(Id)) {
     findings.push(
       `${unit} is enabled, so it starts at boot even while the group runs on another node. ` +
         `Run "systemctl disable ${Id}"`,
     );
   }
   for (const trigger of unitsIn(TriggeredBy)) {
+    if (disables.includes(trigger)) continue;
     if (!(await show(trigger)).UnitFileState.startsWith("enabled")) continue;
     findings.push(
       `${trigger} is enabled and starts ${unit} on demand, even while the group runs on ` +

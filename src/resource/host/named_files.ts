@@ -83,7 +83,8 @@ function isOnVolume(path: string, { groups }: Config): boolean {
   );
 }
 
-function scriptsOf(resource: ResourceConfig): string[] {
+/** The files that a resource runs or reads. */
+export function scriptsOf(resource: ResourceConfig): string[] {
   switch (resource.kind) {
     case "process":
       return [resource.command, resource.health].flatMap((each) =>
@@ -119,7 +120,7 @@ function scriptsOf(resource: ResourceConfig): string[] {
  * Returns the program of a command, or the script that its interpreter runs. Other arguments are
  * ignored, because they may be node-specific data.
  */
-function scriptsIn(
+export function scriptsIn(
   [program = "", first = "-"]: readonly string[] = [],
   directory?: string,
 ): string[] {
