@@ -1,25 +1,17 @@
 /** `bascule apply` with real agents, systemd and sshd. The lab covers mounts. */
 import assert from "node:assert/strict";
 import { FULL } from "../size.ts";
-import { type Administrator, FILE, interruptedBy, siteTest, stepsOf } from "./site.ts";
-
-/** A container may not raise its limits, so the installed unit needs a drop-in. */
-const UNINSTALL = `mount -t tmpfs -o mode=755 empty /usr/local/bin
-rm /usr/lib/systemd/system/bascule.service
-mkdir -p /var/tmp /etc/systemd/system/bascule.service.d
-printf '[Service]\\nOOMScoreAdjust=\\n' >/etc/systemd/system/bascule.service.d/test.conf
-systemctl daemon-reload`;
-const HARMLESS = '/^\\[groups/a failure_timeout = "7m"';
-const BROKEN = 's/"systemd:app"/"systemd:broken", &/';
-const WAL = `s/"volume:data"/&, "volume:wal"/; $a [volumes.wal]\\nsize = "8MiB"` +
-  [1, 2].map((n) => `\\nreplicas.node${n} = { disk = "/var/wal", address = "10.88.1.${n}:6942" }`)
-    .join("");
-
-async function setUp(admin: Administrator): Promise<string> {
-  await admin.init();
-  await admin.apply("applied");
-  return await admin.pids();
-}
+import {
+  BROKEN,
+  FILE,
+  HARMLESS,
+  interruptedBy,
+  setUp,
+  siteTest,
+  stepsOf,
+  UNINSTALL,
+  WAL,
+} from "./site.ts";
 
 siteTest("apply sets up a cluster, changes it, and undoes a change that fails", async (admin) => {
   await admin.sh("witness", UNINSTALL);
@@ -34,7 +26,9 @@ siteTest("apply sets up a cluster, changes it, and undoes a change that fails", 
   assert.match(pids, /^0 [1-9]/);
   await admin.apply("unchanged", "--adopt data=node2", "witness");
 
-  await admin.edit(`s/8MiB/12MiB/; ${HARMLESS}`);
+  await admin.edit("s/8MiB/8196KiB/");
+  await admin.refuses(/Set size to at least 9MiB/);
+  await admin.edit(`s/8196KiB/12MiB/; ${HARMLESS}`);
   assert.equal((await admin.apply("pending", "--dry-run")).code, 5);
   assert.equal((await admin.apply("pending", "")).code, 2);
   await admin.refuses(/on node1 has an edit that was not applied/, "--yes", "node2");

@@ -1,12 +1,16 @@
 /** The steps that write to disks, with real files and the real mkfs. */
 import assert from "node:assert/strict";
-import { inspectReplica } from "../../src/cli/apply/host/disk_facts.ts";
+import { digestOf, inspectReplica } from "../../src/cli/apply/host/disk_facts.ts";
 import { prepareDisk } from "../../src/cli/apply/host/disk_work.ts";
 import { remember } from "../../src/cli/apply/host/memory.ts";
+import type { DiskAction } from "../../src/cli/apply/steps.ts";
 import { configOf } from "../config/sample.ts";
 import { sh, testWhere } from "../shell.ts";
 
-function nodeIn(dir: string, { type = "ext4", size = "16MiB", name = "data" } = {}) {
+function nodeIn(
+  dir: string,
+  { type = "ext4", size = "16MiB", name = "data", meta = "internal" } = {},
+) {
   const config = configOf(`cluster.name = "web"
     paths.state = "${dir}/state"
     nodes.a.links = ["udp://192.0.2.1:6940"]
@@ -15,14 +19,17 @@ function nodeIn(dir: string, { type = "ext4", size = "16MiB", name = "data" } = 
     groups.web.resources = ["volume:${name}", { kind = "mount", path = "/srv", type = "${type}" }]
     [volumes.${name}]
     size = "${size}"
-    replicas.a = { disk = "${dir}/disk", address = "192.0.2.1:6941" }`);
+    replicas.a = { disk = "${dir}/disk", meta_disk = "${meta}", address = "192.0.2.1:6941" }`);
   const volume = config.volumes[0]!;
   return {
-    mark: (done: boolean) => remember(config, "format-data", { disk: `${dir}/disk`, done }),
+    mark: (done: boolean) =>
+      remember(config, "format-data", {
+        disk: `${dir}/disk`,
+        digest: done ? digestOf(`${dir}/disk`, volume) : null,
+      }),
     holds: async () =>
       Object.values((await inspectReplica(config, volume, volume.replicas[0]!)).disk).join(),
-    run: (action: "format" | "adopt" | "create-replica") =>
-      prepareDisk(config, volume, "a", action),
+    run: (action: DiskAction) => prepareDisk(config, volume, "a", action),
   };
 }
 
@@ -31,7 +38,7 @@ for (const [type, check] of Object.entries(CHECKS)) {
   testWhere(`which mkfs.${type}`, `a new volume is formatted as ${type} only once`, async (dir) => {
     const node = nodeIn(dir, { type, size: "304MiB" });
     await node.run("format");
-    assert.match(await node.holds(), /^replica,adopted/);
+    assert.match(await node.holds(), /^replica.*formatted/);
     await assert.rejects(node.run("format"), /has changed since the plan/);
     await sh(dir, `truncate -s 304M disk; ${check} disk`);
   });
@@ -53,15 +60,36 @@ testWhere("which mkfs.ext4", "data that appears after the plan is not overwritte
   await node.run("format");
 });
 
-testWhere("which mkfs.ext4", "an interrupted format never replaces a file system", async (dir) => {
+testWhere("which mkfs.ext4", "an interrupted format never overwrites later data", async (dir) => {
   const node = nodeIn(dir);
   node.mark(false);
-  await sh(dir, "truncate -s 1M disk; echo inodes >>disk");
-  assert.equal(await node.holds(), "nothing");
+  await sh(dir, "truncate -s 1M disk; echo precious >>disk");
+  await assert.rejects(node.run("format"));
+  assert.match(await node.holds(), /^unusable.*was interrupted/);
   await sh(dir, "mkfs.ext4 -qF disk 16M; cp disk before");
   assert.match(await node.holds(), /^unusable.*was interrupted/);
   node.mark(true);
   assert.match(await node.holds(), /^formatted/);
+  await sh(dir, "echo precious | dd of=disk conv=notrunc");
+  assert.match(await node.holds(), /^data/);
+  await sh(dir, "cp before disk");
   await node.run("adopt");
   await sh(dir, "cmp -n 16M disk before");
+});
+
+testWhere(
+  "which mkfs.ext4",
+  "a new file system is removed only while it is unused",
+  async (dir) => {
+    const node = nodeIn(dir);
+    for (const action of ["format", "unformat", "format"] as const) await node.run(action);
+    await sh(dir, "debugfs -w -R 'mkdir precious' disk; cp disk before");
+    await assert.rejects(node.run("unformat"), /has changed since the plan/);
+    await sh(dir, "cmp disk before");
+  },
+);
+
+testWhere("true", "one disk under two names is refused", async (dir) => {
+  await sh(dir, "ln -s . link");
+  assert.match(await nodeIn(dir, { meta: `${dir}/link/disk` }).holds(), /are the same disk/);
 });

@@ -1,6 +1,8 @@
 /** The planner and the executor against a model: an interruption at every order, and refusals. */
 import assert from "node:assert/strict";
 import { Restored } from "../../src/cli/apply/executor.ts";
+import { describeInterruptions } from "../../src/cli/apply/steps.ts";
+import { CommandError } from "../../src/cli/base/exit.ts";
 import { Host, Killed, Model } from "./model.ts";
 
 const volume = (name: string, port: number) =>
@@ -20,6 +22,7 @@ resources = ["volume:data", "mount:/srv", "systemd:app"]
 ${volume("data", 6941)}`;
 const WITH_WAL = BASE.replace('"mount:/srv"', '$&, "volume:wal", "mount:/wal"') +
   volume("wal", 6942);
+const broken = (text: string) => text.replace('"systemd:app"', '"systemd:broken", $&');
 
 function fresh(): Model {
   const model = new Model();
@@ -51,7 +54,12 @@ const JOBS: Record<string, [make: () => Model | Promise<Model>, formats: string[
   "a new disk path": [() => edited(BASE.replace("b-data", "other")), []],
   "a replaced server": [() => edited(BASE, ({ hosts }) => hosts.b = new Host()), []],
   "a restart of agents": [() => edited(BASE.replace("[nodes]", "realtime = false\n$&")), []],
-  "a failing edit": [() => edited(BASE.replace('"systemd:app"', '"systemd:broken", $&')), []],
+  "a failing edit that grows a volume": [() => edited(broken(BASE).replace("8MiB", "16MiB")), []],
+  "an adoption on the passive node": [() =>
+    edited(WITH_WAL, (model) => {
+      model.hosts.b!.disks.set("/dev/b-wal", { data: "log" });
+      model.adopt.set("wal", "b");
+    }), []],
 };
 
 /** Returns false if the run was killed before its order number `limit`. */
@@ -99,7 +107,6 @@ Deno.test("doubts about data and outdated files are refused before any order", a
     [WITH_WAL, photos("b", "wal"), /holds photos.*--adopt wal=b/],
     [WITH_WAL, (it) => [photos("a", "wal")(it), photos("b", "wal")(it)], /both hold data/],
     [WITH_WAL, (it) => [photos("b", "wal")(it), it.adopt.set("wal", "a")], /no data to adopt/],
-    [WITH_WAL, (it) => [photos("b", "wal")(it), it.adopt.set("wal", "b")], /move web b/],
     [BASE, (it) => [photos("b", "data")(it), it.adopt.set("data", "b")], /but no replica/],
     [BASE.replaceAll("-data", "-typo"), () => {}, /used this volume before/],
     [BASE.replace("a-data", "new"), () => {}, /active node.*move web b/],
@@ -125,9 +132,137 @@ Deno.test("doubts about data and outdated files are refused before any order", a
   }
 });
 
-Deno.test("a failover after the formatting stops the run, and takes back the copies", async () => {
+Deno.test("a new file system follows a failover, also after an interruption", async () => {
+  for (let limit = 1;; limit++) {
+    const model = await edited(WITH_WAL);
+    let left = limit;
+    model.beforeOrder = () => {
+      model.owner = "b";
+      if (left-- === 0) throw new Killed();
+    };
+    await model.apply("a").catch((error) => assert.ok(error instanceof Killed, error));
+    await finishes(model, "a");
+    assert.deepEqual([model.owner, model.hosts.b!.running], ["b", WITH_WAL]);
+    if (left >= 0) break;
+  }
+});
+
+Deno.test("a new volume is formatted on the node where its group can start", async () => {
+  const adopting = Object.assign(fresh(), { owner: "b" });
+  adopting.hosts.a!.file = WITH_WAL;
+  adopting.hosts.b!.disks.set("/dev/b-data", { data: "rows" });
+  adopting.adopt.set("data", "b");
+  const logs = `${BASE}${
+    volume("wal", 6942)
+  }[groups.logs]\nresources = ["volume:wal", "mount:/wal"]`;
+  const models = [
+    adopting,
+    await edited(`${logs}\ntogether_with = ["web"]`, (model) => model.owner = "b"),
+    await edited(`${logs}\nnever_with = ["web"]`),
+  ];
+  for (const model of models) {
+    const { steps } = await model.apply("a", true);
+    assert.equal(steps.find(({ action }) => action === "format")?.node, "b");
+  }
+});
+
+Deno.test("the plan lists indirect interruptions", async () => {
+  const appended = (id: string) => BASE.replace('"systemd:app"', `$&, "${id}"`);
+  const gain = appended("volume:wal") + volume("wal", 6942);
+  const wasUsed = ({ hosts }: Model) => {
+    for (const node of ["a", "b"]) {
+      const replica = { served: true, size: 8 << 20 };
+      hosts[node]!.disks.set(`/dev/${node}-wal`, { data: "log", replica });
+    }
+  };
+  const cases: [string, (model: Model) => unknown, string][] = [
+    [gain, () => {}, ""],
+    [gain, wasUsed, "web (volume:data, mount:/srv, systemd:app)"],
+    [appended("lsb:old"), ({ hosts }) => hosts.b!.strays = ["lsb:old"], "web (lsb:old)"],
+    [WITH_WAL, ({ hosts }) => hosts.a!.dependents = ["systemd:x"], "web (systemd:app, systemd:x)"],
+  ];
+  for (const [text, change, expected] of cases) {
+    const { steps, notes } = await (await edited(text, change)).apply("a", true);
+    assert.equal(steps.map(describeInterruptions).join(""), expected);
+    assert.equal(/cannot fail over/.test(notes.join()), text.includes("wal"));
+  }
+});
+
+Deno.test("a failure at the first health check restores the groups, but not the size", async () => {
+  const larger = BASE.replace("8MiB", "16MiB");
+  const model = await edited(broken(larger), (model) => model.breaksAt = 5000);
+  await assert.rejects(model.apply("a"), Restored);
+  assert.equal(model.hosts.b!.running, larger);
+  assert.equal(model.hosts.b!.disks.get("/dev/b-data")!.fileSystemSize, 16 << 20);
+});
+
+Deno.test("a run does not succeed if maintenance mode begins during it", async () => {
   const model = await edited(WITH_WAL);
-  model.beforeOrder = () => model.owner = "b";
-  await assert.rejects(model.apply("a"), /its data is on a, but its group runs on b/);
-  assert.deepEqual([model.hosts.b!.file, model.hosts.b!.running], [BASE, BASE]);
+  model.beforeOrder = ({ action }) => model.maintenance ||= action === "command";
+  await assert.rejects(model.apply("a"), /maintenance off/);
+});
+
+Deno.test("a refused push is retried for a limited time, whatever the reason", async () => {
+  for (const until of [5000, Infinity]) {
+    const model = await edited(WITH_WAL);
+    model.beforeOrder = ({ action }) => {
+      if (action === "command" && model.time < until) throw new CommandError("refused");
+    };
+    const result = await model.apply("a").then(() => "applied", ({ message }) => message);
+    assert.equal(result, until === Infinity ? "refused" : "applied");
+  }
+});
+
+Deno.test("a file system is grown after a push has grown its volume", async () => {
+  const model = await edited(BASE);
+  for (const host of Object.values(model.hosts)) {
+    host.file = host.running = BASE.replace("8MiB", "16MiB");
+    for (const { replica } of host.disks.values()) replica!.size = 16 << 20;
+  }
+  assert.equal((await model.apply("a")).steps.at(-1)?.action, "grow");
+  assert.deepEqual((await model.apply("b")).steps, []);
+});
+
+Deno.test("a node that missed a change does not undo it while all agents are stopped", async () => {
+  const model = await edited(WITH_WAL, (model) => model.skipped = "w");
+  model.hosts.w!.running = null;
+  await finishes(model, "a");
+  model.skipped = "";
+  for (const host of Object.values(model.hosts)) host.running = null;
+  assert.match((await model.apply("w")).obstacles.join(), /w has missed a change/);
+  await finishes(model, "a");
+});
+
+Deno.test("the record of a node that was lost during a run restores nothing later", async () => {
+  const model = await edited(broken(BASE), (model) => model.breaksAt = Infinity);
+  model.hosts.w!.pending = (await model.apply("a")).pending;
+  model.breaksAt = 0;
+  await assert.rejects(model.apply("a"), /did not start/);
+  assert.equal(model.hosts.a!.running, broken(BASE));
+});
+
+Deno.test("a colocated group is listed only if its partner stops as a whole", async () => {
+  const text = `${BASE}[groups.x]\nresources = ["lsb:x"]\ntogether_with = ["web"]`;
+  const model = await edited(text);
+  await model.apply("a");
+  const groupsFor = async (old: string, edit: string) => {
+    model.hosts.a!.file = text.replace(old, edit);
+    return (await model.apply("a", true)).steps.flatMap((it) => it.interrupts).map((it) =>
+      it.group
+    );
+  };
+  assert.deepEqual(await groupsFor("/srv", "/new"), ["web"]);
+  assert.deepEqual(await groupsFor("[groups.web]", '$&\nprefer = ["b"]\nfailback = "now"'), [
+    "web",
+    "x",
+  ]);
+});
+
+Deno.test("a restart in place that the agent refuses is retried", async () => {
+  const model = await edited(BASE.replace("[nodes]", "realtime = false\n$&"));
+  model.beforeOrder = ({ action }) => {
+    if (action === "restart-agent" && model.time < 5000) throw new CommandError("too slow");
+  };
+  await model.apply("a");
+  assert.equal(model.hosts.a!.running, model.hosts.a!.file);
 });

@@ -1,5 +1,6 @@
 /** A model of three hosts that asserts the safety of every order, and can fail at any request. */
 import assert from "node:assert/strict";
+import { resolve } from "node:path";
 import { execute, prepare } from "../../src/cli/apply/executor.ts";
 import type { DiskFacts, HostFacts, Pending, Survey, Target } from "../../src/cli/apply/facts.ts";
 import type { Nodes, Ports } from "../../src/cli/apply/ports.ts";
@@ -31,9 +32,14 @@ export class Host {
   running: string | null = null;
   applied: string | null = null;
   pending: Pending | null = null;
+  history: string[] = [];
+  strays: string[] = [];
+  dependents: string[] = [];
   readonly votes = new Set<string>();
   readonly disks = new Map<string, Disk>();
 }
+
+const FORMATTED = "empty file system";
 
 const configs = new Map<string, Config>();
 function parsed(text: string): Config {
@@ -47,20 +53,26 @@ export class Model implements Nodes {
   readonly adopt = new Map<string, string>();
   skipped = "";
   owner = "a";
+  maintenance = false;
+  /** The simulated milliseconds since the start of the run. */
+  time = 0;
+  /** The time at which a broken service is noticed. */
+  breaksAt = 0;
   /** Called before each order. */
   beforeOrder: (order: Order) => void = () => {};
   #pushed: string | null = null;
   #target!: Target;
 
   /** Runs the command on a node. It carries out the plan unless there are obstacles. */
-  async apply(self: string): Promise<Plan> {
-    let time = 0;
-    const pause = () => Promise.resolve(void (time += 1000));
-    const ports: Ports = { nodes: this, timeout: 60_000, say() {}, pause, now: () => time };
+  async apply(self: string, dryRun = false): Promise<Plan> {
+    this.time = 0;
+    const pause = () => Promise.resolve(void (this.time += 1000));
+    const ports: Ports = { nodes: this, timeout: 60_000, say() {}, pause, now: () => this.time };
     const text = this.hosts[self]!.file!;
     const choices = { self, adopt: this.adopt, ignoreChecks: false };
     try {
       const job = await prepare(ports, { config: parsed(text), text }, choices);
+      if (dryRun) return job.plan;
       if (job.plan.obstacles.length === 0 && job.plan.steps.length > 0) await execute(ports, job);
       return job.plan;
     } finally {
@@ -95,9 +107,13 @@ export class Model implements Nodes {
     if (order.action === "replace-files") [host.undo, host.file] = [{ file: host.file }, text];
     if (order.action === "keep-files") host.undo = null;
     if (order.action === "command" && order.command.type === "push") this.#pushed = config.hash;
+    if (order.action === "command" && order.command.type === "move") this.owner = order.command.to!;
     if (order.action === "remember") {
       host.pending = order.pending;
-      if (order.pending === null) host.applied = text;
+      if (order.pending === null) {
+        host.applied = text;
+        host.history = [...new Set([config.hash, ...host.history])];
+      }
     }
     if (order.action === "start-agent" || order.action === "restart-agent") {
       assert.ok(host.program && host.unit && host.file === text && host.undo === null);
@@ -111,9 +127,11 @@ export class Model implements Nodes {
 
   #write({ disks }: Host, { action, disk, volume }: Extract<Order, { disk: string }>): void {
     const { size } = this.#target.config.volumes.find(({ name }) => name === volume)!;
-    assert.equal(disks.has(disk), action === "adopt", `${action} on ${disk}`);
+    const { data } = disks.get(disk) ?? {};
+    if (action === "unformat") assert.deepEqual([data, disks.delete(disk)], [FORMATTED, true]);
+    else assert.equal(data !== undefined, action === "adopt", `${action} on ${disk}`);
     if (action === "format") this.formats.push(volume);
-    const content = action === "format" ? { data: "empty file system" } : disks.get(disk);
+    const content = action === "format" ? { data: FORMATTED } : disks.get(disk);
     disks.set(disk, { ...content, replica: { served: false, size } });
   }
 
@@ -136,6 +154,9 @@ export class Model implements Nodes {
       if (!disks.every((disk) => disk?.replica)) continue;
       const [data, other] = new Set(disks.flatMap((disk) => disk!.data ?? []));
       assert.ok(data && !other, `volume ${volume.name} is unformatted or has two contents`);
+      if (disks.every((disk) => !disk!.replica!.served)) {
+        assert.ok(disks[Number(this.owner === "b")]!.data, `${this.owner} lacks ${volume.name}`);
+      }
       const replica = { served: true, size: volume.size };
       for (const disk of disks) Object.assign(disk!, { data, replica });
       for (const host of Object.values(this.hosts)) if (host.running) host.votes.add(volume.name);
@@ -148,14 +169,15 @@ export class Model implements Nodes {
     return {
       node,
       hasProgram: host.program,
-      hasUnit: host.unit,
+      service: host.unit ? "installed" : "missing",
       unstartable: null,
       status: this.#statusOf(node),
       hasVoted: host.votes.size > 0,
       remembers: [...host.votes],
       texts: [host.applied ?? [], host.file ?? []].flat(),
+      history: host.history,
       pending: host.pending,
-      files: host.file === text ? [] : [config.file],
+      files: host.file === text ? [] : [resolve(config.file)],
       replicas: config.volumes.flatMap(({ name, replicas }) =>
         replicas.filter((each) => each.node === node).map(({ disk }) => ({
           volume: name,
@@ -167,9 +189,13 @@ export class Model implements Nodes {
       ),
       missingMountPoints: [],
       filledMountPoints: [],
-      services: node === "w"
-        ? []
-        : [{ id: "systemd:app", enabled: host.service, active: host.service }],
+      services: node === "w" ? [] : [{
+        id: "systemd:app",
+        enabled: host.service,
+        active: host.service,
+        dependents: host.dependents,
+      }],
+      strays: host.strays,
       findings: [],
     };
   }
@@ -182,10 +208,12 @@ export class Model implements Nodes {
       this.hosts[it]!.running && it !== this.skipped
     );
     const have = up.length > 1;
-    const isBroken = this.hosts[this.owner]!.running?.includes("broken");
+    const isBroken = this.hosts[this.owner]!.running?.includes("broken") &&
+      this.time >= this.breaksAt;
     return {
       cluster: "web",
       node,
+      maintenance: this.maintenance,
       health: { verdict: "OK", problems: [], failover: [] },
       quorum: { have, mode: "majority", votes: up.length, expected: 3 },
       nodes: running.nodes.map(({ name }) => (
@@ -225,7 +253,13 @@ function diskFacts(disk: Disk | undefined): DiskFacts {
   const { served, size } = disk.replica;
   return {
     holds: "replica",
-    use: served ? "served" : disk.data ? "adopted" : "untouched",
+    use: served
+      ? "served"
+      : disk.data === FORMATTED
+      ? "formatted"
+      : disk.data
+      ? "adopted"
+      : "untouched",
     size,
     isBlank: !disk.data,
   };

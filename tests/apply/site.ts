@@ -10,6 +10,29 @@ import { systemdMissing } from "../resource/with_systemd.ts";
 
 export const FILE = "/etc/bascule/bascule.toml";
 
+/** A container may not raise its limits, so the installed unit needs a drop-in. */
+export const UNINSTALL = `mount -t tmpfs -o mode=755 empty /usr/local/bin
+rm /usr/lib/systemd/system/bascule.service
+mkdir -p /var/tmp /etc/systemd/system/bascule.service.d
+printf '[Service]\\nOOMScoreAdjust=\\n' >/etc/systemd/system/bascule.service.d/test.conf
+systemctl daemon-reload`;
+
+/** Edits for sed. */
+export const HARMLESS = '/^\\[groups/a failure_timeout = "7m"';
+export const BROKEN = 's/"systemd:app"/"systemd:broken", &/';
+export const ADD_CLIENT = "$a [nodes.client]\\nwitness = true\\n" +
+  'links = ["udp://10.88.0.100:6940", "udp://10.88.1.100:6940"]';
+export const WAL = `s/"volume:data"/&, "volume:wal"/; $a [volumes.wal]\\nsize = "8MiB"` +
+  [1, 2].map((n) => `\\nreplicas.node${n} = { disk = "/var/wal", address = "10.88.1.${n}:6942" }`)
+    .join("");
+
+/** Sets up a cluster, and returns the process ids of its service. */
+export async function setUp(admin: Administrator): Promise<string> {
+  await admin.init();
+  await admin.apply("applied");
+  return await admin.pids();
+}
+
 /** The output of `--json`, and the exit code. */
 export interface Result {
   readonly code: number;

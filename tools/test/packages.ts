@@ -63,6 +63,7 @@ export const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   "qemu-utils": ["qemu-img", "qemu-io", "qemu-nbd"],
   "resource-agents": ["resource-agents", "/usr/lib/ocf/resource.d/heartbeat/IPaddr2"],
   "rpm": ["rpmbuild"],
+  "sudo": ["sudo"],
   "swtpm-tools": ["swtpm_setup"],
   "systemd": ["systemctl", "systemd-analyze"],
   "tcpdump": ["tcpdump"],

@@ -14,12 +14,20 @@ const NO_SUCH_COMMAND = 127;
 /** The `secure_path` of sudo on RHEL omits /usr/local/bin. */
 const PATH = 'PATH="$PATH:/usr/local/bin:/usr/sbin:/sbin"';
 const RUN_INSTALLED = `${PATH}; exec bascule config session`;
-/** Runs a temporary copy, so that a machine can be checked before anything is installed on it. */
+/**
+ * Runs a temporary copy, so that a machine can be checked before anything is installed on it. An
+ * empty program is tried first, because hardened systems mount /var/tmp with noexec.
+ */
 const RUN_UPLOADED = `${PATH}
+[ "$(id -u)" = 0 ] || { echo "root privileges are required. Add --sudo" >&2; exit 1; }
 [ "$(uname -m)" = "$0" ] || { echo "Install bascule for $(uname -m) on that node" >&2; exit 1; }
-folder=$(mktemp -d /var/tmp/bascule.XXXXXX) || exit 1
-trap 'rm -r "$folder"' EXIT
-head -c "$1" >"$folder/bascule" && chmod 700 "$folder/bascule" && "$folder/bascule" config session`;
+trap 'rm -rf "$folder"' EXIT
+for parent in /var/tmp /var/lib /usr/local; do
+  folder=$(mktemp -d $parent/bascule.XXXXXX) || continue
+  : >"$folder/bascule" && chmod 700 "$folder/bascule" && "$folder/bascule" && break
+  rm -r "$folder"
+done
+[ -d "$folder" ] && head -c "$1" >"$folder/bascule" && "$folder/bascule" config session`;
 
 /** The session has ended. */
 export class Disconnected extends CommandError {

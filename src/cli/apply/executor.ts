@@ -9,6 +9,7 @@ import { parseConfig } from "../../config/parse.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { CommandError } from "../base/exit.ts";
 import type { Pending, Survey, Target } from "./facts.ts";
+import { isUsed } from "./plan/agents.ts";
 import { makePlan } from "./plan/plan.ts";
 import type { Choices } from "./plan/situation.ts";
 import type { Ports } from "./ports.ts";
@@ -16,9 +17,10 @@ import { describeInterruptions, describeStep, type Plan, type Step, unapproved }
 import { GroupFailed, Watch } from "./watch.ts";
 
 /** The steps that come before the remaining work is recorded, because no service notices them. */
-const PREPARATION = /^(install-|create-|format|adopt|copy)/;
-/** Heartbeats tell the agents about each other's files, so a push can come too early. */
-const NOT_YET = /does not have this configuration|has an up-to-date replica|is running group/;
+const isPreparation = ({ action }: Step) =>
+  /^(install-|create-|(un)?format|adopt|copy)/.test(action);
+/** Heartbeats tell the agents about each other's files, so a refused push is retried this long. */
+const PUSH_RETRY_MS = 15_000;
 /** Milliseconds within which a cleanup reaches every node. */
 const CLEANUP_MS = 10_000;
 
@@ -36,15 +38,18 @@ export interface Job {
 /** Inspects the nodes, and plans the way to a configuration. */
 export async function prepare({ nodes }: Ports, target: Target, choices: Choices): Promise<Job> {
   const survey = await nodes.survey(target);
-  return { target, choices, survey, plan: makePlan(target.config, survey, choices) };
+  return { target, choices, survey, plan: makePlan(target, survey, choices) };
 }
 
-/** Throws unless the plan still covers everything that has to be done. */
-export async function recheck(ports: Ports, { target, choices, plan }: Job): Promise<void> {
+/** Returns the steps that remain. Throws unless the plan still covers them. */
+export async function recheck(
+  ports: Ports,
+  { target, choices, plan }: Job,
+): Promise<readonly Step[]> {
   const { obstacles, steps } = (await prepare(ports, target, choices)).plan;
   if (obstacles.length > 0) throw new CommandError(obstacles.join("\n"));
   const extra = unapproved(steps, plan.steps);
-  if (extra === undefined) return;
+  if (extra === undefined) return steps;
   throw new CommandError(
     `the plan is out of date. ${extra.node} would now have to ${describeStep(extra)}, which ` +
       `interrupts ${describeInterruptions(extra) || "no service"}`,
@@ -73,7 +78,13 @@ export async function execute(ports: Ports, job: Job): Promise<void> {
         `${error.message}\nRestoring the previous configuration failed: ${cause.message}\n${saved}`,
       );
     });
-    throw new Restored(`${error.message}\nThe previous configuration was restored. ${saved}`);
+    const stopped = job.plan.steps.flatMap((step) =>
+      step.action === "take-over" && step.stops
+        ? [`${step.service} remains stopped and disabled on ${step.node}`]
+        : []
+    );
+    const restored = `The previous configuration was restored. ${saved}`;
+    throw new Restored([error.message, restored, ...stopped].join("\n"));
   }
 }
 
@@ -106,7 +117,7 @@ class Execution {
 
   async run(): Promise<void> {
     const { steps, pending } = this.#job.plan;
-    const firstNoticeable = steps.find(({ action }) => !PREPARATION.test(action));
+    const firstNoticeable = steps.find((step) => !isPreparation(step));
     for (const [index, step] of steps.entries()) {
       if (step === firstNoticeable) await this.#commit(pending);
       this.#ports.say(`[${index + 1}/${steps.length}] ${step.node}: ${describeStep(step)}`);
@@ -122,11 +133,25 @@ class Execution {
         return await nodes.order(step.node, { action: "replace-files" });
       case "push":
         return await this.#push(step.node);
+      case "await-agent":
+        return await this.#watch.agent(step.node);
+      case "start-agent":
+        await nodes.order(step.node, step);
+        return await this.#watch.agent(step.node);
+      case "retire-agent":
+        await nodes.order(step.node, step);
+        if (await nodes.status(step.node) === null) return;
+        throw new CommandError(
+          `the agent on ${step.node} was not started by its service. Stop it yourself`,
+        );
+      case "move":
+        return await this.#move(step);
       case "verify":
         return await this.#verify();
       case "restart-agent":
         await this.#watch.redundancy(step.interrupts.length > 0);
-        if (!step.inPlace) await this.#recheck();
+        if (step.inPlace) return await this.#restartInPlace(step);
+        await this.#recheck();
         return await nodes.order(step.node, step);
       case "grow":
         return await nodes.order(await this.#primaryOf(step.volume), step);
@@ -135,8 +160,45 @@ class Execution {
     }
   }
 
+  /** If a group has moved since its new volume was formatted, the file system follows it. */
   async #recheck(): Promise<void> {
-    if (!this.#isRestoring) await recheck(this.#ports, this.#job);
+    if (this.#isRestoring) return;
+    const steps = await recheck(this.#ports, this.#job);
+    if (!steps.some(({ action }) => action === "unformat")) return;
+    for (const step of steps.filter((each) => "disk" in each)) {
+      this.#ports.say(`The group has moved. ${step.node}: ${describeStep(step)}`);
+      await this.#perform(step);
+    }
+    await this.#recheck();
+  }
+
+  /** An agent refuses to restart while the machine is too busy for its groups to survive that. */
+  async #restartInPlace(step: Extract<Step, { action: "restart-agent" }>): Promise<void> {
+    const { nodes } = this.#ports;
+    await this.#watch.until(async (statuses) => {
+      const { incarnation } = statuses.find(({ node }) => node === step.node)!;
+      try {
+        return void await nodes.order(step.node, step);
+      } catch (error) {
+        const after = error instanceof CommandError && await nodes.status(step.node);
+        if (!after || after.incarnation !== incarnation) throw error;
+        return error.message;
+      }
+    });
+  }
+
+  async #move({ node, group, to, restarts }: Extract<Step, { action: "move" }>): Promise<void> {
+    await this.#watch.redundancy(false);
+    await this.#watch.replicasOn(to, group);
+    const steps = await recheck(this.#ports, this.#job);
+    // An earlier step may have taken the group along.
+    if (!steps.some((each) => each.action === "move" && each.group === group)) return;
+    await this.#ports.nodes.order(
+      node,
+      restarts
+        ? { action: "restart-agent", inPlace: false }
+        : { action: "command", command: { type: "move", group, to } },
+    );
   }
 
   /** Only now can the copied scripts be checked, and can every agent judge the file itself. */
@@ -156,23 +218,29 @@ class Execution {
   }
 
   async #push(self: string): Promise<void> {
-    const { target: { config: { hash } }, plan: { steps, differences } } = this.#job;
-    const wasDelayed = steps.some(({ action }) => /^(take-over|start-|retire-)/.test(action));
+    const { target: { config, config: { hash } }, plan: { steps, differences } } = this.#job;
+    const wasDelayed = steps.some(({ action }) =>
+      /^(take-over|start-|await-|retire-|move)/.test(action)
+    );
     if (wasDelayed && differences.length > 0) await this.#recheck();
+    const { nodes, now } = this.#ports;
+    let since: number | undefined;
     await this.#watch.until(async (statuses) => {
       const able = statuses.filter(({ quorum }) => quorum.have);
       // A node that is only now joining the cluster cannot push.
       const via = able.find(({ config }) => config?.running !== hash) ?? able[0];
       if (via === undefined) return `${self} has no quorum. Check the addresses and the firewall`;
       try {
-        await this.#ports.nodes.order(via.node, {
-          action: "command",
-          command: { type: "push", hash },
-        });
+        await nodes.order(via.node, { action: "command", command: { type: "push", hash } });
       } catch (error) {
         if (!(error instanceof CommandError)) throw error;
-        if (NOT_YET.test(error.message)) return error.message;
-        if (!error.message.includes("still in progress")) throw error;
+        // The later steps wait for a push that is recorded but not complete.
+        if ((await nodes.status(via.node))?.config?.pushed === hash) return undefined;
+        const awaitsRemoval = via.nodes.some(({ name }) =>
+          isUsed(via, name) && config.nodes.every((each) => each.name !== name)
+        );
+        if (awaitsRemoval || now() - (since ??= now()) < PUSH_RETRY_MS) return error.message;
+        throw error;
       }
       return undefined;
     });

@@ -16,10 +16,14 @@ export interface Login {
 
 /** The content of the disk that the configuration specifies for a replica. */
 export type DiskFacts =
-  /** `untouched`: no agent has opened it, and it has no data. `adopted`: it has never served. */
   | {
     readonly holds: "replica";
-    readonly use: "untouched" | "empty" | "adopted" | "served";
+    /**
+     * No agent has opened an `untouched` replica, which is blank, or a `formatted` one, which holds
+     * only the unchanged result of an earlier run's mkfs. An `adopted` one has data, but has never
+     * served.
+     */
+    readonly use: "untouched" | "formatted" | "empty" | "adopted" | "served";
     readonly size: number;
     /** The data begins with zeroes, so it is not a file system. */
     readonly isBlank: boolean;
@@ -45,6 +49,8 @@ export interface ServiceFacts {
   readonly id: string;
   readonly enabled: boolean;
   readonly active: boolean;
+  /** The running services that systemd stops together with this one. */
+  readonly dependents: readonly string[];
 }
 
 /** The work that remains after a push, and that the state of the cluster does not reveal. */
@@ -64,8 +70,9 @@ export interface Pending {
 export interface HostFacts {
   readonly node: string;
   readonly hasProgram: boolean;
-  readonly hasUnit: boolean;
-  /** Why systemd cannot start or restart the agent of this node. */
+  /** The agent's service. It is `manual` without a supported service manager. */
+  readonly service: "installed" | "missing" | "manual";
+  /** Why the service cannot start or restart the agent of this node. */
   readonly unstartable: string | null;
   /** Null if the agent is not running. */
   readonly status: StatusDocument | null;
@@ -74,6 +81,8 @@ export interface HostFacts {
   readonly remembers: readonly string[];
   /** The texts of the present and of earlier configuration files. */
   readonly texts: readonly string[];
+  /** The hashes of the configurations that runs have applied to this node, the latest first. */
+  readonly history: readonly string[];
   readonly pending: Pending | null;
   /** The files that a copy would change. */
   readonly files: readonly string[];
@@ -82,6 +91,8 @@ export interface HostFacts {
   /** The mount points that contain files and are not mounted. */
   readonly filledMountPoints: readonly string[];
   readonly services: readonly ServiceFacts[];
+  /** The running resources, other than systemd units, that the node's agent does not know. */
+  readonly strays: readonly string[];
   /** The problems that `check --host` reports and that no step removes. */
   readonly findings: readonly string[];
 }

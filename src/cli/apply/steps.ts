@@ -2,6 +2,9 @@
 import { listed } from "../../base/format.ts";
 import type { Pending } from "./facts.ts";
 
+/** The steps that create a replica. */
+export type DiskAction = "create-replica" | "format" | "unformat" | "adopt";
+
 /** A change that one node makes on its own. */
 export type HostWork =
   | { readonly action: "install-program" | "install-unit" }
@@ -10,18 +13,21 @@ export type HostWork =
   | { readonly action: "create-mount-point"; readonly path: string }
   | { readonly action: "take-over"; readonly service: string; readonly stops: boolean }
   | { readonly action: "create-store" | "grow"; readonly volume: string }
-  | {
-    readonly action: "create-replica" | "format" | "adopt";
-    readonly volume: string;
-    readonly disk: string;
-  };
+  | { readonly action: DiskAction; readonly volume: string; readonly disk: string };
 
 /** What a step does. */
 export type Work =
   | HostWork
   | { readonly action: "copy"; readonly files: readonly string[] }
+  /** A group cannot move between agents with different configurations, so one `restarts`. */
+  | {
+    readonly action: "move";
+    readonly group: string;
+    readonly to: string;
+    readonly restarts: boolean;
+  }
   | { readonly action: "push" }
-  | { readonly action: "verify" };
+  | { readonly action: "verify" | "await-agent" };
 
 /** The resources of a group that a step stops or may move. */
 export interface Interruption {
@@ -47,7 +53,7 @@ export function describeStep(step: Work): string {
     case "install-program":
       return "install the bascule executable";
     case "install-unit":
-      return "install bascule.service";
+      return "install the agent's service";
     case "create-mount-point":
       return `create the mount point ${step.path}`;
     case "create-store":
@@ -56,6 +62,11 @@ export function describeStep(step: Work): string {
       return `create an empty replica of volume ${step.volume} on ${step.disk}`;
     case "format":
       return `format the new volume ${step.volume} on the blank disk ${step.disk}`;
+    case "unformat":
+      return `remove the unused file system of the new volume ${step.volume} from ${step.disk}`;
+    case "move":
+      return `move group ${step.group} to ${step.to}, which has the data of its new volume` +
+        (step.restarts ? ", by restarting the agent" : "");
     case "adopt":
       return `keep the data on ${step.disk} as the new volume ${step.volume}`;
     case "copy":
@@ -64,6 +75,8 @@ export function describeStep(step: Work): string {
       return `${step.stops ? "stop and disable" : "disable"} ${step.service}`;
     case "start-agent":
       return "enable and start the agent";
+    case "await-agent":
+      return 'wait until you start "bascule run", because there is no systemd or OpenRC';
     case "restart-agent":
       return step.inPlace ? "restart the agent in place" : "stop and start the agent";
     case "retire-agent":
@@ -90,8 +103,13 @@ export function unapproved(steps: readonly Step[], approved: readonly Step[]): S
       action.endsWith("-agent") ? [group] : resources.map((id) => `${group} ${id}`)
     );
   const accepted = new Set(approved.flatMap(services));
-  // A volume grows on whichever node is active by then.
-  const title = (step: Step) => `${step.action === "grow" ? "" : step.node} ${describeStep(step)}`;
+  // A volume is formatted and grows on whichever node is active by then.
+  const title = (step: Step) =>
+    step.action === "grow"
+      ? describeStep(step)
+      : step.action === "format" || step.action === "unformat"
+      ? `format ${step.volume}`
+      : `${step.node} ${describeStep(step)}`;
   return steps.find((step) =>
     !approved.some((each) => title(each) === title(step)) ||
     services(step).some((each) => !accepted.has(each))

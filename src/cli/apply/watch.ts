@@ -1,17 +1,17 @@
 /** Waits for the cluster to reach the states that the steps of a plan require. */
+import { runsPrograms } from "../../config/constraints/kind_traits.ts";
 import { reportedHealth } from "../../status/health/health.ts";
 import { isStoppedByOperator } from "../../status/health/survey.ts";
 import type { Problem } from "../../status/health_types.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { CommandError } from "../base/exit.ts";
 import type { Survey, Target } from "./facts.ts";
+import { IN_MAINTENANCE } from "./plan/refusals.ts";
 import type { Ports } from "./ports.ts";
 
 /** Milliseconds between two reports of a wait. */
 const REPORT_INTERVAL = 5_000;
-/**
- * A changed group must run for this many milliseconds, because a service may exit after its start.
- */
+/** A changed group must outlast its first health checks by this many milliseconds. */
 const STEADY_MS = 3_000;
 /** Replicas with different settings may be unable to connect until both agents have restarted. */
 const RECONNECT_MS = 30_000;
@@ -48,12 +48,12 @@ export class Watch {
   }
 
   /** Waits until every agent answers and `probe` is satisfied. */
-  async until(probe: Probe, awaitsResync = false): Promise<Statuses> {
+  async until(probe: Probe, awaitsResync = false, polled = this.#nodes): Promise<Statuses> {
     const { nodes, now, pause, say, timeout } = this.#ports;
     for (let since = now(), saidAt = since, said = "";; await pause()) {
-      const answers = await Promise.all(this.#nodes.map((node) => nodes.status(node)));
+      const answers = await Promise.all(polled.map((node) => nodes.status(node)));
       const statuses = answers.flatMap((status) => status ?? []);
-      const silent = this.#nodes[answers.indexOf(null)];
+      const silent = polled[answers.indexOf(null)];
       const missing = silent ? `the agent on ${silent} does not answer` : await probe(statuses);
       if (missing === undefined) return statuses;
       if (awaitsResync && problemsOf(statuses).some(isResync)) since = now();
@@ -64,6 +64,11 @@ export class Watch {
       [said, saidAt] = [missing, now()];
       say(`Waiting: ${missing}`);
     }
+  }
+
+  /** Waits until one agent answers. OpenRC does not wait for that when it starts the agent. */
+  async agent(node: string): Promise<void> {
+    await this.until(() => undefined, false, [node]);
   }
 
   /** Waits until the cluster can do without one agent. With `handsOver`, its groups must move. */
@@ -86,12 +91,25 @@ export class Watch {
     }, true);
   }
 
+  /** Waits until a node has an up-to-date replica of every volume that a group is serving. */
+  replicasOn(node: string, group: string): Promise<Statuses> {
+    return this.until((statuses) =>
+      statuses.flatMap(({ groups, volumes }) => {
+        const { resources = [] } = groups.find(({ name }) => name === group) ?? {};
+        return volumes.filter(({ name, role, upToDate }) =>
+          role === "Primary" && !upToDate.includes(node) &&
+          resources.some(({ id }) => id === `volume:${name}`)
+        ).map(({ name }) => `the replica of volume ${name} on ${node} is not up to date`);
+      })[0], true);
+  }
+
   /** Waits until every agent runs the configuration, and the voters have followed. */
   configuration(hash: string): Promise<Statuses> {
     return this.until((statuses) =>
-      statuses.flatMap(({ node, config, quorum }) => {
+      statuses.flatMap(({ node, config, quorum, maintenance }) => {
+        if (maintenance) throw new CommandError(IN_MAINTENANCE);
+        if (config?.waitsFor) return `the cluster is waiting for ${config.waitsFor}`;
         if (config?.running !== hash) return `${node} does not run the configuration yet`;
-        if (config.waitsFor) return `the cluster is waiting for ${config.waitsFor}`;
         return quorum.have ? [] : `${node} has no quorum`;
       })[0]
     );
@@ -103,13 +121,18 @@ export class Watch {
    * @throws {GroupFailed} at the first failure of one of them, or at the time limit
    */
   async groups({ config }: Target, names: readonly string[]): Promise<void> {
-    const { now } = this.#ports;
+    const { now, timeout } = this.#ports;
     const wanted = config.groups.filter(({ name, candidates }) =>
       names.includes(name) && candidates.some((node) => this.#mayRun(node))
     );
     if (wanted.length === 0) return;
+    // The agent may notice that a service has exited only at a health check.
+    const checks = wanted.flatMap(({ resources }) => resources).filter(runsPrograms)
+      .map(({ monitorInterval, fall = 1 }) => monitorInterval * fall);
+    const steady = Math.min(STEADY_MS + Math.max(0, ...checks), timeout / 2);
     let [since, restarts, late] = [now(), 0, ""];
     await this.until((statuses) => {
+      if (statuses.some(({ maintenance }) => maintenance)) throw new CommandError(IN_MAINTENANCE);
       const waits = wanted.flatMap(({ name, resources }) => {
         const why = this.#whyDown(statuses, name, resources.map(({ id }) => id));
         return why === undefined ? [] : [{ name, why }];
@@ -119,7 +142,9 @@ export class Watch {
       if (waits.length > 0 || count !== restarts) since = now();
       [restarts, late] = [count, waits[0]?.name ?? ""];
       return waits[0]?.why ??
-        (now() - since < STEADY_MS ? "the groups have just started" : undefined);
+        (now() - since < steady
+          ? "the groups have not passed their first health checks"
+          : undefined);
     }).catch((error) => {
       throw error instanceof TimedOut && late ? new GroupFailed(late, error.message) : error;
     });

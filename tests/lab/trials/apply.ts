@@ -1,7 +1,7 @@
 /** One edit and one `bascule apply` for each job, while clients commit rows to PostgreSQL. */
 import assert from "node:assert/strict";
 import { shellQuote } from "../../../src/base/quote.ts";
-import { FILE, interruptedBy, type Result } from "../../apply/site.ts";
+import { FILE, interruptedBy, killScript, type Result, stepsOf } from "../../apply/site.ts";
 import type { Debian } from "../debian.ts";
 import type { Lab } from "../lab.ts";
 import { PLAIN, VIRTUAL_ADDRESS } from "../plan.ts";
@@ -86,11 +86,23 @@ const STORAGE: Jobs = {
     await edit(lab, "");
   },
   async "failing edit"(lab) {
-    await apply(
-      lab,
-      's|"mount:/srv/wal"|{ kind = "mount", path = "/srv/wal", type = "xfs" }|',
-      "restored",
+    const wrongType = 's|"mount:/srv/wal"|{ kind = "mount", path = "/srv/wal", type = "xfs" }|';
+    await apply(lab, `${wrongType}; /^.volumes.outer/,/^size/s/16MiB/32MiB/`, "restored");
+    assert.ok(Number(await lab.a.must("findmnt --bytes -no SIZE /files")) > 16 << 20);
+  },
+  async "switchover after a format"(lab) {
+    await onDataNodes(lab, "lvcreate --name late --size 20M vg0");
+    const sed = 's|"mount:/files/in"|&, "volume:late", "mount:/late"|; ' +
+      `$a ${volume("late", "/dev/vg0/late", 6953)}`;
+    await lab.a.must(
+      `set -e; sed -i ${shellQuote(sed)} ${FILE}; ${killScript("write", "/run/apply.log")}
+      bascule move files node2`,
     );
+    for (const guest of [lab.a, lab.b, lab.witness]) await guest.must("flock /etc/bascule true");
+    const result = await apply(lab, "");
+    assert.deepEqual(stepsOf(result).slice(0, 2), ["node1 unformat", "node2 format"]);
+    assert.deepEqual(interruptedBy(result), []);
+    await lab.b.must("findmnt /late");
   },
   async "switchover"(lab) {
     const other = lab.other(await lab.owner());
@@ -125,7 +137,7 @@ function trial(debian: Debian, name: string, quorum: string, jobs: Jobs): Trial 
   return {
     name,
     about: `bascule apply under PostgreSQL load (${Object.keys(jobs).join(", ")}): no row is lost`,
-    plan: { ...PLAIN, sizeMiB: SIZE_MIB + 32, installed: debian, fresh: true, memoryMiB: 1024 },
+    plan: { ...PLAIN, sizeMiB: SIZE_MIB + 56, installed: debian, fresh: true, memoryMiB: 1024 },
     async play(lab) {
       await install(lab, debian.postgresql, quorum);
       const figures: Record<string, number> = {};

@@ -1,16 +1,17 @@
 /** Finds out what the disks of a replica hold, without writing to them. */
 import { Buffer } from "node:buffer";
-import { dirname } from "node:path";
+import { createHash } from "node:crypto";
+import { basename, dirname, join } from "node:path";
 import { errorMessage } from "../../../base/errors.ts";
 import { shellLine } from "../../../base/quote.ts";
 import type { Config, ReplicaConfig, VolumeConfig } from "../../../config/types.ts";
 import { checkAdoption } from "../../../disk/adoption.ts";
 import { checkSize, type Disk, DiskError, lockDisk, releaseDisk } from "../../../disk/disk.ts";
-import { contentOf, readAt, signaturesOf, volumeAtEnd } from "../../../disk/disk_content.ts";
+import { contentOf, readAt, readsAsZeroes, volumeAtEnd } from "../../../disk/disk_content.ts";
 import { ReplicaStateFile } from "../../../disk/replica_state_file.ts";
 import { HEAD_BYTES } from "../../../disk/signatures.ts";
 import { findHeader, TABLE_OFFSET } from "../../../snapshot/format.ts";
-import { META_PAGE_BYTES, SUPERBLOCK_OFFSETS } from "../../../volume/disk/layout.ts";
+import { META_PAGE_BYTES, metadataSize, SUPERBLOCK_OFFSETS } from "../../../volume/disk/layout.ts";
 import { locateRegion } from "../../../volume/disk/locate.ts";
 import { newestSuperblock, type Superblock } from "../../../volume/disk/superblock.ts";
 import { statIfExists } from "../../base/file_errors.ts";
@@ -25,7 +26,14 @@ type Place = Pick<Disk, "path" | "size" | "block">;
 /** Records that a disk was blank when a run began to format it. */
 export interface FormatMark {
   readonly disk: string;
-  readonly done: boolean;
+  /** The result of {@link digestOf} directly after mkfs, or null until then. */
+  readonly digest: string | null;
+}
+
+/** Hashes the beginning of a disk, which changes when a file system on it is used. */
+export function digestOf(disk: string, { size }: VolumeConfig): string {
+  const beginning = readAt(disk, 0, Math.min(size, BLANK_CHECK_BYTES));
+  return `${size} ${createHash("sha256").update(beginning).digest("hex")}`;
 }
 
 /** Inspects the local side of a volume. Any doubt makes the disk `unusable`. */
@@ -37,6 +45,7 @@ export async function inspectReplica(
   const unformattable = await whyUnformattable(config, volume.name);
   const facts = { volume: volume.name, unformattable, needsStore: false, unadoptable: null };
   try {
+    requireDistinct(config, replica);
     const disk = inspectDisk(config, volume, replica);
     const unadoptable = "content" in disk ? whyUnadoptable(volume, replica.disk) : null;
     return { ...facts, disk, unadoptable, needsStore: needsStore(config, volume, replica) };
@@ -52,16 +61,23 @@ function inspectDisk(config: Config, volume: VolumeConfig, replica: ReplicaConfi
   if (disk?.block && found?.size !== volume.size) {
     checkSize(disk, { ...volume, ...replica, volume: volume.name });
   }
+  if (found && found.size < volume.size) {
+    requireGrowable(volume, found, meta === disk ? null : meta);
+  }
+  const mark = recall<FormatMark>(config, `format-${volume.name}`);
+  const digest = mark?.disk === replica.disk ? mark.digest : undefined;
+  const isAsFormatted = () => !!digest && digest === digestOf(replica.disk, volume);
   if (found && disk) {
     const isBlank = beginsBlank(disk, Math.min(found.size, HEAD_BYTES));
-    const isUntouched = () => !hasOpened(config, volume.name) && beginsBlank(disk, found.size);
-    const unused = () => found.blank === "no" ? "adopted" : isUntouched() ? "untouched" : "empty";
-    return {
-      holds: "replica",
-      use: found.epoch > 0 ? "served" : unused(),
-      size: found.size,
-      isBlank,
-    };
+    const facts = { holds: "replica", size: found.size, isBlank } as const;
+    if (found.epoch > 0) return { ...facts, use: "served" };
+    const isUnopened = !hasOpened(config, volume.name);
+    if (found.blank === "no") {
+      return { ...facts, use: isUnopened && isAsFormatted() ? "formatted" : "adopted" };
+    }
+    const isZero = beginsBlank(disk, found.size) &&
+      (disk.block || readsAsZeroes(disk.path, 0, found.size));
+    return { ...facts, isBlank: isZero, use: isUnopened && isZero ? "untouched" : "empty" };
   }
   const other = meta && volumeAtEnd(meta.path, meta.size);
   if (other) {
@@ -76,17 +92,48 @@ function inspectDisk(config: Config, volume: VolumeConfig, replica: ReplicaConfi
   if (meta && meta !== disk) requireBlank(meta);
   if (disk === undefined) return { holds: "nothing" };
   releaseDisk(lockDisk(disk.path, { direct: false }).fd);
-  const mark = recall<FormatMark>(config, `format-${volume.name}`);
   const content = describeContent(disk);
   if (content === null) return { holds: "nothing" };
-  if (mark?.disk !== disk.path) return { holds: "data", content };
-  if (mark.done) return { holds: "formatted", content };
-  // A file system that an interrupted mkfs has left may be incomplete, or may have been used since.
-  if (signaturesOf(disk.path, disk.size).length === 0) return { holds: "nothing" };
+  if (digest !== null) return { holds: isAsFormatted() ? "formatted" : "data", content };
+  // The remains of an interrupted mkfs cannot be told from data that was written afterwards.
+  const erase = disk.block ? ["blkdiscard", "--zeroout", "--force"] : ["truncate", "-s", "0"];
   throw new DiskError(
-    `the formatting of ${disk.path} was interrupted, and it holds ${content}. Unless you have ` +
-      `stored data on it since, run "${shellLine("wipefs", "--all", disk.path)}"`,
+    `the formatting of ${disk.path} was interrupted, and it holds ${content}. To DESTROY its ` +
+      `content, run "${shellLine(...erase, disk.path)}". To keep it, configure a different disk`,
   );
+}
+
+/** The agent checks this only after the push, when the size can no longer be lowered. */
+function requireGrowable({ size }: VolumeConfig, found: Superblock, metaDisk: Place | null): void {
+  const end = found.size + metadataSize(found.size, found.alExtents);
+  if (metaDisk === null && size < end) {
+    throw new DiskError(
+      "the new size must extend past the current metadata. " +
+        `Set size to at least ${Math.ceil(end / 2 ** 20)}MiB`,
+    );
+  }
+  const needed = metadataSize(size, found.alExtents);
+  if (!metaDisk?.block || metaDisk.size >= needed) return;
+  throw new DiskError(`the new size needs ${needed} bytes on ${metaDisk.path}. Enlarge it`);
+}
+
+/** A blank disk that is configured under two names would pass every other check twice. */
+function requireDistinct({ volumes }: Config, replica: ReplicaConfig): void {
+  const pathsOf = ({ disk, metaDisk, store }: ReplicaConfig) =>
+    [disk, metaDisk === "internal" ? [] : metaDisk, store ?? []].flat();
+  const own = new Map(pathsOf(replica).map((path) => [identityOf(path), path]));
+  const all = volumes.flatMap(({ replicas }) => replicas).filter((it) => it.node === replica.node);
+  for (const path of all.flatMap(pathsOf)) {
+    const twin = own.get(identityOf(path)) ?? path;
+    if (twin === path) continue;
+    throw new DiskError(`${twin} and ${path} are the same disk. Correct one of the paths`);
+  }
+}
+
+function identityOf(path: string): string {
+  const info = statIfExists(path);
+  if (info === undefined) return join(identityOf(dirname(path)), basename(path));
+  return info.isBlockDevice ? `device ${info.rdev}` : `${info.dev}:${info.ino}`;
 }
 
 /** Returns undefined for a file that does not exist and can be created. */

@@ -4,42 +4,59 @@ import { setFileSize } from "../../../disk/disk.ts";
 import { createStore } from "../../../disk/store_file.ts";
 import { createReplica, makeIfMissing } from "../../../disk/volume_create.ts";
 import { syncFolderOf } from "../../../os/disk/durable_file.ts";
+import { writeAllSync } from "../../../os/write_all.ts";
 import { CommandError } from "../../base/exit.ts";
 import { offsiteImageAt } from "../../volume/offsite_image.ts";
-import { type FormatMark, inspectReplica } from "./disk_facts.ts";
+import { BLANK_CHECK_BYTES } from "../../volume/volume_file_system.ts";
+import type { DiskAction } from "../steps.ts";
+import { digestOf, type FormatMark, inspectReplica } from "./disk_facts.ts";
 import { makeFileSystem } from "./file_system.ts";
-import { makeStateDirectory, recall, remember } from "./memory.ts";
+import { makeStateDirectory, remember } from "./memory.ts";
+
+/** What a disk must hold, or how its replica must have been used, for each step. */
+const REQUIRED: Readonly<Record<DiskAction, readonly string[]>> = {
+  "create-replica": ["nothing"],
+  "format": ["nothing", "untouched"],
+  "unformat": ["formatted"],
+  "adopt": ["data", "formatted"],
+};
 
 /** Creates a store or a replica on the local node. */
 export async function prepareDisk(
   config: Config,
   volume: VolumeConfig,
   node: string,
-  action: "create-store" | "create-replica" | "format" | "adopt",
+  action: "create-store" | DiskAction,
 ): Promise<void> {
   const replica = volume.replicas.find((each) => each.node === node)!;
   makeStateDirectory(config);
   if (action === "create-store") return void createStore(volume, replica.store!, false);
   const { disk } = await inspectReplica(config, volume, replica);
-  const isAsPlanned = action === "adopt" ? "content" in disk : disk.holds === "nothing" ||
-    action === "format" && disk.holds === "replica" && disk.use === "untouched";
-  if (!isAsPlanned) {
+  if (!REQUIRED[action].includes(disk.holds === "replica" ? disk.use : disk.holds)) {
     throw new CommandError(`${replica.disk} has changed since the plan was made, and was not used`);
   }
   if (action === "format") await format(config, volume, replica.disk);
-  const mark = recall<FormatMark>(config, `format-${volume.name}`);
   // Force only overwrites what this command has itself written to a blank disk.
-  const force = mark?.disk === replica.disk;
-  createReplica(volume, node, { keepData: action !== "create-replica", force, offsiteImageAt });
-  remember(config, `format-${volume.name}`, null);
+  const force = action !== "create-replica" && disk.holds !== "data";
+  const keepData = action === "format" || action === "adopt";
+  createReplica(volume, node, { keepData, force, offsiteImageAt });
+  if (action === "unformat") eraseBeginning(volume, replica.disk);
+  if (!keepData) remember(config, `format-${volume.name}`, null);
 }
 
 async function format(config: Config, volume: VolumeConfig, disk: string): Promise<void> {
-  remember(config, `format-${volume.name}`, { disk, done: false } satisfies FormatMark);
+  const mark = (value: FormatMark) => remember(config, `format-${volume.name}`, value);
+  mark({ disk, digest: null });
   makeIfMissing(disk, []);
   const { isFile, size } = Deno.statSync(disk);
   if (isFile && size < volume.size) setFileSize(disk, volume.size);
   if (isFile) syncFolderOf(disk);
   await makeFileSystem(config, volume, disk);
-  remember(config, `format-${volume.name}`, { disk, done: true } satisfies FormatMark);
+  mark({ disk, digest: digestOf(disk, volume) });
+}
+
+function eraseBeginning({ size }: VolumeConfig, disk: string): void {
+  using file = Deno.openSync(disk, { write: true });
+  writeAllSync(file, new Uint8Array(Math.min(size, BLANK_CHECK_BYTES)));
+  file.syncSync();
 }

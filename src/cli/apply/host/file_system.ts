@@ -41,7 +41,7 @@ export async function makeFileSystem(
   if (inner.length > 0) {
     // The private namespace hides the mount, and removes it even if the script is killed.
     const script = 'mount -t "$0" "$1" /tmp; shift; (cd /tmp; mkdir -p -- "$@"); umount /tmp';
-    await runProgram("unshare", "--mount", "sh", "-ec", script, type, disk, ...inner);
+    await runProgram("unshare", "-m", "sh", "-ec", script, type, disk, ...inner);
   }
   using file = Deno.openSync(disk);
   file.syncSync();

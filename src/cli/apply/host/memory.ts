@@ -3,12 +3,16 @@ import { Buffer } from "node:buffer";
 import type { Config } from "../../../config/types.ts";
 import { syncDirectory, writeFileAtomically } from "../../../os/disk/durable_file.ts";
 import { statIfExists } from "../../base/file_errors.ts";
+import type { Target } from "../facts.ts";
 
 /**
- * `applied` is the text of the last configuration that worked, `pending` the remaining work of a
- * run, and `format-VOLUME` the progress of a file system that has no replica yet.
+ * `applied` is the text of the last configuration that worked, `history` the hashes of all such
+ * configurations, `pending` the remaining work of a run, and `format-VOLUME` the progress of a new
+ * file system.
  */
-type Name = "applied" | "pending" | `format-${string}`;
+type Name = "applied" | "history" | "pending" | `format-${string}`;
+
+const HISTORY_LENGTH = 100;
 
 const pathOf = ({ paths }: Config, name: Name) => `${paths.state}/apply-${name}.json`;
 
@@ -37,6 +41,14 @@ export function remember(config: Config, name: Name, value: unknown): void {
     Deno.removeSync(path);
     syncDirectory(config.paths.state);
   }
+}
+
+/** Records that a configuration has been applied completely. */
+export function rememberApplied({ config, text }: Target): void {
+  const history = new Set([config.hash, ...recall<string[]>(config, "history") ?? []]);
+  remember(config, "applied", text);
+  remember(config, "history", [...history].slice(0, HISTORY_LENGTH));
+  for (const { name } of config.volumes) remember(config, `format-${name}`, null);
 }
 
 /** Whether an agent has ever run on this node. */

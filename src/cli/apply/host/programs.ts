@@ -16,3 +16,8 @@ export async function runProgram(...command: string[]): Promise<void> {
 export function isStandalone(): boolean {
   return selfCommand().length === 1;
 }
+
+/** Makes the changes on the file system of a path durable. BusyBox has only the short option. */
+export function syncFileSystem(path: string): Promise<void> {
+  return runProgram("sync", "-f", path);
+}

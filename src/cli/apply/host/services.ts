@@ -1,14 +1,19 @@
-/** Takes the start of the groups' systemd units away from the operating system. */
-import type { Config } from "../../../config/types.ts";
+/** Finds the services that run outside the cluster, and takes their start away from systemd. */
+import { runsPrograms } from "../../../config/constraints/kind_traits.ts";
+import type { Config, ResourceConfig } from "../../../config/types.ts";
 import { withTimeout } from "../../../os/process/timers.ts";
+import { idleContext } from "../../../resource/host/prerequisites.ts";
+import { createResource } from "../../../resource/runner/resource.ts";
 import {
   hasSystemd,
+  isDown,
   showUnit,
   unitsIn,
   type UnitState,
 } from "../../../resource/systemd/systemctl.ts";
+import type { StatusDocument } from "../../../status/types.ts";
 import type { ServiceFacts } from "../facts.ts";
-import { runProgram } from "./programs.ts";
+import { runProgram, syncFileSystem } from "./programs.ts";
 
 const TIMEOUT_MS = 60_000;
 
@@ -17,10 +22,14 @@ export function stateOfUnit(unit: string): Promise<UnitState> {
   return withTimeout(TIMEOUT_MS, (signal) => showUnit(unit, signal));
 }
 
-function unitsOn({ groups }: Config, node: string): Map<string, string> {
+function resourcesOn({ groups }: Config, node: string): ResourceConfig[] {
+  return groups.filter(({ candidates }) => candidates.includes(node))
+    .flatMap(({ resources }) => resources);
+}
+
+function unitsOn(config: Config, node: string): Map<string, string> {
   return new Map(
-    groups.filter(({ candidates }) => candidates.includes(node))
-      .flatMap(({ resources }) => resources)
+    resourcesOn(config, node)
       .flatMap((each) => each.kind === "systemd" ? [[each.id, each.unit] as const] : []),
   );
 }
@@ -32,6 +41,41 @@ async function enabledUnits(state: UnitState): Promise<string[]> {
     .map(({ Id }) => Id);
 }
 
+/** The running services that stop together with a unit, as resource ids. */
+async function dependentsOf(unit: UnitState): Promise<string[]> {
+  const found = new Map([[unit.Id, unit]]);
+  // The loop also visits the entries that it adds.
+  for (const each of found.values()) {
+    const names = [each.RequiredBy, each.BoundBy, each.ConsistsOf, each.PropagatesStopTo];
+    for (const name of isDown(each) ? [] : names.flatMap(unitsIn)) {
+      if (!found.has(name)) found.set(name, await stateOfUnit(name));
+    }
+  }
+  return [...found.values()].slice(1).filter((it) => it.Id.endsWith(".service") && !isDown(it))
+    .map(({ Id }) => `systemd:${Id.replace(/\.service$/, "")}`);
+}
+
+/** The running resources that an agent will stop when it learns of them, except systemd units. */
+export async function findStrays(
+  config: Config,
+  node: string,
+  status: StatusDocument | null,
+): Promise<string[]> {
+  const known = status?.groups.flatMap(({ resources }) => resources).map(({ id }) => id) ?? [];
+  const found = [];
+  for (const each of resourcesOn(config, node)) {
+    const mayRun = runsPrograms(each) || each.kind === "mount" && each.volume === undefined;
+    if (!mayRun || each.kind === "systemd" || known.includes(each.id)) continue;
+    // The host checks report a resource that cannot be examined.
+    const health = await withTimeout(
+      each.monitorTimeout,
+      async (signal) => await createResource(each, idleContext(node)).leftover?.(signal),
+    ).catch(() => undefined);
+    if (health?.state === "running") found.push(each.id);
+  }
+  return found;
+}
+
 /** The state of the services that a node may run, and the units that `takeOver` would disable. */
 export async function inspectServices(
   config: Config,
@@ -41,8 +85,8 @@ export async function inspectServices(
   for (const [id, unit] of hasSystemd() ? unitsOn(config, node) : []) {
     const state = await stateOfUnit(unit);
     const enabled = await enabledUnits(state);
-    const active = !["inactive", "failed"].includes(state.ActiveState);
-    services.push({ id, enabled: enabled.length > 0, active });
+    const dependents = await dependentsOf(state);
+    services.push({ id, enabled: enabled.length > 0, active: !isDown(state), dependents });
     disables.push(...enabled);
   }
   return { services, disables };
@@ -58,5 +102,5 @@ export async function takeOver(
   const enabled = await enabledUnits(await stateOfUnit(unit));
   if (stops) await runProgram("systemctl", "stop", "--", ...enabled, unit);
   if (enabled.length > 0) await runProgram("systemctl", "disable", "--", ...enabled);
-  await runProgram("sync", "-f", "/etc/systemd");
+  await syncFileSystem("/etc/systemd");
 }

@@ -25,10 +25,11 @@ import { findVolume } from "../../volume/volume.ts";
 import { runVolumeResize } from "../../volume/volume_resize.ts";
 import type { HostFacts, Target } from "../facts.ts";
 import { type Greeting, MARK, type Order, PROGRAM, type Reply, type Request } from "../requests.ts";
+import { controlAgent } from "./agent_service.ts";
 import { prepareDisk } from "./disk_work.ts";
 import { installProgram, installUnit } from "./installation.ts";
-import { remember } from "./memory.ts";
-import { runProgram } from "./programs.ts";
+import { remember, rememberApplied } from "./memory.ts";
+import { syncFileSystem } from "./programs.ts";
 import { takeOver } from "./services.ts";
 import { agentStatus, surveyHost } from "./survey.ts";
 
@@ -73,7 +74,8 @@ class Session {
   constructor(greeting: Greeting) {
     if (greeting.origin !== "local") checkIdentity(greeting.name, greeting.addresses);
     if (Deno.uid() !== 0) {
-      throw new CommandError("root privileges are required. Log in as root, or add --sudo");
+      const fix = greeting.origin === "local" ? "Run the command as root" : "Add --sudo";
+      throw new CommandError(`root privileges are required. ${fix}`);
     }
     this.#greeting = greeting;
     this.#hasProgram = greeting.origin !== "uploaded";
@@ -97,7 +99,7 @@ class Session {
       case "survey":
         return this.#survey(request);
       case "retire-agent":
-        return switchAgent("disable");
+        return controlAgent("stop");
       default:
         return this.#obey(request);
     }
@@ -134,10 +136,11 @@ class Session {
         return installUnit(origin === "uploaded" ? PROGRAM : Deno.execPath(), file);
       case "create-mount-point":
         Deno.mkdirSync(order.path, { recursive: true });
-        return runProgram("sync", "-f", order.path);
+        return syncFileSystem(order.path);
       case "create-store":
       case "create-replica":
       case "format":
+      case "unformat":
       case "adopt":
         return prepareDisk(config, findVolume(config, order.volume), node, order.action);
       case "replace-files":
@@ -149,9 +152,9 @@ class Session {
       case "take-over":
         return takeOver(config, node, order);
       case "start-agent":
-        return switchAgent("enable");
+        return controlAgent("start");
       case "restart-agent":
-        if (!order.inPlace) return runProgram("systemctl", "restart", "bascule");
+        if (!order.inPlace) return controlAgent("restart");
         return runRestart({ ...options, group: undefined, resource: undefined, disconnect: false });
       case "grow": {
         const mount = mountOf(config.groups, order.volume);
@@ -163,17 +166,10 @@ class Session {
       case "save-rejected":
         return writeFileAtomically(`${file}.rejected`, new TextEncoder().encode(order.text));
       case "remember":
-        if (order.pending === null) remember(config, "applied", text);
-        for (const { name } of config.volumes) remember(config, `format-${name}`, null);
+        if (order.pending === null) rememberApplied({ config, text });
         return remember(config, "pending", order.pending);
       default:
         throw new CommandError("the installed bascule is too old for this step. Upgrade it");
     }
   }
-}
-
-async function switchAgent(verb: "enable" | "disable"): Promise<void> {
-  await runProgram("systemctl", verb, "bascule");
-  await runProgram("sync", "-f", "/etc/systemd");
-  await runProgram("systemctl", verb === "enable" ? "start" : "stop", "bascule");
 }

@@ -9,11 +9,11 @@ import { statIfExists } from "../../base/file_errors.ts";
 import { hostFindings } from "../../check/check_host.ts";
 import { siblingPath } from "../../copy/replacement.ts";
 import type { HostFacts, Pending } from "../facts.ts";
+import { inspectAgentService } from "./agent_service.ts";
 import { inspectReplica } from "./disk_facts.ts";
-import { inspectUnit } from "./installation.ts";
 import { hasOpened, hasVoted, recall, votedVolumes } from "./memory.ts";
 import { inspectMountPoints } from "./mount_points.ts";
-import { inspectServices } from "./services.ts";
+import { findStrays, inspectServices } from "./services.ts";
 
 /** The agent's status, or null if no agent is running. Throws if the agent does not answer. */
 export async function agentStatus(runtime: string): Promise<StatusDocument | null> {
@@ -44,29 +44,27 @@ export async function surveyHost(
   const lost = replicas.filter((it) => it.disk.holds !== "replica" && hasOpened(config, it.volume));
   const points = await inspectMountPoints(config, node);
   const { services, disables } = await inspectServices(config, node);
-  // The checks are repeated after the copy, so a wrongly excused finding still prevents the push.
-  const excused = [
-    ...files,
-    ...points.missingMountPoints.map((path) => `"mkdir -p ${path}"`),
-    ...disables.map((unit) => `${unit} is enabled`),
-    `${config.paths.state} does not exist`,
-  ];
-  const findings = await hostFindings(config, config.nodes.find(({ name }) => name === node));
+  // The checks that these paths postpone are made after the copy, and can still prevent the push.
+  const paths = [...files, ...points.missingMountPoints, config.paths.state];
+  const own = config.nodes.find(({ name }) => name === node);
+  const findings = await hostFindings(config, own, { paths, disables });
   const backup = siblingPath(realPath(config.file), "old");
   return {
     node,
-    ...await inspectUnit(config, node, status !== null),
+    ...await inspectAgentService(config, node, status !== null),
     status,
     hasVoted: hasVoted(config),
     remembers: [...votedVolumes(config), ...lost.map(({ volume }) => volume)],
     texts: [recall<string>(config, "applied"), readText(config.file), readText(backup)]
       .flatMap((text) => text ?? []),
+    history: recall<string[]>(config, "history") ?? [],
     pending: recall<Pending>(config, "pending"),
     files,
     replicas,
     ...points,
     services,
-    findings: findings.filter((text) => !excused.some((part) => text.includes(part))),
+    strays: await findStrays(config, node, status),
+    findings,
   };
 }
 

@@ -3,23 +3,34 @@ import { listed } from "../../../base/format.ts";
 import { parseChange } from "../../../config/changes/change_text.ts";
 import { restartKind } from "../../../config/changes/restart_kind.ts";
 import { isActiveNode } from "../../../status/health/survey.ts";
+import type { StatusDocument } from "../../../status/types.ts";
+import type { HostFacts } from "../facts.ts";
 import type { Step } from "../steps.ts";
-import { interruptedByReturn, interruptedOn } from "./interruptions.ts";
+import { interruptedByReturn, interruptedOn, uncontrolled } from "./interruptions.ts";
 import { type Situation, step } from "./situation.ts";
 
 /** Starts the agents that are not running. */
 export function startSteps(situation: Situation): Step[] {
   const { hosts, status, obstacles } = situation;
-  return hosts.filter((host) => host.status === null).map(({ node, hasVoted, unstartable }) => {
-    if (unstartable !== null) obstacles.push(`${node}: ${unstartable}`);
-    const joins = status?.nodes.every(({ name }) => name !== node);
-    if (joins && hasVoted && situation.unfinished === undefined) {
-      obstacles.push(
-        `${node} has been a voter before. Move voter.log and voter.mark out of its state directory`,
-      );
-    }
-    return step(node, { action: "start-agent" }, interruptedByReturn(situation, node));
-  });
+  // The other nodes can serve while the command waits for the administrator.
+  const rank = ({ service }: HostFacts) => Number(service === "manual");
+  return hosts.filter((host) => host.status === null).sort((a, b) => rank(a) - rank(b)).map(
+    (host) => {
+      const { node, hasVoted } = host;
+      const action = host.service === "manual" ? "await-agent" : "start-agent";
+      if (action === "start-agent") situation.requireStartable(node);
+      const joins = status?.nodes.every(({ name }) => name !== node);
+      if (joins && hasVoted && situation.unfinished === undefined) {
+        obstacles.push(
+          `${node} has been a voter before. Move voter.log and voter.mark out of its state directory`,
+        );
+      }
+      return step(node, { action }, [
+        ...uncontrolled(situation, host, host.strays),
+        ...interruptedByReturn(situation, node),
+      ]);
+    },
+  );
 }
 
 /** Restarts the agents that cannot take the change while they run, with the active nodes last. */
@@ -35,17 +46,24 @@ export function restartSteps(situation: Situation): Step[] {
     );
   }
   const stopped: string[] = [];
-  return due.map(({ node, status, unstartable }) => {
+  return due.map(({ node, status }) => {
     // An agent that needs a restart takes its other changes only then.
     const { live, restart } = situation.differences(node);
     const changes = [...live, ...restart].map(parseChange);
     const inPlace = restartKind(status!.quorum.mode, changes) !== "switchover";
     if (inPlace) return step(node, { action: "restart-agent", inPlace });
-    if (unstartable !== null) obstacles.push(`${node}: ${unstartable}`);
+    situation.requireStartable(node);
     // The groups of the nodes that were restarted earlier may have moved to this node.
     stopped.push(node);
     return step(node, { action: "restart-agent", inPlace }, interruptedOn(situation, stopped));
   });
+}
+
+/** Whether a node runs a group or has an up-to-date replica, and so cannot be removed yet. */
+export function isUsed(status: StatusDocument | undefined, node: string): boolean {
+  const { groups = [], volumes = [] } = status ?? {};
+  return groups.some(({ owner }) => owner === node) ||
+    volumes.some(({ upToDate }) => upToDate.includes(node));
 }
 
 /**
@@ -55,14 +73,12 @@ export function restartSteps(situation: Situation): Step[] {
 export function retireSteps(situation: Situation): { before: Step[]; after: Step[] } {
   const { config, status, leaving, obstacles, notes } = situation;
   const stays = (node: string) => config.nodes.some(({ name }) => name === node);
-  const isUsed = (node: string) =>
-    status?.groups.some(({ owner }) => owner === node) ||
-    status?.volumes.some(({ upToDate }) => upToDate.includes(node));
   for (const { name, state } of status?.nodes ?? []) {
     if (stays(name) || leaving.some((each) => each.name === name)) continue;
-    const text = `Run "systemctl disable --now bascule" on the removed node ${name}`;
-    if (state !== "offline" && isUsed(name)) obstacles.push(`${text}, which ssh cannot reach`);
-    else notes.push(`${text}, unless that has been done or the machine is gone`);
+    const text = `Stop and disable the agent on the removed node ${name}`;
+    if (state !== "offline" && isUsed(status, name)) {
+      obstacles.push(`${text}, which ssh cannot reach`);
+    } else notes.push(`${text}, unless that has been done or the machine is gone`);
   }
   for (const { name, upToDate } of status?.volumes ?? []) {
     const { replicas } = config.volumes.find((each) => each.name === name) ?? {};
@@ -75,12 +91,12 @@ export function retireSteps(situation: Situation): { before: Step[]; after: Step
   const steps = leaving.map(({ name }) =>
     step(name, { action: "retire-agent" }, interruptedOn(situation, [name]))
   );
-  const before = steps.filter(({ node }) => isUsed(node));
+  const before = steps.filter(({ node }) => isUsed(status, node));
   if (before.length > 0 && 2 * (status!.quorum.votes - before.length) <= status!.quorum.expected) {
     obstacles.push(
       `The cluster would lose its quorum without ${listed(before.map(({ node }) => node))}. ` +
         "Start the other nodes first, and remove one node at a time",
     );
   }
-  return { before, after: steps.filter(({ node }) => !isUsed(node)) };
+  return { before, after: steps.filter(({ node }) => !isUsed(status, node)) };
 }

@@ -1,12 +1,14 @@
 /** Predicts which services a step interrupts. In doubt, a service is listed. */
 import { parseChange } from "../../../config/changes/change_text.ts";
-import { writtenName } from "../../../config/constraints/instances.ts";
+import { constraintsOf } from "../../../config/constraints/constraints.ts";
 import type { GroupStatus } from "../../../status/types.ts";
-import type { Interruption } from "../steps.ts";
+import type { HostFacts } from "../facts.ts";
+import type { Interruption, Step } from "../steps.ts";
+import { isKnown } from "./sides.ts";
 import type { Situation } from "./situation.ts";
 
 /** A change of these keys can make the cluster move or stop a group. */
-const PLACEMENT = ["ping", "checks", "after", "togetherWith", "neverWith"];
+const PLACEMENT = ["ping", "checks", "togetherWith", "neverWith", "onNetworkLoss"];
 
 function whole({ name, resources }: GroupStatus): Interruption {
   return { group: name, resources: resources.map(({ id }) => id) };
@@ -15,7 +17,37 @@ function whole({ name, resources }: GroupStatus): Interruption {
 /** The services that stop or move when the agents of these nodes stop. */
 export function interruptedOn(situation: Situation, nodes: readonly string[]): Interruption[] {
   const groups = situation.activeGroups.filter(({ owner }) => nodes.includes(owner!));
-  return withDependents(situation, groups.map(whole));
+  return withFollowers(situation, groups.map(whole));
+}
+
+/** The services that stop or move together with a group. */
+export function interruptedByMove(situation: Situation, group: GroupStatus): Interruption[] {
+  return withFollowers(situation, [whole(group)]);
+}
+
+/** Those of a node's running resources that must stop because the cluster has not started them. */
+export function uncontrolled(
+  situation: Situation,
+  host: HostFacts,
+  running: readonly string[],
+): Interruption[] {
+  return situation.config.groups.filter(({ candidates }) => candidates.includes(host.node))
+    .map(({ name, resources }) => ({
+      group: name,
+      resources: resources.map(({ id }) => id)
+        .filter((id) => running.includes(id) && !situation.controls(host, id)),
+    })).filter(({ resources }) => resources.length > 0);
+}
+
+/** Adds the units that systemd stops with the interrupted ones, and lists each group once. */
+export function withDependentUnits({ hosts }: Situation, step: Step): Step {
+  const services = hosts.flatMap(({ services }) => services);
+  const interrupts = [...Map.groupBy(step.interrupts, ({ group }) => group)].map(([group, all]) => {
+    const ids = all.flatMap(({ resources }) => resources);
+    const more = services.filter(({ id }) => ids.includes(id)).flatMap((it) => it.dependents);
+    return { group, resources: [...new Set([...ids, ...more])] };
+  });
+  return { ...step, interrupts };
 }
 
 /** The running groups that may fail back to a node once its agent has started. */
@@ -23,7 +55,7 @@ export function interruptedByReturn(situation: Situation, node: string): Interru
   const groups = situation.activeGroups.filter((group) =>
     failbackNodes(situation, group).includes(node)
   );
-  return withDependents(situation, groups.map(whole));
+  return withFollowers(situation, groups.map(whole));
 }
 
 /** The services that stop, restart or may move when their active nodes take the configuration. */
@@ -31,6 +63,7 @@ export function interruptedByChange(situation: Situation): Interruption[] {
   const direct = situation.activeGroups.flatMap((group) => {
     const { live, restart, groups = [] } = situation.differences(group.owner!);
     if (mayLeave(situation, group, [...live, ...restart])) return [whole(group)];
+    if (needsNewEpoch(situation, group)) return [whole(group)];
     const { stops = [], restarts = [] } = groups.find((each) => each.group === group.name) ?? {};
     // The NBD clients of a volume lose their connections when its export or device changes.
     const exported = live.flatMap((line) =>
@@ -40,7 +73,16 @@ export function interruptedByChange(situation: Situation): Interruption[] {
     const resources = [...new Set([...exported, ...stops, ...restarts])];
     return resources.length === 0 ? [] : [{ group: group.name, resources }];
   });
-  return withDependents(situation, direct);
+  return withFollowers(situation, direct);
+}
+
+/** A running group can gain only a volume that is unused and lies on nodes that it knows. */
+function needsNewEpoch(situation: Situation, group: GroupStatus): boolean {
+  const { nodes = [] } = situation.host(group.owner!)?.status ?? {};
+  return situation.gainsOf(group).some((volume) =>
+    isKnown(situation, volume) ||
+    volume.replicas.some(({ node }) => nodes.every(({ name }) => name !== node))
+  );
 }
 
 function failbackNodes({ config }: Situation, { name, owner }: GroupStatus): readonly string[] {
@@ -53,6 +95,15 @@ function failbackNodes({ config }: Situation, { name, owner }: GroupStatus): rea
 function mayLeave(situation: Situation, group: GroupStatus, lines: readonly string[]): boolean {
   const next = situation.config.groups.find(({ name }) => name === group.name);
   if (!next?.candidates.includes(group.owner!)) return true;
+  // A group makes room for a more important one, whichever of them declares the constraint.
+  const { placed } = constraintsOf(situation.config.groups, group.name);
+  const isDisplaced = placed.slice(0, placed.indexOf(group.name)).some((name) =>
+    lines.some((line) =>
+      line.startsWith(`groups.${name} `) ||
+      line.startsWith(`groups.${name}.`) && PLACEMENT.includes(parseChange(line).key ?? "")
+    )
+  );
+  if (isDisplaced) return true;
   const keys = lines.filter((line) => line.startsWith(`groups.${group.name}.`))
     .map((line) => parseChange(line).key ?? "");
   const failsBack = failbackNodes(situation, group).length > 0;
@@ -63,15 +114,14 @@ function mayLeave(situation: Situation, group: GroupStatus, lines: readonly stri
   );
 }
 
-/** Adds the groups that follow an interrupted group because of a constraint. */
-function withDependents(situation: Situation, found: Interruption[]): Interruption[] {
-  const names = found.flatMap(({ group }) => [group, writtenName(group)]);
-  const more = situation.activeGroups.filter(({ name }) => {
-    const { after = [], togetherWith = [], neverWith = [] } = situation.config.groups.find((each) =>
-      each.name === name
-    ) ?? {};
-    return !names.includes(name) &&
-      [...after, ...togetherWith, ...neverWith].some((each) => names.includes(each));
+/** Adds the groups that may follow, or make room for, a group that stops as a whole. */
+function withFollowers(situation: Situation, found: Interruption[]): Interruption[] {
+  const { activeGroups, config } = situation;
+  const isWhole = ({ name, resources }: GroupStatus) =>
+    found.some((it) => it.group === name && resources.every(({ id }) => it.resources.includes(id)));
+  const names = activeGroups.filter(isWhole).flatMap(({ name }) => {
+    const { partners, placed } = constraintsOf(config.groups, name);
+    return [...partners, ...placed.slice(placed.indexOf(name))];
   });
-  return more.length === 0 ? found : withDependents(situation, [...found, ...more.map(whole)]);
+  return [...found, ...activeGroups.filter(({ name }) => names.includes(name)).map(whole)];
 }

@@ -7,22 +7,23 @@
  *
  * @module
  */
-import { diffConfigs } from "../../../config/changes/diff.ts";
-import type { Config } from "../../../config/types.ts";
-import type { Pending, Survey } from "../facts.ts";
+import type { Pending, Survey, Target } from "../facts.ts";
 import type { Plan, Step } from "../steps.ts";
 import { restartSteps, retireSteps, startSteps } from "./agents.ts";
-import { interruptedByChange } from "./interruptions.ts";
+import { fallbackFor } from "./fallback.ts";
+import { interruptedByChange, uncontrolled, withDependentUnits } from "./interruptions.ts";
+import { moveSteps } from "./new_volumes.ts";
 import { refusals } from "./refusals.ts";
 import { type Choices, Situation, step } from "./situation.ts";
 import { diskSteps, growingVolumes } from "./volumes.ts";
 
 /** Lists the steps that take the nodes from their present state to the configuration. */
-export function makePlan(config: Config, survey: Survey, choices: Choices): Plan {
-  const situation = new Situation(config, survey, choices);
+export function makePlan(target: Target, survey: Survey, choices: Choices): Plan {
+  const situation = new Situation(target, survey, choices);
   const { hosts, obstacles, notes } = situation;
   const pending = pendingOf(situation);
   const retire = retireSteps(situation);
+  const moves = moveSteps(situation);
   const changes = [
     ...hostSteps(situation),
     ...diskSteps(situation),
@@ -31,7 +32,9 @@ export function makePlan(config: Config, survey: Survey, choices: Choices): Plan
     ...takeOverSteps(situation),
     ...startSteps(situation),
     ...retire.before,
+    ...moves.before,
     ...pushSteps(situation),
+    ...moves.after,
     ...restartSteps(situation),
   ];
   const last = [
@@ -47,11 +50,19 @@ export function makePlan(config: Config, survey: Survey, choices: Choices): Plan
   for (const node of situation.skipped) {
     notes.push(`${node} is skipped. Run "bascule apply" on ${choices.self} again when it is back`);
   }
+  for (const group of situation.activeGroups) {
+    for (const { name } of situation.gainsOf(group).filter((it) => it.replicas.length > 1)) {
+      notes.push(
+        `Group ${group.name} cannot fail over until the first resync of volume ${name} has ended`,
+      );
+    }
+  }
+  const steps = hasWork ? [...changes, step(choices.self, { action: "verify" }), ...last] : [];
   const differences = hosts.map(({ node }) => situation.differences(node))
     .flatMap(({ live, restart }) => [...live, ...restart]);
   return {
     differences: [...new Set(differences)],
-    steps: hasWork ? [...changes, step(choices.self, { action: "verify" }), ...last] : [],
+    steps: steps.map((each) => withDependentUnits(situation, each)),
     notes,
     obstacles: [...new Set(obstacles)],
     pending,
@@ -59,9 +70,9 @@ export function makePlan(config: Config, survey: Survey, choices: Choices): Plan
 }
 
 function hostSteps({ hosts }: Situation): Step[] {
-  return hosts.flatMap(({ node, hasProgram, hasUnit, status, missingMountPoints }) => [
+  return hosts.flatMap(({ node, hasProgram, service, status, missingMountPoints }) => [
     ...hasProgram ? [] : [step(node, { action: "install-program" })],
-    ...hasUnit || status !== null ? [] : [step(node, { action: "install-unit" })],
+    ...service !== "missing" || status !== null ? [] : [step(node, { action: "install-unit" })],
     ...missingMountPoints.map((path) => step(node, { action: "create-mount-point", path })),
   ]);
 }
@@ -69,17 +80,13 @@ function hostSteps({ hosts }: Situation): Step[] {
 /**
  * A service that an agent already controls is only disabled, because that agent may be running it.
  */
-function takeOverSteps({ hosts, config, status: cluster }: Situation): Step[] {
-  return hosts.flatMap(({ node, services, status }) =>
-    services.flatMap(({ id, enabled, active }) => {
-      const has = ({ resources }: { resources: readonly { id: string }[] }) =>
-        resources.some((each) => each.id === id);
-      // An agent that has just crashed may still adopt its groups.
-      const controlled = status?.groups ?? cluster?.groups.filter(({ owner }) => owner === node);
-      const stops = active && !controlled?.some(has);
+function takeOverSteps(situation: Situation): Step[] {
+  return situation.hosts.flatMap((host) =>
+    host.services.flatMap(({ id, enabled, active }) => {
+      const interrupts = uncontrolled(situation, host, active ? [id] : []);
+      const stops = interrupts.length > 0;
       if (!enabled && !stops) return [];
-      const interrupts = stops ? [{ group: config.groups.find(has)!.name, resources: [id] }] : [];
-      return [step(node, { action: "take-over", service: id, stops }, interrupts)];
+      return [step(host.node, { action: "take-over", service: id, stops }, interrupts)];
     })
   );
 }
@@ -90,7 +97,10 @@ function pushSteps(situation: Situation): Step[] {
     statuses.every(({ config }) =>
       config?.running === hash && (config.pushed ?? hash) === hash && !config.voters
     );
-  return isDone ? [] : [step(choices.self, { action: "push" }, interruptedByChange(situation))];
+  if (isDone) return [];
+  const strays = situation.hosts.filter((host) => host.status !== null)
+    .flatMap((host) => uncontrolled(situation, host, host.strays));
+  return [step(choices.self, { action: "push" }, [...interruptedByChange(situation), ...strays])];
 }
 
 function pendingOf(situation: Situation): Pending {
@@ -120,14 +130,11 @@ function previousText(situation: Situation): string | null {
   // The cluster has already taken the change, and only a returning node has missed it.
   if (status?.config?.running === config.hash) return null;
   const previous = situation.known(status?.config?.running);
-  const nodes = ({ nodes }: Config) => nodes.map(({ name }) => name).sort().join();
+  const fallback = previous && fallbackFor(previous, situation.target, choices.self);
+  if (fallback !== undefined) return fallback.config.hash === config.hash ? null : fallback.text;
   const why = previous === undefined
     ? "no node has its file any more"
-    : nodes(previous.config) !== nodes(config) ||
-        diffConfigs(config, previous.config, choices.self).refused.length > 0
-    ? "the edit also changes the nodes or has an irreversible part, such as a larger volume"
-    : null;
-  if (why === null) return previous!.text;
+    : "it does not fit the parts of the edit that cannot be undone";
   notes.push(
     `If a changed group does not start, the previous configuration cannot be restored, ` +
       `because ${why}`,

@@ -1,8 +1,14 @@
 /** Finds the states of the cluster in which no plan may be carried out. */
+import { resolve } from "node:path";
 import { listed } from "../../../base/format.ts";
 import { parseConfig } from "../../../config/parse.ts";
 import type { Pending } from "../facts.ts";
 import type { Situation } from "./situation.ts";
+
+/** Why a run neither begins nor ends in maintenance mode. */
+export const IN_MAINTENANCE =
+  "In maintenance mode, groups do not follow a change, so it cannot be verified. " +
+  'Run "bascule maintenance off" first';
 
 /** The reasons against any change. */
 export function refusals(situation: Situation): string[] {
@@ -10,13 +16,9 @@ export function refusals(situation: Situation): string[] {
   const found = [
     ...hosts.flatMap(({ node }) => situation.differences(node).refused),
     ...outdatedFile(situation),
+    ...missedRun(situation),
   ];
-  if (status?.maintenance) {
-    found.push(
-      "In maintenance mode, groups do not follow a change, so it cannot be verified. " +
-        'Run "bascule maintenance off" first',
-    );
-  }
+  if (status?.maintenance) found.push(IN_MAINTENANCE);
   if (skipped.length > 0 && !status?.quorum.have) {
     found.push(`${listed(skipped)} can be skipped only while the other nodes have quorum`);
   }
@@ -27,6 +29,21 @@ export function refusals(situation: Situation): string[] {
   return found;
 }
 
+/** Without quorum, only the records of earlier runs reveal a node that was skipped or removed. */
+function missedRun(situation: Situation): string[] {
+  const { config, choices: { self }, hosts, status } = situation;
+  const [last] = situation.host(self)!.history;
+  const other = hosts.find(({ history, files }) =>
+    last !== undefined && history.indexOf(last) > 0 && files.includes(resolve(config.file)) &&
+    !situation.host(self)!.history.includes(history[0]!)
+  );
+  if (status?.quorum.have || situation.unfinished || other === undefined) return [];
+  return [
+    `${self} has missed a change, so its file may be out of date. ` +
+    `Run "bascule apply" on ${other.node}`,
+  ];
+}
+
 /** Keeps a node with an old file from undoing a change that was made on another node. */
 function outdatedFile(situation: Situation): string[] {
   const { config: { hash }, choices: { self }, hosts, status } = situation;
@@ -35,8 +52,9 @@ function outdatedFile(situation: Situation): string[] {
   const own = situation.host(self)?.status?.config;
   const current = cluster.pushed ?? cluster.running;
   if (hash !== current) {
-    // Reverting the edit of an unfinished run is legitimate, although its push has been recorded.
-    const tookPart = situation.host(self)?.pending?.hash === current;
+    // A node that has had the cluster's file may revert it, or may have restarted with an edit.
+    const { pending, history } = situation.host(self)!;
+    const tookPart = pending?.hash === current || history[0] === current;
     const isStale = own === undefined || own.missed || own.running !== current && !tookPart;
     const other = situation.statuses.find(({ config }) => config?.running === current)?.node;
     if (!isStale || other === undefined || situation.unfinished) return [];

@@ -4,8 +4,9 @@
 import type { Differences } from "../../../config/changes/change.ts";
 import { formatDifferences } from "../../../config/changes/change_text.ts";
 import { diffConfigs } from "../../../config/changes/diff.ts";
+import { groupWithVolume } from "../../../config/constraints/group_transition.ts";
 import { parseConfig } from "../../../config/parse.ts";
-import type { Config, GroupConfig } from "../../../config/types.ts";
+import type { Config, GroupConfig, VolumeConfig } from "../../../config/types.ts";
 import type { GroupStatus, StatusDocument } from "../../../status/types.ts";
 import type { HostFacts, Login, Pending, Survey, Target } from "../facts.ts";
 import type { Interruption, Step, Work } from "../steps.ts";
@@ -27,14 +28,16 @@ export function step(node: string, work: Work, interrupts: readonly Interruption
 }
 
 /** The group that makes a volume Primary. */
-export function groupOfVolume({ groups }: Config, volume: string): GroupConfig | undefined {
-  return groups.find(({ resources }) => resources.some(({ id }) => id === `volume:${volume}`));
+export function groupOfVolume(config: Config, volume: string): GroupConfig | undefined {
+  const group = groupWithVolume(config, volume);
+  return config.groups.find(({ name }) => name === group);
 }
 
 /** The planner's input, and the obstacles and notes that it has found. */
 export class Situation {
   readonly obstacles: string[] = [];
   readonly notes: string[] = [];
+  readonly config: Config;
   readonly hosts: readonly HostFacts[];
   readonly leaving: readonly Login[];
   readonly statuses: readonly StatusDocument[];
@@ -46,7 +49,8 @@ export class Situation {
   readonly unfinished: Pending | undefined;
   readonly #known: readonly Target[];
 
-  constructor(readonly config: Config, { hosts, leaving }: Survey, readonly choices: Choices) {
+  constructor(readonly target: Target, { hosts, leaving }: Survey, readonly choices: Choices) {
+    const config = this.config = target.config;
     this.hosts = hosts;
     this.leaving = leaving;
     const rank = ({ quorum, node }: StatusDocument) =>
@@ -54,7 +58,10 @@ export class Situation {
     this.statuses = hosts.flatMap(({ status }) => status ?? []).sort((a, b) => rank(b) - rank(a));
     this.status = this.statuses[0];
     this.skipped = config.nodes.map(({ name }) => name).filter((name) => !this.host(name));
+    // A node that was lost during a run keeps its record, although the others have finished.
+    const isFinished = hosts.some(({ pending, history }) => !pending && history[0] === config.hash);
     this.unfinished = hosts.flatMap(({ pending }) => pending ?? [])
+      .map((pending) => isFinished ? { ...pending, previous: null } : pending)
       .find(({ hash }) => hash === config.hash);
     this.#known = [...new Set(hosts.flatMap(({ texts }) => texts))].flatMap((text) => {
       const parsed = parseConfig(text, config.file, config.paths).config;
@@ -64,6 +71,25 @@ export class Situation {
 
   host(node: string): HostFacts | undefined {
     return this.hosts.find((each) => each.node === node);
+  }
+
+  /** Adds an obstacle unless the command can start and stop the agent of a node. */
+  requireStartable(node: string): void {
+    const why = this.host(node)?.unstartable;
+    if (why) this.obstacles.push(`${node}: ${why}`);
+  }
+
+  /** Whether an agent controls a resource on this node. One that has just crashed may adopt it. */
+  controls({ node, status }: HostFacts, id: string): boolean {
+    const groups = status?.groups ?? this.status?.groups.filter(({ owner }) => owner === node) ??
+      [];
+    return groups.some(({ resources }) => resources.some((each) => each.id === id));
+  }
+
+  /** The volumes that a group does not have yet on its active node. */
+  gainsOf({ name, owner }: GroupStatus): VolumeConfig[] {
+    const { starts = [] } = this.differences(owner!).groups?.find((it) => it.group === name) ?? {};
+    return this.config.volumes.filter((volume) => starts.includes(`volume:${volume.name}`));
   }
 
   /** The configuration with this hash, if some node still has its text. */
@@ -80,7 +106,7 @@ export class Situation {
 
   /** The active node of the group that has or gains a volume. */
   ownerOf(volume: string): string | undefined {
-    const group = groupOfVolume(this.config, volume)?.name;
+    const group = groupWithVolume(this.config, volume);
     return this.status?.groups.find(({ name }) => name === group)?.owner ?? undefined;
   }
 
