@@ -281,11 +281,11 @@ export class Agent {
       this.#links,
       this.#file.state,
     );
-    const watchdog = this.#watchdog.status;
-    const { problem } = this.#stateWatch;
+    const [watchdog, { problem }] = [this.#watchdog.status, this.#stateWatch];
     return {
       ...this.#exchange.described(this.#reception.described(document)),
       groups: this.#endpoints.described(document),
+      volumes: this.#readiness?.described(document.volumes) ?? document.volumes,
       scheduling: this.#init.scheduling,
       failovers: this.#shell.failovers.record(document.groups),
       ...this.#fences.status,

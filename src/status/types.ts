@@ -319,6 +319,8 @@ export interface VolumeStatus {
   readonly failure?: string;
   /** The backing file that the replica has open was deleted or replaced, as a sentence. */
   readonly fileLost?: string;
+  /** Why the export of the Primary refuses every new client. */
+  readonly exportProblem?: string;
   /** For each affected node, why its disk is believed to have been changed outside bascule. */
   readonly changed?: Readonly<Record<string, string>>;
   /** Why the replicas are disconnected and are not trying to reconnect. */

@@ -5,9 +5,10 @@
  */
 import type { LogEvent } from "../../protocol/messages.ts";
 import { volumesOf } from "../../cluster/queries.ts";
-import type { Config, GroupConfig } from "../../config/types.ts";
+import type { Config, GroupConfig, VolumeConfig } from "../../config/types.ts";
 import { backingDisksOf, missingPrerequisite } from "../../resource/host/prerequisites.ts";
 import { tlsProblem, unknownOwners } from "../volumes/export_access.ts";
+import type { VolumeStatus } from "../../status/types.ts";
 import { takenPort, type VolumePorts } from "./volume_control.ts";
 import type { GroupsPorts } from "./groups_ports.ts";
 import { whyNoNbdModuleAsync } from "../../disk/nbd_module.ts";
@@ -36,6 +37,7 @@ export class Readiness {
   readonly #node: string;
   readonly #ports: ReadinessPorts;
   readonly #missing = new Map<string, string>();
+  readonly #tlsProblems = new Map<string, string | null>();
   #timer: ReturnType<typeof setTimeout> | undefined;
   #closed = false;
 
@@ -60,6 +62,14 @@ export class Readiness {
     void this.#check();
   }
 
+  /** Adds `exportProblem` to the Primaries, because only idle groups are reported as unready. */
+  described(volumes: readonly VolumeStatus[]): VolumeStatus[] {
+    return volumes.map((volume) => {
+      const exportProblem = volume.role === "Primary" && this.#tlsProblems.get(volume.name);
+      return exportProblem ? { ...volume, exportProblem } : volume;
+    });
+  }
+
   /** Stops the checks. No callback is called afterwards. */
   close(): void {
     this.#closed = true;
@@ -79,7 +89,8 @@ export class Readiness {
         device && resources.some((each) => "volume" in each && each.volume === name)
       );
       const noDevice = needsDevice ? await whyNoNbdModuleAsync() : null;
-      const tls = volumes.map((volume) => tlsProblem(volume, this.#node)).find(Boolean);
+      for (const each of volumes) await this.#checkTls(each);
+      const tls = volumes.map(({ name }) => this.#tlsProblems.get(name)).find(Boolean);
       const lack = unknown ?? tls ?? noDevice ?? taken.find(Boolean) ??
         await missingPrerequisite(resources, this.#node, {
           group: name,
@@ -95,6 +106,13 @@ export class Readiness {
     const pause = this.#missing.size === 0 ? PAUSES.ready : PAUSES.unready;
     clearTimeout(this.#timer);
     this.#timer = setTimeout(() => void this.#check(), pause);
+  }
+
+  async #checkTls(volume: VolumeConfig): Promise<void> {
+    // If a file system hangs, this read waits for it without blocking the heartbeats.
+    const paths = Object.values<string>({ ...volume.export.tcp?.tls });
+    await Promise.allSettled(paths.map((path) => Deno.readFile(path)));
+    this.#tlsProblems.set(volume.name, tlsProblem(volume, this.#node));
   }
 
   #report(group: string, lack: string | null): void {
