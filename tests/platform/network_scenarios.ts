@@ -27,12 +27,12 @@ replicas.a = { disk = "/var/a.img", address = "10.88.0.1:6941" }
 replicas.b = { disk = "/var/b.img", address = "10.88.0.2:6941" }
 [groups.store]\nresources = ["volume:data"]\n`;
 
-/** Starts a unit of the distribution, from below the mount that hides it. */
+/** Starts a unit of the distribution, from below the mount that hides it. There is no /dev/pts. */
 async function startUnit(unit: string): Promise<void> {
   await shell(`
     systemd-sysusers; systemctl kill --signal=HUP dbus.service
     mkdir -p /run/below; mount --bind / /run/below
-    sed '/^Standard/d; /^Requires=.*polkit/d; /^.Service/a StandardOutput=append:/run/logs/%n' \
+    sed '/^Standard/d; /^PrivateDevices/d; /^.Service/a StandardOutput=append:/run/logs/%n' \
       /run/below/usr/lib/systemd/system/${unit}.service >/etc/systemd/system/${unit}.service
     systemctl start ${unit}`);
 }

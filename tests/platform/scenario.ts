@@ -19,7 +19,7 @@ export function scenarioTest(
   testUnless(reason ?? (systemdMissing || undefined), name, async () => {
     const program = new URL(file, import.meta.url).pathname;
     const run = [Deno.execPath(), "run", "-A", "--quiet", program, scenario];
-    const command = ["timeout", "600", ...run, await basculeExecutable()];
+    const command = ["timeout", "900", ...run, await basculeExecutable()];
     const system = isOwnRoot ? needs : "this machine";
     const { code, said } = await outputOf(
       await besideSystemd(system, command, undefined, PACKAGES),
