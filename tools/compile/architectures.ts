@@ -1,5 +1,5 @@
 /** The processor architectures for which the executable can be built. */
-import { outputOf } from "../package/programs.ts";
+import { outputOf } from "../programs.ts";
 
 /** For each architecture: the GNU triplet, glibc's loader and the npm package of Deno. */
 export const TARGETS = {

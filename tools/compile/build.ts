@@ -1,6 +1,6 @@
 /** Builds the executable in memory, for this machine's architecture or by cross-compiling. */
 import { Buffer } from "node:buffer";
-import { outputOf } from "../package/programs.ts";
+import { outputOf } from "../programs.ts";
 import { ROOT } from "../source_tree.ts";
 import { type Architecture, compilerFor, NATIVE, TARGETS } from "./architectures.ts";
 import { type Bundle, bundle } from "./bundle.ts";

@@ -5,7 +5,7 @@
  * @module
  */
 import { existsSync } from "node:fs";
-import { outputOf } from "../package/programs.ts";
+import { outputOf } from "../programs.ts";
 import { type Architecture, compilerFor, NATIVE, TARGETS } from "./architectures.ts";
 import { compileNameServices, DENO_LIBRARIES, type Libraries } from "./executable_file.ts";
 

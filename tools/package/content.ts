@@ -7,7 +7,7 @@ import type { Architecture } from "../compile/build.ts";
 import { filesUnder, ROOT, textOf } from "../source_tree.ts";
 import { CONFIGURATION_REFERENCE, configurationPage } from "./configuration_page.ts";
 import { manualPage } from "./manual_page.ts";
-import { outputOf } from "./programs.ts";
+import { outputOf } from "../programs.ts";
 
 /** The inputs of a package build. Identical inputs produce an identical package. */
 export interface Release {

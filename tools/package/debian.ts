@@ -14,7 +14,7 @@ import {
   packed,
   type Release,
 } from "./content.ts";
-import { outputOf } from "./programs.ts";
+import { outputOf } from "../programs.ts";
 
 const NEEDRESTART = "etc/needrestart/conf.d/bascule.conf";
 const SCRIPTS = ["postinst", "prerm", "postrm"];

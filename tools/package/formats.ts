@@ -6,7 +6,7 @@ import { ROOT } from "../source_tree.ts";
 import { completeCopyright, type Release, UNITS } from "./content.ts";
 import { writePackage } from "./debian.ts";
 import { writeImage } from "./image.ts";
-import { outputOf } from "./programs.ts";
+import { outputOf } from "../programs.ts";
 import { writeRpm } from "./rpm.ts";
 
 interface Format {

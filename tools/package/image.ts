@@ -2,7 +2,7 @@
 import { compilerFor } from "../compile/architectures.ts";
 import { ROOT, textOf } from "../source_tree.ts";
 import { buildFrom, completeCopyright, epochOf, EXECUTABLE, type Release } from "./content.ts";
-import { outputOf } from "./programs.ts";
+import { outputOf } from "../programs.ts";
 
 const INIT = "root/usr/libexec/bascule-init";
 const FLAGS = ["-O2", "-s", "-static", "-nostdlib", "-ffreestanding", "-fno-stack-protector"];

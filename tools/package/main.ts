@@ -16,7 +16,7 @@ import { VERSION } from "../../src/cli/inspect/version.ts";
 import { ROOT } from "../source_tree.ts";
 import { buildExecutable, NATIVE } from "../compile/build.ts";
 import { FORMAT_NAMES, FORMATS, writeChecksums, writeServiceFiles } from "./formats.ts";
-import { outputOf } from "./programs.ts";
+import { outputOf } from "../programs.ts";
 
 /**
  * Returns the date of the last commit, or the current time if the tree is modified or is not a

@@ -10,7 +10,7 @@ import {
   MAINTAINER,
   type Release,
 } from "./content.ts";
-import { outputOf } from "./programs.ts";
+import { outputOf } from "../programs.ts";
 
 const MACHINES = { amd64: "x86_64", arm64: "aarch64" } as const;
 

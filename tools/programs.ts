@@ -1,4 +1,4 @@
-/** Runs the external programs that are needed to build a package. */
+/** Runs the external programs that builds and benchmarks need. */
 
 /**
  * Runs a program and returns its standard output.
