@@ -51,14 +51,18 @@ if (FULL) {
     await admin.refuses(/may be out of date/, "--yes", "node2");
   }, { more: ["client"] });
 
-  for (const hasRestarted of [false, true]) {
-    const which = hasRestarted ? "has restarted with the edit" : "is passive";
+  const DETOURS = {
+    "is passive": "true",
+    "has restarted with the edit": "systemctl restart bascule",
+    "has pushed the edit": "bascule config push --copy || :",
+  };
+  for (const [which, detour] of Object.entries(DETOURS)) {
     siteTest(`a group follows the data of a new volume to a node that ${which}`, async (admin) => {
       await setUp(admin);
       await admin.edit(WAL);
       await admin.sh("node1", "echo precious >/var/wal; bascule volume create wal --keep-data");
       await admin.sh("node1", "bascule move web node2");
-      if (hasRestarted) await admin.sh("node1", "systemctl restart bascule");
+      await admin.sh("node1", detour);
       const result = await admin.apply("applied");
       assert.ok(stepsOf(result).includes("node2 move"));
       assert.ok(interruptedBy(result).includes("volume:data"));
