@@ -17,7 +17,6 @@ import { sleep } from "../../src/os/process/timers.ts";
 import { findingsOf } from "../../src/resource/host/findings.ts";
 import { formatIp, formatMac } from "../../src/base/ip.ts";
 import { PacketSocket } from "../../src/os/net/packet.ts";
-import { boottimeMs } from "../../src/os/clock.ts";
 import { IpKind } from "../../src/resource/kinds/ip.ts";
 import { sweepLeftovers } from "../../src/resource/sweep.ts";
 import { eventually, never, testContext, TIMES } from "./fixtures.ts";
@@ -390,23 +389,6 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     removeAddress("10.9.0.5");
     await eventually("the address", () => where("10.9.0.5") !== "");
     assert.match(context.lines.join(), /had disappeared from v0 and was added again/);
-    await kind.stop(never(), false);
-  },
-
-  async "in a container, an address has a lifetime that ends before its lease"() {
-    Deno.env.set("BASCULE_CONTAINER", "1");
-    let left = 900_000;
-    const [leaseEnd, leaseHolds] = [() => boottimeMs() + left, () => left > 0];
-    const context = testContext({ addressLifetime: 1_000, leaseEnd, leaseHolds });
-    const kind = new IpKind(config("10.9.0.5", 24), context);
-    await kind.start(never()).finally(() => Deno.env.delete("BASCULE_CONTAINER"));
-    await eventually("a lifetime within the lease", () => where("10.9.0.5") === "v0 898");
-    left = 1_400;
-    await eventually("the shortest lifetime", () => where("10.9.0.5") === "v0 1");
-    left = 0;
-    await eventually("the expiry", () => where("10.9.0.5") === "");
-    await kind.monitor(never());
-    assert.equal(where("10.9.0.5"), "");
     await kind.stop(never(), false);
   },
 

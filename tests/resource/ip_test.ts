@@ -87,6 +87,7 @@ for (
   const name of [
     "a route overrides the node's own route, and never removes it",
     "a route is restored only under a lease, and fails without its interface",
+    "in a container, an address has a lifetime that ends before its lease",
     "addresses share a virtual MAC address until the last one stops",
     "a link-local address is independent on each interface",
     "a sweep removes routes and virtual MAC addresses",

@@ -1,7 +1,8 @@
 /** Scenarios of routes, virtual MAC addresses and announcements, which ip_test.ts runs. */
 
 import assert from "node:assert/strict";
-import { deleteAddress, interfaceByName } from "../../src/os/net/netlink.ts";
+import { boottimeMs } from "../../src/os/clock.ts";
+import { deleteAddress, interfaceByName, listAddresses } from "../../src/os/net/netlink.ts";
 import { PacketSocket } from "../../src/os/net/packet.ts";
 import type { ResourceContext } from "../../src/resource/kind.ts";
 import { nextAnnouncement } from "../../src/resource/kinds/address_keeper.ts";
@@ -61,6 +62,26 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     assert.equal((await route.monitor(never())).state, "failed");
     await assert.rejects(route.start(never()), /add route 10.1.0.0\/16/);
     await route.stop(never(), false);
+  },
+
+  async "in a container, an address has a lifetime that ends before its lease"() {
+    Deno.env.set("BASCULE_CONTAINER", "1");
+    let left = 900_000;
+    const [leaseEnd, leaseHolds] = [() => boottimeMs() + left, () => left > 0];
+    const kind = await started('"ip:10.9.0.5/24"', {
+      addressLifetime: 1_000,
+      leaseEnd,
+      leaseHolds,
+    });
+    const lifetime = () => listAddresses("10.9.0.5")[0]?.validLifetime;
+    await eventually("a lifetime within the lease", () => lifetime() === 898);
+    left = 1_400;
+    await eventually("the shortest lifetime", () => lifetime() === 1);
+    left = 0;
+    await eventually("the expiry", () => lifetime() === undefined);
+    await kind.monitor(never());
+    assert.equal(lifetime(), undefined);
+    await kind.stop(never(), false);
   },
 
   async "addresses share a virtual MAC address until the last one stops"() {

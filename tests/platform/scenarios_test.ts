@@ -1,14 +1,24 @@
-/** Runs the agent under systemd and OpenRC, and beside the programs that manage a host's network. */
+/** Runs the agent under Podman, systemd and OpenRC, and beside the managers of a host's network. */
 import { FULL } from "../size.ts";
 import { scenarioTest } from "./scenario.ts";
 
 const [SERVICES, NETWORKS] = ["service_scenarios.ts", "network_scenarios.ts"];
+const PODMAN = ["podman", "runc", "/usr/lib/podman/netavark", "/usr/share/doc/busybox-static"];
 
-// Breaks when the files, the state or the shutdown of one cluster affect the other.
-scenarioTest("one machine is the witness of two clusters", [SERVICES, "template"], ["kill"]);
+// Breaks when the image needs root, loses its votes or its health check, or keeps zombies.
+scenarioTest(
+  "a witness in a container casts the deciding vote",
+  ["image_scenarios.ts", "witness"],
+  PODMAN,
+);
 
-// These take minutes, most of them to build packages and the root of Debian 13.
+// Together, these take minutes.
 if (FULL) {
+  // Breaks when a killed container leaves its address, or cannot start again.
+  scenarioTest("a killed container gives up its address", ["image_scenarios.ts", "node"], PODMAN);
+  // Breaks when the files, the state or the shutdown of one cluster affect the other.
+  scenarioTest("one machine is the witness of two clusters", [SERVICES, "template"], ["kill"]);
+
   scenarioTest("OpenRC starts, reloads, supervises and stops", [SERVICES, "openrc"], "Debian 13");
   // Breaks when an upgrade moves a group, or a removal leaves an agent running.
   scenarioTest("rpm upgrades running agents in place", [SERVICES, "rpm"], ["kill", "rpmbuild"]);
