@@ -39,6 +39,8 @@ export class Keeper implements StoreHost {
    * the pause does not fail the store.
    */
   clock = 0;
+  /** Whether a push has added the store to an open replica. */
+  isNewlyConfigured = false;
   readonly #onChange: () => void;
   /**
    * How long the store may delay a write. It is at most half of the time after which the Primary
@@ -200,6 +202,8 @@ export class Keeper implements StoreHost {
       this.#droppedTotal++;
       const text = `snapshot ${name} on ${this.node} was dropped because ${why}`;
       this.port.note("warning", "snapshot-dropped", text);
+      // A store that is configured again still lists the snapshots that its removal voided.
+      if (this.isNewlyConfigured && this.store.isOpening) continue;
       // Two kinds of loss are not kept for the status. Without the base of a copy, the next copy
       // merely reads more. The snapshot before a repair is bound to be lost if the repaired blocks
       // are unreadable.

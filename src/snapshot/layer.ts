@@ -105,8 +105,9 @@ export class SnapshotLayer implements Volume {
     this.#rollback.review();
   }
 
-  /** Tells the peer about a layer that was inserted while the replicas were connected. */
-  announce(): void {
+  /** Completes the insertion of the layer into a replica that is open, and may be connected. */
+  inserted(isNewlyConfigured: boolean): void {
+    this.#keeper.isNewlyConfigured = isNewlyConfigured;
     this.#coordinator.announce();
   }
 

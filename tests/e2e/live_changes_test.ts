@@ -192,6 +192,7 @@ e2eTest(
       const plain = Deno.readTextFileSync(cluster.configuration);
       const takeEqual = async (name: string) => {
         await waitForStores(cluster, alpha);
+        for (const node of [alpha, beta]) assert.ifError((await node.volume())!.store!.lastDrop);
         await snapshot(alpha, "create", name);
         assert.deepEqual(await listed(alpha), [`${name} alpha beta`]);
         assert.equal(await digest(alpha, name), await digest(beta, name));

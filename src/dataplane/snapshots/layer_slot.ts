@@ -41,6 +41,8 @@ export class LayerSlot {
   #bare!: Volume;
   #service: SnapshotService | null = null;
   #layer: SnapshotLayer | null = null;
+  /** The store of the present layer. */
+  #path: string | undefined;
   #isOutdated = false;
   /** Counts the layers, and so identifies the request for a store. */
   #serial = 0;
@@ -144,17 +146,19 @@ export class LayerSlot {
     // The kernel closes the old socket later, and until then its path counts as being in use.
     tryRemove(snapshotSocket(this.#init.runtime, this.#init.volume));
     this.#isOutdated = false;
+    const formerPath = this.#path;
     this.#build((io) => {
       this.#bare.rewire!(io);
       return this.#bare;
     });
-    this.#layer?.announce();
+    this.#layer?.inserted(this.#path !== formerPath);
     if (this.#peerStore !== null) this.#layer?.control(0, this.#peerStore);
   }
 
   #build(open: (io: VolumeIo) => Volume): void {
     const [init, { plane, links, dataFd }] = [this.#init, this.#host];
     this.#serial++;
+    this.#path = init.store;
     this.#service = init.store === undefined
       ? null
       : new SnapshotService(init, plane, new StoreFile(init, plane, links, dataFd));
