@@ -85,6 +85,13 @@ export const EDITS = {
 /** The name of an edit. */
 export type EditName = keyof typeof EDITS;
 
+/** Omits repeated edits, and the changes of resources that would prevent a restart in place. */
+export function combinable(names: readonly EditName[]): EditName[] {
+  const ofResources: EditName[] = ["revision", "resource", "volume", "group"];
+  const excluded = names.includes("agent-setting") ? ofResources : [];
+  return [...new Set(names)].filter((name) => !excluded.includes(name));
+}
+
 /** `bascule apply` during faults. `checkers/interruptions.ts` runs it in a healthy cluster. */
 export const edits: Feature = {
   configure: () => TABLES,
