@@ -93,3 +93,20 @@ testWhere("true", "one disk under two names is refused", async (dir) => {
   await sh(dir, "ln -s . link");
   assert.match(await nodeIn(dir, { meta: `${dir}/link/disk` }).holds(), /are the same disk/);
 });
+
+testWhere(
+  "which root mkfs.ext4 losetup; losetup --find",
+  "an unformatted device is blank again",
+  async (dir) => {
+    await sh(dir, "truncate -s 20M file; ln -s $(losetup -f --show file) disk");
+    try {
+      const node = nodeIn(dir);
+      for (const action of ["format", "unformat"] as const) await node.run(action);
+      assert.match(await node.holds(), /untouched/);
+      await node.run("format");
+      await sh(dir, "e2fsck -fn disk");
+    } finally {
+      await sh(dir, "losetup -d $(readlink disk)");
+    }
+  },
+);

@@ -77,7 +77,8 @@ if (FULL) {
       `printf '[Unit]\\nRequires=app.service\\n[Service]\\nExecStart=/bin/sleep 1d' \\
         >/etc/systemd/system/front.service; systemctl start front
       echo '#!/bin/sh
-      case $1 in start) : >/run/on;; stop) rm -f /run/on;; *) [ -e /run/on ] || exit 3;; esac' >/etc/old
+      case $1 in start) : >/run/on;; stop) rm -f /run/on;; *) [ -e /run/on ] || exit 3;;
+      esac' >/etc/old
       chmod +x /etc/old; /etc/old start`,
     );
     await admin.edit('s|"systemd:app"|&, { kind = "lsb", script = "/etc/old" }|');

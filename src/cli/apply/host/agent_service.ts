@@ -28,7 +28,7 @@ const COMMANDS = {
 
 const exists = (path: string) => statIfExists(path) !== undefined;
 
-/** The service manager that has booted this machine, or null if it is none of the supported ones. */
+/** The service manager that has booted this machine, or null if it is not supported. */
 export function serviceManager(): keyof typeof COMMANDS | null {
   return hasSystemd() ? "systemd" : exists("/run/openrc/softlevel") ? "OpenRC" : null;
 }
@@ -43,7 +43,7 @@ function stateOfScript(): Record<"LoadState" | "ActiveState" | "ExecStart", stri
   };
 }
 
-/** Finds out whether the service would start an agent for this node with this configuration file. */
+/** Finds out whether the service would start an agent for this node with this file. */
 export async function inspectAgentService(
   { file, nodes }: Config,
   node: string,

@@ -1,7 +1,7 @@
 /**
  * Derives the configuration to restore if a changed group does not start. A larger volume, a
- * replaced disk and a change of the nodes cannot be undone, so they count as made before the rest of
- * the edit, and are copied into the previous file.
+ * replaced disk and a change of the nodes cannot be undone, so they count as made before the rest
+ * of the edit, and are copied into the previous file.
  */
 import { isDeepStrictEqual } from "node:util";
 import { diffConfigs } from "../../../config/changes/diff.ts";
