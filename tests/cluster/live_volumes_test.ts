@@ -133,3 +133,26 @@ Deno.test("a stopped group gains a volume and stays stopped", () => {
   assert.equal(execute(cluster.world, "a", { type: "start", group: "web" }), null);
   cluster.assertServes(TWO);
 });
+
+Deno.test("a group whose node fails before a gained volume is in sync runs again as advised", () => {
+  // Breaks when the advice is to promote the empty replica, which would discard the volume's data.
+  const begin = () => {
+    const cluster = new LiveCluster("majority", ONE);
+    cluster.beginPush(TWO);
+    return cluster;
+  };
+  const stranded = begin().steps().filter((_, at) => FULL || at % 3 === 0).filter((time) => {
+    const cluster = begin();
+    cluster.world.run(time);
+    cluster.world.crash("a");
+    cluster.world.run(4 * DEADTIME);
+    if (cluster.world.owner() !== null) return false;
+    const { text } = cluster.world.node("b").agent!.state.groups.get("web")!.placement.decision.why;
+    assert.doesNotMatch(text, /promote/);
+    assert.match(text, /can run without volume logs, remove/);
+    assert.equal(cluster.push(ONE), null);
+    cluster.assertServes(ONE);
+    return true;
+  });
+  assert.notEqual(stranded.length, 0);
+});

@@ -142,7 +142,8 @@ export function explainNoCandidate(
   );
   const way = failed
     ? `. Fix the cause, then run "bascule cleanup ${group.name}" to retry immediately`
-    : remedyForReplacedDisks(input) ?? remedyForLostReplica(input);
+    : remedyForReplacedDisks(input) ?? remedyForUnfilledVolume(input) ??
+      remedyForLostReplica(input);
   const problem = isInstance(group.name) ? "The instance cannot run" : "No node can run the group";
   return `${problem}: ${against.join("; ")}${way}`;
 }
@@ -164,6 +165,27 @@ function remedyForReplacedDisks(input: OwnershipInput): string | null {
     );
     return `. All replicas of volume ${name} were created again. ` + (ways.join(". ") ||
       `None of them has data. Restore a backup to one disk, and adopt it with --keep-data`);
+  }
+  return null;
+}
+
+/**
+ * A replica whose first resync has not ended is useless, even if it is promoted by force. If the node's
+ * other replicas are in sync, the volume was probably just added, and the group can run without it.
+ */
+function remedyForUnfilledVolume({ group, nodes, volumes, record }: OwnershipInput): string | null {
+  const candidates = nodes.filter(({ node }) => group.candidates.includes(node));
+  const lost = candidates.filter(({ alive }) => !alive).map(({ node }) => node).join(" or ");
+  for (const { alive, replicas } of candidates) {
+    const behind = volumes.map(({ name }) => name).filter((name) =>
+      !record?.volumes[name]?.upToDate.includes(replicas[name]?.replicaId ?? "")
+    );
+    const areUnfilled = behind.every((name) =>
+      replicas[name] && (replicas[name].blank !== "no" || replicas[name].disk === "Inconsistent")
+    );
+    if (!lost || !alive || !areUnfilled || [0, volumes.length].includes(behind.length)) continue;
+    return `. Restore ${lost}. If the group can run without volume ${behind.join(" and ")}, ` +
+      'remove that volume from the group, and run "bascule config push"';
   }
   return null;
 }
