@@ -34,7 +34,11 @@ const IMPURE_CODE =
   /(?<![.\w$])(?:Deno|async|await|Promise|Date|performance|console|globalThis|set(?:Timeout|Interval|Immediate)|queueMicrotask|fetch|FinalizationRegistry|WeakRef)\b(?!\s*\??:)|\bMath\s*\.\s*random|\bimport\s*(?:\(|\.\s*meta)|(?<![.\w$])crypto\s*\./;
 
 const PURE_BUILTINS = ["node:zlib", "node:crypto", "node:buffer"];
-const PURE_LIBRARIES = ["@noble/hashes/hmac.js", "@noble/hashes/sha2.js"];
+const PURE_LIBRARIES = [
+  "@noble/ciphers/chacha.js",
+  "@noble/hashes/hmac.js",
+  "@noble/hashes/sha2.js",
+];
 
 Deno.test("pure folders use no clocks, randomness, promises or I/O", () => {
   const within = (path: string) => isPure(path) || path.startsWith("src/import/");

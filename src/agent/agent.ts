@@ -32,14 +32,13 @@ import { Groups } from "./groups/groups.ts";
 import type { GroupsPorts } from "./groups/groups_ports.ts";
 import { HealthWatch } from "./health/health_watch.ts";
 import { KeyRing } from "./links/key_ring.ts";
-import { linkNote, Links } from "./links/links.ts";
 import { NetworkWatch } from "./network/network_watch.ts";
 import { KnownFiles } from "./state/known_files.ts";
 import { PushWatch } from "./push_watch.ts";
 import { effectiveSettings } from "../cluster/queries.ts";
 import { withRefusals } from "./push_refusals.ts";
 import { Readiness } from "./groups/readiness.ts";
-import { Reception } from "./links/reception.ts";
+import { Reception, type ReceptionPorts } from "./links/reception.ts";
 import { recoverState } from "./state/recovery.ts";
 import { SeenVotesFile } from "./state/seen_votes_file.ts";
 import { selfFence, SelfFences } from "./fencing/self_fences.ts";
@@ -76,7 +75,6 @@ export class Agent {
   readonly #seenVotes: SeenVotesFile;
   readonly #stateWatch: StateWatch;
   readonly #shell: ClusterShell;
-  readonly #links: Links;
   readonly #exchange: Exchange;
   readonly #volumes: Volumes;
   readonly #groups: Groups;
@@ -137,9 +135,9 @@ export class Agent {
       const running = effectiveSettings(state);
       const own = { config: running, node: node.name, keys: keysFor, bootId: bootId() };
       this.#volumes = new Volumes(own, volumeEvents((event) => this.#dispatch(event), init.note));
-      this.#reception = new Reception(state, this.#keys, init.note, init.alerts);
-      this.#links = this.#openLinks(init);
-      this.#exchange = new Exchange(state, init.journal, this.#keys, this.#links, this.health);
+      this.#reception = new Reception(state, this.#keys, this.#receptionPorts(init));
+      const { links } = this.#reception;
+      this.#exchange = new Exchange(state, init.journal, this.#keys, links, this.health);
       this.#network = new NetworkWatch({ event: (event) => this.#dispatch(event), ...reporter });
       this.#network.follow(config);
       this.#fences.follow(running);
@@ -205,15 +203,13 @@ export class Agent {
     });
   }
 
-  #openLinks({ config, node }: AgentInit): Links {
-    return new Links(config, node, {
-      received: (link, ...came) => {
-        const frame = this.#reception.open(link, ...came);
-        if (frame !== null) this.#dispatch({ type: "frame", link, frame });
-      },
+  #receptionPorts({ note, alerts }: AgentInit): ReceptionPorts {
+    return {
+      note,
+      notices: alerts,
+      frame: (link, frame) => this.#dispatch({ type: "frame", link, frame }),
       exchangeReceived: (datagram) => this.#exchange.receive(datagram),
-      state: (link, error, own) => this.#note(...linkNote(own, link, error)),
-    });
+    };
   }
 
   #serve(): StatusApi {
@@ -278,7 +274,7 @@ export class Agent {
       boottimeMs(),
       this.#volumes,
       this.#groups,
-      this.#links,
+      this.#reception.links,
       this.#file.state,
     );
     const [watchdog, { problem }] = [this.#watchdog.status, this.#stateWatch];
@@ -337,7 +333,7 @@ export class Agent {
       remember: (seen) => this.#seenVotes.keep(seen),
       rememberFiles: (memory) => this.#files.keep(memory),
       forget: (reason) => this.#store.forget(reason),
-      send: (to, frame) => this.#reception.sealers(frame).forEach((it) => this.#links.send(to, it)),
+      send: (to, frame) => this.#reception.send(to, frame),
       mint: (mint) => this.#volumes.order(mint.volume, { ...mint, type: "mint" }),
       order: (volume, order) => this.#volumes.order(volume, order),
       record: (group, record) => {
@@ -385,7 +381,7 @@ export class Agent {
     this.#watchdog.follow(watchdogOf(config, name));
     this.#fences.follow(config);
     this.health.follow(config);
-    this.#links.follow(config);
+    this.#reception.links.follow(config);
     this.#keys.deadtime = config.cluster.deadtime;
     this.#keys.follow(config.nodes);
     this.#network.follow(config);
@@ -402,7 +398,7 @@ export class Agent {
   #dispatch(event: Parameters<ClusterShell["dispatch"]>[0]): void {
     if (this.#failed) return;
     try {
-      // Reasons name resources, and leave the node in unencrypted heartbeats and in votes.
+      // Reasons name resources, and leave the node in heartbeats and in votes.
       if ("reason" in event || event.type === "unready") event = this.#init.secrets.hide(event);
       if (this.#shell.dispatch(event)) this.#watchdog.stepped(boottimeMs());
       this.#pushes.observe(this.#shell.state);
@@ -462,7 +458,7 @@ export class Agent {
     await this.#volumes.close();
     const parts = [this.#api, this.#port, this.#files, this.#seenVotes, this.#groups.addresses];
     await Promise.all([...parts, this.#exchange, this.#endpoints].map((part) => part.close()));
-    this.#links.close();
+    await this.#reception.close();
     await this.#hooks.close();
     this.#store.close();
     this.#note("info", "agent-ended", `Agent stopped on ${this.#init.node.name}`);

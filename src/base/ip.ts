@@ -82,3 +82,14 @@ export function parseMac(text: string): Uint8Array<ArrayBuffer> {
 export function formatMac(bytes: Uint8Array): string {
   return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join(":");
 }
+
+/** An IP address or a host name, with a port. */
+export interface HostPort {
+  readonly host: string;
+  readonly port: number;
+}
+
+/** Formats `HOST:PORT`, with brackets around an IPv6 address. */
+export function formatEndpoint({ host, port }: HostPort): string {
+  return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
+}

@@ -151,8 +151,11 @@ export type LinkConfig = UdpLinkConfig | SerialLinkConfig;
 export interface UdpLinkConfig {
   /** The link as written in the file, such as `udp://192.0.2.1:6940`. */
   readonly address: string;
+  /** The local address that the node binds. It may be a wildcard. */
   readonly host: string;
   readonly port: number;
+  /** Where the other nodes send, if not to that address. Null if they must learn it. */
+  readonly reachedAt?: { readonly host: string; readonly port: number } | null;
 }
 
 /** A link over a null modem cable. */

@@ -32,11 +32,7 @@ const REASONS = [
   ),
   notNeeded("rrp_mode|link_mode|knet_link_priority", "every heartbeat is sent on all links"),
   notNeeded("crypto_hash|crypto_model|keyfile|key|secauth off|crypto_cipher none", AUTHENTICATED),
-  notCarried(
-    "crypto_cipher|secauth",
-    "heartbeats are authenticated but not encrypted; to encrypt replication, set encrypt = true " +
-      "on the volume",
-  ),
+  notNeeded("crypto_cipher|secauth", "heartbeats are always authenticated and encrypted"),
   notNeeded(
     "logging|logger_subsys|subsys|fileline|function_name|to_stderr|to_logfile|to_syslog|" +
       "logfile|logfile_priority|syslog_facility|syslog_priority|debug|timestamp|tags|blackbox",

@@ -32,6 +32,7 @@ export const LINK_RULES = {
     "No heartbeats are arriving from the node on this link. Other links may still work.",
     "Check that network: cable, switch, firewall (the link's UDP port) and address.",
   ),
+  "link-address": informational("The heartbeats of the node now arrive from a different address."),
   "link-bound": informational("The agent is listening on the local address of a link."),
   "link-unbound": actSoon(
     "The local address of a link does not exist, or its port is in use. The agent retries every " +

@@ -79,6 +79,8 @@ export interface ConfigHints {
   readonly exchange?: number;
   /** The sender can read frames whose body is compressed. */
   readonly inflates?: boolean;
+  /** The sender can read frames whose body is encrypted. */
+  readonly decrypts?: boolean;
   /**
    * Marks a reply to this agent, whose node is not in the configuration. See
    * `agent/links/unconfigured_nodes.ts`.

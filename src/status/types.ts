@@ -211,6 +211,16 @@ export interface LinkStatus {
   readonly frequentLoss?: number;
   /** The median of the latest round-trip times. Absent unless the link works in both directions. */
   readonly roundTripMs?: number;
+  /** The shortest `deadtime` that suits that time, if the present one is too short. */
+  readonly needsDeadtimeMs?: number;
+  /** Whether the frames to the node are encrypted. */
+  readonly encrypted?: boolean;
+  /** The address and port from which the node's heartbeats last arrived. */
+  readonly source?: string;
+  /** Why the host name of a link that is down cannot be resolved. */
+  readonly lookupError?: string;
+  /** A virtual IP address of the cluster that is that source, or the gateway to it. */
+  readonly through?: { readonly group: string; readonly address: string };
 }
 
 /** The state of one group. */

@@ -1,7 +1,7 @@
 /**
  * The datagrams in which agents copy their event logs and reports to each other. They share the
- * heartbeat links with the cluster protocol, but the cluster core never sees them. Unlike
- * heartbeats they are encrypted, because events can quote the output of services.
+ * heartbeat links with the cluster protocol, but the cluster core never sees them. They
+ * are always encrypted, because events can quote the output of services.
  *
  * ```
  * offset size

@@ -28,11 +28,15 @@
  * A long body is compressed for a recipient whose heartbeats say `inflates`, and for any recipient if
  * the datagram would otherwise be too long.
  *
+ * An encrypted body is the byte 1, a random nonce of 24 bytes, and the body above in XChaCha20. Its key
+ * is the HMAC of the text "bascule frame". The MAC covers the encrypted body.
+ *
  * The MAC is checked before the body is parsed. Replayed frames and frames from older incarnations
  * are authentic, so the cluster core is responsible for dropping them.
  *
  * @module
  */
+import { xchacha20 } from "@noble/ciphers/chacha.js";
 import { createHash, timingSafeEqual } from "node:crypto";
 import { deflateRawSync, inflateRawSync } from "node:zlib";
 import type { Frame } from "../protocol/messages.ts";
@@ -59,9 +63,15 @@ const LONG_BODY = 4096;
 const MAX_BODY = 1 << 20;
 /** The first byte of a compressed body. No JSON text begins with it. */
 const COMPRESSED = 0;
+/** The first byte of an encrypted body. */
+const ENCRYPTED = 1;
+/** The length of the nonce of an encrypted frame. */
+export const FRAME_NONCE_BYTES = 24;
+const CIPHERTEXT_AT = 1 + FRAME_NONCE_BYTES;
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+const cipherKeys = new WeakMap<Uint8Array, Uint8Array>();
 const clusterHashes = new Map<string, Uint8Array>();
 
 /** The reasons for rejecting a datagram, in the order in which they are checked. */
@@ -87,6 +97,8 @@ export function clusterHash(clusterName: string): Uint8Array {
  * Encodes and authenticates a frame. `keyId` must be between 0 and 2^32 − 1. Throws if every
  * receiver would reject the frame: it exceeds {@linkcode MAX_DATAGRAM}, the node name is empty or
  * longer than 255 bytes, or a number is not a safe integer.
+ *
+ * @param nonce random bytes with which the body is encrypted, or null to leave it readable
  */
 export function sealFrame(
   keyId: number,
@@ -94,12 +106,14 @@ export function sealFrame(
   clusterName: string,
   frame: Frame,
   recipientInflates = false,
+  nonce: Uint8Array | null = null,
 ): Uint8Array {
   const node = encoder.encode(frame.node);
   const json = encoder.encode(JSON.stringify(frame.body));
-  const room = MAX_DATAGRAM - HEADER_BYTES - node.length - MAC_BYTES;
+  const room = MAX_DATAGRAM - HEADER_BYTES - node.length - MAC_BYTES - (nonce ? CIPHERTEXT_AT : 0);
   const isLong = json.length > (recipientInflates ? LONG_BODY : room) && json.length <= MAX_BODY;
-  const body = isLong ? compressed(json) : json;
+  const plain = isLong ? compressed(json) : json;
+  const body = nonce === null ? plain : encrypted(key, nonce, plain);
   const total = HEADER_BYTES + node.length + body.length + MAC_BYTES;
   if (node.length < 1 || node.length > NODE_MAX) {
     throw new Error(`a frame's node name has 1 to ${NODE_MAX} bytes, this has ${node.length}`);
@@ -177,7 +191,7 @@ export function openFrame(
     return refused("body", `a node name of ${nodeBytes} bytes`);
   }
   const node = decoded(signed.subarray(HEADER_BYTES, HEADER_BYTES + nodeBytes));
-  const body = expanded(signed.subarray(HEADER_BYTES + nodeBytes));
+  const body = expanded(decrypted(key, signed.subarray(HEADER_BYTES + nodeBytes)));
   if (body === undefined) return refused("body", "the body cannot be decompressed");
   const json = decoded(body);
   if (node === undefined || json === undefined) return refused("body", "the text is not UTF-8");
@@ -204,6 +218,24 @@ export function openFrame(
 export function claimedSender(datagram: Uint8Array): string | undefined {
   const bytes = new DataView(datagram.buffer, datagram.byteOffset).getUint16(6);
   return decoded(datagram.subarray(HEADER_BYTES, HEADER_BYTES + Math.min(bytes, NODE_MAX)));
+}
+
+function cipherKeyOf(key: Uint8Array): Uint8Array {
+  if (!cipherKeys.has(key)) cipherKeys.set(key, hmacOf(key, encoder.encode("bascule frame")));
+  return cipherKeys.get(key)!;
+}
+
+function encrypted(key: Uint8Array, nonce: Uint8Array, plain: Uint8Array): Uint8Array {
+  const body = new Uint8Array(CIPHERTEXT_AT + plain.length);
+  body[0] = ENCRYPTED;
+  body.set(nonce, 1);
+  body.set(xchacha20(cipherKeyOf(key), nonce, plain), CIPHERTEXT_AT);
+  return body;
+}
+
+function decrypted(key: Uint8Array, body: Uint8Array): Uint8Array {
+  if (body[0] !== ENCRYPTED || body.length < CIPHERTEXT_AT) return body;
+  return xchacha20(cipherKeyOf(key), body.subarray(1, CIPHERTEXT_AT), body.subarray(CIPHERTEXT_AT));
 }
 
 function compressed(json: Uint8Array): Uint8Array {

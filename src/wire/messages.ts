@@ -202,6 +202,7 @@ const heartbeat = shapeOf<Heartbeat>()(object({
   ),
   exchange: optional(count),
   inflates: optional(flag),
+  decrypts: optional(flag),
   outsider: optional(object({ node: name, incarnation: count }, "drop")),
   deadtime: count,
   timing: optional(

@@ -12,6 +12,7 @@ import { until } from "../wait.ts";
  * The first node's port. The second node uses the next one. Both are outside the ephemeral range.
  */
 const PORT = 26_940;
+const NO_MEMORY = { decrypts: () => true, address: () => null, setAddress: () => {} };
 
 /** The sample configuration, reduced to two nodes with one loopback link each. */
 function onLoopback(hosts: readonly [string, string]): Config {
@@ -43,11 +44,11 @@ for (
     assert.ok(one && other);
     const arrived = Promise.withResolvers<void>();
     const bound = [Promise.withResolvers<void>(), Promise.withResolvers<void>()] as const;
-    const sender = new Links(config, one, {
+    const sender = new Links(config, one, NO_MEMORY, {
       received: () => {},
       state: (_, error) => error === null ? bound[0].resolve() : bound[0].reject(error),
     });
-    const receiver = new Links(config, other, {
+    const receiver = new Links(config, other, NO_MEMORY, {
       received: () => arrived.resolve(),
       state: (_, error) => error === null ? bound[1].resolve() : bound[1].reject(error),
     });
@@ -71,7 +72,7 @@ Deno.test("a link is bound as soon as its address becomes available", async () =
   const taken = dgram.createSocket("udp4");
   await new Promise<void>((resolve) => taken.bind(PORT, "127.0.0.1", resolve));
   const [failed, bound] = [Promise.withResolvers<string>(), Promise.withResolvers<void>()];
-  const links = new Links(config, config.nodes[0]!, {
+  const links = new Links(config, config.nodes[0]!, NO_MEMORY, {
     received: () => {},
     state: (_, error) => error === null ? bound.resolve() : failed.resolve(error),
   });
@@ -106,7 +107,7 @@ class End {
   readonly states: (string | null)[] = [];
 
   constructor(config: Config, index: number) {
-    this.links = new Links(config, config.nodes[index]!, {
+    this.links = new Links(config, config.nodes[index]!, NO_MEMORY, {
       received: (_, datagram) => this.got.push(datagram),
       state: (_, error) => this.states.push(error),
     });

@@ -28,6 +28,8 @@ export class Conditions {
   duplication = 0;
   /** The minimum and maximum delay of a packet, in milliseconds. */
   delay: [number, number] = [0.5, 2];
+  /** A node whose packets have a delay and a loss of their own, and use only the first link. */
+  distant: { node: string; delay: [number, number]; loss: number } | null = null;
   /** One-way cuts, written as "from>to" or "from>to#link". Replication uses link 0. */
   readonly cuts = new Set<string>();
   /** The recently sent frames, oldest first, for tests that replay them. */
@@ -71,16 +73,20 @@ export class ScriptedNetwork extends Network {
 
   override send(from: Machine, to: string, frame: Frame): void {
     const { machines, random, schedule } = this.world;
-    const { recorded, duplication, loss } = this.conditions;
+    const { recorded, duplication, distant } = this.conditions;
     for (const target of machines) {
       if (target === from || (to !== "*" && to !== target.name)) continue;
       const passed = this.wire ? this.wire(frame, from.name, target.name) : frame;
       if (passed === null) continue;
-      for (let link = 0; link < 2; link++) {
+      const isDistant = from.name === distant?.node || target.name === distant?.node;
+      const { loss, delay } = isDistant ? distant! : this.conditions;
+      for (let link = 0; link < (isDistant ? 1 : 2); link++) {
         if (!this.isOpen(from, target, link)) continue;
         recorded.push({ link, to: target.name, frame: passed });
         for (let copies = random.is(duplication) ? 2 : 1; copies > 0; copies--) {
-          if (!random.is(loss)) schedule.after(this.delay(), () => target.receive(link, passed));
+          if (!random.is(loss)) {
+            schedule.after(random.between(...delay), () => target.receive(link, passed));
+          }
         }
       }
     }

@@ -132,11 +132,6 @@ reports("a link with an unsupported scheme", [[
   '9:34: nodes.a.links[1]: "tcp://198.51.100.1:6940" is not a link; write udp://HOST:PORT or serial:/dev/ttyS0',
 ]);
 
-reports("a link with a host name", [["udp://198.51.100.1:6940", "udp://node1:6940"]], [
-  '9:34: nodes.a.links[1]: "node1" is not an IP address, and host names are not resolved; ' +
-  "write the IP address",
-]);
-
 reports("a link without a port", [["udp://198.51.100.1:6940", "udp://198.51.100.1"]], [
   '9:34: nodes.a.links[1]: "198.51.100.1" is not HOST:PORT; write 192.0.2.1:6940 or [2001:db8::1]:6940',
 ]);

@@ -6,14 +6,17 @@ import { e2eTest, must } from "./network.ts";
 import type { Node } from "./node.ts";
 
 const DELAY = 80;
-/** Drops every fifth heartbeat of each sender and delays the rest. Not every kernel has netem. */
+/**
+ * Drops every fifth heartbeat of each sender and delays the rest. Not every kernel has netem. Frames are
+ * encrypted, but heartbeats are longer than votes.
+ */
 const RELAY = `
 import dgram from "node:dgram";
 const socket = dgram.createSocket("udp4");
 const counts = {};
 socket.on("message", (datagram, { address }) => {
   counts[address] ??= 0;
-  if (datagram.includes("HEARTBEAT") && ++counts[address] % 5 === 0) return;
+  if (datagram.toString("latin1", 0, 4) === "BSCL" && datagram.length > 700 && ++counts[address] % 5 === 0) return;
   setTimeout(() => socket.send(datagram, 6940, Deno.args[0]), ${DELAY});
 });
 socket.bind(7000);

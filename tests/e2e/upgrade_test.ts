@@ -147,8 +147,14 @@ e2eTest(
       await upgrade.stopAndStart(beta);
       await operateMixedCluster(upgrade);
       await upgrade.inPlace(witness);
+      const encrypted = async () =>
+        (await beta.status())!.nodes.filter(({ links }) => links[0]!.encrypted).map((it) =>
+          it.name
+        );
+      assert.ok(!(await encrypted()).includes("alpha"));
       await upgrade.inPlace(alpha);
       await upgrade.move();
+      assert.deepEqual(await encrypted(), ["alpha", "witness"]);
     }),
 );
 

@@ -73,6 +73,10 @@ const LOCAL: readonly (readonly [string, Change])[] = [
   ["DEGRADED replication-stopped:data:node1", volume({ standAlone: "disconnected" })],
   ["DEGRADED link-down:0", node({ node2: { links: [{ ...LINK, up: false }] } })],
   ["DEGRADED link-mtu:0", node({ node2: { links: [{ ...LINK, narrow: true }] } })],
+  [
+    "DEGRADED link-slow:0:node1:node2",
+    node({ node2: { links: [{ ...LINK, needsDeadtimeMs: 1500 }] } }),
+  ],
 ];
 
 const SHARED: readonly (readonly [string, Change])[] = [

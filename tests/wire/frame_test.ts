@@ -239,3 +239,18 @@ Deno.test("encoding throws for a frame that every receiver would reject", () => 
   assert.throws(() => sealFrame(7, KEY, CLUSTER, { ...FRAME, seq: 2 ** 53 }), /whole numbers/);
   assert.throws(() => sealFrame(-1, KEY, CLUSTER, FRAME), /key id/);
 });
+
+Deno.test("an encrypted frame hides its body, and is refused if any byte is changed", () => {
+  const nonce = (fill: number) => new Uint8Array(24).fill(fill);
+  for (const configHash of ["short", "x".repeat(64)]) {
+    const frame = { ...FRAME, body: { ...HEARTBEAT, configHash } };
+    const [one, other] = [1, 2].map((n) => sealFrame(7, KEY, CLUSTER, frame, true, nonce(n)));
+    assert.equal((openFrame(KEYS, CLUSTER, one!).frame!.body as Heartbeat).configHash, configHash);
+    assert.doesNotMatch(new TextDecoder().decode(one), /HEARTBEAT/);
+    assert.notDeepEqual(one!.subarray(66, 98), other!.subarray(66, 98));
+    one!.forEach((byte, at) => assert.ok(refusal(one!.with(at, byte ^ 1))));
+  }
+  for (const length of [1, 24, 25, 40]) {
+    assert.equal(refusal(sealBody(new Uint8Array(length).fill(1))), "body");
+  }
+});

@@ -19,6 +19,7 @@ const FFI_HOME = /(^|\/)src\/os\//;
  * names.
  */
 export const PURE_BUILTINS: Readonly<Record<string, readonly string[] | null>> = {
+  "@noble/ciphers/chacha.js": ["xchacha20"],
   "@noble/hashes/hmac.js": ["hmac"],
   "@noble/hashes/sha2.js": ["sha256"],
   "node:zlib": ["crc32", "deflateRawSync", "inflateRawSync"],

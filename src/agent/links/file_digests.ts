@@ -91,7 +91,7 @@ export class FileDigests {
   async scan(): Promise<void> {
     this.#nextScan = Infinity;
     const config = this.#config();
-    // Heartbeats are not encrypted, so they must not contain anything derived from a key.
+    // Heartbeats may be unencrypted, so they must not contain anything derived from a key.
     const secret = config.volumes.flatMap(({ export: { tcp } }) =>
       !tcp?.tls ? [] : [resolve("psk" in tcp.tls ? tcp.tls.psk : tcp.tls.key)]
     );
@@ -118,7 +118,7 @@ async function digestOf({ path, kind }: NamedFile, config: Config): Promise<stri
     const { isFile, size } = await Deno.stat(path);
     if (!isFile || size > MAX_BYTES) return NOT_COMPARED;
     const bytes = await Deno.readFile(path);
-    // Only the presence of a secret is compared, because heartbeats are not encrypted.
+    // Only the presence of a secret is compared, because heartbeats may be unencrypted.
     if (kind === "secret") return "0".repeat(DIGITS);
     if (bytes.subarray(0, 1024).includes(0)) return NOT_COMPARED;
     return new Uint8Array(await crypto.subtle.digest("SHA-256", bytes)).toHex().slice(0, DIGITS);

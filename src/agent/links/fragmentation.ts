@@ -71,10 +71,10 @@ export class Fragmenter {
    * Returns the packets to send: the datagram itself and, if needed, a request for fragments and
    * the datagram's fragments.
    */
-  split(datagram: Uint8Array, now: number): readonly Uint8Array[] {
+  split(datagram: Uint8Array, now: number, unasked = false): readonly Uint8Array[] {
     const all = [datagram];
     if (this.#wantsFragments(now)) all.push(encodeFragment(0, 0, 0, new Uint8Array(0)));
-    if (datagram.length <= SHORT_DATAGRAM || now >= this.#fragmentUntil) return all;
+    if (datagram.length <= SHORT_DATAGRAM || now >= this.#fragmentUntil && !unasked) return all;
     this.#id = (this.#id + 1) >>> 0;
     const count = Math.ceil(datagram.length / FRAGMENT_BYTES);
     for (let i = 0; i < count; i++) {
@@ -146,7 +146,7 @@ export class Fragmenter {
 }
 
 /** Whether a packet is a fragment or a request for fragments. */
-export function isFragment(datagram: Uint8Array): boolean {
+function isFragment(datagram: Uint8Array): boolean {
   const view = new DataView(datagram.buffer, datagram.byteOffset, datagram.length);
   return datagram.length >= HEADER && view.getUint32(0) === MAGIC;
 }

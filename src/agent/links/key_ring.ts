@@ -19,13 +19,16 @@ import { stampOf } from "../../os/disk/file_stamp.ts";
 import { every } from "../../os/process/periodic.ts";
 import type { RemovedKey } from "../../status/types.ts";
 import { removedKeyText } from "../../status/removed_keys.ts";
-import { type OpenedFrame, openFrame, sealFrame } from "../../wire/frame.ts";
+import { FRAME_NONCE_BYTES, type OpenedFrame, openFrame, sealFrame } from "../../wire/frame.ts";
 import type { Rule } from "../../journal/rules.ts";
 
 /** The interval at which the key file is polled, in milliseconds. */
 const INTERVAL = 1_000;
 /** A refused node is reported for this many milliseconds after its last frame. */
 const RECENT = 30_000;
+
+/** Returns the datagram of a frame for one recipient. */
+export type Sealer = (node: string, encrypts: boolean) => Uint8Array;
 
 /** The callbacks from the key ring to the agent. */
 export interface KeyRingPorts {
@@ -110,18 +113,25 @@ export class KeyRing {
    * Returns a function that signs and encodes the frame for a recipient. Recipients with the same
    * keys share one datagram.
    */
-  sealer(frame: Frame, inflates = (_node: string) => false): (node: string) => Uint8Array {
+  sealer(frame: Frame, inflates = (_node: string) => false): Sealer {
     const { body } = frame;
     const sealed = new Map<string, Uint8Array>();
-    return (node) => {
+    return (node, encrypts) => {
       const { active: id, keys } = this.keysFor(node);
       const ids = [...keys.keys()];
       // A single key need not be listed, because the frame's signature identifies it.
       const tells = body.type === "HEARTBEAT" && ids.length > 1;
       const whole = tells ? { ...frame, body: { ...body, keys: ids } } : frame;
-      const variant = `${id} ${ids} ${inflates(node)}`;
+      const variant = `${id} ${ids} ${inflates(node)} ${encrypts}`;
       const datagram = sealed.get(variant) ??
-        sealFrame(id, keys.get(id)!, this.#cluster, whole, inflates(node));
+        sealFrame(
+          id,
+          keys.get(id)!,
+          this.#cluster,
+          whole,
+          inflates(node),
+          encrypts ? nonce() : null,
+        );
       sealed.set(variant, datagram);
       return datagram;
     };
@@ -274,6 +284,10 @@ export class KeyRing {
     const isChanged = !isSame(before, this.#all) || tolerated !== [...this.#tolerated].join();
     if (other.length > 0 || isChanged) this.#ports.changed();
   }
+}
+
+function nonce(): Uint8Array {
+  return crypto.getRandomValues(new Uint8Array(FRAME_NONCE_BYTES));
 }
 
 function isSame(one: ClusterKeys["keys"], other: ClusterKeys["keys"]): boolean {

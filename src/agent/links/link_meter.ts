@@ -29,6 +29,11 @@ const RECENT = 300;
  * gap. Gaps are counted instead of losses, so that a repaired cable is not reported as lossy.
  */
 const LOSSY = { gaps: 8, among: 100 } as const;
+/**
+ * A link whose round trips all take this many milliseconds leaves the site, where a loss of a few
+ * percent is normal. This many of its gaps are not counted.
+ */
+const DISTANT = { roundTrip: 10, gaps: 7 } as const;
 
 /** What the status document shows about the quality of a link. */
 export type LinkQuality = Pick<
@@ -133,6 +138,12 @@ export class LinkMeter {
     };
   }
 
+  /** The round-trip time, or 0 if so few were measured that a pause of an agent could dominate. */
+  lastingTrip(node: string, link: number): number {
+    const { trips = [] } = this.#peers.get(node)?.links[link] ?? {};
+    return trips.length < TRIPS ? 0 : median(trips);
+  }
+
   /** Forgets the nodes that have left the configuration. */
   keep(isMember: (node: string) => boolean): void {
     for (const node of this.#peers.keys()) if (!isMember(node)) this.#peers.delete(node);
@@ -174,6 +185,14 @@ export class LinkMeter {
   }
 }
 
+/**
+ * The shortest `deadtime` that suits a round-trip time. A lease counts from its request, ends before
+ * `deadtime`, and must outlast a lost packet. `tests/cluster/distant_witness_test.ts` checks the factor.
+ */
+export function deadtimeFor(roundTrip: number, keepalive: number): number {
+  return Math.ceil(keepalive + 4 * roundTrip);
+}
+
 /** Counts the heartbeats that have had enough time to arrive. */
 function settle({ expected, links }: Peer, now: number): void {
   while (expected[0] !== undefined && expected[0].due <= now) {
@@ -187,9 +206,10 @@ function settle({ expected, links }: Peer, now: number): void {
   }
 }
 
-function keepsLosing({ recent, isLossy }: Link): boolean {
+function keepsLosing({ recent, isLossy, trips }: Link): boolean {
   const gaps = recent.slice(-LOSSY.among).filter((lost, at, all) => lost && !all[at - 1]).length;
-  return gaps >= (isLossy ? 1 : LOSSY.gaps);
+  const isDistant = trips.length > 0 && Math.min(...trips) >= DISTANT.roundTrip;
+  return gaps - (isDistant ? DISTANT.gaps : 0) >= (isLossy ? 1 : LOSSY.gaps);
 }
 
 function share(losses: readonly boolean[]): number {

@@ -11,9 +11,16 @@ import { errorMessage } from "../../base/errors.ts";
 import type { LogEvent } from "../../protocol/messages.ts";
 import type { Config, LinkConfig, NodeConfig } from "../../config/types.ts";
 import { isExchange } from "../../wire/exchange.ts";
-import type { Carrier, CarrierEvents, Reply } from "./carrier.ts";
+import type { Carrier, CarrierEvents } from "./carrier.ts";
 import { openSerial } from "./serial_link.ts";
 import { openUdp } from "./udp_link.ts";
+import type { HostPort } from "../../base/ip.ts";
+import { monotonicMs } from "../../os/clock.ts";
+import type { LinkMemory } from "../state/link_memory.ts";
+import { SHORT_DATAGRAM } from "./fragmentation.ts";
+import type { Sealer } from "./key_ring.ts";
+import type { Arrival } from "./peer_addresses.ts";
+import { PeerPath } from "./peer_path.ts";
 
 /** How often a link that could not be opened is tried again, in milliseconds. */
 const REOPEN_INTERVAL = 1000;
@@ -21,7 +28,7 @@ const REOPEN_INTERVAL = 1000;
 /** The callbacks from the heartbeat links to the agent. */
 export interface LinkEvents {
   /** Called when a datagram arrives on link number `link`. */
-  received(link: number, datagram: Uint8Array, reply?: Reply): void;
+  received(link: number, datagram: Uint8Array, source?: HostPort): void;
   /** A datagram of the event exchange arrived. It is no sign of life for the cluster core. */
   exchangeReceived?(datagram: Uint8Array): void;
   /** Reports that a link was opened (`error` is null) or is unusable. Called only on changes. */
@@ -54,50 +61,96 @@ interface OwnLink {
   timer?: ReturnType<typeof setTimeout>;
 }
 
+type PeerMemory = Pick<LinkMemory, "decrypts" | "address" | "setAddress">;
+
+/** The name changes with the peer's configured address, so that a learned one is then forgotten. */
+interface NamedPath {
+  readonly name: string;
+  readonly path: PeerPath;
+}
+
 /** All heartbeat links of this node. */
 export class Links {
   #self: NodeConfig;
   #silence = 0;
-  #peers: readonly NodeConfig[] = [];
+  /** For each peer, its path on each shared link. A serial link has none. */
+  #paths = new Map<string, readonly (NamedPath | null)[]>();
+  readonly #memory: PeerMemory;
   readonly #events: LinkEvents;
   #own: readonly OwnLink[] = [];
 
   /** Opens every link of `node`. */
-  constructor(config: Config, node: NodeConfig, events: LinkEvents) {
+  constructor(config: Config, node: NodeConfig, memory: PeerMemory, events: LinkEvents) {
+    this.#memory = memory;
     this.#self = node;
     this.#events = events;
     this.follow(config);
   }
 
-  /**
-   * Sends to one node, or to all nodes (`*`), over every shared link. `datagramFor` returns the
-   * datagram for each recipient.
-   */
-  send(to: string, datagramFor: (node: string) => Uint8Array): void {
-    for (const peer of this.#peers) {
-      if (to !== "*" && to !== peer.name) continue;
-      const datagram = datagramFor(peer.name);
-      const shared = Math.min(peer.links.length, this.#own.length);
-      for (let link = 0; link < shared; link++) {
-        if (this.bound(link)) this.#own[link]!.carrier!.send(peer.links[link]!, datagram);
+  /** Sends to one node, or to all nodes (`*`), over every shared link. */
+  send(to: string, seal: Sealer): void {
+    const now = monotonicMs();
+    for (const [peer, paths] of this.#paths) {
+      if (to !== "*" && to !== peer) continue;
+      const isCurrentVersion = this.#memory.decrypts(peer);
+      for (const [link, named] of paths.entries()) {
+        // A serial line is fast enough only with compression, which encryption would defeat.
+        const datagram = seal(peer, isCurrentVersion && named !== null);
+        const probes = isCurrentVersion && datagram.length > SHORT_DATAGRAM &&
+          named?.path.takeFragmentProbe(now);
+        this.#carrier(link)?.send(named?.path.destinations(now) ?? [], datagram, probes);
       }
     }
   }
 
   /** Sends a datagram of the event exchange. Serial links are too slow to carry it as well. */
   sendExchange(to: string, datagram: Uint8Array): void {
-    this.#peers.find(({ name }) => name === to)?.links.forEach((address, link) => {
-      if (!("device" in address) && this.bound(link)) {
-        this.#own[link]!.carrier!.send(address, datagram);
-      }
+    this.#paths.get(to)?.forEach((named, link) => {
+      if (named) this.#carrier(link)?.send(named.path.destinations(monotonicMs()), datagram);
     });
+  }
+
+  /** Sends one datagram to a machine that is not in the configuration. */
+  reply(link: number, to: HostPort, datagram: Uint8Array): void {
+    this.#carrier(link)?.send([to], datagram);
+  }
+
+  /** Learns where a peer can be reached. Returns its address if that has changed, or else null. */
+  learn(peer: string, link: number, arrival: Arrival): HostPort | null {
+    const named = this.#paths.get(peer)?.[link];
+    if (!named) return null;
+    const { addresses, addresses: { proven: before } } = named.path;
+    addresses.hear(arrival, monotonicMs());
+    if (addresses.proven === before) return null;
+    this.#memory.setAddress(named.name, addresses.proven);
+    return before && addresses.proven;
+  }
+
+  /** The path to a peer over a link, or undefined unless they share that UDP link. */
+  pathTo(peer: string, link: number): PeerPath | undefined {
+    return this.#paths.get(peer)?.[link]?.path;
   }
 
   /** Applies a configuration: updates the peers, closes removed links and opens new ones. */
   follow({ cluster, nodes }: Config): void {
     this.#self = nodes.find(({ name }) => name === this.#self.name) ?? this.#self;
     this.#silence = SILENT_BEATS * cluster.keepalive;
-    this.#peers = nodes.filter((peer) => peer.name !== this.#self.name);
+    const known = [...this.#paths.values()].flat().filter((named) => named !== null);
+    const unused = new Map(known.map(({ name, path }) => [name, path]));
+    const pathOf = (peer: string, link: LinkConfig): NamedPath | null => {
+      if ("device" in link) return null;
+      const name = `${peer} ${link.address} ${link.host}`;
+      const path = unused.get(name) ?? new PeerPath(link, this.#memory.address(name));
+      unused.delete(name);
+      path.silence = this.#silence;
+      path.addresses.lifetime = this.#silence + cluster.deadtime;
+      return { name, path };
+    };
+    this.#paths = new Map();
+    for (const { name, links } of nodes.filter((peer) => peer.name !== this.#self.name)) {
+      this.#paths.set(name, links.slice(0, this.#self.links.length).map((it) => pathOf(name, it)));
+    }
+    for (const name of unused.keys()) this.#memory.setAddress(name, null);
     this.#use(this.#self.links);
   }
 
@@ -108,13 +161,17 @@ export class Links {
 
   /** Whether long datagrams from the node `from` arrive only as fragments on this link. */
   isNarrow(from: string, link: number): boolean {
-    const to = this.#peers.find(({ name }) => name === from)?.links[link];
-    return to !== undefined && this.#own[link]?.carrier?.isNarrow(to) === true;
+    const source = this.pathTo(from, link)?.addresses.proven;
+    return Boolean(source && this.#carrier(link)?.isNarrow(source));
   }
 
   /** Closes every link; nothing is received afterwards. */
   close(): void {
     this.#use([]);
+  }
+
+  #carrier(link: number): Carrier | null {
+    return this.bound(link) ? this.#own[link]!.carrier : null;
   }
 
   #use(configs: readonly LinkConfig[]): void {
@@ -134,10 +191,10 @@ export class Links {
     let carrier: Carrier | null = null;
     const current = () => this.#own.includes(link) && link.carrier === carrier;
     const events: CarrierEvents = {
-      received: (datagram, reply) => {
+      received: (datagram, source) => {
         if (!current()) return;
         if (isExchange(datagram)) this.#events.exchangeReceived?.(datagram);
-        else this.#events.received(this.#own.indexOf(link), datagram, reply);
+        else this.#events.received(this.#own.indexOf(link), datagram, source);
       },
       opened: () => {
         if (current()) this.#report(link, null);

@@ -1,20 +1,24 @@
-/** Authenticates and filters incoming datagrams before the cluster core sees them. */
+/** Connects the cluster core with the links: seals its frames, and filters incoming datagrams. */
 import { isAlive, type ReadonlyState } from "../../cluster/queries.ts";
 import type { Finding } from "../../protocol/config_hints.ts";
 import { claimedSender } from "../../wire/frame.ts";
 import type { Frame, LogEvent } from "../../protocol/messages.ts";
 import { boottimeMs } from "../../os/clock.ts";
-import type { StatusDocument } from "../../status/types.ts";
+import type { LinkStatus, StatusDocument } from "../../status/types.ts";
 import { EXCHANGE_VERSION } from "../../wire/exchange.ts";
-import type { Reply } from "./carrier.ts";
 import { FileDigests } from "./file_digests.ts";
 import type { KeyRing } from "./key_ring.ts";
-import { LinkMeter } from "./link_meter.ts";
+import { deadtimeFor, LinkMeter } from "./link_meter.ts";
 import { UnconfiguredNodes } from "./unconfigured_nodes.ts";
 import { RefusedFrames } from "./refused_frames.ts";
+import { formatEndpoint, type HostPort } from "../../base/ip.ts";
+import { boundAddressOf } from "../../config/constraints/link_addresses.ts";
+import { LinkMemory } from "../state/link_memory.ts";
+import { LinkDependencies } from "./link_dependencies.ts";
+import { linkNote, Links } from "./links.ts";
 
 /** The optional message formats that this version can receive, but older versions may not. */
-const ABILITIES = { exchange: EXCHANGE_VERSION, inflates: true } as const;
+const ABILITIES = { exchange: EXCHANGE_VERSION, inflates: true, decrypts: true } as const;
 
 /** The notifier's use of the heartbeats. */
 export interface NoticeCarrier {
@@ -24,10 +28,21 @@ export interface NoticeCarrier {
   hear(frame: Frame): void;
 }
 
+/** The parts of the agent that receive what arrives. */
+export interface ReceptionPorts {
+  readonly notices: NoticeCarrier;
+  readonly note: (note: LogEvent) => void;
+  readonly frame: (link: number, frame: Frame) => void;
+  readonly exchangeReceived: (datagram: Uint8Array) => void;
+}
+
 /** Authenticates datagrams, and reports senders that do not belong to the cluster. */
 export class Reception {
   /** The findings that this node's heartbeats carry. There are none before the first evaluation. */
   findings: readonly Finding[] | undefined;
+  readonly links: Links;
+  readonly #memory: LinkMemory;
+  readonly #dependencies = new LinkDependencies();
   readonly #state: ReadonlyState;
   readonly #node: string;
   readonly #peers: ReadonlyState["membership"]["peers"];
@@ -42,8 +57,7 @@ export class Reception {
   constructor(
     state: ReadonlyState,
     keys: KeyRing,
-    note: (note: LogEvent) => void,
-    notices: NoticeCarrier,
+    { notices, note, frame: deliver, exchangeReceived }: ReceptionPorts,
   ) {
     this.#notices = notices;
     this.#state = state;
@@ -54,10 +68,32 @@ export class Reception {
     this.#outsiders = new UnconfiguredNodes(state, note);
     this.#files = new FileDigests(state.self.node, () => state.config);
     this.#meter = new LinkMeter(state.self.node, state.timing.deadtime);
+    const { config, acceptor } = state;
+    // An agent that has votes but no such file was just upgraded, possibly before its peers.
+    const maybeOlder = acceptor.accepted.size > 0 ? [...this.#peers.keys()] : [];
+    this.#memory = new LinkMemory(config.paths.state, maybeOlder);
+    const self = config.nodes.find(({ name }) => name === this.#node)!;
+    this.links = new Links(config, self, this.#memory, {
+      received: (link, datagram, source) => {
+        const frame = this.#open(link, datagram, source);
+        if (frame !== null) deliver(link, frame);
+      },
+      exchangeReceived,
+      state: (link, error, own) => {
+        const [level, rule, text] = linkNote(own, link, error);
+        this.#note({ level, rule, text, known: {} });
+      },
+    });
   }
 
-  /** Returns a function for each datagram of a frame, which seals it for a recipient. */
-  sealers(frame: Frame): ((node: string) => Uint8Array)[] {
+  /** Closes the links. */
+  close(): Promise<void> {
+    this.links.close();
+    return this.#memory.close();
+  }
+
+  /** Sends a frame to one node, or to all nodes (`*`). */
+  send(to: string, frame: Frame): void {
     this.#meter.keep((node) => this.#peers.has(node));
     const [{ body }, { findings }] = [frame, this];
     const whole = body.type === "HEARTBEAT"
@@ -65,20 +101,25 @@ export class Reception {
       : frame;
     const stamped = this.#meter.stamp(this.#files.withDigests(whole), boottimeMs());
     const inflates = (node: string) => this.#peers.get(node)?.heartbeat?.inflates === true;
-    return this.#notices.frames(stamped).map((each) => this.#keys.sealer(each, inflates));
+    for (const each of this.#notices.frames(stamped)) {
+      this.links.send(to, this.#keys.sealer(each, inflates));
+    }
   }
 
   /** Returns the frame in a datagram, or null if it must not be passed to the core. */
-  open(link: number, datagram: Uint8Array, reply?: Reply): Frame | null {
+  #open(link: number, datagram: Uint8Array, source?: HostPort): Frame | null {
     const arrived = boottimeMs();
     const opened = this.#keys.open(datagram);
     if (opened === null) return null;
     if (opened.error === undefined) {
       const { frame } = opened;
       this.#files.hear(frame);
-      const answer = (own: Frame) => reply?.(this.#keys.sealer(own)(frame.node));
+      const decrypts = frame.body.type === "HEARTBEAT" && frame.body.decrypts === true;
+      const answer = (own: Frame) =>
+        source && this.links.reply(link, source, this.#keys.sealer(own)(frame.node, decrypts));
       if (!this.#outsiders.handle(frame, arrived, answer)) return null;
       this.#measure(frame, link, arrived);
+      this.#learn(frame, link, source);
       return frame;
     }
     const isOtherKey = opened.error === "key" || opened.error === "hmac";
@@ -105,10 +146,7 @@ export class Reception {
       ...document,
       nodes: document.nodes.map((node) => ({
         ...node,
-        links: node.links.map((link, index) => ({
-          ...link,
-          ...this.#meter.quality(node.name, index, boottimeMs()),
-        })),
+        links: node.links.map((link, index) => this.#describedLink(node.name, index, link)),
       })),
       ...(removedKeys.length > 0 && { removedKeys }),
       keys: this.#keys.holders(document.node),
@@ -117,6 +155,43 @@ export class Reception {
       ...this.#otherKeys(boottimeMs()),
       ...(unknownTo.length > 0 && { unknownTo }),
     };
+  }
+
+  #describedLink(node: string, index: number, link: LinkStatus): LinkStatus {
+    const [{ config, timing: { deadtime, keepalive } }, now] = [this.#state, boottimeMs()];
+    const measured = { ...link, ...this.#meter.quality(node, index, now) };
+    const path = this.links.pathTo(node, index);
+    const own = config.nodes.find(({ name }) => name === this.#node)?.links[index];
+    if (path === undefined || own === undefined) return measured;
+    const { lookupError, addresses: { proven } } = path;
+    const through = link.up && proven &&
+      this.#dependencies.of(config, boundAddressOf(own), proven.host, now);
+    const needsDeadtimeMs = deadtimeFor(this.#meter.lastingTrip(node, index), keepalive);
+    return {
+      ...measured,
+      encrypted: this.#memory.decrypts(node),
+      ...(proven && { source: formatEndpoint(proven) }),
+      ...(lookupError !== null && !link.up && { lookupError }),
+      ...(through && { through }),
+      ...(link.up && needsDeadtimeMs > deadtime && { needsDeadtimeMs }),
+    };
+  }
+
+  /** Learns how and where to answer a peer. A clone or an ended process gets no answers. */
+  #learn({ node, incarnation, seq, body }: Frame, link: number, source?: HostPort): void {
+    const peer = this.#peers.get(node);
+    if (body.type !== "HEARTBEAT" || peer === undefined) return;
+    const isSuccessor = incarnation > peer.incarnation && peer.second === null;
+    if (incarnation === peer.incarnation || isSuccessor) {
+      this.#memory.setDecrypts(node, body.decrypts === true);
+    }
+    // The core accepts the first process that it hears. A delay would slow down a restart in place.
+    if (peer.incarnation !== incarnation && peer.incarnation !== 0) return;
+    const isConfirmed = body.heard[this.#node]?.incarnation === this.#state.self.incarnation;
+    const moved = source && this.links.learn(node, link, { source, incarnation, seq, isConfirmed });
+    if (!moved) return;
+    const text = `${this.#node} now reaches ${node} at ${formatEndpoint(moved)} on link ${link}`;
+    this.#note({ level: "info", rule: "link-address", node, text, known: { link } });
   }
 
   /** Only the process that the core accepts as the peer is measured, not a clone or a replay. */

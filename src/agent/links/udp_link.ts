@@ -1,54 +1,71 @@
 /** A heartbeat link over a network: one UDP socket that is bound to the node's own address. */
-import type { LinkConfig, UdpLinkConfig } from "../../config/types.ts";
-import { formatIp, ipBytes } from "../../base/ip.ts";
+import type { UdpLinkConfig } from "../../config/types.ts";
+import { formatEndpoint, formatIp, type HostPort, ipBytes } from "../../base/ip.ts";
 import { monotonicMs } from "../../os/clock.ts";
 import { encodeInetSockaddr } from "../../os/net/sockets.ts";
 import { UdpSocket } from "../../os/net/udp.ts";
 import { isExchange } from "../../wire/exchange.ts";
 import type { Carrier, CarrierEvents } from "./carrier.ts";
-import { Fragmenter, isFragment } from "./fragmentation.ts";
+import { Fragmenter } from "./fragmentation.ts";
+
+/** The state of an address is dropped if nothing was sent to it for this many milliseconds. */
+const UNUSED = 60_000;
+
+interface Destination {
+  readonly sockaddr: Uint8Array<ArrayBuffer>;
+  readonly fragmenter: Fragmenter;
+  usedAt: number;
+}
 
 /** Binds `own`, and reports the result. See {@linkcode Fragmenter} for `silence`. */
 export function openUdp(own: UdpLinkConfig, silence: () => number, events: CarrierEvents): Carrier {
-  /** The fragmentation state by peer address. A peer sends from the address on which it listens. */
-  const paths = new Map<string, Fragmenter>();
-  const sockaddrs = new WeakMap<object, Uint8Array<ArrayBuffer>>();
-  const send = (datagram: Uint8Array, to: Pick<UdpLinkConfig, "host" | "port">) => {
-    if (!sockaddrs.has(to)) sockaddrs.set(to, encodeInetSockaddr(to.host.split("%")[0]!, to.port));
-    socket.send(datagram, sockaddrs.get(to)!);
+  const destinations = new Map<string, Destination>();
+  /** Reassembles the datagrams from all other addresses. It never sends anything. */
+  const strangers = new Fragmenter(Infinity, 0);
+  const destinationOf = (to: HostPort, now: number): Destination => {
+    const known = destinations.get(formatEndpoint(to));
+    if (known !== undefined) return known;
+    for (const [key, { usedAt }] of destinations) {
+      if (now - usedAt > UNUSED) destinations.delete(key);
+    }
+    const sockaddr = encodeInetSockaddr(to.host, to.port);
+    const made = { sockaddr, fragmenter: new Fragmenter(silence(), now), usedAt: now };
+    destinations.set(formatEndpoint(to), made);
+    return made;
   };
   const socket = new UdpSocket(own.host, own.port, {
     received(datagram, host, port): void {
       // These are always short, so their arrival must not hide the loss of long heartbeats.
       if (isExchange(datagram)) return events.received(datagram);
-      const path = paths.get(addressKey(host, port));
-      // A peer may request fragments before this node has sent it anything.
-      if (path === undefined && isFragment(datagram)) return;
-      const whole = path === undefined ? datagram : path.join(datagram, monotonicMs());
-      if (whole !== null) events.received(whole, (answer) => send(answer, { host, port }));
+      const source = { host: canonical(host), port };
+      const fragmenter = destinations.get(formatEndpoint(source))?.fragmenter ?? strangers;
+      const whole = fragmenter.join(datagram, monotonicMs());
+      if (whole !== null) events.received(whole, source);
     },
     opened: () => events.opened(),
     failed: (reason) => events.failed(reason),
   });
   return {
-    send(to: LinkConfig, datagram: Uint8Array): void {
-      if ("device" in to) return;
-      if (isExchange(datagram)) return send(datagram, to);
+    send(to, datagram, alsoInFragments): void {
       const now = monotonicMs();
-      const place = addressKey(to.host, to.port);
-      const path = paths.get(place) ?? new Fragmenter(silence(), now);
-      path.silence = silence();
-      paths.set(place, path);
-      for (const one of path.split(datagram, now)) send(one, to);
+      for (const address of to) {
+        const destination = destinationOf(address, now);
+        const { fragmenter, sockaddr } = destination;
+        destination.usedAt = now;
+        fragmenter.silence = silence();
+        if (isExchange(datagram)) socket.send(datagram, sockaddr);
+        else {for (const one of fragmenter.split(datagram, now, alsoInFragments)) {
+            socket.send(one, sockaddr);
+          }}
+      }
     },
-    isNarrow: (to) =>
-      !("device" in to) &&
-      paths.get(addressKey(to.host, to.port))?.isNarrow(monotonicMs()) === true,
+    isNarrow: (from) =>
+      destinations.get(formatEndpoint(from))?.fragmenter.isNarrow(monotonicMs()) === true,
     close: () => socket.close(),
   };
 }
 
 /** Only an IPv6 address can be written in several ways. */
-function addressKey(host: string, port: number): string {
-  return `${host.includes(":") ? formatIp(ipBytes(host.split("%")[0]!)) : host} ${port}`;
+function canonical(host: string): string {
+  return host.includes(":") ? formatIp(ipBytes(host.split("%")[0]!)) : host;
 }

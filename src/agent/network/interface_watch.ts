@@ -6,6 +6,7 @@ import { findInterfaceFor, listAddresses, listInterfaces } from "../../os/net/ne
 import { LinkChanges } from "../../os/net/netlink_socket.ts";
 import { addressOfAgent, addressOfScript } from "../../resource/guard/script_address.ts";
 import { isVirtualMac } from "../../resource/virtual_mac.ts";
+import { boundAddressOf } from "../../config/constraints/link_addresses.ts";
 
 /**
  * The milliseconds between two polls for notifications, and between two scans without one. The scans
@@ -19,7 +20,7 @@ type Address = Pick<IpResource, "address" | "prefix" | "interface">;
 export class InterfaceWatch {
   readonly #node: string;
   #addresses: (Address & { readonly group: string })[] = [];
-  /** The local address of each heartbeat link, or null for a serial link. */
+  /** The local address of each heartbeat link, or null if it has none. */
   #linkHosts: (string | null)[] = [];
   /**
    * The interface on which each address was last seen. It is remembered because network managers
@@ -44,7 +45,7 @@ export class InterfaceWatch {
         resources.flatMap(addressesOf).map((each) => ({ ...each, group: name }))
       );
     const { links = [] } = nodes.find(({ name }) => name === this.#node) ?? {};
-    this.#linkHosts = links.map((link) => "host" in link ? link.host : null);
+    this.#linkHosts = links.map(boundAddressOf);
     this.#polledAt = this.#scannedAt = -Infinity;
   }
 

@@ -1,10 +1,11 @@
 /** Identifies the local node by its IP addresses, for when the host name does not identify it. */
 import type { NodeConfig } from "../../config/types.ts";
 import { missingAddresses } from "../../resource/host/findings.ts";
+import { publicEndOf } from "../../config/constraints/link_addresses.ts";
 
-/** The addresses of a node's links. */
+/** The addresses and host names at which other machines reach a node's links. */
 export function addressesOf({ links }: NodeConfig): string[] {
-  return links.flatMap((link) => "host" in link ? [link.host] : []);
+  return links.flatMap((link) => publicEndOf(link)?.host ?? []);
 }
 
 /** Whether an interface of this machine has one of these addresses. */

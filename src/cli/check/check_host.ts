@@ -29,6 +29,7 @@ import { systemProgramFindings } from "./system_programs.ts";
 import { secretFindings } from "./backup_secrets.ts";
 import { platformFindings } from "./platform/platform.ts";
 import { providersOf } from "../../resource/preflight.ts";
+import { boundAddressOf } from "../../config/constraints/link_addresses.ts";
 
 /** The changes that `bascule apply` is about to make. Checks that depend on them are left out. */
 export interface Planned {
@@ -104,7 +105,8 @@ async function takenBesideAgent({ paths, volumes }: Config): Promise<string[]> {
 function addresses({ volumes }: Config, { name, links }: NodeConfig): string[] {
   const wanted = new Map<string, string>();
   for (const [index, link] of links.entries()) {
-    if ("host" in link) wanted.set(link.host, `nodes.${name}.links[${index}]`);
+    const host = boundAddressOf(link);
+    if (host !== null) wanted.set(host, `nodes.${name}.links[${index}]`);
   }
   for (const volume of volumes) {
     const replica = volume.replicas.find((one) => one.node === name);

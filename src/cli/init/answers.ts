@@ -9,6 +9,7 @@ import { parseIp } from "../../config/values/address.ts";
 import { parseConfig } from "../../config/parse.ts";
 import type { PathsConfig } from "../../config/types.ts";
 import { FENCE_AGENT_FORM, fenceAgentOf } from "./fence_option.ts";
+import { DEFAULT_PORT } from "../../config/sections/udp_link.ts";
 
 /** The user's answers, exactly as they were typed on the terminal or given as options. */
 export interface Answers {
@@ -40,8 +41,6 @@ export type TextWithOption = readonly [text: string, option?: string];
 
 /** The default name of the cluster and of its group. */
 export const DEFAULT_NAME = "main";
-/** The default heartbeat port. Replication uses the next port number. */
-export const DEFAULT_PORT = 6940;
 
 /** Returns the text of the configuration file. It is valid only if the answers have no errors. */
 export function configurationOf(answers: Answers): string {

@@ -24,7 +24,6 @@ import {
   combinationErrors,
   configurationOf,
   DEFAULT_NAME,
-  DEFAULT_PORT,
 } from "./answers.ts";
 import { fenceAgentOption } from "./fence_option.ts";
 import { interview } from "./interview.ts";
@@ -38,6 +37,7 @@ import {
 } from "./this_machine.ts";
 import { becomeWitness } from "./witness.ts";
 import { gatewayOf } from "./gateway.ts";
+import { DEFAULT_PORT } from "../../config/sections/udp_link.ts";
 
 const text = (name: `--${NonEmptyString}`, metavar: NonEmptyString, description: Message) =>
   option(name, string({ metavar }), { description });

@@ -22,7 +22,9 @@ export function nextSteps(config: Config, here: NodeConfig | undefined): string[
   return section(title, [
     ...(here === undefined ? [] : hostnameSteps(config, here)),
     ...config.nodes.filter((node) => node !== from).map((node) =>
-      `ssh-copy-id ${addressesOf(node)[0]}  # skip this if you can already log in with an ssh key`
+      `ssh-copy-id ${
+        addressesOf(node)[0] ?? node.name
+      }  # skip this if you can already log in with an ssh key`
     ),
     ...filled.map(({ name, content }) =>
       `# The disk contains ${content}, which becomes the initial content of volume ${name}.`

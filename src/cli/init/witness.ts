@@ -17,7 +17,7 @@ import {
   type SshOptions,
   startOn,
 } from "../base/ssh.ts";
-import { DEFAULT_PORT, nodeTable } from "./answers.ts";
+import { nodeTable } from "./answers.ts";
 import { witnessSteps } from "./next_steps.ts";
 import {
   checkCanCreate,
@@ -26,6 +26,7 @@ import {
   reportMissingPrerequisites,
   writeFiles,
 } from "./this_machine.ts";
+import { DEFAULT_PORT } from "../../config/sections/udp_link.ts";
 
 type Options = GlobalOptions & SshOptions & { readonly from: string | undefined };
 

@@ -21,6 +21,7 @@ import {
   FULL_RESTART_ADVICE,
   membershipApplyMode,
 } from "./cluster_changes.ts";
+import { formatEndpoint } from "../../base/ip.ts";
 
 const TWICE =
   "the resource could start in the new group before it has stopped in the old one; remove it " +
@@ -296,7 +297,7 @@ function asWritten(key: string, value: unknown): unknown {
   if (typeof value === "number" && key === "size") return formatSize(value);
   if (key === "export") return writtenExport(value as ExportConfig);
   if (key === "endpoint") return (value as { url: string }).url;
-  if (key === "links") return (value as NodeConfig["links"]).map(({ address }) => address);
+  if (key === "links") return (value as NodeConfig["links"]).map(writtenLink);
   if (key !== "replicas") return value;
   return Object.fromEntries((value as readonly ReplicaConfig[]).map((replica) => {
     const { node, disk, metaDisk, store, more = [] } = replica;
@@ -340,4 +341,9 @@ function redact(key: string, value: unknown): unknown {
   }
   if (!SECRETS.includes(key) || typeof value !== "object" || value === null) return value;
   return Object.fromEntries(Object.keys(value).map((name) => [name, "…"]));
+}
+
+function writtenLink(link: NodeConfig["links"][number]): unknown {
+  if ("device" in link || !link.reachedAt) return link.address;
+  return { url: link.address, bind: formatEndpoint(link) };
 }

@@ -23,6 +23,7 @@ import {
 } from "../types.ts";
 import { parseIp } from "../values/address.ts";
 import type { Claims } from "../values/claims.ts";
+import { boundAddressOf } from "../constraints/link_addresses.ts";
 
 /** The defaults of o2cb. */
 const PORT = 7777;
@@ -221,9 +222,8 @@ function defaultAddress(
   { nodes: { nodes }, volumes }: Ocfs2Context,
 ): string | undefined {
   const hostsOf = (wanted: string) =>
-    nodes.find(({ name }) => name === wanted)?.links.map((link) =>
-      "host" in link ? link.host : ""
-    ) ?? [];
+    nodes.find(({ name }) => name === wanted)?.links.map((link) => boundAddressOf(link) ?? "") ??
+      [];
   const replicas = volumes[0]?.replicas ?? [];
   return [
     ...replicas.filter((each) => each.node === node).map(({ host }) => host),

@@ -5,19 +5,23 @@
  * @module
  */
 
-import { parseEndpoint, parseIp } from "../values/address.ts";
+import { parseIp } from "../values/address.ts";
 import type { Claims } from "../values/claims.ts";
 import type { Place, Problems } from "../syntax/problem.ts";
 import { fail, type Field, type Reader, text } from "../syntax/schema.ts";
 import type { LinkConfig, SerialLinkConfig, UdpLinkConfig } from "../types.ts";
+import { formatEndpoint } from "../../base/ip.ts";
+import { boundAddressOf, publicEndOf } from "../constraints/link_addresses.ts";
+import { udpTable, udpUrl } from "./udp_link.ts";
 
 /** The supported serial speeds in bits per second. Lower speeds are too slow for heartbeats. */
 const SPEEDS = [9600, 19200, 38400, 57600, 115_200, 230_400, 460_800, 921_600];
 const DEFAULT_SPEED = 115_200;
 const FORMS = "udp://HOST:PORT or serial:/dev/ttyS0";
 
-/** Reads a link of the form `udp://HOST:PORT` or `serial:DEVICE`. */
+/** Reads a link of the form `udp://HOST:PORT` or `serial:DEVICE`, or a table. */
 export const link: Reader<LinkConfig> = (value, problems) => {
+  if (value.kind === "table") return udpTable(value, problems);
   const address = text(value, problems);
   if (address === undefined) return undefined;
   if (address.startsWith("serial:")) {
@@ -27,10 +31,7 @@ export const link: Reader<LinkConfig> = (value, problems) => {
   if (!address.startsWith("udp://")) {
     return fail(value, `${JSON.stringify(address)} is not a link; write ${FORMS}`, problems);
   }
-  const read = parseEndpoint(address.slice("udp://".length));
-  if ("error" in read) return fail(value, read.error, problems);
-  const { ip, port } = read.value;
-  return { address, host: ip.text, port };
+  return udpUrl(value, problems);
 };
 
 /**
@@ -56,6 +57,8 @@ interface Path {
   readonly at: Place;
   /** The number of nodes that have a link at this position. */
   count: number;
+  /** The first of those links that is roaming. */
+  roaming?: Place;
 }
 
 /** Checks the links of the nodes against each other. */
@@ -71,18 +74,16 @@ export class LinkPlan {
   }
 
   /** Adds the links of a node, and checks them against those of the earlier nodes. */
-  add(links: readonly Field<LinkConfig>[]): void {
+  add(links: readonly Field<LinkConfig>[], isWitness: boolean): void {
+    this.#checkBindings(links, isWitness);
     const places = new Map<string, Place>();
     for (const [index, { value, at }] of links.entries()) {
       if ("device" in value) this.#checkDevice(value, at, places);
       else this.#checkAddress(value, at, places);
-      const path = this.#paths.get(index);
-      if (path === undefined) {
-        this.#paths.set(index, { first: value, at, count: 1 });
-        continue;
-      }
+      const path: Path = this.#paths.get(index) ?? { first: value, at, count: 0 };
+      this.#paths.set(index, path);
       path.count++;
-      const problem = mismatch(value, path);
+      const problem = mismatch(value, path) ?? secondRoaming(value, at, path);
       if (problem !== null) this.#problems.error(at, problem);
     }
   }
@@ -99,10 +100,13 @@ export class LinkPlan {
     }
   }
 
-  #checkAddress({ host, port }: UdpLinkConfig, at: Place, hosts: Map<string, Place>): void {
-    const endpoint = host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
-    const first = this.#claims.claim(`address ${endpoint}`, at, this.#problems);
-    this.#claims.note(`host ${host}`, at);
+  #checkAddress(link: UdpLinkConfig, at: Place, hosts: Map<string, Place>): void {
+    const end = publicEndOf(link);
+    // Machines behind different routers may bind the same private address, so it is not claimed.
+    if (end === null) return;
+    const { host } = end;
+    const first = this.#claims.claim(`address ${formatEndpoint(end)}`, at, this.#problems);
+    for (const each of new Set([host, link.host])) this.#claims.note(`host ${each}`, at);
     const same = hosts.get(host);
     if (first && same !== undefined) {
       this.#problems.warning(
@@ -112,6 +116,24 @@ export class LinkPlan {
       );
     }
     hosts.set(host, at);
+  }
+
+  #checkBindings(links: readonly Field<LinkConfig>[], isWitness: boolean): void {
+    for (const [index, { value, at }] of links.entries()) {
+      const rival = links.slice(0, index).find((other) => bindSamePort(other.value, value));
+      if (rival !== undefined) {
+        this.#problems.error(
+          at,
+          `${rival.at.key} binds the same local port; give each link its own port or bind address`,
+        );
+      } else if (!isWitness && "host" in value && boundAddressOf(value) === null) {
+        this.#problems.warning(
+          at,
+          "this link is bound to no particular address, so its heartbeats cannot show whether the " +
+            'node reaches its clients; write the link as a table with bind = "ADDRESS"',
+        );
+      }
+    }
   }
 
   #checkDevice({ device }: SerialLinkConfig, at: Place, devices: Map<string, Place>): void {
@@ -149,6 +171,27 @@ function mismatch(link: LinkConfig, { first, at, count }: Path): string | null {
   }
   const [here, there] = [link, first].map(({ host }) => parseIp(host)!.family);
   if (here === there) return null;
+  const fix = [link, first].some(({ host }) => host === "0.0.0.0")
+    ? ', and a host name or a roaming link uses IPv6 only with bind = "::"'
+    : "";
   return `this is IPv${here}, but ${at.key} is IPv${there}; links at the same position must be ` +
-    "on the same network";
+    `on the same network${fix}`;
+}
+
+function secondRoaming(link: LinkConfig, at: Place, path: Path): string | null {
+  if ("device" in link || link.reachedAt !== null) return null;
+  path.roaming ??= at;
+  if (path.roaming === at) return null;
+  return `${path.roaming.key} is also roaming, so these two nodes could not find each other; ` +
+    "give one of them a url, or list their private addresses if they are behind the same router";
+}
+
+/** Two links without a separate local address are already compared by their claims. */
+function bindSamePort(one: LinkConfig, other: LinkConfig): boolean {
+  if ("device" in one || "device" in other || one.port !== other.port) return false;
+  if (one.reachedAt === undefined && other.reachedAt === undefined) return false;
+  // An IPv6 wildcard also occupies the port for IPv4.
+  const covers = (wide: string, host: string) =>
+    wide === host || wide === "::" || wide === "0.0.0.0" && !host.includes(":");
+  return covers(one.host, other.host) || covers(other.host, one.host);
 }

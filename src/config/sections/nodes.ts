@@ -70,7 +70,7 @@ export function readNodes(
       if (quorum === "fencing" && !fenceAt && !witness) requireFence(name, entry.at, problems);
       const resyncMax = reader.optional("resync_max", bytesPerSecond)?.value ?? null;
       if (links === undefined) return;
-      linked.add(links);
+      linked.add(links, witness);
       if (written?.kind === "array" && written.items.length === 1 && !witness) {
         problems.warning(
           entry.at,

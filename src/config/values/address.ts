@@ -1,6 +1,6 @@
 /**
  * Parses IP addresses, prefixes and `HOST:PORT` endpoints. Host names are not resolved, because a
- * DNS outage must not prevent a cluster from starting. Every address is an IP literal.
+ * DNS outage must not prevent a cluster from starting. Only heartbeat links accept names.
  *
  * @module
  */
@@ -61,6 +61,7 @@ export function parseEndpoint(text: string, { any = false } = {}): Read<Endpoint
     const fix = host.includes("%")
       ? "zones are not supported; write a global address"
       : "host names are not resolved; write the IP address";
+    if (/^[\d.]+$/.test(host)) return { error: `${quote(host)} is not an IP address; correct it` };
     return { error: `${quote(host)} is not an IP address, and ${fix}` };
   }
   const port = Number(portText);

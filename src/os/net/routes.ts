@@ -1,17 +1,17 @@
 /**
- * Adds and removes routes over rtnetlink(7). The routing table is never listed, because a router
- * can have a million routes.
+ * Adds, removes and looks up routes over rtnetlink(7). The routing table is never listed, because a
+ * router can have a million routes.
  *
  * @module
  */
-import { ipBytes } from "../../base/ip.ts";
+import { formatIp, ipBytes } from "../../base/ip.ts";
 import { ERRNO } from "../errno.ts";
-import { type Attribute, encodeMessage, NLM_F, u32 } from "./netlink_message.ts";
-import { failure, NETLINK, request } from "./netlink_socket.ts";
+import { type Attribute, decodeAttributes, encodeMessage, NLM_F, u32 } from "./netlink_message.ts";
+import { failure, NETLINK, queryInBackground, request } from "./netlink_socket.ts";
 
 const AF = { INET: 2, INET6: 10 } as const;
-const RTM = { NEWROUTE: 24, DELROUTE: 25 } as const;
-const RTA = { DST: 1, OIF: 4, GATEWAY: 5, PRIORITY: 6, PREFSRC: 7, TABLE: 15 } as const;
+const RTM = { NEWROUTE: 24, DELROUTE: 25, GETROUTE: 26 } as const;
+const RTA = { DST: 1, SRC: 2, OIF: 4, GATEWAY: 5, PRIORITY: 6, PREFSRC: 7, TABLE: 15 } as const;
 const SCOPE = { UNIVERSE: 0, UNASSIGNED: 1, LINK: 253, ANY: 255 } as const;
 const UNICAST = 1;
 const MAIN_TABLE = 254;
@@ -64,6 +64,19 @@ export function deleteRoute(route: Route): boolean {
   // There is a second copy if the gateway has become reachable through a different interface.
   deleteRoute(route);
   return true;
+}
+
+/** The next hop towards an address, or null if it is on a local network. Rejects with an OsError. */
+export async function gatewayTo(address: string, source: string | null): Promise<string | null> {
+  const ip = ipBytes(address);
+  const header = new Uint8Array(12);
+  header.set([ip.length === 4 ? AF.INET : AF.INET6, 8 * ip.length, source ? 8 * ip.length : 0]);
+  const attributes: Attribute[] = [[RTA.DST, ip]];
+  if (source !== null) attributes.push([RTA.SRC, ipBytes(source)]);
+  const what = `find the route to ${address}`;
+  const route = await queryInBackground(NETLINK.ROUTE, RTM.GETROUTE, header, attributes, what);
+  const gateway = decodeAttributes(route, header.length).get(RTA.GATEWAY);
+  return gateway === undefined ? null : formatIp(gateway);
 }
 
 /** The message that removes a route, for another process to send. */

@@ -7,7 +7,7 @@
 import { parseChange, withoutChangedValues } from "../../config/changes/change_text.ts";
 import type { Finding } from "../../protocol/config_hints.ts";
 import { count, formatBytes } from "../../base/format.ts";
-import type { GroupStatus, StatusDocument, VolumeStatus } from "../types.ts";
+import type { GroupStatus, LinkStatus, StatusDocument, VolumeStatus } from "../types.ts";
 import type { Code } from "../../journal/problem_codes.ts";
 import { REPEATED } from "./crashes.ts";
 import { restartKind } from "../../config/changes/restart_kind.ts";
@@ -240,11 +240,23 @@ function linkFindings({ node, nodes }: StatusDocument): Finding[] {
       ...(down.length > 0 ? [found("link-down", String(index), down.join(" "))] : []),
       ...(lossy.length > 0 ? [found("link-lossy", String(index), lossy.join(" "))] : []),
       ...(narrow.length > 0 ? [found("link-mtu", String(index), narrow.join(" "))] : []),
+      ...links.flatMap((link) => pathFindings(String(index), link)),
     ];
   });
 }
 
-/** Heartbeats are not encrypted, and problems leave the node, so no configured value is quoted. */
+/** The advised `deadtime` is in seconds, and has a reserve. See `path_problems.ts`. */
+function pathFindings(index: string, link: LinkStatus & { readonly name: string }): Finding[] {
+  const { name, needsDeadtimeMs: needed, through } = link;
+  return [
+    ...(needed ? [found("link-slow", index, `${name} ${Math.ceil(2 * needed / 1000)}`)] : []),
+    ...(through
+      ? [found("link-dependent", index, `${name} ${through.group} ${through.address}`)]
+      : []),
+  ];
+}
+
+/** Heartbeats may be unencrypted, and problems leave the node, so no configured value is quoted. */
 function configFindings({ config, quorum }: StatusDocument): Finding[] {
   if (config === undefined) return [];
   const { problem, file, pushed, live, restart, refused } = config;

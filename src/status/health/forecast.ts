@@ -10,6 +10,7 @@ import type { CandidateStatus, GroupStatus, NodeStatus } from "../types.ts";
 import { leftBehind } from "./guest_problems.ts";
 import { primaryGroups, reachesNothing, type Survey, whyDisconnected } from "./survey.ts";
 import type { Readiness, SingleFailure } from "../health_types.ts";
+import { unusablePaths } from "./path_problems.ts";
 
 /** Whether an objection only depends on where other groups run, and so changes when they move. */
 export function isConstraint(against: string | null): boolean {
@@ -189,7 +190,10 @@ class Aftermath {
 
   #isConnected(one: NodeStatus, other: NodeStatus): boolean {
     const { kind, node, name } = this.#failure;
+    const unusable = unusablePaths(this.#survey, kind === "node" ? node : null)
+      .filter(({ ends }) => ends.includes(one.name) && ends.includes(other.name));
     return one.links.some((_, index) =>
+      unusable.every(({ link }) => link !== index) &&
       index < other.links.length && !this.#survey.isLinkDown(index, one.name, other.name) &&
       ![one, other].some((end) =>
         kind === "link" && end.name === node && end.links[index]!.address === name

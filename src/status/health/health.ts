@@ -23,6 +23,7 @@ import { networkProblems } from "./network_problems.ts";
 import { endpointProblems } from "./endpoint_problems.ts";
 
 export { isAlarm } from "./problem.ts";
+import { pathProblems } from "./path_problems.ts";
 
 const SEVERITIES = ["critical", "warning", "info"];
 /** The problems that a replica causes merely by not being open yet. */
@@ -38,6 +39,7 @@ export function healthOf(document: StatusDocument): ClusterHealth {
     ...membership,
     ...nodeProblems(survey),
     ...networkProblems(survey),
+    ...pathProblems(survey),
     ...fenceProblems(survey),
     ...powerProblems(survey),
     ...recurringProblems(survey),

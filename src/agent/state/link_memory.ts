@@ -1,0 +1,67 @@
+/** What an agent has learned about reaching its peers, and needs before it hears them again. */
+import { formatEndpoint, type HostPort } from "../../base/ip.ts";
+import { parseEndpoint } from "../../config/values/address.ts";
+import { LazyFile } from "./lazy_file.ts";
+
+/** Name of the file in the state directory. */
+const FILE = "links";
+
+/** The file is a cache. If it is lost, the next heartbeats of the peers restore it. */
+export class LinkMemory {
+  readonly #file: LazyFile;
+  /** The nodes whose agents are too old to decrypt frames. */
+  readonly #unencrypted: Set<string>;
+  /** The address that worked last, by the path's name. */
+  readonly #addresses: Map<string, unknown>;
+
+  /** @param maybeOlder the nodes that are assumed not to decrypt frames if there is no file */
+  constructor(directory: string, maybeOlder: readonly string[]) {
+    const stored = read(`${directory}/${FILE}`);
+    this.#file = new LazyFile(`${directory}/${FILE}`);
+    this.#unencrypted = stored?.unencrypted ?? new Set(maybeOlder);
+    this.#addresses = stored?.addresses ?? new Map();
+    if (stored === null) this.#write();
+  }
+
+  decrypts(node: string): boolean {
+    return !this.#unencrypted.has(node);
+  }
+
+  setDecrypts(node: string, decrypts: boolean): void {
+    if (decrypts === this.decrypts(node)) return;
+    if (decrypts) this.#unencrypted.delete(node);
+    else this.#unencrypted.add(node);
+    this.#write();
+  }
+
+  address(path: string): HostPort | null {
+    const read = parseEndpoint(String(this.#addresses.get(path)));
+    return "error" in read ? null : { host: read.value.ip.text, port: read.value.port };
+  }
+
+  /** Stores the address of a path. Null forgets the path. */
+  setAddress(path: string, address: HostPort | null): void {
+    if (address === null) this.#addresses.delete(path);
+    else this.#addresses.set(path, formatEndpoint(address));
+    this.#write();
+  }
+
+  /** Waits for the last write before the agent exits. */
+  close(): Promise<void> {
+    return this.#file.written();
+  }
+
+  #write(): void {
+    const addresses = Object.fromEntries(this.#addresses);
+    this.#file.keep(JSON.stringify({ unencrypted: [...this.#unencrypted], addresses }));
+  }
+}
+
+function read(path: string): { unencrypted: Set<string>; addresses: Map<string, unknown> } | null {
+  try {
+    const { unencrypted, addresses } = JSON.parse(Deno.readTextFileSync(path));
+    return { unencrypted: new Set(unencrypted), addresses: new Map(Object.entries(addresses)) };
+  } catch {
+    return null;
+  }
+}
