@@ -22,6 +22,7 @@ export const PHRASE = {
   stateFullEffect: "Events are",
   stateUnwritableEffect: "The agent may",
   adoptAdvice: "To continue with the data on",
+  failsCheck: "fails the required check",
   promoteCommand: "bascule volume promote",
   guestDisk: "disk",
   blankFirmware: "blank firmware state",

@@ -1,12 +1,14 @@
 /** The types of `[checks.NAME]`, and of a group's use of a check. */
+import type { EndpointConfig } from "./endpoint_types.ts";
 
 /** A test that runs on every candidate of the groups that list it. Durations are milliseconds. */
-export type CheckConfig = CommandCheck | InterfaceCheck | InstanceCheck;
+export type CheckConfig = CommandCheck | UrlCheck | InterfaceCheck | InstanceCheck;
 
-/** A check as the file specifies it. `checksOn` selects the command of one node. */
+/** A check as the file specifies it. `checksOn` selects the command or URL of one node. */
 export type DeclaredCheck =
   | CheckConfig
-  | Omit<CommandCheck, "command"> & { readonly commands: CommandsByNode };
+  | Omit<CommandCheck, "command"> & { readonly commands: CommandsByNode }
+  | Omit<UrlCheck, "url"> & { readonly urls: Readonly<Record<string, EndpointConfig>> };
 
 /** A command line for each node. */
 export type CommandsByNode = Readonly<Record<string, readonly string[]>>;
@@ -21,6 +23,8 @@ export interface CheckBase {
   readonly fall: number;
   /** Whether success and failure are exchanged. */
   readonly invert: boolean;
+  /** On how many nodes the check should pass, if not on all. */
+  readonly expect?: "one" | "some";
 }
 
 /** Succeeds if the command exits with status 0 in time. */
@@ -28,6 +32,12 @@ export interface CommandCheck extends CheckBase {
   readonly command: readonly string[];
   readonly timeout: number;
   readonly user?: string;
+}
+
+/** Succeeds if a TCP connection is accepted, or an HTTP request gets a status from 200 to 299. */
+export interface UrlCheck extends CheckBase {
+  readonly url: EndpointConfig;
+  readonly timeout: number;
 }
 
 /** Succeeds if the interface is up and has a carrier. */
@@ -46,4 +56,6 @@ export interface CheckUse {
   readonly name: string;
   /** The points that a node loses while the check fails. A check without a weight is required. */
   readonly weight?: number;
+  /** A copy of the check's own setting. */
+  readonly expect?: "one" | "some";
 }

@@ -88,6 +88,9 @@ export const LINK_RULES = {
     "Check the cable, the switch and the firewall. Groups avoid the node until it is reconnected.",
   ),
   "interface-up": informational("The interface of a virtual IP address no longer shows a fault."),
+  "check-role": informational(
+    "A check with `expect` shows that the node has gained or lacks a role.",
+  ),
   "check-down": actSoon(
     "A check from a `[checks.NAME]` table has begun to fail on the node.",
     "Fix the cause that the event names. The node is used again as soon as the check passes.",

@@ -108,6 +108,8 @@ const TABLE = {
     "A node cannot reach a ping target. The problem is critical if nothing answers an active node.",
   ),
   "check-failing": warning("A named check fails on a node."),
+  "check-passes-nowhere": warning("A check with `expect` passes on no reachable node."),
+  "check-passes-twice": critical('A check with `expect = "one"` passes on several nodes.'),
   "config-invalid": warning("The configuration file of a node has an error."),
   "config-not-applied": warning(
     "The configuration file of a node differs from the configuration that the node runs.",

@@ -171,6 +171,8 @@ export interface NodeStatus {
   readonly interfaceFaults?: readonly InterfaceFault[];
   /** Whether each named check passes on the node. Absent if the node has no results. */
   readonly checks?: Readonly<Record<string, boolean>>;
+  /** The checks with `expect` that fail because they get no answer. Absent, never empty. */
+  readonly unanswered?: readonly string[];
   /** The range of cluster protocol versions that the node supports, or null if unknown. */
   readonly speaks?: { readonly least: number; readonly newest: number } | null;
   /** The last reported reason why the node cannot run any group, or null if it can. */
@@ -259,7 +261,11 @@ export interface GroupStatus {
   /** For an instance: the name of its group, which has `everywhere = true`. */
   readonly instanceOf?: string;
   /** The group's named checks. A check without a weight is required. */
-  readonly checks?: readonly { readonly name: string; readonly weight?: number }[];
+  readonly checks?: readonly {
+    readonly name: string;
+    readonly weight?: number;
+    readonly expect?: "one" | "some";
+  }[];
   /**
    * The colocation constraints: the groups that are placed with this group, in order of priority.
    */

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { Checker, type CheckerEvents } from "../../src/agent/network/checker.ts";
 import type { CheckConfig } from "../../src/config/check_types.ts";
-import { resultKey } from "../../src/config/constraints/check_results.ts";
+import { resultKey, splitResults } from "../../src/config/constraints/check_results.ts";
 import { pause } from "../../src/os/process/timers.ts";
 import { until } from "../wait.ts";
 
@@ -102,4 +102,36 @@ Deno.test("a check that a push removes loses its result, and the others keep the
   } finally {
     checker.close();
   }
+});
+
+Deno.test("a URL check needs a successful status or an open port", UNSANITIZED, async () => {
+  const server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, async ({ url }) => {
+    if (url.endsWith("slow/200")) await pause(1000, new AbortController().signal);
+    return new Response(null, { status: Number(url.slice(-3)) });
+  });
+  const resultOf = async (url: string, more = {}) => {
+    let last = {};
+    const checker = new Checker("a", {
+      runs: () => false,
+      expects: () => false,
+      isReliedOn: () => false,
+      changed: () => {},
+      results: (results) => last = results,
+    });
+    const target = { url, address: "127.0.0.1", port: server.addr.port };
+    checker.follow([{ ...BASE, url: target, timeout: 20_000, expect: "one", ...more }]);
+    await until("there is a result", () => resultKey("c") in last);
+    checker.close();
+    const { checks, unanswered } = splitResults(last);
+    return `${checks!.c}${unanswered ? " unanswered" : ""}`;
+  };
+  for (const url of ["http://x/200", "http://x/204", "tcp://x"]) {
+    assert.equal(await resultOf(url), "true");
+  }
+  for (const status of [302, 404, 503]) assert.equal(await resultOf(`http://x/${status}`), "false");
+  assert.equal(await resultOf("http://x/slow/200", { timeout: 10 }), "false unanswered");
+  await server.shutdown();
+  assert.equal(await resultOf("tcp://x"), "false");
+  assert.equal(await resultOf("http://x/200", { invert: true }), "false unanswered");
+  assert.equal(await resultOf("http://x/200", { invert: true, expect: undefined }), "true");
 });

@@ -176,3 +176,15 @@ Deno.test("the checks of a stopped group do not decide the fencing race", () => 
   world.cut("a", ["b"]);
   assert.equal(places(world), "a -");
 });
+
+Deno.test("a group stays with its primary if a second one appears, and standby cannot strand it", () => {
+  const world = settled(constrained({ web: { checks: [{ name: "link", expect: "one" }] } }));
+  const standby = (node: string) => execute(world, "w", { type: "standby", node, on: true });
+  fail(world, "a", "link");
+  assert.equal(places(world), "b");
+  assert.match(standby("b")!, /web would stop, because check link passes only on b/);
+  fail(world, "a");
+  assert.equal(places(world), "b");
+  assert.equal(standby("b"), null);
+  assert.equal(places(world), "a");
+});

@@ -27,10 +27,15 @@ const DECLINED =
 
 type Finish = (failure: string | null) => void;
 
-/** Resolves to null if the request was served, and otherwise to a short reason. It never rejects. */
+/**
+ * Resolves to null if the request was served, and otherwise to a short reason. It never rejects.
+ *
+ * @param check the settings of a named check, which needs a successful HTTP status
+ */
 export async function requestEndpoint(
   { url: written, address, port }: EndpointConfig,
   signal?: AbortSignal,
+  check?: { readonly timeout: number },
 ): Promise<string | null> {
   // The modules are loaded on demand, so that an agent without endpoints does not pay for them.
   const { connect } = await import("node:net");
@@ -41,12 +46,12 @@ export async function requestEndpoint(
     finish(REASONS[code] ?? UNANSWERED.other);
   const abort = () => finish("the request was cancelled");
   signal?.addEventListener("abort", abort);
-  let cancel = afterRunning(TIMEOUT.connect, () => finish(UNANSWERED.ETIMEDOUT));
+  let cancel = afterRunning(check?.timeout ?? TIMEOUT.connect, () => finish(UNANSWERED.ETIMEDOUT));
   const socket = connect({ host: address, port }).on("error", fail).on("connect", () => {
     if (url.protocol === "tcp:") return finish(null);
     cancel();
-    cancel = afterRunning(TIMEOUT.response, () => finish(LATE));
-    get(socket, url, finish).catch(fail);
+    cancel = afterRunning(check?.timeout ?? TIMEOUT.response, () => finish(LATE));
+    get(socket, url, check !== undefined, finish).catch(fail);
   });
   const failure = await promise;
   cancel();
@@ -55,14 +60,18 @@ export async function requestEndpoint(
   return failure;
 }
 
-async function get(socket: Socket, url: URL, finish: Finish): Promise<void> {
+async function get(socket: Socket, url: URL, isStrict: boolean, finish: Finish): Promise<void> {
   const stream = url.protocol === "https:" ? await withTls(socket, url) : socket;
-  const reader = new StatusReader();
+  const reader = new StatusReader(isStrict ? 300 : 500);
   let result: string | null | undefined;
   let left = BODY.bytes;
   const end = (otherwise: string | null) => finish(result === undefined ? otherwise : result);
   for (const each of new Set([socket, stream])) {
-    each.prependListener("error", (error) => end(reasonOf(error)));
+    each.prependListener(
+      "error",
+      (error) =>
+        end(reasonOf(error) ?? (isStrict ? "the server declined the TLS handshake" : null)),
+    );
   }
   stream.on("end", () => end(CLOSED)).on("data", (bytes) => {
     if (result === undefined) {

@@ -1,13 +1,15 @@
 /** Runs the named checks of this node, and reports their results after `rise` and `fall`. */
 import { errorMessage } from "../../base/errors.ts";
-import type { CheckConfig, CommandCheck } from "../../config/check_types.ts";
+import type { CheckConfig, CommandCheck, UrlCheck } from "../../config/check_types.ts";
 import { canonical } from "../../config/syntax/canonical.ts";
 import { formatDuration } from "../../config/syntax/units.ts";
-import { resultKey, type Results } from "../../config/constraints/check_results.ts";
+import { resultKey, type Results, unansweredKey } from "../../config/constraints/check_results.ts";
 import { interfaceByName } from "../../os/net/netlink.ts";
 import { pause } from "../../os/process/timers.ts";
 import { runCommand } from "../../resource/process/child.ts";
 import { instanceName } from "../../config/constraints/instances.ts";
+import { BAD_STATUS } from "../endpoints/http_status.ts";
+import { requestEndpoint } from "../endpoints/request.ts";
 
 /** The callbacks through which a checker reports results and queries the state of groups. */
 export interface CheckerEvents {
@@ -19,13 +21,15 @@ export interface CheckerEvents {
   expects(group: string): boolean;
   /** Whether a group that depends on a check is running on this node. */
   isReliedOn(check: string): boolean;
-  /** A check has begun to fail, or passes again. */
-  changed(name: string, passes: boolean, detail: string): void;
+  /** A check has begun to fail, or passes again. With `isRole`, neither is a fault or a repair. */
+  changed(name: string, passes: boolean, detail: string, isRole: boolean): void;
 }
 
 interface Attempt {
   readonly succeeded: boolean;
   readonly detail: string;
+  /** The attempt shows nothing about the role of the service, because that did not respond. */
+  readonly isUnanswered?: boolean;
 }
 
 /** The checks of one node. It has no timer while there are none. */
@@ -35,6 +39,8 @@ export class Checker {
   /** By the canonical text of the check's settings. */
   readonly #loops = new Map<string, AbortController>();
   readonly #passes = new Map<string, boolean>();
+  /** The failing checks with `expect` whose last `fall` attempts got no answer. */
+  readonly #unanswered = new Set<string>();
 
   /** Runs nothing before `follow`. */
   constructor(node: string, events: CheckerEvents) {
@@ -57,7 +63,10 @@ export class Checker {
       void this.#repeat(check, loop.signal);
     }
     const gone = new Set(this.#passes.keys()).difference(new Set(checks.map(({ name }) => name)));
-    for (const name of gone) this.#passes.delete(name);
+    for (const name of gone) {
+      this.#passes.delete(name);
+      this.#unanswered.delete(name);
+    }
     if (gone.size > 0) this.#report();
   }
 
@@ -68,13 +77,14 @@ export class Checker {
   }
 
   async #repeat(check: CheckConfig, signal: AbortSignal): Promise<void> {
-    const { name, interval, invert, rise, fall } = check;
+    const { name, interval, invert, rise, fall, expect } = check;
     const attempt = this.#probeOf(check, signal);
-    for (let contrary = 0; !signal.aborted;) {
+    for (let contrary = 0, silent = 0; !signal.aborted;) {
       const began = performance.now();
-      const { succeeded, detail } = await attempt();
+      const { succeeded, detail, isUnanswered } = await attempt();
       if (signal.aborted) return;
-      const [before, passes] = [this.#passes.get(name), succeeded !== invert];
+      silent = expect !== undefined && isUnanswered ? silent + 1 : 0;
+      const [before, passes] = [this.#passes.get(name), succeeded !== invert && silent === 0];
       contrary = passes === before ? 0 : contrary + 1;
       // The node takes no group without a result, so the first one counts immediately, unless a
       // single failure would then stop a running group.
@@ -82,15 +92,23 @@ export class Checker {
       if (isFirst || contrary >= (passes ? rise : fall)) {
         contrary = 0;
         this.#passes.set(name, passes);
-        if (passes !== (before ?? true)) this.#events.changed(name, passes, detail);
+        if (passes !== (before ?? true)) {
+          this.#events.changed(name, passes, detail, expect !== undefined);
+        }
         this.#report();
       }
+      if (silent >= fall && !this.#unanswered.has(name)) {
+        this.#unanswered.add(name);
+        this.#events.changed(name, false, detail, false);
+        this.#report();
+      } else if (silent === 0 && this.#unanswered.delete(name)) this.#report();
       await pause(Math.max(0, began + interval - performance.now()), signal);
     }
   }
 
   #probeOf(check: CheckConfig, signal: AbortSignal): () => Attempt | Promise<Attempt> {
     if ("command" in check) return commandProbe(check, this.#node, signal);
+    if ("url" in check) return () => request(check, signal);
     if ("interface" in check) {
       const { interface: named } = check;
       return () => carrierOf(typeof named === "string" ? named : named[this.#node]!);
@@ -113,8 +131,17 @@ export class Checker {
 
   #report(): void {
     const entries = [...this.#passes].map(([name, passes]) => [resultKey(name), passes]);
-    this.#events.results(Object.fromEntries(entries));
+    const silent = [...this.#unanswered].map((name) => [unansweredKey(name), false]);
+    this.#events.results(Object.fromEntries([...entries, ...silent]));
   }
+}
+
+async function request(check: UrlCheck, signal: AbortSignal): Promise<Attempt> {
+  const reason = await requestEndpoint(check.url, signal, check);
+  if (reason === null) return { succeeded: true, detail: "the request succeeded" };
+  // A closed port is the only way in which a TCP service can decline.
+  const isAnswer = check.url.url.startsWith("tcp:") || reason.startsWith(BAD_STATUS);
+  return { succeeded: false, detail: reason, isUnanswered: !isAnswer };
 }
 
 function carrierOf(name: string): Attempt {
@@ -164,5 +191,5 @@ function commandProbe(
 }
 
 function failure(error: unknown): Attempt {
-  return { succeeded: false, detail: errorMessage(error) };
+  return { succeeded: false, detail: errorMessage(error), isUnanswered: true };
 }

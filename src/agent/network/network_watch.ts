@@ -74,9 +74,17 @@ export class NetworkWatch {
           (isServing(group) || isAdoptable(group)) &&
           group.config.checks?.some(({ name, weight }) => name === check && weight !== 0)
         ),
-      changed: (name, passes, detail) => {
-        if (passes) ports.note("info", "check-up", `Check ${name} passes on ${ports.node} again`);
-        else ports.note("warning", "check-down", `Check ${name} fails on ${ports.node}: ${detail}`);
+      changed: (name, passes, detail, isRole) => {
+        if (isRole) {
+          const result = passes ? "passes" : "does not pass";
+          ports.note("info", "check-role", `Check ${name} ${result} on ${ports.node}: ${detail}`);
+        } else if (passes) {
+          ports.note("info", "check-up", `Check ${name} passes on ${ports.node} again`);
+        } else {ports.note(
+            "warning",
+            "check-down",
+            `Check ${name} fails on ${ports.node}: ${detail}`,
+          );}
       },
     });
     this.#pinger = new Pinger({

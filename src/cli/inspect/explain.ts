@@ -125,16 +125,16 @@ export function explainGroup(
   ]);
   const [first, ...rest] = rows;
   if (first !== undefined) lines.push(...formatTable(first, rest));
-  for (const { name: check, weight } of group.checks ?? []) {
+  for (const { name: check, weight, expect } of group.checks ?? []) {
     const results = candidates.map(({ node: candidate }) => {
       const { state, checks } = nodes.find((each) => each.name === candidate) ?? {};
       const passes = state === "offline" ? undefined : checks?.[check];
-      return `${
-        passes === true ? "passes" : passes === false ? "FAILS" : "no result"
-      } on ${candidate}`;
+      const fails = expect === undefined ? "FAILS" : "fails";
+      return `${passes ? "passes" : passes === false ? fails : "no result"} on ${candidate}`;
     });
     const effect = weight === undefined ? "required" : `weight ${weight}`;
-    lines.push(`  check      ${check} (${effect}): ${results.join(", ")}`);
+    const role = expect === undefined ? "" : `, expect = "${expect}"`;
+    lines.push(`  check      ${check} (${effect}${role}): ${results.join(", ")}`);
   }
   for (const [failed, { count, againIn }] of Object.entries(failures)) {
     const cleanup = `"bascule cleanup ${name}"`;

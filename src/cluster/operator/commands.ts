@@ -31,6 +31,7 @@ import type { Group, ReadonlyGroup } from "../state/group_state.ts";
 import { isAlive } from "../state/peer_state.ts";
 import { needsMajority } from "../state/quorum_policy.ts";
 import { expectsFence } from "../voters/fencing.ts";
+import { followedPrimaryOn } from "./followed_primary.ts";
 import { confirmOff, forceQuorum, promote } from "./forced.ts";
 import { hold } from "./hold.ts";
 import { confirmEndWithOwners } from "./maintenance.ts";
@@ -259,6 +260,8 @@ function standby(
   if (pending.recorded) {
     return { done: true, error: `another command has since taken ${node} out of standby mode` };
   }
+  const error = on ? followedPrimaryOn(state, node) : null;
+  if (error !== null) return { done: true, error };
   const others = record.standby.filter((each) => each !== node);
   const purpose = on ? "standby" : "unstandby";
   return clusterChange(purpose, record, { standby: on ? [...others, node] : others });

@@ -123,7 +123,7 @@ export function nodeIneligibility(facts: NodeFacts): string | null {
     return `is banned after ${times} (${failureText(facts.failed)}${again})`;
   }
   const { failed, pending } = facts.rating;
-  if (failed !== undefined) return `fails the required check ${failed}`;
+  if (failed !== undefined) return `${PHRASE.failsCheck} ${failed}`;
   if (pending !== undefined) return `has no result of check ${pending} yet`;
   return facts.tie ?? null;
 }

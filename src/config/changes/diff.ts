@@ -297,6 +297,7 @@ function asWritten(key: string, value: unknown): unknown {
   if (typeof value === "number" && key === "size") return formatSize(value);
   if (key === "export") return writtenExport(value as ExportConfig);
   if (key === "endpoint") return (value as { url: string }).url;
+  if (key === "url" && typeof value === "object") return (value as { url: string }).url;
   if (key === "links") return (value as NodeConfig["links"]).map(writtenLink);
   if (key !== "replicas") return value;
   return Object.fromEntries((value as readonly ReplicaConfig[]).map((replica) => {

@@ -8,21 +8,32 @@ import type { Config, GroupConfig } from "../types.ts";
 /** By ping target or {@link resultKey}: whether it passes. A missing entry has no result yet. */
 export type Results = Readonly<Record<string, boolean>>;
 
-/** This prefix cannot collide with a ping target, because no IP address begins with it. */
+/** These prefixes cannot collide with a ping target, because no IP address begins with them. */
 const PREFIX = "check:";
+const UNANSWERED = "unanswered:";
 
 /** The key of a check in the results. */
 export function resultKey(check: string): string {
   return PREFIX + check;
 }
 
+/** The key that is present while a check with `expect` fails because it gets no answer at all. */
+export function unansweredKey(check: string): string {
+  return UNANSWERED + check;
+}
+
 /** Separates the results of the ping targets from those of the checks, which are given by name. */
-export function splitResults(results: Results): { reach: Results; checks?: Results } {
-  const entries = Object.entries(results);
-  const checks = entries.filter(([key]) => key.startsWith(PREFIX));
-  return checks.length === 0 ? { reach: results } : {
-    reach: Object.fromEntries(entries.filter(([key]) => !key.startsWith(PREFIX))),
+export function splitResults(
+  results: Results,
+): { reach: Results; checks?: Results; unanswered?: string[] } {
+  const { [PREFIX]: checks, [UNANSWERED]: unanswered, pings = [] } = Object.groupBy(
+    Object.entries(results),
+    ([key]) => [PREFIX, UNANSWERED].find((prefix) => key.startsWith(prefix)) ?? "pings",
+  );
+  return checks === undefined ? { reach: results } : {
+    reach: Object.fromEntries(pings),
     checks: Object.fromEntries(checks.map(([key, passes]) => [key.slice(PREFIX.length), passes])),
+    ...(unanswered && { unanswered: unanswered.map(([key]) => key.slice(UNANSWERED.length)) }),
   };
 }
 
@@ -30,7 +41,7 @@ export function splitResults(results: Results): { reach: Results; checks?: Resul
 export interface Rating {
   /** The sum of the weights of the checks that fail. */
   readonly penalty: number;
-  /** A required check that fails. */
+  /** A required check that fails. One without `expect` is named first, because it is a fault. */
   readonly failed?: string | undefined;
   /** A check whose first result is still to come. */
   readonly pending?: string | undefined;
@@ -50,15 +61,16 @@ export function ratingOf(
 ): Rating {
   if (checks === undefined) return FLAWLESS;
   let penalty = 0;
-  let failed, pending;
-  for (const { name, weight } of checks) {
+  let failed, otherRole, pending;
+  for (const { name, weight, expect } of checks) {
     const passes = results?.[resultKey(name)];
     if (passes || weight === 0) continue;
     if (passes === undefined && sameConfig) pending ??= name;
     else if (weight !== undefined) penalty += weight;
+    else if (passes === false && expect !== undefined) otherRole ??= name;
     else if (passes === false) failed ??= name;
   }
-  return { penalty, failed, pending };
+  return { penalty, failed: failed ?? otherRole, pending };
 }
 
 /** A node's score: one point for each ping target that it reaches or has not measured, less its penalty. */
@@ -74,6 +86,10 @@ export function checksOn({ groups, checks = [] }: Config, node: string): CheckCo
   const own = groups.filter(({ candidates }) => candidates.includes(node));
   const used = new Set(own.flatMap(({ checks = [] }) => checks.map(({ name }) => name)));
   return checks.filter(({ name }) => used.has(name)).map((check) => {
+    if ("urls" in check) {
+      const { urls, ...settings } = check;
+      return { ...settings, url: urls[node]! };
+    }
     if (!("commands" in check)) return check;
     const { commands, ...settings } = check;
     return { ...settings, command: commands[node]! };

@@ -5,6 +5,7 @@ import type { Problems } from "../syntax/problem.ts";
 import {
   array,
   boolean,
+  choice,
   duration,
   fail,
   integer,
@@ -23,6 +24,8 @@ import { argv, userName } from "../values/program.ts";
 import type { NodeSet } from "../sections/nodes.ts";
 import { instanceName, isInstance, writtenName } from "../constraints/instances.ts";
 import { perNode } from "./per_node.ts";
+import type { EndpointConfig } from "../endpoint_types.ts";
+import { checkUrl } from "./check_url.ts";
 
 /** All declared checks by name. A check that has errors is undefined. */
 export type CheckSet = ReadonlyMap<string, DeclaredCheck | undefined>;
@@ -51,11 +54,13 @@ export function readChecks(
 
 function readCheck(name: string, reader: TableReader, nodes: NodeSet): DeclaredCheck | undefined {
   const interval = reader.optional("interval", duration(100))?.value;
+  const expect = reader.optional("expect", choice(["all", "one", "some"]))?.value ?? "all";
   const base = {
     name,
     rise: reader.optional("rise", integer(1, 100))?.value ?? 1,
     fall: reader.optional("fall", integer(1, 100))?.value ?? 1,
     invert: reader.optional("invert", boolean)?.value ?? false,
+    ...(expect !== "all" && { expect }),
   };
   reader.refused(
     "weight",
@@ -65,7 +70,9 @@ function readCheck(name: string, reader: TableReader, nodes: NodeSet): DeclaredC
   const instance = reader.optional("instance", text);
   const kind = ["interface", "instance"].find((key) => reader.has(key));
   if (kind !== undefined) {
-    for (const key of ["command", "timeout", "user", "instance"].filter((each) => each !== kind)) {
+    for (
+      const key of ["command", "url", "timeout", "user", "instance"].filter((each) => each !== kind)
+    ) {
       reader.refused(
         key,
         `this does not apply to a check of an ${kind}; remove this key or ${kind}`,
@@ -74,19 +81,37 @@ function readCheck(name: string, reader: TableReader, nodes: NodeSet): DeclaredC
     const subject = device ? { interface: device.value } : instance && { instance: instance.value };
     return subject && { ...base, interval: interval ?? DEFAULTS.stateInterval, ...subject };
   }
+  const timeout = reader.optional("timeout", duration(100))?.value ?? DEFAULTS.timeout;
+  const timed = { ...base, interval: interval ?? DEFAULTS.commandInterval, timeout };
+  const url = reader.optional("url", urlOrUrls(nodes));
+  if (reader.has("url")) {
+    for (const key of ["command", "user"]) {
+      reader.refused(key, "this does not apply to a check of a URL; remove this key or url");
+    }
+    return url && { ...timed, ...url.value };
+  }
   const command = reader.required(
     "command",
     perNode(absoluteCommand, nodes),
     '["/path/to/program"], or interface = "eth0"',
   );
-  const timeout = reader.optional("timeout", duration(100))?.value ?? DEFAULTS.timeout;
   const user = reader.optional("user", userName);
   return command && {
-    ...base,
-    interval: interval ?? DEFAULTS.commandInterval,
+    ...timed,
     ...(command.value instanceof Array ? { command: command.value } : { commands: command.value }),
-    timeout,
     ...(user && { user: user.value }),
+  };
+}
+
+function urlOrUrls(
+  nodes: NodeSet,
+): Reader<{ url: EndpointConfig } | { urls: Readonly<Record<string, EndpointConfig>> }> {
+  return (value, problems) => {
+    const read = perNode(checkUrl, nodes)(value, problems);
+    if (read === undefined) return undefined;
+    return value.kind === "table"
+      ? { urls: read as Record<string, EndpointConfig> }
+      : { url: read as EndpointConfig };
   };
 }
 
@@ -130,6 +155,8 @@ export function readGroupChecks(
     const check = checks.get(name);
     const [key, example, byNode] = check && "commands" in check
       ? ["command", '["/path/to/program"]', check.commands]
+      : check && "urls" in check
+      ? ["url", '"http://127.0.0.1/"', check.urls]
       : ["interface", '"eth0"', check && "interface" in check && check.interface];
     if (typeof byNode !== "object") continue;
     for (const node of candidates.filter((each) => !Object.hasOwn(byNode, each))) {
@@ -139,7 +166,10 @@ export function readGroupChecks(
       );
     }
   }
-  return uses.map(({ value }) => value);
+  return uses.map(({ value }) => {
+    const expect = checks.get(value.name)?.expect;
+    return expect === undefined ? value : { ...value, expect };
+  });
 }
 
 /** Reports the checks that never run, and those that test an instance that can never be running. */
@@ -179,12 +209,38 @@ export function reviewChecks(
         );
       }
     }
+    const hazard = hazardOf(declared.get(name)!, groups);
+    if (hazard !== null) problems.error(at, hazard);
     if (used.has(name)) continue;
     problems.warning(
       at,
       `no group lists this check, so it never runs; add checks = ["${name}"] to a group`,
     );
   }
+}
+
+/** Describes how a check would mislead a group that uses it, or returns null. */
+function hazardOf(check: DeclaredCheck, groups: readonly GroupConfig[]): string | null {
+  const urls = "url" in check ? [check.url] : "urls" in check ? Object.values(check.urls) : [];
+  for (const { name, checks, failback, resources } of groups) {
+    const use = checks?.find((each) => each.name === check.name && each.weight !== 0);
+    if (use === undefined) continue;
+    if (
+      resources.some((it) => it.kind === "ip" && urls.some((url) => url.address === it.address))
+    ) {
+      return `the URL has the virtual IP address of ${name}, so it does not test the node; write ` +
+        "127.0.0.1, or the address of each node";
+    }
+    if (check.expect === "one" && failback !== "never" && !isInstance(name)) {
+      return `${name} would fail back to an outdated primary that passes this check; remove ` +
+        "failback from that group";
+    }
+    if (check.expect !== undefined && use.weight === undefined && isInstance(name)) {
+      return `${writtenName(name)} should run on every node, but this check should not pass on ` +
+        "every node; remove everywhere or expect";
+    }
+  }
+  return null;
 }
 
 /** The instances that an instance requires, directly or not, each with a check that tests it. */

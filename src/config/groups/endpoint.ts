@@ -17,8 +17,8 @@ export function endpoint(resources: readonly ResourceConfig[]): Reader<EndpointC
   };
 }
 
-/** Returns the endpoint or an error message. */
-function parse(written: string, virtual: readonly string[]): EndpointConfig | string {
+/** Returns a TCP, HTTP or HTTPS URL with its port, or an error message. */
+export function parseServiceUrl(written: string): { url: URL; port: number } | string {
   const url = URL.parse(written.includes("://") ? written : `tcp://${written}`);
   const port = Number(url?.port || DEFAULT_PORTS[url?.protocol ?? ""]);
   const hasPath = url?.protocol === "tcp:" && (url.pathname.length > 1 || url.search !== "");
@@ -26,6 +26,14 @@ function parse(written: string, virtual: readonly string[]): EndpointConfig | st
     return 'expected a TCP address such as "tcp://192.0.2.3:5432", or an HTTP or HTTPS URL such ' +
       'as "http://192.0.2.3/health"';
   }
+  return { url, port };
+}
+
+/** Returns the endpoint or an error message. */
+function parse(written: string, virtual: readonly string[]): EndpointConfig | string {
+  const read = parseServiceUrl(written);
+  if (typeof read === "string") return read;
+  const { url, port } = read;
   if (url.username !== "" || url.password !== "") {
     return "the status page shows this URL, so it must not contain a user or a password; remove " +
       "them, because the response 401 also counts as served";

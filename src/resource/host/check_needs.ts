@@ -10,7 +10,7 @@ export async function missingCheckPrerequisite(
   check: CheckConfig,
   node: string,
 ): Promise<string | null> {
-  if ("instance" in check) return null;
+  if ("instance" in check || "url" in check) return null;
   try {
     if ("interface" in check) {
       const name = typeof check.interface === "string" ? check.interface : check.interface[node]!;

@@ -11,6 +11,7 @@ import { leftBehind } from "./guest_problems.ts";
 import { primaryGroups, reachesNothing, type Survey, whyDisconnected } from "./survey.ts";
 import type { Readiness, SingleFailure } from "../health_types.ts";
 import { unusablePaths } from "./path_problems.ts";
+import { missingRole } from "./check_problems.ts";
 
 /** Whether an objection only depends on where other groups run, and so changes when they move. */
 export function isConstraint(against: string | null): boolean {
@@ -133,8 +134,12 @@ class Aftermath {
       .map(({ node }) => node);
   }
 
-  #objection(group: GroupStatus, { node, against }: CandidateStatus): string | null {
-    if (against !== null && !isConstraint(against)) return against;
+  #objection(group: GroupStatus, candidate: CandidateStatus): string | null {
+    const { node, against } = candidate;
+    // The service is expected to replace a primary that has failed together with its node.
+    const isPromoted = missingRole(this.#survey, group, candidate) === "one" &&
+      !this.#node(group.owner ?? "");
+    if (against !== null && !isConstraint(against) && !isPromoted) return against;
     if (!this.#node(node)) return "is unreachable";
     const disconnected = whyDisconnected(this.#alive, node, group.name);
     if (disconnected !== null) return disconnected;

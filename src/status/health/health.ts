@@ -24,6 +24,7 @@ import { endpointProblems } from "./endpoint_problems.ts";
 
 export { isAlarm } from "./problem.ts";
 import { pathProblems } from "./path_problems.ts";
+import { missingRole } from "./check_problems.ts";
 
 const SEVERITIES = ["critical", "warning", "info"];
 /** The problems that a replica causes merely by not being open yet. */
@@ -92,7 +93,9 @@ function blocked(survey: Survey, group: GroupStatus, { ready, reason }: Readines
   const { name, owner, candidates = [] } = group;
   if (ready || owner === null) return [];
   const others = candidates.filter(({ node }) => node !== owner);
-  const isConfigured = others.every(({ against }) => isConstraint(against));
+  const isConfigured = others.every((each) =>
+    isConstraint(each.against) || missingRole(survey, group, each) === "some"
+  );
   // A node that is late or shutting down either recovers or becomes a problem of its own shortly.
   const planned = survey.document.starting ||
     survey.online.some(({ name }) => !survey.isSteady(name));

@@ -2,6 +2,7 @@
 import { listed } from "../../base/format.ts";
 import { PHRASE } from "../../base/phrases.ts";
 import type { NodeStatus } from "../types.ts";
+import { checkProblems } from "./check_problems.ts";
 import { clockProblems } from "./clock_problems.ts";
 import { manual, problem, remedy, restart, run } from "./problem.ts";
 import { restoreSteps } from "./quorum_problems.ts";
@@ -23,7 +24,7 @@ export function nodeProblems(survey: Survey): Problem[] {
     ...(document.maintenance ? [maintenance(survey)] : []),
     ...online.flatMap((node) => [...roleProblems(survey, node), ...hostProblems(node)]),
     ...online.flatMap((node) => failingPings(survey, node)),
-    ...online.flatMap((node) => failingChecks(survey, node)),
+    ...checkProblems(survey),
     ...survey.reports("state-directory").map(stateDirectory),
     ...survey.reports("watchdog-resetting").map(({ node }) =>
       problem("watchdog-resetting", "node", node, {
@@ -149,35 +150,6 @@ function failingPings(survey: Survey, { name, reach = {} }: NodeStatus): Problem
     ...(stops.length > 0 && { severity: "critical", stops }),
     remedies: [remedy("Repair the network", manual(name, `Check the route to ${listed(lost)}`))],
   })];
-}
-
-function failingChecks({ document }: Survey, node: NodeStatus): Problem[] {
-  const { name, state, stopping, checks = {} } = node;
-  return Object.keys(checks).filter((check) => !checks[check]).map((check) => {
-    const users = (fits: (weight?: number) => boolean) =>
-      listed(
-        document.groups.filter(({ checks, candidates }) =>
-          checks?.some((use) => use.name === check && fits(use.weight)) &&
-          candidates?.some((each) => each.node === name)
-        ).map((group) => group.name),
-      );
-    const [barred, weighted] = [users((weight) => weight === undefined), users(Boolean)];
-    const effects = [
-      ...(barred ? [`${name} cannot run ${barred}`] : []),
-      ...(weighted ? [`${name} is less preferred for ${weighted}`] : []),
-    ];
-    return problem("check-failing", "node", name, {
-      at: check,
-      summary: `Check ${check} fails on ${name}`,
-      consequence: effects.join(". ") || "The check does not affect where groups run",
-      remedies: [
-        remedy("Make the check pass", manual(name, 'Fix the cause that "bascule events" shows')),
-      ],
-      // A failure is expected during standby or shutdown, which stops any instance that the check
-      // tests.
-      planned: state === "standby" || stopping === true,
-    });
-  });
 }
 
 function stateDirectory({ node, detail }: Report): Problem {

@@ -17,8 +17,8 @@ export function roleOf(
   );
   if (!isDown) return null;
   const isUnclean = resources.some((each) => each.state === "unclean");
-  const isIneligible = group.checks?.some(({ name, weight }) =>
-    weight === undefined && results[name] === false
+  const isIneligible = group.checks?.some(({ name, weight, expect }) =>
+    weight === undefined && expect === undefined && results[name] === false
   );
   return isUnclean || isIneligible || Object.hasOwn(failed, node) ? "fault" : "passive";
 }

@@ -1,0 +1,101 @@
+/** The problems of named checks. A check with `expect` tests a role, so some nodes should fail it. */
+import { listed } from "../../base/format.ts";
+import { PHRASE } from "../../base/phrases.ts";
+import type { Problem } from "../health_types.ts";
+import type { CandidateStatus, GroupStatus, NodeStatus } from "../types.ts";
+import { manual, problem, remedy } from "./problem.ts";
+import type { Survey } from "./survey.ts";
+
+/** Returns the problems of failing checks, and of roles that no node or too many nodes have. */
+export function checkProblems(survey: Survey): Problem[] {
+  const uses = survey.document.groups.flatMap(({ checks = [] }) => checks);
+  const roles = new Map(
+    uses.flatMap(({ name, expect }) => expect ? [[name, expect] as const] : []),
+  );
+  return [
+    ...survey.online.flatMap((node) =>
+      Object.entries(node.checks ?? {})
+        .filter(([check, passes]) =>
+          !passes && (!roles.has(check) || node.unanswered?.includes(check))
+        )
+        .map(([check]) => failingCheck(survey, node, check))
+    ),
+    ...[...roles].flatMap(([check, expect]) => roleProblems(survey, check, expect)),
+  ];
+}
+
+/** If a node is ineligible because its working service has another role, returns `expect`. */
+export function missingRole(
+  { online }: Survey,
+  { checks = [] }: GroupStatus,
+  { node, against }: CandidateStatus,
+): "one" | "some" | undefined {
+  const { unanswered = [] } = online.find(({ name }) => name === node) ?? {};
+  return checks.find(({ name }) =>
+    against === `${PHRASE.failsCheck} ${name}` && !unanswered.includes(name)
+  )?.expect;
+}
+
+function roleProblems(survey: Survey, check: string, expect: "one" | "some"): Problem[] {
+  const { cluster, groups } = survey.document;
+  const having = (result: boolean) =>
+    survey.online.filter(({ checks }) => checks?.[check] === result).map(({ name }) => name);
+  const [passing, failing] = [having(true), having(false)];
+  if (expect === "one" && passing.length > 1) {
+    return [problem("check-passes-twice", "cluster", cluster, {
+      at: check,
+      summary: `Check ${check} passes on ${listed(passing)}, but must pass on only one node`,
+      consequence: "The service may have several primaries, whose data diverge",
+      remedies: [remedy(
+        "Leave only one primary",
+        manual(
+          passing[0]!,
+          "Decide which data to keep, and demote or stop the other primaries with the service's own tools",
+        ),
+      )],
+    })];
+  }
+  const users = groups.filter(({ checks }) => checks?.some(({ name }) => name === check));
+  const isAwaited = users.flatMap(({ candidates = [] }) => candidates)
+    .some(({ node }) => survey.isOnline(node) && !failing.includes(node));
+  if (failing.length === 0 || passing.length > 0 || isAwaited) return [];
+  return [problem("check-passes-nowhere", "cluster", cluster, {
+    at: check,
+    summary: `Check ${check} passes on no reachable node`,
+    consequence: `No node has the role for ${listed(users.map(({ name }) => name))}`,
+    remedies: [remedy(
+      "Give a node that role",
+      manual(
+        failing[0]!,
+        "Examine the service with its own tools, because bascule only follows its roles",
+      ),
+    )],
+  })];
+}
+
+function failingCheck({ document }: Survey, node: NodeStatus, check: string): Problem {
+  const { name, state, stopping, unanswered = [] } = node;
+  const users = (fits: (weight?: number) => boolean) =>
+    listed(
+      document.groups.filter(({ checks, candidates }) =>
+        checks?.some((use) => use.name === check && fits(use.weight)) &&
+        candidates?.some((each) => each.node === name)
+      ).map((group) => group.name),
+    );
+  const [barred, weighted] = [users((weight) => weight === undefined), users(Boolean)];
+  const effects = [
+    ...(barred ? [`${name} cannot run ${barred}`] : []),
+    ...(weighted ? [`${name} is less preferred for ${weighted}`] : []),
+  ];
+  return problem("check-failing", "node", name, {
+    at: check,
+    summary: `Check ${check} ${unanswered.includes(check) ? "gets no answer" : "fails"} on ${name}`,
+    consequence: effects.join(". ") || "The check does not affect where groups run",
+    remedies: [
+      remedy("Make the check pass", manual(name, 'Fix the cause that "bascule events" shows')),
+    ],
+    // A failure is expected during standby or shutdown, which stops any instance that the check
+    // tests.
+    planned: state === "standby" || stopping === true,
+  });
+}

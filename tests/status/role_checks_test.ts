@@ -1,0 +1,39 @@
+/** The health of groups that follow the role of a database. */
+import assert from "node:assert/strict";
+import { healthOf } from "../../src/status/health/health.ts";
+import { ratingOf } from "../../src/config/constraints/check_results.ts";
+import { first, group, ids, node } from "./changes.ts";
+import { HEALTHY } from "./fixtures.ts";
+
+function following(expect: "one" | "some", passes: boolean, unanswered: string[] = []) {
+  const [own, other] = HEALTHY.groups[0]!.candidates!;
+  const against = passes ? null : "fails the required check role";
+  return {
+    ...group({ checks: [{ name: "role", expect }], candidates: [own!, { ...other!, against }] }),
+    ...node({ node1: { checks: { role: true } }, node2: { checks: { role: passes }, unanswered } }),
+  };
+}
+const isReady = (change: object) => healthOf({ ...HEALTHY, ...change }).failover[0]!.ready;
+
+Deno.test("a node with another role is no problem, but only a primary is expected to be replaced", () => {
+  assert.deepEqual([ids(following("one", false)), isReady(following("one", false))], ["OK", true]);
+  assert.equal(ids(following("some", false)), "OK no-failover-target:web");
+  assert.equal(ids(following("some", true)), "OK");
+});
+
+Deno.test("two primaries are a critical problem", () => {
+  const { code, severity } = first(following("one", true));
+  assert.deepEqual([code, severity], ["check-passes-twice", "critical"]);
+});
+
+Deno.test("a service that does not answer is not taken for a replica", () => {
+  // Breaks when the verdict is OK although the only replica is down.
+  const silent = following("one", false, ["role"]);
+  assert.deepEqual([ids(silent), isReady(silent)], ["DEGRADED check-failing:node2:role", false]);
+});
+
+Deno.test("the lack of a role does not hide another required check that fails", () => {
+  const checks = [{ name: "role", expect: "one" }, { name: "disk" }];
+  const results = { "check:role": false, "check:disk": false };
+  assert.equal(ratingOf({ checks } as never, results).failed, "disk");
+});
