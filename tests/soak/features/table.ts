@@ -2,6 +2,7 @@
 import type { Actions, Feature } from "../types.ts";
 import { edits } from "./edits.ts";
 import { colocation, groups, placement } from "./groups.ts";
+import { nat } from "./nat.ts";
 import { networks } from "./networks.ts";
 import { nodes } from "./nodes.ts";
 import { hooks, keys, monitoring, notifications, power } from "./operations.ts";
@@ -11,6 +12,7 @@ import { backups, rollbacks, sharing, tls, volumes } from "./volumes.ts";
 export const FEATURES: readonly Feature[] = [
   nodes,
   networks,
+  nat,
   groups,
   colocation,
   placement,
