@@ -189,6 +189,7 @@ const TABLE = {
   ),
   "attachment-disconnected": critical("A node cannot reach the Primary of a shared volume."),
   "primary-blocked": critical("The I/O thread of a shared volume's Primary is blocked."),
+  "export-unusable": critical("The TLS files of an export on the active node cannot be used."),
   "volume-cannot-grow": warning("A volume cannot grow to its configured size."),
   "replication-down": warning("The replicas of a volume cannot connect although both are online."),
   "replication-stopped": warning(

@@ -100,6 +100,22 @@ if (FULL) {
     await admin.apply("restored");
   });
 
+  siteTest("a TLS file that is lost on the active node is reported and copied", async (admin) => {
+    await admin.init();
+    await admin.sh("node1", `umask 077; echo alice:${"a1".repeat(32)} >/etc/psk`);
+    await admin.edit(
+      '/^size/a export = { address = "tcp://127.0.0.1:10809", tls = { psk = "/etc/psk" } }',
+    );
+    await admin.apply("applied");
+    await admin.sh("node1", "rm /etc/psk; bascule restart");
+    await admin.sh(
+      "witness",
+      "until bascule status --json | grep export-unusable:data:node1; do sleep 1; done",
+    );
+    await admin.apply("applied", "--yes", "node2");
+    await admin.sh("witness", "until bascule health; do sleep 1; done");
+  });
+
   siteTest("apply copes with other commands and failures while it runs", async (admin) => {
     await setUp(admin);
     const success = /OK: no problems\nexit 0/;

@@ -67,6 +67,7 @@ const LOCAL: readonly (readonly [string, Change])[] = [
   ["DOWN disk-full:data:node1", volume({ full: true })],
   ["DOWN disk-unresponsive:data:node1", volume({ unresponsive: true })],
   ["DOWN volume-frozen:data", volume({ frozen: true })],
+  ["DEGRADED export-unusable:data:node1", volume({ exportProblem: "no key" })],
   ["DEGRADED volume-cannot-grow:data:node1", volume({ growth: { size: 1, problem: "no room" } })],
   ["DEGRADED replication-down:data", volume(peer({ why: "refused" }))],
   ["DEGRADED replication-mtu:data", volume(peer({ path: "1500 bytes" }))],

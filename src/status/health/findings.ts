@@ -51,6 +51,9 @@ export function findingsOf(document: StatusDocument): Finding[] {
     ...fenceFindings(document),
     ...linkFindings(document),
     ...configFindings(document),
+    ...volumes.flatMap(({ name, exportProblem }) =>
+      exportProblem ? [found("export-unusable", name, exportProblem)] : []
+    ),
     ...volumes.flatMap(replicationFindings),
     ...volumes.flatMap(snapshotFindings),
     ...volumes.flatMap(backupFindings),

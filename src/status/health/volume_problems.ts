@@ -40,6 +40,14 @@ export function volumeProblems(survey: Survey, volume: VolumeStatus): Problem[] 
         )],
       })
     ),
+    ...survey.reports("export-unusable", name).map(({ node, detail }) =>
+      problem("export-unusable", "volume", name, {
+        at: node,
+        summary: `The export of volume ${name} on ${node} refuses new clients: ${detail}`,
+        consequence: "Connected clients are served, but cannot reconnect",
+        remedies: [remedy("Repair the TLS files", manual(node, "Install or correct the file"))],
+      })
+    ),
     ...survey.reports("volume-cannot-grow", name).map(({ node, detail }) =>
       problem("volume-cannot-grow", "volume", name, {
         at: node,
