@@ -99,10 +99,10 @@ export const SUBLAYERS: Readonly<Record<string, readonly string[]>> = {
   ],
   "src/agent": [
     "tls",
-    "links",
     "self.ts",
     "agent_error.ts",
     "state",
+    "links",
     "snapshots",
     "volumes",
   ],

@@ -180,7 +180,7 @@ Deno.test("the parser accepts every example in the manual's tables", () => {
           ? UNIX
           : key === "url_file"
           ? WITHOUT_URL
-          : heading === "[checks.NAME]" && ["interface", "instance"].includes(key)
+          : heading === "[checks.NAME]" && ["interface", "instance", "url"].includes(key)
           ? [heading, "checks other", {}]
           : PLACES[index]!,
         { [key]: example },

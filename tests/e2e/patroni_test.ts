@@ -1,6 +1,6 @@
 /** The configuration of the Patroni guide, with real Patroni, etcd and PostgreSQL. */
 import assert from "node:assert/strict";
-import { guideText } from "../guides/steps.ts";
+import { textOf } from "../../tools/source_tree.ts";
 import { FULL } from "../size.ts";
 import { type Cluster, withCluster } from "./cluster.ts";
 import { BIN } from "./database.ts";
@@ -74,7 +74,7 @@ e2eTest(
   () =>
     withCluster({}, async (cluster) => {
       const { alpha, beta, witness, network, configuration } = cluster;
-      const tables = /```toml\n([^`]*)/.exec(guideText("patroni"))![1]!;
+      const tables = /```toml\n([^`]*)/.exec(textOf("docs/patroni.md"))![1]!;
       const [nodes] = Deno.readTextFileSync(configuration).split("[volumes.");
       Deno.writeTextFileSync(configuration, nodes + tables.replaceAll("192.0.2.", "10.88.0."));
       Deno.chmodSync(network.directory, 0o755);

@@ -5,7 +5,7 @@
 import type { Config } from "../../config/types.ts";
 import { gatewayTo } from "../../os/net/routes.ts";
 import type { LinkStatus } from "../../status/types.ts";
-import { addressesOf } from "../network/interface_watch.ts";
+import { addressesOf } from "../../resource/resource_addresses.ts";
 
 /** The milliseconds after which the routes are looked up again. */
 const MAX_AGE = 10_000;

@@ -1,10 +1,10 @@
 /** Finds the interfaces of this node's virtual IP addresses, and follows their carriers. */
 import type { ClientInterface } from "../../protocol/client_network.ts";
-import type { Config, IpResource, ResourceConfig } from "../../config/types.ts";
+import type { Config } from "../../config/types.ts";
 import { Carriers } from "../../os/net/carrier.ts";
 import { findInterfaceFor, listAddresses, listInterfaces } from "../../os/net/netlink.ts";
 import { LinkChanges } from "../../os/net/netlink_socket.ts";
-import { addressOfAgent, addressOfScript } from "../../resource/guard/script_address.ts";
+import { type Address, addressesOf, hostPrefix } from "../../resource/resource_addresses.ts";
 import { isVirtualMac } from "../../resource/virtual_mac.ts";
 import { boundAddressOf } from "../../config/constraints/link_addresses.ts";
 
@@ -13,8 +13,6 @@ import { boundAddressOf } from "../../config/constraints/link_addresses.ts";
  * notice changed addresses, whose notifications would include every renewal of a virtual IP address.
  */
 const PAUSE = { poll: 100, scan: 5000 } as const;
-
-type Address = Pick<IpResource, "address" | "prefix" | "interface">;
 
 /** The client interfaces of one node. */
 export class InterfaceWatch {
@@ -103,19 +101,4 @@ export class InterfaceWatch {
       return [{ name, hasCarrier, links, groups: [...new Set(addresses.map((it) => it.group))] }];
     });
   }
-}
-
-/** Returns the address of an `ip` resource, or of a script such as IPaddr2. */
-export function addressesOf(resource: ResourceConfig): Address[] {
-  if (resource.kind === "ip") return [resource];
-  const [address, nic] = resource.kind === "ocf"
-    ? [addressOfAgent(resource.agent, resource.parameters), resource.parameters.nic?.split(":")[0]]
-    : resource.kind === "heartbeat"
-    ? [addressOfScript(resource.script, resource.args)]
-    : [];
-  return address ? [{ address, prefix: hostPrefix(address), ...(nic && { interface: nic }) }] : [];
-}
-
-function hostPrefix(address: string): number {
-  return address.includes(":") ? 128 : 32;
 }
