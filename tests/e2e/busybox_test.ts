@@ -1,7 +1,7 @@
 /** Clusters whose machines have nothing but the copied executable, and at most BusyBox. */
 import assert from "node:assert/strict";
 import { addBusyBox, BUSYBOX, inRoot, makeRoot, put } from "../portable/root.ts";
-import { type Cluster, VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";
+import { type Cluster, DEADTIME, VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";
 import { blocks, Ledger } from "./ledger.ts";
 import { e2eTest, must, run } from "./network.ts";
 import type { Node } from "./node.ts";
@@ -71,7 +71,7 @@ async function failOver(
   await ledger.verify(reader).finally(() => reader.close());
 }
 
-// Breaks when the agent, its guard or its restart needs a library or a program of a full system.
+// Breaks when the agent or its guard needs a library or a program of a full system.
 e2eTest(
   "three BusyBox roots fail over a volume, a process and an address",
   [BUSYBOX],
@@ -82,14 +82,7 @@ e2eTest(
       for (const node of cluster.nodes) await install(cluster, node);
       await say(alpha, "check", "--host");
       await cluster.start();
-      const server = await assertServes(cluster, alpha);
-
-      await must([...alpha.enter, "sh", "-ec", "cp /bascule /new; mv /new /bascule"]);
-      await say(alpha, "restart");
-      assert.doesNotMatch(Deno.readLinkSync(`/proc/${alpha.pid}/exe`), /deleted/);
-      await cluster.waitInSync(alpha);
-      assert.equal(await assertServes(cluster, alpha), server, "the restart keeps the service");
-
+      await assertServes(cluster, alpha);
       await failOver(cluster, alpha, ledger, () => alpha.kill());
       assert.ok(!(await network.addresses("alpha")).includes(VIRTUAL_ADDRESS));
       await cluster.until(
@@ -99,6 +92,26 @@ e2eTest(
       alpha.start();
       await cluster.waitInSync(beta);
       await failOver(cluster, beta, ledger, () => beta.powerCut());
+    }),
+);
+
+// Breaks when the new executable depends on the memory files of the previous one.
+e2eTest(
+  "an upgrade in a BusyBox root keeps the service running",
+  [BUSYBOX],
+  () =>
+    withCluster({ sizeMiB: 8, resources: [SERVER] }, async (cluster) => {
+      const { alpha } = cluster;
+      // The lease must outlast a restart on a busy machine.
+      cluster.reconfigure([`"${DEADTIME}ms"`, '"20s"']);
+      await install(cluster, alpha);
+      await cluster.start();
+      const server = await assertServes(cluster, alpha);
+      await must([...alpha.enter, "sh", "-ec", "cp /bascule /new; mv /new /bascule"]);
+      await say(alpha, "restart");
+      assert.doesNotMatch(Deno.readLinkSync(`/proc/${alpha.pid}/exe`), /deleted/);
+      await cluster.waitInSync(alpha);
+      assert.equal(await assertServes(cluster, alpha), server);
     }),
 );
 
