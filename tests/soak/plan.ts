@@ -20,7 +20,7 @@ export interface Entry {
 /** The edits that one `bascule apply` makes together. */
 export interface Change {
   readonly edits: readonly EditName[];
-  /** Determines the details of the edits, the nodes, and the step at which the command is killed. */
+  /** Determines the details of the edits, the nodes, and the step that is killed. */
   readonly seed: number;
 }
 

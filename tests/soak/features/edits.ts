@@ -7,7 +7,7 @@ import * as toml from "./toml.ts";
 /** Returns the edited text. It keeps no state, because a failed run may restore an earlier file. */
 type Edit = (text: string, site: Site, random: SeededRandom) => string;
 
-/** Inserts each part after its anchor. If the text already has parts with this tag, removes them. */
+/** Inserts each part after its anchor. If the text has parts with this tag, removes them. */
 function toggle(text: string, tag: string, parts: Readonly<Record<string, string>>): string {
   const [begin, end] = [`\n# begin ${tag}\n`, `\n# end ${tag}\n`];
   if (text.includes(begin)) return text.replace(new RegExp(`${begin}[^]*?${end}`, "g"), "");
