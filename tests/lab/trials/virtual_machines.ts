@@ -31,6 +31,7 @@ WantedBy=multi-user.target
 END
 echo "host_uuid = \\"$(</proc/sys/kernel/random/uuid)\\"" >>/etc/libvirt/libvirtd.conf
 qemu-img create -f qcow2 /root/guest.qcow2 32M
+qemu-io -c 'write -P 7 31M 4k' /root/guest.qcow2
 systemctl enable --now bridge ssh libvirtd libvirt-guests`;
 
 const BOOT = "/var/lib/libvirt/boot";
@@ -74,6 +75,8 @@ export async function followVmGuide(site: Site, lab: Lab, disk: readonly Change[
   await install(lab, "guest", (path) => buildGuest(path, 19));
   await mustRun(site, "node1", "ssh node2 'umask 077; cat >.ssh/id_ed25519' <~/.ssh/id_ed25519");
   await follow(site, guideText("virtual-machines"), [...disk, ...TINY]);
+  // The adopted image has reached the second replica.
+  await mustRun(site, "node2", "qemu-io -rU -f raw -c 'read -P 7 31M 4k' /dev/vdc");
 
   const events = (host: string) =>
     mustRun(site, host, `grep -aoE 'boot|stale|error|shutdown' ${CONSOLE}`);
