@@ -70,6 +70,18 @@ if (FULL) {
     });
   }
 
+  siteTest("a problem that began during an interrupted run is not excused", async (admin) => {
+    await setUp(admin);
+    await admin.edit(WAL);
+    await admin.killAt("verify");
+    await admin.sh(
+      "witness",
+      "ip link set eth1 down; until bascule status --json | grep link-down:; do sleep 1; done; sleep 6",
+    );
+    const { code, stderr } = await admin.site.run("node1", "bascule apply --yes --timeout 20s");
+    assert.equal(code, 3, stderr);
+  });
+
   siteTest("the plan lists services that run outside the cluster", async (admin) => {
     await admin.init();
     await admin.sh(

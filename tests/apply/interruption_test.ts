@@ -266,3 +266,13 @@ Deno.test("a restart in place that the agent refuses is retried", async () => {
   await model.apply("a");
   assert.equal(model.hosts.a!.running, model.hosts.a!.file);
 });
+
+Deno.test("the plan warns that snapshots are lost with their store", async () => {
+  const text = BASE.replaceAll("{ disk", '{ store = "/var/store", disk');
+  const model = await edited(text);
+  assert.deepEqual((await model.apply("a")).notes, []);
+  for (const edit of [BASE, text.replace("/var/store", "/var/new")]) {
+    model.hosts.a!.file = edit;
+    assert.match((await model.apply("a", true)).notes.join(), /volume data on a will be LOST/);
+  }
+});

@@ -195,7 +195,8 @@ async function awaitHealth(ports: Ports, { survey, plan, choices }: Job): Promis
   );
   try {
     const watch = new Watch(ports, survey);
-    return conclude(ports, await watch.health([...repaired, ...plan.pending.groups]));
+    const { groups, problems } = plan.pending;
+    return conclude(ports, await watch.health([...repaired, ...groups], problems));
   } catch (error) {
     if (!(error instanceof TimedOut)) throw error;
     const isDown = (await currentProblems(ports, choices.self)).some(({ stops }) => stops?.length);

@@ -64,6 +64,8 @@ export interface Pending {
   /** The volumes whose file systems must grow. */
   readonly grows: readonly string[];
   readonly leaving: readonly Login[];
+  /** The ids of the problems that the cluster had before the first attempt. */
+  readonly problems: readonly string[];
 }
 
 /** Everything that the plan needs to know about one node. */

@@ -151,11 +151,12 @@ export class Watch {
   }
 
   /**
-   * Waits for the verdict OK, apart from problems that the run has not caused and that do not
-   * concern the `repaired` nodes and volumes. Returns the remaining problems.
+   * Waits for the verdict OK, apart from the `earlier` problems that do not concern the
+   * `repaired` nodes and volumes. Returns the remaining problems.
    */
-  async health(repaired: readonly string[]): Promise<Problem[]> {
+  async health(repaired: readonly string[], earlier: readonly string[]): Promise<Problem[]> {
     const old = problemsOf(this.#before.filter(({ quorum }) => quorum.have))
+      .filter(({ id }) => earlier.includes(id))
       .filter((each) => !isResync(each) && !repaired.includes(each.subject.name))
       .filter(({ code }) => !/^config-|^restart-required|^group-in-transition/.test(code));
     const isExcused = ({ id, code }: Problem) =>

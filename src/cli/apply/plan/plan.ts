@@ -7,6 +7,7 @@
  *
  * @module
  */
+import { reportedHealth } from "../../../status/health/health.ts";
 import type { Pending, Survey, Target } from "../facts.ts";
 import type { Plan, Step } from "../steps.ts";
 import { restartSteps, retireSteps, startSteps } from "./agents.ts";
@@ -15,7 +16,7 @@ import { interruptedByChange, uncontrolled, withDependentUnits } from "./interru
 import { moveSteps } from "./new_volumes.ts";
 import { refusals } from "./refusals.ts";
 import { type Choices, Situation, step } from "./situation.ts";
-import { diskSteps, growingVolumes } from "./volumes.ts";
+import { diskSteps, growingVolumes, volumeNotes } from "./volumes.ts";
 
 /** Lists the steps that take the nodes from their present state to the configuration. */
 export function makePlan(target: Target, survey: Survey, choices: Choices): Plan {
@@ -50,13 +51,7 @@ export function makePlan(target: Target, survey: Survey, choices: Choices): Plan
   for (const node of situation.skipped) {
     notes.push(`${node} is skipped. Run "bascule apply" on ${choices.self} again when it is back`);
   }
-  for (const group of situation.activeGroups) {
-    for (const { name } of situation.gainsOf(group).filter((it) => it.replicas.length > 1)) {
-      notes.push(
-        `Group ${group.name} cannot fail over until the first resync of volume ${name} has ended`,
-      );
-    }
-  }
+  notes.push(...volumeNotes(situation));
   const steps = hasWork ? [...changes, step(choices.self, { action: "verify" }), ...last] : [];
   const differences = hosts.map(({ node }) => situation.differences(node))
     .flatMap(({ live, restart }) => [...live, ...restart]);
@@ -122,7 +117,10 @@ function pendingOf(situation: Situation): Pending {
     (replaces || activeGroups.some(({ name }) => name === group))
   );
   const previous = guarded.length > 0 ? previousText(situation) : null;
-  return { hash: config.hash, previous, groups, guarded, grows, leaving };
+  const problems = situation.statuses.flatMap((each) => reportedHealth(each).problems).map((
+    { id },
+  ) => id);
+  return { hash: config.hash, previous, groups, guarded, grows, leaving, problems };
 }
 
 function previousText(situation: Situation): string | null {

@@ -58,6 +58,28 @@ export function growingVolumes(situation: Situation): string[] {
   });
 }
 
+/** The consequences of the change for volumes that no step shows. */
+export function volumeNotes(situation: Situation): string[] {
+  const gains = situation.activeGroups.flatMap((group) =>
+    situation.gainsOf(group).filter(({ replicas }) => replicas.length > 1).map(({ name }) =>
+      `Group ${group.name} cannot fail over until the first resync of volume ${name} has ended`
+    )
+  );
+  const losses = situation.config.volumes.flatMap(({ name, replicas }) =>
+    replicas.filter(({ node, store }) => {
+      const status = situation.host(node)?.status;
+      const running = situation.known(status?.config?.running)?.config.volumes
+        .find((each) => each.name === name)?.replicas.find((each) => each.node === node);
+      if (running !== undefined) return (running.store ?? store) !== store;
+      return !store && status?.volumes.some((each) => each.name === name && each.store);
+    }).map(({ node }) =>
+      `All snapshots of volume ${name} on ${node} will be LOST, because their store is replaced ` +
+      "or removed"
+    )
+  );
+  return [...gains, ...losses];
+}
+
 /** A push grows a volume, but not its file system. */
 function wasGrownByPush(situation: Situation, { name, size }: VolumeConfig): boolean {
   const { config, choices, skipped } = situation;
