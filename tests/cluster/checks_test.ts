@@ -188,3 +188,18 @@ Deno.test("a group stays with its primary if a second one appears, and standby c
   assert.equal(standby("b"), null);
   assert.equal(places(world), "a");
 });
+
+Deno.test("neither an earlier move nor a better score takes a group to a second primary", () => {
+  const uses = [{ name: "link", expect: "one" }, { name: "proxy", weight: 10 }] as const;
+  const world = settled(constrained({ web: { checks: uses } }));
+  const move = (to: string) => execute(world, "w", { type: "move", group: "web", to });
+  assert.equal(move("b"), null);
+  fail(world, "b", "link");
+  assert.equal(places(world), "a");
+  assert.match(move("b")!, /fails the required check/);
+  fail(world, "b");
+  assert.equal(places(world), "a", "the pin has ended");
+  fail(world, "a", "proxy");
+  world.run(30 * DEADTIME);
+  assert.equal(places(world), "a", "the score is ignored");
+});

@@ -1,5 +1,5 @@
 /** Standby mode cannot move a group that follows a primary, because the service chooses that node. */
-import { resultKey } from "../../config/constraints/check_results.ts";
+import { requiresPrimary, resultKey } from "../../config/constraints/check_results.ts";
 import { knownGroup, type ReadonlyState } from "../state/cluster_state.ts";
 import { isAlive } from "../state/peer_state.ts";
 
@@ -9,8 +9,7 @@ export function followedPrimaryOn(state: ReadonlyState, node: string): string | 
     const { name, checks = [], candidates } = group.config;
     const record = knownGroup(state, group);
     if (record?.owner?.node !== node || record.stopped) continue;
-    for (const { name: check, expect, weight } of checks) {
-      if (expect !== "one" || weight !== undefined) continue;
+    for (const { name: check } of checks.filter(requiresPrimary)) {
       if (candidates.filter((each) => passesOn(state, each, check)).join() !== node) continue;
       return `group ${name} would stop, because check ${check} passes only on ${node}. First ` +
         `switch the primary over with the service's own tools, or run "bascule stop ${name}"`;

@@ -26,7 +26,7 @@ import { leaveBattery } from "./battery.ts";
 import { reachableReplica } from "./replica_eligibility.ts";
 import { decideAsResyncSource, type ResyncPlan, resyncPlans } from "./resync_first.ts";
 import { followStop, staysStopped } from "./stopped.ts";
-import { FLAWLESS, scoreOf } from "../../config/constraints/check_results.ts";
+import { FLAWLESS, requiresPrimary, scoreOf } from "../../config/constraints/check_results.ts";
 import { isInstance } from "../../config/constraints/instances.ts";
 import { leaveLostNetwork, whyLessConnected } from "./lost_network.ts";
 
@@ -105,6 +105,8 @@ function decideAsOwner(input: OwnershipInput): Decision {
   // volumes.
   if (input.bare) return staysStopped(input);
   if (own.rating.failed !== undefined) return leaveFailing(own, best);
+  // Any other eligible node is a second primary, which may be outdated whatever its score is.
+  if (input.group.checks?.some(requiresPrimary)) return serving(input);
   const reasons = [
     leaveLostNetwork(input, targets),
     connectivity(input, ranked[ownRank], targets) ?? leaveBattery(input, own, targets[0]),

@@ -2,7 +2,7 @@
  * Rates a node for a group by the results of its pings and checks. A node reports both in one map, the
  * `reach` of its heartbeats, and both count towards one score.
  */
-import type { CheckConfig } from "../check_types.ts";
+import type { CheckConfig, CheckUse } from "../check_types.ts";
 import type { Config, GroupConfig } from "../types.ts";
 
 /** By ping target or {@link resultKey}: whether it passes. A missing entry has no result yet. */
@@ -71,6 +71,11 @@ export function ratingOf(
     else if (passes === false) failed ??= name;
   }
   return { penalty, failed: failed ?? otherRole, pending };
+}
+
+/** Whether a group with this check can run only on the primary that its service has chosen. */
+export function requiresPrimary({ expect, weight }: CheckUse): boolean {
+  return expect === "one" && weight === undefined;
 }
 
 /** A node's score: one point for each ping target that it reaches or has not measured, less its penalty. */
