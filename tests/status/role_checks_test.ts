@@ -2,6 +2,8 @@
 import assert from "node:assert/strict";
 import { healthOf } from "../../src/status/health/health.ts";
 import { ratingOf } from "../../src/config/constraints/check_results.ts";
+import { obstacles } from "../../src/cli/update/plan.ts";
+import { roleOf } from "../../src/status/hooks/roles.ts";
 import { first, group, ids, node } from "./changes.ts";
 import { HEALTHY } from "./fixtures.ts";
 
@@ -36,4 +38,37 @@ Deno.test("the lack of a role does not hide another required check that fails", 
   const checks = [{ name: "role", expect: "one" }, { name: "disk" }];
   const results = { "check:role": false, "check:disk": false };
   assert.equal(ratingOf({ checks } as never, results).failed, "disk");
+});
+
+Deno.test("a promotion is not expected to satisfy another required check", () => {
+  const checks = [{ name: "role", expect: "one" }, { name: "fit", expect: "some" }] as const;
+  const results = (passes: boolean) => ({ checks: { role: passes, fit: passes } });
+  const change = {
+    ...group({ ...following("one", false).groups![0]!, checks }),
+    ...node({ node1: results(true), node2: results(false) }),
+  };
+  assert.equal(isReady(change), false);
+});
+
+Deno.test("a group that maintenance mode keeps on a former primary is reported", () => {
+  const roles = node({ node1: { checks: { role: false } }, node2: { checks: { role: true } } });
+  const change = { ...following("one", true), ...roles };
+  assert.match(ids({ ...change, maintenance: true }), /check-failing:node1:role/);
+  assert.doesNotMatch(ids(change), /check-failing/);
+});
+
+Deno.test("the update of the only replica is not held up by the lack of a replica", () => {
+  const blockers = (state: "online" | "standby") =>
+    obstacles({
+      ...HEALTHY,
+      ...group({ checks: [{ name: "role", expect: "some", weight: 10 }] }),
+      ...node({ node1: { checks: { role: false } }, node2: { checks: { role: false }, state } }),
+    }, "node2").map(({ code }) => code);
+  assert.deepEqual([blockers("online"), blockers("standby")], [["check-passes-nowhere"], []]);
+});
+
+Deno.test("hooks take another role for passive, and a service that does not answer for a fault", () => {
+  const web = { ...following("one", false).groups![0]!, resources: [] };
+  assert.equal(roleOf(web, "node2", { checks: { role: false } }), "passive");
+  assert.equal(roleOf(web, "node2", { checks: { role: false }, unanswered: ["role"] }), "fault");
 });

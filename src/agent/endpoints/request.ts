@@ -10,10 +10,12 @@ const TIMEOUT = { connect: 900, response: 5000 } as const;
 /** How much of a body is read, and for how many milliseconds. */
 const BODY = { bytes: 256 * 1024, time: 200 };
 
+/** The reason for a port on which nothing listens. */
+export const REFUSED = "the connection was refused";
 const CLOSED = "the connection was closed";
 const REASONS: Readonly<Record<string, string>> = {
   ...UNANSWERED,
-  ECONNREFUSED: "the connection was refused",
+  ECONNREFUSED: REFUSED,
   ECONNRESET: CLOSED,
   EPIPE: CLOSED,
 };

@@ -9,7 +9,7 @@ import { pause } from "../../os/process/timers.ts";
 import { runCommand } from "../../resource/process/child.ts";
 import { instanceName } from "../../config/constraints/instances.ts";
 import { BAD_STATUS } from "../endpoints/http_status.ts";
-import { requestEndpoint } from "../endpoints/request.ts";
+import { REFUSED, requestEndpoint } from "../endpoints/request.ts";
 
 /** The callbacks through which a checker reports results and queries the state of groups. */
 export interface CheckerEvents {
@@ -140,7 +140,9 @@ async function request(check: UrlCheck, signal: AbortSignal): Promise<Attempt> {
   const reason = await requestEndpoint(check.url, signal, check);
   if (reason === null) return { succeeded: true, detail: "the request succeeded" };
   // A closed port is the only way in which a TCP service can decline.
-  const isAnswer = check.url.url.startsWith("tcp:") || reason.startsWith(BAD_STATUS);
+  const isAnswer = check.url.url.startsWith("tcp:")
+    ? reason === REFUSED
+    : reason.startsWith(BAD_STATUS);
   return { succeeded: false, detail: reason, isUnanswered: !isAnswer };
 }
 

@@ -16,7 +16,9 @@ export function checkProblems(survey: Survey): Problem[] {
     ...survey.online.flatMap((node) =>
       Object.entries(node.checks ?? {})
         .filter(([check, passes]) =>
-          !passes && (!roles.has(check) || node.unanswered?.includes(check))
+          !passes &&
+          (!roles.has(check) || node.unanswered?.includes(check) ||
+            isHeldWithoutRole(survey, node.name, check))
         )
         .map(([check]) => failingCheck(survey, node, check))
     ),
@@ -30,14 +32,25 @@ export function missingRole(
   { checks = [] }: GroupStatus,
   { node, against }: CandidateStatus,
 ): "one" | "some" | undefined {
-  const { unanswered = [] } = online.find(({ name }) => name === node) ?? {};
-  return checks.find(({ name }) =>
-    against === `${PHRASE.failsCheck} ${name}` && !unanswered.includes(name)
-  )?.expect;
+  const { unanswered = [], checks: results } = online.find(({ name }) => name === node) ?? {};
+  const { expect } = checks.find(({ name }) => against === `${PHRASE.failsCheck} ${name}`) ?? {};
+  // The objection names only the first of the required checks that do not pass.
+  const unmet = checks.filter(({ name, weight }) => weight === undefined && !results?.[name]);
+  const isOnlyCause = unmet.every((use) => use.expect === expect && !unanswered.includes(use.name));
+  return isOnlyCause ? expect : undefined;
+}
+
+/** In maintenance mode, a group stays on a node that has lost the role that its clients need. */
+function isHeldWithoutRole({ document }: Survey, node: string, check: string): boolean {
+  return document.maintenance === true &&
+    document.groups.some(({ owner, state, checks }) =>
+      owner === node && state === "running" &&
+      checks?.some(({ name, weight }) => name === check && weight === undefined)
+    );
 }
 
 function roleProblems(survey: Survey, check: string, expect: "one" | "some"): Problem[] {
-  const { cluster, groups } = survey.document;
+  const { cluster, groups, nodes } = survey.document;
   const having = (result: boolean) =>
     survey.online.filter(({ checks }) => checks?.[check] === result).map(({ name }) => name);
   const [passing, failing] = [having(true), having(false)];
@@ -56,8 +69,12 @@ function roleProblems(survey: Survey, check: string, expect: "one" | "some"): Pr
     })];
   }
   const users = groups.filter(({ checks }) => checks?.some(({ name }) => name === check));
+  // The work on a node may include its replica, and "bascule update" would wait for this problem.
+  const isInWork = (node: string) =>
+    expect === "some" &&
+    nodes.some(({ name, state, stopping }) => name === node && (state === "standby" || stopping));
   const isAwaited = users.flatMap(({ candidates = [] }) => candidates)
-    .some(({ node }) => survey.isOnline(node) && !failing.includes(node));
+    .some(({ node }) => isInWork(node) || survey.isOnline(node) && !failing.includes(node));
   if (failing.length === 0 || passing.length > 0 || isAwaited) return [];
   return [problem("check-passes-nowhere", "cluster", cluster, {
     at: check,

@@ -5,7 +5,7 @@ import type { GroupStatus, NodeStatus } from "../types.ts";
 export function roleOf(
   group: GroupStatus,
   node: string,
-  results: NodeStatus["checks"] = {},
+  { checks: results = {}, unanswered = [] }: Pick<NodeStatus, "checks" | "unanswered"> = {},
 ): "active" | "passive" | "fault" | null {
   const { owner, state, resources, failed = {} } = group;
   if (owner === node && state === "running") return "active";
@@ -18,7 +18,8 @@ export function roleOf(
   if (!isDown) return null;
   const isUnclean = resources.some((each) => each.state === "unclean");
   const isIneligible = group.checks?.some(({ name, weight, expect }) =>
-    weight === undefined && expect === undefined && results[name] === false
+    weight === undefined && results[name] === false &&
+    (expect === undefined || unanswered.includes(name))
   );
   return isUnclean || isIneligible || Object.hasOwn(failed, node) ? "fault" : "passive";
 }

@@ -52,10 +52,10 @@ export class Triggers {
     for (const [key, { hook }] of this.#last) {
       if (!hooks.some(({ name }) => name === hook)) this.#last.delete(key);
     }
-    const results = document.nodes.find(({ name }) => name === document.node)?.checks;
+    const own = document.nodes.find(({ name }) => name === document.node);
     const roles = document.groups.flatMap((group): Call[] => {
       const about = group.name;
-      const event = groups.includes(about) ? roleOf(group, document.node, results) : null;
+      const event = groups.includes(about) ? roleOf(group, document.node, own) : null;
       if (event === null) return [];
       return hooks.filter((hook) => hook.groups?.includes(writtenName(about)) !== false)
         .map(({ name }) => ({ hook: name, event, about, variables: { BASCULE_GROUP: about } }));
