@@ -236,3 +236,20 @@ withMachines(
     );
   },
 );
+
+withMachines(
+  "push --copy recognizes a witness by its DNS name or bound address",
+  async (machines) => {
+    const copy = await sender(machines);
+    await machines.sh(
+      `echo hostname rented >w.boot; sed -i 's/^Host 192.0.2.9/Host w/' ssh_config
+    echo 192.0.2.9 vote.test >hosts; echo mount --bind hosts /etc/hosts >a.boot`,
+    );
+    for (const link of ['"udp://vote.test:6940"', '{ roaming = true, bind = "192.0.2.9" }']) {
+      const text = textFor(machines.home).replace('"udp://192.0.2.9:6940"', link);
+      Deno.writeTextFileSync(`${machines.dir}/a/etc/bascule.toml`, text);
+      assert.doesNotMatch(await copy(), /neither the name/);
+      assert.equal(Deno.readTextFileSync(`${machines.dir}/w/etc/bascule.toml`), text);
+    }
+  },
+);

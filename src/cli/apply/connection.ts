@@ -1,6 +1,7 @@
 /** The connection to the session on one node: a child process locally, and ssh otherwise. */
 import { selfCommand } from "../../agent/self.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
+import { resolved } from "../base/own_addresses.ts";
 import { lastErrorLine, SSH_FAILED, type SshOptions, startOn } from "../base/ssh.ts";
 import { messagesIn, nextWithin } from "../copy/messages.ts";
 import { isStandalone } from "./host/programs.ts";
@@ -62,8 +63,9 @@ export class Connection {
   }
 
   /** Logs in to a node, trying first its name and then each of its addresses. */
-  static async remote(identity: Identity, ssh: SshOptions, uploads: boolean): Promise<Connection> {
-    const { name, addresses } = identity;
+  static async remote(login: Identity, ssh: SshOptions, uploads: boolean): Promise<Connection> {
+    const { name, addresses, bound = [] } = login;
+    const identity = { ...login, addresses: await resolved([...addresses, ...bound]) };
     const reasons: string[] = [];
     for (const host of [name, ...addresses]) {
       try {

@@ -12,6 +12,8 @@ export interface Target {
 export interface Login {
   readonly name: string;
   readonly addresses: readonly string[];
+  /** Further addresses by which the machine is recognized after the login. */
+  readonly bound?: readonly string[];
 }
 
 /** The content of the disk that the configuration specifies for a replica. */

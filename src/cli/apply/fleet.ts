@@ -3,7 +3,7 @@ import { resolve } from "node:path";
 import type { Config } from "../../config/types.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { CommandError } from "../base/exit.ts";
-import { addressesOf } from "../base/own_addresses.ts";
+import { addressesOf, boundAddressesOf } from "../base/own_addresses.ts";
 import { type CopyOptions, onAll, pack } from "../copy/copy.ts";
 import type { FileTransfer } from "../copy/messages.ts";
 import { Connection, Disconnected } from "./connection.ts";
@@ -26,7 +26,11 @@ export class Fleet implements Nodes, AsyncDisposable {
     this.#config = config;
     this.#options = options;
     this.#members = config.nodes.filter(({ name }) => !options.without.includes(name))
-      .map((node) => ({ name: node.name, addresses: addressesOf(node) }));
+      .map((node) => ({
+        name: node.name,
+        addresses: addressesOf(node),
+        bound: boundAddressesOf(node),
+      }));
   }
 
   /** Connects to every node and locks it. */

@@ -1,11 +1,23 @@
 /** Identifies the local node by its IP addresses, for when the host name does not identify it. */
+import { lookup } from "node:dns/promises";
 import type { NodeConfig } from "../../config/types.ts";
 import { missingAddresses } from "../../resource/host/findings.ts";
-import { publicEndOf } from "../../config/constraints/link_addresses.ts";
+import { boundAddressOf, publicEndOf } from "../../config/constraints/link_addresses.ts";
 
 /** The addresses and host names at which other machines reach a node's links. */
 export function addressesOf({ links }: NodeConfig): string[] {
   return links.flatMap((link) => publicEndOf(link)?.host ?? []);
+}
+
+/** The local addresses of a node's links. Behind NAT, they identify it but do not lead to it. */
+export function boundAddressesOf({ links }: NodeConfig): string[] {
+  return links.flatMap((link) => boundAddressOf(link) ?? []);
+}
+
+/** Replaces each host name by its IP addresses, or omits it if it cannot be resolved. */
+export async function resolved(hosts: readonly string[]): Promise<string[]> {
+  const found = await Promise.all(hosts.map((host) => lookup(host, { all: true }).catch(() => [])));
+  return [...new Set(found.flat().map(({ address }) => address))];
 }
 
 /** Whether an interface of this machine has one of these addresses. */

@@ -163,7 +163,8 @@ export function checkIdentity(node: string, addresses: readonly string[]): void 
   if (short(node) === short(Deno.hostname()) || hasOneOf(addresses)) return;
   throw new CommandError(
     `ssh connected to ${Deno.hostname()}, which has neither the name nor an address of ${node}. ` +
-      `Correct the links of ${node}, or set a HostName for "Host ${node}" in ~/.ssh/config`,
+      `Correct the links of ${node}, or set a HostName for "Host ${node}" in ~/.ssh/config. ` +
+      `If that machine is ${node} behind NAT, change its host name, or set bind to its address`,
   );
 }
 

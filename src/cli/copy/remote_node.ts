@@ -1,7 +1,7 @@
 /** The ssh connection to one node for the duration of a copy. */
 import type { NodeConfig } from "../../config/types.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
-import { addressesOf } from "../base/own_addresses.ts";
+import { addressesOf, boundAddressesOf, resolved } from "../base/own_addresses.ts";
 import { lastErrorLine, SSH_FAILED, type SshOptions, startOn } from "../base/ssh.ts";
 import { type CopyRequest, encodeMessage, messagesIn, nextWithin, type Reply } from "./messages.ts";
 
@@ -42,11 +42,12 @@ export class RemoteNode {
   /** Logs in to the node, trying first its name and then each of its addresses. */
   static async connect(node: NodeConfig, options: SshOptions, otherFix = ""): Promise<RemoteNode> {
     const addresses = addressesOf(node);
+    const own = await resolved([...addresses, ...boundAddressesOf(node)]);
     const reasons: string[] = [];
     const greet = async (host: string, program: string) => {
       const remote = new RemoteNode(node.name, host, program, options);
       try {
-        await remote.ask({ type: "greet", node: node.name, addresses });
+        await remote.ask({ type: "greet", node: node.name, addresses: own });
         return remote;
       } catch (error) {
         await remote.close();

@@ -10,7 +10,7 @@ import { CommandError, EXIT } from "../base/exit.ts";
 import { reasonOf, statIfExists } from "../base/file_errors.ts";
 import { findLocalNode, type GlobalOptions, localNode } from "../base/options.ts";
 import { printError, printLine } from "../base/output.ts";
-import { addressesOf, hasOneOf } from "../base/own_addresses.ts";
+import { addressesOf, boundAddressesOf, hasOneOf } from "../base/own_addresses.ts";
 import { inspectLocalDisk } from "./own_disk.ts";
 
 /**
@@ -18,7 +18,9 @@ import { inspectLocalDisk } from "./own_disk.ts";
  */
 export function identifyLocalNode(config: Config, options: GlobalOptions): NodeConfig | undefined {
   if (options.node !== undefined) return localNode(config, options);
-  return findLocalNode(config, options) ?? config.nodes.find((node) => hasOneOf(addressesOf(node)));
+  return findLocalNode(config, options) ??
+    config.nodes.find((node) => hasOneOf(addressesOf(node))) ??
+    config.nodes.find((node) => hasOneOf(boundAddressesOf(node)));
 }
 
 /**

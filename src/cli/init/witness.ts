@@ -7,7 +7,7 @@ import { CommandError, EXIT } from "../base/exit.ts";
 import { statIfExists } from "../base/file_errors.ts";
 import { type GlobalOptions, openConfig } from "../base/options.ts";
 import { askLine, printLine } from "../base/output.ts";
-import { ownAddresses } from "../base/own_addresses.ts";
+import { boundAddressesOf, ownAddresses } from "../base/own_addresses.ts";
 import { shellLine } from "../../base/quote.ts";
 import {
   lastErrorLine,
@@ -119,6 +119,7 @@ function witnessHere(config: Config, options: GlobalOptions): NodeConfig {
  */
 function howToJoin({ nodes, cluster }: Config): string[] {
   const former = nodes.find(({ witness }) => witness)?.name;
+  const isDistant = nodes.some((it) => it.name === former && boundAddressesOf(it).length === 0);
   const links = nodes[0]!.links.filter((link) => "host" in link);
   const own = ownAddresses().slice(0, links.length);
   const table = nodeTable(Deno.hostname(), own, links[0]?.port ?? DEFAULT_PORT);
@@ -132,5 +133,6 @@ function howToJoin({ nodes, cluster }: Config): string[] {
     ]),
     'Then run "bascule init --witness" again with the new file, start the agent on this machine, ' +
     'and run "bascule config push" on a server.',
+    ...(isDistant ? [`If this machine is ${former}, only add --node ${former} instead.`] : []),
   ];
 }
