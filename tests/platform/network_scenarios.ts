@@ -130,6 +130,8 @@ async function firewalld(): Promise<void> {
     );
     await shell("firewall-cmd --reload");
   }
+  await shell("sed s/10.88.0.3:/vote.test:/ /etc/bascule/bascule.toml >/run/named.toml");
+  assert.match(await attempt("bascule check --host -c /run/named.toml --node w"), /blocks UDP/);
   const report = await check();
   assert.match(report, /^exit 2: .*warning: .*blocks UDP port 6940/s);
   for (const fix of report.match(/firewall-cmd [^"]+/g)!) await shell(fix);

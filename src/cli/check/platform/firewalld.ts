@@ -1,7 +1,9 @@
 /** Finds the ports of a node that firewalld blocks, now or after its next reload. */
 import { volumesServedOn } from "../../../config/constraints/shared.ts";
-import type { Config, NodeConfig } from "../../../config/types.ts";
+import { boundAddressOf } from "../../../config/constraints/link_addresses.ts";
+import type { Config, NodeConfig, UdpLinkConfig } from "../../../config/types.ts";
 import { findInterfaceFor } from "../../../os/net/netlink.ts";
+import { ownAddresses } from "../../base/own_addresses.ts";
 import { type Query, query } from "./query.ts";
 import {
   interfaceZone,
@@ -48,10 +50,15 @@ export function otherTraffic(config: Config, node: NodeConfig): Need[] {
     config.nodes.filter(({ name }) => name !== node.name).flatMap(({ links }) => {
       const peer = links[index];
       if (!("host" in link) || peer === undefined || !("host" in peer)) return [];
-      return needOf(`nodes.${node.name}.links[${index}]`, "udp", link, peer.host);
+      // A roaming node receives only replies.
+      if (link.reachedAt === null) return [];
+      // NAT at either end hides the address from which the packets arrive.
+      const isDirect = link.reachedAt === undefined && peer.reachedAt === undefined;
+      const [key, from] = [`nodes.${node.name}.links[${index}]`, isDirect ? peer.host : undefined];
+      return localAddresses(link).flatMap((host) => needOf(key, "udp", { ...link, host }, from));
     })
   );
-  const [first] = node.links.flatMap((link) => "host" in link ? [link.host] : []);
+  const [first] = node.links.flatMap((link) => "host" in link ? localAddresses(link) : []);
   const listener = (key: string, place: Place | undefined) => {
     const host = place?.host === "0.0.0.0" || place?.host === "::" ? first : place?.host;
     return place && host ? needOf(key, "tcp", { host, port: place.port }) : [];
@@ -62,6 +69,11 @@ export function otherTraffic(config: Config, node: NodeConfig): Need[] {
     ...volumesServedOn(config, node.name)
       .flatMap((volume) => listener(`volumes.${volume.name}.export`, volume.export.tcp)),
   ];
+}
+
+/** A link that is bound to a wildcard address may receive its packets on any interface. */
+function localAddresses(link: UdpLinkConfig): string[] {
+  return boundAddressOf(link) === null ? ownAddresses() : [link.host];
 }
 
 interface Place {
