@@ -1,5 +1,6 @@
 /** Links with host names, separate local addresses, and no known address. */
 import assert from "node:assert/strict";
+import { diffConfigs } from "../../src/config/changes/diff.ts";
 import { configOf, edited, problemsOf } from "./sample.ts";
 
 const withWitness = (links: string) => edited(['"udp://192.0.2.9:6940"', links]);
@@ -39,4 +40,9 @@ Deno.test("a link that cannot work is refused with its reason", () => {
   const two = withWitness("{ roaming = true }")
     .replace('"udp://192.0.2.2:6940"', '{ roaming = true, bind = "0.0.0.0:1" }');
   assert.match(problemsOf(two).join(), /warning: .*no particular address.*is also roaming/);
+});
+
+Deno.test("the change of a link shows its host name", () => {
+  const named = (host: string) => configOf(withWitness(`"udp://${host}:1"`));
+  assert.match(JSON.stringify(diffConfigs(named("one"), named("two"), "a")), /one:1.*two:1/);
 });

@@ -72,7 +72,7 @@ export function whyNoUrl(kind: WebhookChannel["kind"], written: string): string 
 /** Returns a URL without the parts that may be secret. */
 export function discreetUrl(url: string): string {
   const parsed = URL.parse(url);
-  if (parsed?.protocol === "tcp:") return `tcp://${parsed.host}`;
+  if (parsed && /^(tcp|udp):$/.test(parsed.protocol)) return `${parsed.protocol}//${parsed.host}`;
   return `${parsed?.origin ?? ""}/…`;
 }
 
