@@ -1,5 +1,6 @@
 /** Imports the nodes, links and timeouts from `corosync.conf`. */
 
+import { isQualifiedName } from "../config/sections/udp_link.ts";
 import { parseIp } from "../config/values/address.ts";
 import { type Draft, type NodeDraft, plainName } from "./result/draft.ts";
 import { addressOf } from "./result/services.ts";
@@ -127,6 +128,7 @@ function readQuorumDevice(device: Item, draft: Draft): void {
   const node = (ip === undefined ? undefined : draft.nodeAt(ip)) ??
     (parseIp(host) === undefined ? draft.node(host, device) : draft.placeholder(device, "witness"));
   node.witness = true;
+  if (isQualifiedName(host)) node.dnsName = host;
   if (ip !== undefined && !node.links.includes(ip)) node.links.push(ip);
   draft.open.add(`run bascule instead of corosync-qnetd on ${host}, which becomes the witness`);
 }

@@ -173,3 +173,10 @@ withMachines(
     assert.equal(await machines.sh("diff -r a w; ls -A b; stat -c %a w/etc/key"), "600\n");
   },
 );
+
+Deno.test("init accepts a host name for the witness, and then chooses a longer deadtime", () => {
+  const named = { witnessNode: "w=vote.example.org" };
+  assert.deepEqual(answerErrors({ ...GOOD, ...named }), []);
+  assert.equal(configWith(named).nodes[2]!.links[0]!.address, "udp://vote.example.org:6940");
+  assert.deepEqual([named, {}].map((each) => configWith(each).cluster.deadtime), [3000, 1000]);
+});

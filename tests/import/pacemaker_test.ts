@@ -138,3 +138,13 @@ Deno.test("import: crm prints some elements as XML, and pcs lists some twice", (
   const twice = `Cluster Name: a\nResources:\n Clone: c\n ${device}Stonith Devices:\n${device}`;
   assert.match(topOf(imported(twice)), /"primitive power": it belongs to no data node/);
 });
+
+Deno.test("the DNS name of a quorum device or of a given witness becomes its link", () => {
+  const { text } = sample("pacemaker", "corosync.conf")[0]!;
+  const witness = { name: "w", addresses: ["vote.example.org"] };
+  const named = text.replace("10.1.1.40", "vote.example.org");
+  for (const result of [imported(named), importedWith({ witness }, text)]) {
+    assert.ok(result.includes('links = ["udp://vote.example.org:6940"]'), result);
+    assert.deepEqual(errorsOf(result), []);
+  }
+});

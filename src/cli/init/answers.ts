@@ -9,7 +9,7 @@ import { parseIp } from "../../config/values/address.ts";
 import { parseConfig } from "../../config/parse.ts";
 import type { PathsConfig } from "../../config/types.ts";
 import { FENCE_AGENT_FORM, fenceAgentOf } from "./fence_option.ts";
-import { DEFAULT_PORT } from "../../config/sections/udp_link.ts";
+import { DEFAULT_PORT, isQualifiedName } from "../../config/sections/udp_link.ts";
 
 /** The user's answers, exactly as they were typed on the terminal or given as options. */
 export interface Answers {
@@ -111,6 +111,12 @@ function machinesOf({ servers, witnessNode }: Answers) {
   ];
 }
 
+/** Such a witness is probably at another site, and then needs a longer `deadtime`. */
+function hasNamedWitness({ witnessNode = "" }: Answers): boolean {
+  const { hosts } = machineOf(witnessNode);
+  return hosts.length === 1 && isQualifiedName(hosts[0]!);
+}
+
 function machineErrors(answers: Answers): TextWithOption[] {
   return machinesOf(answers).flatMap(({ name, hosts, option }, index, all): TextWithOption[] => {
     if (hosts.length === 0 || parseIp(name) !== undefined) {
@@ -122,6 +128,7 @@ function machineErrors(answers: Answers): TextWithOption[] {
     if (all.findIndex((other) => other.name === name) < index) {
       return [[`${tomlString(name)} is used twice. Give each node a different name`, option]];
     }
+    if (option === "--witness-node" && hasNamedWitness(answers)) return [];
     return hosts.filter((host) => parseIp(host) === undefined).map((
       host,
     ) => [
@@ -179,7 +186,7 @@ function linesOf(answers: Answers): TextWithOption[] {
     [`key_file = ${tomlString(join(dirname(answers.file), "key"))}`, "--config"],
     ['keepalive = "200ms"'],
     ["# A node that sends no heartbeat for this long is considered down, and its groups fail over."],
-    ['deadtime = "1s"'],
+    [`deadtime = "${hasNamedWitness(answers) ? 3 : 1}s"`],
     [`quorum = "${fences ? "fencing" : survivor ? "survivor" : "majority"}"`],
     ...(paths.length === 0 ? [] : [...from("", "", "[paths]"), ...paths]),
     ...nodes,

@@ -11,6 +11,16 @@ import { isNodeName } from "../values/names.ts";
 export const DEFAULT_PORT = 6940;
 const ANY = "0.0.0.0";
 
+/** A last label that is a number belongs to a mistyped IPv4 address (RFC 1123, section 2.1). */
+function isHostName(name: string): boolean {
+  return isNodeName(name.replace(/\.$/, "")) && !/(^|\.)(\d+|0x[\da-f]*)\.?$/i.test(name);
+}
+
+/** Whether this is a host name with a domain. In an answer, a single word is probably a mistake. */
+export function isQualifiedName(name: string): boolean {
+  return name.includes(".") && isHostName(name);
+}
+
 /** Reads `udp://HOST:PORT`, where HOST is an IP address or a host name. */
 export const udpUrl: Reader<UdpLinkConfig> = (value, problems) => {
   const address = text(value, problems);
@@ -20,9 +30,7 @@ export const udpUrl: Reader<UdpLinkConfig> = (value, problems) => {
   }
   const endpoint = address.slice("udp://".length);
   const [name = ""] = endpoint.split(":");
-  // A last label that is a number belongs to a mistyped IPv4 address (RFC 1123, section 2.1).
-  const isName = /^[^:]+:\d{1,5}$/.test(endpoint) && isNodeName(name.replace(/\.$/, "")) &&
-    !/(^|\.)(\d+|0x[\da-f]*)\.?$/i.test(name);
+  const isName = /^[^:]+:\d{1,5}$/.test(endpoint) && isHostName(name);
   const read = parseEndpoint(isName ? ANY + endpoint.slice(name.length) : endpoint, {
     any: isName,
   });

@@ -1,6 +1,7 @@
 /** Applies the values that the old files lack and that the user gave as options or as answers. */
 
 import { parseSize } from "../../config/syntax/units.ts";
+import { isQualifiedName } from "../../config/sections/udp_link.ts";
 import { parseIp, whyNoHost } from "../../config/values/address.ts";
 import { isNodeName } from "../../config/values/names.ts";
 import type { AgentDraft } from "./fence_devices.ts";
@@ -126,6 +127,11 @@ function addMachine(draft: Draft, { name, addresses }: Machine, option: string):
   }
   const node = draft.node(name);
   if (option === "--server") node.isMember = true;
+  if (option === "--witness-node" && addresses.length === 1 && isQualifiedName(addresses[0]!)) {
+    node.dnsName = addresses[0]!;
+    node.links = [];
+    return node;
+  }
   const links = addresses.map((address) => {
     const ip = parseIp(address);
     const owner = ip && draft.nodeAt(ip.text);

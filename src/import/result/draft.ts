@@ -52,6 +52,8 @@ export interface NodeDraft {
   id?: string;
   /** The node's heartbeat addresses, one for each network. */
   links: string[];
+  /** The DNS name of a witness, which becomes its link if no address is known. */
+  dnsName?: string;
   /** The node's other known addresses, which can become links. */
   readonly addresses: Set<string>;
   /** The devices of serial cables to the other node. */

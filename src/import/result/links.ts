@@ -56,6 +56,11 @@ export function findLinks(draft: Draft): void {
       );
     }
   }
+  // A link with only a host name uses IPv4.
+  if (parseIp(model.node.links[0] ?? "")?.family !== 4) return;
+  for (const { links, dnsName } of draft.nodes) {
+    if (dnsName !== undefined && links.length === 0) links.push(dnsName);
+  }
 }
 
 /**
