@@ -102,7 +102,7 @@ const TABLE = {
   "link-down": warning("A heartbeat link is down between nodes that are online."),
   "link-lossy": warning("A heartbeat link keeps losing packets."),
   "link-slow": warning("The round-trip time of a heartbeat link is too long for `deadtime`."),
-  "link-dependent": warning("A heartbeat link leads through a virtual IP address on a third node."),
+  "link-dependent": warning("A heartbeat link leads through an address that a third node holds."),
   "link-mtu": warning("Only short packets arrive over a heartbeat link."),
   "ping-failed": warning(
     "A node cannot reach a ping target. The problem is critical if nothing answers an active node.",

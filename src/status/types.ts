@@ -221,8 +221,8 @@ export interface LinkStatus {
   readonly source?: string;
   /** Why the host name of a link that is down cannot be resolved. */
   readonly lookupError?: string;
-  /** A virtual IP address of the cluster that is that source, or the gateway to it. */
-  readonly through?: { readonly group: string; readonly address: string };
+  /** An address of a group or of a third node that is that source, or the gateway to it. */
+  readonly through?: { readonly group?: string; readonly node?: string; readonly address: string };
 }
 
 /** The state of one group. */

@@ -98,7 +98,7 @@ e2eTest(
 );
 
 e2eTest(
-  "a witness that is too slow, or is reached through the virtual IP address, is reported",
+  "a witness that is too slow, or is reached through the active node, is reported",
   NEEDS,
   () =>
     withCluster({ spare: true }, async (cluster) => {
@@ -119,5 +119,7 @@ e2eTest(
       );
       await internet.sh("beta", `ip route replace default via ${VIRTUAL_ADDRESS}`);
       await waitForHealth(cluster, alpha, /link-dependent:0:beta:witness.*"ready":false/);
+      await internet.sh("beta", "ip route replace default via 10.88.0.1");
+      await waitForHealth(cluster, alpha, /10.88.0.1, an address of alpha.*"ready":false/);
     }),
 );

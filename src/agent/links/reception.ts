@@ -12,7 +12,6 @@ import { deadtimeFor, LinkMeter } from "./link_meter.ts";
 import { UnconfiguredNodes } from "./unconfigured_nodes.ts";
 import { RefusedFrames } from "./refused_frames.ts";
 import { formatEndpoint, type HostPort } from "../../base/ip.ts";
-import { boundAddressOf } from "../../config/constraints/link_addresses.ts";
 import { LinkMemory } from "../state/link_memory.ts";
 import { LinkDependencies } from "./link_dependencies.ts";
 import { linkNote, Links } from "./links.ts";
@@ -161,11 +160,11 @@ export class Reception {
     const [{ config, timing: { deadtime, keepalive } }, now] = [this.#state, boottimeMs()];
     const measured = { ...link, ...this.#meter.quality(node, index, now) };
     const path = this.links.pathTo(node, index);
-    const own = config.nodes.find(({ name }) => name === this.#node)?.links[index];
-    if (path === undefined || own === undefined) return measured;
+    const self = config.nodes.find(({ name }) => name === this.#node);
+    if (path === undefined || self?.links[index] === undefined) return measured;
     const { lookupError, addresses: { proven } } = path;
     const through = link.up && proven &&
-      this.#dependencies.of(config, boundAddressOf(own), proven.host, now);
+      this.#dependencies.of(config, { self, link: index, peer: node, source: proven.host }, now);
     const needsDeadtimeMs = deadtimeFor(this.#meter.lastingTrip(node, index), keepalive);
     return {
       ...measured,

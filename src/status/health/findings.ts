@@ -254,7 +254,13 @@ function pathFindings(index: string, link: LinkStatus & { readonly name: string 
   return [
     ...(needed ? [found("link-slow", index, `${name} ${Math.ceil(2 * needed / 1000)}`)] : []),
     ...(through
-      ? [found("link-dependent", index, `${name} ${through.group} ${through.address}`)]
+      ? [
+        found(
+          "link-dependent",
+          index,
+          [name, through.group, through.address, through.node].join(" "),
+        ),
+      ]
       : []),
   ];
 }

@@ -19,10 +19,11 @@ function pathsWith(survey: Survey, code: "link-slow" | "link-dependent"): Path[]
   return [...new Map(all.map((path) => [`${path.link} ${path.ends}`, path])).values()];
 }
 
-/** The paths through a virtual IP address that a third node holds, each with that node. */
+/** The paths through an address that a third node holds, each with that node. */
 function dependentPaths(survey: Survey): (Path & { readonly holder: string })[] {
   return pathsWith(survey, "link-dependent").flatMap((path) => {
-    const holder = survey.document.groups.find(({ name }) => name === path.words[0])?.owner;
+    const [group, , node] = path.words;
+    const holder = node || survey.document.groups.find(({ name }) => name === group)?.owner;
     return holder && !path.ends.includes(holder) ? [{ ...path, holder }] : [];
   });
 }
@@ -51,14 +52,15 @@ export function pathProblems(survey: Survey): Problem[] {
   );
   const dependent = dependentPaths(survey).map((path) => {
     const { link, ends, holder, words: [group, address] } = path;
+    const what = group ? `a virtual IP address of group ${group}` : `an address of ${holder}`;
     return problem("link-dependent", "link", String(link), {
       at: ends.join(":"),
-      summary: `${named(path)} leads through ${address}, a virtual IP address of group ${group}`,
+      summary: `${named(path)} leads through ${address}, ${what}`,
       consequence:
         `If ${holder} fails, this link fails too, and cannot carry the votes for a failover`,
       remedies: [remedy(
         "Give the link a path of its own",
-        manual(ends[0], `Route the packets to and from ${ends[1]} without using ${address}`),
+        manual(ends[0], `Route the packets to and from ${ends[1]} without using ${holder}`),
       )],
     });
   });
