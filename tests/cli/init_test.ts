@@ -120,7 +120,7 @@ withMachines(
     } ${machines.ssh} --json --dry-run`;
     const [, plan] = await machines.on("a", "sh", "-ec", apply);
     assert.match(plan, /keep the data on .* as the new volume data/);
-    assert.match(plan, /b: systemd is not running/);
+    assert.match(plan, /there is no systemd or OpenRC/);
     assert.equal(await machines.sh("find b w -mindepth 1"), "");
     assert.equal(await machines.sh("cat a/etc/*"), files);
   },
