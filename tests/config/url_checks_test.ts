@@ -30,3 +30,9 @@ Deno.test("a check that would mislead its group is refused", () => {
   const failback = file('url = "127.0.0.1:1"\nexpect = "one"', 'prefer = ["a"]\nfailback = "now"');
   assert.match(problemsOf(failback).join(), /fail back to an outdated primary/);
 });
+
+Deno.test("a check of the primary that would miss the loss of the replica causes a warning", () => {
+  const found = (test: string) => problemsOf(file(`${test}\nexpect = "one"`)).join();
+  assert.match(found('command = ["/bin/true"]'), /warning: .*add a check to db/);
+  assert.equal(found('url = "http://127.0.0.1/"'), "");
+});

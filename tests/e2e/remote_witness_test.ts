@@ -1,6 +1,6 @@
 /** A witness on the other side of a router with NAT. */
 import assert from "node:assert/strict";
-import { type Cluster, VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";
+import { type Cluster, DEADTIME, VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";
 import { Internet, ROUTER_ADDRESS, WITNESS_ADDRESS } from "./internet.ts";
 import { blocks, Ledger } from "./ledger.ts";
 import { e2eTest } from "./network.ts";
@@ -31,6 +31,7 @@ e2eTest(
     withCluster({ spare: true }, async (cluster) => {
       const [{ alpha, beta, witness }, internet] = [cluster, new Internet(cluster)];
       await internet.build("servers", NAMED);
+      cluster.reconfigure([`"${DEADTIME}ms"`, '"3s"']);
       // The lease of a group without a volume always needs a second voter.
       cluster.reconfigure([
         "[groups.web]",

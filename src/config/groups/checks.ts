@@ -211,6 +211,13 @@ export function reviewChecks(
     }
     const hazard = hazardOf(declared.get(name)!, groups);
     if (hazard !== null) problems.error(at, hazard);
+    for (const group of groupsBlindTo(declared.get(name)!, groups)) {
+      problems.warning(
+        at,
+        "this check cannot tell a replica from a service that is down, so the loss of the replica " +
+          `would not be reported; add a check to ${group.name} that passes in every role`,
+      );
+    }
     if (used.has(name)) continue;
     problems.warning(
       at,
@@ -219,9 +226,19 @@ export function reviewChecks(
   }
 }
 
+/** The groups whose only check tests a role. Only HTTP distinguishes a refusal from a failure. */
+function groupsBlindTo(check: DeclaredCheck, groups: readonly GroupConfig[]): GroupConfig[] {
+  if (check.expect !== "one" || urlsOf(check).some(({ url }) => url.startsWith("http"))) return [];
+  return groups.filter(({ checks }) => checks?.every(({ name }) => name === check.name));
+}
+
+function urlsOf(check: DeclaredCheck): EndpointConfig[] {
+  return "url" in check ? [check.url] : "urls" in check ? Object.values(check.urls) : [];
+}
+
 /** Describes how a check would mislead a group that uses it, or returns null. */
 function hazardOf(check: DeclaredCheck, groups: readonly GroupConfig[]): string | null {
-  const urls = "url" in check ? [check.url] : "urls" in check ? Object.values(check.urls) : [];
+  const urls = urlsOf(check);
   for (const { name, checks, failback, resources } of groups) {
     const use = checks?.find((each) => each.name === check.name && each.weight !== 0);
     if (use === undefined) continue;
