@@ -87,7 +87,7 @@ async function openrc(): Promise<void> {
     echo default >/run/openrc/softlevel; cd /etc/init.d
     printf '#!/sbin/openrc-run\\nstart() { :; }\\n' | tee net >localmount; chmod +x net localmount
     install ${ROOT}/config/bascule.openrc bascule
-    echo 'bascule_options="--node a"; error_log=/run/logs/a' >/etc/conf.d/bascule
+    echo 'agent_options="--node a"; error_log=/run/logs/a' >/etc/conf.d/bascule
     rc-update add bascule default; rc-update --update; rc-service bascule start`);
   for (const node of ["b", "w"]) await startAgent(network, node);
   await untilHealthy("bascule");

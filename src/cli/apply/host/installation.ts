@@ -29,7 +29,7 @@ async function installScript(program: string, file: string): Promise<void> {
   const script = await import("../../../../config/bascule.openrc", { with: { type: "text" } });
   const option = file === DEFAULT_CONFIG_FILE
     ? ""
-    : `bascule_options="$bascule_options "${shellQuote(shellLine("-c", file))}\n`;
+    : `agent_options="$agent_options "${shellQuote(shellLine("-c", file))}\n`;
   const text = script.default.replace(PROGRAM, () => program)
     .replace(/^(?=command_args=)/m, () => option);
   install(OPENRC_SCRIPT, 0o755, (draft) => Deno.writeTextFileSync(draft, text));
