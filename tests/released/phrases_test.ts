@@ -20,6 +20,7 @@ Deno.test("the phrases that other versions recognize keep their wording", () => 
     "Events are",
     "The agent may",
     "To continue with the data on",
+    "fails the required check",
     "bascule volume promote",
     "disk",
     "blank firmware state",
