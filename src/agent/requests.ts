@@ -11,7 +11,7 @@ import type { FenceRunner } from "./fencing/fence_runner.ts";
 import { restartGroup } from "./restart/group_restart.ts";
 import { restartInPlace, type RestartParts } from "./restart/restart.ts";
 import { rollbackObstacle, startObstacle } from "./volumes/rollback_guard.ts";
-import { firstChanged } from "../config/changes/resource_changes.ts";
+import { changesProviders, firstChanged } from "../config/changes/resource_changes.ts";
 import { missingPrerequisite } from "../resource/host/prerequisites.ts";
 import { askForInstances } from "./groups/instance_commands.ts";
 import { groupNamedOn } from "../config/constraints/instances.ts";
@@ -120,7 +120,9 @@ export class Requests {
     const { config, self: { node } } = this.#parts.state;
     for (const { name, resources, candidates } of next.groups) {
       const before = config.groups.find((each) => each.name === name)?.resources ?? resources;
-      if (!candidates.includes(node) || firstChanged(before, resources) === null) continue;
+      const isSame = firstChanged(before, resources) === null &&
+        !changesProviders(before, resources);
+      if (!candidates.includes(node) || isSame) continue;
       const known = { providers: providersOf(next.groups, name, node) };
       const lack = await missingPrerequisite(resources, node, known);
       if (lack !== null && await missingPrerequisite(before, node, known) === null) return lack;

@@ -31,6 +31,7 @@ import { readVolumes, type VolumeSet } from "./sections/volumes.ts";
 import { canonical } from "./syntax/canonical.ts";
 import { readHooks } from "./sections/hooks.ts";
 import { readChecks, reviewChecks } from "./groups/checks.ts";
+import { readProviders, reviewProviders } from "./sections/providers.ts";
 
 /** The result of parsing. `config` is present only if there are no errors. */
 export interface ParsedConfig {
@@ -54,65 +55,79 @@ export function parseConfig(
   const problems = new Problems();
   const root = readToml(text, problems);
   if (root === undefined) return { problems: problems.list() };
-  const config = readTable(root, problems, (reader): Config | undefined => {
-    const claims = new Claims();
-    const clusterTable = reader.section("cluster");
-    const written = clusterTable && readCluster(clusterTable, countNodes(root), problems);
-    const pathsConfig = readPaths(reader.optional("paths", table)?.value, paths, problems);
-    const nodesTable = reader.section("nodes");
-    const nodes: NodeSet = nodesTable === undefined
-      ? { declared: new Map(), fences: new Map(), nodes: [] }
-      : readNodes(nodesTable, claims, problems, written?.quorum ?? quorumOf(clusterTable));
-    const volumes = readVolumes(reader.optional("volumes", table)?.value, {
-      nodes,
-      claims,
-      problems,
-      deadtime: written?.deadtime,
-      quorum: written?.quorum,
-      sockets: new Map(),
-      runtime: pathsConfig.runtime,
-    });
-    const checksTable = reader.optional("checks", table)?.value;
-    const checks = readChecks(checksTable, nodes, problems);
-    const groupsTable = reader.optional("groups", table);
-    const plain = readGroups(groupsTable?.value, {
-      nodes,
-      volumes,
-      checks,
-      claims,
-      problems,
-      ping: written?.ping ?? [],
-      hasWatchdog: clusterTable?.entries.has("watchdog") ?? false,
-      quorum: written?.quorum,
-    });
-    const context = { nodes, volumes: volumes.volumes, groupsTable, claims, problems };
-    const groups = withOcfs2(reader.optional("ocfs2", table)?.value, plain, context);
-    reviewChecks(checksTable, checks, groups, problems);
-    if (written !== undefined) checkFenceUse(nodes, written.quorum, groups, problems);
-    for (const hidden of hiddenFiles(groups, volumes.volumes, pathsConfig)) {
-      problems.warning(groupsTable!.at, hidden);
-    }
-    checkStores(groups, volumes.volumes, groupsTable?.at, problems);
-    const listed = { nodes: nodes.nodes, volumes: volumes.volumes, groups };
-    const tooLarge = whyTooLarge(listed);
-    if (groupsTable !== undefined && tooLarge !== null) problems.error(groupsTable.at, tooLarge);
-    const optional = readOptional(reader, nodes, volumes, groupsTable?.value, problems);
-    if (written === undefined) return undefined;
-    const slow = slowSerialWarning(nodes.nodes, heartbeatBytes(listed), written.deadtime);
-    if (nodesTable !== undefined && slow !== null) problems.warning(nodesTable.at, slow);
-    const { ping: _ofGroups, ...cluster } = written;
-    const checked = {
-      cluster,
-      nodes: nodes.nodes,
-      volumes: withDevices(volumes.volumes, groups),
-      groups,
-      ...(checks.size > 0 && { checks: [...checks.values()].flatMap((check) => check ?? []) }),
-      ...optional,
-    };
-    return { file, hash: hash(checked, volumes), paths: pathsConfig, ...checked };
-  });
+  const config = readTable(
+    root,
+    problems,
+    (reader) => readRoot(reader, root, file, paths, problems),
+  );
   const list = problems.list();
   return config === undefined || problems.failed ? { problems: list } : { config, problems: list };
+}
+
+function readRoot(
+  reader: TableReader,
+  root: TomlTable,
+  file: string,
+  paths: Partial<PathsConfig>,
+  problems: Problems,
+): Config | undefined {
+  const claims = new Claims();
+  const clusterTable = reader.section("cluster");
+  const written = clusterTable && readCluster(clusterTable, countNodes(root), problems);
+  const pathsConfig = readPaths(reader.optional("paths", table)?.value, paths, problems);
+  const nodesTable = reader.section("nodes");
+  const nodes: NodeSet = nodesTable === undefined
+    ? { declared: new Map(), fences: new Map(), nodes: [] }
+    : readNodes(nodesTable, claims, problems, written?.quorum ?? quorumOf(clusterTable));
+  const volumes = readVolumes(reader.optional("volumes", table)?.value, {
+    nodes,
+    claims,
+    problems,
+    deadtime: written?.deadtime,
+    quorum: written?.quorum,
+    sockets: new Map(),
+    runtime: pathsConfig.runtime,
+  });
+  const checksTable = reader.optional("checks", table)?.value;
+  const checks = readChecks(checksTable, nodes, problems);
+  const providersTable = reader.optional("providers", table)?.value;
+  const groupsTable = reader.optional("groups", table);
+  const plain = readGroups(groupsTable?.value, {
+    nodes,
+    volumes,
+    checks,
+    providers: readProviders(providersTable, nodes, problems),
+    claims,
+    problems,
+    ping: written?.ping ?? [],
+    hasWatchdog: clusterTable?.entries.has("watchdog") ?? false,
+    quorum: written?.quorum,
+  });
+  const context = { nodes, volumes: volumes.volumes, groupsTable, claims, problems };
+  const groups = withOcfs2(reader.optional("ocfs2", table)?.value, plain, context);
+  reviewProviders(providersTable, claims, problems);
+  reviewChecks(checksTable, checks, groups, problems);
+  if (written !== undefined) checkFenceUse(nodes, written.quorum, groups, problems);
+  const hidden = hiddenFiles(groups, volumes.volumes, pathsConfig);
+  for (const warning of hidden) problems.warning(groupsTable!.at, warning);
+  checkStores(groups, volumes.volumes, groupsTable?.at, problems);
+  const listed = { nodes: nodes.nodes, volumes: volumes.volumes, groups };
+  const tooLarge = whyTooLarge(listed);
+  if (groupsTable !== undefined && tooLarge !== null) problems.error(groupsTable.at, tooLarge);
+  const optional = readOptional(reader, nodes, volumes, groupsTable?.value, problems);
+  if (written === undefined) return undefined;
+  const slow = slowSerialWarning(nodes.nodes, heartbeatBytes(listed), written.deadtime);
+  if (nodesTable !== undefined && slow !== null) problems.warning(nodesTable.at, slow);
+  const { ping: _ofGroups, ...cluster } = written;
+  const checked = {
+    cluster,
+    nodes: nodes.nodes,
+    volumes: withDevices(volumes.volumes, groups),
+    groups,
+    ...(checks.size > 0 && { checks: [...checks.values()].flatMap((check) => check ?? []) }),
+    ...optional,
+  };
+  return { file, hash: hash(checked, volumes), paths: pathsConfig, ...checked };
 }
 
 /** A missing table leaves no key, so the hash is the same as in versions that do not know it. */

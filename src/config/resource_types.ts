@@ -1,5 +1,6 @@
 /** The types of a group's resources in a validated configuration. */
 import type { O2cbConfig } from "./ocfs2_types.ts";
+import type { ProviderConfig } from "./provider_types.ts";
 
 /** One resource. `id` is unique within the cluster. */
 export type ResourceConfig =
@@ -7,6 +8,7 @@ export type ResourceConfig =
   | AttachmentResource
   | MountResource
   | IpResource
+  | ExternalResource
   | RouteResource
   | ProcessResource
   | CommandResource
@@ -136,6 +138,26 @@ export interface IpResource extends ResourceBase {
   readonly announceCount?: number;
   /** The longest time between two announcements. */
   readonly announceInterval?: number;
+  /** Present if a start does not check whether another machine has the address. */
+  readonly probe?: false;
+  readonly provider?: ProviderConfig;
+  /** The AWS route tables that lead to the address. */
+  readonly routeTables?: readonly string[];
+}
+
+/** An address or a DNS name that leads to a node without being on one of its interfaces. */
+export interface ExternalResource extends ResourceBase {
+  readonly kind: "external";
+  readonly address: string;
+  readonly provider: ProviderConfig;
+}
+
+/** A resource whose address a provider must point at the active node. */
+export type ProvidedResource = ExternalResource | IpResource & Pick<ExternalResource, "provider">;
+
+/** Whether a resource uses one of `[providers]`. The `provider` of an OCF agent is unrelated. */
+export function isProvided(resource: ResourceConfig): resource is ProvidedResource {
+  return resource.kind === "external" || resource.kind === "ip" && resource.provider !== undefined;
 }
 
 /** `"route:NETWORK via GATEWAY"` or a table. It has a gateway, an interface or both. */

@@ -153,6 +153,11 @@ const TABLE = {
   "failover-blocked": warning("A group cannot fail over, and no other problem explains why."),
   "no-failover-target": info("The configuration leaves a group no other node to fail over to."),
   "resource-failed": critical("A resource has failed or could not be stopped."),
+  "address-misdirected": critical("A provider does not point an address at the active node."),
+  "address-unconfirmed": planned(
+    LIMITS.outage,
+    "The active node cannot read from a provider where an address leads. The group keeps running.",
+  ),
   "resource-unknown": planned(
     LIMITS.outage,
     "A health check cannot tell whether a resource runs, for example because systemd or libvirt " +

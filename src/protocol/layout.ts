@@ -40,6 +40,6 @@ export function digestOf(resource: ResourceConfig): string {
  */
 function identityOf({ kind, id }: ResourceConfig): string {
   const name = id.slice(id.indexOf(":") + 1);
-  if (kind === "ip") return `ip:${name.split("/")[0]}`;
+  if (kind === "ip" || kind === "external") return `ip:${name.split("/")[0]}`;
   return kind === "mount" || providesVolume(kind) ? id : `service:${name}`;
 }

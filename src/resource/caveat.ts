@@ -6,6 +6,10 @@ export interface Caveat {
   readonly failure?: string;
   /** Why its last health check could not confirm that it runs. */
   readonly doubt?: string;
+  /** Where a provider sends the clients of its address, if not to this node. */
+  readonly misdirected?: string;
+  /** Why it is unknown where a provider sends the clients of its address. */
+  readonly unconfirmed?: string;
   /** Why a restart or a failover would lose data that it is writing now. */
   readonly risk?: string;
   /** The parts of its state that the configuration leaves on this node. */

@@ -138,6 +138,8 @@ export interface ResourceKind {
   stop(signal: AbortSignal, forced: boolean): Promise<StopResult>;
   /** Runs one health check of the resource. */
   monitor(signal: AbortSignal): Promise<Health>;
+  /** The problems that a running resource has found outside its health checks. */
+  caveat?(): Caveat;
   /**
    * Called before a forced stop of the group. Fails pending requests, so that dependent resources
    * do not block on this one.
@@ -178,6 +180,9 @@ export interface ResourceContext {
    * address. Resolves to a function that must be called after the removal.
    */
   readonly vacate?: (address: string) => Promise<() => void>;
+  readonly inMaintenance?: () => boolean;
+  /** A resource of the group as it is configured now, with the changes that restarted nothing. */
+  readonly configured?: (id: string) => ResourceConfig | undefined;
   /** Whether another node reports that the whole group runs on it. */
   readonly runsElsewhere?: () => boolean;
   /**

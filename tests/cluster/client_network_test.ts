@@ -5,6 +5,7 @@ import { execute, logged, MODES, started } from "./operator.ts";
 import { constrained, places, settled } from "./constraint_world.ts";
 import type { World } from "./world.ts";
 import { FailoverObserver } from "../../src/status/failovers/observer.ts";
+import type { ResourceBase } from "../../src/config/resource_types.ts";
 
 /** The link on the client network. Replication uses link 0. */
 const LINK = 1;
@@ -316,7 +317,7 @@ Deno.test("reaching its own virtual IP address does not keep a group on an isola
   const config = constrained({}, { ping: [GATEWAY] });
   const [web] = config.groups;
   const ip = {
-    ...web!.resources[0]!,
+    ...web!.resources[0] as ResourceBase,
     id: "ip",
     kind: "ip",
     address: GATEWAY,

@@ -5,13 +5,14 @@ import type { Config } from "../../src/config/types.ts";
 import { checkMessage } from "../../src/wire/messages.ts";
 import { DEADTIME, makeConfig } from "./configs.ts";
 import { World } from "./world.ts";
+import type { ResourceBase } from "../../src/config/resource_types.ts";
 
 /** Returns a configuration in which group web has this address and group mail has none. */
 function at(address: string): Config {
   const config = makeConfig({ hash: address, groups: ["mail"] });
   const [web, mail] = config.groups;
   const ip = {
-    ...web!.resources[0]!,
+    ...web!.resources[0] as ResourceBase,
     kind: "ip",
     id: `ip:${address}/24`,
     address,

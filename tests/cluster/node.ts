@@ -14,6 +14,7 @@ import {
   newestSuperblock,
   type Superblock,
 } from "../../src/volume/disk/superblock.ts";
+import type { ResourceBase } from "../../src/config/resource_types.ts";
 
 /**
  * Replaces the services of each group with IP addresses, which respond only while the core allows
@@ -24,7 +25,7 @@ export function withAddresses(config: Config): Config {
   const groups = config.groups.map((group) => ({
     ...group,
     resources: group.resources.map((each) =>
-      ["volume", "ip", "vm"].includes(each.kind) ? each : { ...each, ...address }
+      ["volume", "ip", "vm"].includes(each.kind) ? each : { ...each as ResourceBase, ...address }
     ),
   }));
   return { ...config, groups };

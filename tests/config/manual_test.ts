@@ -41,6 +41,13 @@ const replica = (last: number) => ({
   address: `"198.51.100.${last}:6941"`,
 });
 
+const AWS = {
+  kind: '"aws"',
+  region: '"eu-west-1"',
+  credentials_file: '"/etc/c"',
+  interfaces: '{ node1 = "eni-1", node2 = "eni-2", witness = "eni-9" }',
+};
+
 /** A valid configuration into which the manual's examples are merged. */
 const BASE: Value = {
   cluster: {
@@ -60,6 +67,7 @@ const BASE: Value = {
     },
   },
   checks: { haproxy: { command: '["/bin/true"]' }, uplink: { interface: '"eth1"' } },
+  providers: { cloud: AWS },
   groups: {
     proxy: { everywhere: "true", resources: '["systemd:proxy"]' },
     web: { resources: '["volume:data"]' },
@@ -72,6 +80,7 @@ const RESOURCES: Readonly<Record<string, Value>> = {
   volume: { volume: '"data"' },
   mount: { path: '"/srv"' },
   ip: { address: '"192.0.2.3/24"' },
+  external: { address: '"203.0.113.7"', provider: '"cloud"' },
   route: { destination: '"default"', gateway: '"192.0.2.254"' },
   process: { name: '"web"', command: program, health: program },
   command: { name: '"web"', start: program, stop: program, status: program },
@@ -115,6 +124,9 @@ const PLACES: readonly (readonly [heading: string, path: string, needs: Value])[
   ["resync", "volumes data resync", {}],
   ["[ocfs2]", "ocfs2", { nodes: "{ node1 = 1 }" }],
   ["[checks.NAME]", "checks haproxy", {}],
+  ["Hetzner providers", "providers p", { kind: '"hetzner"', token_file: '"/t"', servers: "{}" }],
+  ["AWS providers", "providers p", AWS],
+  ["Command providers", "providers p", { kind: '"command"', claim: program, holder: program }],
   ["[groups.NAME]", "groups web", {}],
   ["Common keys", "process", {}],
   ...Object.keys(RESOURCES).map((kind) => [kind, kind, {}] as const),
@@ -138,7 +150,7 @@ function errorsWith([heading, path, needs]: typeof PLACES[number], change: Value
     : merge(BASE, ["groups", "web"], {
       resources: `[${path === "volume" || path === "vm" ? "" : '"volume:data", '}${
         toToml(merge({ kind: `"${path}"`, ...resource as object }, [], change))
-      }]`,
+      }${path === "external" ? ', "systemd:web"' : ""}]`,
     });
   const text = Object.entries(whole).map(([key, value]) => `${key} = ${toToml(value)}\n`).join("");
   return parseConfig(text, "").problems.filter(({ severity }) => severity === "error")
@@ -183,7 +195,7 @@ Deno.test("the parser accepts every example in the manual's tables", () => {
           : heading === "[checks.NAME]" && ["interface", "instance", "url"].includes(key)
           ? [heading, "checks other", {}]
           : PLACES[index]!,
-        { [key]: example },
+        { [key]: example, ...(key === "route_tables" && { provider: '"cloud"' }) },
       );
       assert.deepEqual(errors, [], `${heading}: ${key} = ${example}`);
     }

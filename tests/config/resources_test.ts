@@ -4,12 +4,12 @@ import { reports } from "./sample.ts";
 
 reports("a resource of an unknown kind", [['"ip:192.0.2.3/24"', '"volum:data"']], [
   '33:3: groups.web.resources[2]: "volum" is not a resource kind; the kinds are volume, mount, ' +
-  'ip, process, command, systemd, lsb, heartbeat, ocf, container, route, vm, compose; did you mean "volume"?',
+  'ip, process, command, systemd, lsb, heartbeat, ocf, container, route, vm, compose, external; did you mean "volume"?',
 ]);
 
 reports("an address without the prefix ip:", [['"ip:192.0.2.3/24"', '"192.0.2.3/24"']], [
   '33:3: groups.web.resources[2]: "192.0.2.3/24" is not a resource kind; the kinds are volume, ' +
-  "mount, ip, process, command, systemd, lsb, heartbeat, ocf, container, route, vm, compose; write " +
+  "mount, ip, process, command, systemd, lsb, heartbeat, ocf, container, route, vm, compose, external; write " +
   '"ip:192.0.2.3/24"',
 ]);
 
@@ -21,7 +21,7 @@ reports(
   "a resource table without a kind",
   [['"ip:192.0.2.3/24"', '{ address = "192.0.2.3/24" }']],
   [
-    '33:3: groups.web.resources[2]: this resource has no kind; add kind = "…", one of volume, mount, ip, process, command, systemd, lsb, heartbeat, ocf, container, route, vm, compose',
+    '33:3: groups.web.resources[2]: this resource has no kind; add kind = "…", one of volume, mount, ip, process, command, systemd, lsb, heartbeat, ocf, container, route, vm, compose, external',
   ],
 );
 

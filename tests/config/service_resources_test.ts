@@ -132,8 +132,8 @@ refused('{ kind = "ocf", name = "x/y", agent = "heartbeat:Dummy", check_level = 
 
 // These entries use the syntax of Heartbeat's haresources.
 refused('"Filesystem::/dev/sdb1::/srv::ext4", "apache2"', [
-  '3: groups.web.resources[2]: "Filesystem" is not a resource kind; the kinds are volume, mount, ip, process, command, systemd, lsb, heartbeat, ocf, container, route, vm, compose; to mount a file system, write "mount:/srv" after its volume, or "heartbeat:Filesystem::/dev/sdb1::/srv::ext4"',
-  '40: groups.web.resources[3]: "apache2" is not a resource kind; the kinds are volume, mount, ip, process, command, systemd, lsb, heartbeat, ocf, container, route, vm, compose; write "systemd:apache2" for a service',
+  '3: groups.web.resources[2]: "Filesystem" is not a resource kind; the kinds are volume, mount, ip, process, command, systemd, lsb, heartbeat, ocf, container, route, vm, compose, external; to mount a file system, write "mount:/srv" after its volume, or "heartbeat:Filesystem::/dev/sdb1::/srv::ext4"',
+  '40: groups.web.resources[3]: "apache2" is not a resource kind; the kinds are volume, mount, ip, process, command, systemd, lsb, heartbeat, ocf, container, route, vm, compose, external; write "systemd:apache2" for a service',
 ]);
 
 // All three name the same service: systemd generates a unit for each init script, and Heartbeat

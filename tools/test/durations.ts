@@ -160,6 +160,8 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/power/systemd_test.ts": 20,
   "tests/portable/applets_test.ts": 12,
   "tests/portable/libc_test.ts": 6,
+  "tests/provider/aws_test.ts": 20,
+  "tests/provider/hetzner_test.ts": 15,
   "tests/resource/bind_mount_test.ts": 7,
   "tests/resource/group_runner_test.ts": 6,
   "tests/resource/guard_test.ts": 6,

@@ -6,6 +6,7 @@
 
 /** For each package, the names of its programs and files as a skipped test reports them. */
 export const PACKAGES: Readonly<Record<string, readonly string[]>> = {
+  "bird2": ["bird"],
   "btrfs-progs": ["mkfs.btrfs"],
   "busybox-static": ["/usr/share/doc/busybox-static"],
   "chromium": ["chromium"],
@@ -29,6 +30,7 @@ export const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   "groff-base": ["groff"],
   "gdb": ["gdb"],
   "haproxy": ["haproxy"],
+  "hcloud-cli": ["hcloud"],
   "heartbeat": ["/etc/ha.d/resource.d/IPaddr2"],
   "ipmitool": ["ipmitool"],
   "iproute2": ["ip", "ss", "tc"],

@@ -406,6 +406,8 @@ export class Groups {
           () => this.#expect(group).started,
         ),
       stopTime: (resource) => stopTimeOf(resource, this.#storage.volumes),
+      inMaintenance: () => this.#inMaintenance,
+      configured: (id) => this.#managed.get(group)?.config.resources.find((it) => it.id === id),
       runsElsewhere: () => this.#ports.runsElsewhere?.(group) ?? false,
       vacate,
     };

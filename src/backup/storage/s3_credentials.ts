@@ -1,39 +1,11 @@
-/** Parses a file with the credentials for S3. It uses the names of the AWS command line tools. */
+/** Parses a file with the credentials for S3. */
+import { type AwsCredentials, parseAwsCredentials } from "../../base/aws_credentials.ts";
 import { BackupError } from "../patch.ts";
 
 /** The credentials and connection settings of an S3 client. */
-export interface S3Credentials {
-  readonly accessKeyId: string;
-  readonly secretAccessKey: string;
-  readonly sessionToken: string | undefined;
-  readonly region: string | undefined;
-  /** The file with the certificates to trust, in PEM format. */
-  readonly caBundle: string | undefined;
-}
+export type S3Credentials = AwsCredentials;
 
-/** Accepts an AWS credentials file or an environment file. Errors never quote the content. */
+/** Throws a {@linkcode BackupError} if a key is missing. */
 export function parseCredentials(text: string, path: string): S3Credentials {
-  const profiles = new Map<string, Map<string, string>>();
-  let profile = "default";
-  for (const line of text.split("\n").map((line) => line.trim())) {
-    profile = /^\[(.*)\]$/.exec(line)?.[1] ?? profile;
-    const [, name, , value] =
-      /^(?:export\s+)?(?:aws_)?(?:default_)?(\w+)\s*=\s*(["']?)(.+)\2$/i.exec(line) ?? [];
-    if (name === undefined) continue;
-    profiles.set(profile, (profiles.get(profile) ?? new Map()).set(name.toLowerCase(), value));
-  }
-  const values = profiles.size === 1 ? [...profiles.values()][0] : profiles.get("default");
-  const required = (name: string) => {
-    const value = values?.get(name);
-    if (value !== undefined) return value;
-    const where = profiles.size > 1 ? " in the profile [default]" : "";
-    throw new BackupError(`${path} has no line "aws_${name} = VALUE"${where}`);
-  };
-  return {
-    accessKeyId: required("access_key_id"),
-    secretAccessKey: required("secret_access_key"),
-    sessionToken: values?.get("session_token"),
-    region: values?.get("region"),
-    caBundle: values?.get("ca_bundle"),
-  };
+  return parseAwsCredentials(text, path, BackupError);
 }

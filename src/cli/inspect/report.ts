@@ -130,7 +130,8 @@ function configuration(config: Config | undefined): string {
  * agent parameters, URLs and mount options.
  */
 function withoutSecrets(key: string, value: unknown): unknown {
-  const isCommand = ["command", "start", "stop", "status", "health", "args"].includes(key);
+  const isCommand = ["command", "start", "stop", "status", "health", "claim", "holder", "args"]
+    .includes(key);
   if (isCommand && Array.isArray(value)) {
     return value.map((word, index) => index === 0 && key !== "args" ? word : "…");
   }

@@ -22,6 +22,7 @@ import {
   membershipApplyMode,
 } from "./cluster_changes.ts";
 import { formatEndpoint } from "../../base/ip.ts";
+import { isProvided } from "../resource_types.ts";
 
 const TWICE =
   "the resource could start in the new group before it has stopped in the old one; remove it " +
@@ -59,6 +60,7 @@ export function diffConfigs(running: Config, next: Config, node: string): Differ
   }
   found.live.push(
     ...diffEntries("checks", running.checks ?? [], next.checks ?? []),
+    ...diffEntries("providers", providersIn(running), providersIn(next)),
     ...diffKeys("status", statusOf(running), statusOf(next)),
     ...diffKeys("power", powerOf(running), powerOf(next)),
     ...notifyDiffers(running, next),
@@ -101,22 +103,38 @@ function groupsDiffer(
   next: Config,
   add: (mode: ApplyMode, change: Change) => void,
 ): void {
-  diffEntries("groups", running.groups, next.groups).forEach((change) => {
-    const { name, key, kind } = change;
-    if (key !== "resources" && kind !== "removed") return add("live", change);
-    const was = running.groups.find((each) => each.name === name)!;
-    const { next: is, stops } = transitionOf(running, next, was);
-    for (const moved of movesOut(running, next, was, !stops)) {
-      add({ refused: TWICE }, other("groups", moved));
-    }
-    if (is === undefined) return add("live", change);
-    const text = `groups.${name}.resources differ: ${howResourcesDiffer(was, is)}`;
-    add("live", { ...other("groups", text), name, key: "resources" });
-  });
+  diffEntries("groups", running.groups.map(withNames), next.groups.map(withNames)).forEach(
+    (change) => {
+      const { name, key, kind } = change;
+      if (key !== "resources" && kind !== "removed") return add("live", change);
+      const was = running.groups.find((each) => each.name === name)!;
+      const { next: is, stops } = transitionOf(running, next, was);
+      for (const moved of movesOut(running, next, was, !stops)) {
+        add({ refused: TWICE }, other("groups", moved));
+      }
+      if (is === undefined) return add("live", change);
+      const text = `groups.${name}.resources differ: ${howResourcesDiffer(was, is)}`;
+      add("live", { ...other("groups", text), name, key: "resources" });
+    },
+  );
+}
+
+/** Replaces each provider by its name, because its settings are compared separately. */
+function withNames(group: GroupConfig) {
+  const resources = group.resources.map((one) =>
+    isProvided(one) ? { ...one, provider: one.provider.name } : one
+  );
+  return { ...group, resources };
+}
+
+function providersIn({ groups }: Config) {
+  const users = groups.flatMap(({ resources }) => resources.filter(isProvided));
+  return [...new Map(users.map(({ provider }) => [provider.name, provider])).values()];
 }
 
 function howResourcesDiffer(before: GroupConfig, after: GroupConfig): string {
-  const byId = ({ resources }: GroupConfig) => resources.map((one) => ({ ...one, name: one.id }));
+  const byId = (group: GroupConfig) =>
+    withNames(group).resources.map((one) => ({ ...one, name: one.id }));
   const texts = diffEntries("", byId(before), byId(after)).map(formatChange);
   return texts.join("; ") || `the order becomes ${after.resources.map(({ id }) => id).join(", ")}`;
 }
@@ -326,7 +344,7 @@ function writtenExport({ address, access, tcp, connections }: ExportConfig): unk
 }
 
 /** For these keys only the program is shown, and for `SECRETS` only the names of the entries. */
-const COMMAND_LINES = ["command", "start", "stop", "status", "health"];
+const COMMAND_LINES = ["command", "start", "stop", "status", "health", "claim", "holder"];
 const SECRETS = ["environment", "parameters", "commands"];
 
 /**

@@ -3,6 +3,7 @@ import { providesVolume } from "../constraints/kind_traits.ts";
 import type { Config, ResourceConfig } from "../types.ts";
 import { canonical } from "../syntax/canonical.ts";
 import { isPrimaryGroup } from "../constraints/shared.ts";
+import { isProvided } from "../resource_types.ts";
 
 type Resources = readonly ResourceConfig[];
 
@@ -34,8 +35,15 @@ export function keepsVolumes(before: Resources, after: Resources): boolean {
   return [...before.slice(from), ...after.slice(from)].every(({ kind }) => !providesVolume(kind));
 }
 
-/** The settings of a migration are read when it begins, so changing them does not reboot the guest. */
+/** Whether the settings of a provider differ, which {@linkcode firstChanged} ignores. */
+export function changesProviders(before: Resources, after: Resources): boolean {
+  const [was, is] = [before, after].map((all) => canonical(all.filter(isProvided)));
+  return was !== is;
+}
+
+/** The settings of a migration or a provider are read at each use, so a change restarts nothing. */
 function textOf(resource: ResourceConfig | undefined): string {
+  if (resource && isProvided(resource)) return canonical({ ...resource, provider: true });
   return canonical(resource?.kind === "vm" ? { ...resource, migration: null } : resource);
 }
 

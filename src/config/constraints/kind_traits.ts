@@ -16,6 +16,7 @@ export const KIND_TRAITS: Readonly<Record<Kind, KindTraits>> = {
   attachment: { provides: "volume", exclusive: false },
   mount: { provides: "mount", exclusive: true },
   ip: { provides: "network", exclusive: true },
+  external: { provides: "network", exclusive: true },
   route: { provides: "network", exclusive: false },
   vm: { provides: "guest", exclusive: true },
   process: { provides: "service", exclusive: false },

@@ -34,12 +34,15 @@ import { checkMigration, checkStateVolumes } from "./vm_resource.ts";
 import { checkComposeFiles } from "./compose_resource.ts";
 import { endpoint } from "./endpoint.ts";
 import { withZonedIds } from "./link_local.ts";
+import type { ProviderSet } from "../sections/providers.ts";
+import { checkProvided } from "./provided_addresses.ts";
 
 /** The other parts of the configuration, against which groups are validated. */
 export interface GroupContext {
   readonly nodes: NodeSet;
   readonly volumes: VolumeSet;
   readonly checks: CheckSet;
+  readonly providers: ProviderSet;
   readonly claims: Claims;
   readonly problems: Problems;
   /** The default ping targets, for groups that specify none. */
@@ -116,6 +119,7 @@ function readGroup(
     const one = resource({
       volumes: context.volumes.declared,
       nodes: context.nodes,
+      providers: context.providers,
       claims: context.claims,
       problems,
       before: [],
@@ -141,6 +145,7 @@ function readGroup(
     }
     if (resources === undefined) return undefined;
     checkInterfaces(resources, candidates, problems);
+    checkProvided(resources, candidates, context);
     checkMigration(resources, context.quorum, problems);
     checkStateVolumes(resources, context.volumes.volumes, problems);
     checkComposeFiles(resources, problems);

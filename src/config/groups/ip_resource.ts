@@ -14,6 +14,7 @@ import { parsePrefix } from "../values/address.ts";
 import { interfaces } from "./interfaces.ts";
 import type { ResourceContext, Times } from "./resource_context.ts";
 import { claimAddress } from "./link_local.ts";
+import { readRouting } from "./provided_addresses.ts";
 
 /** The kernel's limit for a whole label. */
 export const MAX_LABEL_LENGTH = 15;
@@ -37,6 +38,7 @@ export function readIp(
   const mac = reader.optional("mac", macAddress);
   const count = reader.optional("announce_count", integer(1, MAX_ANNOUNCEMENTS));
   const interval = reader.optional("announce_interval", duration(1000));
+  const routing = readRouting(reader, context);
   const base = times();
   const plain = address &&
     ipResource(address, base, device && { interface: device.value }, context);
@@ -46,6 +48,7 @@ export function readIp(
   if (mac !== undefined) claimMac(mac, plain, context);
   return {
     ...plain,
+    ...routing,
     ...(label && { label: label.value }),
     ...(mac && { mac: mac.value }),
     ...(count && { announceCount: count.value }),

@@ -5,6 +5,7 @@ import type { NodeSet } from "../sections/nodes.ts";
 import type { Problems } from "../syntax/problem.ts";
 import type { ResourceBase } from "../types.ts";
 import type { VolumeDeclaration } from "../sections/volumes.ts";
+import type { ProviderSet } from "../sections/providers.ts";
 
 const DEFAULTS = {
   startTimeout: 30_000,
@@ -19,6 +20,7 @@ const DEFAULTS = {
 export interface ResourceContext extends MountContext {
   readonly volumes: ReadonlyMap<string, VolumeDeclaration>;
   readonly nodes: NodeSet;
+  readonly providers: ProviderSet;
   readonly claims: Claims;
   readonly problems: Problems;
 }

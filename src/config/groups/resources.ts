@@ -27,6 +27,7 @@ import { stopSignal } from "../values/stop_signal.ts";
 import { didYouMean } from "../syntax/suggest.ts";
 import type { TomlTable, TomlValue } from "../syntax/toml.ts";
 import type { CommandResource, ProcessResource, ResourceConfig } from "../types.ts";
+import { readExternal } from "./provided_addresses.ts";
 
 type Kind = Exclude<ResourceConfig["kind"], "attachment">;
 
@@ -44,6 +45,7 @@ const KINDS: readonly Kind[] = [
   "route",
   "vm",
   "compose",
+  "external",
 ];
 
 /** The default stop timeout of a mount. Unmounting may have to write gigabytes of cached data. */
@@ -89,6 +91,11 @@ function fromLine(
       return ipResource({ value: colon < 0 ? "" : rest, at: value.at }, times(true), {}, context);
     case "route":
       return routeOfLine({ value: rest, at: value.at }, times(true), context);
+    case "external":
+      return needsTable(
+        value,
+        `{ kind = "external", address = "203.0.113.7", provider = "cloud" }`,
+      );
     case "process":
       return needsTable(value, `{ kind = "process", name = "web", command = ["/usr/bin/web"] }`);
     case "command":
@@ -98,7 +105,8 @@ function fromLine(
       );
   }
   function needsTable(at: TomlValue, form: string): undefined {
-    return fail(at, `a ${kind} resource requires the table form; write ${form}`, problems);
+    const article = kind === "external" ? "an" : "a";
+    return fail(at, `${article} ${kind} resource requires the table form; write ${form}`, problems);
   }
 }
 
@@ -140,6 +148,7 @@ const READERS: Readonly<
   },
   ip: (reader, context) => readIp(reader, () => readTimes(reader, true, context), context),
   route: (reader, context) => readRoute(reader, () => readTimes(reader, true, context), context),
+  external: (reader, context) => readExternal(reader, readTimes(reader, true, context), context),
   process: readProcess,
   command: readCommand,
 };

@@ -1,4 +1,4 @@
-/** Puts the address of an IPaddr, IPaddr2 or IPv6addr script under the guard. */
+/** Puts the address that a script such as IPaddr2 adds under the guard. */
 
 import { formatIp, parseIpv4, parseIpv6 } from "../../base/ip.ts";
 import type { ResourceContext } from "../kind.ts";
@@ -9,6 +9,7 @@ const PARAMETERS: ReadonlyMap<string, string> = new Map([
   ["IPaddr", "ip"],
   ["IPaddr2", "ip"],
   ["IPv6addr", "ipv6addr"],
+  ["aws-vpc-move-ip", "ip"],
 ]);
 
 /** The address that a resource agent adds, if it is one of the known ones. */
@@ -16,7 +17,8 @@ export function addressOfAgent(
   agent: string,
   parameters: Readonly<Record<string, string>>,
 ): string | undefined {
-  return addressIn(parameters[PARAMETERS.get(agent) ?? ""]);
+  const deprecated = agent === "aws-vpc-move-ip" ? parameters.address : undefined;
+  return addressIn(parameters[PARAMETERS.get(agent) ?? ""] || deprecated);
 }
 
 /** The same for a Heartbeat script, whose argument is `ADDRESS/PREFIX/INTERFACE/BROADCAST`. */

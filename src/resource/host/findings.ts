@@ -42,6 +42,7 @@ import { showUnit, unitsIn, whyNoUnit } from "../systemd/systemctl.ts";
 import { mayBringAnything } from "../preflight.ts";
 import { missingPrograms } from "../process/program_needs.ts";
 import { zoneOf } from "../../config/groups/link_local.ts";
+import type { ProviderConfig } from "../../config/provider_types.ts";
 
 /** The timeout for a program that a check runs, in milliseconds. */
 const TIMEOUT_MS = 10_000;
@@ -105,7 +106,9 @@ async function furtherFindings(
       case "mount":
         return await mountFindings(resource, before);
       case "ip":
-        return addressFindings(resource, node);
+        return [...addressFindings(resource, node), ...await exposure(resource.provider, node)];
+      case "external":
+        return await exposure(resource.provider, node);
       case "process":
         return await missingPrograms([resource.command, resource.health], before, resource);
       case "command":
@@ -182,6 +185,13 @@ function addressFindings(resource: IpResource, node: string): string[] {
     "boot adds it, even while the group runs on another node. Remove it from that " +
     "configuration"
   );
+}
+
+async function exposure(provider: ProviderConfig | undefined, node: string): Promise<string[]> {
+  const file = provider?.credentialsFile;
+  const info = file === undefined ? null : await Deno.stat(file).catch(() => null);
+  if (((info?.mode ?? 0) & 0o007) === 0) return [];
+  return [`every user on ${node} can access ${file}. Run "chmod 600 ${file}" on ${node}`];
 }
 
 /** The findings for a systemd unit, as they will be once the units in `disables` are disabled. */

@@ -9,6 +9,7 @@ import { isWithin } from "../mount/mount_table.ts";
 import { agentPath } from "../kinds/ocf.ts";
 import { runsHook } from "../../config/hook_types.ts";
 import { checksOn } from "../../config/constraints/check_results.ts";
+import { isProvided } from "../../config/resource_types.ts";
 
 /** A file, and the nodes that need it. */
 export interface NamedFile {
@@ -39,6 +40,17 @@ export function referencedFiles(config: Config): NamedFile[] {
     ...files("script", all, devices.flatMap((each) => "agent" in each ? [each.agent] : [])),
     ...groups.flatMap((group) =>
       files("script", group.candidates, group.resources.flatMap(scriptsOf))
+    ),
+    ...groups.flatMap(({ candidates, resources }) =>
+      resources.filter(isProvided).flatMap(({ provider }) => [
+        ...files("secret", candidates, [provider.credentialsFile ?? []].flat()),
+        ...provider.kind === "command"
+          ? files("script", candidates, [
+            ...scriptsIn(provider.claim),
+            ...scriptsIn(provider.holder),
+          ])
+          : files("tls", candidates, [provider.caFile ?? []].flat()),
+      ])
     ),
     ...(config.hooks ?? []).flatMap((hook) =>
       files("script", all.filter((node) => runsHook(hook, node, groups)), scriptsIn(hook.command))

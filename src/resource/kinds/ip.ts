@@ -256,6 +256,7 @@ export class IpKind implements ResourceKind {
    * responds.
    */
   async #findHolder(on: NetworkInterface): Promise<string | undefined> {
+    if (this.#config.probe === false) return undefined;
     const holder = await findDuplicate(on, this.#config.address, PROBE);
     if (holder === undefined) return undefined;
     // Linux answers on every interface for an address that this machine has on any, the loopback too.
@@ -266,7 +267,7 @@ export class IpKind implements ResourceKind {
   #conflict(holder: string, on: NetworkInterface): MissingPrerequisite {
     return new MissingPrerequisite(
       `${this.#config.address} is in use by ${holder} on the network of ${on.name}. Remove ` +
-        "the address from that machine",
+        "the address from that machine, or set probe = false if the network answers for it",
     );
   }
 

@@ -231,11 +231,11 @@ export class GroupRunner {
 
   /** State of the resources, in order. */
   resources(): ResourceStatus[] {
-    return this.#config.resources.map(({ id, kind }, index) => ({
-      id,
-      kind,
-      ...this.#runner.status(index),
-    }));
+    return this.#config.resources.map(({ id, kind }, index) => {
+      const status = this.#runner.status(index);
+      const caveat = status.state === "running" && this.#resources[index]!.caveat?.();
+      return { id, kind, ...status, ...caveat };
+    });
   }
 
   /** Whether resources that are being adopted are still waiting for their volumes. */

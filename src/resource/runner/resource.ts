@@ -35,12 +35,15 @@ import { SystemdKind } from "../kinds/systemd.ts";
 import { VolumeKind } from "../kinds/volume.ts";
 import { RouteKind } from "../kinds/route.ts";
 import type { Preflight } from "../preflight.ts";
+import { isProvided } from "../../config/resource_types.ts";
+import { ProvidedKind } from "../kinds/provided.ts";
 
 /** Creates the implementation of a configured resource, without starting it. */
 export function createResource(
   config: ResourceConfig,
   context: ResourceContext,
 ): ResourceKind & Preflight {
+  if (isProvided(config)) return new ProvidedKind(config, context);
   switch (config.kind) {
     case "volume":
     case "attachment":

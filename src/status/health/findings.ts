@@ -19,6 +19,7 @@ const DETAIL_CHARACTERS = { each: 240, all: 720 } as const;
 const OUTAGES: ReadonlySet<string> = new Set<Code>([
   "group-frozen",
   "group-interrupted",
+  "address-misdirected",
   "group-in-transition",
   "disk-full",
   "disk-unresponsive",
@@ -161,6 +162,10 @@ function groupFindings(group: GroupStatus, node: string): Finding[] {
         ? [found("resource-failed", name, `${state} ${id}`)]
         : []
     ),
+    ...resources.flatMap(({ id, misdirected, unconfirmed }) => [
+      ...(misdirected ? [found("address-misdirected", name, `${id}: ${misdirected}`)] : []),
+      ...(unconfirmed ? [found("address-unconfirmed", name, `${id}: ${unconfirmed}`)] : []),
+    ]),
     ...resources.flatMap(({ id, risk }) =>
       risk === undefined ? [] : [found("guest-data-at-risk", name, `${id}: ${risk}`)]
     ),

@@ -10,6 +10,7 @@ import {
   failedResources,
   interrupted,
   stopManually,
+  unconfirmedAddresses,
   unknownResources,
 } from "./resource_problems.ts";
 import { guestProblems } from "./guest_problems.ts";
@@ -51,6 +52,7 @@ export function groupProblems(survey: Survey, group: GroupStatus, isExplained: b
         ],
       })
     ),
+    ...unconfirmedAddresses(survey, group),
     ...unknownResources(survey, group),
     ...guestProblems(survey, group),
     ...strays(survey, group),

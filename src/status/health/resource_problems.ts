@@ -12,6 +12,16 @@ export function interrupted(
 ): Problem {
   const summary = `Group ${name} is not serving on ${node}: ${detail || "it is stopping"}`;
   if (code === "group-in-transition") return problem(code, "group", name, { ...down, summary });
+  if (code === "address-misdirected") {
+    const cause = manual(
+      node,
+      "Restore the access to the provider, and stop other programs that move the address",
+    );
+    const fix = survey.document.maintenance
+      ? remedy("Let the agent claim the address", ...endMaintenance(node).steps)
+      : remedy("If the agent's claims do not succeed, remove the cause", cause);
+    return problem(code, "group", name, { ...down, summary, remedies: [fix] });
+  }
   const repair = manual(node, `Fix the cause that "bascule logs ${name}" shows`);
   return problem("group-interrupted", "group", name, {
     ...down,
@@ -46,6 +56,22 @@ export function unknownResources(survey: Survey, { name }: GroupStatus): Problem
       consequence: "Clients may not be served, and the agent has not restarted the resource",
       remedies: [
         remedy("Make the health check pass", manual(node, `Remove the cause (${detail})`)),
+      ],
+    })
+  );
+}
+
+/** Returns a problem if the active node cannot ask a provider where an address leads. */
+export function unconfirmedAddresses(survey: Survey, { name }: GroupStatus): Problem[] {
+  return survey.reports("address-unconfirmed", name).slice(0, 1).map(({ node, detail }) =>
+    problem("address-unconfirmed", "group", name, {
+      summary: `An address of group ${name} is not known to lead to ${node}: ${detail}`,
+      consequence: "The group keeps running, but clients may not reach it",
+      remedies: [
+        remedy(
+          "Restore the access to the provider",
+          manual(node, "Check the credentials, the network and the status of the provider"),
+        ),
       ],
     })
   );

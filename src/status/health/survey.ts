@@ -143,6 +143,7 @@ export class Survey {
     return [
       ...this.reports("group-interrupted", name),
       ...this.reports("group-in-transition", name),
+      ...this.reports("address-misdirected", name),
     ]
       .find(({ node }) => node === owner);
   }

@@ -104,7 +104,11 @@ export function statedPush(state: ReadonlyState): Pick<ConfigHints, "pushed" | "
  */
 function digestOf({ name, resources }: GroupConfig): string {
   const parts = resources.flatMap((each) =>
-    each.kind === "ip" ? [`ip:${each.address}`] : providesVolume(each.kind) ? [each.id] : []
+    each.kind === "ip" || each.kind === "external"
+      ? [`ip:${each.address}`]
+      : providesVolume(each.kind)
+      ? [each.id]
+      : []
   );
   return createHash("sha256").update([name, ...parts.sort()].join(" ")).digest("hex").slice(0, 8);
 }
