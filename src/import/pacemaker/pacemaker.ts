@@ -124,7 +124,7 @@ function addGroups(
         volume.shared = true;
         addVolume(group, volume);
       }
-      if (addPrimitive(primitive, group, defaults, draft)) unmonitored.push(primitive.id);
+      if (addPrimitive(primitive, group, defaults, draft, part)) unmonitored.push(primitive.id);
     }
   }
   constrainGroups(edges, rivals, groupOf);

@@ -24,6 +24,7 @@ import { type Pairs, takeAttribute } from "./cib.ts";
 import { type Timing, timingOf } from "./operations.ts";
 import { dismissOperation, operationsOf, type Primitive } from "./resources.ts";
 import { addRoute } from "../result/routes.ts";
+import { addCloudAgent, routingOf } from "./cloud_addresses.ts";
 
 /** Each function returns false if the resource needs its resource agent. */
 const BUILT_IN = new Map([["Filesystem", addFilesystem], ["Route", addRouteAgent]]);
@@ -39,6 +40,7 @@ export function addPrimitive(
   group: GroupDraft,
   defaults: Pairs,
   draft: Draft,
+  sameGroup: readonly Primitive[],
 ): boolean {
   const { element: source, agent: { kind, type }, parameters, sources } = primitive;
   if (isVolume(primitive)) {
@@ -50,7 +52,9 @@ export function addPrimitive(
     return false;
   }
   const timing = timingOf(primitive, defaults);
-  const target = { draft, group, source, settings: timing.settings };
+  const settings = [...routingOf(primitive, sameGroup, draft), ...timing.settings];
+  const target = { draft, group, source, settings };
+  if (addCloudAgent(target, primitive, sameGroup)) return false;
   const count = group.resources.length;
   if (kind !== "heartbeat" && kind !== "ocf") checkStorageAgent(target, type);
   if (kind === "ocf") addOcfAgent(target, primitive, timing);

@@ -137,6 +137,8 @@ export class Draft {
   readonly groups: GroupDraft[] = [];
   /** The names of the checks, by their inline tables. */
   readonly checks = new Map<string, string>();
+  /** The providers that resources use. Each is named after its kind. */
+  readonly providers = new Map<"aws" | "hetzner", { readonly region: string | undefined }>();
   /** The hooks by name, as inline tables. */
   readonly hooks = new Map<string, string>();
   /** Values that are missing or were guessed, for the top of the file. */

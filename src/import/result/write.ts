@@ -48,6 +48,7 @@ export function writeConfiguration(
     ...volumes.flatMap(volumeLines),
     ...ocfs2Lines(draft),
     ...checkLines(draft),
+    ...providerLines(draft),
     ...groups.filter(isWritten).flatMap((group) => groupLines(group, draft)),
     ...draft.hooks.size === 0 ? [] : ["", "[hooks]"],
     ...[...draft.hooks].map(([name, table]) => `${tomlKey(name)} = ${table}`),
@@ -182,6 +183,24 @@ function checkLines({ checks, groups }: Draft): string[] {
     `${tomlKey(name)} = ${table}`
   );
   return lines.length === 0 ? [] : ["", "[checks]", ...lines];
+}
+
+/** The old agents asked a metadata service for the IDs, so the old files do not have them. */
+function providerLines({ providers, nodes }: Draft): string[] {
+  const ids = (example: string) =>
+    tomlTable(nodes.filter(({ witness }) => !witness).map(({ name }) => [name, example]));
+  return [...providers].flatMap(([kind, { region }]) => [
+    "",
+    `[providers.${kind}]`,
+    `kind = ${tomlString(kind)}`,
+    ...kind === "hetzner"
+      ? ['token_file = "/etc/bascule/hetzner-token"', `# servers = ${ids("…")}`]
+      : [
+        'credentials_file = "/etc/bascule/aws"',
+        region === undefined ? '# region = "…"' : `region = ${tomlString(region)}`,
+        `# interfaces = ${ids('"eni-…"')}`,
+      ],
+  ]);
 }
 
 function groupLines(group: GroupDraft, { cluster, nodes }: Draft): string[] {
