@@ -20,6 +20,7 @@ Deno.test("every code block of a guide belongs to a step that the lab follows", 
   for (const name of NAMES) {
     const scripts = stepsOf(guideText(name)).filter((step) => "script" in step);
     assert.equal(scripts.length, guideText(name).match(/^ *```/gm)!.length / 2, name);
+    if (name === "bgp") continue; // It needs no kernel of its own, so tests/e2e follows all of it.
     assert.ok(guidesOn(DEBIAN[12]).some((trial) => trial.name.startsWith(`guide-${name}`)), name);
   }
 });

@@ -1,4 +1,4 @@
-/** The guides that can be followed without a kernel of their own. tests/lab follows all of them. */
+/** The guides that can be followed without a kernel of their own. tests/lab follows the others. */
 import { withMachines } from "../guides/namespaces.ts";
 import { type Change, follow } from "../guides/runner.ts";
 import { guideText } from "../guides/steps.ts";
@@ -39,5 +39,16 @@ guideTest(
     withMachines(
       ["node1", "node2", "client"],
       (site) => withBmcs(site, () => follow(site, guideText("two-nodes"), WITHOUT_MOUNT)),
+    ),
+);
+
+// Breaks when the route outlives a dead node, or the group stays on a node without a BGP session.
+guideTest(
+  "the BGP guide works as written",
+  ["bird", "ping"],
+  () =>
+    withMachines(
+      ["node1", "node2", "witness", "client"],
+      (site) => follow(site, guideText("bgp"), [["apt install bird2", "systemctl enable bird"]]),
     ),
 );

@@ -36,6 +36,7 @@ done
 printf '[Service]\\nRuntimeDirectory=sshd\\nExecStart=/usr/sbin/sshd -D\\n' >units/ssh.service
 ln -s ../ssh.service units/multi-user.target.wants
 [ ! -e /lib/systemd/system/haproxy.service ] || cp /lib/systemd/system/haproxy.service units
+[ ! -e /etc/bird ] || { cp -a /etc/bird etc; cp /lib/systemd/system/bird.service units; }
 # A container may not be allowed to raise its limits, and these machines have no journald.
 sed '/^OOMScoreAdjust\\|^Limit/d; /^\\[Service]/a StandardOutput=append:/var/log/bascule' \\
   "$0/config/bascule.service" >units/bascule.service
@@ -86,7 +87,7 @@ class Machines implements Site {
       if (["127.0.0.1", network.address(host, 0), network.address(host, 1)].includes(address)) {
         continue;
       }
-      await must(network.on(host, ["ip", "address", "del", `${address}/24`, "dev", "eth0"]));
+      await must(network.on(host, ["ip", "address", "flush", "to", address]));
     }
     const process = new Deno.Command("sh", {
       args: [BOOT, network.namespace(host), `${network.directory}/${host}`, host, this.#executable],
