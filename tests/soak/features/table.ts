@@ -6,6 +6,7 @@ import { nat } from "./nat.ts";
 import { networks } from "./networks.ts";
 import { nodes } from "./nodes.ts";
 import { hooks, keys, monitoring, notifications, power } from "./operations.ts";
+import { provider } from "./provider.ts";
 import { backups, rollbacks, sharing, tls, volumes } from "./volumes.ts";
 
 /** All features. */
@@ -16,6 +17,7 @@ export const FEATURES: readonly Feature[] = [
   groups,
   colocation,
   placement,
+  provider,
   volumes,
   backups,
   sharing,
