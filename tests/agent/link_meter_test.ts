@@ -171,3 +171,14 @@ Deno.test("a link is lossy while it keeps losing heartbeats, but not after a sin
   assert.deepEqual(after(110, (nth) => nth % 5 < 3), [undefined, 0.6]);
   assert.deepEqual(after(110, () => false), [undefined, undefined]);
 });
+
+Deno.test("a distant link may lose more heartbeats than a local one before it is lossy", () => {
+  const pair = new Pair();
+  const losingEvery = (period: number) => {
+    pair.run(110 * KEEPALIVE, (_from, link, nth) => nth % period === 0 ? [] : [link ? 40 : 1]);
+    return pair.seenBy(pair.node1).map(({ frequentLoss }) => frequentLoss);
+  };
+  assert.deepEqual(losingEvery(10), [0.1, undefined]);
+  assert.deepEqual(losingEvery(5), [0.2, 0.2]);
+  assert.deepEqual(losingEvery(50), [0.02, undefined]);
+});
