@@ -1,6 +1,6 @@
 /** Draws the plan of a round. The seed determines the plan, but not the timing of its effects. */
 import { SeededRandom } from "../../src/sim/ground/seeded_random.ts";
-import { combinable, type EditName, EDITS } from "./features/edits.ts";
+import { type EditName, EDITS } from "./features/edits.ts";
 import { ACTIONS } from "./features/table.ts";
 import type { Settings } from "./settings.ts";
 
@@ -80,5 +80,5 @@ export function drawPlan(
 function drawChange(random: SeededRandom): Change {
   const names = Object.keys(EDITS) as EditName[];
   const edits = Array.from({ length: 1 + random.below(4) }, () => random.pick(names));
-  return { edits: combinable(edits), seed: random.below(2 ** 32) };
+  return { edits: [...new Set(edits)], seed: random.below(2 ** 32) };
 }

@@ -5,6 +5,7 @@ import { SeededRandom } from "../../../src/sim/ground/seeded_random.ts";
 import { killScript, type Result } from "../../apply/site.ts";
 import { EDITS } from "../features/edits.ts";
 import * as toml from "../features/toml.ts";
+import { textOf } from "../files.ts";
 import type { Machine } from "../machine.ts";
 import { observe, serviceProcesses, unplanned } from "../observation.ts";
 import type { Change } from "../plan.ts";
@@ -13,25 +14,20 @@ import type { CheckerFactory } from "../types.ts";
 import { becomes } from "../waiting.ts";
 import { isHealthy } from "./remedies.ts";
 
-/** An agent rightly refuses to restart while the machine is too busy. */
-const TOO_BUSY = /the agent was not restarted: .* did not start within/;
-
-async function apply(site: Site, machine: Machine, option: string, retries = 5): Promise<Result> {
+async function apply(site: Site, machine: Machine, option: string): Promise<Result> {
   const { repair, failover } = site.limits;
   const line = `bascule apply --json --timeout ${failover}ms ${option}`;
   const { code, stdout, stderr } = await site.run(machine, line, repair);
-  if (code === 1 && TOO_BUSY.test(stderr) && retries > 0) {
-    return await apply(site, machine, option, retries - 1);
-  }
   assert.equal(code, option === "--dry-run" ? 5 : 0, `${machine.name}$ ${line}: ${stderr}`);
   return { ...JSON.parse(stdout), code };
 }
 
 /** Kills the command at a step, and waits until its sessions have released their locks. */
 async function killAt(site: Site, machine: Machine, step: string, delay: number): Promise<void> {
-  const script = killScript(`${step}]`, `${site.directory}/apply.log`, delay);
-  const { code, stdout } = await site.run(machine, `set -e; ${script}`, site.limits.repair);
-  assert.ok(code === 0 || TOO_BUSY.test(stdout), `apply did not reach step ${step}: ${stdout}`);
+  const log = `${site.directory}/apply.log`;
+  const script = killScript(`${step}]`, log, delay);
+  const { code } = await site.run(machine, `set -e; ${script}`, site.limits.repair);
+  assert.equal(code, 0, `apply did not reach step ${step}: ${textOf(log)}`);
   for (const each of site.machines) await site.run(each, `flock ${site.directory}/etc true`);
 }
 

@@ -1,4 +1,7 @@
-/** The edits of the configuration file that the test makes with `bascule apply`. */
+/**
+ * The edits that the test makes with `bascule apply`. None of them restarts an agent, which would
+ * need a service manager while NBD clients are connected.
+ */
 import type { SeededRandom } from "../../../src/sim/ground/seeded_random.ts";
 import type { Site } from "../site.ts";
 import type { Feature } from "../types.ts";
@@ -67,11 +70,6 @@ export const EDITS = {
         resources = ["volume:${name}", "ip:10.88.0.14/24", ${idleService(site, name)}]`,
     });
   },
-  // The agents restart in place. In a pair, they would need systemd.
-  "agent-setting": (text, { settings: { mode, keepAgents } }) =>
-    mode !== "majority" || keepAgents
-      ? text
-      : toggle(text, "agent", { [QUEUE]: "own_thread = true" }),
   "grow": (text, site, random) => toml.grown(text, random.pick(site.writers).volume),
   "snapshots": (text, { servers }) =>
     toggle(text, "snapshots", {
@@ -84,13 +82,6 @@ export const EDITS = {
 
 /** The name of an edit. */
 export type EditName = keyof typeof EDITS;
-
-/** Omits repeated edits, and the changes of resources that would prevent a restart in place. */
-export function combinable(names: readonly EditName[]): EditName[] {
-  const ofResources: EditName[] = ["revision", "resource", "volume", "group"];
-  const excluded = names.includes("agent-setting") ? ofResources : [];
-  return [...new Set(names)].filter((name) => !excluded.includes(name));
-}
 
 /** `bascule apply` during faults. `checkers/interruptions.ts` runs it in a healthy cluster. */
 export const edits: Feature = {
