@@ -97,6 +97,19 @@ if (FULL) {
     assert.match(interruptedBy(await admin.apply("applied")).join(), /systemd:front,.*lsb:.*old/);
   });
 
+  siteTest("an agent with NBD clients is restarted with an announced switchover", async (admin) => {
+    // Breaks when the command waits for a restart in place, which that agent always refuses.
+    await setUp(admin);
+    await admin.sh(
+      "node1",
+      `systemd-run qemu-io -f raw -c 'sleep 600000' 'nbd+unix:///data?socket=/run/bascule/data.sock'
+      until bascule status --json | grep '"clients": *1'; do sleep 0.2; done`,
+    );
+    await admin.edit("/^size/a own_thread = true");
+    assert.match(interruptedBy(await admin.apply("applied")).join(), /volume:data/);
+    await admin.apply("unchanged");
+  }, { programs: ["qemu-io"] });
+
   siteTest("a service that dies before its first health check is not a success", async (admin) => {
     await setUp(admin);
     await admin.sh(

@@ -50,13 +50,19 @@ export function restartSteps(situation: Situation): Step[] {
     // An agent that needs a restart takes its other changes only then.
     const { live, restart } = situation.differences(node);
     const changes = [...live, ...restart].map(parseChange);
-    const inPlace = restartKind(status!.quorum.mode, changes) !== "switchover";
+    const inPlace = restartKind(status!.quorum.mode, changes) !== "switchover" &&
+      ![node, ...stopped].some((each) => hasNbdClients(situation.host(each)!.status!));
     if (inPlace) return step(node, { action: "restart-agent", inPlace });
     situation.requireStartable(node);
     // The groups of the nodes that were restarted earlier may have moved to this node.
     stopped.push(node);
     return step(node, { action: "restart-agent", inPlace }, interruptedOn(situation, stopped));
   });
+}
+
+/** An agent refuses to restart in place while it has clients other than its own devices. */
+function hasNbdClients({ volumes }: StatusDocument): boolean {
+  return volumes.some(({ clients = 0, device }) => clients > (device === undefined ? 0 : 1));
 }
 
 /** Whether a node runs a group or has an up-to-date replica, and so cannot be removed yet. */
