@@ -21,14 +21,16 @@ async function addWitness(cluster: Cluster, mode: string): Promise<void> {
     configuration,
     `${pair}[nodes.witness]\nwitness = true\nlinks = ${JSON.stringify(links)}\n`,
   );
-  const pushed = beta.bascule("config", "push");
-  await cluster.until(
-    "the push waits",
-    async () => /^witness/.test((await beta.status())?.config?.waitsFor ?? ""),
-  );
+  // The command waits only briefly for a new node, so the test must not race the witness against it.
+  assert.match((await beta.bascule("config", "push")).stdout, /still waiting for witness/);
   assert.equal((await beta.status())!.quorum.mode, mode);
   witness.start();
-  assert.match((await pushed).stdout, /Voters: alpha, beta, witness/);
+  for (const node of [...cluster.nodes, witness]) {
+    await cluster.until(`${node.name} counts three votes`, async () => {
+      const { mode, votes, have } = (await node.status())?.quorum ?? {};
+      return mode === "majority" && votes === 3 && have === true;
+    });
+  }
 }
 
 async function changeDeadtime(cluster: Cluster, from: number, to: number): Promise<void> {
