@@ -92,6 +92,7 @@ e2eTest(
         [network.address("witness", 1), network.address("spare", 1)],
       );
       spare.start();
+      await cluster.until("the new agent runs", async () => await spare.status() !== null);
       const told = await say(beta, "config", "push");
       assert.match(told, /nodes\.witness is removed\n +nodes\.spare is new/);
       assert.match(told, /is applied\. Voters: alpha, beta, spare\n$/);
