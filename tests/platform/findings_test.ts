@@ -4,13 +4,14 @@ import { blockedPorts } from "../../src/cli/check/platform/firewalld.ts";
 import { containerWarnings, platformWarnings } from "../../src/cli/check/platform/platform.ts";
 import { parseConfig } from "../../src/config/parse.ts";
 
-function configWith(deadtime = "1s") {
+function configWith(deadtime = "1s", type = "ext4") {
   const { config, problems } = parseConfig(
     `cluster = { name = "c", deadtime = "${deadtime}" }
     nodes.a.links = ["udp://127.0.0.1:6940"]
     nodes.b.links = ["udp://127.0.0.2:6940"]
     nodes.w = { links = ["udp://127.0.0.3:6940"], witness = true }
-    groups.db.resources = ["volume:data", "mount:/srv/db", "systemd:mysql", "ip:192.0.2.3/24"]
+    groups.db.resources = ["volume:data", { kind = "mount", path = "/srv/db", type = "${type}" },
+      "systemd:mysql", "ip:192.0.2.3/24"]
     [volumes.data]
     size = "1GiB"
     replicas.a = { disk = "/dev/vdb", address = "127.0.0.1:6941" }
@@ -21,9 +22,9 @@ function configWith(deadtime = "1s") {
 }
 
 /** `texts` has the content of each file, and the output of each command by its last word. */
-async function warnings(texts: Record<string, string>, node = "a"): Promise<string> {
-  const config = configWith();
-  const read = (key: string) => texts[key] ?? "";
+async function warnings(texts: Record<string, string>, node = "a", config = configWith()) {
+  const all: typeof texts = { "/proc/filesystems": "nodev\tproc\n\text4\n", ...texts };
+  const read = (key: string) => all[key] ?? "";
   const query = (...words: string[]) => Promise.resolve(read(words.at(-1)!));
   const local = config.nodes.find(({ name }) => name === node)!;
   return (await platformWarnings(config, local, { read, query })).join("\n");
@@ -33,6 +34,17 @@ Deno.test("a disabled io_uring is reported on data nodes only", async () => {
   const setting = (value: number) => ({ "/proc/sys/kernel/io_uring_disabled": `${value}\n` });
   assert.match(await warnings(setting(2)), /use epoll.*io_uring_disabled = 1/);
   assert.equal(await warnings(setting(1)) + await warnings(setting(2), "w"), "");
+  const on = (release: string) =>
+    warnings({ ...setting(2), "/proc/sys/kernel/osrelease": release });
+  assert.match(await on("5.14.0-665.el9.x86_64"), /Technology Preview/);
+  assert.doesNotMatch(await on("6.8.0-31-generic"), /RHEL/);
+});
+
+Deno.test("a file system that the kernel neither has nor can load is reported", async () => {
+  const found = (texts = {}, node = "a") => warnings(texts, node, configWith("1s", "btrfs"));
+  assert.match(await found(), /the kernel of a has no btrfs module/);
+  assert.equal(await found({ btrfs: "insmod /lib/modules/btrfs.ko\n" }), "");
+  assert.equal(await found({ "/proc/filesystems": "\tbtrfs\n" }) + await found({}, "w"), "");
 });
 
 Deno.test("wrong SELinux labels are reported while the policy is enforced", async () => {

@@ -30,6 +30,7 @@ export async function platformWarnings(
   return [
     ...await blockedPorts(otherTraffic(config, node), node.name),
     ...disabledIoUring(config, node.name, machine),
+    ...await missingFileSystems(groups, node.name, machine),
     ...await selinuxWarnings(groups, machine),
     ...await apparmorWarnings(groups, machine),
     ...(isInContainer() ? containerWarnings(config, groups) : []),
@@ -52,8 +53,34 @@ function disabledIoUring({ volumes }: Config, node: string, { read }: Machine): 
   if (!hasReplica || read("/proc/sys/kernel/io_uring_disabled").trim() !== "2") return [];
   return [
     `io_uring is disabled on ${node}, so volumes use epoll, which is slower. To allow it for root, ` +
-    'write "kernel.io_uring_disabled = 1" to /etc/sysctl.d/bascule.conf, and run "sysctl --system"',
+    'write "kernel.io_uring_disabled = 1" to /etc/sysctl.d/bascule.conf, and run "sysctl --system"' +
+    (/\.el\d/.test(read("/proc/sys/kernel/osrelease"))
+      ? ". Check your support terms first, because RHEL introduced it as a Technology Preview"
+      : ""),
   ];
+}
+
+/** RHEL has no btrfs. Other types may belong to a mount helper, and OCFS2 has its own check. */
+async function missingFileSystems(
+  groups: readonly GroupConfig[],
+  node: string,
+  { read, query }: Machine,
+): Promise<string[]> {
+  const loaded = read("/proc/filesystems").split(/\s/);
+  const resources = groups.flatMap((group) => group.resources);
+  const found: string[] = [];
+  for (const type of ["ext4", "xfs", "btrfs"].filter((it) => !loaded.includes(it))) {
+    const mount = resources.find((it) => it.kind === "mount" && it.type === type);
+    if (mount === undefined) continue;
+    // The kernel runs this program itself, which need not be in the user's PATH.
+    const modprobe = read("/proc/sys/kernel/modprobe").trim() || "/sbin/modprobe";
+    if (await query(modprobe, "-D", type) !== "") continue;
+    found.push(
+      `${mount.id}: the kernel of ${node} has no ${type} module, so the mount will fail. ` +
+        "Install a kernel that includes it, or use a different file system",
+    );
+  }
+  return found;
 }
 
 /** Reports what a killed container would leave behind, because its guards die with it. */
