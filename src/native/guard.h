@@ -208,6 +208,7 @@ __attribute__((noreturn)) static void guard(const char *path) {
     block_signals(~0UL);
     long file = map_cell(path);
     stand_apart();
+    map_tables();
     uint64_t wake = 1UL << (SIGCONT - 1);
     struct pollfd waits[] = {
         [AGENT] = {0, POLLIN, 0},

@@ -27,7 +27,17 @@ struct process {
 static struct table {
     size_t count;
     struct process all[MAX_PROCESSES];
-} tables[2], *found = tables;
+} *tables, *found;
+
+/*
+ * Pages are locked when they are first used. Filling them all would take half of a guard's start, and
+ * a search needs far more memory from the kernel for each process than its entry takes.
+ */
+static void map_tables(void) {
+    long memory = CALL(mmap, 0, 2 * sizeof *tables, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1);
+    found = tables = (struct table *)must(memory, "out of memory");
+    CALL(mlock2, tables, 2 * sizeof *tables, MLOCK_ONFAULT);
+}
 
 /* Whether the kernel has frozen the group's own cgroup. */
 static int is_cgroup_frozen;

@@ -11,7 +11,8 @@
  * therefore remains a descendant of a marked process, even if it clears its environment and leaves
  * its session and its cgroup. The program's output goes to standard error. Standard output carries
  * three lines for the agent: the pid of the program, then 1 if it has left processes behind or 0 if
- * it has not, and its status as in wait(2).
+ * it has not, and its status as in wait(2). A reaper searches PATH for FILE, and exits without a
+ * report if it finds no such program.
  */
 #pragma once
 
@@ -19,13 +20,16 @@
 #include <linux/prctl.h>
 #include <linux/wait.h>
 
+#include "cgroup_fork.h"
 #include "guard_cell.h"
 #include "inherited.h"
+#include "program_search.h"
 #include "runtime.h"
 
-static void report(uint64_t value) {
+/* Uses a single write, because the agent preempts this process as soon as it has something to read. */
+static void report(const char *before, uint64_t value) {
     static char line[PATH_BYTES];
-    line[0] = 0;
+    memcpy(line, before, length(before) + 1);
     append(line, decimal(value));
     size_t size = length(line);
     line[size] = '\n';
@@ -53,36 +57,49 @@ __attribute__((noreturn)) static void reap(long program) {
         if (ended.si_pid == program) keep_zombie_for_next_agent();
         CALL(wait4, ended.si_pid, &status, __WALL);
         if (ended.si_pid != program) continue;
-        report(CALL(waitid, P_ALL, 0, &ended, WEXITED | WNOHANG | WNOWAIT | __WALL) != -ECHILD);
-        report((uint64_t)status);
+        int has_left = CALL(waitid, P_ALL, 0, &ended, WEXITED | WNOHANG | WNOWAIT | __WALL) != -ECHILD;
+        report(has_left ? "1\n" : "0\n", (uint64_t)status);
         CALL(close, 1);
         program = 0;
     }
     leave(0);
 }
 
-/* Returns in the child. The reaper stays outside the group's cgroup, so it is never frozen. */
-static void fork_below_reaper(char **argv) {
+static void leave_reaper(void) {
+    CALL(prctl, PR_SET_NAME, "guarded-start");
     CALL(setsid, 0);
+}
+
+/*
+ * Returns in the child, with whether the child is in the group's cgroup already. The reaper stays
+ * outside that cgroup, so it is never frozen.
+ */
+static int fork_below_reaper(char **argv) {
     CALL(prctl, PR_SET_CHILD_SUBREAPER, 1);
     CALL(prctl, PR_SET_NAME, REAPER);
     block_signals(~0UL);
-    long program = must(CALL(clone, SIGCHLD), "cannot create a process");
+    /* A service does not inherit the agent's protection from the OOM killer. */
+    if (*text_of(AT_FDCWD, "/proc/self/oom_score_adj") == '-') put("/proc/self", "oom_score_adj", "0");
+    const char *cgroup = next_entry(CGROUP, NULL);
+    long program = cgroup != NULL && now() < LOAD(until) ? fork_into_cgroup(cgroup, leave_reaper) : -1;
+    int is_inside = program >= 0;
+    if (!is_inside) program = must(CALL(clone, SIGCHLD), "cannot create a process");
     if (program != 0) {
+        CALL(munmap, cell, CELL_BYTES);
         replace_command_line(argv);
         /* It must not keep a file system busy or the output pipe open. */
         CALL(chdir, "/");
         CALL(close, 0);
         CALL(close, 2);
+        /* Inside the cgroup, the child could be frozen before it has reported its pid. */
+        if (is_inside) report("", (uint64_t)program);
         reap(program);
     }
-    CALL(prctl, PR_SET_NAME, "guarded-start");
-    CALL(setsid, 0);
+    if (!is_inside) leave_reaper();
     block_signals(0);
-    /* A service does not inherit the agent's protection from the OOM killer. */
-    if (*text_of(AT_FDCWD, "/proc/self/oom_score_adj") == '-') put("/proc/self", "oom_score_adj", "0");
-    report((uint64_t)CALL(getpid, 0));
+    if (!is_inside) report("", (uint64_t)CALL(getpid, 0));
     CALL(dup3, 2, 1, 0);
+    return is_inside;
 }
 
 /* Executes a program. `words` holds FILE NAME ARGUMENTS... */
@@ -101,13 +118,17 @@ __attribute__((noreturn)) static void become(char **words, char **environment) {
 /* Joins the group's cgroup and waits for a valid lease before it executes the program. */
 __attribute__((noreturn)) static void run_guarded(char **argv, char **environment) {
     char **words = argv + 2, *account = words[1], *directory = words[2];
+    int is_reaped = same(argv[1], "--reaped");
+    CALL(setsid, 0);
     give_up_priority();
     close_inherited();
-    if (same(argv[1], "--reaped")) fork_below_reaper(argv);
-    else CALL(setsid, 0);
-    map_cell(words[0]);
+    CALL(close, map_cell(words[0]));
+    char *file = is_reaped ? find_program(words[3], environment) : words[3];
+    if (file == NULL) leave(127);
+    int is_inside = is_reaped && fork_below_reaper(argv);
+    words[3] = file;
     /* If the process cannot join the cgroup, the guard finds it by the mark in its environment. */
-    EACH(CGROUP, cgroup) put(cgroup, "cgroup.procs", "0");
+    if (!is_inside) EACH(CGROUP, cgroup) put(cgroup, "cgroup.procs", "0");
     while (LOAD(end) > DISMISSED && now() >= LOAD(until)) nap();
     if (LOAD(end) <= DISMISSED) fail("not started because its group has been stopped", 0);
     if (*account != 0) {

@@ -4,6 +4,7 @@
  * @module
  */
 import { readTextOrEmpty } from "../best_effort.ts";
+import { readKernelFile } from "./kernel_file.ts";
 
 /** A control group. */
 export interface Cgroup {
@@ -33,15 +34,21 @@ export function cgroupDirectory(name: string): string | null {
   return null;
 }
 
+/** This process's cgroup, with final slashes. It is remembered because the mount table may be long. */
+let own: Cgroup | undefined;
+
 /**
  * Creates a child of this process's cgroup, whose limits therefore apply to it. Throws on failure.
  */
 export function makeCgroup(last: string): Cgroup {
-  const name = `${cgroupNameOf("self")}/${last}`;
-  const directory = cgroupDirectory(name);
-  if (directory === null) throw new Error("no cgroup2 file system is mounted");
-  Deno.mkdirSync(directory);
-  return { name, directory };
+  const name = `${cgroupNameOf("self")}/`;
+  if (own?.name !== name || readKernelFile(`${own.directory}cgroup.stat`) === undefined) {
+    const directory = cgroupDirectory(name);
+    if (directory === null) throw new Error("no cgroup2 file system is mounted");
+    own = { name, directory };
+  }
+  Deno.mkdirSync(own.directory + last);
+  return { name: name + last, directory: own.directory + last };
 }
 
 /** Freezes or thaws a cgroup. Does nothing if it does not exist or the kernel lacks the freezer. */

@@ -14,8 +14,9 @@
  * @module
  */
 import { bootId } from "../clock.ts";
-import { ERRNO, type ErrnoName } from "../errno.ts";
+import { ERRNO } from "../errno.ts";
 import { check, lastErrno, libc, OsError } from "../libc.ts";
+import { readKernelFile } from "./kernel_file.ts";
 
 /** The signals that the agent itself sends, by number (the same on both architectures). */
 export const SIGNAL = {
@@ -45,7 +46,7 @@ export interface ProcessIdentity {
 export function removeOomProtection(pid: number): void {
   const file = (whose: number | "self") => `/proc/${whose}/oom_score_adj`;
   try {
-    if (Number(Deno.readTextFileSync(file("self"))) < 0) Deno.writeTextFileSync(file(pid), "0");
+    if (Number(readKernelFile(file("self"))) < 0) Deno.writeTextFileSync(file(pid), "0");
   } catch {
     // The child has already exited, or the system does not allow the change.
   }
@@ -71,14 +72,8 @@ export interface ProcessStat {
 
 /** The state of a process, or undefined if it does not exist. */
 export function statOf(pid: number): ProcessStat | undefined {
-  let text: string;
-  try {
-    text = Deno.readTextFileSync(`/proc/${pid}/stat`);
-  } catch (error) {
-    // ESRCH occurs if the process exits between open and read.
-    if (error instanceof Deno.errors.NotFound || hasCode(error, "ESRCH")) return undefined;
-    throw error;
-  }
+  const text = readKernelFile(`/proc/${pid}/stat`);
+  if (text === undefined) return undefined;
   // The name in parentheses may itself contain spaces and parentheses.
   const fields = text.slice(text.lastIndexOf(")") + 2).split(" ");
   const [state = "", parent, group] = fields;
@@ -91,14 +86,6 @@ export function statOf(pid: number): ProcessStat | undefined {
     threads: Number(fields[17]),
     isKernelThread: (Number(fields[6]) & PF_KTHREAD) !== 0,
   };
-}
-
-/**
- * Whether a runtime error has this errno. It checks the message, because only some errors have a
- * `code`.
- */
-export function hasCode(error: unknown, code: ErrnoName): boolean {
-  return error instanceof Error && error.message.includes(`(os error ${ERRNO[code]})`);
 }
 
 /** The identity of a running process; undefined when there is none with this pid. */

@@ -20,8 +20,11 @@ import { checkPrograms } from "../process/program_needs.ts";
  * A process without a health command counts as started after running for this many milliseconds.
  */
 const SETTLE = 100;
-/** How often the health command is tried while the process starts, in milliseconds. */
-const HEALTH_INTERVAL = 250;
+/**
+ * The pauses between the health checks of a starting process, in milliseconds. They double, because
+ * the first check usually comes just too early, and the later resources of the group are waiting.
+ */
+const HEALTH_INTERVALS = { first: 20, most: 250 } as const;
 
 /**
  * Implements `{ kind = "process", … }`. The process stays in the foreground, in its own process
@@ -153,12 +156,12 @@ export class ProcessKind implements ResourceKind {
       if (this.#end !== null) throw new Error(this.#end);
       return;
     }
-    for (;;) {
+    for (let interval: number = HEALTH_INTERVALS.first;; interval *= 2) {
       const why = await this.#checkHealth(signal);
       if (this.#end !== null) throw new Error(this.#end);
       if (signal.aborted) throw new Error(`its health check did not pass: ${why ?? signal.reason}`);
       if (why === null) return;
-      await pause(HEALTH_INTERVAL, signal);
+      await pause(Math.min(interval, HEALTH_INTERVALS.most), signal);
     }
   }
 

@@ -22,8 +22,8 @@ import { launcherProgram } from "./launcher.ts";
 import { forEachLine } from "./output/lines.ts";
 import { makeOutlet, type Outlet, type OutletPlace } from "./output/outlet.ts";
 import { endGroup, POLL_MS } from "./process_group.ts";
-import { ProgramNotFound } from "./program.ts";
-import { programOf, type Reaped } from "./reaper.ts";
+import { locateProgram, ProgramNotFound } from "./program.ts";
+import { programOf, type Reaped, startReaper } from "./reaper.ts";
 import { SETSID, startSession } from "./session.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 
@@ -112,7 +112,7 @@ export class Child {
     if (input !== undefined) void feed(process.stdin, input);
     const isReaped = outlet !== undefined && enclosure !== undefined;
     const { pid, end, leftNothing } = isReaped
-      ? await outlive(process)
+      ? await outlive(process, options)
       : { pid: process.pid, end: exitOf(process), leftNothing: null };
     enclosure?.started(pid);
     const child = new Child(pid, end, [outlet ?? listenTo(process, options)]);
@@ -172,12 +172,9 @@ export class Child {
       if (signal.aborted) return false;
       // The child's own exit is notified, but its descendants must be polled. Listing them takes
       // milliseconds, so it is skipped while the leader is running.
-      const look = new AbortController();
-      const waits = [pause(POLL_MS, AbortSignal.any([signal, look.signal]))];
-      if (told !== null) waits.push(told.then(() => void (told = null)));
-      await Promise.race(waits);
-      look.abort();
-      await inTurn(() => this.#hasLeader || this.members());
+      if (told === null) await pause(POLL_MS, signal);
+      else if (await waitAtMost(POLL_MS, told) !== undefined) told = null;
+      if (!this.#gone) await inTurn(() => this.#hasLeader || this.members());
     }
     return true;
   }
@@ -237,6 +234,10 @@ async function launch(options: ChildOptions, output?: number): Promise<Deno.Chil
       const command = enclosure.command(output !== undefined);
       const identity = login ? ["", ""] : [ids, directory ?? ""];
       const leader = (file: string) => [...command, ...identity, ...executed(file)];
+      // A reaper searches PATH itself, which saves a turn of the event loop for each directory.
+      if (output !== undefined && login === null) {
+        return await startReaper([...leader(program), ...options.command], common);
+      }
       // A reaper reports on its standard output.
       return await startSession(leader, program, args, { ...common, stdout: "piped" }, true);
     }
@@ -265,13 +266,25 @@ async function launch(options: ChildOptions, output?: number): Promise<Deno.Chil
 /** The runtime must not kill a reaper when the agent exits with an error. The guard decides that. */
 async function outlive(
   reaper: Deno.ChildProcess,
+  options: ChildOptions,
 ): Promise<Omit<Reaped, "end"> & { readonly end: Promise<CommandResult> }> {
   letOutlive(reaper);
   // Without a timer, the runtime would take the wait for a deadlock.
   const waiting = setInterval(() => {}, 2 ** 30);
-  const program = programOf(reaper);
+  const program = programOf(reaper).then((found) => found ?? rejectUnstarted(options));
   const end = program.then(({ end }) => end, () => null).finally(() => clearInterval(waiting));
   return { ...await program, end: end.then(resultOf) };
+}
+
+/** Rejects with the reason why a reaper has not started its program. */
+async function rejectUnstarted({ command, environment, directory }: ChildOptions): Promise<never> {
+  const [program = ""] = command;
+  try {
+    await locateProgram(program, environment["PATH"] ?? Deno.env.get("PATH") ?? "", directory);
+  } catch (error) {
+    throw new Error(cannotRun(program, directory, error), { cause: error });
+  }
+  throw new Error("the system cannot create another process");
 }
 
 async function exitOf(process: Deno.ChildProcess): Promise<CommandResult> {
