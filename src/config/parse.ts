@@ -104,7 +104,7 @@ function readRoot(
     quorum: written?.quorum,
   });
   const context = { nodes, volumes: volumes.volumes, groupsTable, claims, problems };
-  const groups = withOcfs2(reader.optional("ocfs2", table)?.value, plain, context);
+  const groups = withOcfs2(reader.optional("ocfs2", table)?.value, plain, context, written);
   reviewProviders(providersTable, claims, problems);
   reviewChecks(checksTable, checks, groups, problems);
   if (written !== undefined) checkFenceUse(nodes, written.quorum, groups, problems);

@@ -97,3 +97,26 @@ Deno.test("a dead_after that is too short for disk_timeout causes a warning", ()
   assert.match(problemsOf(text(setting('dead_after = "30s"'))).join(), /warning: .*disk_timeout/);
   assert.deepEqual(problemsOf(text(setting('dead_after = "40s"'))), []);
 });
+
+Deno.test("a dead_after that is too short for fencing causes a warning", () => {
+  // Breaks when the survivor's write timeout can expire unannounced while it waits to fence.
+  const found = (...edits: Edit[]) =>
+    problemsOf(text(
+      ['"majority"', '"fencing"'],
+      ['[nodes.w]\nwitness = true\nlinks = ["udp://192.0.2.9:6940"]', ""],
+      ...["[nodes.a]", "[nodes.b]"].map((it): Edit => [it, `${it}\nfence.command = ["/bin/off"]`]),
+      ...edits,
+    )).join();
+  const slow: Edit = ["[cluster]", '[cluster]\nfence_delay = "20s"'];
+  assert.match(found(slow), /warning: .*before fencing has finished.*"111s"/);
+  assert.equal(found() + found(slow, setting('dead_after = "111s"')), "");
+});
+
+Deno.test("the shortest OCFS2 timeouts are accepted without a warning", () => {
+  const volume: Edit = [
+    "shared = true",
+    'shared = true\nattach_timeout = "4s"\ndisk_timeout = "8s"',
+  ];
+  assert.deepEqual(problemsOf(text(volume, setting('dead_after = "18s"'))), []);
+  assert.match(problemsOf(text(volume, setting('dead_after = "17s"'))).join(), /at least "18s"/);
+});

@@ -16,6 +16,7 @@ import type { TomlTable } from "../syntax/toml.ts";
 import { formatDuration } from "../syntax/units.ts";
 import { isInstance, writtenName } from "../constraints/instances.ts";
 import {
+  type ClusterConfig,
   DEFAULT_DISK_TIMEOUT,
   type GroupConfig,
   type MountResource,
@@ -35,6 +36,9 @@ const MAX_TIMEOUT_MS = 3_600_000;
  */
 const MARGIN = 10_000;
 
+/** The settings that determine how long a failover waits for fencing. */
+export type Failover = Pick<ClusterConfig, "quorum" | "deadtime" | "fenceDelay">;
+
 /** The context for validating the OCFS2 settings. */
 export interface Ocfs2Context {
   readonly nodes: NodeSet;
@@ -49,6 +53,7 @@ export function withOcfs2(
   written: TomlTable | undefined,
   groups: readonly GroupConfig[],
   context: Ocfs2Context,
+  cluster: Failover | undefined,
 ): readonly GroupConfig[] {
   const { problems, groupsTable } = context;
   const volumeOf = ({ volume }: MountResource) =>
@@ -79,15 +84,8 @@ export function withOcfs2(
   }
   const volumes = uses.map(({ mount }) => volumeOf(mount)!);
   const ocfs2 = readSettings(written, users, { ...context, volumes });
-  const slow = volumes.find(({ diskTimeout = DEFAULT_DISK_TIMEOUT }) =>
-    diskTimeout !== Infinity && diskTimeout + MARGIN > ocfs2.deadAfter
-  );
-  if (slow !== undefined && !problems.failed) {
-    problems.warning(
-      written.at,
-      `if a disk of volume ${slow.name} hangs, o2cb may reset nodes before the volume fails over; ` +
-        "make dead_after at least 10 s longer than the volume's disk_timeout",
-    );
+  if (cluster !== undefined && uses.length > 0 && !problems.failed) {
+    for (const risk of resetRisks(ocfs2, volumes, cluster)) problems.warning(written.at, risk);
   }
   return groups.map((group) => ({
     ...group,
@@ -95,6 +93,33 @@ export function withOcfs2(
       uses.some(({ mount }) => mount === each) ? { ...each, ocfs2 } : each
     ),
   }));
+}
+
+/** The failovers that may outlast `dead_after`, although it has its minimum value or more. */
+function resetRisks(
+  { deadAfter }: O2cbConfig,
+  volumes: readonly VolumeConfig[],
+  { quorum, deadtime, fenceDelay }: Failover,
+): string[] {
+  const risks: string[] = [];
+  const slow = volumes.find(({ diskTimeout = DEFAULT_DISK_TIMEOUT }) =>
+    diskTimeout !== Infinity && diskTimeout + MARGIN > deadAfter
+  );
+  if (slow !== undefined) {
+    risks.push(
+      `if a disk of volume ${slow.name} hangs, o2cb may reset nodes before the volume fails over; ` +
+        "make dead_after at least 10 s longer than the volume's disk_timeout",
+    );
+  }
+  // A node with a good replica waits for up to four delays, and its device may need a fifth.
+  const fenced = deadtime + 5 * fenceDelay + MARGIN;
+  if (quorum === "fencing" && fenced > deadAfter) {
+    risks.push(
+      "if a node fails, o2cb may reset the other node before fencing has finished; set " +
+        `dead_after to at least "${formatDuration(fenced)}"`,
+    );
+  }
+  return risks;
 }
 
 function proposalFor(nodes: readonly string[]): string {
