@@ -30,6 +30,11 @@ export function workloads(depths: readonly number[]): Workload[] {
   );
 }
 
+/** Whether a workload's name contains the text of `--only`. "depth 1" does not select depth 16. */
+export function isSelected(name: string, only: string): boolean {
+  return /depth \d+$/.test(only) ? name.endsWith(only) : name.includes(only);
+}
+
 interface FioDirection {
   readonly iops: number;
   readonly bw_bytes: number;

@@ -10,7 +10,7 @@ import { parseArgs } from "node:util";
 import { printError, printLine } from "../../src/cli/base/output.ts";
 import { type Variant, VARIANT_OPTIONS, variantsOf } from "./bascule.ts";
 import { installed, output } from "./processes.ts";
-import { runWith } from "./run.ts";
+import { runWith, wholeNumber } from "./run.ts";
 import { type Cell, type Run, runSuite } from "./rounds.ts";
 import { OURS, type SuiteName, suitesOf } from "./suites.ts";
 import { suiteTable } from "./table.ts";
@@ -56,12 +56,6 @@ function settings(): Settings {
     json: values.json,
     variants: variantsOf(values),
   };
-}
-
-function wholeNumber(name: string, text: string): number {
-  const value = Number(text);
-  if (!Number.isInteger(value) || value < 1) throw new TypeError(`--${name} ${text}`);
-  return value;
 }
 
 async function machine(how: Settings): Promise<Record<string, string>> {

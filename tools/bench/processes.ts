@@ -119,7 +119,7 @@ async function answers(address: Address, check: () => Promise<void>): Promise<vo
 }
 
 /** User and system time of a process, and of its children that have ended. */
-function cpuSecondsOf(pid: number): { own: number; children: number } {
+export function cpuSecondsOf(pid: number): { own: number; children: number } {
   const text = Deno.readTextFileSync(`/proc/${pid}/stat`);
   // The name in parentheses may contain spaces. Fields 14 to 17 are utime, stime, cutime and
   // cstime.

@@ -2,7 +2,7 @@
 import { printError } from "../../src/cli/base/output.ts";
 import type { Contender } from "./contenders.ts";
 import { copyIn, copyOut } from "./copy.ts";
-import { fill, measure, sizeSeen, type Workload } from "./fio.ts";
+import { fill, isSelected, measure, sizeSeen, type Workload } from "./fio.ts";
 import { installed, type Running } from "./processes.ts";
 
 /** One round of one contender with one workload. */
@@ -123,7 +123,7 @@ function tasksOf(
     tasks.push({ name: "nbdcopy out", measured: (uri) => copyOut(uri, run.size) });
     tasks.push({ name: "nbdcopy in", measured: (uri) => copyIn(uri, file, run.size) });
   } else if (suite.copies) facts["nbdcopy"] = "not measured here, nbdcopy is not installed";
-  return tasks.filter(({ name }) => name.includes(run.only));
+  return tasks.filter(({ name }) => isSelected(name, run.only));
 }
 
 async function accounted(running: Running, measured: Measured): Promise<Round> {

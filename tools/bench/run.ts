@@ -34,3 +34,10 @@ export async function inNamespaces(measure: () => Promise<number>): Promise<numb
   printError(`this benchmark requires network namespaces: ${inside.refused}`);
   return 1;
 }
+
+/** Parses the value of an option. Throws a TypeError unless it is a positive integer. */
+export function wholeNumber(name: string, text: string): number {
+  const value = Number(text);
+  if (!Number.isInteger(value) || value < 1) throw new TypeError(`--${name} ${text}`);
+  return value;
+}
