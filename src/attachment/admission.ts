@@ -14,6 +14,7 @@ import { type DataHeader, FLAG_FUA, FrameHeader } from "../wire/replication.ts";
 import { type AdmissionIo, FIRST_ATTACHED_REQUEST, judge } from "./admission_types.ts";
 import type { RelayRequest } from "./backlog.ts";
 import { Presence } from "./presence.ts";
+import type { ReadPermit } from "./read_permit.ts";
 import {
   answerFrame,
   type AttachmentSettings,
@@ -45,10 +46,15 @@ interface Forwarded<Link> extends RelayRequest {
 }
 
 /** The part of a volume's report that matters to attachments. */
-export type ServedState = Pick<VolumeReport, "role" | "epoch" | "size" | "frozen" | "continuity">;
+export type ServedState = Pick<
+  VolumeReport,
+  "role" | "epoch" | "size" | "frozen" | "continuity" | "disk" | "store"
+>;
 
 /** Each turn of the data plane calls `tick`, then passes its events, and then calls `turn`. */
 export class Admission<Link> {
+  /** The permit of this node's relay. It must be set before the first request, if at all. */
+  permit: ReadPermit | null = null;
   readonly #io: AdmissionIo<Link>;
   #settings: AttachmentSettings;
   readonly #header = new FrameHeader();
@@ -61,7 +67,11 @@ export class Admission<Link> {
   #volume: ServedState | null = null;
   /** The last epoch in which the volume has refused a request because it was being demoted. */
   #endedEpoch = 0;
+  /** Like `#endedEpoch`, but also counts the requests of connections that have ended. */
+  #unreadableEpoch = 0;
   #newest: Roster | null = null;
+  /** The epoch in which this node's relay may read the replica itself, or 0. */
+  #localEpoch = 0;
   #mustReview = false;
   #now = 0;
   /** The time since which requests have been held, and whether the pause has been reported. */
@@ -90,6 +100,7 @@ export class Admission<Link> {
       state.epoch > this.#endedEpoch;
     if (!serves || state.epoch !== this.#volume?.epoch) this.#endEpoch();
     this.#volume = serves ? state : null;
+    if (!this.#isReadable) this.permit?.revoke();
     this.#mustReview = true;
   }
 
@@ -147,10 +158,17 @@ export class Admission<Link> {
 
   /** Handles the volume's answer to a forwarded request. */
   answer(id: number, errno: number): void {
-    const { from, kind, seq, offset, length, buffer } = this.#submitted.get(id)!;
+    const request = this.#submitted.get(id)!;
+    const { from, kind, seq, offset, length, buffer } = request;
     this.#submitted.delete(id);
     this.#freeIds.push(id);
     from.requests--;
+    if (errno === ESHUTDOWN) {
+      // The demotion may have abandoned a write that only this replica has.
+      this.#unreadableEpoch = this.#volume?.epoch ?? 0;
+      this.permit?.revoke();
+    }
+    if (changesData(kind)) this.permit?.endWrite(request);
     if (from.state !== "admitted") this.#mustReview = true;
     else if (errno === ESHUTDOWN) {
       this.#endedEpoch = this.#volume!.epoch;
@@ -190,13 +208,29 @@ export class Admission<Link> {
       const request = this.#queue[0]!;
       if (request.kind === RequestKind.Read) {
         request.buffer = this.#io.acquire(request.length);
-        if (request.buffer < 0) return;
+        // A local read must not overtake the heartbeat of an instance that waits in the queue.
+        if (request.buffer < 0) return this.permit?.revoke();
       }
       this.#queue.shift();
       request.id = this.#freeIds.pop() ?? FIRST_ATTACHED_REQUEST + this.#submitted.size;
       this.#submitted.set(request.id, request);
+      if (changesData(request.kind)) this.permit?.beginWrite(request);
       this.#io.submit(request);
     }
+    this.#renewPermit();
+  }
+
+  #renewPermit(): void {
+    if (this.#localEpoch === 0 || !this.#isReadable) return this.permit?.revoke();
+    const until = this.#presence.completeUntil(this.#now);
+    this.permit?.grant(this.#volume!.epoch, this.#localEpoch, until);
+  }
+
+  /** Whether the volume reads from its local disk, which only forwarded requests change. */
+  get #isReadable(): boolean {
+    const volume = this.#volume;
+    return volume?.disk === "UpToDate" && !volume.frozen && !volume.store?.rollingBack &&
+      volume.epoch > this.#unreadableEpoch;
   }
 
   get #roster(): Roster | null {
@@ -228,6 +262,7 @@ export class Admission<Link> {
       // different continuity.
       if (frozen) return;
       connection.state = "admitted";
+      if (node === this.#settings.node) this.#localEpoch = ticket?.epoch ?? 0;
       if (ticket !== null) this.#presence.admitted(ticket.group, this.#now);
     }
     if (size === connection.size) return;
@@ -241,6 +276,7 @@ export class Admission<Link> {
 
   /** Every move of the Primary causes a short pause, so only a longer one is reported. */
   #hold(): void {
+    this.permit?.revoke();
     const pause = this.#pause ??= { since: this.#now, isReported: false };
     if (pause.isReported || this.#now - pause.since < this.#settings.unresponsiveAfter) return;
     pause.isReported = true;
@@ -288,6 +324,8 @@ export class Admission<Link> {
   #exclude(connection: Connection<Link>, next: "evicted" | "closed"): void {
     const { state, ticket } = connection;
     if (state === "admitted" && ticket !== null) this.#presence.lost(ticket.group);
+    if (state === "admitted" && connection.node === this.#settings.node) this.#localEpoch = 0;
+    this.permit?.revoke();
     connection.state = next;
     this.#mustReview = true;
     const dropped = this.#queue.filter(({ from }) => from === connection);

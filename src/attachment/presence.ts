@@ -60,4 +60,11 @@ export class Presence {
     for (const at of this.#heardAt.values()) if (now - at >= this.limit) return false;
     return true;
   }
+
+  /** The time until which no instance can be missing through silence. It is at most `limit` away. */
+  completeUntil(now: number): number {
+    let oldest = now;
+    for (const at of this.#heardAt.values()) oldest = Math.min(oldest, at);
+    return oldest + this.limit;
+  }
 }

@@ -117,7 +117,16 @@ export class Relay {
     if (clients === null || clients.fault !== null) this.#io.answer(id, ESHUTDOWN);
     else if (clients.epoch === 0 && changesData(kind)) this.#io.answer(id, EPERM);
     else if (length === 0 && kind !== RequestKind.Flush) this.#io.answer(id, 0);
-    else this.#backlog.add(request);
+    else if (kind === RequestKind.Read && this.#readLocally(request, clients)) {
+      this.#io.answer(id, 0);
+    } else this.#backlog.add(request);
+  }
+
+  /** A local read has to meet all conditions under which `#serve` would forward it. */
+  #readLocally(request: RelayRequest, { epoch, continuity }: Clients): boolean {
+    const { primary, ticket } = this.#assignment;
+    return primary?.node === this.settings.node && this.#attached?.continuity === continuity &&
+      epoch === ticket?.epoch && this.#hasLease && this.#io.readLocally(request, epoch);
   }
 
   /** The connection has been established and authenticated. */

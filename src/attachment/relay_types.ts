@@ -2,7 +2,7 @@
 import type { Assignment, AttachmentEvent, AttachmentFault } from "../protocol/shared.ts";
 import type { VolumeIo } from "../volume/types.ts";
 import type { ControlMessage } from "../wire/link_frames.ts";
-import type { BacklogIo } from "./backlog.ts";
+import type { BacklogIo, RelayRequest } from "./backlog.ts";
 import type { AttachmentStatus } from "./types.ts";
 
 /** Commands from the main thread. `open` and `close` are answered with their `id`. */
@@ -39,6 +39,8 @@ export interface RelayIo extends BacklogIo, Pick<VolumeIo, "release" | "note"> {
   hangUp(): void;
   /** Sends a message, in order with the frames. */
   sendControl(message: ControlMessage): void;
+  /** Tries to read from this node's replica, for the clients of an epoch. See `ReadPermit.read`. */
+  readLocally(request: RelayRequest, epoch: number): boolean;
   /** Offers clients a volume of this many bytes, or with null, ends the export. */
   offer(size: number | null): void;
   /** Sends a report to the main thread. */

@@ -5,6 +5,7 @@
  *   unanswered ones (`backlog.ts`) when the Primary moves.
  * - `admission.ts` runs beside the Primary. It serves the attachments that the cluster state names,
  *   and holds all requests while an instance is unresponsive (`presence.ts`).
+ * - `read_permit.ts` lets the relay on the Primary's node read cached data without forwarding.
  *
  * The code is pure, and passes payloads as handles. This file has what both ends have in common.
  *

@@ -144,6 +144,7 @@ export class DataPlane extends PlaneBuffers implements VolumeIo, ExportHost, Rep
       init,
       (io) => openOrExplain(init.name, () => open(io, init, this.#replica.metadata)),
     );
+    this.#attachments?.start(this.#init, this.#replica.disk.fd);
     this.#links.listen();
     this.#commands.receive();
     const [{ port }, { alignment: sector }] = [this.#links, this.#replica.disk];
@@ -263,6 +264,7 @@ export class DataPlane extends PlaneBuffers implements VolumeIo, ExportHost, Rep
 
   /** Closes all sockets. Operations that end later must be reported to `operations.discard`. */
   stop(): void {
+    this.#attachments?.stop();
     this.#slot.close();
     this.#exports.close();
     this.#links.close();

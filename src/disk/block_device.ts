@@ -13,6 +13,12 @@ export function queueDirectory(device: number): string | undefined {
   return [`${directory}/queue`, `${directory}/../queue`].find(isDirectory);
 }
 
+/** The readahead of a device or file in bytes, or NaN if it is unknown, as on btrfs and NFS. */
+export function readaheadOf(path: string): number {
+  const { isFile, dev, rdev } = Deno.statSync(path);
+  return 1024 * Number(readAttribute(queueDirectory(isFile ? dev : rdev ?? 0), "read_ahead_kb"));
+}
+
 /** Identifies a file by its inode, and a device by its serial number, WWID or UUID. */
 export function diskIdentity(path: string): DiskIdentity {
   const { isFile, ino, rdev } = Deno.statSync(path);

@@ -7,7 +7,7 @@ import { ESHUTDOWN } from "../../src/volume/context.ts";
 import { RequestKind } from "../../src/volume/types.ts";
 import { FrameKind } from "../../src/wire/link_frames.ts";
 import type { DataHeader } from "../../src/wire/replication.ts";
-import { SETTINGS, ticketOf } from "./settings.ts";
+import { READ, SETTINGS, ticketOf } from "./settings.ts";
 
 const MIB = 1 << 20;
 
@@ -16,10 +16,12 @@ class Bench {
   readonly answers: [id: number, errno: number][] = [];
   readonly news: RelayNews[] = [];
   readonly offers: (number | null)[] = [];
+  isCached = true;
   readonly relay = new Relay({
     ...{ dial() {}, hangUp() {}, sendControl() {}, copy() {}, release() {}, note() {} },
     sendData: (header) => this.sent.push({ ...header }),
     answer: (id, errno) => this.answers.push([id, errno]),
+    readLocally: () => this.isCached,
     offer: (size) => this.offers.push(size),
     tell: (news) => this.news.push(news),
   }, SETTINGS);
@@ -135,4 +137,25 @@ Deno.test("a silent Primary ends the connection, but a pause of the relay does n
   assert.equal(stateAt(10 * redialAfter), "attached");
   for (let now = 10 * redialAfter; now < 11 * redialAfter; now += pingInterval) stateAt(now);
   assert.equal(relay.status?.state, "connecting");
+});
+
+Deno.test("a local read sends no frame, and is tried only if the read could be forwarded", () => {
+  const outcome = (prepare: (bench: Bench) => unknown) => {
+    const bench = new Bench(1);
+    prepare(bench);
+    bench.relay.request(READ);
+    bench.relay.turn();
+    return [bench.answers.filter(([, errno]) => errno === 0).length, bench.sent.length];
+  };
+  assert.deepEqual(outcome(() => {}), [1, 0]);
+  assert.deepEqual(outcome((bench) => bench.isCached = false), [0, 1]);
+  assert.deepEqual(outcome((bench) => bench.attach("b", 1)), [0, 1]);
+  const obstacles: ((bench: Bench) => void)[] = [
+    ({ relay }) => relay.tick(100, { epoch: 1, until: 100 }),
+    ({ relay }) => relay.disconnected("reset"),
+    ({ relay }) => relay.control({ type: "EVICTED" }),
+    ({ relay }) => relay.control({ type: "ATTACHED", size: MIB, continuity: "second" }),
+    (bench) => bench.attach("a", 2),
+  ];
+  for (const obstacle of obstacles) assert.deepEqual(outcome(obstacle), [0, 0], `${obstacle}`);
 });

@@ -1,5 +1,7 @@
 /** Values that the tests of both ends of an attachment use. */
 import type { AttachmentSettings } from "../../src/attachment/types.ts";
+import type { RelayRequest } from "../../src/attachment/backlog.ts";
+import { RequestKind } from "../../src/volume/types.ts";
 import type { Ticket } from "../../src/protocol/shared.ts";
 
 /** The settings for a deadtime of 1 s. */
@@ -16,3 +18,13 @@ export const SETTINGS: AttachmentSettings = {
 export function ticketOf(group: string, epoch: number): Ticket {
   return { group, epoch, incarnation: 1, version: epoch };
 }
+
+/** A client's read of the first sector. */
+export const READ: RelayRequest = {
+  id: 1,
+  kind: RequestKind.Read,
+  offset: 0,
+  length: 512,
+  fua: false,
+  buffer: 0,
+};

@@ -4,9 +4,10 @@ import type { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { sleep } from "../../src/os/process/timers.ts";
 import { metricsText } from "../../src/status/metrics/text.ts";
 import { FULL } from "../size.ts";
-import { type Cluster, DEADTIME, VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";
+import { DEADTIME, withCluster } from "./cluster.ts";
 import { e2eTest, must } from "./network.ts";
 import type { Node } from "./node.ts";
+import { restart, startShared, waitForInstance } from "./shared_volumes.ts";
 import {
   addStores,
   digest,
@@ -18,26 +19,6 @@ import {
 } from "./snapshots.ts";
 
 const MIB = 1 << 20;
-const SLEEPER = '{ kind = "process", name = "app", command = ["/bin/sleep", "600"] }';
-
-async function startShared(cluster: Cluster, group: string, volume = ""): Promise<void> {
-  cluster.reconfigure(
-    ["witness = true", ""],
-    ['prefer = ["alpha"]', group],
-    [`"ip:${VIRTUAL_ADDRESS}/24"`, SLEEPER],
-    ["[volumes.data]", `[volumes.data]\nshared = true\nprefer = ["alpha"]\n${volume}`],
-  );
-  await cluster.createVolumes();
-  for (const node of cluster.nodes) node.start();
-  await cluster.waitInSync(cluster.alpha);
-}
-
-function waitForInstance(cluster: Cluster, node: Node): Promise<void> {
-  return cluster.until(`the instance on ${node.name} is running`, async () => {
-    const group = (await node.status())?.groups.find(({ name }) => name === `web@${node.name}`);
-    return group?.resources.every(({ state }) => state === "running") === true;
-  });
-}
 
 /** Each client writes its own range and the next client reads it, until `event` has happened. */
 async function underLoad(
@@ -56,16 +37,6 @@ async function underLoad(
     }
   };
   await Promise.all([...clients.map(load), event().finally(() => isOver = true)]);
-}
-
-/** On a busy machine, the agent refuses a restart because its dry run is too slow. */
-function restart(cluster: Cluster, node: Node, expected = /kept running/): Promise<void> {
-  return cluster.until(`the dry run on ${node.name} is fast enough`, async () => {
-    const { stdout, stderr } = await node.bascule("restart");
-    if (stderr.includes("did not start within")) return false;
-    assert.match(stdout + stderr, expected);
-    return true;
-  });
 }
 
 function hasLogged(node: Node, rule: string): boolean {

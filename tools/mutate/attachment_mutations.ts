@@ -38,12 +38,22 @@ const delay: TimedFault = {
   for: 500,
 };
 const move: TimedFault = { at, fault: "command", command: { type: "move", group: "@data" } };
+const diskFailure: TimedFault = {
+  at,
+  fault: "diskError",
+  node: "n1",
+  volume: "data",
+  errno: 5,
+  for: 3000,
+};
 const BLACKOUT = world(SINGLE, power("n1", 300), power("n2", 300));
 const RELAY_TESTS: Finder = { seeds: 1, test: "tests/attachment/relay_test.ts" };
 const ADMISSION_TESTS: Finder = { seeds: 1, test: "tests/attachment/admission_test.ts" };
+const PERMIT_TESTS: Finder = { seeds: 1, test: "tests/attachment/read_permit_test.ts" };
 const SCENARIOS: Finder = { seeds: 1, test: "tests/sim/shared_test.ts" };
 const ADMISSION = "attachment/admission.ts";
 const BACKLOG = "attachment/backlog.ts";
+const PERMIT = "attachment/read_permit.ts";
 const RELAY = "attachment/relay.ts";
 const CORE = "cluster/groups/shared_volumes.ts";
 
@@ -124,6 +134,29 @@ const ROWS: readonly (readonly [string, Finder, file: string, before: string, af
     CORE,
     "...primary.lease.seenGrants.values()",
     "",
+  ],
+  [
+    "local-read-ignores-writes",
+    ADMISSION_TESTS,
+    ADMISSION,
+    "this.permit?.beginWrite(request)",
+    "{}",
+  ],
+  ["local-read-ignores-the-lease", PERMIT_TESTS, PERMIT, "lease.until <= now || ", ""],
+  ["local-read-ignores-revocation", PERMIT_TESTS, PERMIT, " === version", " > 0"],
+  [
+    "local-read-ignores-silence",
+    ADMISSION_TESTS,
+    "attachment/presence.ts",
+    "Math.min(oldest, at)",
+    "now",
+  ],
+  [
+    "local-read-of-failed-disk",
+    world(EVERYWHERE, diskFailure),
+    ADMISSION,
+    'volume?.disk === "UpToDate"',
+    "volume !== null",
   ],
 ];
 

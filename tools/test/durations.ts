@@ -74,6 +74,7 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/dataplane/shared_thread_test.ts": 14,
   "tests/demo/options_test.ts": 20,
   "tests/e2e/many_groups_test.ts": 25,
+  "tests/e2e/local_reads_test.ts": 12,
   "tests/e2e/active_active_test.ts": 12,
   "tests/e2e/address_test.ts": 14,
   "tests/e2e/agent_death_test.ts": 37,

@@ -22,7 +22,7 @@ export interface AttachmentParts extends VolumesInit {
   readonly device: KernelDevice | null;
   readonly events: VolumeEvents;
   /** The local replica, if there is one. */
-  readonly replica: Pick<ManagedVolume, "isDirect" | "worker"> | undefined;
+  readonly replica: Pick<ManagedVolume, "isDirect" | "worker" | "localReads"> | undefined;
 }
 
 /** Controls the Worker of the relay and the kernel's device. */
@@ -127,9 +127,10 @@ export class Attachment {
   }
 
   #startWorker(): RelayWorker {
-    const { node } = this.#parts;
+    const { node, replica } = this.#parts;
+    const hear = (message: RelayMessage) => this.#hear(message);
     this.#served = null;
-    return new RelayWorker(this.#cluster, this.#volume, node, (message) => this.#hear(message));
+    return new RelayWorker(this.#cluster, this.#volume, node, replica?.localReads, hear);
   }
 
   #revive(): void {

@@ -3,6 +3,7 @@ import { aboutVolume } from "../../base/phrases.ts";
 import type { VolumeConfig } from "../../config/types.ts";
 import type { ReplicaCommand, VolumeReport } from "../../volume/types.ts";
 import type { VolumeWorker } from "../../dataplane/control/handle.ts";
+import { type LocalReadMemory, localReadMemory } from "../../dataplane/control/local_read_cell.ts";
 import { KernelDevice } from "./kernel_device.ts";
 import type { VolumesInit } from "./volume_ports.ts";
 import type { LogEvent } from "../../protocol/messages.ts";
@@ -20,6 +21,8 @@ export interface ManagedVolume {
   /** The replica itself serves the export and the device. A shared one does so only while stopped. */
   isDirect: boolean;
   worker: VolumeWorker | null;
+  /** Present if the volume is shared. */
+  readonly localReads: LocalReadMemory | undefined;
   report: VolumeReport | null;
   failure: string | null;
   timer: ReturnType<typeof setTimeout> | null;
@@ -51,6 +54,7 @@ export function createManagedVolume(
     served: null,
     isRemoved: false,
     worker: null,
+    localReads: config.shared && localReadMemory(),
     report: null,
     failure: null,
     timer: null,

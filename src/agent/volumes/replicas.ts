@@ -217,6 +217,7 @@ export class Replicas {
       bootId,
       shared,
       threads: this.#threads,
+      localReads: managed.localReads,
     });
     managed.worker = worker;
     managed.served = null;

@@ -16,6 +16,7 @@ export interface RelayInit extends
     | "orders"
     | "lease"
     | "stats"
+    | "localReads"
   > {
   readonly type: "relay";
   readonly settings: AttachmentSettings;

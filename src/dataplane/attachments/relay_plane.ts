@@ -1,12 +1,13 @@
 /**
  * The Worker of a relay. It serves the export of a shared volume, and reaches the Primary by the same
- * kind of link as a replica does, even if the Primary is on the same node.
+ * kind of link as a replica does. If the Primary is on the same node, cached reads bypass that link.
  */
 import type { RelayInit, RelayMessage, RelayWorkerCommand } from "./messages.ts";
 import { exemptFromWriteback } from "../../os/process/scheduling.ts";
 import { type AttachmentSettings, noteAbout } from "../../attachment/types.ts";
 import { type ExportHost, ExportServer } from "../clients/export_server.ts";
 import { LeaseCell } from "../control/lease_cell.ts";
+import { LocalReader } from "./local_reader.ts";
 import { Relay } from "../../attachment/relay.ts";
 import { Replication } from "../peers/replication.ts";
 import { CommandReceiver } from "../control/command_receiver.ts";
@@ -45,6 +46,7 @@ class RelayPlane {
   readonly #base: Pick<ExportHost, "engine" | "operations" | "pool" | "stats">;
   readonly #lease: LeaseCell;
   readonly #relay: Relay;
+  readonly #local: LocalReader | undefined;
   readonly #links: Replication;
   readonly #exports: ExportServer;
   readonly #commands: CommandReceiver<RelayWorkerCommand>;
@@ -68,6 +70,7 @@ class RelayPlane {
     this.#base = { engine, operations, pool, stats: new IoStats(init.stats) };
     this.#base.stats.now = this.#base.stats.running = this.#now;
     this.#lease = new LeaseCell(init.lease);
+    this.#local = init.localReads && new LocalReader(init.localReads, pool);
     this.#relay = new Relay(this.#relayIo(), init.settings);
     this.#links = this.#createLinks(init);
     const volume = { name: init.settings.volume, size: init.size, rotational: false };
@@ -115,7 +118,7 @@ class RelayPlane {
     this.#commands.close();
     // If operations are still outstanding, leak the memory, because the kernel may write to it.
     if (engine.destroy(DRAIN_TIMEOUT_MS, operations.discard) > 0) return;
-    for (const part of [this.#exports, this.#links, pool]) part.free();
+    for (const part of [this.#exports, this.#links, this.#local, pool]) part?.free();
   }
 
   readonly #completed = (tag: number, result: number): void => {
@@ -173,6 +176,7 @@ class RelayPlane {
       copy: pool.copy.bind(pool),
       release: (buffer) => pool.release(buffer),
       answer: (request, errno) => this.#exports.answer(request, errno),
+      readLocally: (request, epoch) => this.#local?.read(request, epoch, this.#now) === true,
       offer: (size) => {
         this.#hasWork = true;
         if (size === null) return this.#exports.stopServing();

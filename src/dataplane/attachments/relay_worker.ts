@@ -31,6 +31,7 @@ export class RelayWorker {
     cluster: ClusterConfig,
     volume: VolumeConfig,
     node: string,
+    localReads: RelayInit["localReads"],
     hear: (message: RelayMessage) => void,
   ) {
     const thread = new Thread<RelayInit, RelayMessage>(`attachment ${volume.name}`);
@@ -63,6 +64,7 @@ export class RelayWorker {
       orders: this.#pipe.workerEnd,
       lease: this.#lease.buffer,
       stats: this.stats.buffer,
+      localReads,
     });
   }
 

@@ -6,7 +6,10 @@ import { type AttachmentSettings, WINDOW } from "../../attachment/types.ts";
 import { Admission } from "../../attachment/admission.ts";
 import type { ReplicaLink } from "../peers/replica_link.ts";
 import type { BufferPool } from "../memory/buffers.ts";
-import type { WorkerMessage } from "../control/messages.ts";
+import type { WorkerInit, WorkerMessage } from "../control/messages.ts";
+import { LocalReadCell } from "../control/local_read_cell.ts";
+import { readaheadOf } from "../../disk/block_device.ts";
+import { prepareCachedReads } from "../../os/io/cached_read.ts";
 import { NO_HEAD } from "../../wire/replication.ts";
 import { RELAY_PREFIX } from "../../wire/attachment_frames.ts";
 
@@ -27,6 +30,7 @@ export class AttachmentServer {
   readonly admission: Admission<ReplicaLink>;
   readonly #pool: BufferPool;
   readonly #links = new Set<ReplicaLink>();
+  #localReads: LocalReadCell | null = null;
 
   constructor(
     host: AttachmentHost,
@@ -48,6 +52,22 @@ export class AttachmentServer {
         host.request(id, kind, offset, length, buffer, fua),
       report: (attachments) => post({ type: "attachments", attachments }),
     }, settings);
+  }
+
+  /** Lets the relay of this node read from the replica's descriptor, if the disk is suitable. */
+  start({ localReads, disk }: WorkerInit, fd: number): void {
+    if (localReads === undefined) return;
+    const cell = new LocalReadCell(localReads);
+    const readahead = prepareCachedReads(fd, readaheadOf(disk));
+    if (readahead === null || !cell.claim(fd, readahead)) return;
+    this.#localReads = cell;
+    this.admission.permit = cell.permit;
+  }
+
+  /** Ends local reads, so that the descriptor can be closed. */
+  stop(): void {
+    this.#localReads?.release();
+    this.#localReads = this.admission.permit = null;
   }
 
   /** Takes over the authenticated link of a relay. */

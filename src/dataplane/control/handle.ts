@@ -36,6 +36,7 @@ import { every } from "../../os/process/periodic.ts";
 import { StallTimer } from "../../volume/stall_timer.ts";
 import type { ReplicaCommand, VolumeMessage, VolumeReport } from "../../volume/types.ts";
 import { LeaseCell } from "./lease_cell.ts";
+import { LocalReadCell, type LocalReadMemory } from "./local_read_cell.ts";
 import type {
   ExportInit,
   PassedClient,
@@ -72,6 +73,8 @@ export interface VolumeWorkerOptions {
   readonly threads?: SharedThreads | undefined;
   /** The I/O engine. The default is the best one that the kernel supports. */
   readonly engine?: EngineName;
+  /** The memory that a shared volume has in common with the relay of this node. */
+  readonly localReads?: LocalReadMemory | undefined;
 }
 
 /**
@@ -121,6 +124,8 @@ export class VolumeWorker {
   readonly #abandon: () => void;
   readonly #pipe: CommandPipe;
   readonly #lease = new LeaseCell();
+  /** The copy of the lease that the relay of this node checks. */
+  readonly #relayLease: LeaseCell | undefined;
   readonly #stats = new IoStats();
   readonly #ended = Promise.withResolvers<void>();
   readonly #stallTimer = new StallTimer(2 * CHECK_INTERVAL_MS);
@@ -151,7 +156,13 @@ export class VolumeWorker {
       this.#fatal(`the I/O thread is not responding: ${reason}`)
     );
     this.#blockedTimeout = options.volume.diskTimeout ?? DEFAULT_DISK_TIMEOUT;
-    const init = workerInit(options, this.#pipe.workerEnd, this.#lease.buffer, this.#stats.buffer);
+    const cell = options.localReads && new LocalReadCell(options.localReads);
+    // The lease of this Worker must not validate the permit of an abandoned one.
+    this.#relayLease = cell?.isClaimed ? undefined : cell?.lease;
+    const init = {
+      ...workerInit(options, this.#pipe.workerEnd, this.#lease.buffer, this.#stats.buffer),
+      localReads: this.#relayLease && options.localReads,
+    };
     this.#tuning = JSON.stringify(tuningOf(options));
     this.#stall = init.sharing && new StallWatch(init.sharing, {
       onReport: (report) => this.#blocked.onReport(report),
@@ -246,6 +257,7 @@ export class VolumeWorker {
    */
   lease(epoch: number, until: number): void {
     if (this.#hasEnded) return;
+    this.#relayLease?.write(epoch, until, 0);
     if (this.#lease.write(epoch, until, boottimeMs())) this.#pipe.send({ type: "wake" });
   }
 
@@ -330,6 +342,7 @@ export class VolumeWorker {
     this.#stopChecking();
     // Expire the lease, so that a blocked thread serves nothing if it resumes later.
     this.#lease.write(this.#lease.read().epoch, 0, 0);
+    this.#relayLease?.write(0, 0, 0);
     this.#abandon();
     this.#pipe.close();
     this.#ended.resolve();

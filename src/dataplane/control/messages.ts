@@ -28,6 +28,7 @@ import type {
 } from "../../volume/types.ts";
 import type { DiskRelease, LockedReplica } from "../../disk/replica_disk.ts";
 import type { AttachmentSettings, AttachmentStatus } from "../../attachment/types.ts";
+import type { LocalReadMemory } from "./local_read_cell.ts";
 import type { Roster } from "../../protocol/shared.ts";
 
 /**
@@ -77,6 +78,8 @@ export interface WorkerInit {
   readonly export: ExportInit;
   /** Present if the volume is shared. */
   readonly sharing?: AttachmentSettings | undefined;
+  /** Present if the relay of this node may read the replica itself. */
+  readonly localReads?: LocalReadMemory | undefined;
   /** Whether the volume is attached to a kernel block device. */
   readonly device: boolean;
   /** The memory of the counters and latencies in `io_stats.ts`. */

@@ -1,9 +1,11 @@
 /** The production admission of a shared volume, on the thread of a simulated replica. */
-import type { Listener, PlaneHost } from "./plane_host.ts";
+import type { PlaneHost, RelayListener } from "./plane_host.ts";
 import { RequestKind, type VolumeReport } from "../../volume/types.ts";
 import type { ClientRequest } from "./client_request.ts";
 import { Admission } from "../../attachment/admission.ts";
 import type { End, Packet } from "../hardware/stream.ts";
+import type { Disk } from "../hardware/disk.ts";
+import { type LocalReplica, ReadPermit } from "../../attachment/read_permit.ts";
 import { Buffers } from "./buffers.ts";
 import type { VolumeConfig } from "../../config/types.ts";
 import { BLOCK_BYTES } from "../../volume/disk/layout.ts";
@@ -14,6 +16,7 @@ import type { RelayRequest } from "../../attachment/backlog.ts";
 export interface AdmittingReplica {
   readonly machine: PlaneHost;
   readonly state: VolumeReport;
+  readonly disk: Disk;
   /** Runs something on the replica's thread. */
   turn(action: () => void): void;
   /** Passes a request to the volume. */
@@ -21,19 +24,23 @@ export interface AdmittingReplica {
 }
 
 /** Accepts the connections of relays. */
-export class AdmissionPlane implements Listener {
+export class AdmissionPlane implements RelayListener {
   readonly machine: PlaneHost;
   readonly volume: string;
   readonly admission: Admission<End>;
   readonly #replica: AdmittingReplica;
   readonly #buffers = new Buffers();
   readonly #ends = new Set<End>();
+  readonly #permit = new ReadPermit();
+  readonly #lease: LocalReplica["lease"];
+  #reads = 0;
 
-  constructor(replica: AdmittingReplica, config: VolumeConfig) {
+  constructor(replica: AdmittingReplica, config: VolumeConfig, lease: LocalReplica["lease"]) {
     const { machine, machine: { world, name } } = replica;
     this.machine = machine;
     this.volume = config.name;
     this.#replica = replica;
+    this.#lease = lease;
     const send = (end: End, packet: Packet) => {
       machine.effect();
       end.send(packet);
@@ -52,6 +59,19 @@ export class AdmissionPlane implements Listener {
       submit: (request) => this.#submit(request),
       report: () => {},
     }, attachmentSettings(world.config.cluster, config, name));
+    this.admission.permit = this.#permit;
+  }
+
+  readLocally(request: RelayRequest, epoch: number, values: Int32Array): boolean {
+    const first = request.offset / BLOCK_BYTES;
+    return this.#permit.read(request, epoch, this.machine.now, {
+      lease: this.#lease,
+      copy: () => {
+        values.set(this.#replica.disk.cache.subarray(first, first + values.length));
+        // Some reads miss the page cache.
+        return ++this.#reads % 8 !== 0;
+      },
+    });
   }
 
   turn(action: () => void): void {
@@ -74,6 +94,7 @@ export class AdmissionPlane implements Listener {
 
   /** The agent has ended, and with `silently`, the machine too. */
   closeAll(silently: boolean): void {
+    this.#permit.revoke();
     for (const end of this.#ends) end.close("the agent ended", silently);
   }
 

@@ -47,6 +47,9 @@ export class AttachmentShell implements EndHolder, SimulatedResource {
       copy: this.#buffers.copy,
       release: this.#buffers.release,
       answer: (id, errno) => this.#requests.get(id)!(errno),
+      readLocally: (request, epoch) =>
+        world.planeOf(name, this.volume)?.attachments
+          ?.readLocally(request, epoch, this.#buffers.held(request.buffer)) === true,
       offer: (size) => size === null && this.#unmount(),
       tell: (news) => this.#after(BETWEEN_THREADS, () => machine.onMain(() => this.#hear(news))),
       note: (note) => world.note(name, note),

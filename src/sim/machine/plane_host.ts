@@ -1,4 +1,5 @@
 /** The interface that a simulated data plane needs: its machine, its peer and its observers. */
+import type { RelayRequest } from "../../attachment/backlog.ts";
 import type { VolumeConfig } from "../../config/types.ts";
 import type { StoreIo } from "../../snapshot/types.ts";
 import type { VolumeInit, VolumeIo, VolumeMessage, VolumeReport } from "../../volume/types.ts";
@@ -69,6 +70,12 @@ export interface Listener extends EndHolder {
   accept(end: End): void;
 }
 
+/** The admission of a shared volume, as a relay sees it. */
+export interface RelayListener extends Listener {
+  /** See `RelayIo.readLocally`. It is called on the relay's thread. */
+  readLocally(request: RelayRequest, epoch: number, values: Int32Array): boolean;
+}
+
 /** The parts of the simulated world that a data plane uses. */
 export interface PlaneWorld extends StreamWorld {
   readonly replicas: ReplicaObserver;
@@ -77,7 +84,7 @@ export interface PlaneWorld extends StreamWorld {
   planeOf(
     node: string,
     volume: string,
-  ): Listener & { readonly attachments: Listener | undefined } | null;
+  ): Listener & { readonly attachments: RelayListener | undefined } | null;
   readonly sharing: SharingObserver;
   readonly snapshots: SnapshotObserver;
 }
