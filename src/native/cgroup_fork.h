@@ -16,7 +16,7 @@ struct clone_request {
     uint64_t flags, pidfd, child_tid, parent_tid, exit_signal, stack, stack_size, tls, set_tid, set_tid_size, cgroup;
 };
 
-#define BIRTH_PATIENCE_NS 200000000
+#define BIRTH_PATIENCE 2 /* seconds; a shorter time would discard children that only wait for a processor */
 enum birth { UNDECIDED, RUNS, DISCARDED };
 
 /*
@@ -38,7 +38,7 @@ static long fork_into_cgroup(const char *directory, void prepare(void)) {
     if (child == 0 && !__sync_bool_compare_and_swap(birth, UNDECIDED, RUNS)) leave(0);
     CALL(close, ends[1]);
     if (child > 0) {
-        CALL(ppoll, (&(struct pollfd){ends[0], POLLIN, 0}), 1, (&(struct __kernel_timespec){0, BIRTH_PATIENCE_NS}));
+        CALL(ppoll, (&(struct pollfd){ends[0], POLLIN, 0}), 1, (&(struct __kernel_timespec){BIRTH_PATIENCE, 0}));
         if (__sync_bool_compare_and_swap(birth, UNDECIDED, DISCARDED)) {
             CALL(kill, child, SIGKILL);
             CALL(wait4, child, 0, 0);

@@ -90,11 +90,14 @@ static long freeze(void) {
     int gives_way = is_cgroup_frozen && next_entry(UNIT, NULL) == NULL && has_several_processors();
     is_only_cgroup_stopped = gives_way && (is_first || is_only_cgroup_stopped);
     CALL(sched_yield, 0);
+    enum extent extent = ALL;
     do {
         if (gives_way) set_priority(is_contained ? 0 : SEARCH_PRIORITY);
         before = count;
-        count = search(OWN | OF_UNIT, SIGSTOP, 1);
+        count = search(OWN | OF_UNIT, SIGSTOP, extent);
         is_contained = gives_way && count != ABANDONED && are_all_in_freezer();
+        /* A container engine may move an existing process into a cgroup of the group. */
+        extent = is_contained && next_entry(UNIT_CGROUP_NAME, NULL) == NULL ? CHANGED : ALL;
     } while (count != ABANDONED && count != before && --rounds > 0);
     return count;
 }
@@ -105,7 +108,7 @@ static void thaw(void) {
     block_starts(0);
     set_frozen(CGROUP, "0");
     set_frozen(OLD_UNIT_CGROUP, "0");
-    if (!is_contained && !is_only_cgroup_stopped) search(OWN | OF_UNIT, SIGCONT, 1);
+    if (!is_contained && !is_only_cgroup_stopped) search(OWN | OF_UNIT, SIGCONT, ALL);
     found->count = 0;
     STORE(frozen_at, 0);
 }
@@ -146,7 +149,7 @@ static void fire(int is_orphan) {
     EACH(PENDING_STARTS, path) leave_watcher(path);
     STORE(killed, freeze());
     /* Only the processes found so far are killed, so that systemd can run ExecStopPost=. */
-    if (!is_contained) search(OF_UNIT, SIGKILL, 0);
+    if (!is_contained) search(OF_UNIT, SIGKILL, KNOWN);
     set_frozen(OLD_UNIT_CGROUP, "0");
     long systemctl = request_stop();
     /* Require two empty searches in a row, because a process shows no environment during an exec. */
@@ -154,7 +157,7 @@ static void fire(int is_orphan) {
     for (int64_t limit = now() + KILL_PATIENCE; empty < 2 && now() < limit; nap()) {
         long left = kill_cgroups();
         /* No process can leave a frozen cgroup, so cgroup.events suffices and /proc is not read. */
-        if (!is_contained || left < 0) left = search(OWN, SIGKILL, 1);
+        if (!is_contained || left < 0) left = search(OWN, SIGKILL, ALL);
         empty = left == 0 ? empty + 1 : 0;
     }
     await_request(systemctl);

@@ -17,7 +17,17 @@
 enum { OWN = 1, OF_UNIT = 2, IN_FREEZER = 4 };
 struct process {
     uint32_t pid, parent, start, whose;
-    uint8_t is_reaper, is_unread; /* unread: its environment has yet to be searched for the mark */
+    uint32_t inode;      /* of its directory in /proc, which differs if the pid has been reused */
+    uint8_t is_reaper, is_guard;
+    uint8_t is_unread;   /* its environment has yet to be searched for the mark */
+    uint8_t is_unmarked; /* it is known to lack the mark */
+};
+
+/* Which processes a search examines, besides following those that the previous search has found. */
+enum extent {
+    KNOWN,   /* none */
+    CHANGED, /* those that the previous search did not see, or could not judge */
+    ALL,
 };
 
 /*
@@ -66,14 +76,14 @@ static int read_stat(long folder, struct process *process, int *is_readable) {
     if (state == NULL || number(field(state, 6)) & PF_KTHREAD) return 0;
     const char *name = field(text, 1);
     int is_reaper = equal(name, "(" REAPER ") ", length(REAPER) + 3);
-    *process = (struct process){number(text), number(field(state, 1)), number(field(state, 19)), 0, is_reaper, 0};
+    *process = (struct process){.pid = number(text), .parent = number(field(state, 1)), .start = number(field(state, 19)),
+                                .is_reaper = is_reaper, .is_guard = equal(name, "(lease-guard) ", 14)};
     /* systemd waits for the exec of a process that it has just created, and would hang with it. */
     if (process->parent == 1 && number(field(state, 6)) & PF_FORKNOEXEC && equal(name, "(systemd) ", 10)) return 0;
-    /* Reading the environment of a process that is blocked in I/O can block too, so avoid it. */
-    *is_readable = (int64_t)(number(field(state, 19)) + 1) * TICK >= cell->born &&
-                   (*state != 'D' || !is_cgroup_frozen);
     /* With many groups, a third of all processes are guards, and a guard has no environment. */
-    if (equal(name, "(lease-guard) ", 14)) *is_readable = 0;
+    process->is_unmarked = process->is_guard || (int64_t)(number(field(state, 19)) + 1) * TICK < cell->born;
+    /* Reading the environment of a process that is blocked in I/O can block too, so avoid it. */
+    *is_readable = !process->is_unmarked && (*state != 'D' || !is_cgroup_frozen);
     /* A process whose main thread is a zombie may still have running threads. */
     return (*state != 'Z' && *state != 'X') || number(field(state, 17)) > 1;
 }
@@ -87,34 +97,41 @@ static int is_below(const char *cgroups, enum entry kind) {
     return 0;
 }
 
-static int is_marked(long folder) {
+static int is_marked(long folder, struct process *process) {
     static char bytes[8192];
     const char *mark = next_entry(MARK, NULL), *wanted = mark;
     if (mark == NULL) return 0;
     long fd = CALL(openat, folder, "environ", O_RDONLY), size;
-    int is = 0;
+    int is = 0, is_whole = 0;
     while (!is && (size = CALL(read, fd, bytes, sizeof bytes)) > 0)
         for (long i = 0; i < size && !is; i++) {
             wanted = wanted != NULL && *wanted == bytes[i] ? wanted + 1 : NULL;
+            is_whole = bytes[i] == 0 && size < (long)sizeof bytes;
             if (bytes[i] != 0) continue;
             is = wanted != NULL;
             wanted = mark;
         }
     CALL(close, fd);
+    /* During an exec, the environment is empty or ends early. */
+    process->is_unmarked = !is && is_whole;
     return is;
 }
 
-static uint32_t whose(long folder, struct process *process, int is_readable) {
-    const char *cgroups = text_of(folder, "cgroup");
+static uint32_t whose(long folder, struct process *process, int is_readable, int signal) {
+    const struct process *parent = look_up(found, process->parent);
+    int has_own_parent = parent != NULL && parent->whose & OWN;
+    /* Guards and reapers stay outside the cgroup, and the kernel would have frozen one that is inside. */
+    int is_outside = (process->is_guard || process->is_reaper) && !has_own_parent && signal == SIGSTOP &&
+                     is_cgroup_frozen && next_entry(UNIT_CGROUP_NAME, NULL) == NULL;
+    const char *cgroups = is_outside ? "" : text_of(folder, "cgroup");
     if (is_below(cgroups, CGROUP_NAME)) return is_cgroup_frozen ? OWN | IN_FREEZER : OWN;
     if (is_below(cgroups, UNIT_CGROUP_NAME)) return OF_UNIT;
     EACH(PROCESS, known)
         if (number(known) == process->pid && (uint32_t)number(field(known, 1)) == process->start) return OWN;
-    const struct process *parent = look_up(found, process->parent);
-    if (parent != NULL && parent->whose & OWN) return OWN;
+    if (has_own_parent) return OWN;
     /* Reading an environment may hang, except for a reaper's, so it comes after all other methods. */
     process->is_unread = is_readable && !process->is_reaper && found->count < MAX_PROCESSES;
-    return is_readable && !process->is_unread && is_marked(folder) ? OWN : 0;
+    return is_readable && !process->is_unread && is_marked(folder, process) ? OWN : 0;
 }
 
 /*
@@ -157,7 +174,7 @@ static long send_to_marked(long proc, uint32_t among, int signal) {
         if (each->whose || !each->is_unread) continue;
         if (is_search_obsolete()) return ABANDONED;
         long folder = CALL(openat, proc, decimal(each->pid), O_PATH);
-        if (is_marked(folder)) each->whose = OWN;
+        if (is_marked(folder, each)) each->whose = OWN;
         count += send_to(each, folder, among, signal);
         CALL(close, folder);
     }
@@ -170,12 +187,14 @@ static int may_have_processes(void) {
            next_entry(CGROUP_NAME, NULL) || next_entry(UNIT_CGROUP_NAME, NULL);
 }
 
-/*
- * Signals the processes whose flags match `among`, and returns their number or ABANDONED. If `anew`
- * is false, only processes found by the previous search, and descendants of OWN ones, are
- * signalled.
- */
-static long search(uint32_t among, int signal, int anew) {
+/* Whether a search has ruled this process out. If its parent has vanished, a reaper may have inherited it. */
+static int is_foreign(const struct table *table, const struct process *known, uint32_t inode) {
+    return known != NULL && known->inode == inode && inode > 1 && !known->whose && known->is_unmarked &&
+           (known->parent <= 1 || look_up(table, known->parent) != NULL);
+}
+
+/* Signals the processes whose flags match `among`, and returns their number or ABANDONED. */
+static long search(uint32_t among, int signal, enum extent extent) {
     static char names[8192];
     if (!may_have_processes()) return 0;
     const struct table *before = found;
@@ -192,13 +211,21 @@ static long search(uint32_t among, int signal, int anew) {
                 CALL(close, proc);
                 return ABANDONED;
             }
+            uint32_t inode;
+            memcpy(&inode, at, sizeof inode);
+            const struct process *known = look_up(before, (uint32_t)pid);
+            if (extent == CHANGED && is_foreign(before, known, inode) && found->count < MAX_PROCESSES) {
+                found->all[found->count] = *known;
+                found->all[found->count++].is_unread = 0;
+                continue;
+            }
             long folder = CALL(openat, proc, at + DIRENT_NAME, O_PATH);
             struct process process;
             int is_readable;
             if (read_stat(folder, &process, &is_readable)) {
-                const struct process *known = look_up(before, process.pid);
+                process.inode = inode;
                 if (known != NULL && known->start == process.start) process.whose = known->whose;
-                if (!process.whose && anew) process.whose = whose(folder, &process, is_readable);
+                if (!process.whose && extent != KNOWN) process.whose = whose(folder, &process, is_readable, signal);
                 count += send_to(&process, folder, among, signal);
                 if (found->count < MAX_PROCESSES) found->all[found->count++] = process;
             }
