@@ -32,6 +32,7 @@ import { Program } from "./restart/program.ts";
 import { unblockSignals } from "../os/process/exec.ts";
 import { watchPauses } from "../os/process/running_time.ts";
 import { CrashRecord } from "./state/crash_record.ts";
+import { trimHeaps } from "../os/process/heap.ts";
 import { reportHangs } from "../os/process/hang_alarm.ts";
 
 /**
@@ -58,6 +59,7 @@ export interface DaemonOptions {
 export async function runAgent(options: DaemonOptions): Promise<void> {
   const { config, node, keys } = options;
   using _pauses = watchPauses();
+  using _trims = trimHeaps();
   using _hangs = reportHangs(HANG_SECONDS, hangText(node.name));
   const program = new Program();
   reserveDescriptors();

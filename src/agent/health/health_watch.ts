@@ -11,6 +11,7 @@ import { findingsOf, forHeartbeat } from "../../status/health/findings.ts";
 import { ProblemAges } from "../../status/health/time_limits.ts";
 import type { ClusterHealth } from "../../status/health_types.ts";
 import type { StatusDocument } from "../../status/types.ts";
+import { untilRound } from "../../os/process/periodic.ts";
 import { BackingFiles } from "./backing_files.ts";
 
 /** Milliseconds between two evaluations while nothing happens, and after an event. */
@@ -103,7 +104,7 @@ export class HealthWatch {
 
   #evaluate(): void {
     this.#isHurried = false;
-    this.#schedule(PAUSES.idle);
+    this.#schedule(untilRound(PAUSES.idle));
     void this.#files.look().then((changed) => changed && this.hurry());
     try {
       const began = performance.now();

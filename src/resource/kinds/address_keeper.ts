@@ -22,6 +22,7 @@ import {
 } from "../service_address.ts";
 import type { VirtualMac } from "../virtual_mac.ts";
 import { watchRemoval } from "../../os/net/address_removals.ts";
+import { untilRound } from "../../os/process/periodic.ts";
 import { inTurn } from "../../os/process/turns.ts";
 import { Carriers } from "../../os/net/carrier.ts";
 
@@ -216,7 +217,7 @@ export class AddressKeeper {
         `cannot renew ${address}/${prefix} on ${on.name}: ${errorMessage(error)}`,
       );
     }
-    this.#renewLater(this.#interval);
+    this.#renewLater(untilRound(this.#interval));
   }
 
   /**

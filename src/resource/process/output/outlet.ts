@@ -14,9 +14,9 @@ import { Lines, LINES_AT_ONCE } from "./lines.ts";
 
 /**
  * The maximum interval at which an idle pipe is polled, in milliseconds. A blocking read would
- * occupy one of the few threads for file I/O.
+ * occupy one of the few threads for file I/O. The agent wakes at this interval anyway.
  */
-const MAX_POLL_MS = 200;
+const MAX_POLL_MS = 250;
 
 /** The location of a resource's output pipes. */
 export interface OutletPlace {
