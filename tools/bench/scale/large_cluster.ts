@@ -2,6 +2,12 @@
 import { createReplica } from "../../../src/disk/volume_create.ts";
 import { loadConfig } from "../../../src/config/load.ts";
 import { request } from "../../../src/api/client.ts";
+import {
+  childrenOf,
+  identityOf,
+  killProcess,
+  type ProcessIdentity,
+} from "../../../src/os/process/process.ts";
 import { pause } from "../../../src/os/process/timers.ts";
 import type { StatusDocument } from "../../../src/status/types.ts";
 import { output } from "../processes.ts";
@@ -19,6 +25,7 @@ type Node = (typeof NODES)[number];
 /** Milliseconds for a start, a move or a failover of all groups. */
 const PATIENCE = 30_000;
 const POLL = 100;
+const LOG_POLL = 20;
 
 /** A daemon that shell commands start, stop and check. */
 function daemon(name: string, runtime: string): string {
@@ -71,6 +78,7 @@ export class LargeCluster implements AsyncDisposable {
   readonly #executable: string;
   readonly #shape: Shape;
   readonly #agents = new Map<Node, Deno.ChildProcess>();
+  readonly #paused: ProcessIdentity[] = [];
 
   constructor(executable: string, shape: Shape) {
     this.#executable = executable;
@@ -130,6 +138,14 @@ export class LargeCluster implements AsyncDisposable {
     await agent?.status;
   }
 
+  /** Kills an agent and pauses its guards, because a machine without power uses no processor time. */
+  async cutPower(node: Node): Promise<void> {
+    const children = childrenOf(this.pid(node)).flatMap((pid) => identityOf(pid) ?? []);
+    this.#paused.push(...children);
+    await this.kill(node);
+    for (const child of children) killProcess(child, "SIGSTOP");
+  }
+
   /** Begins or ends the standby mode of a node. */
   async standby(node: Node, on: boolean): Promise<void> {
     const command = { type: "standby", node, on };
@@ -150,6 +166,23 @@ export class LargeCluster implements AsyncDisposable {
     }
   }
 
+  /**
+   * Runs `cause`, and waits until a node has logged the start of every group. Polling its status would
+   * take a tenth of that agent's time.
+   */
+  async arrivesOn(node: Node, cause: () => Promise<void>): Promise<void> {
+    const read = () => Deno.readTextFileSync(this.#log(node));
+    const before = read().length;
+    await cause();
+    for (const end = performance.now() + PATIENCE;; await pause(LOG_POLL)) {
+      const starts = read().slice(before).matchAll(/^(?:\S+ +){4}running .*?\b(g\d+)\b/gm);
+      const { size } = new Set(starts.map(([, group]) => group));
+      if (size === this.#shape.groups) return;
+      if (performance.now() < end) continue;
+      throw new Error(`${size} groups have started on ${node} after ${PATIENCE / 1000} s`);
+    }
+  }
+
   /** The number of groups whose lease has expired at an agent or a guard. A killed agent logs none. */
   suspendedGroups(): number {
     const logs = NODES.map((node) => Deno.readTextFileSync(this.#log(node)));
@@ -165,6 +198,7 @@ export class LargeCluster implements AsyncDisposable {
   /** Kills the agents, and removes their files once the guards have ended the services. */
   async [Symbol.asyncDispose](): Promise<void> {
     await Promise.all(NODES.map((node) => this.kill(node)));
+    for (const child of this.#paused) killProcess(child, "SIGCONT");
     await pause(3000);
     await Deno.remove(this.#directory, { recursive: true });
   }

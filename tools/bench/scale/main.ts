@@ -18,7 +18,9 @@ import { LargeCluster, type Shape } from "./large_cluster.ts";
 
 const USAGE = "deno task bench:scale [--against EXECUTABLE] [--idle SECONDS] [SIZE...]\n" +
   "A size is a number of groups, followed by v if each group has a volume, or by s if\n" +
-  "each has two daemons with scripts. Default: 50 100 50v 100s";
+  "each has two daemons with scripts. With a final p, the failed node loses power, so its\n" +
+  "guards do not compete for this machine's processors. Default: 1 100 100p 50v 100s\n" +
+  "--idle 0 measures only the start, the move and the failover.";
 const HEADER = ["size", "executable", "suspended", "start s", "idle %", "MiB", "status ×"]
   .concat(["health ×", "move s", "failover s"]);
 
@@ -31,11 +33,11 @@ function settings() {
       idle: { type: "string", default: "10" },
     },
   });
-  const sizes = positionals.length > 0 ? positionals : ["50", "100", "50v", "100s"];
-  const wrong = sizes.find((size) => !/^[1-9]\d{0,2}[vs]?$/.test(size));
+  const sizes = positionals.length > 0 ? positionals : ["1", "100", "100p", "50v", "100s"];
+  const wrong = sizes.find((size) => !/^[1-9]\d{0,2}[vs]?p?$/.test(size));
   if (wrong !== undefined) throw new TypeError(`${wrong} is not a size`);
   const idle = Number(values.idle) * 1000;
-  if (!(idle > 0)) throw new TypeError(`--idle ${values.idle} is not a number of seconds`);
+  if (!(idle >= 0)) throw new TypeError(`--idle ${values.idle} is not a number of seconds`);
   const others = values.against.map((path) => Deno.realPathSync(path));
   return { sizes, idle, executables: [`${ROOT}/dist/bascule`, ...others] };
 }
@@ -78,11 +80,7 @@ async function secondsOf(work: () => Promise<unknown>): Promise<number> {
   return (performance.now() - began) / 1000;
 }
 
-/** Yields the figures in the order of the columns. */
-async function* figuresOf(crowd: LargeCluster, idle: number): AsyncGenerator<number> {
-  crowd.start();
-  yield await secondsOf(() => crowd.runsOn("node1", 2));
-  await pause(idle);
+async function* idleFiguresOf(crowd: LargeCluster, idle: number): AsyncGenerator<number> {
   const pid = crowd.pid("node1");
   const before = processorTime(pid);
   await pause(idle);
@@ -92,10 +90,24 @@ async function* figuresOf(crowd: LargeCluster, idle: number): AsyncGenerator<num
   yield await relativeCostOf(crowd.userCommand("status"));
   // Older releases have no `health` command.
   yield await relativeCostOf(crowd.userCommand("health")).catch(() => NaN);
+}
+
+/** Yields the figures in the order of the columns. */
+async function* figuresOf(
+  crowd: LargeCluster,
+  idle: number,
+  losesPower: boolean,
+): AsyncGenerator<number> {
+  crowd.start();
+  yield await secondsOf(() => crowd.runsOn("node1", 2));
+  await pause(Math.max(idle, 1000));
+  yield* idle > 0 ? idleFiguresOf(crowd, idle) : [NaN, NaN, NaN, NaN];
   yield await secondsOf(() => crowd.standby("node1", true).then(() => crowd.runsOn("node2", 2)));
   await crowd.standby("node1", false);
   await pause(2000);
-  yield await secondsOf(() => crowd.kill("node2").then(() => crowd.runsOn("node1", 1)));
+  const fail = () => losesPower ? crowd.cutPower("node2") : crowd.kill("node2");
+  yield await secondsOf(() => crowd.arrivesOn("node1", fail));
+  await crowd.runsOn("node1", 1);
   // Wait while the in-sync sets shrink after the failover, so that a lease that expires meanwhile
   // is counted too.
   await pause(2000);
@@ -104,15 +116,15 @@ async function* figuresOf(crowd: LargeCluster, idle: number): AsyncGenerator<num
 async function measure(size: string, executable: string, idle: number): Promise<string[]> {
   const shape: Shape = {
     groups: parseInt(size),
-    hasVolumes: size.endsWith("v"),
-    hasScripts: size.endsWith("s"),
+    hasVolumes: size.includes("v"),
+    hasScripts: size.includes("s"),
   };
   await using crowd = new LargeCluster(executable, shape);
   await crowd.prepare();
   const cells: string[] = [];
   try {
-    for await (const figure of figuresOf(crowd, idle)) {
-      cells.push(Number.isNaN(figure) ? "-" : figure.toFixed(1));
+    for await (const figure of figuresOf(crowd, idle, size.endsWith("p"))) {
+      cells.push(Number.isNaN(figure) ? "-" : figure.toFixed(figure < 10 ? 2 : 1));
     }
   } catch (error) {
     printError(`${size}, ${executable}: ${errorMessage(error)}`);
