@@ -143,6 +143,11 @@ export class VolumeContext {
   /** The callbacks of `whenDrained` that are waiting for local I/O to finish. */
   #drainCallbacks: (() => void)[] = [];
   #dataIo = 0;
+  /**
+   * The latest flush, provided that no other I/O has been outstanding since it began. It is null at
+   * first, because a previous agent process may have left unflushed writes.
+   */
+  #quietFlush: { hasSucceeded: boolean } | null = null;
   /** Called once when the disk fails. */
   onFailure: () => void = () => {};
 
@@ -290,6 +295,7 @@ export class VolumeContext {
   /** Must be called for each I/O that is submitted to the local data area. */
   dataIoBegan(): void {
     this.#dataIo++;
+    this.#quietFlush = null;
   }
 
   dataIoEnded(): void {
@@ -310,11 +316,20 @@ export class VolumeContext {
 
   /** Flushes the local disk; `done` is called if that succeeded. */
   flushDisk(done: () => void): void {
+    const flush = { hasSucceeded: false };
+    if (this.#dataIo === 0) this.#quietFlush = flush;
     const tag = this.callbacks.tag((errno) => {
+      flush.hasSucceeded = errno === 0;
       if (errno !== 0) this.fail("flushing the disk failed", errno);
       else if (this.failure === null) done();
     });
     this.io.flush(tag);
+  }
+
+  /** Like `flushDisk`, but calls `done` at once if the disk has not been used since a flush. */
+  ensureFlushed(done: () => void): void {
+    if (this.#quietFlush?.hasSucceeded && this.failure === null) done();
+    else this.flushDisk(done);
   }
 
   /**

@@ -27,7 +27,7 @@ Deno.test("a connection that arrives during a promotion does not end the new ses
   pair.settle(100);
   cluster.release(alpha);
   pair.settle(50);
-  world.diskMay = (_, what) => what !== "disk flush";
+  world.diskMay = (_, what) => what !== "disk meta";
   pair.take(1);
   assert.equal(beta.report!.role, "Secondary");
   // A former Primary that has not learned of the take connects like this.

@@ -83,7 +83,7 @@ export const RESYNC_MUTATIONS: readonly Mutation[] = [
     patches: [{
       file: ROLES,
       before:
-        "    context.whenDrained(() => context.flushDisk(() => this.#beginEpoch(command, done)));",
+        "    context.whenDrained(() => context.ensureFlushed(() => this.#beginEpoch(command, done)));",
       after: "    context.whenDrained(() => this.#beginEpoch(command, done));",
     }],
   },

@@ -22,6 +22,8 @@ export class SuperblockWriter {
   #durable: Superblock;
   #sequence: number;
   #writing = false;
+  /** Until the first write, one of the copies may be older or damaged. */
+  #hasWritten = false;
   #waiting: (() => void)[] = [];
 
   /**
@@ -62,6 +64,16 @@ export class SuperblockWriter {
     if (!this.#writing) this.#next();
   }
 
+  /** Like `update`, but calls `done` at once if both copies are known to have these values. */
+  ensure(change: Partial<Superblock>, done: () => void): void {
+    const isStored = this.#hasWritten && this.#value === this.#durable &&
+      Object.entries(change).every(([key, value]) =>
+        this.#value[key as keyof Superblock] === value
+      );
+    if (isStored) done();
+    else this.update(change, done);
+  }
+
   /**
    * Like `update`, for a caller that holds the exclusive region lock. It bypasses the waiting
    * updates.
@@ -92,6 +104,7 @@ export class SuperblockWriter {
     this.#write(this.#offsets[0], page, () => {
       this.#write(this.#offsets[1], page, () => {
         this.#durable = value;
+        this.#hasWritten = true;
         this.#onDurable();
         done();
       });

@@ -15,7 +15,9 @@ export function updateFromRecord(
   // Adopt a chosen pending generation now. The next proposal would overwrite it, and no replica
   // would then have the record's generation.
   const chosen = own.pending === generation && upToDate.includes(own.replicaId);
-  if (!newer && !chosen && sameList(upToDate, own.upToDate)) return null;
+  // The promotion stores an epoch of this node, and would have to wait for an update without effect.
+  const endsEpoch = newer && (!mine || own.sole !== null);
+  if (!endsEpoch && !chosen && sameList(upToDate, own.upToDate)) return null;
   return {
     upToDate,
     // Store the epoch, because voters that are restored from a backup could grant a past epoch

@@ -239,7 +239,7 @@ export class Roles {
     this.#parts.target.close();
     // Writes received as Secondary may still be in a volatile cache, and the local activity log
     // does not list them. Flush them before serving.
-    context.whenDrained(() => context.flushDisk(() => this.#beginEpoch(command, done)));
+    context.whenDrained(() => context.ensureFlushed(() => this.#beginEpoch(command, done)));
   }
 
   #beginEpoch(command: Promote, done: () => void): void {

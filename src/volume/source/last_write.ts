@@ -48,7 +48,11 @@ export class LastWrite {
     if (mark !== (superblock.durable.mark ?? 0)) return;
     this.#savedWrite = wroteAt;
     this.#savedAt = now;
-    if (!isPeerInSync) return superblock.update({ lastWrite });
+    if (!isPeerInSync) {
+      // A demotion saves the time itself.
+      if (lastWrite !== superblock.value.lastWrite) superblock.update({ lastWrite });
+      return;
+    }
     superblock.update({ lastWrite, mark: mark + 1 }, () => {
       this.#sentAt = this.#context.now;
       this.#replica.recordChanged();

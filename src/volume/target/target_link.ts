@@ -327,7 +327,9 @@ export class TargetLink {
       this.#host.ensureSecondary(why, () => {
         context.whenDrained(() => {
           const { epoch, lineage, continuity } = hello;
-          context.superblock.update(
+          // After a switchover, the record has usually brought the epoch already. A reconnection
+          // always writes, so that a replica whose disk hangs gets no new session.
+          context.superblock[epoch > this.#epoch ? "ensure" : "update"](
             { epoch, lineage, continuity, sole: null },
             () => {
               if (connection === this.#link && this.#connected) {
