@@ -9,6 +9,9 @@
 if ("WorkerGlobalScope" in globalThis) {
   const { serveAsWorker } = await import("./src/agent/worker.ts");
   await serveAsWorker();
+} else if (Deno.args.join(" ") === "demo --role service") {
+  // Loading the command line would take longer than the rest of the demo's switchover.
+  await (await import("./src/demo/service_main.ts")).runService();
 } else {
   const { runCli } = await import("./src/cli/cli.ts");
   Deno.exit(await runCli(Deno.args));

@@ -12,12 +12,11 @@ import { flag, option } from "@optique/core/primitives";
 import { choice, integer, string } from "@optique/core/valueparser";
 import { selfCommand } from "../agent/self.ts";
 import { errorMessage } from "../base/errors.ts";
-import { VOLUME } from "../demo/configuration.ts";
 import { runLoadClient } from "../demo/load_client.ts";
 import { runMountDemo, whyNoMount } from "../demo/mount_demo.ts";
 import { enterPrivateNamespaces, insidePrivateNamespaces } from "../demo/namespaces.ts";
-import { serveRecords } from "../demo/record_service.ts";
-import { SERVICE_PORT, serviceHost } from "../demo/network.ts";
+import { runService } from "../demo/service_main.ts";
+import { SERVICE_PORT } from "../demo/network.ts";
 import { runFailoverDemo } from "../demo/failover_demo.ts";
 import { defineCommand } from "./base/command.ts";
 import { CommandError, EXIT } from "./base/exit.ts";
@@ -64,8 +63,7 @@ export const demoCommand = defineCommand(
 /** Returns exit code 0 only if no acknowledged write was lost. */
 export async function runDemo(options: DemoOptions): Promise<number> {
   if (options.role === "service") {
-    const { BASCULE_NODE: node = "", BASCULE_RUNTIME_DIR: runtime = "" } = Deno.env.toObject();
-    await serveRecords(`${runtime}/${VOLUME}.sock`, VOLUME, serviceHost(node), SERVICE_PORT);
+    await runService();
     return EXIT.done;
   }
   if (options.role === "client") {

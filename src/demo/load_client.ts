@@ -8,25 +8,21 @@
  *
  * @module
  */
+import { createHash } from "node:crypto";
 import { sleep } from "../os/process/timers.ts";
 import { writeAll, writeAllSync } from "../os/write_all.ts";
+import { firstConnection } from "./first_connection.ts";
 import {
   ANSWER_HEADER,
   Operation,
   readFull,
   RECORD_SIZE,
   recordContent,
-  recordHash,
   REQUEST_HEADER,
 } from "./record_protocol.ts";
 
 /** A request that takes longer is abandoned and retried on a new connection. */
 const REQUEST_TIMEOUT_MS = 250;
-/**
- * The timeout is short because a SYN to a moving address is lost, and the kernel retransmits it
- * only after a second.
- */
-const CONNECT_TIMEOUT_MS = 100;
 /** The delay after a failed attempt, in milliseconds. */
 const RETRY = 10;
 
@@ -77,7 +73,6 @@ class LoadClient {
   #lastAck = 0;
   #longestGap = 0;
   #count = 0;
-  #attempts = 0;
 
   constructor(hosts: readonly string[], port: number, capacity: number) {
     this.#hosts = hosts;
@@ -152,7 +147,7 @@ class LoadClient {
   }
 
   async #exchange(operation: number, index: number, content?: Uint8Array): Promise<Uint8Array> {
-    const conn = this.#conn ??= await this.#connect();
+    const conn = this.#conn ??= await firstConnection(this.#hosts, this.#port);
     const timer = setTimeout(() => this.#drop(), REQUEST_TIMEOUT_MS);
     try {
       const request = new Uint8Array(REQUEST_HEADER + (content?.length ?? 0));
@@ -169,16 +164,6 @@ class LoadClient {
     }
   }
 
-  async #connect(): Promise<Deno.TcpConn> {
-    const signal = AbortSignal.timeout(CONNECT_TIMEOUT_MS);
-    // Try the addresses in turn, because without a virtual IP address the service can be on either
-    // node.
-    const hostname = this.#hosts[this.#attempts++ % this.#hosts.length] ?? "";
-    const conn = await Deno.connect({ hostname, port: this.#port, signal });
-    conn.setNoDelay(true);
-    return conn;
-  }
-
   #drop(): void {
     try {
       this.#conn?.close();
@@ -187,6 +172,11 @@ class LoadClient {
     }
     this.#conn = null;
   }
+}
+
+/** Returns the SHA-256 of a record in hexadecimal. */
+export function recordHash(content: Uint8Array): string {
+  return createHash("sha256").update(content).digest("hex");
 }
 
 function emit(report: LoadReport): void {

@@ -7,7 +7,6 @@
  *
  * @module
  */
-import { createHash } from "node:crypto";
 
 /** The size of a record in bytes. */
 export const RECORD_SIZE = 64 * 1024;
@@ -30,11 +29,6 @@ export function recordContent(index: number, generation: number): Uint8Array {
     words[at] = state;
   }
   return content;
-}
-
-/** Returns the SHA-256 of a record in hexadecimal. */
-export function recordHash(content: Uint8Array): string {
-  return createHash("sha256").update(content).digest("hex");
 }
 
 /** Fills `target`. Returns false if the connection is closed before the first byte. */

@@ -3,13 +3,13 @@
  * report of "0 lost" would be meaningless.
  */
 import assert from "node:assert/strict";
+import { recordHash } from "../../src/demo/load_client.ts";
 import {
   ANSWER_HEADER,
   Operation,
   readFull,
   RECORD_SIZE,
   recordContent,
-  recordHash,
   REQUEST_HEADER,
 } from "../../src/demo/record_protocol.ts";
 import { writeAll } from "../../src/os/write_all.ts";
