@@ -35,7 +35,7 @@ import { KeyRing } from "./links/key_ring.ts";
 import { NetworkWatch } from "./network/network_watch.ts";
 import { KnownFiles } from "./state/known_files.ts";
 import { PushWatch } from "./push_watch.ts";
-import { effectiveSettings } from "../cluster/queries.ts";
+import { effectiveSettings, isUnhurriedSwitchover } from "../cluster/queries.ts";
 import { withRefusals } from "./push_refusals.ts";
 import { Readiness } from "./groups/readiness.ts";
 import { Reception, type ReceptionPorts } from "./links/reception.ts";
@@ -301,6 +301,7 @@ export class Agent {
     return {
       promote: (volume, record) => promote(this.#shell.state, this.#volumes, volume, record),
       demote: (volume, forced) => this.#volumes.demote(volume, forced),
+      flush: (volume) => this.#volumes.flush(volume),
       health: (volume) => this.#volumes.health(volume),
       device: (volume) => this.#volumes.device(volume),
       attachment: (volume, epoch) => this.#volumes.attachments.of(volume)!.control(epoch),
@@ -347,7 +348,8 @@ export class Agent {
         this.#groups.abandonAdoption(group, reason);
         this.#dispatch({ type: "startFailed", group, epoch: record.epoch, reason });
       },
-      stop: (group, epoch, forced) => this.#groups.stop(group, epoch, forced),
+      stop: (group, epoch, forced) =>
+        this.#groups.stop(group, epoch, forced, isUnhurriedSwitchover(this.#shell.state, group)),
       lease: (group, epoch, until, kept, forVolumes) => {
         for (const volume of this.#groups.volumesOf(group)) {
           this.#volumes.lease(volume, epoch, forVolumes);

@@ -10,6 +10,8 @@ import type { AttachmentStatus } from "./types.ts";
 
 /** Requests of attachments have numbers from this one on, above those of the volume's own export. */
 export const FIRST_ATTACHED_REQUEST = 1 << 24;
+/** The number of the agent's own FLUSH, between those of the export and those of attachments. */
+export const OWN_FLUSH = FIRST_ATTACHED_REQUEST - 1;
 
 /** The data plane of a replica. `Link` identifies the connection of a relay. */
 export interface AdmissionIo<Link> extends Pick<VolumeIo, "acquire" | "release" | "note"> {

@@ -46,7 +46,7 @@ import {
   volumeInit,
 } from "./volume_init.ts";
 import { ATTACHMENT_BYTES, AttachmentServer } from "./attachments/server.ts";
-import { FIRST_ATTACHED_REQUEST } from "../attachment/admission_types.ts";
+import { FIRST_ATTACHED_REQUEST, OWN_FLUSH } from "../attachment/admission_types.ts";
 import { ReplicaRecorder } from "./replica_recorder.ts";
 import { exemptFromWriteback } from "../os/process/scheduling.ts";
 
@@ -213,11 +213,10 @@ export class DataPlane extends PlaneBuffers implements VolumeIo, ExportHost, Rep
     this.#exports.memory.wakeWaiters();
   }
 
+  /** `wake` needs no action, because each turn reads the lease. */
   #handleCommand(message: WorkerCommand): void {
     this.#timer.activeAt = this.#now;
     switch (message.type) {
-      case "wake":
-        return;
       case "store":
         return this.#slot.opened(message.serial, message.store);
       case "reopenStore":
@@ -234,6 +233,8 @@ export class DataPlane extends PlaneBuffers implements VolumeIo, ExportHost, Rep
         return this.#exports.vacate(message.host);
       case "occupy":
         return this.#exports.occupy();
+      case "flush":
+        return this.request(OWN_FLUSH, RequestKind.Flush, 0, 0, -1, false);
       case "keys":
         return this.#links.useKeys(message.active, message.keys);
       case "peer":
@@ -355,7 +356,8 @@ export class DataPlane extends PlaneBuffers implements VolumeIo, ExportHost, Rep
 
   answer(request: number, errno: number): void {
     this.#timer.answered(this.#now);
-    this.#serverOf(request).answer(request, errno);
+    if (request === OWN_FLUSH) this.#post({ type: "flushed" });
+    else this.#serverOf(request).answer(request, errno);
   }
 
   #serverOf(request: number): ExportServer | AttachmentServer {

@@ -259,6 +259,9 @@ export const RESOURCE_RULES = {
   "resource": informational("A message from a resource."),
   "output": informational("Output of a resource's program. `bascule logs` shows all of it."),
   "resource-start": informational("A resource has started."),
+  "stop-flushed": informational(
+    "A group flushed its cached data before a switchover. It was serving until this event.",
+  ),
   "resource-stop": informational("A resource has stopped."),
   "resource-forcedStop": actSoon(
     "A resource was stopped by force.",

@@ -20,6 +20,8 @@ export interface VolumeControl {
    * was flushed.
    */
   demote(forced: boolean, signal: AbortSignal): Promise<StopResult>;
+  /** Flushes all in-sync replicas while clients are served. It does not report a failure. */
+  flush?(): Promise<void>;
   /**
    * Only for a shared volume: opens the export and the device although the group does not run on this
    * node. Writes fail until `promote`, which keeps the connections. `demote` closes them.
@@ -131,6 +133,11 @@ export interface ResourceKind {
    * and changes nothing.
    */
   ready?(signal: AbortSignal): Promise<void>;
+  /**
+   * Writes cached data to the disk before a switchover, while the whole group still serves. Its
+   * result is ignored, and `stop` may be called before it has finished.
+   */
+  flush?(signal: AbortSignal): Promise<void>;
   /**
    * Resolves once the resource has stopped. With `forced`, it is killed instead of being shut down
    * gracefully.

@@ -349,3 +349,27 @@ Deno.test("the new role is reported before a promotion or demotion is answered",
     await a.until("the demotion is answered", () => roles.length === 2);
     assert.deepEqual(roles, ["Primary", "Secondary"]);
   }));
+
+Deno.test("the flush before a switchover reaches both disks, and always ends", () =>
+  withRig(async (rig) => {
+    const pair = await Pair.start(rig, {});
+    const { a, b } = pair;
+    await pair.promote(a);
+    await pair.connected();
+    const flushes = () =>
+      [a, b].map(({ worker }) =>
+        worker.stats().requests.flush.microseconds.disk.reduce((sum, count) => sum + count, 0)
+      );
+    const client = await NbdConnection.open(a.socket, "data");
+    for (const round of [1, 2]) {
+      await client.write(0, blockOf(0, round));
+      const before = flushes();
+      await Promise.all([a.worker.flush(), a.worker.flush(), b.worker.flush()]);
+      assert.deepEqual(flushes(), before.map((count) => count + 1));
+    }
+    await client.disconnect();
+    a.worker.lease(pair.epoch, 0);
+    await Promise.all([a.worker.flush(), pair.demote(a, true)]);
+    await a.worker.close();
+    await a.worker.flush();
+  }));

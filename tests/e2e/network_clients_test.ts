@@ -1,4 +1,5 @@
 /** Tests remote clients that send nothing while they wait for a reply. */
+import assert from "node:assert/strict";
 import { type Cluster, VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";
 import { e2eTest } from "./network.ts";
 
@@ -45,6 +46,7 @@ e2eTest(
       await cluster.start();
       // In a switchover, the connection must be closed before the address is removed.
       await endsWith(cluster, () => alpha.bascule("move", "web", "beta"));
+      assert.ok(alpha.journal().some(({ text }) => text.startsWith("Cached data was flushed")));
       await cluster.waitForOwner(beta);
       await cluster.waitInSync(beta);
       // After a power cut, the old node sends nothing, so the new active node must know its

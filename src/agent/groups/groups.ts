@@ -218,8 +218,8 @@ export class Groups {
   }
 
   /** Stops a group's resources in reverse order; answered by a `stopped` event. */
-  stop(group: string, epoch: number, forced: boolean): void {
-    this.#expect(group).runner.stop({ epoch, forced });
+  stop(group: string, epoch: number, forced: boolean, flushes = false): void {
+    this.#expect(group).runner.stop({ epoch, forced, flushes });
   }
 
   /**

@@ -18,6 +18,8 @@ export interface VolumePorts {
    * replica was flushed.
    */
   demote(volume: string, forced: boolean): Promise<{ clean: boolean }>;
+  /** See `VolumeControl.flush`. */
+  flush?(volume: string): Promise<void>;
   /** Returns the current health of a volume. */
   health(volume: string): Health;
   /** Returns the kernel device of a volume, if one is configured. */
@@ -47,6 +49,7 @@ export function volumeControl(
       ...(hasPort && { takenPort: () => takenPort(ports, volumes, volume) }),
       promote: () => ports.promote(volume, record()),
       demote: (forced) => ports.demote(volume, forced),
+      flush: async () => await ports.flush?.(volume),
       health: () => ports.health(volume),
       // The device of a shared volume must outlive the Primary.
       device: () => isShared ? null : ports.device?.(volume) ?? null,

@@ -170,6 +170,11 @@ export class Volumes {
     });
   }
 
+  /** Flushes all in-sync replicas of a volume that is being served. */
+  async flush(volume: string): Promise<void> {
+    if (this.health(volume).state === "running") await this.#managed.get(volume)?.worker?.flush();
+  }
+
   /**
    * Makes the local replica Secondary. `clean` means that its requests were drained and every
    * in-sync replica was flushed. Rejects if the kernel device is open, unless `forced` is set.

@@ -145,6 +145,7 @@ export class VolumeWorker {
   /** The JSON of the settings that the Worker has. */
   #tuning: string;
   #vacated = () => {};
+  #flushed: PromiseWithResolvers<void> | null = null;
 
   /** Starts the Worker. Its errors are reported through `onFatal`. */
   static start(options: VolumeWorkerOptions): VolumeWorker {
@@ -233,6 +234,15 @@ export class VolumeWorker {
     patience.abort();
   }
 
+  /** Flushes all in-sync replicas, or waits for the flush in progress. A failure is not reported. */
+  async flush(): Promise<void> {
+    if (this.#flushed === null) {
+      this.#flushed = Promise.withResolvers();
+      if (!this.#sendIfOpen({ type: "flush" })) this.#flushed.resolve();
+    }
+    await this.#flushed.promise;
+  }
+
   /** Tells a shared volume whom to admit. */
   roster(roster: Roster): void {
     if (!this.#hasEnded) this.#pipe.send({ type: "roster", roster });
@@ -310,6 +320,9 @@ export class VolumeWorker {
         return void (this.attachments = message.attachments);
       case "vacated":
         return this.#vacated();
+      case "flushed":
+        this.#flushed?.resolve();
+        return void (this.#flushed = null);
       case "fatal":
         return this.#fatal(message.reason);
       case "ended":
@@ -345,6 +358,7 @@ export class VolumeWorker {
     this.#relayLease?.write(0, 0, 0);
     this.#abandon();
     this.#pipe.close();
+    this.#flushed?.resolve();
     this.#ended.resolve();
   }
 }

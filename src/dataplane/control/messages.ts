@@ -182,6 +182,8 @@ export type WorkerCommand =
    * reply is `vacated`.
    */
   | { readonly type: "vacate"; readonly host: string }
+  /** Flushes all in-sync replicas. The reply is `flushed`, even after a failure. */
+  | { readonly type: "flush" }
   /** Resumes accepting clients after the address has been removed. */
   | { readonly type: "occupy" }
   /** Closes the replica cleanly and ends the Worker. A Primary is demoted by force. */
@@ -207,6 +209,7 @@ export type WorkerMessage =
   /** The export has started or changed its size or, with null, has stopped. */
   | { readonly type: "serving"; readonly export: NbdExport | null }
   | { readonly type: "vacated" }
+  | { readonly type: "flushed" }
   /** The Worker does not open its store itself, because it must serve even if that never returns. */
   | { readonly type: "storeWanted"; readonly path: string; readonly serial: number }
   | { readonly type: "attachments"; readonly attachments: readonly AttachmentStatus[] }

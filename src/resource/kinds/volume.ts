@@ -38,6 +38,10 @@ export class VolumeKind implements ResourceKind {
     if (taken) throw new MissingPrerequisite(taken);
   }
 
+  async flush(): Promise<void> {
+    await this.#control.flush?.();
+  }
+
   stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
     return orAborted(signal, this.#control.demote(forced, signal));
   }

@@ -49,6 +49,7 @@ const RETRY = 100;
  * accepts no writes.
  */
 const FROZEN_TIMEOUT_MS = 2_000;
+const STILL_WRITING = "its data is still being written to the disk";
 
 /**
  * Implements `"mount:/PATH"` with mount(8) and umount(8). The state is read from the kernel's mount
@@ -61,6 +62,8 @@ export class MountKind implements ResourceKind {
   readonly #context: ResourceContext;
   /** An umount(8) that is still writing cached data to the disk. */
   #unmounting: Child | null = null;
+  /** The sync(1) of `flush`. It keeps the file system busy, and no signal interrupts it. */
+  #flushing: Promise<unknown> | null = null;
   /**
    * Whether this resource has mounted the device or begun to. If so, a stop must end every use of
    * the device by the kernel.
@@ -155,6 +158,16 @@ export class MountKind implements ResourceKind {
     await checkMountNeeds(this.#config, this.#context.node);
   }
 
+  async flush(signal: AbortSignal): Promise<void> {
+    const [mount] = await this.#mounts();
+    if (mount?.path !== this.#config.path || signal.aborted) return;
+    const environment = childEnvironment(this.#context, this.#config.id);
+    const sync = { command: ["sync", "-f", mount.path], environment, onLine: () => {} };
+    await (this.#flushing ??= Child.spawn(sync)
+      .then((child) => child.exited.then(() => child.outputEnded()), () => {})
+      .finally(() => this.#flushing = null));
+  }
+
   async stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
     const { clean } = await withStallTimeout(this.#config.device, signal, async (patience) => {
       if (forced) return await this.#force(patience);
@@ -162,7 +175,8 @@ export class MountKind implements ResourceKind {
       const why = await this.#unmount(patience, BUSY_TIMEOUT_MS);
       if (why === null) return { clean: true };
       const hint = signal.aborted ? "increase stop_timeout" : "the disk has stopped responding";
-      throw new Error(`${why}; ${this.#unmounting === null ? await this.#users() : hint}`);
+      const isWriting = this.#unmounting !== null || this.#flushing !== null;
+      throw new Error(`${why}; ${isWriting ? hint : await this.#users()}`);
     }, forced ? undefined : stallTimeoutOf(this.#config, this.#context));
     return { clean: clean && !await isStillShared(this.#config, this.#context, this.#isHeld) };
   }
@@ -242,6 +256,9 @@ export class MountKind implements ResourceKind {
 
   async #tryUnmount(signal: AbortSignal, all: boolean): Promise<string | null> {
     const { id, device } = this.#config;
+    // umount(8) would have to wait for the same data.
+    if (this.#flushing !== null) await Promise.race([this.#flushing, aborted(signal)]);
+    if (this.#flushing !== null) return STILL_WRITING;
     if (this.#unmounting === null) {
       const [mount, ...others] = await this.#mounts();
       if (others.length > 0 && !all) {
@@ -275,7 +292,7 @@ export class MountKind implements ResourceKind {
     }
     const child = this.#unmounting;
     const ended = await Promise.race([child.exited, aborted(signal)]);
-    if (ended === null) return "its data is still being written to the disk";
+    if (ended === null) return STILL_WRITING;
     this.#unmounting = null;
     await child.outputEnded();
     if (ended.code !== 0) return child.lastLine.replace(/\.$/, "") || `umount ${ended.text}`;
@@ -325,6 +342,8 @@ export class MountKind implements ResourceKind {
         // After a lazy unmount, there is nothing to unmount, so go straight to signalling the
         // users.
         if (how === null && this.#taken && (await this.#mounts()).length === 0) continue;
+        // Do not spare the users for as long as a flush takes.
+        if (how === null && this.#flushing !== null) continue;
         const ends = how !== null &&
           await this.#timed("searching for processes", this.#signalUsers(how));
         const unmount = this.#unmount(patience, ends ? EXIT_TIMEOUT_MS : 0, how !== null);

@@ -19,6 +19,7 @@ import type { Rule } from "../../journal/rules.ts";
 import { firstChanged } from "../../config/changes/resource_changes.ts";
 import type { GroupCallbacks, GroupContext, StartOptions } from "./group_ports.ts";
 import { perform, type Performer } from "./perform.ts";
+import { flushInRounds } from "./early_flush.ts";
 import { StopRetry } from "./stop_retry.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import { PrerequisiteWatch } from "../process/prerequisite_watch.ts";
@@ -69,6 +70,7 @@ export class GroupRunner {
   /** Whether the current stop is an internal retry, whose completion is not reported. */
   #retrying = false;
   readonly #retry = new StopRetry();
+  #flushing: AbortController | undefined;
 
   /** @param create creates the resources; tests pass fakes */
   constructor(
@@ -178,8 +180,9 @@ export class GroupRunner {
 
   /**
    * Stops the resources in reverse order, whatever their state. It is always answered by `stopped`.
+   * With `flushes`, a healthy group first flushes its cached data while it still serves.
    */
-  stop(options: { readonly forced: boolean; readonly epoch: number }): void {
+  stop(options: Readonly<{ forced: boolean; epoch: number; flushes?: boolean }>): void {
     this.#context.guard?.stopping(options.forced);
     this.#stopEpoch = options.epoch;
     this.#wanted = false;
@@ -191,7 +194,8 @@ export class GroupRunner {
       this.resources().some(({ kind, state }) => providesVolume(kind) && state !== "running");
     this.#adopts = false;
     if (options.forced || isCutOff) this.#resources.forEach((resource) => resource.fail?.());
-    this.#feed({ type: "stop", forced: options.forced });
+    const flushes = options.flushes === true && this.#resources.some(({ flush }) => flush);
+    this.#feed({ type: "stop", forced: options.forced, flushes });
   }
 
   /**
@@ -259,6 +263,7 @@ export class GroupRunner {
     this.#prerequisites.forget();
     clearTimeout(this.#timer);
     this.#retry.cancel();
+    this.#flushing?.abort();
     for (const { controller } of this.#running.values()) {
       controller.abort("the agent is shutting down");
     }
@@ -314,6 +319,8 @@ export class GroupRunner {
       case "suspend":
       case "resume":
         return this.#pass(effect.type, effect.resource);
+      case "flush":
+        return effect.on ? void this.#flush() : this.#flushing?.abort();
       case "replaced":
         ({ config: this.#config, resources: this.#resources } = this.#next!);
         this.#context.guard?.follow(this.#config.resources.map(({ id }) => id));
@@ -356,6 +363,12 @@ export class GroupRunner {
     const result = await perform(performer, action, controller.signal);
     this.#running.delete(operation);
     this.#feed({ type: "finished", operation, ...result });
+  }
+
+  async #flush(): Promise<void> {
+    const { signal } = this.#flushing = new AbortController();
+    await flushInRounds(this.#resources, signal);
+    if (!signal.aborted) this.#feed({ type: "flushed" });
   }
 
   /** Starts polling for any missing prerequisite, and returns the failure message for the group. */

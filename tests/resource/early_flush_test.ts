@@ -1,0 +1,109 @@
+/** The flush of cached data before a switchover. */
+import assert from "node:assert/strict";
+import { MountKind } from "../../src/resource/mount/mount.ts";
+import { flushInRounds } from "../../src/resource/runner/early_flush.ts";
+import type { RunnerEvent } from "../../src/resource/runner/runner_types.ts";
+import { MAX_STOP_DELAY_MS } from "../../src/resource/runner/stop_delay.ts";
+import { must } from "../e2e/network.ts";
+import { eventually, never, testContext, TIMES } from "./fixtures.ts";
+import { deviceTest, type LoopDevice } from "./loop_device.ts";
+import { FORCE, IP, Script, START, STOP, VOLUME, WEB } from "./script.ts";
+
+const MOVE: RunnerEvent = { type: "stop", forced: false, flushes: true };
+
+function flushing(): Script {
+  const group = new Script(VOLUME, WEB, IP).up();
+  assert.equal(group.event(MOVE), "flush");
+  return group;
+}
+
+Deno.test("a switchover stops no resource until the flush ends or its time is up", () => {
+  assert.equal(flushing().event({ type: "flushed" }), "flush-ends ip:stop");
+  const stuck = flushing();
+  assert.equal(stuck.pass(MAX_STOP_DELAY_MS - 1), "");
+  assert.equal(stuck.states(), "running running running");
+  assert.equal(stuck.pass(1), "flush-ends ip:stop");
+});
+
+// Breaks when the flush prolongs an outage, or keeps an address up without a lease.
+Deno.test("a failure or another stop ends the flush at once", () => {
+  assert.equal(flushing().event(FORCE), "flush-ends ip:forcedStop");
+  assert.equal(flushing().event(STOP), "flush-ends ip:stop");
+  assert.equal(flushing().event(MOVE), "flush-ends ip:stop");
+  assert.equal(flushing().event({ type: "suspend" }), "flush-ends suspend(ip) ip:stop");
+  assert.equal(flushing().event({ type: "lost", resources: [1] }), "flush-ends ip:stop");
+  assert.equal(flushing().died("web"), "flush-ends ip:stop");
+});
+
+Deno.test("a group that is not serving, or is stopped by force, does not flush", () => {
+  const up = () => new Script(VOLUME, WEB, IP).up();
+  assert.equal(up().event({ ...MOVE, forced: true }), "ip:forcedStop");
+  const [frozen, failed, starting] = [up(), up(), new Script(VOLUME)];
+  frozen.event({ type: "suspend" });
+  failed.died("web");
+  starting.event(START);
+  for (const group of [frozen, failed, starting]) assert.doesNotMatch(group.event(MOVE), /flush/);
+});
+
+Deno.test("the flush is repeated only while that shortens it, and its errors are ignored", async () => {
+  const rounds = async (...durations: number[]) => {
+    let [now, count] = [0, 0];
+    const flush = () => {
+      now += durations[count++]!;
+      return Promise.reject(new Error("the disk has failed"));
+    };
+    await flushInRounds([{}, { flush }], never(), () => now);
+    return count;
+  };
+  assert.equal(await rounds(1, 1), 1);
+  assert.equal(await rounds(900, 90, 9, 1), 3);
+  assert.equal(await rounds(900, 800, 1), 2);
+});
+
+async function mounted({ device, path }: LoopDevice): Promise<MountKind> {
+  const config = { kind: "mount", id: "mount:/srv", ...TIMES, path, device } as const;
+  const mount = new MountKind(config, testContext());
+  await mount.start(never());
+  return mount;
+}
+
+await deviceTest(
+  "ext4",
+  "the flush of a mount writes its cached data to the device",
+  async (loop) => {
+    const mount = await mounted(loop);
+    const statistics = `${loop.device.replace("/dev", "/sys/block")}/stat`;
+    const written = () => 512 * Number(Deno.readTextFileSync(statistics).trim().split(/ +/)[6]);
+    const before = written();
+    await Deno.writeFile(`${loop.path}/file`, new Uint8Array(4 << 20));
+    await mount.flush(never());
+    assert.ok(written() - before >= 4 << 20);
+    assert.deepEqual(await mount.stop(never(), false), { clean: true });
+  },
+);
+
+// Breaks when a slow flush makes the mount look busy, so that its stop is forced.
+await deviceTest(
+  "ext4",
+  "the stop of a mount waits for a flush that is still running",
+  async (loop) => {
+    const mount = await mounted(loop);
+    const { directory } = loop;
+    const script = '#!/bin/sh\ncd "$2" && : >"$0.began" && exec sleep 20\n';
+    await Deno.writeTextFile(`${directory}/sync`, script, { mode: 0o755 });
+    const path = Deno.env.get("PATH")!;
+    Deno.env.set("PATH", `${directory}:${path}`);
+    try {
+      const flushed = mount.flush(never());
+      const names = () => [...Deno.readDirSync(directory)].map(({ name }) => name);
+      await eventually("the flush has begun", () => names().includes("sync.began"));
+      await assert.rejects(mount.stop(AbortSignal.timeout(100), false), /still being written/);
+      await must(["mountpoint", loop.path]);
+      assert.deepEqual(await mount.stop(never(), true), { clean: true });
+      await flushed;
+    } finally {
+      Deno.env.set("PATH", path);
+    }
+  },
+  ["mountpoint"],
+);
