@@ -94,12 +94,21 @@ export class NbdConnection {
   static async open(
     where: string | Deno.ConnectOptions,
     exportName = "",
-    { signal, ...options }: OpenOptions = {},
+    options: OpenOptions = {},
   ): Promise<NbdConnection> {
     const conn = await connect(where).catch((error) => {
       const place = typeof where === "string" ? where : `${where.hostname}:${where.port}`;
       throw new NbdConnectionError(`cannot connect to ${place}: ${errorMessage(error)}`);
     });
+    return await NbdConnection.over(conn, exportName, options);
+  }
+
+  /** Performs the handshake on an established connection, and takes ownership of it. */
+  static async over(
+    conn: Deno.Conn,
+    exportName: string,
+    { signal, ...options }: OpenOptions = {},
+  ): Promise<NbdConnection> {
     const connection = new NbdConnection(conn, { exportName, ...options });
     if (signal !== undefined) connection.#closeOnAbort(signal);
     try {
