@@ -4,11 +4,10 @@
  */
 import type { WebhookChannel } from "../../config/notify_types.ts";
 import { whyNoUrl } from "../../config/sections/notify.ts";
+import { readSecretFile } from "../../os/disk/secret_file.ts";
 import { sanitizeLogLine } from "../../status/logging.ts";
 import type { Post } from "../../status/notify/webhooks.ts";
 
-/** A larger file cannot be a secret or a bundle of certificates, in bytes. */
-const MAX_FILE_BYTES = 1 << 20;
 /** The number of characters of an error response that are reported. */
 const QUOTED = 200;
 /** Explanations for the errors of the TLS library. */
@@ -36,14 +35,14 @@ export interface Target {
 /** Reads and validates the files of a channel. The errors that it throws contain no secret. */
 export async function targetOf(channel: WebhookChannel): Promise<Target> {
   const { kind, urlFile, tokenFile, caFile } = channel;
-  const written = channel.url ?? await contentOf(urlFile!);
+  const written = channel.url ?? await readSecretFile(urlFile!);
   const why = whyNoUrl(kind, written);
   if (why !== null) throw new Error(`${urlFile}: ${why}`);
-  const token = tokenFile === undefined ? null : await contentOf(tokenFile);
+  const token = tokenFile === undefined ? null : await readSecretFile(tokenFile);
   if (token !== null && !/^[!-~]+$/.test(token)) {
     throw new Error(`${tokenFile} must contain one token in ASCII, without spaces`);
   }
-  const certificates = caFile === undefined ? null : await contentOf(caFile);
+  const certificates = caFile === undefined ? null : await readSecretFile(caFile);
   if (certificates?.includes("-----BEGIN CERTIFICATE-----") === false) {
     throw new Error(`${caFile} contains no certificate in PEM format`);
   }
@@ -138,17 +137,6 @@ function reasonOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   const message = error.cause instanceof Error ? error.cause.message : error.message;
   return message.replace(/^error sending request.*?\): (client error \(\w+\): )?/, "");
-}
-
-async function contentOf(path: string): Promise<string> {
-  try {
-    const { isFile, size } = await Deno.stat(path);
-    if (!isFile || size > MAX_FILE_BYTES) throw new Error("it is not a small regular file");
-    return (await Deno.readTextFile(path)).trim();
-  } catch (error) {
-    const why = error instanceof Deno.errors.NotFound ? "it does not exist" : reasonOf(error);
-    throw new Error(`${path} cannot be read: ${why}`);
-  }
 }
 
 /**

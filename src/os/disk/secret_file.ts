@@ -1,0 +1,20 @@
+/** Reads a token, a URL or certificates from a file that the configuration names. */
+import { errorMessage } from "../../base/errors.ts";
+
+/** A larger file cannot be a secret or a bundle of certificates, in bytes. */
+const MAX_FILE_BYTES = 1 << 20;
+
+/** Returns the trimmed text of a file. Throws a `Failure` that names the file and the reason. */
+export async function readSecretFile(
+  path: string,
+  Failure: new (message: string) => Error = Error,
+): Promise<string> {
+  try {
+    const { isFile, size } = await Deno.stat(path);
+    if (!isFile || size > MAX_FILE_BYTES) throw new Error("it is not a small regular file");
+    return (await Deno.readTextFile(path)).trim();
+  } catch (error) {
+    const why = error instanceof Deno.errors.NotFound ? "it does not exist" : errorMessage(error);
+    throw new Failure(`${path} cannot be read: ${why}`);
+  }
+}
