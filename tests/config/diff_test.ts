@@ -21,7 +21,7 @@ Deno.test("changes to placement and ping settings apply without a restart", () =
   assert.deepEqual(rest, { restart: [], refused: [] });
   assert.deepEqual(live, [
     'groups.web.prefer was ["a"], becomes ["b"]',
-    'groups.web.failback was "never", becomes {"after":600000}',
+    'groups.web.failback was "never", becomes "10m"',
     'groups.web.failure_timeout was "10m", becomes "never"',
     'groups.web.ping was [], becomes ["192.0.2.254"]',
   ]);
@@ -179,14 +179,42 @@ Deno.test("a new replica address restarts its own node, and reassigning a replic
 Deno.test("changed links and replicas are shown in the notation of the configuration file", () => {
   // Breaks when `status` shows hundreds of characters of hosts and ports for one address.
   const { live } = differences([["192.0.2.9:6940", "192.0.2.8:6940"], ["2.2:6941", "2.7:6941"]]);
-  const replicas = (b: string) =>
-    `{"a":{"disk":"/dev/sdb","address":"192.0.2.1:6941"},"b":{"disk":"/dev/sdb","address":"${b}"}}`;
   assert.deepEqual(live, [
     'nodes.w.links was ["udp://192.0.2.9:6940"], becomes ["udp://192.0.2.8:6940"]',
-    `volumes.data.replicas was ${replicas("192.0.2.2:6941")}, becomes ${
-      replicas("192.0.2.7:6941")
-    }`,
+    `volumes.data.replicas.b.address was "192.0.2.2:6941", becomes "192.0.2.7:6941"`,
   ]);
+});
+
+Deno.test("a change within a table of a volume is shown as the key of the configuration file", () => {
+  // Breaks when a whole table is printed, with internal names, milliseconds and bytes.
+  const volume = (store: string, ...lines: string[]) =>
+    configOf(edited(
+      ['2.1:6941"', `2.1:6941", store = "${store}"`],
+      ['2.2:6941"', '2.2:6941", store = "/s"'],
+      ['"20GiB"', ['"20GiB"', ...lines].join("\n")],
+    ));
+  const before = volume("/s", 'backup = { to = "/b" }', 'offsite = { to = "ssh://far/o" }');
+  const after = volume(
+    "/t",
+    'resync = { floor_percent = 29, rate_max = "4MiB" }',
+    'snapshots = { keep = 3, every = "1h", before = { command = ["/bin/q", "secret"] } }',
+    'backup = { to = "/b", keep_daily = 7, verify = "weekly" }',
+  );
+  assert.deepEqual(
+    diffLines(before, after, "a").live.toSorted(),
+    [
+      "backup.keep_daily was not set, becomes 7",
+      'backup.verify was "never", becomes "weekly"',
+      "offsite is removed",
+      'replicas.a.store was "/s", becomes "/t"',
+      "resync.floor_percent was 10, becomes 29",
+      'resync.rate_max was not set, becomes "4MiB"',
+      'snapshots.before.command was not set, becomes ["/bin/q","…"]',
+      'snapshots.before.timeout was not set, becomes "20s"',
+      'snapshots.every was not set, becomes "1h"',
+      "snapshots.keep was 24, becomes 3",
+    ].map((line) => `volumes.data.${line}`),
+  );
 });
 
 Deno.test("a changed export is shown in the notation of the configuration file", () => {

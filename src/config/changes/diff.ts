@@ -7,11 +7,19 @@
 
 import { formatNetwork } from "../values/address.ts";
 import { discreetUrl } from "../sections/notify.ts";
+import { verifyWord } from "../sections/resync.ts";
 import type { Change, Differences, GroupChange } from "./change.ts";
 import { formatChange } from "./change_text.ts";
 import { changesSharing, firstChanged, keptResources } from "./resource_changes.ts";
 import { renumberings } from "../groups/ocfs2.ts";
-import type { Config, ExportConfig, GroupConfig, NodeConfig, ReplicaConfig } from "../types.ts";
+import type {
+  Config,
+  ExportConfig,
+  GroupConfig,
+  NodeConfig,
+  ReplicaConfig,
+  ResyncSettings,
+} from "../types.ts";
 import { formatDuration, formatSize } from "../syntax/units.ts";
 import { transitionOf } from "../constraints/group_transition.ts";
 import { isLiveVolumeChange } from "./volume_changes.ts";
@@ -49,7 +57,8 @@ export function diffConfigs(running: Config, next: Config, node: string): Differ
   }
   nodesDiffer(running, next, node, add);
   for (const change of diffEntries("volumes", running.volumes, next.volumes)) {
-    add(volumeApplyMode(running, next, change, node), change);
+    const mode = volumeApplyMode(running, next, change, node);
+    for (const detail of volumeDetails(running, next, change)) add(mode, detail);
   }
   groupsDiffer(running, next, add);
   for (const text of renumberings(running.groups, next.groups)) {
@@ -96,6 +105,35 @@ function volumeApplyMode(
   const [was, is] = [volumeIn(running), volumeIn(next)];
   if (key === "size") return is.size > was.size ? "live" : { refused: SHRINKS };
   return isLiveVolumeChange([was, is], key, next, node) ? "live" : "restart";
+}
+
+const VOLUME_TABLES = ["replicas", "resync", "snapshots", "backup", "offsite"] as const;
+
+/** Divides the change of a volume's table into the changes of its keys. */
+function volumeDetails(running: Config, next: Config, change: EntryChange): Change[] {
+  const key = VOLUME_TABLES.find((each) => each === change.key);
+  if (key === undefined) return [change];
+  const [was, is] = [running, next].map(({ volumes }) => {
+    const table = volumes.find(({ name }) => name === change.name)![key];
+    return table && asWritten(key, table) as Table;
+  });
+  const details = diffTables(`${change.name}.${key}`, was, is);
+  return details.length > 0 ? details : [change];
+}
+
+type Table = Readonly<Record<string, unknown>> | undefined;
+
+/** Compares a table below `[volumes]`, and the tables within it. */
+function diffTables(name: string, was: Table = {}, is: Table): Change[] {
+  if (is === undefined) return [{ kind: "removed", section: "volumes", name }];
+  return Object.keys({ ...was, ...is }).flatMap((key) => {
+    const value = is[key] ?? was[key];
+    if (typeof value === "object" && value !== null && !Array.isArray(value)) {
+      return diffTables(`${name}.${key}`, was[key] as Table, is[key] as Table);
+    }
+    return diffKeys("volumes", { [key]: was[key] }, { [key]: is[key] })
+      .map((change) => ({ ...change, name }));
+  });
 }
 
 function groupsDiffer(
@@ -307,12 +345,20 @@ function shown(key: string, value: unknown): string {
 
 /** Matches the keys whose numeric values are durations in milliseconds. */
 const DURATION =
-  /^(keepalive|initdead|timeout|interval|delay|reminder)$|time$|(Timeout|Interval|Window|Settle|Delay|After)$|^freezeLimit$/;
+  /^(keepalive|initdead|timeout|interval|delay|reminder|every|stall)$|time$|(Timeout|Interval|Window|Settle|Delay|After)$|^freezeLimit$/;
 
 /** Converts a parsed value back to the notation of the file, without derived fields. */
 function asWritten(key: string, value: unknown): unknown {
   if (typeof value === "number" && DURATION.test(key)) return formatDuration(value);
-  if (typeof value === "number" && key === "size") return formatSize(value);
+  if (typeof value === "number" && /^(size|rateMax)$/.test(key)) return formatSize(value);
+  if (key === "verify") return verifyWord(value) ?? value;
+  if (key === "failback" && typeof value === "object") {
+    return formatDuration((value as { after: number }).after);
+  }
+  if (key === "resync") {
+    const { floor, rateMax, ...rest } = value as ResyncSettings;
+    return { floorPercent: Math.round(100 * floor), rateMax: rateMax ?? undefined, ...rest };
+  }
   if (key === "export") return writtenExport(value as ExportConfig);
   if (key === "endpoint") return (value as { url: string }).url;
   if (key === "url" && typeof value === "object") return (value as { url: string }).url;

@@ -43,6 +43,11 @@ export const verifyInterval: Reader<number | null> = (value, problems) => {
   return word === undefined ? undefined : INTERVALS[word];
 };
 
+/** The value of the key `verify` that specifies this interval. */
+export function verifyWord(interval: unknown): string | undefined {
+  return Object.entries(INTERVALS).find(([, each]) => each === interval)?.[0];
+}
+
 /** Reads the `resync` table of a volume, and applies the defaults. */
 export function readResync(section: TomlTable | undefined, problems: Problems): ResyncSettings {
   if (section === undefined) return DEFAULT_RESYNC;
