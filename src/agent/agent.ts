@@ -308,6 +308,7 @@ export class Agent {
       sweepDevices: (spared) => this.#volumes.sweepDevices(spared),
       vacate: (address) => this.#volumes.vacate(address),
       runsElsewhere: (group) => this.#shell.runsElsewhere(group),
+      work: (group, work) => this.#shell.recordWork(group, work),
       selfFence: (group, left) =>
         selfFence(this.#init, this.#watchdog, this.#dispatch.bind(this), {
           group,

@@ -27,9 +27,10 @@ import type {
 } from "../protocol/messages.ts";
 import type { Config } from "../config/types.ts";
 import type { FileMemory } from "../protocol/config_hints.ts";
-import { FailoverObserver, moveNote } from "../status/failovers/observer.ts";
+import { FailoverObserver } from "../status/failovers/observer.ts";
 import { AgentError } from "./agent_error.ts";
 import type { SharingEffect } from "../protocol/shared.ts";
+import type { ResourceWork } from "../resource/runner/group_ports.ts";
 import { runningMs } from "../os/process/running_time.ts";
 
 /** Carries out the core's effects. No call blocks; results return to the core as events. */
@@ -117,6 +118,7 @@ export class ClusterShell {
   readonly failovers = new FailoverObserver();
   readonly #ports: ClusterPorts;
   readonly #now: () => number;
+  readonly #runningTime: () => number;
   readonly #events: EventQueue;
   readonly #effects: EffectQueue;
   #running = false;
@@ -132,6 +134,7 @@ export class ClusterShell {
     this.state = this.#writableState = state;
     this.#ports = ports;
     this.#now = now;
+    this.#runningTime = running;
     this.#events = new EventQueue(state);
     this.#effects = new EffectQueue(
       state,
@@ -167,6 +170,18 @@ export class ClusterShell {
     return this.#effects.isEmpty;
   }
 
+  /** Records what the runner of a group does from now on, for the phases of a move. */
+  recordWork(group: string, work: ResourceWork): void {
+    this.failovers.phases.work(group, work, this.#readClocks());
+  }
+
+  /** Returns the time, and records a pause of the agent that has just ended. */
+  #readClocks(): number {
+    const now = this.#now();
+    this.failovers.phases.readClocks(now, this.#runningTime());
+    return now;
+  }
+
   /** The time at which the next tick is needed. */
   get wakeAt(): number {
     const { state } = this;
@@ -192,13 +207,11 @@ export class ClusterShell {
       this.#effects.drain();
       for (let batch; (batch = this.#events.take(this.#now())) !== null;) {
         this.#deadline = null;
-        for (const effect of step(this.#writableState, this.#now(), ...batch)) {
+        for (const effect of step(this.#writableState, this.#readClocks(), ...batch)) {
           this.#effects.add(effect);
         }
         this.#effects.drain();
-        for (const move of this.failovers.observe(this.state, Date.now())) {
-          this.#ports.note(moveNote(move));
-        }
+        for (const note of this.failovers.observe(this.state, Date.now())) this.#ports.note(note);
       }
     } finally {
       this.#running = false;
@@ -326,6 +339,7 @@ export class ClusterShell {
       case "trim":
         return ports.prepare(effect);
       case "shutdownDone":
+        for (const note of this.failovers.unfinished(this.state)) ports.note(note);
         return ports.shutdownDone();
       case "note":
         return ports.note(effect.note);

@@ -191,6 +191,10 @@ export const LIFECYCLE_RULES = {
     "A group has moved to another node as planned. Every node logs the cause and the downtime " +
       "that it observed.",
   ),
+  "phases": informational(
+    "The node has recorded its part of a move that it did not see complete, because its agent " +
+      "stopped or the group returned to its previous node. `bascule explain` shows the phases.",
+  ),
   "stop": informational("The node is stopping the group. The message reports why."),
   "released": informational(
     "The group was stopped cleanly, so another node can take over immediately.",

@@ -5,6 +5,7 @@
  *
  * @module
  */
+import type { OutageTiming } from "./outage_timing.ts";
 import type { ConfigHints } from "./config_hints.ts";
 import type { GroupHints } from "./group_hints.ts";
 import type { StatedPower } from "./power.ts";
@@ -464,6 +465,7 @@ export interface LogEvent {
    * displace all others from the event log.
    */
   readonly fleeting?: true;
+  readonly timing?: OutageTiming;
 }
 
 /** One entry of the voter's append-only log. */

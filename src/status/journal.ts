@@ -90,6 +90,7 @@ export class Journal {
       ...(note.node !== undefined && note.node !== this.#node && { by: this.#node }),
       text: note.text,
       known: note.known,
+      ...(note.timing && { timing: note.timing }),
     };
     this.#recent.push(entry);
     if (this.#recent.length > 2 * RECENT) this.#recent = this.#recent.slice(-RECENT);

@@ -1,5 +1,6 @@
 /** The entries of the event log, and how they are read from its two files. */
 import type { LogEvent } from "../protocol/messages.ts";
+import type { OutageTiming } from "../protocol/outage_timing.ts";
 
 /**
  * One entry of the event log. Ids increase by one, and are never reused within a state directory.
@@ -17,6 +18,8 @@ export interface JournalEntry {
   readonly by?: string;
   readonly text: string;
   readonly known: LogEvent["known"];
+  /** The logging node's measurement of an outage of the group. */
+  readonly timing?: OutageTiming;
 }
 
 /** The name of the current file of the event log. */

@@ -26,6 +26,7 @@ e2eTest(
       await shown(page, "#verdict.warning", "Failover is not possible for web");
       await shown(page, ".problem h2", "node1");
       await shown(page, ".incident h3", /Group web moved from node1 to node2 because/);
+      await shown(page, ".phases", /Slowest phase of web.*failure detection.*process:app on node2/);
       await shown(page, ".caveat", /Events of node1 after .* may be missing/);
       await shown(page, ".replication.broken", "data: not connected");
 

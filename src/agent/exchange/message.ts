@@ -78,6 +78,8 @@ function shortened(event: TimedEvent): TimedEvent | null {
     throw error;
   }
   const whole = entry.text;
+  const { timing, ...untimed } = entry;
+  if (timing && sizeOf({ at, entry }) >= ROOM) entry = untimed;
   if (sizeOf({ at, entry }) >= ROOM) entry = { ...entry, known: {} };
   for (let length = ROOM; sizeOf({ at, entry }) >= ROOM; length = Math.floor(length * 0.8)) {
     if (length === 0) return null;

@@ -357,6 +357,7 @@ export class Groups {
     const migration = new Migrations({ ...context, event: this.#ports.event }, this.#paths.state);
     const runner = new GroupRunner(first, { ...context, guard, migration }, {
       ...this.#callbacks(group),
+      work: (work) => this.#ports.work?.(group, work),
       steady: (epoch, resources) =>
         guard?.setAdoptableEpoch(epoch > 0 && list.write(resources, configured()) ? epoch : 0),
     });

@@ -1,6 +1,7 @@
 /** The interface between the groups of a node and the rest of its agent. */
 import type { ClusterEvent } from "../../protocol/events.ts";
 import type { LogEvent } from "../../protocol/messages.ts";
+import type { ResourceWork } from "../../resource/runner/group_ports.ts";
 import type { VolumePorts } from "./volume_control.ts";
 
 export interface GroupsPorts extends VolumePorts {
@@ -18,6 +19,8 @@ export interface GroupsPorts extends VolumePorts {
    * fails.
    */
   selfFence(group: string, left: string): Promise<void>;
+  /** See `GroupCallbacks.work`. */
+  work?(group: string, work: ResourceWork): void;
   /** Passes an event to the cluster core. */
   event(event: ClusterEvent): void;
   /** Writes an event to the process log and the event log. */

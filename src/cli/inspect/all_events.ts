@@ -43,6 +43,16 @@ export async function readAllEvents(
   }
 }
 
+/** Returns the events of all nodes, or null if the agent is unreachable or too old to have them. */
+export async function heldEvents(directory: string): Promise<readonly MergedEvent[] | null> {
+  try {
+    return (await askAgent(directory, "GET", ROUTE) as MergedLog).events;
+  } catch (error) {
+    if (error instanceof CommandError) return null;
+    throw error;
+  }
+}
+
 /** The lines that report missing events and wrong clocks. `from` is the oldest time of interest. */
 export function caveatLines(log: MergedLog, from: string | undefined): string[] {
   return caveatsOf(log, from, formatTime).map((caveat) => `Note: ${sanitizeLogLine(caveat)}`);

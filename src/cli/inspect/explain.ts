@@ -11,9 +11,13 @@ import { integer } from "@optique/core/valueparser";
 import { formatFacts } from "../../base/format.ts";
 import { PAGE } from "../../status/journal.ts";
 import type { JournalEntry } from "../../status/journal_entries.ts";
+import { lastOutage } from "../../status/phases/outages.ts";
+import type { Outage } from "../../status/phases/types.ts";
+import { pathText, phaseLines, totalText } from "../../status/phases/wording.ts";
 import type { GroupStatus, StatusDocument } from "../../status/types.ts";
 import { askAgent, runtimeDirectory } from "../base/ask_agent.ts";
 import { defineCommand } from "../base/command.ts";
+import { heldEvents } from "./all_events.ts";
 import { newestEntries } from "./events.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { runExplainRule } from "./explain_rule.ts";
@@ -32,7 +36,8 @@ export const explainCommand = defineCommand(
     brief: message`Show why a group runs on its active node, or why it is not running.`,
     description:
       `For each group, the command shows the current decision with its rule and facts, whether
-      each candidate node could run the group, any failures, and the most recent events.`,
+      each candidate node could run the group, any failures, the phases of the last switchover or
+      failover, and the most recent events.`,
   },
   object({
     group: optional(argument(groupName, {
@@ -78,15 +83,21 @@ export async function runExplain(
   const { entries } = await newestEntries(directory, MAX_EVENTS, about, 1);
   const decisions = (name: string) =>
     options.last === 0 ? [] : entries.filter(({ group }) => group === name).slice(-options.last);
+  const events = await heldEvents(directory) ?? [];
   if (options.json === true) {
-    const all = groups.map((group) => ({ ...group, decisions: decisions(group.name) }));
+    const all = groups.map((group) => ({
+      ...group,
+      lastMove: lastOutage(events, group.name),
+      decisions: decisions(group.name),
+    }));
     const { cluster, node, quorum, maintenance } = document;
     printLine(JSON.stringify({ cluster, node, quorum, maintenance, groups: all }, null, 2));
     return EXIT.done;
   }
   groups.forEach((group, index) => {
     if (index > 0) printLine("");
-    for (const line of explainGroup(document, group, decisions(group.name))) printLine(line);
+    const move = lastOutage(events, group.name);
+    for (const line of explainGroup(document, group, decisions(group.name), move)) printLine(line);
   });
   return EXIT.done;
 }
@@ -96,6 +107,7 @@ export function explainGroup(
   { node, nodes, quorum, maintenance }: StatusDocument,
   group: GroupStatus,
   decisions: readonly JournalEntry[],
+  move: Outage | null = null,
 ): string[] {
   const { name, owner, state, epoch, why, candidates = [], failures = {} } = group;
   const votes = `${quorum.votes} of ${quorum.expected} votes`;
@@ -143,6 +155,10 @@ export function explainGroup(
       : `banned for another ${Math.ceil(againIn / 1000)} s, or until you run ${cleanup}`;
     const times = count === 1 ? "once" : `${count} times`;
     lines.push(`  failed     on ${failed} ${times}: ${again}`);
+  }
+  if (move !== null) {
+    lines.push(`  last move  ${pathText(move)} at ${move.at}: ${totalText(move)}`);
+    lines.push(...phaseLines(move).map((line) => `    ${line}`));
   }
   if (decisions.length > 0) lines.push(`  recent events on ${node}`);
   for (const { time, rule, text, known } of decisions) {

@@ -14,6 +14,8 @@ import { sleep } from "../../os/process/timers.ts";
 import type { OperatorCommand } from "../../protocol/operator_command.ts";
 import { count, formatSeconds } from "../../base/format.ts";
 import type { JournalEntry } from "../../status/journal_entries.ts";
+import type { Outage } from "../../status/phases/types.ts";
+import { pathText, phaseLines, totalText } from "../../status/phases/wording.ts";
 import type { GroupStatus, StatusDocument } from "../../status/types.ts";
 import { askAgent, runtimeDirectory } from "../base/ask_agent.ts";
 import { confirm, yesOption } from "./manual_override.ts";
@@ -26,6 +28,7 @@ import {
   type Route,
   routeOf,
 } from "./drill_checks.ts";
+import { awaitOutage } from "./drill_phases.ts";
 import { AgentWatch, ClientWatch, endpointProbe, type Probe, probeOf } from "./drill_watch.ts";
 import { newestEntries } from "../inspect/events.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
@@ -40,6 +43,8 @@ import { primaryGroups } from "../../status/health/survey.ts";
 const SETTLE_TIMEOUT_MS = 120_000;
 /** How long to wait for an unreachable agent, which may be restarted automatically. */
 const AGENT_RESTART_TIMEOUT_MS = 15_000;
+/** How long the report of a failed move is held back, so that it can include the phases. */
+const RETURN_TIMEOUT_MS = 10_000;
 const POLL_INTERVAL_MS = 100;
 /**
  * A probe that never fails and measures less downtime than this must be reaching another service.
@@ -118,6 +123,7 @@ interface Move {
   readonly groupDowntimeMs: number;
   readonly clientDowntimeMs: number | null;
   readonly slowest: string;
+  readonly outage: Outage | null;
 }
 
 class Drill {
@@ -227,10 +233,13 @@ class Drill {
       if (!isStillRunning(error as Error)) problem = `the move to ${to} failed: ${textOf(error)}`;
     }
     problem ??= await this.#settle(to);
-    const groupDowntimeMs = await agents.stop();
+    const polledMs = await agents.stop();
     const clientDowntimeMs = await client?.stop() ?? null;
     const slowest = await this.#slowest(last).catch(() => "-");
-    this.#moves.push({ from, to, groupDowntimeMs, clientDowntimeMs, slowest });
+    const outage = await this.#outageSince(before);
+    // The status shows a group as running while it stops on another node, so polling misses that.
+    const groupDowntimeMs = outage?.totalMs ?? polledMs;
+    this.#moves.push({ from, to, groupDowntimeMs, clientDowntimeMs, slowest, outage });
     // The clients of a shared volume may not notice the move at all.
     if (problem === null && isPrimaryGroup(this.#name)) {
       const [user] = restartedUsers(before, await this.#status(), this.#name);
@@ -251,8 +260,8 @@ class Drill {
   /**
    * Waits until the group is running or has failed, or until the timeout, and returns its status.
    */
-  async #waitUntilStable(): Promise<GroupStatus> {
-    const deadline = performance.now() + SETTLE_TIMEOUT_MS;
+  async #waitUntilStable(timeout = SETTLE_TIMEOUT_MS): Promise<GroupStatus> {
+    const deadline = performance.now() + timeout;
     let heard = performance.now();
     for (;;) {
       try {
@@ -313,7 +322,25 @@ class Drill {
     return times.toSorted((a, b) => b.seconds - a.seconds)[0]?.text ?? "-";
   }
 
+  /** Returns the phases of the move that followed the status `before`, if the group has moved. */
+  async #outageSince(before: StatusDocument): Promise<Outage | null> {
+    const left = before.groups.find(({ name }) => name === this.#name)?.epoch;
+    // After a failed start, the outage lasts until another node is running the group.
+    const { state, epoch } = await this.#waitUntilStable(RETURN_TIMEOUT_MS).catch(() => null) ?? {};
+    if (state !== "running" || epoch === undefined || epoch === left) return null;
+    return await awaitOutage(
+      this.#directory,
+      { group: this.#name, epoch },
+      () => this.#interrupted,
+    );
+  }
+
   #report(): void {
+    for (const { outage } of this.#moves) {
+      if (outage === null) continue;
+      printLine(`Phases of ${pathText(outage)}: ${totalText(outage)}`);
+      for (const line of phaseLines(outage)) printLine(`  ${line}`);
+    }
     const header = [
       "FROM",
       "TO",

@@ -6,6 +6,12 @@ import type { GroupGuard } from "../guard/group_guard.ts";
 import type { ResourceContext } from "../kind.ts";
 import type { GroupConfig, ResourceConfig } from "../../config/types.ts";
 
+/** The resource that a runner is starting or stopping, or the way in which that work has ended. */
+export type ResourceWork =
+  | { readonly action: "start" | "stop"; readonly id: string }
+  | "startFailed"
+  | "idle";
+
 /**
  * The callbacks from a group's runner to the agent. `epoch` identifies the start or stop that has
  * finished.
@@ -32,6 +38,8 @@ export interface GroupCallbacks {
    * starting or stopping, and otherwise 0.
    */
   steady?(epoch: number, resources: GroupConfig["resources"]): void;
+  /** Reports what the runner does from now on, for the phases of a move. */
+  work?(work: ResourceWork): void;
   /** Writes an event to the process log and the event log. */
   note(note: LogEvent): void;
 }

@@ -291,7 +291,11 @@ export class GroupRunner {
       this.#handling = false;
     }
     this.#setTimer();
-    const isUp = this.#runner.states().every((state) => UP.includes(state));
+    const states = this.#runner.states();
+    if (!states.includes("starting") && !states.includes("stopping")) {
+      this.#callbacks.work?.("idle");
+    }
+    const isUp = states.every((state) => UP.includes(state));
     const isSteady = this.#wanted && (isUp || (this.#adopts && this.#next === null));
     this.#callbacks.steady?.(isSteady ? this.#startEpoch : 0, this.#config.resources);
   }
@@ -330,11 +334,13 @@ export class GroupRunner {
         this.#adopts = false;
         return this.#callbacks.started(this.#startEpoch);
       case "startFailed":
+        this.#callbacks.work?.("startFailed");
         return this.#callbacks.startFailed(
           this.#startEpoch,
           this.#watchPrerequisites(effect.reason),
         );
       case "stopped":
+        this.#callbacks.work?.("idle");
         return this.#reportStopped(this.#stopEpoch, effect.clean);
       case "failed":
         return this.#callbacks.failed(this.#watchPrerequisites(effect.reason));
@@ -351,6 +357,9 @@ export class GroupRunner {
     const controller = new AbortController();
     this.#running.set(operation, { resource, controller });
     const config = this.#config.resources[resource]!;
+    if (action !== "monitor") {
+      this.#callbacks.work?.({ action: action === "start" ? action : "stop", id: config.id });
+    }
     const performer: Performer = {
       resource: this.#resources[resource]!,
       config,

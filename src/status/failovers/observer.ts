@@ -14,6 +14,8 @@ import {
 } from "../../cluster/queries.ts";
 import type { LogEvent } from "../../protocol/messages.ts";
 import { formatDowntime } from "../../base/format.ts";
+import type { OutageTiming } from "../../protocol/outage_timing.ts";
+import { PhaseRecorder } from "../phases/recorder.ts";
 import { type Cause, causeNow, CERTAIN, type Tenure } from "./cause.ts";
 import type { FailoverRecord, Move, MoveKind, MoveTotal } from "./types.ts";
 import { followReachability, type Unreachable } from "./unreachable.ts";
@@ -37,31 +39,33 @@ interface Trace {
 
 /** Keeps the record of failovers of one agent. */
 export class FailoverObserver {
+  readonly phases = new PhaseRecorder();
   readonly #traces = new Map<string, Trace>();
   readonly #totals = new Map<string, MoveTotal>();
   #recent: readonly Move[] = [];
   #observedAt = Infinity;
 
   /**
-   * Examines the core after a step, and returns the moves that have just finished.
+   * Examines the core after a step, and returns the events of the moves that have just finished.
    *
    * @param wallTime milliseconds since 1970, for display only
    */
-  observe(state: ReadonlyState, wallTime: number): Move[] {
+  observe(state: ReadonlyState, wallTime: number): LogEvent[] {
     const blind = state.quorumSince === null ||
       state.now - this.#observedAt > state.timing.deadtime;
     this.#observedAt = state.now;
-    for (const name of this.#traces.keys()) if (!state.groups.has(name)) this.#traces.delete(name);
-    const moves: Move[] = [];
+    for (const name of this.#traces.keys()) if (!state.groups.has(name)) this.#forget(name);
+    const notes: LogEvent[] = [];
     for (const [name, group] of state.groups) {
       const trace = this.#traces.get(name);
       const to = servedBy(state, group);
       if (trace !== undefined && to?.node !== trace.from.node) {
         followOutage(state, group, trace, blind);
-        const move = to && moveOf(state, name, trace, to, wallTime);
-        if (move) moves.push(this.#add(move, state.self.node));
+        this.phases.follow(state, group, trace.from, trace.downSince!);
       }
       if (to !== null) {
+        if (trace?.cause) notes.push(...this.#endOutage(state, name, trace, to, wallTime));
+        this.phases.clear(name);
         const heardAt = state.membership.peers.get(to.node)?.lastHeard ?? state.now;
         const before = trace?.from.node === to.node ? trace.unreachable : null;
         const unreachable = followReachability(state, group, to.node, before);
@@ -73,9 +77,49 @@ export class FailoverObserver {
           cause: null,
           blind: false,
         });
-      } else if (knownGroup(state, group)?.stopped) this.#traces.delete(name);
+      } else if (knownGroup(state, group)?.stopped) this.#forget(name);
     }
-    return moves;
+    return notes;
+  }
+
+  /** Returns the events with this node's part of the current outages, before the agent stops. */
+  unfinished(state: ReadonlyState): LogEvent[] {
+    return [...this.#traces].filter(([, { cause }]) => cause !== null).flatMap(([name, trace]) => {
+      const text = `The agent on ${state.self.node} is stopping while group ${name} is not running`;
+      return partNote(name, text, this.#timing(state, name, trace));
+    });
+  }
+
+  #endOutage(
+    state: ReadonlyState,
+    group: string,
+    trace: Trace,
+    to: Tenure,
+    wallTime: number,
+  ): LogEvent[] {
+    const { node, epoch } = to;
+    const own = this.#timing(state, group, trace);
+    // Another node may have served in an epoch of which this node has not learned.
+    const seen = new Set([own.from.epoch, epoch, ...own.spans.flatMap((it) => it.epoch ?? [])]);
+    const hasGap = seen.size <= epoch - own.from.epoch;
+    const timing = { ...own, to: { node, epoch }, ...(hasGap && { approximate: true }) };
+    if (node !== trace.from.node) {
+      const move = moveOf(state, group, trace, to, wallTime);
+      return move ? [{ ...moveNote(this.#add(move, state.self.node)), timing }] : [];
+    }
+    const hasLeft = hasGap ||
+      timing.spans.some((it) => it.epoch && (it.peer ?? state.self.node) !== node);
+    return hasLeft ? partNote(group, `Group ${group} has returned to ${node}`, timing) : [];
+  }
+
+  #timing(state: ReadonlyState, group: string, trace: Trace): OutageTiming {
+    const isBlind = trace.blind && state.config.cluster.quorum === "majority";
+    return this.phases.timing(state, group, trace.from, outageStart(trace), isBlind);
+  }
+
+  #forget(group: string): void {
+    this.#traces.delete(group);
+    this.phases.clear(group);
   }
 
   /** Returns the record for the status document. */
@@ -107,6 +151,16 @@ export class FailoverObserver {
 export function moveNote({ group, epoch, kind, from, to, downMs, text }: Move): LogEvent {
   const known = { epoch, from, to, ...(downMs !== null && { downMs }) };
   return { level: kind === "failover" ? "warning" : "info", rule: kind, group, text, known };
+}
+
+/** Returns the event for an outage that is not logged as a move, if this node owned the group. */
+function partNote(group: string, text: string, timing: OutageTiming): LogEvent[] {
+  const hasOwned = timing.spans.some(({ epoch, peer }) => epoch && peer === undefined);
+  return hasOwned ? [{ level: "info", rule: "phases", group, text, known: {}, timing }] : [];
+}
+
+function outageStart({ cause, unreachable, downSince }: Trace): number {
+  return cause!.isNetwork && unreachable ? unreachable.since : downSince!;
 }
 
 /** Returns the agent on which all resources of a group are running, as far as this node knows. */
@@ -157,17 +211,17 @@ function followOutage(
 function moveOf(
   { self, now, config }: ReadonlyState,
   group: string,
-  { from: { node: from }, unreachable, downSince, cause, blind }: Trace,
+  trace: Trace,
   { node: to, epoch }: Tenure,
   wallTime: number,
 ): Move | null {
+  const { from: { node: from }, cause, blind } = trace;
   if (blind && self.node !== from && self.node !== to) return null;
   // A node that lost quorum cannot know the downtime. The survivor of a two-node cluster can,
   // because it lost quorum when its peer failed.
   const isSurvivor = self.node === to && config.cluster.quorum !== "majority";
-  const { kind, text: because, isNetwork } = cause!;
-  const since = isNetwork && unreachable ? unreachable.since : downSince!;
-  const downMs = blind && !isSurvivor ? null : Math.round(now - since);
+  const { kind, text: because } = cause!;
+  const downMs = blind && !isSurvivor ? null : Math.round(now - outageStart(trace));
   const text = `Group ${group} moved from ${from} to ${to} because ${because}` +
     (downMs === null ? "" : `; down for ${formatDowntime(downMs)}`);
   const at = new Date(wallTime).toISOString();

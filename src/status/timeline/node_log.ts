@@ -1,6 +1,7 @@
 /** The newest events of one node, with their times on the local agent's steady clock. */
 import { count, name, object, oneOf, optional, type Shape, text } from "../../wire/shape.ts";
 import type { JournalEntry } from "../journal_entries.ts";
+import { outageTiming } from "./timing_shape.ts";
 
 /** The number of events that are kept for each node. */
 export const KEPT = 1000;
@@ -37,6 +38,7 @@ export const timedEvent: Shape<TimedEvent> = object({
     by: optional(name),
     text: text(0, Infinity),
     known: facts,
+    timing: optional(outageTiming),
   }, "drop"),
 }, "drop");
 

@@ -1,12 +1,15 @@
 /** The newest incidents on all nodes. Each one can be expanded to show its events. */
 import { count, formatFacts } from "../../../base/format.ts";
 import { eventText } from "../../event_text.ts";
+import { outagesOf } from "../../phases/outages.ts";
+import type { Outage } from "../../phases/types.ts";
 import { type Incident, incidentsOf } from "../../timeline/incidents.ts";
 import { caveatsOf, loggerOf } from "../../timeline/merge.ts";
 import type { MergedEvent } from "../../timeline/types.ts";
 import { type Element, element } from "../tree.ts";
 import type { Dashboard, Replication } from "./model.ts";
 import { ago, badge, clockText, momentText, quiet, section, spanText, time } from "./parts.ts";
+import { outageList } from "./phases.ts";
 
 /** These limits bound the size of the page. */
 const INCIDENTS = 10;
@@ -28,17 +31,22 @@ export function timeline({ log, now }: Dashboard, replications: readonly Replica
       level !== "info" || headline.rule === "switchover" || ++routine <= ROUTINE
     ).slice(0, INCIDENTS);
   const caveats = caveatsOf(log, incidents.at(-1)?.events[0]?.time, (at) => momentText(at, now));
+  const outages = outagesOf(log.events);
   return section(
     "timeline",
     "Timeline of all nodes",
     element("div", {}, ...caveats.map((text) => element("p", { class: "caveat" }, text))),
     incidents.length === 0
       ? quiet("No events have been logged.")
-      : element("ol", {}, ...incidents.map((incident) => incidentItem(incident, now))),
+      : element("ol", {}, ...incidents.map((incident) => incidentItem(incident, outages, now))),
   );
 }
 
-function incidentItem(incident: Incident, now: number): Element {
+function incidentItem(
+  incident: Incident,
+  outages: ReadonlyMap<MergedEvent, Outage>,
+  now: number,
+): Element {
   const { level, headline, highlights, events, resolvedAt } = incident;
   const first = events[0]!;
   const lasted = resolvedAt && spanText(Date.parse(resolvedAt) - Date.parse(first.time));
@@ -55,6 +63,7 @@ function incidentItem(incident: Incident, now: number): Element {
     ),
     element("h3", {}, textOf(headline)),
     element("ul", {}, ...highlights.map((event) => element("li", {}, textOf(event)))),
+    outageList(events.flatMap((event) => outages.get(event) ?? [])),
     element(
       "details",
       {},

@@ -1,0 +1,37 @@
+/** Obtains the phases of a move that a drill has just made. */
+import { sleep } from "../../os/process/timers.ts";
+import { lastOutage } from "../../status/phases/outages.ts";
+import type { Outage } from "../../status/phases/types.ts";
+import { heldEvents } from "../inspect/all_events.ts";
+
+/** How long to wait for the measurements of the other nodes, which follow a heartbeat. */
+const TIMEOUT_MS = 5000;
+const POLL_INTERVAL_MS = 100;
+
+/**
+ * Returns the outage that ended in the given epoch or later, or null if no node reports one.
+ *
+ * @param isInterrupted ends the wait for missing measurements
+ */
+export async function awaitOutage(
+  directory: string,
+  { group, epoch }: Pick<Outage, "group" | "epoch">,
+  isInterrupted: () => boolean,
+): Promise<Outage | null> {
+  const deadline = performance.now() + TIMEOUT_MS;
+  for (;;) {
+    const events = await heldEvents(directory);
+    if (events === null) return null;
+    const last = lastOutage(events, group);
+    const outage = last !== null && last.epoch >= epoch ? last : null;
+    // An older agent logs the move without a measurement, so there is nothing to wait for.
+    const isOlder = (node: string) =>
+      events.some((it) =>
+        it.node === node && it.group === group && it.known.epoch === outage?.epoch &&
+        it.rule === "switchover"
+      );
+    if (outage?.unreported.every(isOlder)) return outage;
+    if (isInterrupted() || performance.now() > deadline) return outage;
+    await sleep(POLL_INTERVAL_MS);
+  }
+}
