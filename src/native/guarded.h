@@ -83,6 +83,8 @@ static int fork_below_reaper(char **argv) {
     const char *cgroup = next_entry(CGROUP, NULL);
     long program = cgroup != NULL && now() < LOAD(until) ? fork_into_cgroup(cgroup, leave_reaper) : -1;
     int is_inside = program >= 0;
+    /* Not earlier, because that fork holds the lock on all cgroups, for which the guards would wait. */
+    give_up_priority();
     if (!is_inside) program = must(CALL(clone, SIGCHLD), "cannot create a process");
     if (program != 0) {
         CALL(munmap, cell, CELL_BYTES);
@@ -120,12 +122,12 @@ __attribute__((noreturn)) static void run_guarded(char **argv, char **environmen
     char **words = argv + 2, *account = words[1], *directory = words[2];
     int is_reaped = same(argv[1], "--reaped");
     CALL(setsid, 0);
-    give_up_priority();
     close_inherited();
     CALL(close, map_cell(words[0]));
     char *file = is_reaped ? find_program(words[3], environment) : words[3];
     if (file == NULL) leave(127);
     int is_inside = is_reaped && fork_below_reaper(argv);
+    if (!is_reaped) give_up_priority();
     words[3] = file;
     /* If the process cannot join the cgroup, the guard finds it by the mark in its environment. */
     if (!is_inside) EACH(CGROUP, cgroup) put(cgroup, "cgroup.procs", "0");

@@ -15,7 +15,7 @@ import { isAbsence } from "../../src/resource/process/program.ts";
 import { programOf } from "../../src/resource/process/reaper.ts";
 import { PidFile } from "../../src/resource/process/pid_file.ts";
 import { inNamespaces, PRIVILEGE } from "../os/in_namespaces.ts";
-import { testWhere } from "../shell.ts";
+import { ran, testWhere } from "../shell.ts";
 import { eventually, never, sh, testContext, TIMES } from "./fixtures.ts";
 import { GuardedGroup, installLauncher } from "./guarded_group.ts";
 
@@ -149,6 +149,35 @@ for (const obstacle of ["is frozen", "was killed before"]) {
     assert.equal(Deno.readTextFileSync(`${dir}/ran`), `0::${name}\n`);
   });
 }
+
+testWhere(
+  `${CGROUPS.replace("cc", "cc chrt")} && chrt -r 1 true`,
+  "neither a program nor its reaper keeps the real-time priority",
+  async (dir) => {
+    await installLauncher(dir);
+    const { guard } = new GuardedGroup(dir, []);
+    guard.lease(Infinity);
+    await guard.admit(never());
+    await using _guard = { [Symbol.asyncDispose]: () => (guard.stopped(true), guard.gone()) };
+    const ordinary = (pid: string) => `chrt -p ${pid} | grep -q SCHED_OTHER`;
+    for (const isReaped of [true, false]) {
+      const script = `for i in $(seq 100); do ${ordinary("$$")} && ${ordinary("$PPID")} && ` +
+        "echo ordinary >&2 && exit; sleep 0.05; done";
+      const launcher = guard.enclosure()!.command(isReaped);
+      const [, , said] = await ran([
+        "chrt",
+        "-r",
+        "1",
+        ...launcher,
+        "",
+        "",
+        "/bin/sh",
+        ...sh(script),
+      ]);
+      assert.equal(said.trim(), "ordinary");
+    }
+  },
+);
 
 testWhere("which cc", "a reaper searches PATH, and a failed search is explained", async (dir) => {
   const PATH = `/${"x".repeat(5000)}:${dir}/a:${dir}/b:${dir}/c`;
