@@ -36,12 +36,20 @@ static void report(const char *before, uint64_t value) {
     CALL(write, 1, line, size + 1);
 }
 
-/* Status scripts search command lines, and must not take the reaper for the service. */
+/*
+ * Scripts search command lines, even at the beginning of a start, and must not take the reaper for the
+ * service. Afterwards, `argv` points to a copy.
+ */
 static void replace_command_line(char **argv) {
     char **last = argv;
     while (last[1] != NULL) last++;
-    memset(argv[0], 0, (size_t)(*last + length(*last) - argv[0]));
-    memcpy(argv[0], REAPER, length(REAPER));
+    char *shown = argv[0];
+    size_t size = (size_t)(*last + length(*last) + 1 - shown);
+    long copy = must(CALL(mmap, 0, size, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1), "out of memory");
+    memcpy((char *)copy, shown, size);
+    for (; *argv != NULL; argv++) *argv = (char *)copy + (*argv - shown);
+    memset(shown, 0, size);
+    memcpy(shown, REAPER, length(REAPER));
 }
 
 /* If the agent has exited, keeps the zombie for 5 s so that the next agent can read its status. */
@@ -74,7 +82,7 @@ static void leave_reaper(void) {
  * Returns in the child, with whether the child is in the group's cgroup already. The reaper stays
  * outside that cgroup, so it is never frozen.
  */
-static int fork_below_reaper(char **argv) {
+static int fork_below_reaper(void) {
     CALL(prctl, PR_SET_CHILD_SUBREAPER, 1);
     CALL(prctl, PR_SET_NAME, REAPER);
     block_signals(~0UL);
@@ -88,7 +96,6 @@ static int fork_below_reaper(char **argv) {
     if (!is_inside) program = must(CALL(clone, SIGCHLD), "cannot create a process");
     if (program != 0) {
         CALL(munmap, cell, CELL_BYTES);
-        replace_command_line(argv);
         /* It must not keep a file system busy or the output pipe open. */
         CALL(chdir, "/");
         CALL(close, 0);
@@ -119,16 +126,16 @@ __attribute__((noreturn)) static void become(char **words, char **environment) {
 
 /* Joins the group's cgroup and waits for a valid lease before it executes the program. */
 __attribute__((noreturn)) static void run_guarded(char **argv, char **environment) {
-    char **words = argv + 2, *account = words[1], *directory = words[2];
     int is_reaped = same(argv[1], "--reaped");
+    if (is_reaped) replace_command_line(argv);
+    char **words = argv + 2, *account = words[1], *directory = words[2];
     CALL(setsid, 0);
     close_inherited();
     CALL(close, map_cell(words[0]));
-    char *file = is_reaped ? find_program(words[3], environment) : words[3];
-    if (file == NULL) leave(127);
-    int is_inside = is_reaped && fork_below_reaper(argv);
+    if (is_reaped) words[3] = find_program(words[3], environment);
+    if (words[3] == NULL) leave(127);
+    int is_inside = is_reaped && fork_below_reaper();
     if (!is_reaped) give_up_priority();
-    words[3] = file;
     /* If the process cannot join the cgroup, the guard finds it by the mark in its environment. */
     if (!is_inside) EACH(CGROUP, cgroup) put(cgroup, "cgroup.procs", "0");
     while (LOAD(end) > DISMISSED && now() >= LOAD(until)) nap();
