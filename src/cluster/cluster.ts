@@ -294,6 +294,7 @@ function handleEvent(state: ClusterState, event: ClusterEvent): void {
       return requestMember(state, event);
     case "started":
     case "startFailed":
+    case "flushing":
     case "stopped":
     case "failed":
       return handleRunnerReport(state, event);

@@ -61,6 +61,13 @@ export type ClusterEvent =
     readonly reason: string;
     readonly version?: number;
   }
+  /** While this is on, a group that was told to stop still serves, and flushes its cached data. */
+  | {
+    readonly type: "flushing";
+    readonly group: string;
+    readonly epoch: number;
+    readonly on: boolean;
+  }
   /** The group runner's answers to the `start` and `stop` effects. */
   | { readonly type: "started"; readonly group: string; readonly epoch: number }
   | {

@@ -25,6 +25,7 @@ const EVENTS: LifecycleEvent[] = [
   { type: "startAsSole", ...EPOCH },
   { type: "startVolumes", volumes: ["data"] },
   { type: "planStop", reason: "moved" },
+  { type: "flush", on: true },
   ...PLAIN.map((type) => ({ type })),
 ];
 

@@ -257,3 +257,24 @@ Deno.test("an incident shows the phases of its three longest outages", () => {
   assert.deepEqual(html.match(/(?<=Slowest phase of )\w+/g), ["g4", "g3", "g2"]);
   assert.match(html, /1 shorter outage omitted/);
 });
+
+// Breaks when a node counts the time in which the group still serves as downtime.
+Deno.test("the flush before a switchover is not part of the outage on any node", () => {
+  const world = new Recorded();
+  const shell = world.node("a").agent!.groups.get("web")!;
+  const { epoch } = world.node("a").state!.groups.get("web")!;
+  const stop = shell.stop.bind(shell);
+  shell.stop = () => {};
+  world.moveUntil("a", "stopping");
+  world.event("a", { type: "flushing", group: "web", epoch, on: true });
+  world.run(3000);
+  world.event("a", { type: "flushing", group: "web", epoch, on: false });
+  stop(epoch, false);
+  world.run(6 * DEADTIME);
+  const outage = lastOutage(world.events, "web")!;
+  assert.deepEqual(steps(outage), [...STOPS, ...STARTS]);
+  assert.deepEqual(world.events.map(({ rule }) => rule), Array(3).fill("switchover"));
+  for (const ms of [outage.totalMs, ...world.events.map(({ known }) => Number(known.downMs))]) {
+    assert.ok(ms < 1000, `${ms} ms`);
+  }
+});

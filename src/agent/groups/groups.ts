@@ -418,6 +418,7 @@ export class Groups {
     const { event, note } = this.#ports;
     return {
       started: (epoch: number) => event({ type: "started", group, epoch }),
+      flushing: (epoch: number, on: boolean) => event({ type: "flushing", group, epoch, on }),
       startFailed: (epoch: number, reason: string) =>
         event({ type: "startFailed", group, epoch, reason }),
       stopped: (epoch: number, clean: boolean) => {

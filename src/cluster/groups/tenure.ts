@@ -189,7 +189,10 @@ export function applyDeferredFailure(state: ClusterState, group: Group): void {
  */
 export function handleRunnerReport(
   state: ClusterState,
-  event: Extract<ClusterEvent, { type: "started" | "startFailed" | "stopped" | "failed" }>,
+  event: Extract<
+    ClusterEvent,
+    { type: "started" | "startFailed" | "flushing" | "stopped" | "failed" }
+  >,
 ): void {
   const group = state.groups.get(event.group);
   if (!group || ("epoch" in event && event.epoch !== group.epoch)) return;
@@ -204,6 +207,10 @@ export function handleRunnerReport(
     case "failed":
       if (group.phase !== "starting" && group.phase !== "running") return;
       return handleGroupFailure(state, group, event.reason);
+    case "flushing":
+      if (group.phase !== "stopping" || group.isStoppingByForce) return;
+      transition(group, { type: "flush", on: event.on });
+      return requestHeartbeat(state);
     case "stopped":
       return handleStopped(state, group, event.clean);
   }

@@ -119,6 +119,10 @@ export class Group implements HasLifecycle {
     return this.lifecycle.phase === "stopping" && this.lifecycle.stop === "forced";
   }
 
+  get isFlushing(): boolean {
+    return this.lifecycle.phase === "stopping" && this.lifecycle.isFlushing === true;
+  }
+
   get isReleasePrepared(): boolean {
     return this.lifecycle.phase === "stopping" && this.lifecycle.stop === "releasePrepared";
   }

@@ -54,7 +54,11 @@ export type Lifecycle =
   | Owned<"taken", TakenService> & BeforeStop
   | Owned<"starting" | "running"> & BeforeStop
   /** `releasePrepared`: a clean stop during which the PREPARE of the release has been sent. */
-  | Owned<"stopping"> & { readonly stop: "clean" | "releasePrepared" | "forced" }
+  | Owned<"stopping"> & {
+    readonly stop: "clean" | "releasePrepared" | "forced";
+    /** No resource has been stopped yet, so the outage has not begun. */
+    readonly isFlushing?: boolean;
+  }
   /** An agent cannot release the epoch of a previous process. */
   | Owned<"releasing", Exclude<Service, { kind: "sole" }>>;
 
@@ -70,6 +74,7 @@ export type LifecycleEvent =
   }
   | { readonly type: "startAsSole"; readonly epoch: number; readonly at: number }
   | { readonly type: "startVolumes"; readonly volumes: readonly string[] }
+  | { readonly type: "flush"; readonly on: boolean }
   | { readonly type: "planStop"; readonly reason: string }
   | {
     readonly type:
@@ -131,6 +136,8 @@ export function nextState(state: Lifecycle, event: LifecycleEvent): Lifecycle | 
       return isStaying ? { ...state, pendingStopReason: event.reason } : null;
     case "stop":
       return isStaying ? { phase: "stopping", service, tenure, stop: "clean" } : null;
+    case "flush":
+      return stopsCleanly ? { ...state, isFlushing: event.on } : null;
     case "prepareRelease":
       return stopsCleanly && service.kind !== "sole" ? { ...state, stop: "releasePrepared" } : null;
     case "forceStop":

@@ -324,6 +324,7 @@ export class GroupRunner {
       case "resume":
         return this.#pass(effect.type, effect.resource);
       case "flush":
+        this.#callbacks.flushing?.(this.#stopEpoch, effect.on);
         return effect.on ? void this.#flush() : this.#flushing?.abort();
       case "replaced":
         ({ config: this.#config, resources: this.#resources } = this.#next!);
