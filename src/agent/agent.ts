@@ -35,7 +35,7 @@ import { KeyRing } from "./links/key_ring.ts";
 import { NetworkWatch } from "./network/network_watch.ts";
 import { KnownFiles } from "./state/known_files.ts";
 import { PushWatch } from "./push_watch.ts";
-import { effectiveSettings, isUnhurriedSwitchover } from "../cluster/queries.ts";
+import { effectiveSettings } from "../cluster/queries.ts";
 import { withRefusals } from "./push_refusals.ts";
 import { Readiness } from "./groups/readiness.ts";
 import { Reception, type ReceptionPorts } from "./links/reception.ts";
@@ -342,15 +342,14 @@ export class Agent {
         passRecord(this.#shell.state, this.#volumes, record);
         this.#groups.record(group, record);
       },
-      warmUp: (group) => this.#groups.warmUp(group),
+      prepareMove: (effect) => void this.#groups.prepareMove(effect),
       start: (group, record, part) => {
         const reason = this.#watchdog.arm(boottimeMs());
         if (reason === null) return this.#groups.start(group, record, part);
         this.#groups.abandonAdoption(group, reason);
         this.#dispatch({ type: "startFailed", group, epoch: record.epoch, reason });
       },
-      stop: (group, epoch, forced) =>
-        this.#groups.stop(group, epoch, forced, isUnhurriedSwitchover(this.#shell.state, group)),
+      stop: (group, epoch, forced) => this.#groups.stop(group, epoch, forced),
       lease: (group, epoch, until, kept, forVolumes) => {
         for (const volume of this.#groups.volumesOf(group)) {
           this.#volumes.lease(volume, epoch, forVolumes);

@@ -15,7 +15,7 @@ import {
   wakeAt,
 } from "../cluster/cluster.ts";
 import { isAlive, type ReadonlyState, runsAt } from "../cluster/queries.ts";
-import type { ClusterEffect, ClusterEvent } from "../protocol/events.ts";
+import type { ClusterEffect, ClusterEvent, MovePreparation } from "../protocol/events.ts";
 import type { MigrationEffect } from "../protocol/migration.ts";
 import type {
   Frame,
@@ -67,11 +67,8 @@ export interface ClusterPorts {
   order(volume: string, order: Extract<ClusterEffect, { type: "disown" | "giveWay" }>): void;
   /** Passes a record to the volumes and resources of its group, once it is known to be chosen. */
   record(group: string, record: GroupRecord): void;
-  /**
-   * Begins the slow but harmless preparations for a start, once this node has proposed to take the
-   * group.
-   */
-  warmUp(group: string): void;
+  /** Begins work that shortens the outage of a failover or switchover. */
+  prepareMove(effect: MovePreparation): void;
   /**
    * Starts the resources of a group in order. A `started` or `startFailed` event reports the
    * result.
@@ -304,20 +301,18 @@ export class ClusterShell {
         return ports.order(effect.volume, effect);
       case "record":
         return ports.record(effect.group, effect.record);
+      case "prepareHandover":
+      case "flush":
       case "warmUp":
-        return ports.warmUp(effect.group);
+        return ports.prepareMove(effect);
       case "start":
         return ports.start(effect.group, effect.record, effect.part);
       case "stop":
         return ports.stop(effect.group, effect.epoch, effect.forced);
-      case "lease":
-        return ports.lease(
-          effect.group,
-          effect.epoch,
-          effect.until,
-          effect.kept,
-          effect.forVolumes,
-        );
+      case "lease": {
+        const { group, epoch, until, kept, forVolumes } = effect;
+        return ports.lease(group, epoch, until, kept, forVolumes);
+      }
       case "suspend":
         return ports.suspend(effect.group);
       case "resume":

@@ -119,6 +119,7 @@ export { EffectQueue, type PromptEffect } from "./effect_queue.ts";
 export { EventQueue } from "./event_queue.ts";
 export { countRun } from "./groups/failures/withdrawal.ts";
 export { tickPeriod, wakeAt } from "./wake.ts";
+import { handlePrepared } from "./groups/warm_up.ts";
 
 /**
  * The maximum number of rounds of local messages in one step. Exceeding it indicates an infinite
@@ -294,7 +295,7 @@ function handleEvent(state: ClusterState, event: ClusterEvent): void {
       return requestMember(state, event);
     case "started":
     case "startFailed":
-    case "flushing":
+    case "flushed":
     case "stopped":
     case "failed":
       return handleRunnerReport(state, event);
@@ -333,6 +334,8 @@ function handleEvent(state: ClusterState, event: ClusterEvent): void {
       return handleSwept(state, event.group);
     case "leasesEnforced":
       return handleEnforced(state);
+    case "handoverPrepared":
+      return handlePrepared(state, event.group);
     case "searched":
       return handleSearched(state, event.group);
     case "migration":

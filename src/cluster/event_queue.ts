@@ -68,8 +68,10 @@ function subjectOf(event: ClusterEvent): string | null {
       return `frame ${node} ${event.link} ${seq}`;
     }
     case "started":
+    case "flushed":
     case "stopped":
     case "swept":
+    case "handoverPrepared":
     case "searched":
       return `group ${event.group}`;
     case "replica":

@@ -44,6 +44,7 @@ import type { Peer } from "./state/peer_state.ts";
 import type { ReadonlyRegister } from "./state/register_state.ts";
 import { checkVoterProgress, statedVotes } from "./voters/restored_voters.ts";
 import { statedTiming } from "./voters/timing.ts";
+import { statedHandovers } from "./groups/warm_up.ts";
 
 /**
  * The milliseconds between heartbeats that request a hold, so that the restart begins with a nearly
@@ -96,6 +97,7 @@ export function sendHeartbeat(state: ClusterState): void {
     ...(state.shutdown?.plan && { shutdown: state.shutdown.plan }),
     replicas: ownReplicas(state),
     ...statedGroups(state),
+    ...statedHandovers(state),
     ...statedVolumeUses(state),
     ...statedClaims(state),
     failed: statedFailures(state),

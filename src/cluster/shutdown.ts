@@ -12,6 +12,7 @@ import {
   finishPlan,
   staysForSurvivor,
 } from "./groups/stopping/shutdown_plan.ts";
+import { MAX_FLUSH_MS } from "./groups/stopping/handover.ts";
 import { totalStopTime } from "./groups/stopping/stop_time.ts";
 import { mayBeSole } from "./ownership/record_volumes.ts";
 import { countVotes } from "./register/quorum.ts";
@@ -87,7 +88,7 @@ function concludePlan(state: ClusterState): void {
 
 /** Returns the time limit for stopping all groups, in milliseconds. */
 function shutdownTimeout({ groups, timing }: ReadonlyState): number {
-  return totalStopTime(groups.values()) + 10 * timing.deadtime;
+  return MAX_FLUSH_MS + totalStopTime(groups.values()) + 10 * timing.deadtime;
 }
 
 /**

@@ -32,7 +32,7 @@ static struct cell {
     int64_t freezes, cause, fired_at, killed, done;
     /* An agent leaves these fields for its successor. */
     int64_t kept;      /* the part of the lease that remains valid after a new agent joins the cluster */
-    int64_t epoch;     /* the epoch in which the whole group runs; 0 while it starts or stops */
+    int64_t epoch;     /* the epoch in which the whole group runs, or 0; -1 if still unused */
     int64_t deaths;    /* the number of consecutive agent crashes if the current agent dies now */
     int64_t unused;
     char plan[];       /* entries of a kind letter, a text and NUL; overwriting the letter deletes one */

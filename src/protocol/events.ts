@@ -61,13 +61,6 @@ export type ClusterEvent =
     readonly reason: string;
     readonly version?: number;
   }
-  /** While this is on, a group that was told to stop still serves, and flushes its cached data. */
-  | {
-    readonly type: "flushing";
-    readonly group: string;
-    readonly epoch: number;
-    readonly on: boolean;
-  }
   /** The group runner's answers to the `start` and `stop` effects. */
   | { readonly type: "started"; readonly group: string; readonly epoch: number }
   | {
@@ -137,6 +130,10 @@ export type ClusterEvent =
   | { readonly type: "holdKept"; readonly durable: boolean }
   /** All resources of the group that a previous agent process left running have been stopped. */
   | { readonly type: "swept"; readonly group: string }
+  /** The answer to a `flush` effect. */
+  | { readonly type: "flushed"; readonly group: string; readonly epoch: number }
+  /** The answer to a `prepareHandover` effect. */
+  | { readonly type: "handoverPrepared"; readonly group: string }
   /** The answer to a `search` effect. */
   | { readonly type: "searched"; readonly group: string }
   /** Answers an `enforceLeases` effect that has `on`. */
@@ -207,6 +204,10 @@ export type ClusterEffect =
    * the generation.
    */
   | { readonly type: "record"; readonly group: string; readonly record: GroupRecord }
+  /** Flush the cached data of a group that is still serving, until it is told to stop. */
+  | { readonly type: "flush"; readonly group: string; readonly epoch: number }
+  /** The owner is still serving, but will release the group to this node. Prepare its start. */
+  | { readonly type: "prepareHandover"; readonly group: string }
   /** A take has been proposed. Begin the preparations for a start that have no visible effect. */
   | { readonly type: "warmUp"; readonly group: string }
   /**
@@ -281,3 +282,9 @@ export type ClusterEffect =
  * A special end time of a lease: there is no lease, and the `sole` mark must not be used instead.
  */
 export const WITHDRAWN = -1;
+
+/** The effects that take work out of an outage. */
+export type MovePreparation = Extract<
+  ClusterEffect,
+  { type: "warmUp" | "prepareHandover" | "flush" }
+>;

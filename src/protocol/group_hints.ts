@@ -21,6 +21,13 @@ export interface VolumeUse {
   readonly epoch: number;
 }
 
+/** Names the run that should take a group when its owner has released this epoch. */
+export interface Offer {
+  readonly node: string;
+  readonly incarnation: number;
+  readonly epoch: number;
+}
+
 /** The fields of a heartbeat that concern the sender's groups. Empty lists are omitted. */
 export interface GroupHints {
   /** The sender's groups that are starting. A `move` command waits until the start has finished. */
@@ -31,6 +38,10 @@ export interface GroupHints {
   readonly unleased?: boolean;
   /** The version of the `cluster` record whose maintenance mode the sender is about to end. */
   readonly endsMaintenance?: number;
+  /** By group: the sender's successor in a switchover, see `groups/stopping/handover.ts`. */
+  readonly offers?: Readonly<Record<string, Offer>>;
+  /** By group: the epoch of the offer for which the sender is prepared. Sent even if empty. */
+  readonly prepared?: Readonly<Record<string, number>>;
   /** Own groups that are stopping. Other nodes only use it to measure the downtime of a move. */
   readonly stopping?: readonly string[];
   /**

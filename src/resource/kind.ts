@@ -121,6 +121,8 @@ export interface ResourceKind {
    * nothing.
    */
   warmUp?(): void;
+  /** Like `warmUp`, but called earlier, while another node still runs the group. Never rejects. */
+  prepareHandover?(): Promise<void>;
   /** Follows a change of `ResourceContext.addressLifetime`. Never throws. */
   useAddressLifetime?(seconds: number | undefined): void;
   /**

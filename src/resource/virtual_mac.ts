@@ -95,3 +95,8 @@ function tune(family: 4 | 6, device: string, settings: Readonly<Record<string, n
     Deno.writeTextFileSync(`/proc/sys/net/ipv${family}/conf/${device}/${key}`, String(value));
   }
 }
+
+/** The interfaces that do not move with a group. */
+export function ownInterfaces(): NetworkInterface[] {
+  return listInterfaces().filter((each) => !isVirtualMac(each));
+}

@@ -235,6 +235,8 @@ const heartbeat = shapeOf<Heartbeat>()(object({
   searching: optional(list(name)),
   unleased: optional(flag),
   endsMaintenance: optional(count),
+  offers: optional(map(name, object({ node: name, incarnation: count, epoch: count }, "drop"))),
+  prepared: optional(map(name, count)),
   stopping: optional(list(name)),
   leaving: optional(list(name)),
   volumesOnly: optional(list(name)),

@@ -25,7 +25,6 @@ const EVENTS: LifecycleEvent[] = [
   { type: "startAsSole", ...EPOCH },
   { type: "startVolumes", volumes: ["data"] },
   { type: "planStop", reason: "moved" },
-  { type: "flush", on: true },
   ...PLAIN.map((type) => ({ type })),
 ];
 

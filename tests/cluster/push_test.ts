@@ -314,7 +314,7 @@ Deno.test("a voter swap that only one former voter has accepted cannot be comple
   // Breaks when a majority of the new list completes the swap alone, while the former voters choose
   // a different value.
   for (let seed = 1; seed <= 10; seed++) {
-    let cut = false;
+    let [cut, isRepaired] = [false, false];
     const world = new World({
       config: makeConfig(),
       seed,
@@ -325,7 +325,7 @@ Deno.test("a voter swap that only one former voter has accepted cannot be comple
           body.proposal.value.voters.some(({ node }) => node === "v");
         if (swaps) cut = true;
         const apart = "av".includes(from) !== "av".includes(to);
-        return cut && apart ? null : frame;
+        return cut && !isRepaired && apart ? null : frame;
       },
     });
     world.startAll();
@@ -342,7 +342,7 @@ Deno.test("a voter swap that only one former voter has accepted cannot be comple
     }
     world.until("b and w decide", () => world.node("b").commands.get(2) === null, 9 * DEADTIME);
     world.run(9 * DEADTIME);
-    cut = false;
+    isRepaired = true;
     world.until("all agree again", () => voters(world) === voters(world, "b"), 20 * DEADTIME);
   }
 });

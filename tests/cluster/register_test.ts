@@ -150,14 +150,13 @@ Deno.test("a change stays in doubt if its ACCEPTED replies are lost and its retr
   const before = cleanups(world, "a");
   const cleanup = { type: "cleanup", group: "web" } as const;
   world.event("w", { type: "command", id: 1, command: cleanup });
-  world.run(50);
+  world.until("the change is chosen", () => cleanups(world, "b") > before, DEADTIME);
   world.event("b", { type: "command", id: 2, command: cleanup });
   const failed = () =>
     world.node("w").notes.find(({ rule, known }) =>
       rule === "register-retry" && known["purpose"] === "cleanup"
     );
   world.until("w has given up", () => failed() !== undefined, 2 * DEADTIME);
-  assert.ok(cleanups(world, "b") > before, "what w proposed was chosen");
   assert.equal(failed()!.known["inDoubt"], true);
 });
 

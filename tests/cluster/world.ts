@@ -225,7 +225,7 @@ export class World extends Conditions {
   owner(group = "web"): string | null {
     const [name] = this.serving(group);
     if (name === undefined) return null;
-    const state = this.node(name).state?.groups.get(group)?.phase;
-    return state === "running" ? name : null;
+    const { phase, heldStopReason } = this.node(name).state?.groups.get(group) ?? {};
+    return phase === "running" || heldStopReason ? name : null;
   }
 }

@@ -13,13 +13,13 @@ testWhere(
   async (dir) => {
     const script =
       `${LINK}; ip link set lo up; for n in 3 20 39; do ip a add 10.0.0.$n/24 dev v1; done`;
-    const program = `import { findDuplicate } from "${OS}/net/packet.ts";
+    const program = `import { findHolders } from "${OS}/net/packet.ts";
       import { interfaceByName } from "${OS}/net/netlink.ts";
       const on = interfaceByName("v0");
-      const probe = (_, n) => findDuplicate(on, "10.0.0." + n, { timeoutMs: 1500, count: 15 });
+      const probe = (_, n) => findHolders(on, "10.0.0." + n, { timeoutMs: 1500, count: 15 });
       const owners = await Promise.all(Array.from({ length: 40 }, probe));
       const sockets = Deno.readTextFileSync("/proc/net/packet").trim().split("\\n").length - 1;
-      console.log(JSON.stringify([sockets, owners.flatMap((owner, n) => owner ? [n] : [])]));`;
+      console.log(JSON.stringify([sockets, owners.flatMap((owner, n) => owner.size > 0 ? [n] : [])]));`;
     assert.deepEqual(await inNamespaces(dir, script, program), [1, [3, 20, 39]]);
   },
 );

@@ -7,7 +7,7 @@
 import { Pinger } from "../../src/agent/network/pinger.ts";
 import { errorMessage } from "../../src/base/errors.ts";
 import { parseConfig } from "../../src/config/parse.ts";
-import { announceAddress, findDuplicate, PacketSocket } from "../../src/os/net/packet.ts";
+import { announceAddress, findHolders, PacketSocket } from "../../src/os/net/packet.ts";
 import {
   addAddress,
   type AddAddressOptions,
@@ -77,7 +77,8 @@ async function carryOut(command: Command): Promise<unknown> {
     case "announce":
       return announceAddress(named(command.on), command.address);
     case "duplicate":
-      return await findDuplicate(named(command.on), command.address, { timeoutMs: 300 }) ?? null;
+      return (await findHolders(named(command.on), command.address, { timeoutMs: 300 })).keys()
+        .next().value ?? null;
     case "listen":
       listener?.close();
       listener = new PacketSocket(named(command.on), command.etherType);

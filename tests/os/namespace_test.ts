@@ -158,7 +158,7 @@ testInNamespaces(
   },
 );
 
-testInNamespaces("findDuplicate reports an address only if another host has it", async (a, b) => {
+testInNamespaces("findHolders reports an address only if another host has it", async (a, b) => {
   const other = (await cableOf(b)).mac!.replace(/..(?=.)/g, "$&:");
   await b.run({ do: "add", on: b.cable, address: "10.77.0.10", prefix: 24 });
   await b.run({ do: "add", on: b.cable, address: "fd77::10", prefix: 64 });

@@ -2,48 +2,9 @@
 import assert from "node:assert/strict";
 import { MountKind } from "../../src/resource/mount/mount.ts";
 import { flushInRounds } from "../../src/resource/runner/early_flush.ts";
-import type { RunnerEvent } from "../../src/resource/runner/runner_types.ts";
-import { MAX_STOP_DELAY_MS } from "../../src/resource/runner/stop_delay.ts";
 import { must } from "../e2e/network.ts";
 import { eventually, never, testContext, TIMES } from "./fixtures.ts";
 import { deviceTest, type LoopDevice } from "./loop_device.ts";
-import { FORCE, IP, Script, START, STOP, VOLUME, WEB } from "./script.ts";
-
-const MOVE: RunnerEvent = { type: "stop", forced: false, flushes: true };
-
-function flushing(): Script {
-  const group = new Script(VOLUME, WEB, IP).up();
-  assert.equal(group.event(MOVE), "flush");
-  return group;
-}
-
-Deno.test("a switchover stops no resource until the flush ends or its time is up", () => {
-  assert.equal(flushing().event({ type: "flushed" }), "flush-ends ip:stop");
-  const stuck = flushing();
-  assert.equal(stuck.pass(MAX_STOP_DELAY_MS - 1), "");
-  assert.equal(stuck.states(), "running running running");
-  assert.equal(stuck.pass(1), "flush-ends ip:stop");
-});
-
-// Breaks when the flush prolongs an outage, or keeps an address up without a lease.
-Deno.test("a failure or another stop ends the flush at once", () => {
-  assert.equal(flushing().event(FORCE), "flush-ends ip:forcedStop");
-  assert.equal(flushing().event(STOP), "flush-ends ip:stop");
-  assert.equal(flushing().event(MOVE), "flush-ends ip:stop");
-  assert.equal(flushing().event({ type: "suspend" }), "flush-ends suspend(ip) ip:stop");
-  assert.equal(flushing().event({ type: "lost", resources: [1] }), "flush-ends ip:stop");
-  assert.equal(flushing().died("web"), "flush-ends ip:stop");
-});
-
-Deno.test("a group that is not serving, or is stopped by force, does not flush", () => {
-  const up = () => new Script(VOLUME, WEB, IP).up();
-  assert.equal(up().event({ ...MOVE, forced: true }), "ip:forcedStop");
-  const [frozen, failed, starting] = [up(), up(), new Script(VOLUME)];
-  frozen.event({ type: "suspend" });
-  failed.died("web");
-  starting.event(START);
-  for (const group of [frozen, failed, starting]) assert.doesNotMatch(group.event(MOVE), /flush/);
-});
 
 Deno.test("the flush is repeated only while that shortens it, and its errors are ignored", async () => {
   const rounds = async (...durations: number[]) => {

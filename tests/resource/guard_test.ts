@@ -1,19 +1,14 @@
 /** Tests the guard with real programs, using cgroups if this machine permits it. */
 import assert from "node:assert/strict";
-import type {
-  CommandResource,
-  GroupConfig,
-  ProcessResource,
-  ResourceConfig,
-} from "../../src/config/types.ts";
-import { readTextOrEmpty } from "../../src/os/best_effort.ts";
+import type { CommandResource, GroupConfig } from "../../src/config/types.ts";
 import { cgroupDirectory, cgroupNameOf } from "../../src/os/process/cgroup.ts";
 import { leadsGroup, parentOf, statOf } from "../../src/os/process/process.ts";
 import { boottimeMs } from "../../src/os/clock.ts";
 import { pause } from "../../src/os/process/timers.ts";
 import { ran } from "../shell.ts";
-import { eventually, lives, numberIn, sh, TIMES, withDirectory } from "./fixtures.ts";
-import { agentCommand, GuardedGroup, guardsOf, installLauncher } from "./guarded_group.ts";
+import { eventually, lives, numberIn, sh, TIMES } from "./fixtures.ts";
+import { agentCommand, guardsOf } from "./guarded_group.ts";
+import { guardTest, isFrozen, program } from "./guard_fixtures.ts";
 import { FIRED, NEVER } from "../../src/resource/guard/cell.ts";
 import { leftCells } from "../../src/resource/guard/left_cells.ts";
 
@@ -33,60 +28,12 @@ function daemon(dir: string, change: Partial<CommandResource> = {}): CommandReso
   };
 }
 
-function program(
-  command: readonly string[],
-  change: Partial<ProcessResource> = {},
-): ProcessResource {
-  return {
-    kind: "process",
-    id: "process:app",
-    ...TIMES,
-    restarts: 0,
-    command,
-    environment: {},
-    ...change,
-  };
-}
-
 /** The daemon's pid, once the agent has seen it. */
 async function seenPid(dir: string): Promise<number> {
   const pid = await numberIn(`${dir}/pid`);
   const mark = () => Deno.readTextFileSync(`${dir}/started.command%3Adaemon`);
   await eventually("it is seen", () => mark().includes(`"pid":${pid},`));
   return pid;
-}
-
-function isFrozen(pid: number): boolean {
-  const cgroup = cgroupDirectory(cgroupNameOf(pid));
-  return /^State:\tT/m.test(Deno.readTextFileSync(`/proc/${pid}/status`)) ||
-    (cgroup !== null && readTextOrEmpty(`${cgroup}/cgroup.events`).includes("frozen 1"));
-}
-
-type Make = (resources: readonly ResourceConfig[], deadtime?: number) => GuardedGroup;
-
-/**
- * Registers a guard test, and asserts afterwards that no guard or cell (and hence no cgroup)
- * remains.
- */
-function guardTest(
-  name: string,
-  body: (dir: string, make: Make) => Promise<void>,
-  needsRoot = false,
-): void {
-  withDirectory(name, async (dir) => {
-    await installLauncher(dir);
-    let group: GuardedGroup | undefined;
-    try {
-      await body(dir, (resources, deadtime) => group = new GuardedGroup(dir, resources, deadtime));
-      assert.deepEqual(group?.said.filter((line) => /^(failed|restart)/.test(line)), []);
-    } finally {
-      await group?.stop(true);
-      group?.runner.close();
-      await group?.guard.gone();
-    }
-    assert.deepEqual(guardsOf(dir), []);
-    assert.ok(![...Deno.readDirSync(dir)].some(({ name }) => name.startsWith("guard.")));
-  }, { needsRoot, needs: ["cc"] });
 }
 
 guardTest(

@@ -20,7 +20,7 @@ import { PacketSocket } from "../../src/os/net/packet.ts";
 import { IpKind } from "../../src/resource/kinds/ip.ts";
 import { sweepLeftovers } from "../../src/resource/sweep.ts";
 import { eventually, never, testContext, TIMES } from "./fixtures.ts";
-import { addressConflict } from "./other_machine.ts";
+import { addressConflict, conflictInSwitchover } from "./other_machine.ts";
 
 function config(address: string, prefix: number, change: Partial<IpResource> = {}): IpResource {
   const family = address.includes(":") ? 6 : 4;
@@ -376,6 +376,10 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     addressConflict(config("10.9.0.5", 24)),
   "every start waits while another machine has the IPv6 address": () =>
     addressConflict(config("fd00:9::5", 64)),
+  "a prepared switchover detects a remaining holder of the IPv4 address": () =>
+    conflictInSwitchover(config("10.9.0.5", 24)),
+  "a prepared switchover detects a remaining holder of the IPv6 address": () =>
+    conflictInSwitchover(config("fd00:9::5", 64)),
 
   async "a manually removed address is added again, with a warning"() {
     const context = testContext({ addressLifetime: 3_600 });

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { namespacesMissing } from "../os/namespace.ts";
+import { confirmationFor } from "../../src/resource/kinds/address_probe.ts";
 
 let namespaces = 0;
 
@@ -95,3 +96,11 @@ for (
     "an address that is lost in a pause of the agent has not failed",
   ]
 ) scenario(name, "network_scenarios.ts");
+
+scenario("a prepared switchover detects a remaining holder of the IPv4 address");
+scenario("a prepared switchover detects a remaining holder of the IPv6 address");
+
+Deno.test("the probe after a release is shortened only if one machine had answered quickly", () => {
+  const waits = [[], [0.5], [20], [0.5, 0.5]].map((times) => confirmationFor(times).timeoutMs);
+  assert.deepEqual(waits, [30, 1.5, 30, 30]);
+});

@@ -64,3 +64,34 @@ export function addressConflict(config: IpResource): Promise<void> {
     await kind.ready();
   });
 }
+
+/** Breaks when the probe before a switchover makes the start overlook a holder of the address. */
+export function conflictInSwitchover(config: IpResource): Promise<void> {
+  const { address, prefix, family } = config;
+  return withOtherMachine(async (ip) => {
+    const change = (how: string, on: string) =>
+      ip(`address ${how} ${address}/${prefix} dev ${on}${family === 6 ? " nodad" : ""}`);
+    const context = testContext();
+    const kind = new IpKind(config, context);
+    const switchOver = async (
+      release: () => Promise<unknown>,
+      signal = AbortSignal.timeout(150),
+    ) => {
+      await eventually("the answer", () => kind.ready().then(() => false, () => true));
+      await kind.prepareHandover();
+      await release();
+      kind.warmUp();
+      await kind.start(signal).finally(() => kind.stop(never(), false));
+    };
+    await change("add", "v1");
+    await switchOver(() => change("del", "v1"), never());
+    assert.doesNotMatch(context.lines.join(), /in use/);
+
+    await change("add", "v1");
+    await assert.rejects(switchOver(() => Promise.resolve()), /is in use by/);
+
+    await ip("link add foreign link v1 up type macvlan");
+    await change("add", "foreign");
+    await assert.rejects(switchOver(() => change("del", "v1")), /is in use by/);
+  });
+}

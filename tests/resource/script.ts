@@ -115,8 +115,6 @@ export class Script {
       case "suspend":
       case "resume":
         return `${effect.type}(${this.#ids[effect.resource]})`;
-      case "flush":
-        return effect.on ? "flush" : "flush-ends";
       case "stopped":
         return effect.clean ? "stopped" : "stopped-unclean";
       case "failed":

@@ -73,7 +73,7 @@ class Recorded extends World {
 
   awaitPhase(node: string, phase: string): void {
     const group = this.node(node).state!.groups.get("web")!;
-    for (let left = 8 * DEADTIME; group.phase !== phase; left--) {
+    for (let left = 8 * DEADTIME; group.phase !== phase || group.heldStopReason; left--) {
       assert.ok(left > 0, `web is not ${phase} on ${node}`);
       this.run(1);
     }
@@ -199,7 +199,7 @@ Deno.test("an outage whose beginning the new node could not observe is marked", 
   const paused = new Recorded();
   paused.pause("b", 0.45 * DEADTIME);
   paused.moveUntil("a", "stopping");
-  assert.ok(paused.outage("a → b", KEEPALIVE).approximate);
+  assert.ok(paused.outage("a → b", 0.45 * DEADTIME).approximate);
 });
 
 Deno.test("a move that follows another one immediately has its own phases", () => {
@@ -256,25 +256,4 @@ Deno.test("an incident shows the phases of its three longest outages", () => {
   const html = toHtml(outageList([...outagesOf(events).values()]));
   assert.deepEqual(html.match(/(?<=Slowest phase of )\w+/g), ["g4", "g3", "g2"]);
   assert.match(html, /1 shorter outage omitted/);
-});
-
-// Breaks when a node counts the time in which the group still serves as downtime.
-Deno.test("the flush before a switchover is not part of the outage on any node", () => {
-  const world = new Recorded();
-  const shell = world.node("a").agent!.groups.get("web")!;
-  const { epoch } = world.node("a").state!.groups.get("web")!;
-  const stop = shell.stop.bind(shell);
-  shell.stop = () => {};
-  world.moveUntil("a", "stopping");
-  world.event("a", { type: "flushing", group: "web", epoch, on: true });
-  world.run(3000);
-  world.event("a", { type: "flushing", group: "web", epoch, on: false });
-  stop(epoch, false);
-  world.run(6 * DEADTIME);
-  const outage = lastOutage(world.events, "web")!;
-  assert.deepEqual(steps(outage), [...STOPS, ...STARTS]);
-  assert.deepEqual(world.events.map(({ rule }) => rule), Array(3).fill("switchover"));
-  for (const ms of [outage.totalMs, ...world.events.map(({ known }) => Number(known.downMs))]) {
-    assert.ok(ms < 1000, `${ms} ms`);
-  }
 });

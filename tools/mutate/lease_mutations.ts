@@ -107,8 +107,8 @@ export const LEASE_MUTATIONS: readonly Mutation[] = [
     seeds: 50,
     patches: [{
       file: "src/cluster/groups/stopping/stop_group.ts",
-      before: 'transition(group, { type: "stop" });',
-      after: 'transition(group, { type: "stop" }); transition(group, { type: "release" });',
+      before: 'transition(group, { type: "stopResources" });',
+      after: 'transition(group, { type: "release" });',
     }],
   },
   {

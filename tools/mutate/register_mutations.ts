@@ -17,7 +17,7 @@ export const REGISTER_MUTATIONS: readonly Mutation[] = [
     patches: [{
       file: ACCEPTOR,
       before:
-        `    emit(state, { type: "persist", record: { kind: "promise", register, ballot } });\n`,
+        `  emit(state, { type: "persist", record: { kind: "promise", register, ballot } });\n`,
       after: "",
     }],
   },
@@ -28,8 +28,8 @@ export const REGISTER_MUTATIONS: readonly Mutation[] = [
     world: PROPOSES_TWICE,
     patches: [{
       file: "src/cluster/register/attempts.ts",
-      before: "  const ballot = { n: register.maxN, ...state.self };",
-      after: "  const ballot = { n: register.maxN, node: state.self.node, incarnation: 1 };",
+      before: "?? 0) + 1, ...state.self };",
+      after: "?? 0) + 1, node: state.self.node, incarnation: 1 };",
     }, {
       file: ACCEPTOR,
       before:

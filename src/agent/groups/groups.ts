@@ -24,6 +24,8 @@ import { guardOf } from "./guard_of_group.ts";
 import { Leftovers } from "./leftovers.ts";
 import { deviceVolumes, volumeControl } from "./volume_control.ts";
 import { backingDisksOf } from "../../resource/host/prerequisites.ts";
+import { inTurn } from "../../os/process/turns.ts";
+import type { MovePreparation } from "../../protocol/events.ts";
 
 /** A group together with its runner and guard on this node. */
 export interface RunningGroup {
@@ -152,10 +154,22 @@ export class Groups {
     if (adopts) managed.runner.follow(managed.config);
   }
 
-  /** The group is about to be taken: its addresses are probed during the vote. */
-  warmUp(group: string): void {
-    const { runner, leftovers } = this.#expect(group);
-    if (leftovers.epoch === null) runner.warmUp();
+  /** Does work ahead of the outage of a failover or switchover, and reports its end to the core. */
+  async prepareMove(effect: MovePreparation): Promise<void> {
+    const managed = this.#expect(effect.group);
+    const { runner, leftovers } = managed;
+    if (effect.type === "flush") {
+      await runner.flush();
+      this.#ports.event({ ...effect, type: "flushed" });
+    } else if (effect.type === "prepareHandover") {
+      // The start of the guard would distort the response times that the address probes measure.
+      await prepareGuard(managed);
+      await runner.prepareHandover();
+      this.#ports.event({ ...effect, type: "handoverPrepared" });
+    } else if (leftovers.epoch === null) {
+      runner.warmUp();
+      await prepareGuard(managed);
+    }
   }
 
   /**
@@ -218,8 +232,8 @@ export class Groups {
   }
 
   /** Stops a group's resources in reverse order; answered by a `stopped` event. */
-  stop(group: string, epoch: number, forced: boolean, flushes = false): void {
-    this.#expect(group).runner.stop({ epoch, forced, flushes });
+  stop(group: string, epoch: number, forced: boolean): void {
+    this.#expect(group).runner.stop({ epoch, forced });
   }
 
   /**
@@ -418,7 +432,6 @@ export class Groups {
     const { event, note } = this.#ports;
     return {
       started: (epoch: number) => event({ type: "started", group, epoch }),
-      flushing: (epoch: number, on: boolean) => event({ type: "flushing", group, epoch, on }),
       startFailed: (epoch: number, reason: string) =>
         event({ type: "startFailed", group, epoch, reason }),
       stopped: (epoch: number, clean: boolean) => {
@@ -457,6 +470,11 @@ export class Groups {
     if (!managed) throw new Error(`${this.#node} is not a candidate for group ${group}`);
     return managed;
   }
+}
+
+function prepareGuard({ config, runner, guard }: RunningGroup): Promise<void> {
+  const needsCgroup = config.resources.some(({ kind }) => kind === "process");
+  return inTurn(() => runner.isIdle ? guard?.prepare(needsCgroup) : undefined);
 }
 
 function isStopped(runner: GroupRunner): boolean {

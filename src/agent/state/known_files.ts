@@ -12,6 +12,8 @@ import { LazyFile } from "./lazy_file.ts";
 const FILE = "known-files.json";
 /** Earlier releases wrote the hash of the configuration that ran into the first line of this file. */
 const EARLIER_FILE = "seen-push";
+/** A take changes the reservations. Its vote reaches the disk first. */
+const DELAY_MS = 10;
 const shape = object({
   ran: list(name),
   reservations: list(reservation),
@@ -25,7 +27,7 @@ export class KnownFiles {
   /** @param directory the agent's state directory */
   constructor(directory: string) {
     this.#directory = directory;
-    this.#file = new LazyFile(`${directory}/${FILE}`);
+    this.#file = new LazyFile(`${directory}/${FILE}`, DELAY_MS);
   }
 
   /**

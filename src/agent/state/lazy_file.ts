@@ -1,7 +1,7 @@
 /** A small file in the state directory that is written in the background. */
 import { basename, dirname } from "node:path";
 import { replaceFileInBackground } from "../../os/disk/durable_file.ts";
-import { waitAtMost } from "../../os/process/timers.ts";
+import { pause, waitAtMost } from "../../os/process/timers.ts";
 
 /**
  * Milliseconds to wait for a pending write, so that a hung disk cannot keep the agent from exiting.
@@ -11,11 +11,15 @@ const TIMEOUT_MS = 10_000;
 /** Replaces a file atomically, without making the caller wait. */
 export class LazyFile {
   readonly #path: string;
+  readonly #delayMs: number;
+  #hurry = new AbortController();
   #next: string | null = null;
   #writing: Promise<void> | null = null;
 
-  constructor(path: string) {
+  /** @param delayMs how long a write waits, so that its syncs do not slow down the current votes */
+  constructor(path: string, delayMs = 0) {
     this.#path = path;
+    this.#delayMs = delayMs;
   }
 
   /**
@@ -29,11 +33,15 @@ export class LazyFile {
 
   /** Resolves when the pending writes have finished, failed or timed out. */
   async written(): Promise<void> {
+    this.#hurry.abort();
     await waitAtMost(TIMEOUT_MS, this.#writing);
+    this.#hurry = new AbortController();
   }
 
   async #write(): Promise<void> {
-    for (let text = this.#next; text !== null; text = this.#next) {
+    while (this.#next !== null) {
+      if (this.#delayMs > 0) await pause(this.#delayMs, this.#hurry.signal);
+      const text = this.#next;
       this.#next = null;
       try {
         const bytes = new TextEncoder().encode(text);

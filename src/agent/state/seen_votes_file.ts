@@ -10,6 +10,8 @@ import { count, map, object, optional, ShapeError, text } from "../../wire/shape
 import { LazyFile } from "./lazy_file.ts";
 
 const FILE = "seen-votes.json";
+/** Every vote changes the file. One write covers all votes of a switchover, after its outage. */
+const DELAY_MS = 200;
 const shape = map(
   text(1, 255),
   object({
@@ -29,7 +31,7 @@ export class SeenVotesFile {
   /** @param directory the agent's state directory */
   constructor(directory: string) {
     this.#path = `${directory}/${FILE}`;
-    this.#file = new LazyFile(this.#path);
+    this.#file = new LazyFile(this.#path, DELAY_MS);
   }
 
   /**

@@ -36,6 +36,7 @@ import { isShutDown } from "./stopping/shutdown_plan.ts";
 import { applyDeferredFailure, followRecord, startTaken } from "./tenure.ts";
 import { warmUpAhead } from "./warm_up.ts";
 import { afterPush } from "./transition/volume_changes.ts";
+import { driveHandover, successorAtShutdown, successorFor } from "./stopping/handover.ts";
 
 /** Applies all rules to one group. */
 export function driveGroup(state: ClusterState, group: Group): void {
@@ -79,7 +80,10 @@ function advanceStartOrStop(state: ClusterState, group: Group): void {
   // The paused copy of a guest must be validated before a start can resume it.
   driveArrival(state, group);
   if (group.phase === "taken" && holdsLease(state, group)) startTaken(state, group);
-  if (isShutDown(state, group)) leave(state, group, "the agent is shutting down");
+  if (isShutDown(state, group)) {
+    leave(state, group, "the agent is shutting down", successorAtShutdown(state, group));
+  }
+  driveHandover(state, group);
 }
 
 /** Updates the decision, and begins to stop the group if the decision is to release it. */
@@ -90,7 +94,9 @@ function decideAndLeave(state: ClusterState, group: Group): Decision {
   const { action, why } = decision;
   // Only an administrator's `stop` interrupts a start.
   const mayLeave = group.phase !== "starting" || why.rule === "operator-stop";
-  if (action === "release" && mayLeave && holdsLease(state, group)) leave(state, group, why.text);
+  if (action === "release" && mayLeave && holdsLease(state, group)) {
+    leave(state, group, why.text, successorFor(decision));
+  }
   return decision;
 }
 

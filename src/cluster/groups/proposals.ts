@@ -1,5 +1,5 @@
 /** Proposes the next change of a group's record, and handles the outcome. */
-import { sameIncarnation } from "../../protocol/ballot.ts";
+import { compareBallots, sameIncarnation } from "../../protocol/ballot.ts";
 import type { Decision } from "../../protocol/decision.ts";
 import { electorateFor } from "../register/electorate.ts";
 import {
@@ -60,9 +60,12 @@ function prepareRelease(state: ClusterState, group: Group, register: Register): 
   // The command that caused the stop does not count here, because it only waits for the next owner.
   const wanted = group.memberRequests.length > 0 ||
     state.commands.some(({ wants }) => wants === group.register);
-  const late = attempt !== null && state.now - attempt.startedAt >= state.timing.keepalive;
-  if (wanted || late) return abandonEarlyPrepare(register);
-  if (group.isReleasePrepared || needsRead(register) || !isFree(state, register)) return;
+  // The attempt is dropped before it can time out, because a failure would delay the release.
+  const late = attempt !== null && state.now - attempt.startedAt >= state.timing.lease;
+  const promised = state.acceptor.promised.get(group.register);
+  const isOvertaken = attempt && promised && compareBallots(promised, attempt.ballot) > 0;
+  if (wanted || late || isOvertaken || needsRead(register)) return abandonEarlyPrepare(register);
+  if (group.isReleasePrepared || !isFree(state, register)) return;
   const electorate = electorateFor(state, group.register);
   if (electorate === null) return;
   transition(group, { type: "prepareRelease" });

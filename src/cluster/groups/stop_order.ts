@@ -9,14 +9,16 @@ import { transition } from "../state/lifecycle.ts";
 import { withMigration } from "./migration/migration_source.ts";
 import { decideWithConstraints } from "./placement/constrained_decision.ts";
 import { setDecision } from "./placement/current_decision.ts";
-import { beginStop } from "./stopping/stop_group.ts";
+import { beginStop, stopResources } from "./stopping/stop_group.ts";
+import { beginHandover, successorFor } from "./stopping/handover.ts";
 
 /**
  * Begins or queues a planned stop. It is never cancelled, because other groups and nodes react to
  * it.
  */
-export function leave(state: ClusterState, group: Group, reason: string): void {
+export function leave(state: ClusterState, group: Group, reason: string, successor?: string): void {
   if (!isStaying(group)) return;
+  if (successor !== undefined) beginHandover(state, group, successor);
   if (!group.constraints.isTied) return beginStop(state, group, reason);
   transition(group, { type: "planStop", reason });
   requestHeartbeat(state);
@@ -26,8 +28,9 @@ function isStaying(group: ReadonlyGroup): boolean {
   return group.pendingStopReason === null && (isStarting(group) || group.phase === "running");
 }
 
-/** Begins each queued stop that no longer has to wait for a dependent group. */
+/** Begins each queued stop that no longer has to wait for a handover or a dependent group. */
 export function driveLeaving(state: ClusterState, groups: readonly Group[]): void {
+  for (const group of groups) stopResources(state, group);
   if (groups.every(({ pendingStopReason }) => pendingStopReason === null)) return;
   // First queue the other groups that must leave for the same reason. They may not have been
   // reviewed yet, or may still be starting.
@@ -49,5 +52,5 @@ function join(state: ClusterState, group: Group, decision: Decision): void {
   const { rule, text, known } = decision.why;
   setDecision(group, decision);
   logEvent(state, "info", rule, text, known, { group: group.config.name });
-  leave(state, group, text);
+  leave(state, group, text, successorFor(decision));
 }

@@ -25,6 +25,7 @@ import { admitStart } from "./migration/migration_target.ts";
 import { hasRivalHere, isPlaced } from "./placement/colocation.ts";
 import { logOutOfOrderStart } from "./placement/start_order.ts";
 import { noteRunning, watchArrival } from "./start_announcement.ts";
+import { endHandover } from "./stopping/handover.ts";
 import { beginStop, depose, endTenure, handleStopped } from "./stopping/stop_group.ts";
 
 /** Begins, continues or ends this node's ownership as the known-chosen record requires. */
@@ -191,7 +192,7 @@ export function handleRunnerReport(
   state: ClusterState,
   event: Extract<
     ClusterEvent,
-    { type: "started" | "startFailed" | "flushing" | "stopped" | "failed" }
+    { type: "started" | "startFailed" | "flushed" | "stopped" | "failed" }
   >,
 ): void {
   const group = state.groups.get(event.group);
@@ -205,12 +206,11 @@ export function handleRunnerReport(
       return noteRunning(state, group);
     case "startFailed":
     case "failed":
+      endHandover(group);
       if (group.phase !== "starting" && group.phase !== "running") return;
       return handleGroupFailure(state, group, event.reason);
-    case "flushing":
-      if (group.phase !== "stopping" || group.isStoppingByForce) return;
-      transition(group, { type: "flush", on: event.on });
-      return requestHeartbeat(state);
+    case "flushed":
+      return endHandover(group);
     case "stopped":
       return handleStopped(state, group, event.clean);
   }

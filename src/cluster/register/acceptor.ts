@@ -26,6 +26,7 @@ import { type Acceptor, forgetGroupValues, setAccepted } from "../state/acceptor
 import {
   type ClusterState,
   emit,
+  groupOfRegister,
   groupRegister,
   isClusterRecord,
   knownCluster,
@@ -48,6 +49,7 @@ import {
   refuseAsNewcomer,
   refusesTakes,
 } from "./windows.ts";
+import { reserveForSuccessor } from "./reserved_ballot.ts";
 
 /**
  * Rebuilds the voter's state from its log. An empty log creates a new voter with the ID `freshId`.
@@ -187,10 +189,7 @@ export function handlePrepare(state: ClusterState, from: string, message: Prepar
     const why = refusesTakes(state, register, message.takes, ballot.node);
     if (why) return refuse(why, undefined, message.takes);
   }
-  if (order > 0) {
-    emit(state, { type: "persist", record: { kind: "promise", register, ballot } });
-    acceptor.promised.set(register, ballot);
-  }
+  if (order > 0) promise(state, register, ballot);
   // This voter has certainly accepted nothing in a newer era, so it can promise without a value.
   const news = isNews(state, message);
   const accepted = news ? undefined : acceptor.accepted.get(register);
@@ -203,6 +202,11 @@ export function handlePrepare(state: ClusterState, from: string, message: Prepar
     voterId: acceptor.voterId,
     ...(accepted ? { accepted } : {}),
   });
+}
+
+function promise(state: ClusterState, register: RegisterName, ballot: Ballot): void {
+  emit(state, { type: "persist", record: { kind: "promise", register, ballot } });
+  state.acceptor.promised.set(register, ballot);
 }
 
 /** Answers an ACCEPT with ACCEPTED or REFUSED. */
@@ -239,6 +243,8 @@ export function handleAccept(state: ClusterState, from: string, message: Accept)
     if (isNews && !wasListed && isListed(state)) refuseAsNewcomer(state);
     if (!isClusterRecord(value)) afterAccept(state, register, ballot, value);
     else if (value.era !== era) forgetEra(state);
+    const next = reserveForSuccessor(state, message);
+    if (next !== null) promise(state, register, next);
   }
   const accepted = { type: "ACCEPTED", register, ballot, voterId: acceptor.voterId } as const;
   sendTo(state, from, accepted);
@@ -247,12 +253,11 @@ export function handleAccept(state: ClusterState, from: string, message: Accept)
 }
 
 /**
- * Returns the candidates of the register's group. They also receive ACCEPTED, so that they learn
- * the chosen value as early as the proposer.
+ * Returns the other nodes that receive ACCEPTED. They learn the chosen value as early as the
+ * proposer, and so they need no read, which could interrupt the next change.
  */
-function learners(state: ReadonlyState, register: RegisterName): readonly string[] {
-  if (register === "cluster") return [];
-  return state.groups.get(register.slice("group:".length))?.config.candidates ?? [];
+function learners(state: ReadonlyState, register: RegisterName): Iterable<string> {
+  return groupOfRegister(state, register) ? state.membership.peers.keys() : [];
 }
 
 /**

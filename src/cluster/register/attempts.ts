@@ -1,10 +1,13 @@
 /** Tracks which operation a register needs, which attempt is running, and when the next may begin. */
-import type { ClusterState } from "../state/cluster_state.ts";
+import { sameBallot } from "../../protocol/ballot.ts";
+import type { Ballot } from "../../protocol/messages.ts";
+import type { ClusterState, ReadonlyState } from "../state/cluster_state.ts";
 import {
   type Attempt,
   type Change,
   createAttempt,
   type Electorate,
+  type ReadonlyRegister,
   type Register,
 } from "../state/register_state.ts";
 
@@ -29,6 +32,23 @@ export function raiseBallot(register: Register, n: number): void {
   register.maxN = Math.max(register.maxN, n);
 }
 
+/** The ballot of the next attempt: the reserved one, unless a higher one has been seen. */
+export function nextBallot(
+  state: ReadonlyState,
+  { name, maxN, reserved }: ReadonlyRegister,
+): Ballot {
+  const promised = state.acceptor.promised.get(name);
+  if (reserved?.n === maxN && promised && sameBallot(promised, reserved)) return reserved;
+  return { n: Math.max(maxN, promised?.n ?? 0) + 1, ...state.self };
+}
+
+/** Keeps a ballot of this run for the next attempt, unless an attempt may already have used it. */
+export function reserveBallot(register: Register, ballot: Ballot): void {
+  if (ballot.n <= register.maxN) return;
+  register.maxN = ballot.n;
+  register.reserved = ballot;
+}
+
 /** Begins an attempt with a new ballot. `change` is null for a read. */
 export function beginAttempt(
   state: ClusterState,
@@ -37,9 +57,9 @@ export function beginAttempt(
   change: Change | null,
 ): Attempt {
   if (register.attempt !== null) throw new Error(`${register.name}: an operation is in progress`);
-  const promised = state.acceptor.promised.get(register.name)?.n ?? 0;
-  register.maxN = Math.max(register.maxN, promised) + 1;
-  const ballot = { n: register.maxN, ...state.self };
+  const ballot = nextBallot(state, register);
+  register.maxN = ballot.n;
+  register.reserved = null;
   register.attempt = createAttempt(ballot, electorate, change, state.now);
   return register.attempt;
 }

@@ -1,7 +1,7 @@
 /**
  * The learner. A record is known to be chosen once a majority of its voters has accepted it at one
- * ballot. The proposer counts those answers. The voters also send them to every candidate of the
- * group, so that a successor can act on a release immediately, without a read.
+ * ballot. The proposer counts those answers. The voters also send them to every other
+ * node, so that a successor can act on a release immediately, without a read.
  *
  * A learned record is equivalent to one that was read, with two exceptions. It does not resolve
  * doubt about this node's own ACCEPT. It also does not prove that the state is current, so a pause

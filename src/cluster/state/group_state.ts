@@ -15,6 +15,7 @@ import type {
 } from "./lifecycle.ts";
 import { MigrationState } from "./migration_state.ts";
 import { PlacementState } from "./placement_state.ts";
+import type { Offer } from "../../protocol/group_hints.ts";
 
 /** A search for stray copies of a group, see `groups/failures/search.ts`. */
 export interface Search {
@@ -24,6 +25,15 @@ export interface Search {
   readonly groupVersion: number;
   /** This node has searched its own machine. */
   isDone: boolean;
+}
+
+/** The owner's preparation for a switchover, see `groups/stopping/handover.ts`. */
+export interface Handover {
+  readonly epoch: number;
+  readonly offer: Offer | null;
+  step: "offered" | "flushing" | "done";
+  /** The time limit of the step. */
+  until: number;
 }
 
 const NO_REQUESTS: readonly MemberRequest[] = [];
@@ -68,6 +78,9 @@ export class Group implements HasLifecycle {
   orderedAt = -Infinity;
   /** When the agent was last asked to prepare for a start. */
   warmedUpAt = -Infinity;
+  lastHandover: Handover | null = null;
+  /** This node's preparation for a switchover that the owner has offered in `epoch`. */
+  preparation: { readonly epoch: number; isDone: boolean } | null = null;
   /** The last epoch in which the group ran with a lease, or 0. */
   servedIn = 0;
   /** Identifies the split brain that was logged last, so that each is logged once. */
@@ -115,12 +128,19 @@ export class Group implements HasLifecycle {
     return "pendingStopReason" in this.lifecycle ? this.lifecycle.pendingStopReason : null;
   }
 
-  get isStoppingByForce(): boolean {
-    return this.lifecycle.phase === "stopping" && this.lifecycle.stop === "forced";
+  /** The switchover that this node has begun to prepare in its current tenure. */
+  get handover(): Handover | null {
+    const { lastHandover } = this;
+    return lastHandover?.epoch === this.epoch && this.phase !== "idle" ? lastHandover : null;
   }
 
-  get isFlushing(): boolean {
-    return this.lifecycle.phase === "stopping" && this.lifecycle.isFlushing === true;
+  /** The reason for a stop that has begun, while its resources still wait for the handover. */
+  get heldStopReason(): string | null {
+    return this.lifecycle.phase === "stopping" ? this.lifecycle.heldReason ?? null : null;
+  }
+
+  get isStoppingByForce(): boolean {
+    return this.lifecycle.phase === "stopping" && this.lifecycle.stop === "forced";
   }
 
   get isReleasePrepared(): boolean {

@@ -56,8 +56,8 @@ export type Lifecycle =
   /** `releasePrepared`: a clean stop during which the PREPARE of the release has been sent. */
   | Owned<"stopping"> & {
     readonly stop: "clean" | "releasePrepared" | "forced";
-    /** No resource has been stopped yet, so the outage has not begun. */
-    readonly isFlushing?: boolean;
+    /** The reason for the stop, until the resources have been told to stop. */
+    readonly heldReason?: string;
   }
   /** An agent cannot release the epoch of a previous process. */
   | Owned<"releasing", Exclude<Service, { kind: "sole" }>>;
@@ -74,13 +74,12 @@ export type LifecycleEvent =
   }
   | { readonly type: "startAsSole"; readonly epoch: number; readonly at: number }
   | { readonly type: "startVolumes"; readonly volumes: readonly string[] }
-  | { readonly type: "flush"; readonly on: boolean }
-  | { readonly type: "planStop"; readonly reason: string }
+  | { readonly type: "planStop" | "stop"; readonly reason: string }
   | {
     readonly type:
       | "start"
       | "started"
-      | "stop"
+      | "stopResources"
       | "prepareRelease"
       | "forceStop"
       | "release"
@@ -135,9 +134,10 @@ export function nextState(state: Lifecycle, event: LifecycleEvent): Lifecycle | 
     case "planStop":
       return isStaying ? { ...state, pendingStopReason: event.reason } : null;
     case "stop":
-      return isStaying ? { phase: "stopping", service, tenure, stop: "clean" } : null;
-    case "flush":
-      return stopsCleanly ? { ...state, isFlushing: event.on } : null;
+      if (!isStaying) return null;
+      return { phase: "stopping", service, tenure, stop: "clean", heldReason: event.reason };
+    case "stopResources":
+      return stopsCleanly ? { phase, service, tenure, stop: state.stop } : null;
     case "prepareRelease":
       return stopsCleanly && service.kind !== "sole" ? { ...state, stop: "releasePrepared" } : null;
     case "forceStop":

@@ -148,6 +148,8 @@ export interface Register {
   failures: number;
   /** The highest ballot number seen in this register. */
   maxN: number;
+  /** A ballot that the voters have promised in advance, and that no attempt has used yet. */
+  reserved: Ballot | null;
   /** The acceptances of the most recent ballots, for `register/learner.ts`. */
   readonly tallies: Tally[];
   /**
@@ -175,6 +177,7 @@ export function createRegister(name: RegisterName): Register {
     notBefore: 0,
     failures: 0,
     maxN: 0,
+    reserved: null,
     tallies: [],
     ignoredVoters: new Set(),
   };

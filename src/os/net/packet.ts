@@ -222,10 +222,16 @@ export function announceAddress(networkInterface: NetworkInterface, address: str
   return true;
 }
 
-/** The number and timing of the probes that {@link findDuplicate} sends. */
+/** The number and timing of the probes that {@link findHolders} sends. */
 export interface ProbeOptions {
-  /** Number of probes, spread evenly over the time. Default 3. */
+  /** The number of probes. The default is 3. */
   readonly count?: number;
+  /** The milliseconds between two probes. By default, they are spread evenly over the time. */
+  readonly spacingMs?: number;
+  /** Whether to keep listening after the first answer. */
+  readonly findsAll?: boolean;
+  /** Whether an answer from this MAC address is disregarded. */
+  readonly ignores?: (mac: string) => boolean;
   /** The total time to wait for replies to the probes, in milliseconds. The default is 600. */
   readonly timeoutMs?: number;
   /** Cancels the probing. The promise is then rejected with the signal's reason. */
@@ -233,44 +239,44 @@ export interface ProbeOptions {
 }
 
 /** The polling interval. A packet socket cannot wake the event loop. */
-const POLL_MS = 3;
+const POLL_MS = 1;
 
 /**
  * Checks whether another machine uses `address`, with ARP probes (RFC 5227) or duplicate address
- * detection (RFC 4862). Resolves to that machine's MAC address as soon as it responds, or to
- * undefined after the timeout. A timeout proves nothing, because the machine may be unreachable.
- * The address should not be configured locally.
+ * detection (RFC 4862). Resolves to the milliseconds after which each MAC address first answered.
+ * An empty result proves nothing, because the machine may be unreachable.
  */
-export async function findDuplicate(
+export async function findHolders(
   networkInterface: NetworkInterface,
   address: string,
   options: ProbeOptions = {},
-): Promise<string | undefined> {
-  if (!announceable(networkInterface)) return undefined;
-  const { count = 3, timeoutMs = 600, signal } = options;
+): Promise<Map<string, number>> {
+  const holders = new Map<string, number>();
+  if (!announceable(networkInterface)) return holders;
+  const { count = 3, timeoutMs = 600, spacingMs = timeoutMs / count, signal } = options;
   const ip = ipBytes(address);
   const { mac } = networkInterface;
   const isIpv4 = ip.length === 4;
   const probe = isIpv4 ? arpProbe(mac, ip) : duplicateAddressSolicitation(mac, ip);
   const claimant = isIpv4 ? arpClaimant : neighbourClaimant;
   const listener = listenOn(networkInterface, isIpv4 ? ETHERTYPE_ARP : ETHERTYPE_IPV6);
-  let owner: string | undefined;
+  const start = monotonicMs();
   const hear = (frame: Uint8Array) => {
     const found = claimant(frame, mac, ip);
-    owner ??= found && formatMac(found);
+    const holder = found && formatMac(found);
+    if (holder === undefined || holders.has(holder)) return;
+    const took = monotonicMs() - start;
+    if (!options.ignores?.(holder)) holders.set(holder, took);
   };
   listener.probes.add(hear);
   using _listening = { [Symbol.dispose]: () => void listener.probes.delete(hear) };
-  const start = monotonicMs();
   for (let sent = 0;;) {
     signal?.throwIfAborted();
     const elapsed = monotonicMs() - start;
-    if (sent < count && elapsed >= (sent * timeoutMs) / count) {
-      listener.socket.send(probe);
-      sent++;
-    }
+    const isOver = sent > 0 && elapsed >= timeoutMs;
+    for (; sent < count && elapsed >= sent * spacingMs; sent++) listener.socket.send(probe);
     deliver(listener);
-    if (owner !== undefined || elapsed >= timeoutMs) return owner;
+    if (isOver || holders.size > 0 && !options.findsAll) return holders;
     await sleep(POLL_MS);
   }
 }

@@ -58,6 +58,8 @@ const ENTRY = {
 export const FIRED = -1;
 /** The value of `end` once the group has stopped cleanly. */
 export const DISMISSED = 0;
+/** The value of `epoch` while a guard has only been started in advance. */
+export const SPARE = -1;
 /** A deadline that is never reached. */
 export const NEVER = 2 ** 52;
 /** Why a guard fired. */

@@ -35,6 +35,7 @@ import type { Enclosure, ResourceGuard, UnitPlace } from "../resource_guard.ts";
 import { type GuardNote, noRoomFor, reportOf, takeFreezes } from "./report.ts";
 import { claimCgroup, claimUnit, refugeDirectory, setFrozenWithoutGuard } from "./unit_cgroups.ts";
 import type { Life } from "./life.ts";
+import { SpareGuard } from "./spare_guard.ts";
 
 /**
  * How long a group on a sole replica keeps running while its agent is unresponsive: a multiple of
@@ -69,6 +70,7 @@ export class GroupGuard implements ResourceGuard {
   readonly #addresses = new Map<string, readonly ["address" | "withdrawal", string]>();
   readonly #left: Cell[];
   #life: Life | null = null;
+  #spare: SpareGuard | null = null;
   /** For each supervised life, the function that ends the renewals of its cell. */
   readonly #renewals = new Map<Life, () => void>();
   #kept = Promise.resolve();
@@ -193,6 +195,20 @@ export class GroupGuard implements ResourceGuard {
     return swept;
   }
 
+  /** Starts the next guard in advance, and optionally creates its cgroup. */
+  prepare(withCgroup: boolean): void {
+    if (this.#life !== null || this.#spare?.isUsable) return;
+    const cell = this.#createCell();
+    if (cell === null) return;
+    this.#spare = new SpareGuard(this.#options.program, cell);
+    if (withCgroup) this.#enclose(cell);
+  }
+
+  /** Ends a guard that was started in advance. */
+  dismissSpare(): void {
+    this.#spare?.dismiss();
+  }
+
   /**
    * Waits until the group has a lease and a guard, so that a program may be started. Rejects if the
    * signal is aborted.
@@ -212,7 +228,7 @@ export class GroupGuard implements ResourceGuard {
   enclosure(): Enclosure | undefined {
     if (this.#life === null) return undefined;
     const { id, cell } = this.#life;
-    if (cell.entries("mark").length === 0) this.#enclose(this.#life);
+    if (cell.entries("mark").length === 0) this.#enclose(cell);
     const [cgroup] = cell.entries("cgroupName");
     return {
       command: (
@@ -356,6 +372,16 @@ export class GroupGuard implements ResourceGuard {
    * unguarded.
    */
   #begin(): Life | null {
+    const spare = this.#spare?.isUsable ? this.#spare : null;
+    spare?.use();
+    const cell = spare?.cell ?? this.#createCell();
+    if (cell === null) return null;
+    for (const [resource, entry] of this.#addresses) cell.claim(resource, ...entry);
+    cell.storeForSuccessor("deaths", 1);
+    return this.#startGuarding(cell, false, spare?.process);
+  }
+
+  #createCell(): Cell | null {
     const { runtimeDir, group, deadtime } = this.#options;
     const id = crypto.randomUUID().slice(-12);
     let cell: Cell;
@@ -370,21 +396,19 @@ export class GroupGuard implements ResourceGuard {
     }
     const refuge = refugeDirectory();
     if (refuge !== null) cell.add("refuge", refuge);
-    for (const [resource, entry] of this.#addresses) cell.claim(resource, ...entry);
-    cell.storeForSuccessor("deaths", 1);
-    return this.#startGuarding(cell);
+    return cell;
   }
 
-  #startGuarding(cell: Cell, isAdopted = false): Life {
+  #startGuarding(cell: Cell, isAdopted: boolean, process: GuardProcess | null = null): Life {
     const [{ id }, freezes] = [cell, cell.get("freezes")];
-    const life: Life = { id, cell, process: null, isFiringReported: false, freezes, frozen: false };
+    const life: Life = { id, cell, process, isFiringReported: false, freezes, frozen: false };
     this.#renew(life);
     this.#kept = Promise.all([this.#kept, this.#supervise(life, isAdopted)]).then(() => {});
     return life;
   }
 
-  #enclose({ id, cell }: Life): void {
-    const { group } = this.#options;
+  #enclose(cell: Cell): void {
+    const [{ group }, { id }] = [this.#options, cell];
     cell.add("mark", `BASCULE_GUARD=${id}`);
     try {
       const { name, directory } = makeCgroup(`bascule-${group}-${id}`);
@@ -406,7 +430,7 @@ export class GroupGuard implements ResourceGuard {
     for (let lostAt = -Infinity; cell.get("end") !== DISMISSED; lostAt = boottimeMs()) {
       const wasFired = cell.get("end") === FIRED;
       // Except in maintenance mode, the previous agent's guard stays until the new one has started.
-      const start = () => (life.process = new GuardProcess(program, cell)).ended;
+      const start = () => (life.process ??= new GuardProcess(program, cell)).ended;
       const lost =
         await (isAdopted && !this.#inMaintenance && lostAt === -Infinity ? inTurn(start) : start());
       life.process = null;

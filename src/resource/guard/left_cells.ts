@@ -6,7 +6,7 @@
 import { namesIn, tryRemove } from "../../os/best_effort.ts";
 import { bootId, boottimeMs } from "../../os/clock.ts";
 import { uninstallDropIns } from "../systemd/reload.ts";
-import { Cell, DISMISSED, FIRED } from "./cell.ts";
+import { Cell, DISMISSED, FIRED, SPARE } from "./cell.ts";
 import { GuardProcess } from "./guard_process.ts";
 
 /** Returns the path of a cell file for the current boot. */
@@ -25,7 +25,7 @@ export function leftCells(runtimeDir: string, group: string): Cell[] {
     (name) => {
       const path = `${runtimeDir}/${name}`;
       try {
-        if (path.startsWith(ofThisBoot)) return [new Cell(path)];
+        if (path.startsWith(ofThisBoot)) return unlessSpare(new Cell(path));
       } catch {
         // An agent died while writing this cell, so nothing was started under it.
       }
@@ -33,6 +33,14 @@ export function leftCells(runtimeDir: string, group: string): Cell[] {
       return [];
     },
   );
+}
+
+/** Nothing was started under a spare guard, so it is dismissed without a report. */
+function unlessSpare(cell: Cell): Cell[] {
+  if (cell.get("epoch") !== SPARE) return [cell];
+  cell.setEnd(DISMISSED);
+  cell.remove();
+  return [];
 }
 
 /**

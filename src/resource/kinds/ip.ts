@@ -2,7 +2,6 @@
 
 import { errorMessage } from "../../base/errors.ts";
 import type { IpResource } from "../../config/types.ts";
-import { formatMac } from "../../base/ip.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import {
   findInterfaceFor,
@@ -10,31 +9,23 @@ import {
   listInterfaces,
   type NetworkInterface,
 } from "../../os/net/netlink.ts";
-import { findDuplicate } from "../../os/net/packet.ts";
 import { hasCapability, isInContainer, mayTuneInterfaces } from "../../os/process/container.ts";
 import { pause } from "../../os/process/timers.ts";
 import { inTurn } from "../../os/process/turns.ts";
 import { AddressKeeper } from "./address_keeper.ts";
+import { AddressProbe } from "./address_probe.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
 import { MissingPrerequisite } from "../process/prerequisite_watch.ts";
 import { addressPresent, lifetimeOf } from "../service_address.ts";
 import { MAX_LABEL_LENGTH, wholeLabel } from "../../config/groups/ip_resource.ts";
 import { linkShutdown } from "../../os/net/macvlan.ts";
-import { isVirtualMac, VirtualMac } from "../virtual_mac.ts";
+import { ownInterfaces, VirtualMac } from "../virtual_mac.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import { type Earlier, mayBringAnything } from "../preflight.ts";
 import { zoneOf } from "../../config/groups/link_local.ts";
 
-/**
- * One round of duplicate address probes. A failover cannot wait for the seconds that RFC 5227
- * specifies. A kernel replies within a millisecond regardless of its agent, so further probes only
- * cover lost frames.
- */
-const PROBE = { count: 3, timeoutMs: 30 } as const;
 /** Milliseconds between two rounds of probes while another machine has the address. */
 const PROBE_PAUSE = 50;
-/** Milliseconds for which the result of a probe stays valid. */
-const PROBE_VALID = 1_000;
 /** For this many milliseconds after a boot, a bridge or a DHCP address may still appear. */
 const BOOTING = 300_000;
 /** The fraction of the start timeout that is spent waiting for the interface after a boot. */
@@ -60,12 +51,8 @@ export class IpKind implements ResourceKind {
   #link: VirtualMac | undefined;
   #suspended = false;
   #inherited = false;
-  /**
-   * The probe that `warmUp` has begun. It resolves to the MAC address of any machine that has the
-   * address.
-   */
-  #probe: { readonly at: number; readonly owner: Promise<string | undefined> } | null = null;
-
+  /** Null if probing is turned off. */
+  readonly #probe: AddressProbe | null;
   readonly #sinceBoot: () => number;
 
   /** @param sinceBoot returns the milliseconds since the boot */
@@ -73,16 +60,18 @@ export class IpKind implements ResourceKind {
     this.#config = config;
     this.#context = context;
     this.#sinceBoot = sinceBoot;
+    this.#probe = config.probe === false
+      ? null
+      : new AddressProbe(config.address, () => this.#findInterface());
   }
 
   /** Probes for a duplicate address while the vote on the group is still in progress. */
   warmUp(): void {
-    if (this.#keeper !== null) return;
-    if (this.#probe !== null && performance.now() - this.#probe.at < PROBE_VALID) return;
-    const owner = inTurn(() => this.#findInterface()).then((on) => this.#findHolder(on));
-    this.#probe = { at: performance.now(), owner };
-    // Ignore errors here, because the start probes again and reports them.
-    owner.catch(() => this.#probe = null);
+    if (this.#keeper === null) this.#probe?.begin();
+  }
+
+  async prepareHandover(): Promise<void> {
+    await this.#probe?.survey();
   }
 
   /**
@@ -148,7 +137,7 @@ export class IpKind implements ResourceKind {
   async ready(): Promise<void> {
     const on = await inTurn(() => this.#findInterface());
     if (this.#context.runsElsewhere?.()) return;
-    const holder = await this.#findHolder(on);
+    const holder = await this.#probe?.run(on);
     if (holder !== undefined) throw this.#conflict(holder, on);
   }
 
@@ -237,7 +226,7 @@ export class IpKind implements ResourceKind {
   async #untilFree(on: NetworkInterface, signal: AbortSignal): Promise<void> {
     const { id, address } = this.#config;
     for (let round = 0;; round++) {
-      const owner = await (this.#takeProbe() ?? this.#findHolder(on));
+      const owner = await this.#probe?.take(on);
       if (owner === undefined) return;
       if (signal.aborted) throw this.#conflict(owner, on);
       if (round === 0) {
@@ -251,30 +240,11 @@ export class IpKind implements ResourceKind {
     }
   }
 
-  /**
-   * Returns the MAC address of another machine that holds the IP address, or undefined if none
-   * responds.
-   */
-  async #findHolder(on: NetworkInterface): Promise<string | undefined> {
-    if (this.#config.probe === false) return undefined;
-    const holder = await findDuplicate(on, this.#config.address, PROBE);
-    if (holder === undefined) return undefined;
-    // Linux answers on every interface for an address that this machine has on any, the loopback too.
-    const isOwn = ownInterfaces().some(({ mac }) => mac && formatMac(mac) === holder);
-    return isOwn ? undefined : holder;
-  }
-
   #conflict(holder: string, on: NetworkInterface): MissingPrerequisite {
     return new MissingPrerequisite(
       `${this.#config.address} is in use by ${holder} on the network of ${on.name}. Remove ` +
         "the address from that machine, or set probe = false if the network answers for it",
     );
-  }
-
-  #takeProbe(): Promise<string | undefined> | null {
-    const probe = this.#probe;
-    this.#probe = null;
-    return probe !== null && performance.now() - probe.at < PROBE_VALID ? probe.owner : null;
   }
 }
 
@@ -321,11 +291,6 @@ function checkContainer({ mac }: IpResource): void {
         '"--security-opt unmask=/proc/sys" (Podman) or "--security-opt systempaths=unconfined"',
     );
   }
-}
-
-/** The interfaces that do not move with a group. */
-function ownInterfaces(): NetworkInterface[] {
-  return listInterfaces().filter((each) => !isVirtualMac(each));
 }
 
 /** A long interface name shortens the label, because a label is no reason to refuse a failover. */

@@ -63,18 +63,6 @@ export class EffectCollector {
     this.#effects.push({ type: "abort", operation: operation.id, reason });
   }
 
-  /** Aborts all starts and health checks, and the clean stops if the stop has become forced. */
-  abortForStop(now: number, becomesForced: boolean): void {
-    for (const slot of this.#slots) {
-      this.dropMonitor(slot, "the group is stopping");
-      const running = slot.operation;
-      if (running?.action === "start") this.abort(now, running, "the group is stopping");
-      if (running?.action === "stop" && becomesForced) {
-        this.abort(now, running, "the group must stop immediately");
-      }
-    }
-  }
-
   /** Aborts a health check whose result is no longer needed. */
   dropMonitor(slot: Slot, reason: string): void {
     if (slot.monitor === null) return;

@@ -38,8 +38,6 @@ export interface GroupCallbacks {
    * starting or stopping, and otherwise 0.
    */
   steady?(epoch: number, resources: GroupConfig["resources"]): void;
-  /** The flush before a stop begins or ends. The group serves until it ends. */
-  flushing?(epoch: number, on: boolean): void;
   /** Reports what the runner does from now on, for the phases of a move. */
   work?(work: ResourceWork): void;
   /** Writes an event to the process log and the event log. */

@@ -24,6 +24,7 @@ import { StopRetry } from "./stop_retry.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import { PrerequisiteWatch } from "../process/prerequisite_watch.ts";
 import { resumeReading } from "../process/output/outlet.ts";
+import { withElapsed } from "../../base/phrases.ts";
 
 /** The states in which a resource has been started, and no start or stop is in progress. */
 const UP = ["running", "suspended", "failed"];
@@ -94,7 +95,8 @@ export class GroupRunner {
    */
   start(record: GroupRecord, options: StartOptions = {}): void {
     this.#wanted = true;
-    this.#prerequisites.forget();
+    // A node that only resynchronizes its volumes is still waiting for what the group lacked.
+    if (options.part === undefined) this.#prerequisites.forget();
     this.#startEpoch = record.epoch;
     this.#adopts = options.adopts ?? false;
     if (this.#adopts) {
@@ -145,6 +147,20 @@ export class GroupRunner {
     for (const resource of this.#resources) resource.warmUp?.();
   }
 
+  /** Flushes the cached data of a group that is serving. A stop abandons this. Never rejects. */
+  async flush(): Promise<void> {
+    if (this.#runner.states().some((state) => state !== "running")) return;
+    const [{ signal }, began] = [this.#flushing = new AbortController(), runningMs()];
+    await flushInRounds(this.#resources, signal);
+    const text = withElapsed("Cached data was flushed before the stop", runningMs() - began);
+    if (!signal.aborted) this.#note("info", "stop-flushed", text, 0);
+  }
+
+  /** Prepares for a start while another node still runs the group. Never rejects. */
+  async prepareHandover(): Promise<void> {
+    await Promise.all(this.#resources.map((resource) => resource.prepareHandover?.()));
+  }
+
   /**
    * Stops the resources that are running although the group has not been started on this node. Call
    * this before any start. A start during the sweep waits, and its timeout begins afterwards.
@@ -180,9 +196,8 @@ export class GroupRunner {
 
   /**
    * Stops the resources in reverse order, whatever their state. It is always answered by `stopped`.
-   * With `flushes`, a healthy group first flushes its cached data while it still serves.
    */
-  stop(options: Readonly<{ forced: boolean; epoch: number; flushes?: boolean }>): void {
+  stop(options: { readonly forced: boolean; readonly epoch: number }): void {
     this.#context.guard?.stopping(options.forced);
     this.#stopEpoch = options.epoch;
     this.#wanted = false;
@@ -194,8 +209,8 @@ export class GroupRunner {
       this.resources().some(({ kind, state }) => providesVolume(kind) && state !== "running");
     this.#adopts = false;
     if (options.forced || isCutOff) this.#resources.forEach((resource) => resource.fail?.());
-    const flushes = options.flushes === true && this.#resources.some(({ flush }) => flush);
-    this.#feed({ type: "stop", forced: options.forced, flushes });
+    this.#flushing?.abort();
+    this.#feed({ type: "stop", forced: options.forced });
   }
 
   /**
@@ -260,6 +275,7 @@ export class GroupRunner {
   /** Cancels the timers and the operations in progress, without stopping any resource. */
   close(): void {
     this.#closed = true;
+    this.#context.guard?.dismissSpare();
     this.#prerequisites.forget();
     clearTimeout(this.#timer);
     this.#retry.cancel();
@@ -323,9 +339,6 @@ export class GroupRunner {
       case "suspend":
       case "resume":
         return this.#pass(effect.type, effect.resource);
-      case "flush":
-        this.#callbacks.flushing?.(this.#stopEpoch, effect.on);
-        return effect.on ? void this.#flush() : this.#flushing?.abort();
       case "replaced":
         ({ config: this.#config, resources: this.#resources } = this.#next!);
         this.#context.guard?.follow(this.#config.resources.map(({ id }) => id));
@@ -373,12 +386,6 @@ export class GroupRunner {
     const result = await perform(performer, action, controller.signal);
     this.#running.delete(operation);
     this.#feed({ type: "finished", operation, ...result });
-  }
-
-  async #flush(): Promise<void> {
-    const { signal } = this.#flushing = new AbortController();
-    await flushInRounds(this.#resources, signal);
-    if (!signal.aborted) this.#feed({ type: "flushed" });
   }
 
   /** Starts polling for any missing prerequisite, and returns the failure message for the group. */

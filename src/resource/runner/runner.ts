@@ -33,7 +33,6 @@ import { claimRestart, forgetCauses } from "./restart_window.ts";
 import { EffectCollector } from "./effect_collector.ts";
 import * as counts from "./check_counts.ts";
 import { keepsRunning, markKept, newSlots } from "./replacement.ts";
-import { StopDelay } from "./stop_delay.ts";
 
 /** Drives the resources of one group. */
 export class Runner {
@@ -63,17 +62,14 @@ export class Runner {
   #retryAt = 0;
   #replacement: Replacement | null = null;
   readonly #out: EffectCollector;
-  readonly #stopDelay: StopDelay;
 
   constructor(resources: readonly RunnerResource[]) {
     this.#slots = resources.map(slotOf);
     this.#out = new EffectCollector(this.#slots);
-    this.#stopDelay = new StopDelay(this.#out);
   }
 
   /** Handles an event, and returns the effects in the order in which they must be carried out. */
   step(now: number, event: RunnerEvent): RunnerEffect[] {
-    this.#stopDelay.review(now, event);
     this.#handle(now, event);
     this.#checkDeadlines(now);
     this.#advance(now);
@@ -97,7 +93,7 @@ export class Runner {
         at = Math.min(at, slot.nextMonitor);
       }
     }
-    return Math.min(at, this.#stopDelay.deadline);
+    return at;
   }
 
   /** State of each resource, in order. */
@@ -115,7 +111,7 @@ export class Runner {
       case "start":
         return this.#handleStart(event);
       case "stop":
-        return this.#handleStop(now, event.forced, event.flushes);
+        return this.#handleStop(now, event.forced);
       case "adopt":
         return this.#slots.forEach((slot) => slot.state = "left");
       case "replace":
@@ -165,17 +161,23 @@ export class Runner {
     }
   }
 
-  #handleStop(now: number, forced: boolean, flushes = false): void {
+  #handleStop(now: number, forced: boolean): void {
     this.#queuedStart = null;
     if (!this.#stopping) {
-      if (flushes && !forced && !this.#suspended) this.#stopDelay.begin(now, this.#slots);
       this.#stopping = true;
       this.#clean = true;
       this.#forced = false;
       for (const slot of this.#slots) slot.givenUp = false;
     }
     this.#goal = "down";
-    this.#out.abortForStop(now, forced && !this.#forced);
+    for (const slot of this.#slots) {
+      this.#out.dropMonitor(slot, "the group is stopping");
+      const running = slot.operation;
+      if (running?.action === "start") this.#out.abort(now, running, "the group is stopping");
+      if (running?.action === "stop" && forced && !this.#forced) {
+        this.#out.abort(now, running, "the group must stop immediately");
+      }
+    }
     this.#forced ||= forced;
   }
 
@@ -390,7 +392,6 @@ export class Runner {
 
   /** Begins the next operation towards the goal, unless one is in progress. */
   #advance(now: number): void {
-    if (this.#stopDelay.deadline < Infinity) return;
     if (this.#slots.some((slot) => slot.operation !== null)) return;
     if (this.#goal === "up" && (this.#halted || (this.#lost && this.#suspended))) return;
     const down = this.#goal === "down" ? 0 : this.#held ? Infinity : this.#rewind;

@@ -52,9 +52,7 @@ export interface ResourceStatus extends Caveat {
 export type RunnerEvent =
   /** Starts the resources whose indices are in `only`, or all resources if it is absent. */
   | { readonly type: "start"; readonly only?: readonly number[] }
-  /** With `flushes`, a healthy group keeps serving until `flushed`. See `stop_delay.ts`. */
-  | { readonly type: "stop"; readonly forced: boolean; readonly flushes?: boolean }
-  | { readonly type: "flushed" }
+  | { readonly type: "stop"; readonly forced: boolean }
   /**
    * The previous agent process left all resources running. A following start adopts them, and a
    * stop stops them.
@@ -217,8 +215,6 @@ export type RunnerEffect =
   /** Aborts an operation. A `finished` event must still be delivered for it. */
   | { readonly type: "abort"; readonly operation: number; readonly reason: string }
   | { readonly type: "suspend" | "resume"; readonly resource: number }
-  /** Begins or abandons the flush before a stop. Only one that was not abandoned reports `flushed`. */
-  | { readonly type: "flush"; readonly on: boolean }
   | { readonly type: "started" }
   | { readonly type: "replaced"; readonly from: number }
   | { readonly type: "startFailed"; readonly reason: string }

@@ -26,6 +26,9 @@ import { attachedVolumes } from "../../config/constraints/shared.ts";
 import { assertInvariants } from "./core_invariants.ts";
 import { groupWithVolume } from "../../config/constraints/group_transition.ts";
 
+/** The time for each step in the preparation of a switchover. */
+const PREPARATION_MS = 35;
+
 /** One simulated agent process, with its cluster core, volumes and groups. */
 export class Agent {
   readonly machine: AgentHost;
@@ -160,8 +163,10 @@ export class Agent {
       assertInvariants(this.state);
       for (const effect of effects) {
         this.#effects.add(effect);
-        this.#effects.drain();
+        // On a disk with a latency, the votes of one step share a sync, as in the real agent.
+        if (this.machine.voteDisk.latency === null) this.#effects.drain();
       }
+      this.#effects.drain();
       // Set this after the effects, because the checkers run on each vote, which may precede the
       // effect that ends a lease.
       this.steppedAt = this.machine.world.now;
@@ -272,12 +277,10 @@ export class Agent {
   }
 
   #carryOut(effect: PromptEffect): void {
-    const { machine } = this;
-    const { world } = machine;
+    const { machine, machine: { world } } = this;
     switch (effect.type) {
       case "remember":
-        machine.seenVotes = effect.seen;
-        return;
+        return void (machine.seenVotes = effect.seen);
       case "rememberFiles":
         return void (machine.knownFiles = effect.memory);
       case "keepHold":
@@ -299,6 +302,10 @@ export class Agent {
         return this.volumes.get(effect.volume)?.order(effect);
       case "record":
         return this.#record(effect.group, effect.record);
+      case "prepareHandover":
+        return this.#later(PREPARATION_MS, { ...effect, type: "handoverPrepared" });
+      case "flush":
+        return this.#later(PREPARATION_MS, { ...effect, type: "flushed" });
       case "warmUp":
         return;
       case "start":
@@ -319,8 +326,7 @@ export class Agent {
         return world.fences.fence(this, effect.node, effect.attempt);
       case "commandDone":
         this.#answers.get(effect.id)?.(effect.error ?? null);
-        this.#answers.delete(effect.id);
-        return;
+        return void this.#answers.delete(effect.id);
       case "maintenance":
         for (const group of this.groups.values()) group.hold(effect.on);
         return machine.guards.hold(effect.on);
@@ -376,10 +382,16 @@ export class Agent {
   #keepHold(length: number): void {
     const { machine } = this;
     machine.keptHold = Math.min(machine.keptHold, length);
-    machine.world.schedule.after(machine.voteDisk.latency?.[1] ?? 5, () => {
-      if (machine.agent !== this) return;
-      machine.keptHold = length;
-      machine.onMain(() => this.dispatch({ type: "holdKept", durable: true }));
+    const delay = machine.voteDisk.latency?.[1] ?? 5;
+    this.#later(delay, { type: "holdKept", durable: true }, () => machine.keptHold = length);
+  }
+
+  /** Completes some work after a delay and reports it, unless this agent has ended. */
+  #later(delay: number, event: ClusterEvent, complete?: () => void): void {
+    this.machine.world.schedule.after(delay, () => {
+      if (this.machine.agent !== this) return;
+      complete?.();
+      this.machine.onMain(() => this.dispatch(event));
     });
   }
 

@@ -165,7 +165,7 @@ function outageStart({ cause, unreachable, downSince }: Trace): number {
 
 /** Returns the agent on which all resources of a group are running, as far as this node knows. */
 function servedBy(state: ReadonlyState, group: ReadonlyGroup): Tenure | null {
-  if (group.phase === "running" || group.isFlushing) {
+  if (group.phase === "running" || group.heldStopReason !== null) {
     const serves = group.lease.frozenSince === null && group.volumeSubset === null &&
       !group.isStoppedWithVolumes;
     return serves ? { ...state.self, epoch: group.epoch } : null;

@@ -10,22 +10,22 @@ import { type HostName, type NodeName, otherNode, type Site } from "./site.ts";
 
 /**
  * bascule with this deadtime and five heartbeats per deadtime. Without `movesService`, the group
- * has only the address, as with the other contenders.
+ * has only the address, as with the other contenders. `other` is the executable of another version.
  */
-export function bascule(deadtime: number, movesService = true): Contender {
+export function bascule(deadtime: number, movesService = true, other?: string): Contender {
   return {
-    name: movesService ? "bascule" : "bascule-address",
+    name: `${other === undefined ? "bascule" : "other"}${movesService ? "" : "-address"}`,
     deadtime,
     movesService,
     needs: ["perl"],
-    version: () => Promise.resolve(`from this repository, Deno ${Deno.version.deno}`),
+    version: () => Promise.resolve(other ?? `from this repository, Deno ${Deno.version.deno}`),
     async prepare(site, directory) {
       createKeyFile(`${directory}/key`);
       Deno.writeTextFileSync(
         `${directory}/bascule.toml`,
         toml(site, directory, deadtime, movesService),
       );
-      return new BasculeCluster(site, directory, await basculeExecutable());
+      return new BasculeCluster(site, directory, other ?? await basculeExecutable());
     },
   };
 }

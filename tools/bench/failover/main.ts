@@ -39,7 +39,10 @@ const CONTENDERS: readonly Contender[] = [
   bascule(1000),
   bascule(500),
   bascule(200),
+  bascule(100),
   bascule(1000, false),
+  bascule(200, false),
+  bascule(100, false),
   heartbeat(100, 500),
   heartbeat(1000, 3000),
   keepalived(100),
@@ -47,9 +50,10 @@ const CONTENDERS: readonly Contender[] = [
 ];
 
 const USAGE = `deno task bench:failover [--rounds N] [--scenario NAME]… [--contender NAME[/MS]]…
-  [--json FILE] [--directory DIR] [--keep DIR]
+  [--json FILE] [--directory DIR] [--keep DIR] [--against EXECUTABLE]
 scenarios: ${SCENARIOS.join(", ")}; default: all
 contenders: ${CONTENDERS.map(label).join(", ")}; default: all
+--against: each bascule cluster is also measured with this executable, under the name "other"
 --json: results are added to those that the file has already
 --directory: where nodes keep their state; how fast its disk syncs is part of a move. Default: /tmp
 --keep: the same, and everything is left there`;
@@ -77,6 +81,7 @@ function settings(): Settings {
       json: { type: "string" },
       directory: { type: "string", default: "/tmp" },
       keep: { type: "string" },
+      against: { type: "string" },
     },
   });
   const rounds = Number(values.rounds);
@@ -94,7 +99,11 @@ function settings(): Settings {
   return {
     rounds,
     scenarios: SCENARIOS.filter((name) => chosen.includes(name)),
-    contenders: CONTENDERS.filter((each) => contenders.includes(each)),
+    contenders: CONTENDERS.filter((each) => contenders.includes(each)).flatMap((each) =>
+      values.against !== undefined && each.name.startsWith("bascule")
+        ? [each, bascule(each.deadtime, each.movesService, Deno.realPathSync(values.against))]
+        : [each]
+    ),
     json: values.json,
     directory: values.directory,
     keep: values.keep,

@@ -14,7 +14,7 @@ import type { ProbeReport } from "./probe.ts";
 
 /** Milliseconds between two probes. */
 const PERIOD = 2;
-/** The minimum time between two replies that is recorded as a gap, in milliseconds. */
+/** The minimum time between two replies of one node that is recorded as a gap, in milliseconds. */
 const MIN_GAP_MS = 10;
 const AF_INET = 2;
 const SOCK_DGRAM = 2;
@@ -42,7 +42,7 @@ class Log {
   heard(at: number, who: string): void {
     this.answers++;
     const before = this.#last;
-    if (before !== null && at - before.at >= MIN_GAP_MS) {
+    if (before !== null && (at - before.at >= MIN_GAP_MS || before.who !== who)) {
       const [ms, late] = [at - before.at, this.#late];
       this.#gaps.push({ from: before.at, ms, late, before: before.who, after: who });
     }

@@ -180,7 +180,9 @@ export class Trial {
     await this.#probe.start();
     // Wait a random time, so that the action can fall anywhere between two heartbeats.
     await sleep(400 + Math.random() * this.contender.deadtime);
-    await Promise.all([action(), this.#moved(from)]);
+    // The check for the address starts programs, which would compete with the nodes for processors.
+    const quiet = sleep(this.contender.deadtime + AFTERMATH / 2);
+    await Promise.all([action(), quiet.then(() => this.#moved(from))]);
     await sleep(AFTERMATH);
     const report = await this.#probe.stop();
     this.#active = otherNode(from);

@@ -10,8 +10,8 @@ import { ownerLostSince } from "../lease/owner_loss.ts";
 
 const HINTS = {
   starting: isStarting,
-  stopping: ({ phase, isFlushing }: ReadonlyGroup) =>
-    phase === "stopping" && !isFlushing || phase === "releasing",
+  stopping: ({ phase, heldStopReason }: ReadonlyGroup) =>
+    phase === "stopping" && heldStopReason === null || phase === "releasing",
   leaving: (group: ReadonlyGroup) => group.constraints.isTied && isLeaving(group),
   volumesOnly: (group: ReadonlyGroup) => group.volumeSubset !== null,
 };

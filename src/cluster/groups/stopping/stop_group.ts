@@ -9,11 +9,10 @@ import { requestSweep } from "../failures/adoption.ts";
 import { markFailed } from "../failures/failures.ts";
 import { conflictAt } from "../lease/conflicts.ts";
 import { dropLease, withdrawLease } from "../lease/lease.ts";
+import { awaitsHandover } from "./handover.ts";
 
 /** Begins a clean stop of the group. The release follows if the stop succeeds. */
 export function beginStop(state: ClusterState, group: Group, reason: string): void {
-  const { name } = group.config;
-
   requestSweep(state, group, reason);
   // A group that never started can be released immediately, unless leftover resources must be
   // stopped first.
@@ -21,7 +20,15 @@ export function beginStop(state: ClusterState, group: Group, reason: string): vo
     transition(group, { type: "release" });
     return dropLease(state, group);
   }
-  transition(group, { type: "stop" });
+  transition(group, { type: "stop", reason });
+  stopResources(state, group);
+}
+
+/** Stops the resources of a stopping group, as soon as its switchover is prepared. */
+export function stopResources(state: ClusterState, group: Group): void {
+  const { config: { name }, heldStopReason: reason } = group;
+  if (reason === null || awaitsHandover(state, group)) return;
+  transition(group, { type: "stopResources" });
   requestHeartbeat(state);
   logEvent(state, "info", "stop", `Stopping group ${name} on ${state.self.node}: ${reason}`, {
     epoch: group.epoch,
@@ -85,7 +92,7 @@ export function endTenure(state: ClusterState, group: Group, rule: Rule, text: s
  * Handles the runner's report that the group has stopped, and releases it if the stop was clean.
  */
 export function handleStopped(state: ClusterState, group: Group, clean: boolean): void {
-  if (group.phase !== "stopping") return;
+  if (group.phase !== "stopping" || group.heldStopReason !== null) return;
   const { name } = group.config;
   const { node } = state.self;
   if (group.isStoppingByForce) {
