@@ -1,13 +1,12 @@
 /** The production admission of a shared volume, on the thread of a simulated replica. */
-import type { PlaneHost, RelayListener } from "./plane_host.ts";
+import type { MainThread, PlaneHost, RelayListener } from "./plane_host.ts";
 import { RequestKind, type VolumeReport } from "../../volume/types.ts";
 import type { ClientRequest } from "./client_request.ts";
 import { Admission } from "../../attachment/admission.ts";
 import type { End, Packet } from "../hardware/stream.ts";
 import type { Disk } from "../hardware/disk.ts";
-import { type LocalReplica, ReadPermit } from "../../attachment/read_permit.ts";
+import { ReadPermit } from "../../attachment/read_permit.ts";
 import { Buffers } from "./buffers.ts";
-import type { VolumeConfig } from "../../config/types.ts";
 import { BLOCK_BYTES } from "../../volume/disk/layout.ts";
 import { attachmentSettings } from "../../attachment/types.ts";
 import type { RelayRequest } from "../../attachment/backlog.ts";
@@ -32,15 +31,16 @@ export class AdmissionPlane implements RelayListener {
   readonly #buffers = new Buffers();
   readonly #ends = new Set<End>();
   readonly #permit = new ReadPermit();
-  readonly #lease: LocalReplica["lease"];
+  readonly #shell: MainThread;
   #reads = 0;
 
-  constructor(replica: AdmittingReplica, config: VolumeConfig, lease: LocalReplica["lease"]) {
+  constructor(replica: AdmittingReplica, shell: MainThread) {
+    const { config } = shell;
     const { machine, machine: { world, name } } = replica;
     this.machine = machine;
     this.volume = config.name;
     this.#replica = replica;
-    this.#lease = lease;
+    this.#shell = shell;
     const send = (end: End, packet: Packet) => {
       machine.effect();
       end.send(packet);
@@ -65,7 +65,7 @@ export class AdmissionPlane implements RelayListener {
   readLocally(request: RelayRequest, epoch: number, values: Int32Array): boolean {
     const first = request.offset / BLOCK_BYTES;
     return this.#permit.read(request, epoch, this.machine.now, {
-      lease: this.#lease,
+      lease: () => this.#shell.leaseCell,
       copy: () => {
         values.set(this.#replica.disk.cache.subarray(first, first + values.length));
         // Some reads miss the page cache.

@@ -61,8 +61,7 @@ export class DataPlane implements VolumeIo, Listener {
     this.#shell = shell;
     this.machine = machine;
     this.#disk = disk;
-    this.attachments = shell.config.shared &&
-      new AdmissionPlane(this, shell.config, () => shell.leaseCell);
+    this.attachments = shell.config.shared && new AdmissionPlane(this, shell);
     this.#silence = new StallTimer(machine.world.options.deadtime / 10);
   }
 
