@@ -193,8 +193,8 @@ export class Rig {
     return replica;
   }
 
-  /** Promotes a replica that runs `LOCAL_WORKER`, which does not check the record. */
-  async promote(replica: Replica): Promise<void> {
+  /** Promotes a replica. The default record suits only `LOCAL_WORKER`, which does not check it. */
+  async promote(replica: Replica, record = { generation: "g", upToDate: ["r"] }): Promise<void> {
     const before = replica.asks.length;
     const promoted = () => replica.asks.slice(before).some((ask) => ask.type === "promoted");
     replica.worker.sendCommand({
@@ -202,7 +202,7 @@ export class Rig {
       epoch: 1,
       version: 1,
       lineage: "l",
-      record: { generation: "g", upToDate: ["r"] },
+      record,
     });
     replica.worker.lease(1, Infinity);
     await replica.until("promoted", promoted);

@@ -13,6 +13,7 @@ import { freePort } from "../ports.ts";
 export interface PairOptions {
   readonly engine?: EngineName;
   readonly threads?: SharedThreads;
+  readonly moduleUrl?: string;
   readonly protocol?: ReplicationProtocol;
   readonly size?: number;
   readonly timeout?: number;
@@ -173,7 +174,7 @@ export class Pair {
       node,
       port,
       peers: [peer],
-      moduleUrl: VOLUME_WORKER,
+      moduleUrl: this.#options.moduleUrl ?? VOLUME_WORKER,
       size: size ?? 64 * MIB,
       timeout: timeout ?? 2000,
       keepDisk,
