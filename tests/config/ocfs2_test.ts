@@ -112,11 +112,13 @@ Deno.test("a dead_after that is too short for fencing causes a warning", () => {
   assert.equal(found() + found(slow, setting('dead_after = "111s"')), "");
 });
 
-Deno.test("the shortest OCFS2 timeouts are accepted without a warning", () => {
-  const volume: Edit = [
-    "shared = true",
-    'shared = true\nattach_timeout = "4s"\ndisk_timeout = "8s"',
-  ];
-  assert.deepEqual(problemsOf(text(volume, setting('dead_after = "18s"'))), []);
-  assert.match(problemsOf(text(volume, setting('dead_after = "17s"'))).join(), /at least "18s"/);
+Deno.test("the manual's settings for a shorter pause are the minimum, and cause no warning", () => {
+  const found = (deadAfter: string) =>
+    problemsOf(text(
+      ['deadtime = "1s"', 'deadtime = "3s"'],
+      ["shared = true", 'shared = true\ndisk_timeout = "24s"'],
+      setting(`dead_after = "${deadAfter}"`),
+    )).join();
+  assert.equal(found("34s"), "");
+  assert.match(found("33s"), /at least "34s"/);
 });

@@ -29,6 +29,8 @@ export interface Plan {
   readonly spareDisk?: boolean;
   /** The cluster's deadtime in seconds. */
   readonly deadtime: number;
+  /** The volume's timeouts, in TOML. The default is a long replication timeout. */
+  readonly timeouts?: string;
   /** The group's resources between its volume and its address, in TOML. */
   readonly resources: readonly string[];
   /** The path of the snapshot store on each server. */
@@ -84,9 +86,9 @@ export const PLAIN: Plan = {
 };
 
 /** Returns the configuration file that all nodes use. */
-export function configuration(
-  { type, sizeMiB, deadtime, resources, device, ownAddress, installed, store, tables = "" }: Plan,
-): string {
+export function configuration(plan: Plan): string {
+  const { type, sizeMiB, deadtime, resources, device, ownAddress, installed, store } = plan;
+  const { tables = "", timeouts = 'timeout = "30s"' } = plan;
   const more = store === undefined ? "" : `, store = "${store}"`;
   const isShared = type === "ocfs2";
   return `
@@ -105,7 +107,7 @@ witness = true
 links = ["udp://10.89.0.3:6940", "udp://10.89.1.3:6940"]
 [volumes.data]
 size = "${sizeMiB}MiB"
-timeout = "30s"
+${timeouts}
 ${isShared ? 'shared = true\nprefer = ["node1"]' : ""}
 ${device === undefined ? "" : `device = "${device}"`}
 resync = { stall = "1m" }

@@ -16,6 +16,13 @@ const PLAN: Plan = {
   tables: "[ocfs2]\nnodes = { node1 = 1, node2 = 2 }",
   packages: ["ocfs2-tools"],
 };
+/** The settings of "Shortening the pause" in docs/ocfs2.md. They need a host that is not busy. */
+const SHORT_PLAN: Plan = {
+  ...PLAN,
+  deadtime: 3,
+  timeouts: 'disk_timeout = "24s"',
+  tables: `${PLAN.tables}\ndead_after = "34s"`,
+};
 const FILE = "/etc/bascule/bascule.toml";
 /** The files of all rounds, because a later failure must not lose earlier files either. */
 const WRITTEN = new WeakMap<Lab, SyncedFiles[]>();
@@ -192,8 +199,7 @@ async function administer(lab: Lab): Promise<void> {
   await checkOffline(lab);
 }
 
-/** The trials of OCFS2. */
-export const OCFS2: readonly Trial[] = [
+const TRIALS: readonly Trial[] = [
   {
     name: "ocfs2-moves",
     about: "the Primary moves while both servers write: no error, and each reads the other's files",
@@ -252,4 +258,11 @@ export const OCFS2: readonly Trial[] = [
     plan: PLAN,
     play: administer,
   },
+];
+
+/** The trials of OCFS2. Those that lose a server are repeated with shorter timeouts. */
+export const OCFS2: readonly Trial[] = [
+  ...TRIALS,
+  ...TRIALS.filter(({ name }) => /power|isolation|cable|fsck/.test(name))
+    .map((trial) => ({ ...trial, name: `${trial.name}-short`, plan: SHORT_PLAN })),
 ];
