@@ -112,7 +112,7 @@ withDirectory("a missing prerequisite is polled, and reported when it appears", 
   const [path, device] = [`${dir}/srv`, `${dir}/disk`];
   const mount: ResourceConfig = { kind: "mount", id: `mount:${path}`, ...TIMES, path, device };
   // A bind mount, because any user can create its source, but not a block device.
-  const { runner, told } = stage([{ ...mount, options: "bind" }]);
+  const { runner, told } = stage([VOLUME, { ...mount, options: "bind" }]);
   runner.start(record(1));
   await eventually("the failure", () => told.some((line) => line.startsWith("startFailed 1")));
   assert.match(
@@ -121,6 +121,10 @@ withDirectory("a missing prerequisite is polled, and reported when it appears", 
   );
   runner.stop({ forced: false, epoch: 1 });
   await eventually("the stop", () => told.includes("stopped 1 clean"));
+  // A banned node may start its volumes to resynchronize them.
+  runner.start(record(2), { part: ["data"] });
+  await eventually("the start of the volume", () => told.includes("started 2"));
+  runner.stop({ forced: false, epoch: 2 });
   await Deno.mkdir(path);
   await sleep(1_200);
   assert.ok(!told.includes("resolved"), "the source is not there yet");
