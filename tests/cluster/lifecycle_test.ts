@@ -13,7 +13,7 @@ const SERVICES = [{ kind: "all" }, { kind: "resync", volumes: ["data"] }] as con
 const PLAIN = [
   "start",
   "started",
-  "stop",
+  "stopResources",
   "prepareRelease",
   "forceStop",
   "release",
@@ -25,6 +25,7 @@ const EVENTS: LifecycleEvent[] = [
   { type: "startAsSole", ...EPOCH },
   { type: "startVolumes", volumes: ["data"] },
   { type: "planStop", reason: "moved" },
+  { type: "stop", reason: "moved" },
   ...PLAIN.map((type) => ({ type })),
 ];
 
