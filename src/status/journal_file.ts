@@ -11,6 +11,8 @@ import { BackgroundWrite } from "../os/process/background_write.ts";
 const MAX_BUFFERED_BYTES = 4 * 1024 * 1024;
 /** The interval at which a pending write is checked. */
 const POLL_INTERVAL_MS = 5;
+/** Events are logged just before the votes of a failover, whose syncs must not wait for theirs. */
+const SYNC_DELAY_MS = 50;
 /** How long `flush` waits for the disk. */
 const FLUSH_TIMEOUT_MS = 2_000;
 
@@ -145,6 +147,7 @@ export class JournalFile {
 
   async #sync(): Promise<void> {
     while (this.#dirty) {
+      if (!this.#closed) await sleep(SYNC_DELAY_MS);
       this.#dirty = false;
       await promisify(fs.fdatasync)(this.#fd).catch((error) => this.#fail(error.message));
     }
