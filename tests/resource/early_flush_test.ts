@@ -58,7 +58,8 @@ await deviceTest(
       const flushed = mount.flush(never());
       const names = () => [...Deno.readDirSync(directory)].map(({ name }) => name);
       await eventually("the flush has begun", () => names().includes("sync.began"));
-      await assert.rejects(mount.stop(AbortSignal.timeout(100), false), /still being written/);
+      // This outlasts the time for which a busy mount is retried.
+      await assert.rejects(mount.stop(AbortSignal.timeout(2500), false), /still being written/);
       await must(["mountpoint", loop.path]);
       assert.deepEqual(await mount.stop(never(), true), { clean: true });
       await flushed;
