@@ -4,7 +4,7 @@
  */
 import type { RegisterName } from "../protocol/messages.ts";
 import { ownerLostAt } from "./groups/lease/owner_loss.ts";
-import { WARM_UP_AHEAD } from "./groups/warm_up.ts";
+import { warmUpLead } from "./groups/warm_up.ts";
 import { heartbeatSpacing } from "./heartbeat.ts";
 import { hasListened, silenceEnds } from "./register/startup_wait.ts";
 import { refusalEnds } from "./register/windows.ts";
@@ -41,7 +41,7 @@ function nextDeadline(state: ReadonlyState, groups: Iterable<ReadonlyGroup>): nu
   for (const peer of state.membership.peers.values()) {
     if (peer.lastHeard === null || !isAlive(peer)) continue;
     due(peer.lastHeard + timing.warntime);
-    due(peer.lastHeard + timing.deadtime - WARM_UP_AHEAD);
+    due(peer.lastHeard + timing.deadtime - warmUpLead(state));
     due(peer.lastHeard + timing.deadtime);
   }
   const registerDue = (name: RegisterName) => {

@@ -16,8 +16,13 @@ import type { Group } from "../state/group_state.ts";
 import { needsMajority } from "../state/quorum_policy.ts";
 import { isHeardByOthers } from "./placement/group_location.ts";
 
+/** The milliseconds for the address probes, and for the start of each further group's guard. */
+const LEAD = { least: 50, perGroup: 3 } as const;
+
 /** Preparations for a start begin this many milliseconds before a silent owner is declared dead. */
-export const WARM_UP_AHEAD = 50;
+export function warmUpLead({ groups }: ReadonlyState): number {
+  return LEAD.least + LEAD.perGroup * (groups.size - 1);
+}
 
 /** Asks the agent to prepare the start. Returns false if that was done within half a `deadtime`. */
 export function warmUp(state: ClusterState, group: Group): boolean {
@@ -37,10 +42,11 @@ export function warmUpAhead(state: ClusterState, group: Group): void {
   followOffer(state, group, owner && offerOf(state, group, owner.node));
   const peer = owner && state.membership.peers.get(owner.node);
   if (peer?.liveness !== "late" || peer.lastHeard === null) return;
-  if (state.now - peer.lastHeard < state.timing.deadtime - WARM_UP_AHEAD) return;
+  if (state.now - peer.lastHeard < state.timing.deadtime - warmUpLead(state)) return;
   if (state.maintenance || !warmUp(state, group) || !needsMajority(state.config)) return;
   // A new promise would delay an owner that restarts in place, or that has only lost this node.
-  const isHeld = refusalEnds(state, group.config.name, { ...owner!, epoch }) > 2 * WARM_UP_AHEAD;
+  const isHeld =
+    refusalEnds(state, group.config.name, { ...owner!, epoch }) > 2 * warmUpLead(state);
   if (!isHeld && !isHeardByOthers(state, group, peer.node)) reserveAhead(state, group);
 }
 

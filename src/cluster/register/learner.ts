@@ -82,5 +82,6 @@ function learn(state: ClusterState, register: Register, tally: Tally): void {
   dropAttempt(register);
   setKnown(state, register, { record: value, ballot: tally.ballot, at: state.now });
   resetRetries(register, state.now);
-  requestHeartbeat(state);
+  // The owners announce a release and a take. Further heartbeats would only delay the start.
+  if (value.owner !== null && value.epoch === known.record?.epoch) requestHeartbeat(state);
 }

@@ -345,8 +345,11 @@ export class GroupGuard implements ResourceGuard {
     const isOver = clean && this.#isLeased && left.length === 0;
     if (!isOver || !life.cell.setEnd(DISMISSED)) return this.#fire();
     this.#life = null;
-    life.process?.wake();
-    life.cell.remove();
+    // The release is proposed first, so that this work overlaps with its vote.
+    queueMicrotask(() => {
+      life.process?.wake();
+      life.cell.remove();
+    });
   }
 
   /** Resolves when all guards that have been started so far have exited. */
