@@ -47,12 +47,24 @@ export async function sizeSeen(uri: string): Promise<number> {
 }
 
 /** Writes the whole export once, so that no contender reads holes. */
-export async function fill(uri: string): Promise<void> {
+export function fill(uri: string): Promise<void> {
+  return traverse(uri, "write");
+}
+
+/**
+ * Reads the whole export once. Some machines evict idle pages within seconds although memory is
+ * free, so one contender could otherwise read from the disk and another from the page cache.
+ */
+export function loadCache(uri: string): Promise<void> {
+  return traverse(uri, "read");
+}
+
+async function traverse(uri: string, rw: "read" | "write"): Promise<void> {
   await output("fio", [
-    "--name=fill",
+    "--name=traverse",
     "--ioengine=nbd",
     `--uri=${uri}`,
-    "--rw=write",
+    `--rw=${rw}`,
     "--bs=1m",
     "--iodepth=4",
     "--output-format=json",

@@ -2,7 +2,7 @@
 import { printError } from "../../src/cli/base/output.ts";
 import type { Contender } from "./contenders.ts";
 import { copyIn, copyOut } from "./copy.ts";
-import { fill, isSelected, measure, sizeSeen, type Workload } from "./fio.ts";
+import { fill, isSelected, loadCache, measure, sizeSeen, type Workload } from "./fio.ts";
 import { installed, type Running } from "./processes.ts";
 
 /** One round of one contender with one workload. */
@@ -93,6 +93,7 @@ export async function runSuite(
             const names = { suite: suite.name, contender: contender.name, workload: name };
             cells.set(key, cell = { ...names, rival, rounds: [] });
           }
+          if (name.includes("read")) await loadCache(running.uri);
           cell.rounds.push(await accounted(running, measured));
         }
       }

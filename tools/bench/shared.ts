@@ -9,7 +9,15 @@ import { parseArgs } from "node:util";
 import { formatTable, printError, printLine } from "../../src/cli/base/output.ts";
 import { type Cluster, withCluster } from "../../tests/e2e/cluster.ts";
 import { uri } from "../../tests/e2e/mounts.ts";
-import { fill, isSelected, measure, type Measurement, type Workload, workloads } from "./fio.ts";
+import {
+  fill,
+  isSelected,
+  loadCache,
+  measure,
+  type Measurement,
+  type Workload,
+  workloads,
+} from "./fio.ts";
 import { cpuSecondsOf } from "./processes.ts";
 import { runWith, wholeNumber } from "./run.ts";
 import { median } from "./table.ts";
@@ -88,6 +96,7 @@ function withTargets(
 
 async function measureRound({ cluster, uri }: Target, workload: Workload): Promise<Round> {
   const used = () => cpuSecondsOf(cluster.alpha.pid).own + cpuSecondsOf(cluster.beta.pid).own;
+  if (workload.rw.includes("read")) await loadCache(uri);
   const before = used();
   const measured = await measure(uri, workload, SECONDS);
   return { ...measured, cpu: 1e6 * (used() - before) / (measured.iops * SECONDS) };
