@@ -99,6 +99,7 @@ for (
 
 scenario("a prepared switchover detects a remaining holder of the IPv4 address");
 scenario("a prepared switchover detects a remaining holder of the IPv6 address");
+scenario("two holders with the same MAC address are not taken for one");
 
 Deno.test("the probe after a release is shortened only if one machine had answered quickly", () => {
   const waits = [[], [0.5], [20], [0.5, 0.5]].map((times) => confirmationFor(times).timeoutMs);

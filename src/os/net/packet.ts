@@ -244,7 +244,8 @@ const POLL_MS = 1;
 /**
  * Checks whether another machine uses `address`, with ARP probes (RFC 5227) or duplicate address
  * detection (RFC 4862). Resolves to the milliseconds after which each MAC address first answered.
- * An empty result proves nothing, because the machine may be unreachable.
+ * That time is Infinity if it answered more often than it was asked, as when two machines have the
+ * same virtual MAC address. An empty result proves nothing, because a machine may be unreachable.
  */
 export async function findHolders(
   networkInterface: NetworkInterface,
@@ -260,11 +261,17 @@ export async function findHolders(
   const probe = isIpv4 ? arpProbe(mac, ip) : duplicateAddressSolicitation(mac, ip);
   const claimant = isIpv4 ? arpClaimant : neighbourClaimant;
   const listener = listenOn(networkInterface, isIpv4 ? ETHERTYPE_ARP : ETHERTYPE_IPV6);
+  const answers = new Map<string, number>();
   const start = monotonicMs();
   const hear = (frame: Uint8Array) => {
     const found = claimant(frame, mac, ip);
     const holder = found && formatMac(found);
-    if (holder === undefined || holders.has(holder)) return;
+    if (holder === undefined) return;
+    answers.set(holder, (answers.get(holder) ?? 0) + 1);
+    if (holders.has(holder)) {
+      if (answers.get(holder)! > count) holders.set(holder, Infinity);
+      return;
+    }
     const took = monotonicMs() - start;
     if (!options.ignores?.(holder)) holders.set(holder, took);
   };
