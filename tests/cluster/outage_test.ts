@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import { MAX_FLUSH_MS } from "../../src/cluster/groups/stopping/handover.ts";
 import { formatBallot } from "../../src/protocol/ballot.ts";
 import { DEADTIME, KEEPALIVE, makeConfig, type Shape } from "./configs.ts";
+import { constrained, settled } from "./constraint_world.ts";
 import type { Wire } from "./devices.ts";
 import { CHECKED, execute, MODES, runsAndStays, started, submit } from "./operator.ts";
 import type { World } from "./world.ts";
@@ -161,14 +162,24 @@ Deno.test("a reserved ballot serves for only one operation", () => {
   assert.equal(world.node("b").state!.registers.get("group:web")!.reserved, null);
 });
 
-/** The milliseconds for which a's stop waits for a flush that never ends. */
-function stuckFlush(interrupt?: Action): number {
-  const world = cluster({ volume: true });
+/** No flush on a ends from now on. */
+function blockFlushes(world: World): void {
   const agent = world.node("a").agent!;
   const dispatch = agent.dispatch.bind(agent);
   agent.dispatch = (event) => event.type === "flushed" ? undefined : dispatch(event);
+}
+
+function moveUntilFlush(world: World): void {
   submit(world, "a", MOVE);
-  world.until("a flushes", () => agent.state.groups.get("web")!.handover?.step === "flushing", 500);
+  const web = world.node("a").state!.groups.get("web")!;
+  world.until("a flushes", () => web.handover?.step === "flushing", 500);
+}
+
+/** The milliseconds for which a's stop waits for a flush that never ends. */
+function stuckFlush(interrupt?: Action): number {
+  const world = cluster({ volume: true });
+  blockFlushes(world);
+  moveUntilFlush(world);
   interrupt?.(world);
   const waited = world.until("a stops", hasLogged(world, "a", "stop"), 2 * MAX_FLUSH_MS);
   world.until("b serves", () => world.owner() === "b", 5 * DEADTIME);
@@ -180,3 +191,33 @@ Deno.test("a flush ends after its time limit, a failure of the group or the loss
   assert.ok(stuckFlush(INTERRUPTIONS["the service fails"]) <= 5);
   assert.ok(stuckFlush(INTERRUPTIONS["the owner is isolated"]) < DEADTIME);
 });
+
+for (const [when, begin] of Object.entries({ before: () => {}, during: moveUntilFlush })) {
+  Deno.test(`a group that fails ${when} its partner's flush does not wait for that flush`, () => {
+    const world = settled(constrained({ web: {}, app: { togetherWith: ["web"] } }));
+    blockFlushes(world);
+    begin(world);
+    world.event("a", { type: "failed", group: "app", reason: "x" });
+    const waited = world.until("b runs app", () => world.owner("app") === "b", 2 * MAX_FLUSH_MS);
+    assert.ok(waited < DEADTIME, `${waited} ms`);
+  });
+}
+
+Deno.test("a failover does not wait for the flush of a group that must make room", () => {
+  const app = { neverWith: ["web"], prefer: ["c"], candidates: ["a", "c"] };
+  const world = settled(constrained({ web: {}, app }, { nodes: ["a", "b", "c"], witnesses: [] }));
+  blockFlushes(world);
+  world.crash("c");
+  const waited = world.until("a runs app", () => world.owner("app") === "a", 2 * MAX_FLUSH_MS);
+  assert.ok(waited < 2 * DEADTIME, `${waited} ms`);
+});
+
+for (const name of ["a move", "standby mode", "a shutdown"]) {
+  Deno.test(`colocated groups keep serving during the flush for ${name}`, () => {
+    const world = settled(constrained({ web: {}, app: { togetherWith: ["web"] } }));
+    blockFlushes(world);
+    SWITCHOVERS[name]!(world);
+    const waited = world.until("a stops", hasLogged(world, "a", "stop"), 2 * MAX_FLUSH_MS);
+    assert.ok(waited >= MAX_FLUSH_MS, `${waited} ms`);
+  });
+}

@@ -25,7 +25,7 @@ import { admitStart } from "./migration/migration_target.ts";
 import { hasRivalHere, isPlaced } from "./placement/colocation.ts";
 import { logOutOfOrderStart } from "./placement/start_order.ts";
 import { noteRunning, watchArrival } from "./start_announcement.ts";
-import { endHandover } from "./stopping/handover.ts";
+import { abandonHandover, endHandover } from "./stopping/handover.ts";
 import { beginStop, depose, endTenure, handleStopped } from "./stopping/stop_group.ts";
 
 /** Begins, continues or ends this node's ownership as the known-chosen record requires. */
@@ -206,7 +206,7 @@ export function handleRunnerReport(
       return noteRunning(state, group);
     case "startFailed":
     case "failed":
-      endHandover(group);
+      abandonHandover(group);
       if (group.phase !== "starting" && group.phase !== "running") return;
       return handleGroupFailure(state, group, event.reason);
     case "flushed":

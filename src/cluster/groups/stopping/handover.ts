@@ -13,9 +13,10 @@ import {
   type ReadonlyState,
   requestHeartbeat,
 } from "../../state/cluster_state.ts";
-import type { Group, ReadonlyGroup } from "../../state/group_state.ts";
+import { type Group, isLeaving, type ReadonlyGroup } from "../../state/group_state.ts";
 import { isAlive } from "../../state/peer_state.ts";
 import { gatherFacts } from "../placement/facts.ts";
+import { groupsNamed } from "../placement/group_location.ts";
 
 /** The longest wait for the successor, in milliseconds. All groups may be moving at once. */
 const PATIENCE = { least: 200, perGroup: 5 } as const;
@@ -62,6 +63,7 @@ export function driveHandover(state: ClusterState, group: Group): void {
   const { handover, config: { name } } = group;
   if (handover === null || handover.step === "done") return;
   if (group.lease.frozenSince !== null || group.isStoppingByForce) return endHandover(group);
+  if (prolongsOutage(state, group)) return endHandover(group);
   const isBusy = handover.step === "flushing" || awaitsSuccessor(state, group);
   if (isBusy && state.now < handover.until) return;
   if (handover.step === "flushing" || group.volumes.length === 0) return endHandover(group);
@@ -73,6 +75,18 @@ export function driveHandover(state: ClusterState, group: Group): void {
 /** Lets the stop proceed, because the data has been flushed or the group no longer serves. */
 export function endHandover({ handover }: Group): void {
   if (handover !== null) handover.step = "done";
+}
+
+/** A group that has failed waits neither for its own preparation nor for that of other groups. */
+export function abandonHandover(group: Group): void {
+  group.lastHandover = null;
+}
+
+/** Whether a colocation constraint makes a group that no longer serves wait for this one. */
+function prolongsOutage(state: ReadonlyState, { constraints }: ReadonlyGroup): boolean {
+  return groupsNamed(state, constraints.placed).some((other) =>
+    isLeaving(other) ? other.handover === null : other.placement.decision.why.rule === "awaits-room"
+  );
 }
 
 /** Whether a group keeps serving. Groups that move together share one outage, so each waits for all. */
