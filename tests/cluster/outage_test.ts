@@ -221,3 +221,17 @@ for (const name of ["a move", "standby mode", "a shutdown"]) {
     assert.ok(waited >= MAX_FLUSH_MS, `${waited} ms`);
   });
 }
+
+Deno.test("maintenance mode postpones a switchover whose groups are still serving", () => {
+  for (const app of [{}, { togetherWith: ["web"], after: ["web"] }]) {
+    const world = settled(constrained({ web: {}, app }));
+    blockFlushes(world);
+    moveUntilFlush(world);
+    assert.equal(execute(world, "w", { type: "maintenance", on: true }), null);
+    world.run(2 * MAX_FLUSH_MS);
+    assert.equal(hasLogged(world, "a", "stop")(), false);
+    assert.equal(world.node("a").state!.groups.get("web")!.phase, "running");
+    assert.equal(execute(world, "w", { type: "maintenance", on: false }), null);
+    world.until("b serves", () => world.owner() === "b", 2 * MAX_FLUSH_MS);
+  }
+});

@@ -79,6 +79,7 @@ export type LifecycleEvent =
     readonly type:
       | "start"
       | "started"
+      | "cancelStop"
       | "stopResources"
       | "prepareRelease"
       | "forceStop"
@@ -136,6 +137,9 @@ export function nextState(state: Lifecycle, event: LifecycleEvent): Lifecycle | 
     case "stop":
       if (!isStaying) return null;
       return { phase: "stopping", service, tenure, stop: "clean", heldReason: event.reason };
+    case "cancelStop":
+      if (phase !== "running" && !(stopsCleanly && state.heldReason !== undefined)) return null;
+      return { phase: "running", service, tenure, pendingStopReason: null };
     case "stopResources":
       return stopsCleanly ? { phase, service, tenure, stop: state.stop } : null;
     case "prepareRelease":

@@ -7,6 +7,7 @@ import type { Rule } from "../../../journal/rules.ts";
 import type { Decision } from "../../../protocol/decision.ts";
 import { migrationOf } from "../../../protocol/migration.ts";
 import { rankReceivers } from "../../ownership/candidates.ts";
+import { abandonEarlyPrepare } from "../../register/proposer.ts";
 import {
   type ClusterState,
   emit,
@@ -14,6 +15,7 @@ import {
   requestHeartbeat,
 } from "../../state/cluster_state.ts";
 import { type Group, isLeaving, type ReadonlyGroup } from "../../state/group_state.ts";
+import { transition } from "../../state/lifecycle.ts";
 import { isAlive } from "../../state/peer_state.ts";
 import { gatherFacts } from "../placement/facts.ts";
 import { groupsNamed } from "../placement/group_location.ts";
@@ -61,7 +63,9 @@ export function beginHandover(state: ClusterState, group: Group, to: string): vo
 /** Ends the current step if it is complete, or its time is up. */
 export function driveHandover(state: ClusterState, group: Group): void {
   const { handover, config: { name } } = group;
-  if (handover === null || handover.step === "done") return;
+  if (handover === null) return;
+  if (state.maintenance && !state.shutdown) return cancelSwitchover(state, group);
+  if (handover.step === "done") return;
   if (group.lease.frozenSince !== null || group.isStoppingByForce) return endHandover(group);
   if (prolongsOutage(state, group)) return endHandover(group);
   const isBusy = handover.step === "flushing" || awaitsSuccessor(state, group);
@@ -72,12 +76,21 @@ export function driveHandover(state: ClusterState, group: Group): void {
   emit(state, { type: "flush", group: name, epoch: group.epoch });
 }
 
+/** Keeps a group that is still serving, because no node would start it in maintenance mode. */
+function cancelSwitchover(state: ClusterState, group: Group): void {
+  if (group.phase !== "running" && group.heldStopReason === null) return endHandover(group);
+  abandonHandover(group);
+  transition(group, { type: "cancelStop" });
+  abandonEarlyPrepare(state.registers.get(group.register)!);
+  requestHeartbeat(state);
+}
+
 /** Lets the stop proceed, because the data has been flushed or the group no longer serves. */
 export function endHandover({ handover }: Group): void {
   if (handover !== null) handover.step = "done";
 }
 
-/** A group that has failed waits neither for its own preparation nor for that of other groups. */
+/** Withdraws the offer. A stop then waits neither for this preparation nor for any other. */
 export function abandonHandover(group: Group): void {
   group.lastHandover = null;
 }
