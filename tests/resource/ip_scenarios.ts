@@ -16,12 +16,11 @@ import {
 import { sleep } from "../../src/os/process/timers.ts";
 import { findingsOf } from "../../src/resource/host/findings.ts";
 import { formatIp, formatMac } from "../../src/base/ip.ts";
-import { announceAddress, findHolders, PacketSocket } from "../../src/os/net/packet.ts";
-import { confirmationFor } from "../../src/resource/kinds/address_probe.ts";
+import { PacketSocket } from "../../src/os/net/packet.ts";
 import { IpKind } from "../../src/resource/kinds/ip.ts";
 import { sweepLeftovers } from "../../src/resource/sweep.ts";
 import { eventually, never, testContext, TIMES } from "./fixtures.ts";
-import { addressConflict, conflictInSwitchover } from "./other_machine.ts";
+import { addressConflict, conflictInSwitchover, holdersOfOneMac } from "./other_machine.ts";
 
 function config(address: string, prefix: number, change: Partial<IpResource> = {}): IpResource {
   const family = address.includes(":") ? 6 : 4;
@@ -381,17 +380,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     conflictInSwitchover(config("10.9.0.5", 24)),
   "a prepared switchover detects a remaining holder of the IPv6 address": () =>
     conflictInSwitchover(config("fd00:9::5", 64)),
-
-  async "two holders with the same MAC address are not taken for one"() {
-    const survey = async (answers: number) => {
-      const options = { count: 1, timeoutMs: 100, findsAll: true };
-      const holders = findHolders(interfaceByName("v0")!, "fd00:9::5", options);
-      while (answers-- > 0) announceAddress(interfaceByName("v1")!, "fd00:9::5");
-      return [...(await holders).values()];
-    };
-    assert.deepEqual((await survey(1)).map(Number.isFinite), [true]);
-    assert.deepEqual(confirmationFor(await survey(2)), confirmationFor([]));
-  },
+  "two holders with the same MAC address are not taken for one": holdersOfOneMac,
 
   async "a manually removed address is added again, with a warning"() {
     const context = testContext({ addressLifetime: 3_600 });

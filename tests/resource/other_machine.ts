@@ -4,7 +4,9 @@ import assert from "node:assert/strict";
 import type { IpResource } from "../../src/config/types.ts";
 import { formatMac } from "../../src/base/ip.ts";
 import { interfaceByName } from "../../src/os/net/netlink.ts";
+import { announceAddress, findHolders } from "../../src/os/net/packet.ts";
 import { sleep } from "../../src/os/process/timers.ts";
+import { confirmationFor } from "../../src/resource/kinds/address_probe.ts";
 import { IpKind } from "../../src/resource/kinds/ip.ts";
 import { addressPresent } from "../../src/resource/service_address.ts";
 import { eventually, never, testContext } from "./fixtures.ts";
@@ -94,4 +96,16 @@ export function conflictInSwitchover(config: IpResource): Promise<void> {
     await change("add", "foreign");
     await assert.rejects(switchOver(() => change("del", "v1")), /is in use by/);
   });
+}
+
+/** Breaks when the probe counts MAC addresses instead of answers. */
+export async function holdersOfOneMac(): Promise<void> {
+  const survey = async (answers: number) => {
+    const options = { count: 1, timeoutMs: 100, findsAll: true };
+    const holders = findHolders(interfaceByName("v0")!, "fd00:9::5", options);
+    while (answers-- > 0) announceAddress(interfaceByName("v1")!, "fd00:9::5");
+    return [...(await holders).values()];
+  };
+  assert.deepEqual((await survey(1)).map(Number.isFinite), [true]);
+  assert.deepEqual(confirmationFor(await survey(2)), confirmationFor([]));
 }
