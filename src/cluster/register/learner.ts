@@ -83,5 +83,6 @@ function learn(state: ClusterState, register: Register, tally: Tally): void {
   setKnown(state, register, { record: value, ballot: tally.ballot, at: state.now });
   resetRetries(register, state.now);
   // The owners announce a release and a take. Further heartbeats would only delay the start.
-  if (value.owner !== null && value.epoch === known.record?.epoch) requestHeartbeat(state);
+  const epoch = known.record && !isClusterRecord(known.record) ? known.record.epoch : null;
+  if (value.owner !== null && value.epoch === epoch) requestHeartbeat(state);
 }
