@@ -235,3 +235,15 @@ Deno.test("maintenance mode postpones a switchover whose groups are still servin
     world.until("b serves", () => world.owner() === "b", 2 * MAX_FLUSH_MS);
   }
 });
+
+Deno.test("a group does not stop if its successor is lost during the flush", () => {
+  for (const fault of ["the successor crashes", "the successor is paused"]) {
+    const world = cluster({ volume: true });
+    blockFlushes(world);
+    moveUntilFlush(world);
+    INTERRUPTIONS[fault]!(world);
+    world.run(1.9 * DEADTIME);
+    assert.equal(world.node("a").state!.groups.get("web")!.phase, "running");
+    assert.equal(hasLogged(world, "a", "stop")(), false);
+  }
+});

@@ -13,8 +13,8 @@ import { beginStop, stopResources } from "./stopping/stop_group.ts";
 import { beginHandover, successorFor } from "./stopping/handover.ts";
 
 /**
- * Begins or queues a planned stop. Other groups and nodes react to it, so only maintenance mode,
- * which halts them too, can cancel it.
+ * Begins or queues a planned stop. Other groups and nodes react to it, so it is final, except in
+ * the cases of `stopping/handover.ts`.
  */
 export function leave(state: ClusterState, group: Group, reason: string, successor?: string): void {
   if (!isStaying(group)) return;

@@ -29,6 +29,7 @@ export interface Search {
 
 /** The owner's preparation for a switchover, see `groups/stopping/handover.ts`. */
 export interface Handover {
+  readonly to: string;
   readonly epoch: number;
   readonly offer: Offer | null;
   step: "offered" | "flushing" | "done";

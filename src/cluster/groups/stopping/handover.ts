@@ -51,6 +51,7 @@ export function beginHandover(state: ClusterState, group: Group, to: string): vo
   // An older version would never answer.
   const answers = peer.heartbeat?.prepared !== undefined;
   group.lastHandover = {
+    to,
     epoch: group.epoch,
     offer: answers ? { node: to, incarnation: peer.incarnation, epoch: group.epoch } : null,
     step: "offered",
@@ -64,7 +65,8 @@ export function beginHandover(state: ClusterState, group: Group, to: string): vo
 export function driveHandover(state: ClusterState, group: Group): void {
   const { handover, config: { name } } = group;
   if (handover === null) return;
-  if (state.maintenance && !state.shutdown) return cancelSwitchover(state, group);
+  const isFutile = state.maintenance || hasLostSuccessor(state, group);
+  if (isFutile && !state.shutdown) return cancelSwitchover(state, group);
   if (handover.step === "done") return;
   if (group.lease.frozenSince !== null || group.isStoppingByForce) return endHandover(group);
   if (prolongsOutage(state, group)) return endHandover(group);
@@ -76,7 +78,14 @@ export function driveHandover(state: ClusterState, group: Group): void {
   emit(state, { type: "flush", group: name, epoch: group.epoch });
 }
 
-/** Keeps a group that is still serving, because no node would start it in maintenance mode. */
+/** A group with constraints is exempt, because other groups may already have reacted to its move. */
+function hasLostSuccessor(state: ReadonlyState, group: ReadonlyGroup): boolean {
+  if (group.heldStopReason === null || group.constraints.isTied) return false;
+  return rankReceivers(gatherFacts(state, group))
+    .some(({ node, against }) => node === group.handover!.to && against !== null);
+}
+
+/** Keeps a group that is still serving, because its successor would not start it. */
 function cancelSwitchover(state: ClusterState, group: Group): void {
   if (group.phase !== "running" && group.heldStopReason === null) return endHandover(group);
   abandonHandover(group);
