@@ -8,11 +8,13 @@
  */
 import { ratingOf } from "../../config/constraints/check_results.ts";
 import { isInstance } from "../../config/constraints/instances.ts";
+import type { GroupRecord } from "../../protocol/messages.ts";
 import { peerRating, reachOf } from "../groups/conditions/node_stability.ts";
 import { holdsLease } from "../groups/lease/lease.ts";
 import { gatherFacts } from "../groups/placement/facts.ts";
 import { decide } from "../ownership/decide.ts";
 import { mayBeSole } from "../ownership/record_volumes.ts";
+import { acceptedGroup } from "../register/own_voter.ts";
 import { knownCluster, knownGroup, type ReadonlyState } from "../state/cluster_state.ts";
 import { isLeaving, isServing, type ReadonlyGroup } from "../state/group_state.ts";
 import { isAlive, isMutuallyReachable, type ReadonlyPeer } from "../state/peer_state.ts";
@@ -38,7 +40,7 @@ export function fenceTime(state: ReadonlyState, peer: ReadonlyPeer): number {
   const theirs = groups.filter((group) => knownGroup(state, group)?.owner?.node === peer.node);
   // Such a peer is going to fence this node, which may serve the only good replica of a volume.
   const isThreatened = groups.some((group) => isServing(group) && holdsLease(state, group)) &&
-    theirs.some((group) => !mayBeSole(knownGroup(state, group)!));
+    recordsOwnedBy(state, peer).some((record) => !mayBeSole(record));
   // A peer with the only good replica may be serving it, and no command is worth stopping that.
   const isAsked = !lacksData && hasWaitingCommand(state);
   if (!serves && held.length === 0 && !isThreatened && !isAsked) return Infinity;
@@ -62,6 +64,14 @@ export function fenceTime(state: ReadonlyState, peer: ReadonlyPeer): number {
   const handicap = (servesWorse ? HANDICAP.servesWorse : 0) + (lacksData ? HANDICAP.lacksData : 0);
   const since = isAlive(peer) ? peer.answeredAt : peer.lastHeard;
   return since + timing.deadtime + (turn + handicap) * config.cluster.fenceDelay;
+}
+
+/** The records of the peer's groups. After a missed push, this node knows some only as a voter. */
+function recordsOwnedBy(state: ReadonlyState, peer: ReadonlyPeer): GroupRecord[] {
+  const configured = [...state.groups.values()].map((group) => knownGroup(state, group));
+  const others = Object.keys(peer.heartbeat?.asks ?? {}).filter((name) => !state.groups.has(name))
+    .map((name) => acceptedGroup(state.acceptor, `group:${name}`));
+  return [...configured, ...others].flatMap((it) => it?.owner?.node === peer.node ? [it] : []);
 }
 
 /** Whether every replica that this node has of the group's volumes is readable and up to date. */
