@@ -302,6 +302,7 @@ export class Agent {
       promote: (volume, record) => promote(this.#shell.state, this.#volumes, volume, record),
       demote: (volume, forced) => this.#volumes.demote(volume, forced),
       flush: (volume) => this.#volumes.flush(volume),
+      prepareLink: (volume) => this.#volumes.prepareLink(volume),
       health: (volume) => this.#volumes.health(volume),
       device: (volume) => this.#volumes.device(volume),
       attachment: (volume, epoch) => this.#volumes.attachments.of(volume)!.control(epoch),

@@ -122,12 +122,8 @@ export class DataPlane extends PlaneBuffers implements VolumeIo, ExportHost, Rep
     const done = (tag: number, errno: number) => this.#slot.done(tag, errno);
     this.#disk = new DiskIo(engine, this.operations, this.pool, places, this.stats, done);
     this.#watch = new DiskWatch(this.#disk, init.disk, (...said) => this.note(...said));
-    this.#slot = new LayerSlot(init, {
-      plane: this,
-      links: this.#links,
-      dataFd: places.dataFd,
-      post,
-    });
+    const { dataFd } = places;
+    this.#slot = new LayerSlot(init, { plane: this, links: this.#links, dataFd, post });
     this.#exports = new ExportServer(this, exportSettings(init, this.#replica));
     this.#commands = new CommandReceiver(engine, this.operations, init.orders, {
       handleCommand: (command) => this.#handleCommand(command),
@@ -235,6 +231,8 @@ export class DataPlane extends PlaneBuffers implements VolumeIo, ExportHost, Rep
         return this.#exports.occupy();
       case "flush":
         return this.request(OWN_FLUSH, RequestKind.Flush, 0, 0, -1, false);
+      case "prepareLink":
+        return this.#links.prepare(this.stats.running);
       case "keys":
         return this.#links.useKeys(message.active, message.keys);
       case "peer":

@@ -22,6 +22,8 @@ export interface VolumeControl {
   demote(forced: boolean, signal: AbortSignal): Promise<StopResult>;
   /** Flushes all in-sync replicas while clients are served. It does not report a failure. */
   flush?(): Promise<void>;
+  /** Prepares the replication link for `promote`, without disturbing the current Primary. */
+  prepareLink?(): void;
   /**
    * Only for a shared volume: opens the export and the device although the group does not run on this
    * node. Writes fail until `promote`, which keeps the connections. `demote` closes them.
@@ -229,6 +231,8 @@ export interface ResourceContext {
   readonly migration?: MigrationControl;
   /** Reports that the resource has exited unexpectedly or cannot be kept running. */
   readonly died?: (reason: string) => void;
+  /** Reports that the rest of a start is a fixed wait, which is not the fault of the service. */
+  readonly settling?: () => void;
 }
 
 /** The number of output lines of a start or stop that are written to the event log. */

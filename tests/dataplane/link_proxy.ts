@@ -7,6 +7,10 @@ export class LinkProxy {
   readonly port: number;
   /** The number of bytes forwarded to the target. */
   forwarded = 0;
+  /** The number of bytes that the target has sent back. */
+  returned = 0;
+  /** The number of forwarded connections that are open. */
+  active = 0;
   /** Whether the pattern `watchFor` has appeared within a single read. */
   seen = false;
   watchFor: Uint8Array | null = null;
@@ -68,7 +72,8 @@ export class LinkProxy {
         continue;
       }
       this.#connections.add(far);
-      this.#track(this.#pump(near, far, true));
+      this.active++;
+      this.#track(this.#pump(near, far, true).finally(() => this.active--));
       this.#track(this.#pump(far, near, false));
     }
   }
@@ -89,6 +94,7 @@ export class LinkProxy {
           this.damageAbove = Infinity;
         }
         for (let at = 0; at < count;) at += await to.write(buffer.subarray(at, count));
+        if (!forward) this.returned += count;
       }
     } catch {
       // The connection was cut or one end has closed it. Both ends are closed below.

@@ -20,6 +20,8 @@ export interface VolumePorts {
   demote(volume: string, forced: boolean): Promise<{ clean: boolean }>;
   /** See `VolumeControl.flush`. */
   flush?(volume: string): Promise<void>;
+  /** See `VolumeControl.prepareLink`. */
+  prepareLink?(volume: string): void;
   /** Returns the current health of a volume. */
   health(volume: string): Health;
   /** Returns the kernel device of a volume, if one is configured. */
@@ -50,6 +52,7 @@ export function volumeControl(
       promote: () => ports.promote(volume, record()),
       demote: (forced) => ports.demote(volume, forced),
       flush: async () => await ports.flush?.(volume),
+      prepareLink: () => ports.prepareLink?.(volume),
       health: () => ports.health(volume),
       // The device of a shared volume must outlive the Primary.
       device: () => isShared ? null : ports.device?.(volume) ?? null,

@@ -170,6 +170,11 @@ export class Volumes {
     });
   }
 
+  /** See `VolumeControl.prepareLink`. */
+  prepareLink(volume: string): void {
+    this.#managed.get(volume)?.worker?.prepareLink();
+  }
+
   /** Flushes all in-sync replicas of a volume that is being served. */
   async flush(volume: string): Promise<void> {
     if (this.health(volume).state === "running") await this.#managed.get(volume)?.worker?.flush();

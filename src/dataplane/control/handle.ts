@@ -243,6 +243,11 @@ export class VolumeWorker {
     await this.#flushed.promise;
   }
 
+  /** Prepares the replication link for a promotion within the next few seconds. */
+  prepareLink(): void {
+    this.#sendIfOpen({ type: "prepareLink" });
+  }
+
   /** Tells a shared volume whom to admit. */
   roster(roster: Roster): void {
     if (!this.#hasEnded) this.#pipe.send({ type: "roster", roster });

@@ -184,6 +184,8 @@ export type WorkerCommand =
   | { readonly type: "vacate"; readonly host: string }
   /** Flushes all in-sync replicas. The reply is `flushed`, even after a failure. */
   | { readonly type: "flush" }
+  /** Prepares the connection that a promotion will need. There is no reply. */
+  | { readonly type: "prepareLink" }
   /** Resumes accepting clients after the address has been removed. */
   | { readonly type: "occupy" }
   /** Closes the replica cleanly and ends the Worker. A Primary is demoted by force. */

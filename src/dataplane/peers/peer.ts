@@ -11,6 +11,8 @@ export interface Peer {
   paths: PeerPaths;
   /** The current link, which is open or still connecting. */
   link: ReplicaLink | null;
+  /** The connections that were made ahead of a promotion. Some may have failed or expired. */
+  readonly spares: Map<ReplicationAddress, ReplicaLink>;
   /** Whether the volume has requested a connection that has not been started yet. */
   wanted: boolean;
   /** Whether one address has failed, and the next one must be tried. */
@@ -35,6 +37,7 @@ export function createPeer({ node, addresses }: PeerAddress, probe: PathProbe, n
     node,
     paths: new PeerPaths(addresses),
     link: null,
+    spares: new Map(),
     wanted: false,
     triesNextAddress: false,
     probe,
@@ -59,6 +62,12 @@ export function movePeer(peer: Peer, { node, addresses }: PeerAddress): void {
   peer.node = node;
   peer.paths = new PeerPaths(addresses, peer.paths.current);
   peer.mtuProbes = createMtuProbes(addresses);
+}
+
+/** Closes the spare connections, except for one that has become the current link. */
+export function closeSpares({ spares, link }: Peer): void {
+  for (const spare of spares.values()) if (spare !== link) spare.close();
+  spares.clear();
 }
 
 function createMtuProbes(addresses: readonly ReplicationAddress[]): Peer["mtuProbes"] {

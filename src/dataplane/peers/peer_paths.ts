@@ -68,12 +68,15 @@ export class PeerPaths {
     return Math.min(PAUSE * 2 ** Math.max(0, this.#stalls[0]! - 1), MAX_PAUSE);
   }
 
-  /** Starts a round of connection attempts, in which addresses with a recent failure come last. */
-  begin(now: number): void {
-    const late = (index: number) => now - this.#failedAt[index]! < FAILURE_PENALTY_MS ? 1 : 0;
-    this.#untried = this.#addresses.map((_, index) => index).sort((a, b) =>
-      late(a) - late(b) || a - b
+  /**
+   * Starts a round of connection attempts. Addresses with a prepared connection come first, and other
+   * addresses with a recent failure come last.
+   */
+  begin(now: number, isPrepared = (_address: ReplicationAddress) => false): void {
+    const ranks = this.#addresses.map((address, index) =>
+      isPrepared(address) ? 0 : now - this.#failedAt[index]! < FAILURE_PENALTY_MS ? 2 : 1
     );
+    this.#untried = [...ranks.keys()].sort((a, b) => ranks[a]! - ranks[b]! || a - b);
   }
 
   /**

@@ -1,13 +1,10 @@
 /** One TCP connection to a peer's data plane: authentication, then frames in both directions. */
-import { randomBytes } from "node:crypto";
-import { systemGcm } from "../../os/crypto/aes_gcm.ts";
 import { doNotPace } from "../../os/net/congestion.ts";
 import type { Slab } from "../../os/memory.ts";
 import { pathMtu, receiveIdleMs, retransmissions } from "../../os/net/tcp_info.ts";
-import { FrameProofs } from "../../wire/frame_proofs.ts";
-import { createChallenge, type LinkChallenge, NONCE_BYTES } from "../../wire/link_auth.ts";
+import type { FrameProofs } from "../../wire/frame_proofs.ts";
 import type { ControlMessage } from "../../wire/link_frames.ts";
-import { type Opener, sealsOf } from "../../wire/link_seal.ts";
+import type { Opener } from "../../wire/link_seal.ts";
 import {
   carriesData,
   CONTROL_KIND,
@@ -23,6 +20,7 @@ import {
 import { Views } from "../../wire/views.ts";
 import type { Completion } from "../memory/operations.ts";
 import { FrameSender } from "./frame_sender.ts";
+import { type Agreement, LinkHandshake } from "./link_handshake.ts";
 import type { LinkHost } from "./link_events.ts";
 import { tuneTcp } from "../../os/net/sockets.ts";
 
@@ -49,6 +47,8 @@ const enum OperationCode {
 const enum Phase {
   Connecting,
   Challenge,
+  /** The peer is authenticated, but this end withholds its own proof. See `prepare`. */
+  Prepared,
   /** Receiving a frame header. */
   Header,
   /** A header has been parsed, and its payload is waiting for a free buffer. */
@@ -88,7 +88,9 @@ export class ReplicaLink implements Completion {
   readonly #sender: FrameSender;
   readonly #header = new FrameHeader();
   #phase: Phase;
-  #challenge: LinkChallenge | null = null;
+  #handshake: LinkHandshake | null = null;
+  #agreement: Agreement | null = null;
+  #withholdsProof = false;
   /** `[#at, #end)` is the unparsed data, relative to the start of the receive buffer. */
   #at = 0;
   #end = 0;
@@ -142,23 +144,38 @@ export class ReplicaLink implements Completion {
     this.#host.engine.connect(this.#fd, sockaddr, tag);
   }
 
+  /**
+   * Makes the handshake stop before its last message, until `establish` is called. That message makes
+   * the peer close its current link, which still carries writes before a switchover.
+   */
+  prepare(): void {
+    this.#withholdsProof = true;
+  }
+
+  /** Whether the link only waits for `establish`. */
+  get isPrepared(): boolean {
+    return this.#phase === Phase.Prepared;
+  }
+
+  /** Completes the handshake, and reports that the link is open. */
+  establish(): void {
+    this.#agreement!.conclude();
+    this.#phase = Phase.Header;
+    this.#host.opened(this);
+    this.#unseal();
+  }
+
   /** Starts the authentication handshake on a connected socket. */
   begin(): void {
     this.#phase = Phase.Challenge;
     doNotPace(this.#fd);
-    const { keys, names } = this.#host;
-    const role = this.initiator ? "initiator" : "acceptor";
-    const peers = this.initiator ? [names.peers[this.peer]!] : names.peers;
-    const nonce = new Uint8Array(randomBytes(NONCE_BYTES));
-    this.#challenge = createChallenge(role, keys, { ...names, peers }, nonce);
-    this.#sender.bytes(this.#challenge.opening);
-    this.#sender.flush();
+    this.#handshake = new LinkHandshake(this.#host, this.peer, this.#sender);
     this.#receive();
   }
 
   /** Whether the link is authenticated and can carry frames. */
   get open(): boolean {
-    return this.#phase > Phase.Challenge && this.#phase < Phase.Closed;
+    return this.#phase > Phase.Prepared && this.#phase < Phase.Closed;
   }
 
   /**
@@ -262,6 +279,7 @@ export class ReplicaLink implements Completion {
     if (this.#phase === Phase.Closed) return;
     if (result < 0) return this.#fail(`cannot receive: ${this.#host.errorText(result)}`);
     if (result === 0) return this.#fail("the peer closed the connection");
+    if (this.isPrepared) return this.#fail("the peer sent data during the handshake");
     this.#payloads = what === OperationCode.ReceivePayload;
     if (this.#payloads) {
       const left = this.#header.length - this.#got;
@@ -366,38 +384,21 @@ export class ReplicaLink implements Completion {
   #challengeStep(): boolean {
     const from = this.#base + this.#at;
     const bytes = this.#slab.bytes.slice(from, this.#base + this.#end);
-    const step = this.#challenge!.consume(bytes);
+    const result = this.#handshake!.consume(bytes);
     this.#at = this.#end;
-    this.#sender.bytes(step.send);
-    this.#sender.flush();
-    if (step.verdict === "refused") {
-      this.#fail(step.detail);
-      return false;
-    }
-    if (step.verdict === "more") return false;
-    this.#challenge = null;
-    this.#phase = Phase.Header;
+    if (typeof result === "string") this.#fail(result);
+    if (result === null || typeof result === "string") return false;
+    const { peer, version, rest, opener, proofs } = this.#agreement = result;
+    this.#opener = opener;
+    this.#proofs = proofs;
     this.#at = 0;
-    this.#end = 0;
-    if (step.seal === null) {
-      this.#end = step.rest.length;
-      this.#slab.bytes.set(step.rest, this.#base);
-    } else {
-      const { sealer, opener } = sealsOf(step.seal, step.version, systemGcm());
-      this.#sender.encrypt(sealer);
-      this.#opener = opener;
-      this.#sealedEnd = step.rest.length;
-      this.#slab.bytes.set(step.rest, this.#sealed);
-    }
-    if (step.proofs !== null) {
-      this.#proofs = new FrameProofs(step.proofs, systemGcm()?.gmac ?? null);
-      this.#sender.authenticate(this.#proofs);
-    }
-    this.version = step.version;
-    this.name = step.peer;
-    this.peer = this.#host.names.peers.indexOf(step.peer);
-    this.#host.opened(this);
-    this.#unseal();
+    [this.#end, this.#sealedEnd] = opener ? [0, rest.length] : [rest.length, 0];
+    this.#slab.bytes.set(rest, opener ? this.#sealed : this.#base);
+    this.version = version;
+    this.name = peer;
+    this.peer = this.#host.names.peers.indexOf(peer);
+    if (this.#withholdsProof) this.#phase = Phase.Prepared;
+    else this.establish();
     return true;
   }
 

@@ -14,7 +14,8 @@ import type { BufferPool } from "../memory/buffers.ts";
 import type { Completion, Operations } from "../memory/operations.ts";
 import type { ReplicationEvents } from "./link_events.ts";
 import { PathProbe } from "./path_probe.ts";
-import { createPeer, movePeer, type Peer } from "./peer.ts";
+import { handleStall, type PathHost, watchPaths } from "./path_watch.ts";
+import { closeSpares, createPeer, movePeer, type Peer } from "./peer.ts";
 import { LINK_BYTES, ReplicaLink, type ReplicationHost } from "./replica_link.ts";
 import { RELAY_PREFIX } from "../../wire/attachment_frames.ts";
 import type { ReplicationSettings } from "./settings.ts";
@@ -22,9 +23,11 @@ import type { ReplicationSettings } from "./settings.ts";
 /** The maximum number of connections, including those that are closing or not yet authenticated. */
 const MAX_LINKS = 16;
 /** The number of link slots that are kept free for new connections. */
-const SPARE_LINKS = 4;
+const FREE_SLOTS = 4;
 /** The time limit for connecting and authenticating, in milliseconds. */
 const HANDSHAKE_TIMEOUT_MS = 5000;
+/** A prepared connection expires before the peer would stop waiting for its handshake. */
+const SPARE_LIFETIME_MS = HANDSHAKE_TIMEOUT_MS - 1000;
 /**
  * The TCP segment size for a path that drops long packets. It fits the minimum IPv6 MTU of 1280
  * bytes (RFC 8200).
@@ -37,7 +40,7 @@ const SHORT_SEGMENT = 1220;
 const STABLE_AFTER_MS = 10_000;
 
 /** All links of one volume. */
-export class Replication implements Completion, ReplicationHost {
+export class Replication implements Completion, ReplicationHost, PathHost {
   readonly engine: Engine;
   readonly operations: Operations;
   readonly pool: BufferPool;
@@ -117,6 +120,24 @@ export class Replication implements Completion, ReplicationHost {
     this.#listeners.forEach((_, index) => this.#accept(index));
   }
 
+  /** Connects to all addresses of each peer, so that a `dial` soon afterwards needs no round trip. */
+  prepare(now: number): void {
+    this.#now = now;
+    for (const [peer, entry] of this.#peers.entries()) {
+      closeSpares(entry);
+      for (const address of entry.paths.all) {
+        if (this.#freeSlots <= FREE_SLOTS) return;
+        try {
+          const link = this.#connectTo(peer, address, SPARE_LIFETIME_MS);
+          link.prepare();
+          entry.spares.set(address, link);
+        } catch {
+          // `dial` tries this address again, and reports the error.
+        }
+      }
+    }
+  }
+
   /** See `VolumeIo.dial`. Each address is tried once, and the volume decides when to retry. */
   dial(peer: number): void {
     const entry = this.#peers[peer]!;
@@ -132,7 +153,7 @@ export class Replication implements Completion, ReplicationHost {
     entry.lost = null;
     // The volume closes a link that does not respond, so prefer another address for the next
     // attempt.
-    if (entry.link?.open && entry.link.initiator) this.#handleStall(entry, entry.link);
+    if (entry.link?.open && entry.link.initiator) handleStall(entry, entry.link, this);
     entry.link?.close();
     entry.link = null;
   }
@@ -193,7 +214,7 @@ export class Replication implements Completion, ReplicationHost {
         entry.lost = null;
         this.#events.disconnected(peer, why);
       }
-      if (entry.wanted) entry.paths.begin(now);
+      if (entry.wanted) entry.paths.begin(now, (to) => entry.spares.get(to)?.isPrepared === true);
       if (entry.wanted || entry.triesNextAddress) this.#connect(peer, entry);
     }
   }
@@ -205,16 +226,7 @@ export class Replication implements Completion, ReplicationHost {
 
   /** Probes for better addresses and retries failed accepts. Called periodically. */
   tick(): void {
-    for (const entry of this.#peers) {
-      this.#runMtuProbes(entry);
-      const { link, paths, probe, probedAt } = entry;
-      if (probe.running) probe.tick(this.#now);
-      else if (link === null || !link.open || !link.initiator) continue;
-      else if (link.stalled) this.#probe(entry, link, paths.all);
-      else if (paths.better !== null && this.#now - probedAt >= paths.pause) {
-        this.#probe(entry, link, [paths.better]);
-      }
-    }
+    for (const entry of this.#peers) watchPaths(entry, this, this.#events);
     this.#listeners.forEach((fd, index) => {
       if (fd >= 0 && !this.#accepting[index]) this.#accept(index);
     });
@@ -278,6 +290,7 @@ export class Replication implements Completion, ReplicationHost {
   failed(link: ReplicaLink, why: string, wasOpen: boolean): void {
     const entry = link.peer < 0 ? undefined : this.#peers[link.peer];
     if (entry === undefined || entry.link !== link) {
+      if (link.initiator) return;
       return this.#events.note("debug", "link-refused", `refused a connection: ${why}`, "");
     }
     entry.link = null;
@@ -326,7 +339,7 @@ export class Replication implements Completion, ReplicationHost {
     const index = this.#links.indexOf(null);
     if (index < 0 || !listening) return this.engine.close(fd);
     try {
-      tuneTcp(fd, this.#tuning());
+      tuneTcp(fd, this.tuning);
     } catch {
       // The other end has already closed the connection.
       return this.engine.close(fd);
@@ -340,31 +353,33 @@ export class Replication implements Completion, ReplicationHost {
    * cannot lock the peer out.
    */
   #keepSlotsFree(): void {
-    if (this.#links.filter((link) => link === null).length >= SPARE_LINKS) return;
+    if (this.#freeSlots >= FREE_SLOTS) return;
     const unproven = this.#links.filter((link) => link !== null && !link.initiator && !link.open);
     const [oldest] = unproven.sort((one, other) => one!.deadline - other!.deadline);
     oldest?.close();
   }
 
+  get #freeSlots(): number {
+    return this.#links.filter((link) => link === null).length;
+  }
+
   #connect(peer: number, entry: Peer): void {
-    const index = this.#links.indexOf(null);
     // Try again in a later iteration, when closing links have freed their slots.
-    if (index < 0) return;
+    if (this.#freeSlots === 0) return;
     entry.wanted = false;
     entry.triesNextAddress = false;
     const address = entry.paths.next()!;
+    const spare = entry.spares.get(address);
+    entry.link = spare?.isPrepared ? spare : null;
+    closeSpares(entry);
+    if (entry.link !== null) return entry.link.establish();
     // Divide the time so that all addresses are tried within the volume's timeout.
     const timeout = Math.min(
       HANDSHAKE_TIMEOUT_MS,
       entry.paths.count > 1 ? this.#settings.timeout / (entry.paths.count + 1) : Infinity,
     );
     try {
-      const sockaddr = encodeInetSockaddr(address.host, address.port);
-      const short = entry.mtuProbes.get(address)!.hasMismatch && { segment: SHORT_SEGMENT };
-      const socket = tcpSocket(sockaddr, { ...this.#tuning(), ...short });
-      const link = this.#make(index, socket, peer, timeout);
-      entry.link = link;
-      link.connect(sockaddr);
+      entry.link = this.#connectTo(peer, address, timeout);
     } catch (error) {
       entry.paths.recordFailure(this.#now);
       if (entry.paths.hasNext) entry.triesNextAddress = true;
@@ -372,54 +387,15 @@ export class Replication implements Completion, ReplicationHost {
     }
   }
 
-  /**
-   * Reconnects if one of these addresses is reachable. This helps even on the same address, because
-   * after an outage TCP's backoff can keep a link stalled for as long again.
-   */
-  #probe(entry: Peer, link: ReplicaLink, addresses: readonly ReplicationAddress[]): void {
-    const { paths, probe } = entry;
-    const { stalled } = link;
-    entry.probedAt = this.#now;
-    probe.start(addresses, this.#tuning(), this.#now, (address) => {
-      if (entry.link !== link || !link.open || (stalled && !link.stalled)) return;
-      // An address that has just stalled may do so again although it accepts connections, so the
-      // others stay preferred.
-      if (!stalled || address !== paths.current) paths.markReachable(address);
-      if (stalled) this.#handleStall(entry, link);
-      entry.link = null;
-      link.close();
-      const place = `${address.host}:${address.port}`;
-      const why = stalled
-        ? `the link stalled and is switching to ${place}`
-        : `the link is returning to the preferred address ${place}, which is reachable again`;
-      entry.lost = why;
-    });
-  }
-
-  /** Records a stall of the current address, and checks the path for an MTU mismatch. */
-  #handleStall(entry: Peer, link: ReplicaLink): void {
-    entry.paths.recordStall(this.#now);
-    // If the peer is still sending, the cause is probably its disk and not the network.
-    if (!link.isMute(this.#settings.timeout / 2)) return;
-    entry.mtuProbes.get(entry.paths.current)!.handleStall(link.mtu);
-  }
-
-  /**
-   * Runs the MTU probes. If the verdict for the current address changes, reconnects with the
-   * matching segment size.
-   */
-  #runMtuProbes(entry: Peer): void {
-    for (const [address, mtuProbe] of entry.mtuProbes) {
-      if (!mtuProbe.tick()) continue;
-      const text = mtuProbe.hasMismatch
-        ? mtuProbe.text
-        : `full-size packets reach ${address.host} again`;
-      this.#events.note(mtuProbe.hasMismatch ? "warning" : "info", "link-width", text, entry.node);
-      if (address !== entry.paths.current || !entry.link?.open || !entry.link.initiator) continue;
-      entry.link.close();
-      entry.link = null;
-      entry.lost = "the link is reconnecting with a different packet size";
-    }
+  /** Needs a free slot. Throws if no socket can be created. */
+  #connectTo(peer: number, address: ReplicationAddress, timeout: number): ReplicaLink {
+    const sockaddr = encodeInetSockaddr(address.host, address.port);
+    const { hasMismatch } = this.#peers[peer]!.mtuProbes.get(address)!;
+    const short = hasMismatch && { segment: SHORT_SEGMENT };
+    const socket = tcpSocket(sockaddr, { ...this.tuning, ...short });
+    const link = this.#make(this.#links.indexOf(null), socket, peer, timeout);
+    link.connect(sockaddr);
+    return link;
   }
 
   #make(index: number, fd: number, peer: number, timeout: number): ReplicaLink {
@@ -433,10 +409,15 @@ export class Replication implements Completion, ReplicationHost {
   useTimeout(timeout: number): void {
     if (timeout === this.#settings.timeout) return;
     this.#settings = { ...this.#settings, timeout };
-    for (const link of this.#links) if (link?.open) link.tune(this.#tuning());
+    for (const link of this.#links) if (link?.open) link.tune(this.tuning);
+    this.#peers.forEach(closeSpares);
   }
 
-  #tuning(): { userTimeout: number; keepalive: number } {
+  get now(): number {
+    return this.#now;
+  }
+
+  get tuning(): PathHost["tuning"] {
     return { userTimeout: this.#settings.timeout, keepalive: this.#settings.timeout };
   }
 }

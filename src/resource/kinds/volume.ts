@@ -27,6 +27,11 @@ export class VolumeKind implements ResourceKind {
   /** The agent checks its volumes itself, in `agent/groups/readiness.ts`. */
   preflight(): void {}
 
+  prepareHandover(): Promise<void> {
+    this.#control.prepareLink?.();
+    return Promise.resolve();
+  }
+
   async start(signal: AbortSignal): Promise<void> {
     // An export that cannot listen ends the data plane, and the stop after that is not clean.
     if (this.#control.takenPort) await orAborted(signal, this.ready());

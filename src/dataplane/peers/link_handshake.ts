@@ -1,0 +1,63 @@
+/** Runs the authentication of a link (`wire/link_auth.ts`), and sets up the agreed protection. */
+import { randomBytes } from "node:crypto";
+import { systemGcm } from "../../os/crypto/aes_gcm.ts";
+import { FrameProofs } from "../../wire/frame_proofs.ts";
+import { createChallenge, type LinkChallenge, NONCE_BYTES } from "../../wire/link_auth.ts";
+import { type Opener, sealsOf } from "../../wire/link_seal.ts";
+import type { FrameSender } from "./frame_sender.ts";
+import type { LinkHost } from "./link_events.ts";
+
+/** The result of a handshake in which the other end has authenticated itself. */
+export interface Agreement {
+  readonly peer: string;
+  readonly version: number;
+  /** The bytes that were received after the handshake. */
+  readonly rest: Uint8Array;
+  readonly opener: Opener | null;
+  readonly proofs: FrameProofs | null;
+  /** Sends the last message of the handshake. Frames may be sent only afterwards. */
+  conclude(): void;
+}
+
+/** One end of a handshake. */
+export class LinkHandshake {
+  readonly #challenge: LinkChallenge;
+  readonly #sender: FrameSender;
+
+  /** Sends the first message. `peer` is the index of the dialled peer, or -1 for an acceptor. */
+  constructor(
+    { keys, names }: Pick<LinkHost<never>, "keys" | "names">,
+    peer: number,
+    sender: FrameSender,
+  ) {
+    const role = peer >= 0 ? "initiator" : "acceptor";
+    const peers = peer >= 0 ? [names.peers[peer]!] : names.peers;
+    const nonce = new Uint8Array(randomBytes(NONCE_BYTES));
+    this.#challenge = createChallenge(role, keys, { ...names, peers }, nonce);
+    this.#sender = sender;
+    this.#send(this.#challenge.opening);
+  }
+
+  /** Returns the agreement, the reason for a refusal, or null if more input is needed. */
+  consume(bytes: Uint8Array): Agreement | string | null {
+    const step = this.#challenge.consume(bytes);
+    if (step.verdict !== "ok") {
+      this.#send(step.send);
+      return step.verdict === "refused" ? step.detail : null;
+    }
+    const { peer, version, rest } = step;
+    const seals = step.seal && sealsOf(step.seal, version, systemGcm());
+    const proofs = step.proofs && new FrameProofs(step.proofs, systemGcm()?.gmac ?? null);
+    const conclude = () => {
+      this.#send(step.send);
+      if (seals) this.#sender.encrypt(seals.sealer);
+      if (proofs) this.#sender.authenticate(proofs);
+    };
+    return { peer, version, rest, opener: seals?.opener ?? null, proofs, conclude };
+  }
+
+  #send(bytes: Uint8Array): void {
+    this.#sender.bytes(bytes);
+    this.#sender.flush();
+  }
+}
