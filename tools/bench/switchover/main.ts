@@ -94,7 +94,7 @@ async function measure(
     await input.write(new Uint8Array(1));
     const { done, value } = await output.read();
     if (done) throw new Error("the client exited unexpectedly");
-    return Math.round(Number(value));
+    return JSON.parse(value) as { ms: number; endedAt: number };
   };
   await longestPause();
   const pauses: number[] = [];
@@ -104,8 +104,13 @@ async function measure(
     await longestPause();
     const began = Date.now();
     await move(cluster, owner);
-    pauses.push(await longestPause());
-    if (how.events) printEvents(cluster, began);
+    const { ms, endedAt } = await longestPause();
+    pauses.push(ms);
+    if (!how.events) continue;
+    printEvents(cluster, began);
+    printLine(
+      `The client's longest pause was from ${endedAt - began - ms} to ${endedAt - began} ms`,
+    );
   }
   return pauses;
 }

@@ -1,7 +1,7 @@
 /**
  * The client of `bench:switchover`. It writes to an export until its standard input ends, and
  * reconnects after every error. For each byte of input, it prints the longest time between two
- * acknowledgements since the previous byte.
+ * acknowledgements since the previous byte, and when that pause ended.
  *
  * Arguments: HOST PORT durable|cached
  *
@@ -17,7 +17,11 @@ const BLOCK = crypto.getRandomValues(new Uint8Array(64 * 1024));
 const BLOCKS_PER_MS = 1.6;
 
 const [hostname = "", port, workload] = Deno.args;
-let [acknowledgedAt, longest, next] = [performance.now(), 0, 0];
+let [acknowledgedAt, longest, endedAt, next] = [performance.now(), 0, 0, 0];
+
+function measurePause(now: number): void {
+  if (now - acknowledgedAt > longest) [longest, endedAt] = [now - acknowledgedAt, Date.now()];
+}
 
 async function write(volume: NbdConnection): Promise<never> {
   const began = performance.now();
@@ -25,7 +29,7 @@ async function write(volume: NbdConnection): Promise<never> {
     const offset = next++ * BLOCK.length % volume.info.size;
     await volume.write(offset, BLOCK, { fua: workload === "durable" });
     const now = performance.now();
-    longest = Math.max(longest, now - acknowledgedAt);
+    measurePause(now);
     acknowledgedAt = now;
     if (count > (now - began) * BLOCKS_PER_MS) await sleep(1);
   }
@@ -44,7 +48,8 @@ async function keepWriting(): Promise<never> {
 
 void keepWriting();
 while (await Deno.stdin.read(new Uint8Array(1)) !== null) {
-  printLine(`${Math.max(longest, performance.now() - acknowledgedAt)}`);
+  measurePause(performance.now());
+  printLine(JSON.stringify({ ms: Math.round(longest), endedAt }));
   longest = 0;
 }
 Deno.exit();
