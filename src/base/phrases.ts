@@ -43,12 +43,7 @@ export function withoutVolume(volume: string, message: string): string {
   return message.replace(aboutVolume(volume, ""), "");
 }
 
-/** Appends the duration of an operation to its entry in the event log. */
+/** Appends the duration of an operation to its entry in the event log. Older versions parse it. */
 export function withElapsed(text: string, milliseconds: number): string {
   return `${text} in ${(milliseconds / 1000).toFixed(1)} s`;
-}
-
-/** Returns the seconds that {@link withElapsed} has appended, or 0 if there are none. */
-export function elapsedSeconds(text: string): number {
-  return Number(/ in ([\d.]+) s$/.exec(text)?.[1] ?? 0);
 }

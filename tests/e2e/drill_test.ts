@@ -40,13 +40,14 @@ e2eTest(
       assert.deepEqual([code, stderr], [0, ""], stdout);
       assert.match(stdout, /^web will move alpha → beta → alpha \(2 moves\)\.\n/);
       const rows = [...stdout.matchAll(
-        /^(alpha|beta) +(alpha|beta) +([\d.]+) s +([\d.]+) s +(\S+) (?:started|stopped) in [\d.]+ s$/gm,
+        /^(alpha|beta) +(alpha|beta) +([\d.]+) s +([\d.]+) s +(.+) \(([\d.]+ m?s)\)$/gm,
       )];
       assert.deepEqual(rows.map(([, from, to]) => [from, to]), [["alpha", "beta"], [
         "beta",
         "alpha",
       ]]);
-      for (const [row, , , stood, unanswered] of rows) {
+      for (const [row, , , stood, unanswered, slowest, time] of rows) {
+        assert.match(stdout, new RegExp(`${time} +\\w+ +${slowest} +\\(slowest\\)`));
         assert.ok(Number(stood) > 0 && Number(stood) < 20, row);
         assert.ok(Number(unanswered) > 0 && Number(unanswered) < 20, row);
       }

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { elapsedSeconds, PHRASE, withElapsed } from "../../src/base/phrases.ts";
+import { PHRASE, withElapsed } from "../../src/base/phrases.ts";
 import { parseChange } from "../../src/config/changes/change_text.ts";
 import { restartKind } from "../../src/config/changes/restart_kind.ts";
 
@@ -30,10 +30,9 @@ Deno.test("the phrases that other versions recognize keep their wording", () => 
   ]);
 });
 
-Deno.test("the duration of an operation is read from a stored event", () => {
+Deno.test("the duration of an operation has the form that older versions of drill read", () => {
   const stored = "process:web started in 1.5 s";
   assert.equal(withElapsed("process:web started", 1500), stored);
-  assert.equal(elapsedSeconds(stored), 1.5);
 });
 
 Deno.test("the configuration changes that older agents report imply the right kind of restart", () => {

@@ -199,7 +199,7 @@ Deno.test("an outage whose beginning the new node could not observe is marked", 
   const paused = new Recorded();
   paused.pause("b", 0.45 * DEADTIME);
   paused.moveUntil("a", "stopping");
-  assert.ok(paused.outage("a → b", 0.45 * DEADTIME).approximate);
+  assert.ok(paused.outage("a → b").approximate);
 });
 
 Deno.test("a move that follows another one immediately has its own phases", () => {

@@ -9,13 +9,11 @@ import { message } from "@optique/core/message";
 import { optional } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
 import { string } from "@optique/core/valueparser";
-import { elapsedSeconds } from "../../base/phrases.ts";
 import { sleep } from "../../os/process/timers.ts";
 import type { OperatorCommand } from "../../protocol/operator_command.ts";
 import { count, formatSeconds } from "../../base/format.ts";
-import type { JournalEntry } from "../../status/journal_entries.ts";
 import type { Outage } from "../../status/phases/types.ts";
-import { pathText, phaseLines, totalText } from "../../status/phases/wording.ts";
+import { pathText, phaseLines, slowestText, totalText } from "../../status/phases/wording.ts";
 import type { GroupStatus, StatusDocument } from "../../status/types.ts";
 import { askAgent, runtimeDirectory } from "../base/ask_agent.ts";
 import { confirm, yesOption } from "./manual_override.ts";
@@ -28,9 +26,8 @@ import {
   type Route,
   routeOf,
 } from "./drill_checks.ts";
-import { awaitOutage } from "./drill_phases.ts";
+import { awaitOutage, certainDowntime } from "./drill_phases.ts";
 import { AgentWatch, ClientWatch, endpointProbe, type Probe, probeOf } from "./drill_watch.ts";
-import { newestEntries } from "../inspect/events.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { groupName } from "../base/names.ts";
 import type { GlobalOptions } from "../base/options.ts";
@@ -46,9 +43,7 @@ const AGENT_RESTART_TIMEOUT_MS = 15_000;
 /** How long the report of a failed move is held back, so that it can include the phases. */
 const RETURN_TIMEOUT_MS = 10_000;
 const POLL_INTERVAL_MS = 100;
-/**
- * A probe that never fails and measures less downtime than this must be reaching another service.
- */
+/** A probe that never fails and measures less downtime than this has not noticed the move. */
 const MIN_DOWNTIME_MS = 50;
 
 export const drillCommand = defineCommand(
@@ -122,7 +117,6 @@ interface Move {
   /** The downtime as the agent reports it. */
   readonly groupDowntimeMs: number;
   readonly clientDowntimeMs: number | null;
-  readonly slowest: string;
   readonly outage: Outage | null;
 }
 
@@ -220,7 +214,6 @@ class Drill {
   /** Performs and measures one move. Returns a description of the failure, or null. */
   async #move(from: string, to: string): Promise<string | null> {
     printLine(`${from} → ${to} …`);
-    const { last } = await newestEntries(this.#directory, 0, () => false, 1);
     const before = await this.#status();
     const agents = new AgentWatch(this.#name, { from, to }, () => this.#status());
     const client = this.#probe && new ClientWatch(this.#probe);
@@ -235,11 +228,10 @@ class Drill {
     problem ??= await this.#settle(to);
     const polledMs = await agents.stop();
     const clientDowntimeMs = await client?.stop() ?? null;
-    const slowest = await this.#slowest(last).catch(() => "-");
     const outage = await this.#outageSince(before);
     // The status shows a group as running while it stops on another node, so polling misses that.
     const groupDowntimeMs = outage?.totalMs ?? polledMs;
-    this.#moves.push({ from, to, groupDowntimeMs, clientDowntimeMs, slowest, outage });
+    this.#moves.push({ from, to, groupDowntimeMs, clientDowntimeMs, outage });
     // The clients of a shared volume may not notice the move at all.
     if (problem === null && isPrimaryGroup(this.#name)) {
       const [user] = restartedUsers(before, await this.#status(), this.#name);
@@ -252,7 +244,9 @@ class Drill {
       problem === null && clientDowntimeMs !== null && clientDowntimeMs < MIN_DOWNTIME_MS &&
       client?.missed === 0
     ) {
-      this.#probesWrongService = true;
+      if (outage !== null && certainDowntime(outage) < 2 * MIN_DOWNTIME_MS) {
+        printLine("The move was too short to confirm that the probe reaches this group.");
+      } else this.#probesWrongService = true;
     }
     return problem;
   }
@@ -307,21 +301,6 @@ class Drill {
     }
   }
 
-  /**
-   * Returns the text of the slowest local resource start or stop since the event with the id
-   * `after`.
-   */
-  async #slowest(after: number): Promise<string> {
-    const isEnd = ({ id, group, rule }: JournalEntry) =>
-      id > after && group === this.#name && /^resource-(start|stop|forcedStop)$/.test(rule);
-    const { entries } = await newestEntries(this.#directory, Infinity, isEnd, 1);
-    const times = entries.map(({ text }) => ({
-      text,
-      seconds: elapsedSeconds(text),
-    }));
-    return times.toSorted((a, b) => b.seconds - a.seconds)[0]?.text ?? "-";
-  }
-
   /** Returns the phases of the move that followed the status `before`, if the group has moved. */
   async #outageSince(before: StatusDocument): Promise<Outage | null> {
     const left = before.groups.find(({ name }) => name === this.#name)?.epoch;
@@ -346,14 +325,14 @@ class Drill {
       "TO",
       "GROUP DOWNTIME",
       "CLIENT DOWNTIME",
-      "SLOWEST LOCAL RESOURCE",
+      "SLOWEST PHASE",
     ];
-    const rows = this.#moves.map(({ from, to, groupDowntimeMs, clientDowntimeMs, slowest }) => [
+    const rows = this.#moves.map(({ from, to, groupDowntimeMs, clientDowntimeMs, outage }) => [
       from,
       to,
       formatSeconds(groupDowntimeMs, 2),
       clientDowntimeMs === null ? "-" : formatSeconds(clientDowntimeMs, 2),
-      slowest,
+      (outage && slowestText(outage)) ?? "-",
     ]);
     for (const line of formatTable(header, rows)) printLine(line);
   }

@@ -35,3 +35,8 @@ export async function awaitOutage(
     await sleep(POLL_INTERVAL_MS);
   }
 }
+
+/** The length of an outage in milliseconds, without the phases in which the group may have served. */
+export function certainDowntime({ phases, totalMs }: Outage): number {
+  return phases.reduce((rest, { kind, ms }) => kind === "settle" ? rest - ms : rest, totalMs);
+}

@@ -152,6 +152,7 @@ export class ProcessKind implements ResourceKind {
    */
   async #settle(signal: AbortSignal): Promise<void> {
     if (this.#config.health === undefined) {
+      this.#context.settling?.();
       await pause(SETTLE, signal);
       if (this.#end !== null) throw new Error(this.#end);
       return;

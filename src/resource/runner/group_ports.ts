@@ -8,7 +8,7 @@ import type { GroupConfig, ResourceConfig } from "../../config/types.ts";
 
 /** The resource that a runner is starting or stopping, or the way in which that work has ended. */
 export type ResourceWork =
-  | { readonly action: "start" | "stop"; readonly id: string }
+  | { readonly action: "start" | "settle" | "stop"; readonly id: string }
   | "startFailed"
   | "idle";
 

@@ -448,6 +448,7 @@ export class GroupRunner {
       mounts: resources.flatMap((one) => one.kind === "mount" ? [one.path] : []),
       log: (level, text) => this.#context.log(level, text, id),
       epoch: () => this.#startEpoch,
+      settling: () => this.#callbacks.work?.({ action: "settle", id }),
       died: (reason) => this.#feed({ type: "died", resource: index, reason }),
     };
   }

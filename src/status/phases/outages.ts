@@ -72,7 +72,7 @@ function sinceLastService(main: Report, reports: readonly Report[]): Report {
 
 function joined(main: Report, reports: readonly Report[]): Outage {
   const unreported = new Set(main.node === main.to!.node ? [] : [main.to!.node]);
-  const spans = main.spans.flatMap((span): Located[] => {
+  const located = main.spans.flatMap((span): Located[] => {
     const { peer, epoch = 0 } = span;
     if (peer === undefined) return [{ ...span, node: main.node }];
     const seen = main.spans.filter((each) => each.peer === peer && each.epoch === epoch);
@@ -83,6 +83,7 @@ function joined(main: Report, reports: readonly Report[]): Outage {
     return seen.filter(({ ms }) => ms > 0)
       .map(({ kind, ms }) => ({ kind, ms, node: kind === "paused" ? main.node : peer }));
   });
+  const spans = main.approximate ? withoutEarlyPause(located, main, reports) : located;
   return {
     group: main.event.group!,
     epoch: main.to!.epoch,
@@ -94,6 +95,22 @@ function joined(main: Report, reports: readonly Report[]): Outage {
     unreported: [...unreported],
     approximate: main.approximate === true,
   };
+}
+
+/**
+ * A node that was paused when the outage began counts its whole pause. The former owner knows when it
+ * stopped serving, so its time until the take shows how much of that pause preceded the outage.
+ */
+function withoutEarlyPause(spans: Located[], main: Report, reports: readonly Report[]): Located[] {
+  const owner = reports.findLast(({ node, from, to }) =>
+    node === main.from.node && from.epoch === main.from.epoch && to?.epoch === main.to!.epoch
+  );
+  const precedesTake = ({ epoch }: Span) => epoch !== main.to!.epoch;
+  const early = spans.filter(precedesTake);
+  const pause = early.find(({ kind, node }) => kind === "paused" && node === main.node);
+  if (!owner || !pause || !isReliable(owner)) return spans;
+  const ms = pause.ms - Math.max(0, sum(early) - sum(owner.spans.filter(precedesTake)));
+  return spans.flatMap((span) => span !== pause ? [span] : ms > 0 ? [{ ...span, ms }] : []);
 }
 
 /** The spans that a node has measured in an epoch, during the outage in which that epoch ended. */

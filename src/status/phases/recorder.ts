@@ -32,6 +32,7 @@ export class PhaseRecorder {
   /** Notes what the runner of a group is doing from now on. */
   work(group: string, work: ResourceWork, now: number): void {
     const marks = listOf(this.#work, group);
+    if (work === "startFailed" && marks.at(-1)?.label?.kind === "settle") marks.pop();
     const last = marks.at(-1);
     if (work === "startFailed" && last?.label) last.label = { ...last.label, failed: true };
     append(marks, now, typeof work === "string" ? null : { kind: work.action, subject: work.id });

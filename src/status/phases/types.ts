@@ -25,6 +25,7 @@ export type PhaseKind =
   | "release"
   | "vote"
   | "start"
+  | "settle"
   | "agent"
   | "paused"
   | "other";

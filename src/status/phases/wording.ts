@@ -23,6 +23,7 @@ export function phaseOf({ kind, node, subject, failed, ms }: Span & { node: stri
     release: ["bascule", `release by ${node}`],
     vote: ["bascule", "vote"],
     start: [spentInResource(subject), `${failed ? "failed " : ""}start of ${target}`],
+    settle: ["bascule", `check that ${target} keeps running`],
     agent: ["bascule", `processing in the agent on ${node}`],
     paused: ["other", `pause of the agent on ${node}`],
     other: ["other", `other steps on ${node}`],
@@ -46,6 +47,12 @@ export function phaseTime(ms: number): string {
 /** The phase that took longest. A sum of short phases does not count. */
 export function slowestOf({ phases }: Outage): Phase | undefined {
   return phases.filter(({ kind }) => kind !== "other").sort((a, b) => b.ms - a.ms)[0];
+}
+
+/** Describes the slowest phase, as in `failure detection (1.00 s)`. */
+export function slowestText(outage: Outage): string | undefined {
+  const slowest = slowestOf(outage);
+  return slowest && `${slowest.text} (${phaseTime(slowest.ms)})`;
 }
 
 /** The nodes that the group went through, as in `node1 → node2 → node1` after a failed start. */

@@ -1,7 +1,14 @@
 /** The phases of the switchovers and failovers of an incident. */
 import { count } from "../../../base/format.ts";
 import type { Outage, Phase } from "../../phases/types.ts";
-import { outageCaveats, pathText, phaseTime, slowestOf, totalText } from "../../phases/wording.ts";
+import {
+  outageCaveats,
+  pathText,
+  phaseTime,
+  slowestOf,
+  slowestText,
+  totalText,
+} from "../../phases/wording.ts";
 import { type Element, element } from "../tree.ts";
 import { quiet } from "./parts.ts";
 
@@ -36,7 +43,7 @@ function outageItem(outage: Outage): Element {
       element("span", {}, phaseTime(phase.ms)),
     );
   };
-  const detail = slowest && `: ${slowest.text} (${phaseTime(slowest.ms)})`;
+  const detail = slowest && `: ${slowestText(outage)}`;
   return element(
     "details",
     { class: "phases", "data-key": `${group} ${epoch}` },
