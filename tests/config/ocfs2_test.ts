@@ -122,3 +122,11 @@ Deno.test("the manual's settings for a shorter pause are the minimum, and cause 
   assert.equal(found("34s"), "");
   assert.match(found("33s"), /at least "34s"/);
 });
+
+Deno.test("a dead_after of less than 30 s causes a warning, even if the volume's timeouts allow it", () => {
+  const timeouts = 'shared = true\nattach_timeout = "4s"\ntimeout = "4s"\ndisk_timeout = "8s"';
+  const found = (deadAfter: string) =>
+    problemsOf(text(["shared = true", timeouts], setting(`dead_after = "${deadAfter}"`))).join();
+  assert.match(found("18s"), /warning: .*heavy load.*at least "30s"/);
+  assert.equal(found("30s"), "");
+});

@@ -35,6 +35,8 @@ const MAX_TIMEOUT_MS = 3_600_000;
  * timeouts.
  */
 const MARGIN = 10_000;
+/** The default timeouts of a volume permit no lower `dead_after`. With 18 s, load has caused resets. */
+const LEAST_ADVISED = 30_000;
 
 /** The settings that determine how long a failover waits for fencing. */
 export type Failover = Pick<ClusterConfig, "quorum" | "deadtime" | "fenceDelay">;
@@ -102,6 +104,12 @@ function resetRisks(
   { quorum, deadtime, fenceDelay }: Failover,
 ): string[] {
   const risks: string[] = [];
+  if (deadAfter < LEAST_ADVISED) {
+    risks.push(
+      "under heavy load, o2cb may reset healthy nodes; set dead_after to at least " +
+        `"${formatDuration(LEAST_ADVISED)}"`,
+    );
+  }
   const slow = volumes.find(({ diskTimeout = DEFAULT_DISK_TIMEOUT }) =>
     diskTimeout !== Infinity && diskTimeout + MARGIN > deadAfter
   );
