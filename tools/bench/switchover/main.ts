@@ -22,9 +22,12 @@ import { must } from "../../../tests/e2e/network.ts";
 import type { Node } from "../../../tests/e2e/node.ts";
 import { runWith } from "../run.ts";
 import { median } from "../table.ts";
+import { delayReplication } from "./distance.ts";
 
 const USAGE = `deno task bench:switchover [--rounds N] [--against EXECUTABLE]… [--events]
+  [--delay MS]
 --against: also measure this executable of bascule
+--delay: delay the replication link by this time in each direction; needs python3
 --events: print the events of each switchover, and leave keepalived out`;
 
 const PORT = 10809;
@@ -39,6 +42,7 @@ const AFTERMATH = 300;
 interface Settings {
   readonly rounds: number;
   readonly against: readonly string[];
+  readonly delay: number;
   readonly events: boolean;
 }
 
@@ -48,12 +52,15 @@ function settings(): Settings {
     options: {
       rounds: { type: "string", default: "7" },
       against: { type: "string", multiple: true, default: [] },
+      delay: { type: "string", default: "0" },
       events: { type: "boolean", default: false },
     },
   });
   const rounds = Number(values.rounds);
   if (!Number.isInteger(rounds) || rounds < 1) throw new TypeError(`--rounds ${values.rounds}`);
-  return { ...values, rounds, against: values.against.map((path) => Deno.realPathSync(path)) };
+  if (!/^\d+$/.test(values.delay)) throw new TypeError(`--delay ${values.delay}`);
+  const against = values.against.map((path) => Deno.realPathSync(path));
+  return { ...values, rounds, against, delay: Number(values.delay) };
 }
 
 async function move(cluster: Cluster, from: Node): Promise<void> {
@@ -120,6 +127,7 @@ async function main(how: Settings): Promise<number> {
     const options = { sizeMiB: 256, export: () => EXPORT, group: ['failback = "never"'] };
     await withCluster(options, async (cluster) => {
       for (const node of cluster.nodes) node.executable = executable ?? node.executable;
+      if (how.delay > 0) await delayReplication(cluster, how.delay);
       await cluster.start();
       for (const workload of ["durable", "cached"] as const) {
         const pauses = await measure(cluster, workload, how);
