@@ -9,12 +9,16 @@ import { serveApi, type StatusApi } from "../../src/api/api.ts";
 import { Journal } from "../../src/status/journal.ts";
 import type { StatusDocument } from "../../src/status/types.ts";
 import { bascule, command } from "./program.ts";
+import type { Span } from "../../src/protocol/outage_timing.ts";
+import type { MergedLog } from "../../src/status/timeline/types.ts";
 
 /** A fake agent that serves the API and tracks the location of one group. */
 class Agent {
   readonly commands: OperatorCommand[] = [];
   owner = "a";
   movedTo: string | null = null;
+  /** The phases that the agent reports for each move. An older version reports none. */
+  spans: Span[] | undefined;
   #api: StatusApi | undefined;
 
   constructor(readonly dir: string, readonly journal: Journal) {}
@@ -30,6 +34,7 @@ class Agent {
       status: () => this.#document(),
       config: () => RUNNING,
       journal: this.journal,
+      allEvents: () => this.#events(),
       command: (asked: OperatorCommand) => {
         this.commands.push(asked);
         if (asked.type === "move") return Promise.resolve(this.onMove(asked.to ?? ""));
@@ -43,6 +48,15 @@ class Agent {
     await this.#api?.close();
   }
 
+  #events(): MergedLog {
+    const [node, epoch, spans] = [this.owner, this.commands.length, this.spans ?? []];
+    const from = { node: node === "a" ? "b" : "a", epoch: epoch - 1 };
+    const timing = { from, to: { node, epoch }, spans };
+    const move = { level: "info", rule: "switchover", group: "web", text: "", known: {} } as const;
+    const events = [{ ...move, id: epoch, time: "any", node, timing }];
+    return { node: "a", events, sources: [], cursor: "", full: true };
+  }
+
   #document(): StatusDocument {
     return {
       cluster: "web",
@@ -53,6 +67,7 @@ class Agent {
         name: "web",
         owner: this.owner,
         state: "running",
+        ...(this.spans && { epoch: this.commands.length }),
         resources: [],
         movedTo: this.movedTo,
         candidates: ["a", "b"].map((node) => ({ node, against: null, reaches: 0, of: 0 })),
@@ -117,19 +132,29 @@ drills(
   },
 );
 
-drills("a probe that is answered while the group moves is reported as wrong", async (_, drill) => {
+drills("a probe that notices no move is wrong, unless the move is short", async (agent, drill) => {
   const other = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   const served = (async () => {
     for await (const connection of other) connection.close();
   })();
   try {
-    const run = () => drill("--probe", `tcp://127.0.0.1:${other.addr.port}`);
-    let [code, out, err] = await run();
-    // Retry, because on a loaded machine a late response can look like downtime.
-    for (let tries = 1; code === 0 && tries < 40; tries++) [code, out, err] = await run();
-    assert.equal(code, 1);
-    assert.match(err, /a different service\. Use an address that belongs to the group\n$/);
-    assert.doesNotMatch(out, /The drill succeeded/);
+    const run = async () => {
+      // Retry, because on a loaded machine a late response can look like downtime.
+      for (let tries = 1;; tries++) {
+        const [code, out, err] = await drill("--probe", `tcp://127.0.0.1:${other.addr.port}`);
+        if (code !== 0 || out.includes("too short") || tries === 40) return { code, out, err };
+      }
+    };
+    for (agent.spans of [undefined, [{ kind: "vote", ms: 120 }]]) {
+      const { code, out, err } = await run();
+      assert.equal(code, 1);
+      assert.match(err, /a different service\. Use an address that belongs to the group\n$/);
+      assert.doesNotMatch(out, /The drill succeeded/);
+    }
+    agent.spans = [{ kind: "vote", ms: 20 }, { kind: "settle", ms: 100 }];
+    const { code, out } = await run();
+    assert.equal(code, 0);
+    assert.match(out, /too short to confirm that the probe reaches this group/);
   } finally {
     other.close();
     await served;

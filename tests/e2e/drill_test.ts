@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { type Cluster, VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";
-import { e2eTest } from "./network.ts";
+import { e2eTest, must } from "./network.ts";
 
 const PORT = 10809;
 const PROBE = `tcp://${VIRTUAL_ADDRESS}:${PORT}`;
@@ -87,7 +87,7 @@ e2eTest(
 
 e2eTest(
   "an interrupted drill reports where the group runs, and clears its manual move",
-  [],
+  ["ss"],
   () =>
     withCluster({ resources: [PATIENT] }, async (cluster) => {
       const { alpha, beta } = cluster;
@@ -112,6 +112,10 @@ e2eTest(
       drill.kill("SIGINT");
       await cluster.until("the drill reports the interruption", () =>
         errors.includes("Interrupted. "));
+      // alpha is still Primary. The list includes a connection that has expired meanwhile.
+      const sockets = ["ss", "-Hatn", "dst", `${cluster.network.address("alpha", 1)}:6941`];
+      await cluster.until("beta has prepared its replication link", async () =>
+        await must(cluster.network.on("beta", sockets)) !== "");
       await Deno.writeTextFile(`${alpha.directory}/run/go`, "");
       await heard;
       assert.equal((await drill.status).code, 1);

@@ -11,6 +11,7 @@ const APP = `{ kind = "command", name = "app", restarts = 0, ` +
     `${action} = ["sh", "-c", 'f="$BASCULE_RUNTIME_DIR/${action}"; ` +
     `if [ -e "$f" ]; then mv "$f" "$f.began"; . "$f.began"; fi']`
   ).join(", ") + " }";
+const IDLE = `{ kind = "process", name = "idle", command = ["sleep", "900"] }`;
 
 function onNext(node: Node, action: "start" | "stop", script: string): void {
   Deno.writeTextFileSync(`${node.directory}/run/${action}`, script);
@@ -55,7 +56,7 @@ e2eTest(
   ["faketime"],
   () =>
     withCluster(
-      { sizeMiB: 8, resources: [APP], group: [`failback = "never"`] },
+      { sizeMiB: 8, resources: [APP, IDLE], group: [`failback = "never"`] },
       async (cluster) => {
         // Breaks when a duration is taken from the wall clock, or a node's spans do not reach the others.
         const { alpha, beta, witness } = cluster;
@@ -69,6 +70,7 @@ e2eTest(
           const line = new RegExp(`([\\d.]+) s  service  ${action} of command:app on beta`);
           assert.ok(Number(line.exec(stdout)?.[1]) >= 1, stdout);
         }
+        assert.match(stdout, /s {2}bascule {2}check that process:idle on \w+ keeps running/);
         assert.ok(Number(/^beta +alpha +([\d.]+) s/m.exec(stdout)?.[1]) >= 2, stdout);
         assert.ok(Date.parse(beta.journal().at(-1)!.time) < Date.now() - 3_000_000);
         assert.match(
