@@ -14,7 +14,7 @@ import { holdsLease } from "../groups/lease/lease.ts";
 import { gatherFacts } from "../groups/placement/facts.ts";
 import { decide } from "../ownership/decide.ts";
 import { mayBeSole } from "../ownership/record_volumes.ts";
-import { acceptedGroup } from "../register/own_voter.ts";
+import { acceptedGroup, newestLocalRecord } from "../register/own_voter.ts";
 import { knownCluster, knownGroup, type ReadonlyState } from "../state/cluster_state.ts";
 import { isLeaving, isServing, type ReadonlyGroup } from "../state/group_state.ts";
 import { isAlive, isMutuallyReachable, type ReadonlyPeer } from "../state/peer_state.ts";
@@ -33,17 +33,21 @@ export function fenceTime(state: ReadonlyState, peer: ReadonlyPeer): number {
   }
   const groups = [...state.groups.values()];
   const whole = groups.filter((group) => hasData(state, group));
-  const lacksData = whole.length < groups.length;
+  const unconfigured = unconfiguredRecords(state, peer);
+  const lacksData = whole.length < groups.length || unconfigured.some(hasSingleCopy);
   const held = whole.filter((group) => group.phase !== "idle" && !holdsLease(state, group));
   const resumes = held.some((group) => isServing(group) && !isLeaving(group));
   const serves = resumes || groups.some((group) => wouldTake(state, group));
   const theirs = groups.filter((group) => knownGroup(state, group)?.owner?.node === peer.node);
   // Such a peer is going to fence this node, which may serve the only good replica of a volume.
   const isThreatened = groups.some((group) => isServing(group) && holdsLease(state, group)) &&
-    recordsOwnedBy(state, peer).some((record) => !mayBeSole(record));
+    [...theirs.map((group) => knownGroup(state, group)!), ...unconfigured].some((record) =>
+      !mayBeSole(record)
+    );
+  const preempts = !lacksData && servesLastReplica(state) && mayNeedVote(state, peer);
   // A peer with the only good replica may be serving it, and no command is worth stopping that.
   const isAsked = !lacksData && hasWaitingCommand(state);
-  if (!serves && held.length === 0 && !isThreatened && !isAsked) return Infinity;
+  if (!serves && held.length === 0 && !isThreatened && !preempts && !isAsked) return Infinity;
   // Both nodes must agree on the turns even if their files differ.
   const place = knownCluster(state)!.voters.findIndex(({ node }) => node === self.node);
   // An instance does not make its node the active one.
@@ -54,7 +58,7 @@ export function fenceTime(state: ReadonlyState, peer: ReadonlyPeer): number {
   const isRecordedHere = (group: ReadonlyGroup) =>
     group.phase === "idle" && knownGroup(state, group)?.owner?.node === self.node;
   const owns = [...held, ...groups.filter(isRecordedHere)].some(isMovable);
-  const turn = owns ? (peerOwns ? place : 0) : 1 + (peerOwns ? 0 : place);
+  const turn = owns ? (peerOwns ? place : 0) : 1 + (peerOwns || preempts ? 0 : place);
   const movable = groups.filter((group) => isMovable(group) && !knownGroup(state, group)?.stopped);
   const servesOnlyInstances = !groups.every(isMovable) && movable.length > 0 &&
     !movable.some((group) => isServing(group) && !isLeaving(group) || wouldTake(state, group));
@@ -66,12 +70,39 @@ export function fenceTime(state: ReadonlyState, peer: ReadonlyPeer): number {
   return since + timing.deadtime + (turn + handicap) * config.cluster.fenceDelay;
 }
 
-/** The records of the peer's groups. After a missed push, this node knows some only as a voter. */
-function recordsOwnedBy(state: ReadonlyState, peer: ReadonlyPeer): GroupRecord[] {
-  const configured = [...state.groups.values()].map((group) => knownGroup(state, group));
-  const others = Object.keys(peer.heartbeat?.asks ?? {}).filter((name) => !state.groups.has(name))
-    .map((name) => acceptedGroup(state.acceptor, `group:${name}`));
-  return [...configured, ...others].flatMap((it) => it?.owner?.node === peer.node ? [it] : []);
+/** The records of the peer's groups that are not in this node's file. It knows them as a voter. */
+function unconfiguredRecords(state: ReadonlyState, peer: ReadonlyPeer): GroupRecord[] {
+  return Object.keys(peer.heartbeat?.asks ?? {}).filter((name) => !state.groups.has(name))
+    .flatMap((name) => acceptedGroup(state.acceptor, `group:${name}`) ?? [])
+    .filter(({ owner }) => owner?.node === peer.node);
+}
+
+function hasSingleCopy({ volumes }: GroupRecord): boolean {
+  return Object.values(volumes).some(({ upToDate }) => upToDate.length === 1);
+}
+
+/** Whether this node is a sole owner because a replica of the peer is out of date. */
+function servesLastReplica(state: ReadonlyState): boolean {
+  return [...state.groups.values()].some((group) => {
+    const record = isServing(group) && holdsLease(state, group) && knownGroup(state, group);
+    return record && mayBeSole(record) &&
+      state.config.volumes.some(({ name, replicas }) =>
+        replicas.length > 1 && Object.hasOwn(record.volumes, name)
+      );
+  });
+}
+
+/**
+ * Whether the peer may come to fence this node for a group. A ban can expire during the partition, and
+ * a different file can have any group.
+ */
+function mayNeedVote(state: ReadonlyState, peer: ReadonlyPeer): boolean {
+  return peer.heartbeat?.configHash !== state.config.hash ||
+    [...state.groups.values()].some((group) => {
+      const record = newestLocalRecord(state, group);
+      return group.config.candidates.includes(peer.node) &&
+        (record === null || !record.stopped && !hasSingleCopy(record));
+    });
 }
 
 /** Whether every replica that this node has of the group's volumes is readable and up to date. */
