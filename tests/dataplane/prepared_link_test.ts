@@ -68,13 +68,16 @@ for (const [name, options] of Object.entries(PROTECTIONS)) {
     }));
 }
 
-Deno.test("a prepared switchover does not wait for a preferred address that hangs", () =>
-  withSuccessor({}, async (pair, first, second) => {
-    first.hold();
-    await prepare(pair, second);
-    await switchOver(pair);
-    assert.deepEqual(pair.a.notes.filter(({ text }) => text.includes("did not answer")), []);
-  }));
+for (const isClosed of [false, true]) {
+  Deno.test(`a switchover skips an address that hangs (the spare is ${isClosed ? "closed" : "open"})`, () =>
+    withSuccessor({}, async (pair, first, second) => {
+      first.hold();
+      await prepare(pair, second);
+      if (isClosed) second.cut();
+      await switchOver(pair);
+      assert.deepEqual(pair.a.notes.filter(({ text }) => text.includes("did not answer")), []);
+    }));
+}
 
 Deno.test("a switchover connects again if the prepared connections were cut", () =>
   withSuccessor({ encrypt: true }, async (pair, first, second) => {

@@ -69,12 +69,12 @@ export class PeerPaths {
   }
 
   /**
-   * Starts a round of connection attempts. Addresses with a prepared connection come first, and other
-   * addresses with a recent failure come last.
+   * Starts a round of connection attempts. Addresses that have answered in advance come first, and
+   * other addresses with a recent failure come last.
    */
-  begin(now: number, isPrepared = (_address: ReplicationAddress) => false): void {
+  begin(now: number, hasAnswered = (_address: ReplicationAddress) => false): void {
     const ranks = this.#addresses.map((address, index) =>
-      isPrepared(address) ? 0 : now - this.#failedAt[index]! < FAILURE_PENALTY_MS ? 2 : 1
+      hasAnswered(address) ? 0 : now - this.#failedAt[index]! < FAILURE_PENALTY_MS ? 2 : 1
     );
     this.#untried = [...ranks.keys()].sort((a, b) => ranks[a]! - ranks[b]! || a - b);
   }

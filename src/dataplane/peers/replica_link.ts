@@ -157,6 +157,11 @@ export class ReplicaLink implements Completion {
     return this.#phase === Phase.Prepared;
   }
 
+  /** Whether the peer has authenticated itself, even if the link has been closed since. */
+  get hasAnswered(): boolean {
+    return this.#agreement !== null;
+  }
+
   /** Completes the handshake, and reports that the link is open. */
   establish(): void {
     this.#agreement!.conclude();

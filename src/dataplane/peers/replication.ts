@@ -214,7 +214,7 @@ export class Replication implements Completion, ReplicationHost, PathHost {
         entry.lost = null;
         this.#events.disconnected(peer, why);
       }
-      if (entry.wanted) entry.paths.begin(now, (to) => entry.spares.get(to)?.isPrepared === true);
+      if (entry.wanted) entry.paths.begin(now, (to) => entry.spares.get(to)?.hasAnswered === true);
       if (entry.wanted || entry.triesNextAddress) this.#connect(peer, entry);
     }
   }
