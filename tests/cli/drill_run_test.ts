@@ -145,13 +145,15 @@ drills("a probe that notices no move is wrong, unless the move is short", async 
         if (code !== 0 || out.includes("too short") || tries === 40) return { code, out, err };
       }
     };
-    for (agent.spans of [undefined, [{ kind: "vote", ms: 120 }]]) {
+    const short = [{ kind: "vote", ms: 20 }, { kind: "settle", ms: 100 }];
+    const address = { kind: "start", subject: "ip:192.0.2.3/24", ms: 1 };
+    for (agent.spans of [undefined, [...short, address]]) {
       const { code, out, err } = await run();
       assert.equal(code, 1);
       assert.match(err, /a different service\. Use an address that belongs to the group\n$/);
       assert.doesNotMatch(out, /The drill succeeded/);
     }
-    agent.spans = [{ kind: "vote", ms: 20 }, { kind: "settle", ms: 100 }];
+    agent.spans = [address, ...short];
     const { code, out } = await run();
     assert.equal(code, 0);
     assert.match(out, /too short to confirm that the probe reaches this group/);

@@ -38,5 +38,9 @@ export async function awaitOutage(
 
 /** The length of an outage in milliseconds, without the phases in which the group may have served. */
 export function certainDowntime({ phases, totalMs }: Outage): number {
-  return phases.reduce((rest, { kind, ms }) => kind === "settle" ? rest - ms : rest, totalMs);
+  const lastAddress = phases.findLastIndex(({ subject }) => subject?.startsWith("ip:"));
+  return phases.slice(lastAddress + 1).reduce(
+    (rest, { kind, ms }) => kind === "settle" ? rest - ms : rest,
+    totalMs,
+  );
 }
