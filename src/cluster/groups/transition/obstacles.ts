@@ -8,6 +8,7 @@ import type { Config, VolumeConfig } from "../../../config/types.ts";
 import type { GroupRecord } from "../../../protocol/messages.ts";
 import { holdersOf, missingReplica } from "../../ownership/gained_volume.ts";
 import type { OwnershipInput } from "../../ownership/input.ts";
+import { ownerLives } from "../../ownership/record_volumes.ts";
 import { acceptedGroup } from "../../register/own_voter.ts";
 import { groupRegister, knownGroup, type ReadonlyState } from "../../state/cluster_state.ts";
 import type { ReadonlyGroup } from "../../state/group_state.ts";
@@ -104,8 +105,10 @@ function volumeProblem(
   if (missing !== null || state.groupOfVolume.has(volume.name)) return missing;
   const found = holdersOf(input, volume);
   if ("conflict" in found) return found.conflict;
-  const { owner, stopped } = (group && knownGroup(state, group)) ?? {};
-  if (!owner || stopped || found.holds(owner.node)) return null;
+  const record = group && knownGroup(state, group);
+  const { owner, stopped } = record ?? {};
+  // The record still names an agent that has been restarted, although the group runs nowhere.
+  if (!owner || stopped || !ownerLives(input, record!) || found.holds(owner.node)) return null;
   const { node } = volume.replicas.find(({ node }) => found.holds(node))!;
   return `Its data are on ${node}, but the group runs on ${owner.node}. Run "bascule move ` +
     `${group!.config.name} ${node}"`;
