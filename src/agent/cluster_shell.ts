@@ -32,6 +32,16 @@ import { AgentError } from "./agent_error.ts";
 import type { SharingEffect } from "../protocol/shared.ts";
 import type { ResourceWork } from "../resource/runner/group_ports.ts";
 import { runningMs } from "../os/process/running_time.ts";
+import { markUrgentStep } from "../os/process/urgency.ts";
+
+/** The effects that, like votes, are steps of a failover or switchover. */
+const STEPS_OF_A_MOVE: ReadonlySet<PromptEffect["type"]> = new Set([
+  "prepareHandover",
+  "flush",
+  "stop",
+  "mint",
+  "start",
+]);
 
 /** Carries out the core's effects. No call blocks; results return to the core as events. */
 export interface ClusterPorts {
@@ -244,7 +254,9 @@ export class ClusterShell {
 
   async #persist(records: readonly VoterLogRecord[]): Promise<void> {
     try {
+      markUrgentStep();
       await this.#ports.persist(records);
+      markUrgentStep();
       this.#events.add({ type: "voted", took: this.#effects.durable() }, this.#now());
       if (!this.#running) this.#run();
       this.#ports.voted();
@@ -259,6 +271,7 @@ export class ClusterShell {
    */
   #timed(effect: PromptEffect): void {
     const began = this.#now();
+    if (STEPS_OF_A_MOVE.has(effect.type)) markUrgentStep();
     this.#carryOut(effect);
     const took = this.#now() - began;
     if (took < this.state.timing.warntime / 2) return;

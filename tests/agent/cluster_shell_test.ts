@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { type ClusterPorts, ClusterShell } from "../../src/agent/cluster_shell.ts";
 import { createCluster } from "../../src/cluster/cluster.ts";
 import type { Group } from "../../src/cluster/state/group_state.ts";
+import { markUrgentStep, Postponement } from "../../src/os/process/urgency.ts";
 import type { Frame, Heartbeat, Message, VoterLogRecord } from "../../src/protocol/messages.ts";
 import { DEADTIME, KEEPALIVE, makeConfig } from "../cluster/configs.ts";
 import { markRunning } from "../cluster/running_group.ts";
@@ -143,6 +144,17 @@ Deno.test("no answer is sent before its vote is durable, and queued votes are wr
   await witness.written();
   assert.equal(witness.sent.length, 3);
   assert.deepEqual(witness.failures, []);
+});
+
+Deno.test("a vote postpones housekeeping, but heartbeats do not", async () => {
+  const witness = new Witness();
+  const began = performance.now();
+  markUrgentStep(-Infinity);
+  witness.pass(2 * KEEPALIVE);
+  assert.equal(new Postponement().next(began), 0);
+  witness.ask(10);
+  assert.ok(new Postponement().next(began) > 0);
+  await witness.written();
 });
 
 Deno.test("heartbeats continue while a vote is written slowly, and do not include that vote", async () => {

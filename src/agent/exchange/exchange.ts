@@ -11,6 +11,7 @@
  */
 import type { NodeIncarnation } from "../../protocol/messages.ts";
 import { isAlive, type ReadonlyPeer, type ReadonlyState } from "../../cluster/queries.ts";
+import { Postponement } from "../../os/process/urgency.ts";
 import type { Journal } from "../../status/journal.ts";
 import { logText } from "../../status/logging.ts";
 import { mergeLogs, sourceOf } from "../../status/timeline/merge.ts";
@@ -54,6 +55,7 @@ export class Exchange {
     { readonly run: NodeIncarnation; readonly session: Session }
   >();
   readonly #file: LazyFile;
+  readonly #postponement = new Postponement();
   #arrivals = 0;
   /** The highest arrival number that the file contains. */
   #stored = 0;
@@ -171,6 +173,8 @@ export class Exchange {
   #pump(): void {
     const now = this.#clock.now();
     this.#timerAt = Infinity;
+    const delay = this.#postponement.next();
+    if (delay > 0) return this.#wakeAt(now + delay);
     this.#wakeAt(now + INTERVAL);
     for (const peer of this.#recipients()) {
       const session = this.#sessionWith(peer);

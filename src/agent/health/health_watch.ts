@@ -12,6 +12,7 @@ import { ProblemAges } from "../../status/health/time_limits.ts";
 import type { ClusterHealth } from "../../status/health_types.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { untilRound } from "../../os/process/periodic.ts";
+import { Postponement } from "../../os/process/urgency.ts";
 import { BackingFiles } from "./backing_files.ts";
 
 /** Milliseconds between two evaluations while nothing happens, and after an event. */
@@ -39,6 +40,7 @@ export class HealthWatch {
   readonly #files: BackingFiles;
   readonly #listeners = new Set<HealthListener>();
   readonly #ages = new ProblemAges();
+  readonly #postponement = new Postponement();
   /** The offline nodes that announced their shutdown. */
   #stopped = new Set<string>();
   #timer: ReturnType<typeof setTimeout> | undefined;
@@ -103,6 +105,8 @@ export class HealthWatch {
   }
 
   #evaluate(): void {
+    const delay = this.#postponement.next();
+    if (delay > 0) return this.#schedule(delay);
     this.#isHurried = false;
     this.#schedule(untilRound(PAUSES.idle));
     void this.#files.look().then((changed) => changed && this.hurry());
