@@ -13,6 +13,13 @@ import {
   type NetworkInterface,
 } from "../os/net/netlink.ts";
 
+const deletions = new Set<Promise<void>>();
+
+/** Resolves when no interface is being deleted. A new address would be lost with its interface. */
+export async function deletionsEnded(): Promise<void> {
+  while (deletions.size > 0) await Promise.allSettled(deletions);
+}
+
 /** Whether an agent has created this interface. */
 export function isVirtualMac({ name }: NetworkInterface): boolean {
   return /^vmac[\da-f]{6}[\da-z]+$/.test(name);
@@ -25,6 +32,7 @@ function prefixOf(group: string, mac: string): string {
 
 /** Deletes the interfaces that a previous agent process left, and returns their names. */
 export async function sweepVirtualMac(group: string, mac: string): Promise<string[]> {
+  await deletionsEnded();
   const prefix = prefixOf(group, mac);
   const names = listInterfaces().map(({ name }) => name).filter((name) => name.startsWith(prefix));
   for (const name of names) await deleteLink(name);
@@ -71,7 +79,10 @@ export class VirtualMac {
 
   /** Deletes the interface, unless another virtual IP address uses it. */
   async remove(): Promise<void> {
-    if (!this.#isUsed) await deleteLink(this.on.name);
+    if (this.#isUsed) return;
+    const deletion = deleteLink(this.on.name);
+    deletions.add(deletion);
+    await deletion.finally(() => deletions.delete(deletion));
   }
 
   get #isUsed(): boolean {

@@ -8,6 +8,7 @@ import type { ResourceContext } from "../../src/resource/kind.ts";
 import { nextAnnouncement } from "../../src/resource/kinds/address_keeper.ts";
 import { createResource } from "../../src/resource/runner/resource.ts";
 import { sweepLeftovers } from "../../src/resource/sweep.ts";
+import { deletionsEnded } from "../../src/resource/virtual_mac.ts";
 import { configOf, edited } from "../config/sample.ts";
 import { eventually, never, testContext } from "./fixtures.ts";
 import { run } from "./other_machine.ts";
@@ -98,7 +99,26 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     first.resume!();
     assert.match(await shown(), /10.9.0.5/);
     await first.stop(never(), false);
+    assert.equal(await shown(), "");
+    await deletionsEnded();
     assert.equal(await run("ip link show type macvlan"), "");
+  },
+
+  async "a stop does not wait for the deletion of a virtual MAC address, but the next start does"() {
+    // Breaks when the deletion is part of every switchover, or takes a restarted address with it.
+    const kind = await started(`{ kind = "ip", address = "10.9.0.5/24", probe = false, ${MAC} }`);
+    for (let round = 0; round < 10; round++) {
+      assert.deepEqual(await kind.stop(never(), false), { clean: true });
+      assert.deepEqual(listAddresses("10.9.0.5"), []);
+      // The end of a deletion is reported in a later turn of the event loop.
+      const deletion = deletionsEnded().then(() => "ended");
+      assert.equal(await Promise.race([deletion, Promise.resolve().then(() => "later")]), "later");
+      await kind.start(never());
+      await deletion;
+      assert.match(await run("ip address show up type macvlan"), /10.9.0.5/);
+    }
+    await kind.stop(never(), false);
+    await deletionsEnded();
   },
 
   async "a link-local address is independent on each interface"() {

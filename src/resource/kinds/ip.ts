@@ -19,7 +19,7 @@ import { MissingPrerequisite } from "../process/prerequisite_watch.ts";
 import { addressPresent, lifetimeOf } from "../service_address.ts";
 import { MAX_LABEL_LENGTH, wholeLabel } from "../../config/groups/ip_resource.ts";
 import { linkShutdown } from "../../os/net/macvlan.ts";
-import { ownInterfaces, VirtualMac } from "../virtual_mac.ts";
+import { deletionsEnded, ownInterfaces, VirtualMac } from "../virtual_mac.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import { type Earlier, mayBringAnything } from "../preflight.ts";
 import { zoneOf } from "../../config/groups/link_local.ts";
@@ -100,6 +100,7 @@ export class IpKind implements ResourceKind {
       this.#context.log("warning", `${this.#config.id}: interface ${on.name} has no carrier`);
     }
     await this.#untilFree(on, signal);
+    if (this.#config.mac) await deletionsEnded();
     await inTurn(() => {
       if (signal.aborted) throw new Error(`aborted: ${signal.reason}`);
       this.#keep(on);
@@ -147,12 +148,24 @@ export class IpKind implements ResourceKind {
     try {
       this.#keeper?.drop();
       this.#keeper = null;
-      await this.#link?.remove();
-      this.#link = undefined;
+      // The interface is down, so the next node need not wait for its slow deletion. A suspended
+      // group waits, because its other addresses create the interface again when they resume.
+      const removal = this.#removeLink();
+      if (this.#suspended) await removal;
       return { clean: true };
     } finally {
       gone?.();
     }
+  }
+
+  async #removeLink(): Promise<void> {
+    const link = this.#link;
+    this.#link = undefined;
+    await link?.remove().catch((error) => {
+      const text = `${this.#config.id}: the unused interface ${link.on.name} remains on ` +
+        `${this.#context.node} until the next start: ${errorMessage(error)}`;
+      this.#context.log("warning", text);
+    });
   }
 
   monitor(_signal: AbortSignal): Promise<Health> {
