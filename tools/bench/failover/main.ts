@@ -13,8 +13,9 @@
 import { parseArgs } from "node:util";
 import { errorMessage } from "../../../src/base/errors.ts";
 import { printError, printLine } from "../../../src/cli/base/output.ts";
+import { sleep } from "../../../src/os/process/timers.ts";
 import { installed } from "../processes.ts";
-import { inNamespaces, runWith } from "../run.ts";
+import { inNamespaces, runWith, wholeNumber } from "../run.ts";
 import { bascule } from "./bascule.ts";
 import type { Contender } from "./contender.ts";
 import { heartbeat } from "./heartbeat.ts";
@@ -50,10 +51,11 @@ const CONTENDERS: readonly Contender[] = [
 ];
 
 const USAGE = `deno task bench:failover [--rounds N] [--scenario NAME]… [--contender NAME[/MS]]…
-  [--json FILE] [--directory DIR] [--keep DIR] [--against EXECUTABLE]
+  [--json FILE] [--directory DIR] [--keep DIR] [--against EXECUTABLE] [--settle SECONDS]
 scenarios: ${SCENARIOS.join(", ")}; default: all
 contenders: ${CONTENDERS.map(label).join(", ")}; default: all
 --against: each bascule cluster is also measured with this executable, under the name "other"
+--settle: wait before the first scenario; a new agent uses more memory and processor time
 --json: results are added to those that the file has already
 --directory: where nodes keep their state; how fast its disk syncs is part of a move. Default: /tmp
 --keep: the same, and everything is left there`;
@@ -64,6 +66,8 @@ function label({ name, deadtime }: Contender): string {
 
 interface Settings {
   readonly rounds: number;
+  /** Milliseconds between the start of the clusters and the first scenario. */
+  readonly settle: number;
   readonly scenarios: readonly Scenario[];
   readonly contenders: readonly Contender[];
   readonly json: string | undefined;
@@ -76,6 +80,7 @@ function settings(): Settings {
     args: Deno.args,
     options: {
       rounds: { type: "string", default: "10" },
+      settle: { type: "string" },
       scenario: { type: "string", multiple: true },
       contender: { type: "string", multiple: true },
       json: { type: "string" },
@@ -98,6 +103,7 @@ function settings(): Settings {
   });
   return {
     rounds,
+    settle: values.settle === undefined ? 0 : wholeNumber("settle", values.settle) * 1000,
     scenarios: SCENARIOS.filter((name) => chosen.includes(name)),
     contenders: CONTENDERS.filter((each) => contenders.includes(each)).flatMap((each) =>
       values.against !== undefined && each.name.startsWith("bascule")
@@ -138,6 +144,7 @@ async function measure(how: Settings, directory: string): Promise<void> {
       trials.push(await Trial.begin(contender, sites[index]!, own));
       printError(`${label(contender)} is up`);
     }
+    await sleep(how.settle);
     await rounds(how, trials, results);
   } finally {
     for (const trial of trials) await trial.end();
