@@ -34,15 +34,6 @@ import type { ResourceWork } from "../resource/runner/group_ports.ts";
 import { runningMs } from "../os/process/running_time.ts";
 import { markUrgentStep } from "../os/process/urgency.ts";
 
-/** The effects that, like votes, are steps of a failover or switchover. */
-const STEPS_OF_A_MOVE: ReadonlySet<PromptEffect["type"]> = new Set([
-  "prepareHandover",
-  "flush",
-  "stop",
-  "mint",
-  "start",
-]);
-
 /** Carries out the core's effects. No call blocks; results return to the core as events. */
 export interface ClusterPorts {
   /** Appends records to the voter log, and resolves when they are durable. Calls never overlap. */
@@ -256,7 +247,6 @@ export class ClusterShell {
     try {
       markUrgentStep();
       await this.#ports.persist(records);
-      markUrgentStep();
       this.#events.add({ type: "voted", took: this.#effects.durable() }, this.#now());
       if (!this.#running) this.#run();
       this.#ports.voted();
@@ -271,7 +261,7 @@ export class ClusterShell {
    */
   #timed(effect: PromptEffect): void {
     const began = this.#now();
-    if (STEPS_OF_A_MOVE.has(effect.type)) markUrgentStep();
+    if (isStepOfMove(effect)) markUrgentStep();
     this.#carryOut(effect);
     const took = this.#now() - began;
     if (took < this.state.timing.warntime / 2) return;
@@ -353,4 +343,10 @@ export class ClusterShell {
         return ports.note(effect.note);
     }
   }
+}
+
+/** Whether an effect belongs to a vote, or to the stop or start of a group. */
+function isStepOfMove(effect: PromptEffect): boolean {
+  if (effect.type === "send") return effect.frame.body.type !== "HEARTBEAT";
+  return ["prepareHandover", "flush", "stop", "mint", "start"].includes(effect.type);
 }

@@ -146,15 +146,20 @@ Deno.test("no answer is sent before its vote is durable, and queued votes are wr
   assert.deepEqual(witness.failures, []);
 });
 
-Deno.test("a vote postpones housekeeping, but heartbeats do not", async () => {
+Deno.test("votes and their messages postpone housekeeping, but heartbeats do not", async () => {
   const witness = new Witness();
-  const began = performance.now();
-  markUrgentStep(-Infinity);
-  witness.pass(2 * KEEPALIVE);
-  assert.equal(new Postponement().next(began), 0);
-  witness.ask(10);
-  assert.ok(new Postponement().next(began) > 0);
-  await witness.written();
+  const postpones = async (action: () => unknown) => {
+    const began = performance.now();
+    markUrgentStep(-Infinity);
+    await action();
+    return new Postponement().next(began) > 0;
+  };
+  assert.equal(await postpones(() => witness.pass(KEEPALIVE)), false);
+  assert.equal(await postpones(() => witness.ask(10)), true);
+  assert.equal(await postpones(() => witness.written()), true);
+  // A lower ballot is refused without a vote, so only the message is urgent.
+  assert.equal(await postpones(() => witness.ask(9)), true);
+  assert.deepEqual(witness.sent, ["PROMISE", "REFUSED"]);
 });
 
 Deno.test("heartbeats continue while a vote is written slowly, and do not include that vote", async () => {
