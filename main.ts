@@ -11,7 +11,7 @@ if ("WorkerGlobalScope" in globalThis) {
   await serveAsWorker();
 } else if (Deno.args.join(" ") === "demo --role service") {
   // Loading the command line would take longer than the rest of the demo's switchover.
-  await (await import("./src/demo/service_main.ts")).runService();
+  await import("./src/demo/service_main.ts");
 } else {
   const { runCli } = await import("./src/cli/cli.ts");
   Deno.exit(await runCli(Deno.args));

@@ -4,10 +4,15 @@
  * @module
  */
 
-/** The command line that runs this program, without arguments. */
-export function selfCommand(): string[] {
+/**
+ * The command line that runs this program, without arguments.
+ *
+ * @param entry the module to run if the program runs from its sources. Deno resolves all imports
+ * of that module at startup, including the dynamic ones.
+ */
+export function selfCommand(entry = Deno.mainModule): string[] {
   const runtime = Deno.execPath();
   // The compiled executable contains its runtime. A separately installed runtime is named deno.
   if (!runtime.endsWith("/deno")) return [runtime];
-  return [runtime, "run", "-A", "--quiet", Deno.mainModule];
+  return [runtime, "run", "-A", "--quiet", entry];
 }

@@ -15,7 +15,6 @@ import { errorMessage } from "../base/errors.ts";
 import { runLoadClient } from "../demo/load_client.ts";
 import { runMountDemo, whyNoMount } from "../demo/mount_demo.ts";
 import { enterPrivateNamespaces, insidePrivateNamespaces } from "../demo/namespaces.ts";
-import { runService } from "../demo/service_main.ts";
 import { SERVICE_PORT } from "../demo/network.ts";
 import { runFailoverDemo } from "../demo/failover_demo.ts";
 import { defineCommand } from "./base/command.ts";
@@ -63,7 +62,7 @@ export const demoCommand = defineCommand(
 /** Returns exit code 0 only if no acknowledged write was lost. */
 export async function runDemo(options: DemoOptions): Promise<number> {
   if (options.role === "service") {
-    await runService();
+    await import("../demo/service_main.ts");
     return EXIT.done;
   }
   if (options.role === "client") {

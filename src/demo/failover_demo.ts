@@ -119,14 +119,18 @@ class FailoverDemo {
     await sleep(LOAD_TIME / 3);
     load.send("mark");
     await load.next("mark");
-    timeline.event(`bascule move ${GROUP} ${first}`);
+    const movedAt = timeline.now();
+    timeline.event(`bascule move ${GROUP} ${first}`, movedAt);
     await request(this.#files.runtime(second), "POST", "/v1/command", {
       type: "move",
       group: GROUP,
       to: first,
     });
+    // Requests for the status would delay the agents during the outage.
+    await sleep(LOAD_TIME / 3);
     await this.#waitForOwner(first);
-    timeline.event(this.#runningOn(first));
+    const texts = { running: this.#runningOn(first) };
+    for (const { text, at } of await this.#steps(first, movedAt, texts)) timeline.event(text, at);
     await sleep(LOAD_TIME / 3);
     load.send("mark");
     const moveOutage = (await load.next("mark")).longestGapMs;
@@ -149,7 +153,8 @@ class FailoverDemo {
   }
 
   async #setUp(): Promise<void> {
-    const text = configuration(this.#network, this.#files, selfCommand(), SIZE_MIB);
+    const service = selfCommand(new URL("src/demo/service_main.ts", Deno.mainModule).href);
+    const text = configuration(this.#network, this.#files, service, SIZE_MIB);
     createKeyFile(this.#files.key);
     await Deno.writeTextFile(this.#files.configuration, text);
     await this.#agents.prepare(VOLUME);
@@ -163,14 +168,18 @@ class FailoverDemo {
   }
 
   /** The main steps of the failover, with their times from the new active node's event log. */
-  async #failoverSteps(from: NodeName, to: NodeName, since: number) {
-    const texts = new Map([
-      ["peer-dead", `${to} declares ${from} down, because its heartbeats have stopped`],
-      ["promoted", `${to} takes over with the witness's vote, and its replica becomes Primary`],
-      ["running", this.#runningOn(to)],
-    ]);
-    const entries = await entriesAfter(this.#files.runtime(to), 0);
-    return [...texts].flatMap(([rule, text]) => {
+  #failoverSteps(from: NodeName, to: NodeName, since: number) {
+    return this.#steps(to, since, {
+      "peer-dead": `${to} declares ${from} down, because its heartbeats have stopped`,
+      promoted: `${to} takes over with the witness's vote, and its replica becomes Primary`,
+      running: this.#runningOn(to),
+    });
+  }
+
+  /** Dates each text by the first event of its rule that a node has logged since a time. */
+  async #steps(node: NodeName, since: number, texts: Readonly<Record<string, string>>) {
+    const entries = await entriesAfter(this.#files.runtime(node), 0);
+    return Object.entries(texts).flatMap(([rule, text]) => {
       const entry = entries.find((each) => each.rule === rule && this.#timeline.at(each) >= since);
       return entry === undefined ? [] : [{ text, at: this.#timeline.at(entry) }];
     });
