@@ -26,6 +26,11 @@ async function started(toml: string, context: Partial<ResourceContext> = {}) {
 
 const routes = () => run("ip route show table all proto 98");
 
+/** The end of a deletion is reported only in a later turn of the event loop. */
+function isDeleting(): Promise<boolean> {
+  return Promise.race([deletionsEnded().then(() => false), Promise.resolve().then(() => true)]);
+}
+
 const scenarios: Readonly<Record<string, () => Promise<void>>> = {
   async "a route overrides the node's own route, and never removes it"() {
     for (const [net, far] of [["10.9.0.", "10.1.1.1"], ["fd00:9::", "fd01::1"]]) {
@@ -96,6 +101,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     for (const each of [first, second]) each.suspend!();
     assert.equal(await shown(), "");
     await second.stop(never(), false);
+    assert.equal(await isDeleting(), false);
     first.resume!();
     assert.match(await shown(), /10.9.0.5/);
     await first.stop(never(), false);
@@ -110,11 +116,9 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     for (let round = 0; round < 10; round++) {
       assert.deepEqual(await kind.stop(never(), false), { clean: true });
       assert.deepEqual(listAddresses("10.9.0.5"), []);
-      // The end of a deletion is reported in a later turn of the event loop.
-      const deletion = deletionsEnded().then(() => "ended");
-      assert.equal(await Promise.race([deletion, Promise.resolve().then(() => "later")]), "later");
+      assert.equal(await isDeleting(), true);
       await kind.start(never());
-      await deletion;
+      await deletionsEnded();
       assert.match(await run("ip address show up type macvlan"), /10.9.0.5/);
     }
     await kind.stop(never(), false);
