@@ -89,6 +89,15 @@ export function conflictInSwitchover(config: IpResource): Promise<void> {
     await switchOver(() => change("del", "v1"), never());
     assert.doesNotMatch(context.lines.join(), /in use/);
 
+    // A machine that answers slowly may have acquired the address during a long stop.
+    let releasedAt = 0;
+    await change("add", "v1");
+    await switchOver(async () => {
+      await Promise.all([change("del", "v1"), sleep(110)]);
+      releasedAt = performance.now();
+    }, never());
+    assert.ok(performance.now() - releasedAt >= confirmationFor([]).timeoutMs!);
+
     await change("add", "v1");
     await assert.rejects(switchOver(() => Promise.resolve()), /is in use by/);
 

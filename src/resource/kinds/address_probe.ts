@@ -21,6 +21,11 @@ const FULL = { count: 3, timeoutMs: 30 } as const;
 const MARGIN = 3;
 /** Milliseconds for which the result of a probe stays valid. */
 const VALID_MS = 1_000;
+/**
+ * A survey replaces the full probe only if it began within this many milliseconds. A slow machine
+ * could otherwise acquire the address unnoticed during a long stop.
+ */
+const SURVEY_VALID_MS = FULL.timeoutMs + 100;
 
 interface Begun<Result> {
   readonly at: number;
@@ -52,7 +57,8 @@ export class AddressProbe {
   /** Begins the probe for the next start, when no other node should have the address any more. */
   begin(): void {
     if (validResult(this.#early) !== null) return;
-    const result = Promise.all([inTurn(this.#findInterface), validResult(this.#survey) ?? FULL])
+    const surveyed = validResult(this.#survey, SURVEY_VALID_MS);
+    const result = Promise.all([inTurn(this.#findInterface), surveyed ?? FULL])
       .then(([on, options]) => this.run(on, options));
     [this.#survey, this.#early] = [null, { at: boottimeMs(), result }];
     // Ignore errors here, because the start probes again and reports them.
@@ -87,6 +93,9 @@ export function confirmationFor(responseTimes: readonly number[]): ProbeOptions 
   return { count: FULL.count, timeoutMs, spacingMs: 0 };
 }
 
-function validResult<Result>(begun: Begun<Result> | null): Promise<Result> | null {
-  return begun !== null && boottimeMs() - begun.at < VALID_MS ? begun.result : null;
+function validResult<Result>(
+  begun: Begun<Result> | null,
+  validMs = VALID_MS,
+): Promise<Result> | null {
+  return begun !== null && boottimeMs() - begun.at < validMs ? begun.result : null;
 }
