@@ -3,7 +3,14 @@ import { OrphanedClients } from "../../src/dataplane/clients/orphaned_clients.ts
 import type { NbdConnection } from "../../src/dataplane/clients/nbd_connection.ts";
 import { NetworkClients } from "../../src/dataplane/clients/network_clients.ts";
 import { check, closeQuietly, libc } from "../../src/os/libc.ts";
-import { type ConnectionEnds, encodeInetSockaddr, tcpSocket } from "../../src/os/net/sockets.ts";
+import {
+  type ConnectionEnds,
+  encodeInetSockaddr,
+  endSending,
+  tcpSocket,
+} from "../../src/os/net/sockets.ts";
+import { sleep } from "../../src/os/process/timers.ts";
+import { until } from "../wait.ts";
 
 Deno.test("a client that was disconnected while the address was missing gets tickle ACKs when it returns", async () => {
   using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
@@ -35,5 +42,29 @@ Deno.test("a client that was disconnected while the address was missing gets tic
   for (let now = 3000; now < 60_000; now += 100) clients.turn(now, true);
   assert.ok(prompted.length > 1, "one segment may be lost");
   assert.deepEqual(new Set(prompted.map(({ peer }) => peer.port)), new Set([port]));
+  closeQuietly(fd);
+});
+
+// Breaks when every switchover waits a second for an idle client, or ends before the last reply.
+Deno.test("an idle client is disconnected once its kernel has acknowledged the end", async () => {
+  using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+  const { hostname, port } = listener.addr as Deno.NetAddr;
+  const where = encodeInetSockaddr(hostname, port);
+  const fd = tcpSocket(where);
+  check(libc.connect(fd, where, where.length), "connect", hostname);
+  using _conn = await listener.accept();
+
+  let isVacated = false;
+  const clients = new NetworkClients({ vacated: () => isVacated = true, tellPeer() {}, note() {} });
+  const connection = { closed: false, stop() {}, close: () => connection.closed = true };
+  clients.add(connection as unknown as NbdConnection, fd);
+  clients.vacate(hostname, 0);
+  await sleep(100);
+  // The clock stands still, so the timeout never expires.
+  const turn = () => (clients.turn(0, false), isVacated);
+  assert.equal(turn(), false);
+  endSending(fd);
+  await until("the address is vacated", turn);
+  assert.equal(connection.closed, true);
   closeQuietly(fd);
 });

@@ -9,12 +9,16 @@
  */
 import { listAddresses } from "../../os/net/netlink.ts";
 import { type ConnectionEnds, connectionEnds } from "../../os/net/sockets.ts";
+import { isEndAcknowledged, receiveIdleMs } from "../../os/net/tcp_info.ts";
 import { OrphanedClients } from "./orphaned_clients.ts";
 import type { NbdConnection } from "./nbd_connection.ts";
 import type { Rule } from "../../journal/rules.ts";
 
 /** A connection that has not closed gracefully within this many milliseconds is reset. */
 const CLOSE_TIMEOUT_MS = 1000;
+
+/** A client that has sent nothing for this many milliseconds is not in the middle of its requests. */
+const IDLE_MS = 50;
 
 /** The maximum number of clients reported to the peer. More would not fit into one message. */
 const MAX_REPORTED = 256;
@@ -39,6 +43,8 @@ export class NetworkClients {
   /** Whether the list of clients must be sent to the peer again. */
   #changed = false;
   readonly #ends = new Map<NbdConnection, ConnectionEnds>();
+  /** The TCP socket of each connection. With TLS, it belongs to the relay. */
+  readonly #sockets = new WeakMap<NbdConnection, number>();
   /**
    * The address that is about to be removed, and the time at which its remaining connections are
    * reset.
@@ -57,6 +63,7 @@ export class NetworkClients {
     const ends = connectionEnds(fd);
     if (ends === undefined) return;
     this.#ends.set(connection, ends);
+    this.#sockets.set(connection, fd);
     this.#changed = true;
   }
 
@@ -114,11 +121,25 @@ export class NetworkClients {
 
   #continueVacating(now: number): void {
     const { host, by } = this.#vacating!;
+    for (const connection of this.#at(host)) {
+      if (this.#isIdleAndInformed(connection)) connection.close(null);
+    }
     const left = this.#at(host);
     if (left.length > 0 && now < by) return;
     for (const connection of left) connection.reset();
     this.#vacating = null;
     this.#host.vacated();
+  }
+
+  /**
+   * An idle client closes its end only at its next request. Its kernel already has all replies and
+   * the end of the connection, so the other clients need not wait for that.
+   */
+  #isIdleAndInformed(connection: NbdConnection): boolean {
+    const fd = this.#sockets.get(connection)!;
+    return isEndAcknowledged(fd) && receiveIdleMs(fd) >= IDLE_MS &&
+      // The TLS relay may have closed the socket, whose number another connection may now have.
+      JSON.stringify(connectionEnds(fd)) === JSON.stringify(this.#ends.get(connection));
   }
 
   #at(host: string): NbdConnection[] {

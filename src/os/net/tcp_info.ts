@@ -7,6 +7,8 @@ import { libc } from "../libc.ts";
 
 const IPPROTO_TCP = 6;
 const TCP_INFO = 11;
+/** The value of `tcpi_state`, which is the first byte, once the peer has acknowledged a FIN. */
+const TCP_FIN_WAIT2 = 5;
 /** The offset of `tcpi_retransmits`. */
 const RETRANSMITS = 2;
 /** The offset of `tcpi_last_data_recv`, which is in milliseconds. */
@@ -33,6 +35,11 @@ export function roundTrip(fd: number): number {
 /** The milliseconds since the connection last received data, or 0 if that is unknown. */
 export function receiveIdleMs(fd: number): number {
   return tcpInfo(fd)?.getUint32(LAST_DATA, true) ?? 0;
+}
+
+/** Whether the peer has acknowledged all data and the end of sending, but has not closed yet. */
+export function isEndAcknowledged(fd: number): boolean {
+  return tcpInfo(fd)?.getUint8(0) === TCP_FIN_WAIT2;
 }
 
 /** The kernel's estimate of the connection's path MTU in bytes, or 0 if it is unknown. */
