@@ -8,6 +8,8 @@ import type { OperatorCommand } from "../../src/protocol/operator_command.ts";
 import { serveApi, type StatusApi } from "../../src/api/api.ts";
 import { Journal } from "../../src/status/journal.ts";
 import type { StatusDocument } from "../../src/status/types.ts";
+import { unexplainedDowntime } from "../../src/cli/operate/drill_phases.ts";
+import type { Outage } from "../../src/status/phases/types.ts";
 import { bascule, command } from "./program.ts";
 import type { Span } from "../../src/protocol/outage_timing.ts";
 import type { MergedLog } from "../../src/status/timeline/types.ts";
@@ -181,4 +183,12 @@ withDirectory("a drill clears its move target when its terminal is closed", asyn
     await agent.stop();
     await journal.close();
   }
+});
+
+Deno.test("a client downtime that far exceeds the phases is explained", () => {
+  const outage = (...phases: object[]) => ({ totalMs: 270, phases }) as unknown as Outage;
+  const unchecked = outage({ kind: "vote" }, { kind: "settle", subject: "process:app" });
+  assert.equal(unexplainedDowntime(unchecked, 700), null);
+  assert.match(unexplainedDowntime(unchecked, 2270)!, /2\.00 s longer.*"health" for process:app/);
+  assert.match(unexplainedDowntime(outage({ kind: "vote" }), 2270)!, /announcements/);
 });

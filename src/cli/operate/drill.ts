@@ -26,7 +26,7 @@ import {
   type Route,
   routeOf,
 } from "./drill_checks.ts";
-import { awaitOutage, certainDowntime } from "./drill_phases.ts";
+import { awaitOutage, certainDowntime, unexplainedDowntime } from "./drill_phases.ts";
 import { AgentWatch, ClientWatch, endpointProbe, type Probe, probeOf } from "./drill_watch.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { groupName } from "../base/names.ts";
@@ -315,10 +315,12 @@ class Drill {
   }
 
   #report(): void {
-    for (const { outage } of this.#moves) {
+    for (const { outage, clientDowntimeMs } of this.#moves) {
       if (outage === null) continue;
       printLine(`Phases of ${pathText(outage)}: ${totalText(outage)}`);
       for (const line of phaseLines(outage)) printLine(`  ${line}`);
+      const unexplained = unexplainedDowntime(outage, clientDowntimeMs ?? 0);
+      if (unexplained !== null) printLine(`  ${unexplained}`);
     }
     const header = [
       "FROM",

@@ -1,4 +1,5 @@
 /** Obtains the phases of a move that a drill has just made. */
+import { formatSeconds } from "../../base/format.ts";
 import { sleep } from "../../os/process/timers.ts";
 import { lastOutage } from "../../status/phases/outages.ts";
 import type { Outage } from "../../status/phases/types.ts";
@@ -7,6 +8,8 @@ import { heldEvents } from "../inspect/all_events.ts";
 /** How long to wait for the measurements of the other nodes, which follow a heartbeat. */
 const TIMEOUT_MS = 5000;
 const POLL_INTERVAL_MS = 100;
+/** A smaller difference between the probe and the phases can be caused by the probe's own retries. */
+const UNEXPLAINED_MS = 500;
 
 /**
  * Returns the outage that ended in the given epoch or later, or null if no node reports one.
@@ -43,4 +46,19 @@ export function certainDowntime({ phases, totalMs }: Outage): number {
     (rest, { kind, ms }) => kind === "settle" ? rest - ms : rest,
     totalMs,
   );
+}
+
+/** Explains a client downtime that is much longer than the phases, or returns null. */
+export function unexplainedDowntime(outage: Outage, clientDowntimeMs: number): string | null {
+  const rest = clientDowntimeMs - outage.totalMs;
+  if (rest < UNEXPLAINED_MS) return null;
+  const unchecked = outage.phases.filter(({ kind }) => kind === "settle")
+    .map(({ subject }) => subject);
+  const cause = unchecked.length > 0
+    ? `Set "health" for ${
+      unchecked.join(" and ")
+    }, so that the start waits until the service responds`
+    : "Check whether a service needs time after its start, and whether the network follows the " +
+      "announcements of the virtual IP address";
+  return `Clients waited ${formatSeconds(rest, 2)} longer than these phases. ${cause}.`;
 }
