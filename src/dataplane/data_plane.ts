@@ -1,6 +1,6 @@
 /** Connects one volume to its disk, its clients and its peer, and dispatches its events. */
 import type { LogEvent } from "../protocol/messages.ts";
-import { NBD_STATE, type NbdExport } from "../nbd/mod.ts";
+import type { NbdExport } from "../nbd/mod.ts";
 import { boottimeMs } from "../os/clock.ts";
 import type { EngineChoice } from "../os/io/create_engine.ts";
 import type { Engine } from "../os/io/engine.ts";
@@ -15,7 +15,6 @@ import type { Volume } from "../volume/volume.ts";
 import { type ClientEnds, type ControlMessage, FrameKind } from "../wire/link_frames.ts";
 import { CLIENTS_SINCE, NO_HOLES_SINCE } from "../wire/link_versions.ts";
 import { type DataHeader, NO_HEAD } from "../wire/replication.ts";
-import { allocationOf } from "../disk/disk.ts";
 import type { ReplicaDisk } from "../disk/replica_disk.ts";
 import { PlaneBuffers } from "./plane_buffers.ts";
 import { payloadPool } from "./clients/client_memory.ts";
@@ -166,6 +165,7 @@ export class DataPlane extends PlaneBuffers implements VolumeIo, ExportHost, Rep
     if (this.#endBy === null) this.#slot.turn();
     this.#exports.turn();
     this.#attachments?.turn();
+    this.#disk.writeBehind.turn(this.#now);
     // Flush last, so that the requests of this iteration are replicated without further delay.
     this.#links.flush();
     this.stats.countIteration();
@@ -230,8 +230,9 @@ export class DataPlane extends PlaneBuffers implements VolumeIo, ExportHost, Rep
       case "occupy":
         return this.#exports.occupy();
       case "flush":
-        return this.request(OWN_FLUSH, RequestKind.Flush, 0, 0, -1, false);
+        return this.#disk.writeBehind.begin(this.#now, this.#flushReplicas);
       case "prepareLink":
+        this.#disk.writeBehind.begin(this.#now);
         return this.#links.prepare(this.stats.running);
       case "keys":
         return this.#links.useKeys(message.active, message.keys);
@@ -250,6 +251,8 @@ export class DataPlane extends PlaneBuffers implements VolumeIo, ExportHost, Rep
         this.#slot.volume.handleCommand({ type: "close" });
     }
   }
+
+  readonly #flushReplicas = () => this.request(OWN_FLUSH, RequestKind.Flush, 0, 0, -1, false);
 
   #tune(tuning: WorkerTuning): void {
     if (tuning.device) exemptFromWriteback();
@@ -363,10 +366,11 @@ export class DataPlane extends PlaneBuffers implements VolumeIo, ExportHost, Rep
   }
 
   report(report: VolumeReport): void {
+    if (report.role !== this.#report?.role) this.#disk.writeBehind.end();
     this.#notes.reported(this.#report, report);
     this.#report = report;
     this.#timer.reported(report, this.#now);
-    if (report.disk === "Diskless") this.#disk.writeOffBuffers();
+    if (report.disk === "Diskless") this.#disk.abandon();
     this.#attachments?.admission.follow(report);
     this.#exports.resize(report.size);
     if (report.role !== "Primary") this.#exports.stopServing();
@@ -420,10 +424,7 @@ export class DataPlane extends PlaneBuffers implements VolumeIo, ExportHost, Rep
     // If the local disk does not have the data, report the range as allocated instead of asking the
     // peer.
     const isHere = this.#report?.disk === "UpToDate" || this.#report?.disk === "Consistent";
-    const hole = NBD_STATE.HOLE | NBD_STATE.ZERO;
-    // A block device has no holes, and asking it would wait for its writes.
-    const { fd, block } = this.#replica.disk;
-    return allocationOf(isHere && !block ? fd : null, offset, length, extents, most, hole);
+    return this.#disk.allocation(isHere, offset, length, extents, most);
   }
 
   dirty(offset: number, length: number, extents: Uint32Array, most: number): number {

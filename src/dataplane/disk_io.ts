@@ -1,15 +1,18 @@
 /** Carries out the disk operations of a volume. */
+import { NBD_STATE } from "../nbd/mod.ts";
 import type { Engine } from "../os/io/engine.ts";
 import { ERRNO } from "../os/errno.ts";
 import { isCachedRange } from "../os/disk/files.ts";
 import { Slab } from "../os/memory.ts";
 import { RequestKind } from "../volume/types.ts";
+import { allocationOf } from "../disk/disk.ts";
 import type { DurableSuperblocks } from "../disk/durable_superblocks.ts";
 import type { SectorWatch } from "../disk/sector_watch.ts";
 import { BufferPool } from "./memory/buffers.ts";
 import type { IoStats } from "./memory/io_stats.ts";
 import type { Completion, Operations } from "./memory/operations.ts";
 import { UnalignedIo } from "./unaligned_io.ts";
+import { WriteBehind } from "./write_behind.ts";
 
 /** The size of each write when a range must be zeroed by writing zeroes. */
 const ZERO_BYTES = 1 << 20;
@@ -25,6 +28,8 @@ const MIN_SENDFILE_BYTES = 64 * 1024;
 /** The descriptors and the capabilities of a replica's disks. */
 export interface DiskFiles {
   readonly dataFd: number;
+  /** Whether `dataFd` is a block device. */
+  readonly block: boolean;
   /** Whether I/O on `dataFd` goes through the page cache. */
   readonly buffered: boolean;
   /** Reads and writes must be aligned to this many bytes. It is 1 for buffered I/O. */
@@ -59,6 +64,8 @@ class DiskOperation implements Completion {
   kind: RequestKind = RequestKind.Read;
   /** Whether the completion proves that the disk works. See `DiskIo.completions`. */
   proves = false;
+  /** Whether this is a flush or a durable write on `dataFd`. */
+  syncsData = false;
   /** When the operation began, in milliseconds, or Infinity while this object is unused. */
   since = Infinity;
   pool: BufferPool | null = null;
@@ -85,6 +92,7 @@ class DiskOperation implements Completion {
  * with zeroes, so that all replicas return the same data.
  */
 export class DiskIo {
+  readonly writeBehind: WriteBehind;
   readonly #engine: Engine;
   readonly #operations: Operations;
   readonly #pool: BufferPool;
@@ -128,6 +136,13 @@ export class DiskIo {
     this.#done = done;
     const { dataFd, alignment } = files;
     this.#parts = alignment > 1 ? new UnalignedIo(engine, operations, dataFd, alignment) : null;
+    this.writeBehind = new WriteBehind({
+      flushRange: (offset, length, ended) => {
+        const operation = this.#beginOther((result) => ended(Math.abs(result)));
+        engine.flushRange(dataFd, offset, length, operations.begin(operation, 0));
+      },
+      report: done,
+    });
   }
 
   /** See `VolumeIo.read`. */
@@ -154,12 +169,14 @@ export class DiskIo {
     const operation = this.#begin(tag, RequestKind.Write, length, this.#pool, buffer, durable);
     const at = this.#pool.offset(buffer) + bufferOffset;
     this.#files.sectors?.writing(offset, length, this.#pool.slab.bytes, at);
+    if (!operation.proves) this.writeBehind.written(offset, length);
     this.#writeData(this.#pool.slab, at, length, offset, durable, operation);
   }
 
   /** See `VolumeIo.flush`. */
   flush(tag: number): void {
     const operation = this.#begin(tag, RequestKind.Flush, 0, null, -1, true);
+    this.writeBehind.forget();
     this.#engine.flush(this.#files.dataFd, this.#operations.begin(operation, 0));
   }
 
@@ -181,6 +198,19 @@ export class DiskIo {
     const { fastZero, fastZeroAllocated, zeroUnit } = this.#files;
     return this.#canZero && (keepAllocated ? fastZeroAllocated : fastZero) &&
       offset % zeroUnit === 0 && length % zeroUnit === 0;
+  }
+
+  /** Maps the holes for an NBD client. Unless `hasData`, the whole range counts as allocated. */
+  allocation(
+    hasData: boolean,
+    offset: number,
+    length: number,
+    extents: Uint32Array,
+    most: number,
+  ): number {
+    // A block device has no holes, and asking it would wait for its writes.
+    const fd = hasData && !this.#files.block ? this.#files.dataFd : null;
+    return allocationOf(fd, offset, length, extents, most, NBD_STATE.HOLE | NBD_STATE.ZERO);
   }
 
   /** Whether a discard frees space. Otherwise it would be emulated by writing zeroes. */
@@ -216,9 +246,11 @@ export class DiskIo {
   }
 
   /**
-   * Writes off the buffers of outstanding operations, because a failed disk may never return them.
+   * Gives up a failed disk. The buffers of outstanding operations are written off, because the disk
+   * may never return them.
    */
-  writeOffBuffers(): void {
+  abandon(): void {
+    this.writeBehind.forget();
     for (const { since, pool, buffer } of this.#made) {
       if (since < Infinity && pool === this.#pool && buffer >= 0) pool.writeOff(buffer);
     }
@@ -240,7 +272,7 @@ export class DiskIo {
 
   /** Records a completed operation and reports it to the volume. */
   finish(operation: DiskOperation, errno: number): void {
-    const { tag, pool } = operation;
+    const { tag, pool, kind, syncsData } = operation;
     if (operation.proves) this.completions++;
     if (operation.proves && operation.kind === RequestKind.Read) this.readCompletions++;
     if (errno !== 0 && operation.kind !== RequestKind.Read) this.#files.sectors?.abandon();
@@ -248,7 +280,8 @@ export class DiskIo {
     if (pool === this.#meta) this.#startWaitingMeta();
     else this.#stats.disk(operation.kind, operation.since);
     operation.since = Infinity;
-    this.#done(tag, errno);
+    if (syncsData) this.writeBehind.synced(tag, errno, kind === RequestKind.Flush);
+    else this.#done(tag, errno);
   }
 
   #begin(
@@ -264,6 +297,7 @@ export class DiskIo {
     operation.kind = kind;
     operation.since = this.#stats.now;
     operation.expected = expected;
+    operation.syncsData = durable;
     operation.proves = durable || !this.#files.buffered;
     operation.pool = pool;
     operation.buffer = buffer;
@@ -309,8 +343,9 @@ export class DiskIo {
     if (buffer < 0) return false;
     const at = this.#meta.offset(buffer);
     this.#meta.slab.bytes.set(bytes, at);
-    const { metaFd, metaStart, superblocks } = this.#files;
+    const { dataFd, metaFd, metaStart, superblocks } = this.#files;
     const operation = this.#begin(tag, RequestKind.Write, bytes.length, this.#meta, buffer, true);
+    operation.syncsData = metaFd === dataFd;
     const place = metaStart + offset;
     const copy = this.#meta.slab.bytes.subarray(at, at + bytes.length);
     const engineTag = this.#operations.begin({

@@ -63,10 +63,11 @@ export function exportSettings(init: WorkerInit, { size, disk }: ReplicaDisk): E
 
 export function diskFiles(replica: ReplicaDisk, io: "direct" | "buffered"): DiskFiles {
   const { disk, metaFd, metaStart, sectors, superblocks } = replica;
-  const { fd: dataFd, alignment, fastZero, fastZeroAllocated, zeroUnit } = disk;
+  const { fd: dataFd, block, alignment, fastZero, fastZeroAllocated, zeroUnit } = disk;
   const buffered = io === "buffered";
   const zeroing = { fastZero, fastZeroAllocated, zeroUnit };
-  return { dataFd, buffered, alignment, metaFd, metaStart, sectors, superblocks, ...zeroing };
+  const metadata = { metaFd, metaStart, superblocks };
+  return { dataFd, block, buffered, alignment, sectors, ...metadata, ...zeroing };
 }
 
 /**

@@ -56,6 +56,7 @@ const SYMBOLS = {
   listen: { parameters: ["i32", "i32"], result: "i32" },
   lseek: { parameters: ["i32", "i64", "i32"], result: "i64" },
   mmap: { parameters: ["pointer", "usize", "i32", "i32", "i32", "i64"], result: "pointer" },
+  msync: { parameters: ["usize", "usize", "i32"], result: "i32" },
   munmap: { parameters: ["usize", "usize"], result: "i32" },
   open: { parameters: ["buffer", "i32", "i32"], result: "i32" },
   poll: { parameters: ["buffer", "u64", "i32"], result: "i32" },
@@ -148,6 +149,7 @@ export const libc: Libc = {
   lseek: (fd, offset, whence) => raw.lseek(fd, wide(0, offset), whence),
   mmap: (address, length, protection, flags, fd, offset) =>
     raw.mmap(address, wide(0, length), protection, flags, fd, wide(1, offset)),
+  msync: (address, length, flags) => raw.msync(wide(0, address), wide(1, length), flags),
   munmap: (address, length) => raw.munmap(wide(0, address), wide(1, length)),
   poll: (polled, count, timeout) => raw.poll(polled, wide(0, count), timeout),
   posix_fadvise: (fd, position, length, advice) =>

@@ -1,5 +1,6 @@
 /** Limits the system calls of a request, so that the data path cannot become slower unnoticed. */
 import assert from "node:assert/strict";
+import { PIECE_BYTES } from "../../src/dataplane/write_behind.ts";
 import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { IoUring } from "../../src/os/io/io_uring.ts";
 import { testUnless } from "../needs.ts";
@@ -17,13 +18,18 @@ const REQUESTS = 480;
 /** Polling depends on the timing, and the others do not enter the kernel. */
 const IGNORED = ["sched_yield", "clock_gettime", "__errno_location"];
 
+/** Closes the replica, and returns how often it has called each function. */
+async function callsOf(replica: Replica): Promise<Record<string, number>> {
+  await replica.worker.close();
+  return JSON.parse(Deno.readTextFileSync(`${replica.disk}.calls`));
+}
+
 /**
  * Closes the replica, and asserts the most calls of each function for one request. The rounding
  * hides those of the start and the stop. `syscall` stands for io_uring_enter(2).
  */
 async function expectCalls(replica: Replica, limits: Record<string, number>): Promise<void> {
-  await replica.worker.close();
-  const counts: Record<string, number> = JSON.parse(Deno.readTextFileSync(`${replica.disk}.calls`));
+  const counts = await callsOf(replica);
   const excessive = Object.keys(counts).filter((name) =>
     !IGNORED.includes(name) && Math.round(counts[name]! / REQUESTS) > (limits[name] ?? 0)
   );
@@ -74,3 +80,15 @@ testUnless(
       await expectCalls(pair.b, { recvmsg: 1, pwrite64: 1, send: 1, syscall: 5 });
     }),
 );
+
+Deno.test("epoll: the flush before a switchover blocks the thread only for a piece at a time", () =>
+  withRig(async (rig) => {
+    const pair = await Pair.start(rig, { ...OPTIONS, engine: "epoll", timeout: 30_000 });
+    await pair.promote(pair.a);
+    await pair.connected();
+    const client = await NbdConnection.open(pair.a.socket, "data");
+    await client.write(0, randomBytes(3 * PIECE_BYTES));
+    await pair.a.worker.flush();
+    await client.close();
+    assert.equal((await callsOf(pair.a)).msync, 3);
+  }));

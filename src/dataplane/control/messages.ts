@@ -182,9 +182,9 @@ export type WorkerCommand =
    * reply is `vacated`.
    */
   | { readonly type: "vacate"; readonly host: string }
-  /** Flushes all in-sync replicas. The reply is `flushed`, even after a failure. */
+  /** Flushes all in-sync replicas, in pieces at first. The reply is `flushed`, even after a failure. */
   | { readonly type: "flush" }
-  /** Prepares the connection that a promotion will need. There is no reply. */
+  /** Prepares the connection that a promotion will need, and writes cached data. There is no reply. */
   | { readonly type: "prepareLink" }
   /** Resumes accepting clients after the address has been removed. */
   | { readonly type: "occupy" }

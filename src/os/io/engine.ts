@@ -82,6 +82,9 @@ export interface Engine {
   /** Makes all writes that were reported so far durable, with fdatasync(2). The result is 0. */
   flush(fd: number, tag: number): void;
 
+  /** Like `flush`, but need only cover a range, which must begin at the start of a page. */
+  flushRange(fd: number, position: number, length: number, tag: number): void;
+
   /**
    * Punches a hole, which frees the blocks of the range and makes it read as zeroes. The result is
    * 0, or -EOPNOTSUPP if the file system or device does not support this.

@@ -106,6 +106,10 @@ export abstract class BaseEngine implements Engine {
     this.#disk(KIND.FLUSH, fd, 0, 0, 0, 0, tag);
   }
 
+  flushRange(fd: number, position: number, length: number, tag: number): void {
+    this.#disk(KIND.FLUSH, fd, 0, length, position, 0, tag);
+  }
+
   discard(fd: number, position: number, length: number, tag: number): void {
     const mode = FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE;
     this.#disk(KIND.FALLOCATE, fd, 0, length, position, mode, tag);

@@ -17,6 +17,7 @@ import { EPOLL, Epoll } from "./epoll.ts";
 import { ERRNO } from "../errno.ts";
 import { lastErrno, libc, negErrno, OsError } from "../libc.ts";
 import { KIND, NO_SLOT } from "./op_table.ts";
+import { syncData } from "./sync_data.ts";
 
 const SOCK_CLOEXEC = 0o2000000;
 const SOCK_NONBLOCK = 0o4000;
@@ -44,8 +45,10 @@ class EpollEngine extends BaseEngine {
       case KIND.READ:
       case KIND.WRITE:
         return this.finish(slot, this.#transfer(descriptor, slot));
-      case KIND.FLUSH:
-        return this.finish(slot, this.#uninterrupted(() => libc.fdatasync(ops.fd[slot]!)));
+      case KIND.FLUSH: {
+        const flush = () => syncData(descriptor.fd, ops.position[slot]!, ops.length[slot]!);
+        return this.finish(slot, this.#uninterrupted(flush));
+      }
       default: {
         const fd = ops.fd[slot]!;
         const mode = ops.flags[slot]!;

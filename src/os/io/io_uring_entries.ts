@@ -56,8 +56,16 @@ export class Entries {
         return this.prepare(OP.READ | this.#diskFlags, fd, position, address, length, 0, slot);
       case KIND.WRITE:
         return this.prepare(OP.WRITE | this.#diskFlags, fd, position, address, length, flags, slot);
-      case KIND.FLUSH:
-        return this.prepare(OP.FSYNC | this.#diskFlags, fd, 0, 0, 0, FSYNC_DATASYNC, slot);
+      case KIND.FLUSH: // A length of 0 means the whole file.
+        return this.prepare(
+          OP.FSYNC | this.#diskFlags,
+          fd,
+          position,
+          0,
+          length,
+          FSYNC_DATASYNC,
+          slot,
+        );
       case KIND.FALLOCATE: // The address field holds the length, and the length field holds the mode.
         return this.prepare(OP.FALLOCATE | this.#diskFlags, fd, position, length, flags, 0, slot);
       case KIND.RECV:

@@ -1,0 +1,144 @@
+/** Tests the writing of cached data in pieces before a switchover. */
+import assert from "node:assert/strict";
+import { PIECE_BYTES, WRITE_BEHIND_MS, WriteBehind } from "../../src/dataplane/write_behind.ts";
+import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
+import { testUnless } from "../needs.ts";
+import { dirtyPages, whyNoCachedReads } from "../os/cached_file.ts";
+import { FailingDisk, writePieces } from "./failing_disk.ts";
+import { ENGINES, MIB, toolTest, withRig } from "./fixtures.ts";
+import { Pair } from "./pair.ts";
+
+const EIO = 5;
+
+/** A disk that completes each piece when the test says so. Ranges are recorded in MiB. */
+class Disk {
+  readonly ranges: [number, number][] = [];
+  readonly reports: [tag: number, errno: number][] = [];
+  readonly behind = new WriteBehind({
+    flushRange: (offset, length, done) => {
+      assert.equal(this.#pending, undefined, "only one piece is in progress");
+      this.ranges.push([offset / MIB, length / MIB]);
+      this.#pending = done;
+    },
+    report: (tag, errno) => this.reports.push([tag, errno]),
+  });
+  caughtUp = 0;
+  #pending: ((errno: number) => void) | undefined;
+
+  begin(): void {
+    this.behind.begin(0, () => this.caughtUp++);
+    this.behind.turn(0);
+  }
+
+  complete(errno = 0, now = 0): void {
+    const done = this.#pending!;
+    this.#pending = undefined;
+    done(errno);
+    this.behind.turn(now);
+  }
+
+  /** Completes pieces until the callback is called. `meanwhile` runs during each piece. */
+  catchUp(meanwhile = () => {}): void {
+    for (this.begin(); this.caughtUp === 0; this.complete()) {
+      assert.ok(this.ranges.length < 1000);
+      meanwhile();
+    }
+  }
+}
+
+Deno.test("nothing is written without a switchover, or if little is cached", () => {
+  const disk = new Disk();
+  disk.behind.written(0, 64 * MIB);
+  disk.behind.turn(0);
+  disk.behind.forget();
+  disk.behind.written(0, PIECE_BYTES - 1);
+  disk.catchUp();
+  assert.deepEqual([disk.ranges, disk.caughtUp], [[], 1]);
+});
+
+Deno.test("each piece covers a similar amount of data, in the order of the disk", () => {
+  const disk = new Disk();
+  disk.behind.written(8000 * MIB, 8 * MIB);
+  for (const at of [40, 20, 30, 50, 60]) disk.behind.written(at * MIB, MIB);
+  for (let count = 0; count < 10; count++) disk.behind.written(0, 4 * MIB);
+  disk.catchUp();
+  assert.deepEqual(disk.ranges, [[0, 4], [20, 32], [60, 4], [8000, 4], [8004, 4]]);
+});
+
+for (const [clients, rate, pieces] of [["slower", 1, 33], ["faster", 8, 25]] as const) {
+  Deno.test(`the passes end if the clients are ${clients} than the disk`, () => {
+    const disk = new Disk();
+    disk.behind.written(0, 100 * MIB);
+    let next = 100;
+    disk.catchUp(() => disk.behind.written(((next += rate) - rate) * MIB, rate * MIB));
+    assert.equal(disk.ranges.length, pieces);
+  });
+}
+
+Deno.test("the writing continues after catching up, until the role changes or the time is up", () => {
+  for (const isLate of [false, true]) {
+    const disk = new Disk();
+    disk.catchUp();
+    disk.behind.written(0, 40 * MIB);
+    disk.behind.turn(0);
+    disk.begin();
+    if (!isLate) disk.behind.end();
+    disk.complete(0, isLate ? WRITE_BEHIND_MS : 0);
+    assert.deepEqual([disk.ranges, disk.caughtUp], [[[0, 4]], 2]);
+  }
+});
+
+Deno.test("the error of a piece fails the concurrent syncs, and all others up to the next flush", () => {
+  const disk = new Disk();
+  disk.behind.written(0, 40 * MIB);
+  disk.begin();
+  disk.behind.synced(1, 0, true);
+  disk.behind.synced(2, 0, false);
+  assert.deepEqual(disk.reports, []);
+  disk.complete(EIO);
+  assert.deepEqual(disk.reports.splice(0), [[1, EIO], [2, EIO]]);
+  disk.complete(EIO);
+  assert.equal(disk.caughtUp, 1);
+  for (const tag of [3, 4, 5]) disk.behind.synced(tag, 0, tag > 3);
+  assert.deepEqual(disk.reports, [[3, EIO], [4, EIO], [5, 0]]);
+});
+
+for (const engine of ENGINES) {
+  testUnless(
+    whyNoCachedReads(),
+    `${engine}: the successor writes its cached data when it prepares`,
+    () =>
+      withRig(async (rig) => {
+        const pair = await Pair.start(rig, { engine, io: "buffered" });
+        await pair.promote(pair.a);
+        await pair.connected();
+        const client = await NbdConnection.open(pair.a.socket, "data");
+        await writePieces(client, 0, 32);
+        await client.disconnect();
+        pair.b.worker.prepareLink();
+        await pair.b.until("the cache is clean", () => dirtyPages(pair.b.disk, 0, 8 * MIB) === 0);
+        await pair.a.worker.flush();
+        assert.equal(dirtyPages(pair.a.disk, 0, 8 * MIB), 0);
+      }),
+  );
+
+  toolTest(
+    ["nbdkit", "nbdfuse", "fusermount3", "losetup"],
+    `${engine}: a write error that only a piece encounters fails the disk`,
+    () =>
+      withRig((rig) =>
+        FailingDisk.with(rig, "pwrite", async (disk) => {
+          const pair = await Pair.start(rig, { engine, io: "buffered", diskA: disk.path });
+          await pair.promote(pair.a);
+          await pair.connected();
+          const client = await NbdConnection.open(pair.a.socket, "data");
+          await writePieces(client, 0, 16);
+          await client.disconnect();
+          disk.fail();
+          void pair.a.worker.flush();
+          await pair.a.until("the disk has failed", () => !!pair.a.report.failure);
+          assert.match(pair.a.report.failure!, /flushing the disk failed/);
+        }, true)
+      ),
+  );
+}
