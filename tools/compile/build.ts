@@ -4,6 +4,7 @@ import { outputOf } from "../programs.ts";
 import { ROOT } from "../source_tree.ts";
 import { type Architecture, compilerFor, NATIVE, TARGETS } from "./architectures.ts";
 import { type Bundle, bundle } from "./bundle.ts";
+import { codeCacheOf } from "./code_cache.ts";
 import { compileLauncher, joinParts, type Parts } from "./executable_file.ts";
 import { librariesFor } from "./libraries.ts";
 
@@ -28,9 +29,11 @@ export async function buildExecutable(
   architecture: Architecture,
   { bundled }: { readonly bundled: boolean },
 ): Promise<Build> {
+  const bundledProgram = await (program ??= bundle(ROOT, `${ROOT}/main.ts`));
   const parts = {
     ...await (runtimes[architecture] ??= runtimeFor(architecture)),
-    program: await (program ??= bundle(ROOT, `${ROOT}/main.ts`)),
+    program: bundledProgram,
+    codeCache: architecture === NATIVE ? await codeCacheOf(bundledProgram.chunks) : undefined,
     libraries: bundled ? await librariesFor(architecture) : undefined,
   };
   const { notice = "", sources = [] } = parts.libraries ?? {};

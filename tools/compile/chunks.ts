@@ -47,12 +47,25 @@ export function scriptOf(name: string, module: string): string {
 
 /**
  * Returns the module that loads the chunk `entry`, and other chunks when they are imported. `read` is
- * an expression for a function that returns the script of a chunk, given its specifier.
+ * an expression for a function that returns the script of a chunk, given its specifier. `readCache`
+ * is one for a function that returns its bytecode, or undefined.
+ *
+ * Only `node:vm` accepts bytecode, and loading it takes longer than parsing all chunks of `status`.
+ * It is therefore used only after the program has loaded another module of Node.js, which shares most
+ * of that cost.
  */
-export function loaderOf(entry: string, read: string): string {
+export function loaderOf(entry: string, read: string, readCache = "() => undefined"): string {
   return `const read = ${read};
+const readCache = ${readCache};
 const loaded = new Map();
-const evaluate = async (name) => name.startsWith("node:") ? import(name) : (0, eval)(read(name))(load);
+let hasNode = false;
+async function evaluate(name) {
+  if (name.startsWith("node:")) return (hasNode = true, import(name));
+  const cachedData = hasNode ? readCache(name) : undefined;
+  if (cachedData === undefined) return (0, eval)(read(name))(load);
+  const { Script } = await load("node:vm");
+  return new Script(read(name), { cachedData }).runInThisContext()(load);
+}
 function load(name) {
   if (!loaded.has(name)) loaded.set(name, evaluate(name));
   return loaded.get(name);

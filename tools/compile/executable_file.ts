@@ -75,8 +75,7 @@ const RESTORE_ENVIRONMENT = `if (typeof WorkerGlobalScope === "undefined") {
 `;
 
 /** /proc/self/exe remains the running file after an upgrade has replaced or removed its path. */
-const READ_CHUNK = `(name) => {
-  const [offset, size] = places[name];
+const READ_PART = `function readPart([offset, size]) {
   const bytes = new Uint8Array(size);
   const file = Deno.openSync("/proc/self/exe");
   try {
@@ -88,8 +87,11 @@ const READ_CHUNK = `(name) => {
   } finally {
     file.close();
   }
-  return new TextDecoder().decode(bytes);
-}`;
+  return bytes;
+}
+`;
+const READ_CHUNK = "(name) => new TextDecoder().decode(readPart(places[name]))";
+const READ_CACHE = "(name) => caches[name] && readPart(caches[name])";
 
 const LAUNCHER_FLAGS = [
   "-static",
@@ -192,13 +194,15 @@ export interface Parts {
   /** The deno executable, an ELF file. */
   readonly deno: Uint8Array;
   readonly program: Bundle;
+  /** The bytecode of the chunks, which must have been made by `deno`. */
+  readonly codeCache?: ReadonlyMap<string, Uint8Array> | undefined;
   readonly libraries?: Libraries | undefined;
 }
 
 type Place = [offset: number, size: number];
 
 /** Joins the parts, in the order in which they are to be written. */
-export function joinParts({ launcher, deno, program, libraries }: Parts): Uint8Array[] {
+export function joinParts({ launcher, deno, program, codeCache, libraries }: Parts): Uint8Array[] {
   const parts = [launcher];
   let size = launcher.length;
   const add = (part: Uint8Array, alignment = 1): Place => {
@@ -217,9 +221,11 @@ export function joinParts({ launcher, deno, program, libraries }: Parts): Uint8A
   const places: Record<string, Place> = {};
   if (libraries) places.notice = add(Buffer.from(libraries.notice));
   for (const [name, script] of program.chunks) places[name] = add(Buffer.from(script));
+  const caches = Object.fromEntries([...codeCache ?? []].map(([name, code]) => [name, add(code)]));
   const modulePlace = add(Buffer.from(
     `${RESTORE_ENVIRONMENT}const places = ${JSON.stringify(places)};\n` +
-      (libraries ? descriptionOf(libraries) : "") + loaderOf(program.entry, READ_CHUNK),
+      `const caches = ${JSON.stringify(caches)};\n${READ_PART}` +
+      (libraries ? descriptionOf(libraries) : "") + loaderOf(program.entry, READ_CHUNK, READ_CACHE),
   ));
 
   add(integers(...denoPlace, ...modulePlace));
