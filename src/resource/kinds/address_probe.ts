@@ -22,8 +22,8 @@ const MARGIN = 3;
 /** Milliseconds for which the result of a probe stays valid. */
 const VALID_MS = 1_000;
 /**
- * A survey replaces the full probe only if it began within this many milliseconds. A slow machine
- * could otherwise acquire the address unnoticed during a long stop.
+ * A survey replaces the full probe only if it began within this many milliseconds, which include its
+ * own duration. A slow machine could otherwise acquire the address unnoticed during a long stop.
  */
 const SURVEY_VALID_MS = FULL.timeoutMs + 100;
 

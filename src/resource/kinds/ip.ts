@@ -163,7 +163,8 @@ export class IpKind implements ResourceKind {
     this.#link = undefined;
     await link?.remove().catch((error) => {
       const text = `${this.#config.id}: the unused interface ${link.on.name} remains on ` +
-        `${this.#context.node} until the next start: ${errorMessage(error)}`;
+        `${this.#context.node} until the next start: ${errorMessage(error)}. ` +
+        `To remove it now, run "ip link delete ${link.on.name}"`;
       this.#context.log("warning", text);
     });
   }
