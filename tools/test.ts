@@ -2,8 +2,9 @@
  * The test runner.
  *
  * - `deno task test` runs the quick set, which covers every part of the program.
- * - `deno task test:rest` runs the other test files, and `deno task test:all` runs both sets. Both
- *   tasks accept files and folders, which limit the run.
+ * - `deno task test:simulations` runs the long tests of the simulated cluster, `deno task test:rest`
+ *   the other test files, and `deno task test:all` all three sets. These tasks accept files and
+ *   folders, which limit the run.
  * - `deno task test:minimal` runs the quick set with all optional programs hidden. It then runs each
  *   skipped test with the programs that the test declares. It accepts files and folders too.
  * - `deno task test ARGUMENT...` passes its arguments to a single `deno test` process.
@@ -27,6 +28,7 @@ import { filterFor, followUps } from "./test/skipped.ts";
 const DENO_TEST = [Deno.execPath(), "test", "-A", "--quiet", "--no-check"];
 const SETS: Readonly<Record<string, TestSet>> = {
   "--minimal": "quick",
+  "--simulations": "simulations",
   "--rest": "rest",
   "--all": "all",
 };

@@ -50,6 +50,8 @@ export const CLIENT_ADDRESS = "10.88.0.100";
 export interface ClusterOptions {
   /** The size of the volume `data`. The default is 64. */
   readonly sizeMiB?: number;
+  /** The interval of heartbeats in milliseconds. The default is a fifth of the deadtime. */
+  readonly keepalive?: number;
   /** The replication protocol. The default is C. */
   readonly protocol?: "A" | "B" | "C";
   /** Returns the TOML value of `export` for all volumes. By default, the key is omitted. */
@@ -264,11 +266,12 @@ sleep 0.2
 
   /** Waits for a condition, and fails with `what` on a timeout. */
   async until(what: string, probe: () => boolean | Promise<boolean>): Promise<void> {
-    const deadline = performance.now() + PATIENCE;
+    const began = performance.now();
     do {
       if (await probe()) return;
-      await sleep(50);
-    } while (performance.now() < deadline);
+      // Most probes cost an agent processor time, so a long wait polls less often.
+      await sleep(Math.min(200, 50 + (performance.now() - began) / 10));
+    } while (performance.now() < began + PATIENCE);
     assert.fail(`waited ${PATIENCE / 1000} s in vain: ${what}`);
   }
 
@@ -290,7 +293,7 @@ sleep 0.2
       `[cluster]`,
       `name = "e2e"`,
       `key_file = "${this.key}"`,
-      `keepalive = "200ms"`,
+      `keepalive = "${options.keepalive ?? DEADTIME / 5}ms"`,
       `deadtime = "${DEADTIME}ms"`,
       `quorum = "${options.pair ?? "majority"}"`,
       ...(options.pair === "fencing" ? [`fence_delay = "1s"`] : []),

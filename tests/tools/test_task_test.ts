@@ -10,9 +10,11 @@ import { filterFor, followUps } from "../../tools/test/skipped.ts";
 const FILES = filesUnder("tests");
 const JOB: Job = { files: ["a_test.ts"], computes: false, width: 1 };
 
-Deno.test("every test file, including a new one, is run by exactly one of the two sets", () => {
+Deno.test("every test file, including a new one, is run by exactly one of the three sets", () => {
   const files = [...FILES, "tests/new_test.ts", "tests/new/a/b_test.ts", "tests/e2e/new_test.ts"];
-  const run = (["quick", "rest"] as const).flatMap((set) => jobsOf(select(files, set)));
+  const run = (["quick", "simulations", "rest"] as const).flatMap((set) =>
+    jobsOf(select(files, set))
+  );
   const expected = files.filter((file) => file.endsWith("_test.ts")).sort();
   assert.deepEqual(run.flatMap((job) => job.files).sort(), expected);
   assert.deepEqual(select(files, "all").sort(), expected);

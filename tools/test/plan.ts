@@ -1,5 +1,5 @@
 /**
- * Which test files belong to the quick set, and how files are distributed over processes.
+ * Which set each test file belongs to, and how files are distributed over processes.
  *
  * There are two kinds of test files. Some only compute, in simulated time, so their result does not
  * depend on the load. They run at a low priority, one process per core. All others spend most of
@@ -12,8 +12,8 @@ import { relative, resolve } from "node:path";
 import { ROOT } from "../source_tree.ts";
 import { SECONDS } from "./durations.ts";
 
-/** Every test file is either in the quick set or in the rest. */
-export type TestSet = "quick" | "rest" | "all";
+/** Every test file is in exactly one of the first three sets. */
+export type TestSet = "quick" | "simulations" | "rest" | "all";
 
 /** The work of one process. */
 export interface Job {
@@ -63,8 +63,9 @@ const WIDTHS: Readonly<Record<string, number>> = {
   "tests/lab/cluster_test.ts": 2,
 };
 
-function isQuick(file: string): boolean {
-  return ALWAYS_QUICK.includes(file) || !(NEVER_QUICK.test(file) || file in SECONDS);
+function setOf(file: string): TestSet {
+  if (ALWAYS_QUICK.includes(file) || !(NEVER_QUICK.test(file) || file in SECONDS)) return "quick";
+  return TOGETHER.some((pattern) => pattern.test(file)) ? "simulations" : "rest";
 }
 
 /** The test files of a set. If `paths` is not empty, only those that are in one of these paths. */
@@ -75,7 +76,7 @@ export function select(
 ): string[] {
   const prefixes = paths.map((path) => `${relative(ROOT, resolve(ROOT, path))}/`);
   return files.filter((file) =>
-    file.endsWith("_test.ts") && (set === "all" || isQuick(file) === (set === "quick")) &&
+    file.endsWith("_test.ts") && (set === "all" || setOf(file) === set) &&
     (paths.length === 0 || prefixes.some((prefix) => `${file}/`.startsWith(prefix)))
   );
 }

@@ -124,7 +124,12 @@ async function measure(
 
 async function main(how: Settings): Promise<number> {
   for (const executable of [undefined, ...how.against]) {
-    const options = { sizeMiB: 256, export: () => EXPORT, group: ['failback = "never"'] };
+    const options = {
+      sizeMiB: 256,
+      keepalive: 200,
+      export: () => EXPORT,
+      group: ['failback = "never"'],
+    };
     await withCluster(options, async (cluster) => {
       for (const node of cluster.nodes) node.executable = executable ?? node.executable;
       if (how.delay > 0) await delayReplication(cluster, how.delay);
