@@ -165,6 +165,29 @@ drills("a probe that notices no move is wrong, unless the move is short", async 
   }
 });
 
+drills("a drill reports that clients waited longer than the phases", async (agent, drill) => {
+  let refusals = 0;
+  await using service = Deno.serve(
+    { hostname: "127.0.0.1", port: 0, onListen: () => {} },
+    () => new Response("", { status: refusals > 0 ? 503 : 200 }),
+  );
+  const move = agent.onMove;
+  const starts: Promise<unknown>[] = [];
+  agent.onMove = (to) => {
+    refusals++;
+    starts.push(sleep(1500).then(() => refusals--));
+    return move(to);
+  };
+  agent.spans = [{ kind: "settle", subject: "process:app", ms: 100 }];
+  const [code, out] = await drill("--probe", `http://127.0.0.1:${service.addr.port}`);
+  await Promise.all(starts);
+  assert.equal(code, 0);
+  assert.match(
+    out,
+    /Clients waited [\d.]+ s longer than these phases\. Set "health" for process:app/,
+  );
+});
+
 withDirectory("a drill clears its move target when its terminal is closed", async (dir) => {
   const journal = Journal.open(`${dir}/state`, { node: "a" });
   const agent = new Agent(dir, journal);
