@@ -138,7 +138,10 @@ export class DiskIo {
     this.#parts = alignment > 1 ? new UnalignedIo(engine, operations, dataFd, alignment) : null;
     this.writeBehind = new WriteBehind({
       flushRange: (offset, length, ended) => {
-        const operation = this.#beginOther((result) => ended(Math.abs(result)));
+        const operation = this.#beginOther((result) => {
+          this.completions++;
+          ended(Math.abs(result));
+        });
         engine.flushRange(dataFd, offset, length, operations.begin(operation, 0));
       },
       report: done,

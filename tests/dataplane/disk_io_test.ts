@@ -31,6 +31,7 @@ class Rig {
     this.#engine = engine;
     const places = {
       dataFd: this.#fd,
+      block: false,
       buffered: false,
       alignment: SECTOR,
       metaFd: -1,

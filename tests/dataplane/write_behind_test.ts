@@ -1,9 +1,14 @@
 /** Tests the writing of cached data in pieces before a switchover. */
 import assert from "node:assert/strict";
+import { type DiskFiles, DiskIo } from "../../src/dataplane/disk_io.ts";
+import { BufferPool } from "../../src/dataplane/memory/buffers.ts";
+import { IoStats } from "../../src/dataplane/memory/io_stats.ts";
+import { Operations } from "../../src/dataplane/memory/operations.ts";
 import { PIECE_BYTES, WRITE_BEHIND_MS, WriteBehind } from "../../src/dataplane/write_behind.ts";
 import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
+import { createEngine } from "../../src/os/io/create_engine.ts";
 import { testUnless } from "../needs.ts";
-import { dirtyPages, whyNoCachedReads } from "../os/cached_file.ts";
+import { dirtyPages, whyNoCachedReads, withFile } from "../os/cached_file.ts";
 import { FailingDisk, writePieces } from "./failing_disk.ts";
 import { ENGINES, MIB, toolTest, withRig } from "./fixtures.ts";
 import { Pair } from "./pair.ts";
@@ -102,6 +107,24 @@ Deno.test("the error of a piece fails the concurrent syncs, and all others up to
   for (const tag of [3, 4, 5]) disk.behind.synced(tag, 0, tag > 3);
   assert.deepEqual(disk.reports, [[3, EIO], [4, EIO], [5, 0]]);
 });
+
+Deno.test("each piece shows the disk watch that the disk is responding", () =>
+  withFile((_path, dataFd) => {
+    const { engine } = createEngine();
+    const operations = new Operations();
+    const files = { dataFd, buffered: true, alignment: 1 } as DiskFiles;
+    const pool = new BufferPool(MIB, MIB);
+    const disk = new DiskIo(engine, operations, pool, files, new IoStats(), () => {});
+    disk.writeBehind.written(0, PIECE_BYTES);
+    disk.writeBehind.begin(0);
+    disk.writeBehind.turn(0);
+    assert.ok(disk.hasPendingWrite);
+    while (engine.pending > 0) engine.wait(1000, operations.done);
+    assert.deepEqual([disk.completions, disk.hasPendingWrite], [1, false]);
+    engine.destroy(1000, operations.done);
+    disk.free();
+    pool.free();
+  }));
 
 for (const engine of ENGINES) {
   testUnless(
