@@ -2,7 +2,7 @@
 import { NBD_STATE } from "../nbd/mod.ts";
 import type { Engine } from "../os/io/engine.ts";
 import { ERRNO } from "../os/errno.ts";
-import { isCachedRange } from "../os/disk/files.ts";
+import { dirtyBytes, isCachedRange } from "../os/disk/files.ts";
 import { Slab } from "../os/memory.ts";
 import { RequestKind } from "../volume/types.ts";
 import { allocationOf } from "../disk/disk.ts";
@@ -12,7 +12,7 @@ import { BufferPool } from "./memory/buffers.ts";
 import type { IoStats } from "./memory/io_stats.ts";
 import type { Completion, Operations } from "./memory/operations.ts";
 import { UnalignedIo } from "./unaligned_io.ts";
-import { WriteBehind } from "./write_behind.ts";
+import { type Sync, WriteBehind } from "./write_behind.ts";
 
 /** The size of each write when a range must be zeroed by writing zeroes. */
 const ZERO_BYTES = 1 << 20;
@@ -57,7 +57,7 @@ interface PendingMeta {
 }
 
 /** The reusable state of one outstanding disk operation. */
-class DiskOperation implements Completion {
+class DiskOperation implements Completion, Sync {
   tag = 0;
   /** The result that the operation returns if it succeeds. */
   expected = 0;
@@ -70,13 +70,26 @@ class DiskOperation implements Completion {
   since = Infinity;
   pool: BufferPool | null = null;
   buffer = -1;
+  /** Is called after a success, while the buffer is still valid. */
+  succeeded: (() => void) | undefined = undefined;
   readonly #owner: DiskIo;
 
   constructor(owner: DiskIo) {
     this.#owner = owner;
   }
 
+  get isFlush(): boolean {
+    return this.kind === RequestKind.Flush;
+  }
+
   completed(_what: number, result: number): void {
+    if (this.syncsData) this.#owner.writeBehind.synced(this, result);
+    else this.settle(result);
+  }
+
+  settle(result: number): void {
+    if (result === this.expected) this.succeeded?.();
+    this.succeeded = undefined;
     if (this.buffer >= 0) this.pool!.release(this.buffer);
     this.buffer = -1;
     // A short write means that the disk is full. A short read means that the file was truncated.
@@ -140,11 +153,11 @@ export class DiskIo {
       flushRange: (offset, length, ended) => {
         const operation = this.#beginOther((result) => {
           this.completions++;
-          ended(Math.abs(result));
+          ended(result);
         });
         engine.flushRange(dataFd, offset, length, operations.begin(operation, 0));
       },
-      report: done,
+      dirtyBytes: (offset, length) => dirtyBytes(dataFd, offset, length),
     });
   }
 
@@ -172,7 +185,6 @@ export class DiskIo {
     const operation = this.#begin(tag, RequestKind.Write, length, this.#pool, buffer, durable);
     const at = this.#pool.offset(buffer) + bufferOffset;
     this.#files.sectors?.writing(offset, length, this.#pool.slab.bytes, at);
-    if (!operation.proves) this.writeBehind.written(offset, length);
     this.#writeData(this.#pool.slab, at, length, offset, durable, operation);
   }
 
@@ -275,7 +287,7 @@ export class DiskIo {
 
   /** Records a completed operation and reports it to the volume. */
   finish(operation: DiskOperation, errno: number): void {
-    const { tag, pool, kind, syncsData } = operation;
+    const { tag, pool } = operation;
     if (operation.proves) this.completions++;
     if (operation.proves && operation.kind === RequestKind.Read) this.readCompletions++;
     if (errno !== 0 && operation.kind !== RequestKind.Read) this.#files.sectors?.abandon();
@@ -283,8 +295,7 @@ export class DiskIo {
     if (pool === this.#meta) this.#startWaitingMeta();
     else this.#stats.disk(operation.kind, operation.since);
     operation.since = Infinity;
-    if (syncsData) this.writeBehind.synced(tag, errno, kind === RequestKind.Flush);
-    else this.#done(tag, errno);
+    this.#done(tag, errno);
   }
 
   #begin(
@@ -316,6 +327,7 @@ export class DiskIo {
     durable: boolean,
     owner: Completion,
   ): void {
+    if (this.#files.buffered && !durable) this.writeBehind.written(offset, length, this.#stats.now);
     if (this.#parts !== null && !this.#parts.isAligned(offset, length, at)) {
       return this.#parts.write(offset, slab.bytes.subarray(at, at + length), durable, owner);
     }
@@ -351,12 +363,8 @@ export class DiskIo {
     operation.syncsData = metaFd === dataFd;
     const place = metaStart + offset;
     const copy = this.#meta.slab.bytes.subarray(at, at + bytes.length);
-    const engineTag = this.#operations.begin({
-      completed(what, result) {
-        if (result === copy.length) superblocks?.written(place, copy);
-        operation.completed(what, result);
-      },
-    }, 0);
+    operation.succeeded = () => superblocks?.written(place, copy);
+    const engineTag = this.#operations.begin(operation, 0);
     this.#engine.write(metaFd, this.#meta.slab, at, bytes.length, place, true, engineTag);
     return true;
   }

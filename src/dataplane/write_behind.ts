@@ -17,25 +17,35 @@ const PROGRESS = 0.75;
 /** How long the writing lasts, in milliseconds. The active node waits no longer for its flush. */
 export const WRITE_BEHIND_MS = 5000;
 
-/** The interface to the disk and to the volume. Errors are positive, and 0 means success. */
+/** The most regions that one piece examines, because the clients wait meanwhile. */
+const MAX_REGIONS = 256;
+/** By default, the kernel has written data back after this many milliseconds. */
+const EXPIRY_MS = 35_000;
+
+/** The interface to the disk. A negative result is an errno. */
 export interface WriteBehindHost {
-  flushRange(offset: number, length: number, done: (errno: number) => void): void;
-  /** Reports the result of a flush or of a durable write. */
-  report(tag: number, errno: number): void;
+  flushRange(offset: number, length: number, done: (result: number) => void): void;
+  /** How much of a range has not reached the disk, or null if the kernel cannot tell. */
+  dirtyBytes(offset: number, length: number): number | null;
 }
 
-interface Result {
-  readonly tag: number;
-  readonly errno: number;
+/** A flush or a durable write. */
+export interface Sync {
   readonly isFlush: boolean;
+  settle(result: number): void;
+}
+
+/** The writes to one region of `PIECE_BYTES` since the last flush. */
+interface Region {
+  bytes: number;
+  writtenAt: number;
 }
 
 /** Tracks which regions of the disk have cached writes, and flushes them on request. */
 export class WriteBehind {
   readonly #host: WriteBehindHost;
-  /** The number of bytes written since the last flush, for each region of `PIECE_BYTES`. */
-  readonly #written = new Map<number, number>();
-  /** The sum of `#written`. */
+  readonly #written = new Map<number, Region>();
+  /** The sum of the bytes in `#written`. */
   #backlog = 0;
   /** The regions that remain in the current pass, in descending order. */
   #pass: number[] = [];
@@ -43,24 +53,26 @@ export class WriteBehind {
   #until = 0;
   #caughtUp: (() => void) | null = null;
   /** While a piece is in progress, the results that wait for it. */
-  #held: Result[] | null = null;
-  /** The error of a piece, until a flush has reported it. */
-  #errno = 0;
+  #held: [Sync, number][] | null = null;
+  /** The negative result of a piece until a flush has reported it, and otherwise 0. */
+  #failure = 0;
 
   constructor(host: WriteBehindHost) {
     this.#host = host;
   }
 
   /** Records a write to the page cache. */
-  written(offset: number, length: number): void {
+  written(offset: number, length: number, now: number): void {
     for (const end = offset + length; offset < end;) {
-      const region = Math.floor(offset / PIECE_BYTES);
-      const bytes = Math.min(end, (region + 1) * PIECE_BYTES) - offset;
-      const before = this.#written.get(region) ?? 0;
-      const after = Math.min(PIECE_BYTES, before + bytes);
-      this.#written.set(region, after);
-      this.#backlog += after - before;
-      offset += bytes;
+      const index = Math.floor(offset / PIECE_BYTES);
+      let region = this.#written.get(index);
+      if (region === undefined) this.#written.set(index, region = { bytes: 0, writtenAt: now });
+      const next = Math.min(end, (index + 1) * PIECE_BYTES);
+      const added = Math.min(next - offset, PIECE_BYTES - region.bytes);
+      region.bytes += added;
+      region.writtenAt = now;
+      this.#backlog += added;
+      offset = next;
     }
   }
 
@@ -90,7 +102,7 @@ export class WriteBehind {
 
   /** Starts the next piece if one is due. */
   turn(now: number): void {
-    const isDue = now < this.#until && this.#backlog >= PIECE_BYTES && this.#errno === 0;
+    const isDue = now < this.#until && this.#backlog >= PIECE_BYTES && this.#failure === 0;
     if (!isDue) return this.#release();
     if (this.#held !== null) return;
     if (this.#pass.length === 0) {
@@ -99,7 +111,7 @@ export class WriteBehind {
       this.#backlogOfPass = this.#backlog;
       this.#pass = [...this.#written.keys()].sort((one, other) => other - one);
     }
-    this.#flushPiece();
+    this.#flushPiece(now);
   }
 
   /**
@@ -107,31 +119,37 @@ export class WriteBehind {
    * once for each descriptor, so a piece can receive the error that was meant for such an operation.
    * The result therefore waits for the piece in progress, and includes the errors of all pieces.
    */
-  synced(tag: number, errno: number, isFlush: boolean): void {
-    if (this.#held !== null) return void this.#held.push({ tag, errno, isFlush });
-    const result = errno || this.#errno;
-    if (isFlush) this.#errno = 0;
-    this.#host.report(tag, result);
+  synced(sync: Sync, result: number): void {
+    if (this.#held !== null) return void this.#held.push([sync, result]);
+    const failure = this.#failure;
+    if (sync.isFlush) this.#failure = 0;
+    sync.settle(failure || result);
   }
 
-  #flushPiece(): void {
-    const start = this.#pass.at(-1)! * PIECE_BYTES;
-    let [end, bytes] = [start, 0];
-    while (bytes < PIECE_BYTES && this.#pass.length > 0) {
-      const region = this.#pass.at(-1)!;
-      if ((region + 1) * PIECE_BYTES - start > MAX_SPAN_BYTES) break;
-      this.#pass.pop();
-      bytes += this.#written.get(region)!;
-      this.#written.delete(region);
-      end = (region + 1) * PIECE_BYTES;
+  #flushPiece(now: number): void {
+    let [start, end, dirty] = [0, 0, 0];
+    for (let left = MAX_REGIONS; left > 0 && dirty < PIECE_BYTES && this.#pass.length > 0; left--) {
+      const offset = this.#pass.at(-1)! * PIECE_BYTES;
+      if (dirty === 0) start = offset;
+      if (offset + PIECE_BYTES - start > MAX_SPAN_BYTES) break;
+      end = offset + PIECE_BYTES;
+      dirty += this.#take(this.#pass.pop()!, now);
     }
-    this.#backlog -= bytes;
-    const held: Result[] = this.#held = [];
-    this.#host.flushRange(start, end - start, (errno) => {
-      this.#errno = errno;
+    const held: [Sync, number][] = this.#held = [];
+    this.#host.flushRange(start, end - start, (failure) => {
+      this.#failure = failure;
       this.#held = null;
-      for (const one of held) this.synced(one.tag, one.errno || errno, one.isFlush);
+      for (const [sync, result] of held) this.synced(sync, failure || result);
     });
+  }
+
+  /** Forgets a region, and returns how many of its bytes the kernel has not written back by itself. */
+  #take(index: number, now: number): number {
+    const { bytes, writtenAt } = this.#written.get(index)!;
+    this.#written.delete(index);
+    this.#backlog -= bytes;
+    return this.#host.dirtyBytes(index * PIECE_BYTES, PIECE_BYTES) ??
+      (now - writtenAt < EXPIRY_MS ? bytes : 0);
   }
 
   #release(): void {

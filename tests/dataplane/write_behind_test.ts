@@ -8,12 +8,12 @@ import { PIECE_BYTES, WRITE_BEHIND_MS, WriteBehind } from "../../src/dataplane/w
 import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { createEngine } from "../../src/os/io/create_engine.ts";
 import { testUnless } from "../needs.ts";
-import { dirtyPages, whyNoCachedReads, withFile } from "../os/cached_file.ts";
+import { dirtyBytesOf, whyNoCachedReads, withFile } from "../os/cached_file.ts";
 import { FailingDisk, writePieces } from "./failing_disk.ts";
 import { ENGINES, MIB, toolTest, withRig } from "./fixtures.ts";
 import { Pair } from "./pair.ts";
 
-const EIO = 5;
+const EIO = -5;
 
 /** A disk that completes each piece when the test says so. Ranges are recorded in MiB. */
 class Disk {
@@ -25,10 +25,19 @@ class Disk {
       this.ranges.push([offset / MIB, length / MIB]);
       this.#pending = done;
     },
-    report: (tag, errno) => this.reports.push([tag, errno]),
+    dirtyBytes: (offset) => this.dirtyBytes(offset),
   });
+  dirtyBytes = (_offset: number): number | null => null;
   caughtUp = 0;
   #pending: ((errno: number) => void) | undefined;
+
+  write(offset: number, length: number, at = 0): void {
+    this.behind.written(offset, length, at);
+  }
+
+  synced(tag: number, result: number, isFlush: boolean): void {
+    this.behind.synced({ isFlush, settle: (merged) => this.reports.push([tag, merged]) }, result);
+  }
 
   begin(): void {
     this.behind.begin(0, () => this.caughtUp++);
@@ -53,29 +62,40 @@ class Disk {
 
 Deno.test("nothing is written without a switchover, or if little is cached", () => {
   const disk = new Disk();
-  disk.behind.written(0, 64 * MIB);
+  disk.write(0, 64 * MIB);
   disk.behind.turn(0);
   disk.behind.forget();
-  disk.behind.written(0, PIECE_BYTES - 1);
+  disk.write(0, PIECE_BYTES - 1);
   disk.catchUp();
   assert.deepEqual([disk.ranges, disk.caughtUp], [[], 1]);
 });
 
 Deno.test("each piece covers a similar amount of data, in the order of the disk", () => {
   const disk = new Disk();
-  disk.behind.written(8000 * MIB, 8 * MIB);
-  for (const at of [40, 20, 30, 50, 60]) disk.behind.written(at * MIB, MIB);
-  for (let count = 0; count < 10; count++) disk.behind.written(0, 4 * MIB);
+  disk.write(8000 * MIB, 8 * MIB);
+  for (const at of [40, 20, 30, 50, 60]) disk.write(at * MIB, MIB);
+  for (let count = 0; count < 10; count++) disk.write(0, 4 * MIB);
   disk.catchUp();
   assert.deepEqual(disk.ranges, [[0, 4], [20, 32], [60, 4], [8000, 4], [8004, 4]]);
 });
 
+for (const hasCachestat of [true, false]) {
+  Deno.test(`data that the kernel has written back is skipped (cachestat: ${hasCachestat})`, () => {
+    const disk = new Disk();
+    disk.write(0, 1100 * MIB, hasCachestat ? 0 : -60_000);
+    disk.write(1100 * MIB, 8 * MIB);
+    if (hasCachestat) disk.dirtyBytes = (offset) => offset < 1100 * MIB ? 0 : PIECE_BYTES;
+    disk.catchUp();
+    assert.deepEqual(disk.ranges, [[1020, 4], [1100, 4], [1104, 4]]);
+  });
+}
+
 for (const [clients, rate, pieces] of [["slower", 1, 33], ["faster", 8, 25]] as const) {
   Deno.test(`the passes end if the clients are ${clients} than the disk`, () => {
     const disk = new Disk();
-    disk.behind.written(0, 100 * MIB);
+    disk.write(0, 100 * MIB);
     let next = 100;
-    disk.catchUp(() => disk.behind.written(((next += rate) - rate) * MIB, rate * MIB));
+    disk.catchUp(() => disk.write(((next += rate) - rate) * MIB, rate * MIB));
     assert.equal(disk.ranges.length, pieces);
   });
 }
@@ -84,7 +104,7 @@ Deno.test("the writing continues after catching up, until the role changes or th
   for (const isLate of [false, true]) {
     const disk = new Disk();
     disk.catchUp();
-    disk.behind.written(0, 40 * MIB);
+    disk.write(0, 40 * MIB);
     disk.behind.turn(0);
     disk.begin();
     if (!isLate) disk.behind.end();
@@ -95,16 +115,16 @@ Deno.test("the writing continues after catching up, until the role changes or th
 
 Deno.test("the error of a piece fails the concurrent syncs, and all others up to the next flush", () => {
   const disk = new Disk();
-  disk.behind.written(0, 40 * MIB);
+  disk.write(0, 40 * MIB);
   disk.begin();
-  disk.behind.synced(1, 0, true);
-  disk.behind.synced(2, 0, false);
+  disk.synced(1, 0, true);
+  disk.synced(2, 0, false);
   assert.deepEqual(disk.reports, []);
   disk.complete(EIO);
   assert.deepEqual(disk.reports.splice(0), [[1, EIO], [2, EIO]]);
   disk.complete(EIO);
   assert.equal(disk.caughtUp, 1);
-  for (const tag of [3, 4, 5]) disk.behind.synced(tag, 0, tag > 3);
+  for (const tag of [3, 4, 5]) disk.synced(tag, 0, tag > 3);
   assert.deepEqual(disk.reports, [[3, EIO], [4, EIO], [5, 0]]);
 });
 
@@ -115,7 +135,7 @@ Deno.test("each piece shows the disk watch that the disk is responding", () =>
     const files = { dataFd, buffered: true, alignment: 1 } as DiskFiles;
     const pool = new BufferPool(MIB, MIB);
     const disk = new DiskIo(engine, operations, pool, files, new IoStats(), () => {});
-    disk.writeBehind.written(0, PIECE_BYTES);
+    disk.writeBehind.written(0, PIECE_BYTES, 0);
     disk.writeBehind.begin(0);
     disk.writeBehind.turn(0);
     assert.ok(disk.hasPendingWrite);
@@ -139,9 +159,9 @@ for (const engine of ENGINES) {
         await writePieces(client, 0, 32);
         await client.disconnect();
         pair.b.worker.prepareLink();
-        await pair.b.until("the cache is clean", () => dirtyPages(pair.b.disk, 0, 8 * MIB) === 0);
+        await pair.b.until("the cache is clean", () => dirtyBytesOf(pair.b.disk, 8 * MIB) === 0);
         await pair.a.worker.flush();
-        assert.equal(dirtyPages(pair.a.disk, 0, 8 * MIB), 0);
+        assert.equal(dirtyBytesOf(pair.a.disk, 8 * MIB), 0);
       }),
   );
 

@@ -1,7 +1,6 @@
 /** Temporary files for the tests of reads from the page cache. */
 import { readaheadOf } from "../../src/disk/block_device.ts";
-import { closeDisk, isCachedRange, openDisk } from "../../src/os/disk/files.ts";
-import { check, libc } from "../../src/os/libc.ts";
+import { closeDisk, dirtyBytes, isCachedRange, openDisk } from "../../src/os/disk/files.ts";
 
 /** Calls `use` with an empty file and its descriptor. */
 export function withFile<Result>(use: (path: string, fd: number) => Result): Result {
@@ -10,14 +9,10 @@ export function withFile<Result>(use: (path: string, fd: number) => Result): Res
   return use(path, cleanup.adopt(openDisk(path), closeDisk));
 }
 
-/** The number of pages of a range that are cached and not yet written. A length of 0 means all. */
-export function dirtyPages(path: string, position = 0, length = 0): number {
+/** The bytes among the first `length` of a file that have not reached the disk. */
+export function dirtyBytesOf(path: string, length: number): number | null {
   using cleanup = new DisposableStack();
-  const fd = cleanup.adopt(openDisk(path), closeDisk);
-  const range = BigUint64Array.of(BigInt(position), BigInt(length));
-  const state = new BigUint64Array(5);
-  check(libc.cachestat(451, fd, range, state, 0), "cachestat", path);
-  return Number(state[1]! + state[2]!);
+  return dirtyBytes(cleanup.adopt(openDisk(path), closeDisk), 0, length);
 }
 
 /** The reason to skip a test that needs cached reads of temporary files, if there is one. */

@@ -30,18 +30,26 @@ const CACHESTAT = 451;
 const range = new Uint32Array(4);
 const cacheState = new Uint32Array(10);
 
-/**
- * Whether the whole range is in the page cache. Always false before Linux 6.5, which added
- * cachestat(2).
- */
-export function isCachedRange(fd: number, position: number, length: number): boolean {
+/** Fills `cacheState`. Returns false before Linux 6.5, which added cachestat(2). */
+function readCacheState(fd: number, position: number, length: number): boolean {
   range[0] = position;
   range[1] = position / TWO_32;
   range[2] = length;
   range[3] = length / TWO_32;
-  if (libc.cachestat(CACHESTAT, fd, range, cacheState, 0) < 0) return false;
+  return libc.cachestat(CACHESTAT, fd, range, cacheState, 0) >= 0;
+}
+
+/** Whether the whole range is in the page cache. Always false before Linux 6.5. */
+export function isCachedRange(fd: number, position: number, length: number): boolean {
+  if (!readCacheState(fd, position, length)) return false;
   const pages = Math.ceil((position + length) / PAGE_SIZE) - Math.floor(position / PAGE_SIZE);
   return cacheState[0]! === pages;
+}
+
+/** The bytes of a range that are dirty or being written back. Null before Linux 6.5. */
+export function dirtyBytes(fd: number, position: number, length: number): number | null {
+  if (!readCacheState(fd, position, length)) return null;
+  return (cacheState[2]! + cacheState[4]!) * PAGE_SIZE;
 }
 
 const FADV_DONTNEED = 4;
