@@ -1,4 +1,4 @@
-/** Tests that the executable uses its bytecode, and runs without it if V8 rejects it. */
+/** Tests that the executable uses its bytecode, and runs without it if the bytecode is unusable. */
 import assert from "node:assert/strict";
 import { scriptOf } from "../../tools/compile/chunks.ts";
 import { codeCacheOf } from "../../tools/compile/code_cache.ts";
@@ -19,7 +19,7 @@ else {
 
 /** V8 compares only the length of a script with its bytecode, so `word` shows which of them runs. */
 function program(word: string): Map<string, string> {
-  const part = `function origin() { return "${word}"; }\nexport { origin };`;
+  const part = `function origin() { return new Error("${word}").stack; }\nexport { origin };`;
   return new Map([["./main.js", scriptOf("main.js", MAIN)], [
     "./part.js",
     scriptOf("part.js", part),
@@ -27,24 +27,27 @@ function program(word: string): Map<string, string> {
 }
 
 testWith("cc")(
-  "the executable and its Workers run the bytecode of inner functions, if V8 accepts it",
+  "the executable and its Workers run the bytecode, unless it is rejected or damaged",
   async () => {
     using cleanup = new DisposableStack();
     const path = cleanup.adopt(Deno.makeTempFileSync(), (it) => Deno.removeSync(it));
-    await writeExecutable(
-      path,
-      joinParts({
-        launcher: await compileLauncher(),
-        deno: Deno.readFileSync(Deno.execPath()),
-        program: { entry: "./main.js", chunks: program("source") },
-        codeCache: await codeCacheOf(program("cached")),
-      }),
-    );
-    const output = async (env: Record<string, string>) =>
-      new TextDecoder().decode(
-        (await new Deno.Command(path, { env, clearEnv: true }).output()).stdout,
-      );
-    assert.equal(await output({}), "cached cached\n");
-    assert.equal(await output({ DENO_V8_FLAGS: "--no-flush-bytecode" }), "source source\n");
+    const codeCache = await codeCacheOf(program("cached"));
+    const parts = joinParts({
+      launcher: await compileLauncher(),
+      deno: Deno.readFileSync(Deno.execPath()),
+      program: { entry: "./main.js", chunks: program("source") },
+      codeCache,
+    });
+    /** The words of both threads, provided that their stack traces name the chunk. */
+    const words = async (env: Record<string, string> = {}) => {
+      const { stdout } = await new Deno.Command(path, { env, clearEnv: true }).output();
+      return new TextDecoder().decode(stdout).match(/\w+(?=\n +at origin \(bascule\/part\.js)/g);
+    };
+    await writeExecutable(path, parts);
+    assert.deepEqual(await words(), ["cached", "cached"]);
+    assert.deepEqual(await words({ DENO_V8_FLAGS: "--no-lazy" }), ["source", "source"]);
+    codeCache.get("./part.js")!.fill(0, 64);
+    await writeExecutable(path, parts);
+    assert.deepEqual(await words(), ["source", "source"]);
   },
 );

@@ -9,6 +9,8 @@
  */
 import { Script } from "node:vm";
 
+/** The executable's flags. V8 would otherwise discard the bytecode of a failover after a few minutes. */
+export const V8_FLAGS = "--no-flush-bytecode";
 /** The place of the hash of V8's flags in the header of the bytecode (`SerializedCodeData`). */
 const FLAGS_HASH = { start: 12, end: 16 } as const;
 
@@ -19,8 +21,8 @@ export async function codeCacheOf(
   const folder = await Deno.makeTempDir({ prefix: "bascule-bytecode-" });
   try {
     for (const [name, script] of chunks) await Deno.writeTextFile(`${folder}/${name}`, script);
-    await runStep("compile", folder, ["--v8-flags=--no-lazy"]);
-    await runStep("adopt", folder, []);
+    await runStep("compile", folder, `${V8_FLAGS},--no-lazy`);
+    await runStep("adopt", folder, V8_FLAGS);
     const all = [...chunks.keys()].map((name) =>
       [name, Deno.readFileSync(`${folder}/${name}.bytecode`)] as const
     );
@@ -31,8 +33,14 @@ export async function codeCacheOf(
 }
 
 /** Each step needs a process of its own, because V8's flags cannot change while it runs. */
-async function runStep(step: keyof typeof STEPS, folder: string, flags: string[]): Promise<void> {
-  const options = ["--quiet", "--allow-all", "--no-config", "--no-code-cache", ...flags];
+async function runStep(step: keyof typeof STEPS, folder: string, flags: string): Promise<void> {
+  const options = [
+    "--quiet",
+    "--allow-all",
+    "--no-config",
+    "--no-code-cache",
+    `--v8-flags=${flags}`,
+  ];
   const { DENO_V8_FLAGS: _, ...environment } = Deno.env.toObject();
   const { success, stderr } = await new Deno.Command(Deno.execPath(), {
     args: ["run", ...options, import.meta.filename!, step, folder],

@@ -6,8 +6,10 @@
  * @module
  */
 import { Buffer } from "node:buffer";
+import { crc32 } from "node:zlib";
 import type { Bundle } from "./bundle.ts";
 import { loaderOf } from "./chunks.ts";
+import { V8_FLAGS } from "./code_cache.ts";
 
 const OPTIONS_BYTES = 1024;
 const MAX_LIBRARIES = 8;
@@ -43,6 +45,7 @@ const DENO_OPTIONS = [
   "--no-remote",
   "--no-npm",
   "--no-code-cache",
+  `--v8-flags=${V8_FLAGS}`,
   "--ext=js",
 ];
 
@@ -91,7 +94,8 @@ const READ_PART = `function readPart([offset, size]) {
 }
 `;
 const READ_CHUNK = "(name) => new TextDecoder().decode(readPart(places[name]))";
-const READ_CACHE = "(name) => caches[name] && readPart(caches[name])";
+const READ_CACHE =
+  "(name) => caches[name] && { bytes: readPart(caches[name]), checksum: caches[name][2] }";
 
 const LAUNCHER_FLAGS = [
   "-static",
@@ -221,7 +225,9 @@ export function joinParts({ launcher, deno, program, codeCache, libraries }: Par
   const places: Record<string, Place> = {};
   if (libraries) places.notice = add(Buffer.from(libraries.notice));
   for (const [name, script] of program.chunks) places[name] = add(Buffer.from(script));
-  const caches = Object.fromEntries([...codeCache ?? []].map(([name, code]) => [name, add(code)]));
+  const caches = Object.fromEntries(
+    [...codeCache ?? []].map(([name, code]) => [name, [...add(code), crc32(code)]]),
+  );
   const modulePlace = add(Buffer.from(
     `${RESTORE_ENVIRONMENT}const places = ${JSON.stringify(places)};\n` +
       `const caches = ${JSON.stringify(caches)};\n${READ_PART}` +
