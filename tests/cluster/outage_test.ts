@@ -169,10 +169,12 @@ function blockFlushes(world: World): void {
   agent.dispatch = (event) => event.type === "flushed" ? undefined : dispatch(event);
 }
 
-function moveUntilFlush(world: World): void {
-  submit(world, "a", MOVE);
+/** Returns the id of the command. */
+function moveUntilFlush(world: World): number {
+  const id = submit(world, "a", MOVE);
   const web = world.node("a").state!.groups.get("web")!;
   world.until("a flushes", () => web.handover?.step === "flushing", 500);
+  return id;
 }
 
 /** The milliseconds for which a's stop waits for a flush that never ends. */
@@ -234,6 +236,20 @@ Deno.test("maintenance mode postpones a switchover whose groups are still servin
     assert.equal(execute(world, "w", { type: "maintenance", on: false }), null);
     world.until("b serves", () => world.owner() === "b", 2 * MAX_FLUSH_MS);
   }
+});
+
+Deno.test("a move that maintenance mode interrupts says how to cancel it", () => {
+  const world = cluster({ volume: true });
+  blockFlushes(world);
+  const id = moveUntilFlush(world);
+  assert.equal(execute(world, "w", { type: "maintenance", on: true }), null);
+  world.run(DEADTIME);
+  assert.match(world.node("a").commands.get(id)!, /continues when .* "bascule unmove web"$/);
+  assert.match(execute(world, "a", MOVE)!, /^groups cannot be moved in maintenance mode/);
+  assert.equal(execute(world, "a", { type: "unmove", group: "web" }), null);
+  assert.equal(execute(world, "w", { type: "maintenance", on: false }), null);
+  world.run(2 * MAX_FLUSH_MS);
+  assert.equal(hasLogged(world, "a", "stop")(), false);
 });
 
 Deno.test("a group does not stop if its successor is lost during the flush", () => {

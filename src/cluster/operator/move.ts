@@ -44,7 +44,10 @@ export function move(
   const { name } = group.config;
   const record = knownGroup(state, group);
   if (state.maintenance) {
-    const error = 'groups cannot be moved in maintenance mode. Run "bascule maintenance off" first';
+    const error = record?.wanted === pending.target
+      ? `maintenance mode has interrupted the switchover of group ${name} to ${pending.target}. ` +
+        `It continues when that mode ends, unless you run "bascule unmove ${name}"`
+      : 'groups cannot be moved in maintenance mode. Run "bascule maintenance off" first';
     return refuse(state, pending, error);
   }
   if (record === null || record.stopped && group.volumes.length === 0) {
