@@ -18,3 +18,18 @@ export function sized(usual: number, full: number): number {
 export function isSampled(index: number, stride: number): boolean {
   return FULL || index % stride === 0;
 }
+
+/**
+ * Combines each row, such as a step of an operation, with each column, such as a fault. By default only
+ * half of the pairs are returned, like the black squares of a chessboard, so every row and every column
+ * still occurs.
+ */
+export function sampledPairs<Row, Column>(
+  rows: readonly Row[],
+  columns: readonly Column[],
+): [Row, Column][] {
+  const stride = Math.min(2, rows.length, columns.length);
+  return rows.flatMap((row, y) =>
+    columns.filter((_, x) => isSampled(x + y, stride)).map((column): [Row, Column] => [row, column])
+  );
+}

@@ -4,6 +4,7 @@
  * and once it is rolled back.
  */
 import assert from "node:assert/strict";
+import { sampledPairs } from "../size.ts";
 import { DEADTIME, makeConfig } from "./configs.ts";
 import { assertRuns, EDITS, holders, renamed, rollOut, watched, withJob } from "./file_edits.ts";
 import {
@@ -24,23 +25,21 @@ const RESTARTED = [["b"], ["w", "b"], ["a"], ["w", "a"]];
 for (const [name, edit] of Object.entries(EDITS)) {
   const [before, after] = edit(MODES.majority);
   Deno.test(`no resource runs twice under any cut while ${name}`, () => {
-    for (const [node, ...others] of CUTS) {
-      for (const nodes of RESTARTED) {
-        for (const cutFirst of others.length === 0 ? [false] : [false, true]) {
-          const world = watched(before);
-          if (cutFirst) world.cut(node, others);
-          world.run(cutFirst ? 1.5 * DEADTIME : 0);
-          rollOut(world, after, nodes);
-          world.cut(node, others);
-          for (const { name: group } of after.groups) {
-            submit(world, nodes.at(-1)!, { type: "move", group, to: nodes.at(-1)! });
-          }
-          world.run(4 * DEADTIME);
-          world.heal();
-          world.run(2 * DEADTIME);
-          rollOut(world, after, ["w", "b", "a"].filter((each) => !nodes.includes(each)));
-          assertRuns(world, after, `after ${nodes} went first, with a cut to ${others}`);
+    for (const [[node, ...others], nodes] of sampledPairs(CUTS, RESTARTED)) {
+      for (const cutFirst of others.length === 0 ? [false] : [false, true]) {
+        const world = watched(before);
+        if (cutFirst) world.cut(node, others);
+        world.run(cutFirst ? 1.5 * DEADTIME : 0);
+        rollOut(world, after, nodes);
+        world.cut(node, others);
+        for (const { name: group } of after.groups) {
+          submit(world, nodes.at(-1)!, { type: "move", group, to: nodes.at(-1)! });
         }
+        world.run(4 * DEADTIME);
+        world.heal();
+        world.run(2 * DEADTIME);
+        rollOut(world, after, ["w", "b", "a"].filter((each) => !nodes.includes(each)));
+        assertRuns(world, after, `after ${nodes} went first, with a cut to ${others}`);
       }
     }
   });

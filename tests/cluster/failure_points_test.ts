@@ -7,6 +7,7 @@ import assert from "node:assert/strict";
 import type { GroupRecord } from "../../src/protocol/messages.ts";
 import type { OperatorCommand } from "../../src/protocol/operator_command.ts";
 import type { Config } from "../../src/config/types.ts";
+import { sampledPairs } from "../size.ts";
 import { DEADTIME, makeConfig } from "./configs.ts";
 import {
   edited,
@@ -180,12 +181,10 @@ for (const [mode, shape] of Object.entries(MODES)) {
     Deno.test(`${mode}: the group survives the loss of any node at any step of: ${name}`, () => {
       const problems: string[] = [];
       let judged = 0;
-      for (const time of stepsOf(config, operation)) {
-        for (const [victim, loss] of losses) {
-          const problem = loseNode(play(config, operation, time).world, victim, loss);
-          if (problem !== undefined) judged++;
-          if (problem) problems.push(`${victim} ${loss} after ${time.toFixed(1)} ms: ${problem}`);
-        }
+      for (const [time, [victim, loss]] of sampledPairs(stepsOf(config, operation), losses)) {
+        const problem = loseNode(play(config, operation, time).world, victim, loss);
+        if (problem !== undefined) judged++;
+        if (problem) problems.push(`${victim} ${loss} after ${time.toFixed(1)} ms: ${problem}`);
       }
       assert.deepEqual(problems, []);
       assert.ok(judged >= 2, `only ${judged} runs were judged`);

@@ -1,6 +1,7 @@
 /** No fault at any step of ending maintenance mode leaves two copies of a service. */
 import assert from "node:assert/strict";
 import type { QuorumMode } from "../../src/config/types.ts";
+import { sampledPairs } from "../size.ts";
 import { DEADTIME, makeConfig } from "./configs.ts";
 import { CHECKED, execute, MODES, started, stopAgent, submit } from "./operator.ts";
 import type { World } from "./world.ts";
@@ -54,20 +55,18 @@ function stepsOf(world: World): number[] {
 
 /** Interrupts an operation with each fault at each step, and then repeats the command on b. */
 function checkFailurePoints(begin: () => World): void {
-  for (const time of stepsOf(begin())) {
-    for (const [fault, inject] of Object.entries(FAULTS)) {
-      const world = begin();
-      const when = `if ${fault} at ${time} ms`;
-      world.run(time);
-      if (world.node("a").agent !== null) inject(world);
-      world.watch = () =>
-        assert.ok(!isUnleased(world) || !world.serving().includes("b"), `two copies ${when}`);
-      const [b, id] = [world.node("b"), submit(world, "b", OFF)];
-      world.until("b answers or is fenced", () => b.commands.has(id) || !b.agent, 20 * DEADTIME);
-      const error = b.commands.get(id) ?? null;
-      if (error !== null) assert.match(error, /may still be running web|no quorum/, when);
-      else world.until(`the group runs ${when}`, () => world.owner() !== null, 15 * DEADTIME);
-    }
+  for (const [time, [fault, inject]] of sampledPairs(stepsOf(begin()), Object.entries(FAULTS))) {
+    const world = begin();
+    const when = `if ${fault} at ${time} ms`;
+    world.run(time);
+    if (world.node("a").agent !== null) inject(world);
+    world.watch = () =>
+      assert.ok(!isUnleased(world) || !world.serving().includes("b"), `two copies ${when}`);
+    const [b, id] = [world.node("b"), submit(world, "b", OFF)];
+    world.until("b answers or is fenced", () => b.commands.has(id) || !b.agent, 20 * DEADTIME);
+    const error = b.commands.get(id) ?? null;
+    if (error !== null) assert.match(error, /may still be running web|no quorum/, when);
+    else world.until(`the group runs ${when}`, () => world.owner() !== null, 15 * DEADTIME);
   }
 }
 

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import type { ClusterState } from "../../src/cluster/cluster.ts";
 import type { UpsReading } from "../../src/protocol/power.ts";
+import { sampledPairs } from "../size.ts";
 import { DEADTIME, makeConfig } from "./configs.ts";
 import { execute, logged, MODES } from "./operator.ts";
 import { BATTERY, LOW, MAINS, MOVE_AFTER, POLL, Powered, SHARED, UNREACHABLE } from "./powered.ts";
@@ -92,18 +93,16 @@ for (const [mode, shape] of Object.entries(MODES)) {
       site.set("U", LOW, 0);
       return site;
     };
-    for (const time of stepsOf(begin)) {
-      for (const event of ["dies", "unreadable"]) {
-        const site = begin();
-        site.run(time);
-        const isSeen = names.some((name) => site.world.node(name).state?.shutdown !== null);
-        site.set("U", null, 0);
-        if (event === "dies") site.drain("U");
-        site.run(5 * DEADTIME);
-        if (event === "unreadable") assert.equal(site.endings.size, isSeen ? names.length : 0);
-        site.restore(names);
-        assert.ok(site.runsAndStays(["web"], 15 * DEADTIME), `${event} after ${time} ms`);
-      }
+    for (const [time, event] of sampledPairs(stepsOf(begin), ["dies", "unreadable"])) {
+      const site = begin();
+      site.run(time);
+      const isSeen = names.some((name) => site.world.node(name).state?.shutdown !== null);
+      site.set("U", null, 0);
+      if (event === "dies") site.drain("U");
+      site.run(5 * DEADTIME);
+      if (event === "unreadable") assert.equal(site.endings.size, isSeen ? names.length : 0);
+      site.restore(names);
+      assert.ok(site.runsAndStays(["web"], 15 * DEADTIME), `${event} after ${time} ms`);
     }
   });
 
@@ -125,20 +124,18 @@ for (const [mode, shape] of Object.entries(MODES)) {
       site.set("A", BATTERY, MOVE_AFTER - POLL);
       return site;
     };
-    for (const time of stepsOf(begin)) {
-      for (const reading of [BATTERY, LOW]) {
-        const site = begin();
-        site.run(time);
-        site.set("B", reading, 0);
-        site.pollAll();
-        if (reading === LOW) {
-          site.run(5 * DEADTIME);
-          assert.deepEqual([...site.endings.keys()].sort(), ["a", "b"], `after ${time} ms`);
-          site.restore([]);
-        }
-        assert.ok(site.runsAndStays(["web"], 10 * DEADTIME), `after ${time} ms`);
-        assert.ok(starts(site) <= 3);
+    for (const [time, reading] of sampledPairs(stepsOf(begin), [BATTERY, LOW])) {
+      const site = begin();
+      site.run(time);
+      site.set("B", reading, 0);
+      site.pollAll();
+      if (reading === LOW) {
+        site.run(5 * DEADTIME);
+        assert.deepEqual([...site.endings.keys()].sort(), ["a", "b"], `after ${time} ms`);
+        site.restore([]);
       }
+      assert.ok(site.runsAndStays(["web"], 10 * DEADTIME), `after ${time} ms`);
+      assert.ok(starts(site) <= 3);
     }
   });
 }

@@ -5,6 +5,7 @@
 
 import assert from "node:assert/strict";
 import type { Config } from "../../src/config/types.ts";
+import { sized } from "../size.ts";
 import { DEADTIME, makeConfig, type Shape } from "./configs.ts";
 import { World } from "./world.ts";
 import { HOLD } from "../../src/cluster/register/windows.ts";
@@ -121,7 +122,7 @@ Deno.test("the old witness keeps its vote until the new one is online, and the p
 });
 
 Deno.test("a repeated push completes after any node has crashed during the first one", () => {
-  for (let seed = 1; seed <= 30; seed++) {
+  for (let seed = 1; seed <= sized(10, 30); seed++) {
     const world = settled({}, seed);
     pushSwap(world);
     world.run(world.random() * 4 * DEADTIME);
@@ -154,7 +155,7 @@ Deno.test("a new voter receives all records within a few round trips", () => {
 
 Deno.test("the newest record is not lost if the owner crashes just after a witness was replaced", () => {
   // If b missed the newest record, b and the blank new witness must not form a quorum for it.
-  for (let seed = 1; seed <= 20; seed++) {
+  for (let seed = 1; seed <= sized(10, 20); seed++) {
     const world = settled({}, seed);
     const newest = () => world.newest("group:web");
     pushSwap(world);

@@ -206,7 +206,6 @@ e2eTest(
       await cluster.waitForOwner(beta);
       await alpha.powerOn();
       const began = performance.now();
-      await cluster.waitInSync(beta);
       await cluster.until("beta waits", async () =>
         (await beta.group())?.why?.rule === "failback-soon");
       await cluster.waitForOwner(alpha);

@@ -155,6 +155,7 @@ function filler({ witness }: Cluster): string {
 /** The situations. */
 export const SITUATIONS: readonly Situation[] = [{
   name: "the witness is down",
+  long: true,
   cause: ({ witness }) => witness.powerCut(),
   reports: { "alpha beta": ["DEGRADED", "node-unreachable:witness"] },
   notifies: ["problem node-unreachable:witness"],
@@ -167,6 +168,7 @@ export const SITUATIONS: readonly Situation[] = [{
   work: plugIn("beta"),
 }, {
   name: "one link is down",
+  long: true,
   cause: ({ network }) => network.plug("beta", false, [0]),
   reports: { [ALL]: ["DEGRADED", "client-network-down:beta:eth0", "link-down:0"] },
   notifies: ["problem client-network-down:beta:eth0", "problem link-down:0"],
@@ -232,6 +234,7 @@ export const SITUATIONS: readonly Situation[] = [{
   check: holds(0xaa),
 }, {
   name: "one node has a wrong key",
+  long: true,
   async cause({ beta }) {
     await beta.stop();
     await Deno.remove(`${beta.directory}/etc/key`);
@@ -300,6 +303,7 @@ export const SITUATIONS: readonly Situation[] = [{
   check: holds(0xaa),
 }, {
   name: "a program is missing on the passive node",
+  long: true,
   cluster: { resources: [SERVICE] },
   // The program is missing from the start, because an agent would need a minute to notice its
   // removal.
@@ -333,6 +337,7 @@ export const SITUATIONS: readonly Situation[] = [{
   planned: true,
 }, {
   name: "the passive node is shut down",
+  long: true,
   cause: ({ beta }) => beta.stop(),
   reports: { "alpha witness": ["DEGRADED", "node-stopped:beta"] },
   notifies: [],
@@ -340,6 +345,7 @@ export const SITUATIONS: readonly Situation[] = [{
   runs: ["beta: systemctl start bascule"],
 }, {
   name: "only one server of a pair without a volume is back",
+  long: true,
   cluster: { pair: "fencing" },
   configure(cluster) {
     const [volume] = /\[volumes\.data\][^]*(?=\[groups)/.exec(
