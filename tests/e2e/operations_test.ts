@@ -199,7 +199,8 @@ e2eTest(
   "a group fails back once its preferred node has been healthy long enough, and the reason is logged",
   [],
   () =>
-    withCluster({ group: [`failback = "5s"`] }, async (cluster) => {
+    withCluster({ group: [`failback = "20s"`] }, async (cluster) => {
+      // The delay must outlast the start of alpha's replica, which takes 5 s on a busy machine.
       const { alpha, beta } = cluster;
       await cluster.start();
       await alpha.powerCut();
@@ -209,7 +210,7 @@ e2eTest(
       await cluster.until("beta waits", async () =>
         (await beta.group())?.why?.rule === "failback-soon");
       await cluster.waitForOwner(alpha);
-      assert.ok(performance.now() - began >= 5000);
+      assert.ok(performance.now() - began >= 20_000);
       const said = beta.journal().find(({ rule }) =>
         rule === "failback"
       );
