@@ -5,7 +5,8 @@
  * waits for the flush, and with either engine, a durable write waits in the disk's queue behind it.
  * Every write to a new extent needs such a durable write for the activity log.
  *
- * No guarantee depends on this module, because a complete flush always follows.
+ * Durability does not depend on the pieces, because a complete flush always follows. The error of a
+ * piece must reach the volume, however. See `synced`.
  */
 
 /** The number of written bytes that one piece covers. A durable write waits for about one piece. */
@@ -143,7 +144,7 @@ export class WriteBehind {
     });
   }
 
-  /** Forgets a region, and returns how many of its bytes the kernel has not written back by itself. */
+  /** Removes a region from the backlog, and returns how many of its bytes are still dirty. */
   #take(index: number, now: number): number {
     const { bytes, writtenAt } = this.#written.get(index)!;
     this.#written.delete(index);
