@@ -7,6 +7,7 @@ import { Operations } from "../../src/dataplane/memory/operations.ts";
 import { PIECE_BYTES, WRITE_BEHIND_MS, WriteBehind } from "../../src/dataplane/write_behind.ts";
 import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { createEngine } from "../../src/os/io/create_engine.ts";
+import type { Engine } from "../../src/os/io/engine.ts";
 import { testUnless } from "../needs.ts";
 import { dirtyBytesOf, whyNoCachedReads, withFile } from "../os/cached_file.ts";
 import { FailingDisk, writePieces } from "./failing_disk.ts";
@@ -146,6 +147,33 @@ Deno.test("each piece shows the disk watch that the disk is responding", () =>
     pool.free();
   }));
 
+Deno.test("a flush and a durable write fail if only a piece has received the kernel's error", () => {
+  const operations = new Operations();
+  const results: [tag: number, result: number][] = [];
+  const engine = {
+    flushRange: (_fd, _position, _length, tag) => void results.push([tag, EIO]),
+    write: (_fd, _slab, _at, length, _position, _dsync, tag) => void results.push([tag, length]),
+    flush: (_fd, tag) => void results.push([tag, 0]),
+  } as Engine;
+  const files = { dataFd: -1, metaFd: -1, metaStart: 0, buffered: true, alignment: 1 } as DiskFiles;
+  const pool = new BufferPool(MIB, MIB);
+  const errors: number[] = [];
+  const disk = new DiskIo(engine, operations, pool, files, new IoStats(), (_tag, errno) => {
+    errors.push(errno);
+  });
+  disk.writeBehind.written(0, PIECE_BYTES, 0);
+  disk.writeBehind.begin(0);
+  disk.writeBehind.turn(0);
+  disk.write(1, 0, 4096, pool.acquire(4096), 0, true);
+  disk.writeMeta(2, 0, new Uint8Array(4096));
+  disk.flush(3);
+  // The piece completes last.
+  for (const [tag, result] of results.toReversed()) operations.done(tag, result);
+  assert.deepEqual(errors, [-EIO, -EIO, -EIO]);
+  disk.free();
+  pool.free();
+});
+
 for (const engine of ENGINES) {
   testUnless(
     whyNoCachedReads(),
@@ -167,7 +195,7 @@ for (const engine of ENGINES) {
 
   toolTest(
     ["nbdkit", "nbdfuse", "fusermount3", "losetup"],
-    `${engine}: a write error that only a piece encounters fails the disk`,
+    `${engine}: a write error during the pieces fails the disk`,
     () =>
       withRig((rig) =>
         FailingDisk.with(rig, "pwrite", async (disk) => {
