@@ -209,7 +209,9 @@ function surroundings(
   };
 }
 
-type GroupFacts = Pick<Groups, "resources"> & Partial<Pick<Groups, "strays" | "isUnmonitored">>;
+type GroupFacts =
+  & Pick<Groups, "resources">
+  & Partial<Pick<Groups, "strays" | "hiddenFiles" | "isUnmonitored">>;
 
 function groupStatus(
   group: GroupView,
@@ -221,6 +223,7 @@ function groupStatus(
   const { action, to, why } = group.why;
   const here = groups.resources(name);
   const strays = groups.strays?.(name) ?? [];
+  const hiddenFiles = groups.hiddenFiles?.(name) ?? [];
   const { resources: configured, ping } = config.groups.find((each) => each.name === name) ??
     { resources: [], ping: [] };
   return {
@@ -238,6 +241,7 @@ function groupStatus(
     failed,
     failures,
     ...(strays.length > 0 && { strays }),
+    ...(hiddenFiles.length > 0 && { hiddenFiles }),
     ...(group.oldFile.length > 0 && { oldFile: group.oldFile }),
     ...(Object.keys(group.unready).length > 0 && { unready: group.unready }),
     why: { action, ...(to !== undefined && { to }), ...why },

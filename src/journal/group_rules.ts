@@ -312,9 +312,16 @@ export const RESOURCE_RULES = {
     "A resource that the previous agent process left behind cannot be stopped.",
     "Stop the resource manually. The group can then run on the node.",
   ),
+  "hidden-files": actSoon(
+    "Files were written to a mount point while it was not mounted, and the mount hides them.",
+    "Save any files that you need, then run `bascule cleanup GROUP`.",
+  ),
+  "stray-found": actNow(
+    "A resource is running on a node where the cluster has not started it.",
+    "Run `bascule cleanup GROUP` to stop it.",
+  ),
   "stray-stopped": actSoon(
-    "At the end of maintenance mode or at a cleanup, a resource was running on a node where the " +
-      "cluster had not started it. The agent stopped it.",
+    "A resource was running on a node where the cluster had not started it. The agent stopped it.",
     "Find out who started the resource, and check whether it changed any data.",
   ),
   "stray-stays": actNow(

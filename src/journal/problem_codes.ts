@@ -173,7 +173,12 @@ const TABLE = {
   "guest-state-local": warning(
     "A disk, the TPM state or the UEFI variables of a virtual machine are not replicated.",
   ),
-  "stray-copy": critical("A copy of a service runs outside the cluster and cannot be stopped."),
+  "stray-copy": critical(
+    "A copy of a service runs on a node where the cluster has not started it.",
+  ),
+  "hidden-files": warning(
+    "Files were written to a mount point while it was not mounted, and the mount has hidden them.",
+  ),
   "stray-search": brief("A group waits until the nodes have searched for stray copies."),
   "split-brain": critical("Both replicas of a volume were written independently."),
   "disk-failed": critical("The disk of a replica has failed, is missing or was rejected."),

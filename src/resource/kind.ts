@@ -5,6 +5,7 @@ import type { Config, ResourceConfig } from "../config/types.ts";
 import type { ResourceGuard } from "./resource_guard.ts";
 import type { AddressRecord } from "./service_address.ts";
 import type { Caveat } from "./caveat.ts";
+import type { Rule } from "../journal/rules.ts";
 
 /** The operations that the agent offers to resources for one volume. */
 export interface VolumeControl {
@@ -60,10 +61,21 @@ export interface VolumeDevice {
 export interface MigrationControl {
   /** Whether the guest is being sent to another node, or has been since its last start. */
   readonly isLeaving: boolean;
+  /** Whether a paused copy on this node is expected, and so is no stray copy. */
+  readonly isReceiving?: boolean;
   /** Called by each start. Returns true, once, if a paused copy on this node is to be resumed. */
   claimArrival(): boolean;
   /** Resolves when the guest is not being sent any more. */
   cancel(): Promise<void>;
+}
+
+/** The parts of `mount/mount_point.ts` that the search for stray copies uses. */
+export interface Underlay {
+  lastingWriters(signal: AbortSignal): Promise<string | null>;
+  stopSeenWriters(): Promise<string | null>;
+  readonly hiddenFiles:
+    | { readonly report: string | null; begin(): void; acknowledge(): void }
+    | undefined;
 }
 
 /** The result of a health check. `failed` and `stopped` come with a reason for the log. */
@@ -104,6 +116,13 @@ export interface ResourceKind {
    * software is not installed. Kinds that end with their agent omit it.
    */
   leftover?(signal: AbortSignal): Promise<Health>;
+  /**
+   * Like `leftover`, but only for a copy that is running now. It is called before starts and
+   * periodically on passive nodes, so it must be quick, and must not start or release anything.
+   */
+  stray?(signal: AbortSignal): Promise<Health>;
+  /** The directory underneath a mount. */
+  readonly mountPoint?: Underlay;
   /**
    * The command lines of the start and the stop, used to find such a command that has outlived its
    * agent.
@@ -179,6 +198,8 @@ export interface ResourceContext {
   /** Name of the group. */
   readonly group: string;
   readonly log: ResourceLog;
+  /** Logs a warning that has a rule of its own. */
+  readonly note?: (rule: Rule, text: string) => void;
   /**
    * Receives a line of output from one of the resource's programs. It is kept out of the event log,
    * because the amount is unbounded.

@@ -4,7 +4,7 @@ import { errorMessage } from "../base/errors.ts";
 import type { IpResource, ResourceConfig } from "../config/types.ts";
 import { leadsGroup, readFromProcess } from "../os/process/process.ts";
 import { withTimeout } from "../os/process/timers.ts";
-import type { Health, ResourceContext, ResourceKind } from "./kind.ts";
+import type { Health, ResourceContext } from "./kind.ts";
 import { killMarked, markedProcesses } from "./process/marked.ts";
 import { endGroup } from "./process/process_group.ts";
 import { interfacesConfiguredWith, lifetimeOf, sweepAddress } from "./service_address.ts";
@@ -12,6 +12,7 @@ import { withinUnstalled } from "./systemd/stalls.ts";
 import { deleteRoute } from "../os/net/routes.ts";
 import { sweepVirtualMac } from "./virtual_mac.ts";
 import { zoneOf } from "../config/groups/link_local.ts";
+import type { Member } from "./strays/probe.ts";
 
 const LEFT = "which the previous agent process left";
 
@@ -90,18 +91,12 @@ function sweepIp(resource: IpResource, context: SweepContext): string[] {
   );
 }
 
-/** A resource's configuration and its implementation. */
-interface Resource {
-  readonly config: ResourceConfig;
-  readonly kind: ResourceKind;
-}
-
 /**
  * Stops, in reverse order, the resources that are running although the group has not been started,
  * as after an agent crash or a boot. Never rejects.
  */
 export async function stopStrays(
-  resources: readonly Resource[],
+  resources: readonly Member[],
   instance: string,
 ): Promise<Swept> {
   const first = await stopRunning(resources);
@@ -129,7 +124,7 @@ export async function stopStrays(
   return { removed, failed };
 }
 
-async function stopRunning(resources: readonly Resource[]): Promise<Swept> {
+async function stopRunning(resources: readonly Member[]): Promise<Swept> {
   const removed: string[] = [];
   const failed: string[] = [];
   for (const { config: { id, monitorTimeout, stopTimeout }, kind } of resources.toReversed()) {
@@ -158,7 +153,7 @@ async function stopRunning(resources: readonly Resource[]): Promise<Swept> {
  * Returns the pids of start and stop commands that have outlived their agent. Call this after
  * stopping the service, because a daemon that is run without a script looks like its start command.
  */
-async function leftOperations({ config, kind }: Resource, instance: string): Promise<number[]> {
+async function leftOperations({ config, kind }: Member, instance: string): Promise<number[]> {
   const commands = kind.commands?.() ?? [];
   if (commands.length === 0) return [];
   const marked = await markedProcesses(config.id, instance);

@@ -250,8 +250,10 @@ export interface GroupStatus {
   readonly oldFile?: readonly string[];
   /** The nodes, if any, whose search for stray copies delays starts of the group on this node. */
   readonly searching?: readonly string[];
-  /** The stray copies, if any, that could not be stopped on this node, each with the reason. */
+  /** The stray copies, if any, that this node has found or could not stop. */
   readonly strays?: readonly string[];
+  /** The new local files, if any, that the mounts of the group have hidden on this node. */
+  readonly hiddenFiles?: readonly string[];
   /** The missing prerequisites by node, if any. Such a node would still try to start the group. */
   readonly unready?: Readonly<Record<string, string>>;
   /** The latest decision about the group, with its action, rule and facts. */

@@ -106,6 +106,7 @@ async function cell(kind: string, fault: string): Promise<string> {
   };
   runner.start({ version: 1, epoch: 1, owner: null, volumes: {} });
   await until("started", "failed");
+  const wasStray = said.includes("stray-stopped");
   if (said.includes("started")) {
     said.length = 0;
     Deno.writeTextFileSync(`${dir}/armed`, "");
@@ -120,7 +121,8 @@ async function cell(kind: string, fault: string): Promise<string> {
   const isLeft = processesOf(dir).length > 0;
   if (isLeft) killAll(dir);
   const starts = Deno.readTextFileSync(`${dir}/starts`).length;
-  return isLeft ? "orphan" : wordFor(said, starts);
+  if (isLeft) return "orphan";
+  return wasStray && wordFor(said, starts - 1) === "normal" ? "replaced" : wordFor(said, starts);
 }
 
 function wordFor(said: readonly string[], starts: number): string {

@@ -9,7 +9,7 @@ import { systemdTest } from "./with_systemd.ts";
 const MATRIX = `
 | Fault                | process  | command  | systemd  | lsb      | heartbeat | ocf      | container |
 | -------------------- | -------- | -------- | -------- | -------- | --------- | -------- | --------- |
-| already running      | normal   | normal   | normal   | normal   | normal    | normal   | normal    |
+| already running      | normal   | normal   | replaced | replaced | replaced  | replaced | replaced  |
 | program missing      | no start | no start | no start | no start | no start  | no start | no start  |
 | start fails          | no start | no start | no start | no start | no start  | no start | no start  |
 | start hangs          | no start | no start | no start | no start | no start  | no start | no start  |

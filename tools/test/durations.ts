@@ -15,6 +15,7 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/agent/watchdog_test.ts": 6,
   "tests/apply/cluster_test.ts": 45,
   "tests/apply/interruption_test.ts": 8,
+  "tests/apply/start_gate_test.ts": 50,
   "tests/backup/model_test.ts": 6,
   "tests/backup/recovery_test.ts": 9,
   "tests/cli/check_host_test.ts": 4,

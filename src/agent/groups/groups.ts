@@ -26,6 +26,7 @@ import { deviceVolumes, volumeControl } from "./volume_control.ts";
 import { backingDisksOf } from "../../resource/host/prerequisites.ts";
 import { inTurn } from "../../os/process/turns.ts";
 import type { MovePreparation } from "../../protocol/events.ts";
+import { StrayWatch } from "./stray_watch.ts";
 
 /** A group together with its runner and guard on this node. */
 export interface RunningGroup {
@@ -59,6 +60,7 @@ export class Groups {
   readonly #storage: { volumes: Config["volumes"]; readonly paths: Config["paths"] };
   readonly #managed = new Map<string, Managed>();
   readonly #restarts = new RestartCounts();
+  readonly #strayWatch: StrayWatch;
   /** Whether the cluster is in maintenance mode. */
   #inMaintenance = false;
   #textHash: string | undefined;
@@ -81,6 +83,7 @@ export class Groups {
       resources.flatMap((each) => each.kind === "ip" ? [each.address] : [])
     );
     this.addresses = new ServedAddresses(config.paths.state, configured);
+    this.#strayWatch = new StrayWatch(config, node, this.#managed, ports.note);
     this.#textHash = config.textHash;
     this.#paths = config.paths;
     for (const group of config.groups) {
@@ -114,6 +117,7 @@ export class Groups {
     this.#textHash = textHash;
     this.#deadtime = cluster.deadtime;
     this.#storage.volumes = volumes;
+    this.#strayWatch.follow(groups);
     const own = groups.filter(({ candidates }) => candidates.includes(this.#node));
     for (const [name, { runner, guard, leftovers }] of this.#managed) {
       guard?.useDeadtime(cluster.deadtime);
@@ -178,11 +182,12 @@ export class Groups {
   record(group: string, record: GroupRecord): void {
     const managed = this.#managed.get(group);
     if (!managed) return;
-    const cleanups = managed.known?.cleanups ?? 0;
+    const [isFirst, cleanups] = [managed.known === null, managed.known?.cleanups ?? 0];
     managed.known = record;
     if (managed.started?.epoch === record.epoch) managed.started = record;
     if ((record.cleanups ?? 0) <= cleanups) return;
     this.#restarts.clear(group);
+    if (!isFirst) managed.runner.strays.acknowledgeHiddenFiles();
     managed.runner.retryStop();
     void managed.leftovers.sweepAgain();
   }
@@ -273,6 +278,7 @@ export class Groups {
   /** Turns maintenance mode on or off. While it is on, running resources are left alone. */
   setMaintenance(on: boolean): void {
     this.#inMaintenance = on;
+    this.#strayWatch.setMaintenance(on);
     this.#sweepWithoutGroups();
     if (!on) this.#managed.forEach(({ leftovers }) => leftovers.endMaintenance());
     for (const { runner } of this.#managed.values()) runner.setMaintenance(on);
@@ -323,9 +329,15 @@ export class Groups {
     return [...listed, ...absent.map(({ id, kind }) => ({ id, kind, state: "stopped" as const }))];
   }
 
-  /** Stray copies of a group's resources that could not be stopped, each with the reason. */
+  /** Stray copies of a group's resources that were found or could not be stopped. */
   strays(group: string): readonly string[] {
-    return this.#managed.get(group)?.leftovers.strays ?? [];
+    const { leftovers, runner } = this.#managed.get(group) ?? {};
+    return [...leftovers?.strays ?? [], ...runner?.strays.found ?? []];
+  }
+
+  /** The new local files that the group's mounts have hidden since the last cleanup. */
+  hiddenFiles(group: string): readonly string[] {
+    return this.#managed.get(group)?.runner.strays.hiddenFiles ?? [];
   }
 
   /** Whether resources that could not be adopted are being left alone until maintenance mode ends. */
@@ -335,6 +347,7 @@ export class Groups {
 
   /** Cancels all timers, without stopping any resource. */
   close(): void {
+    this.#strayWatch.close();
     for (const { leftovers } of this.#managed.values()) leftovers.close();
     for (const { runner } of this.#managed.values()) runner.close();
   }

@@ -95,6 +95,8 @@ export interface HostFacts {
   /** The mount points that contain files and are not mounted. */
   readonly filledMountPoints: readonly string[];
   readonly services: readonly ServiceFacts[];
+  /** Whether the start gate of a unit is missing or out of date. Version 0.3.0 has no gates. */
+  readonly needsGates?: boolean;
   /** The running resources, other than systemd units, that the node's agent does not know. */
   readonly strays: readonly string[];
   /** The problems that `check --host` reports and that no step removes. */

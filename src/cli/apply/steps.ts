@@ -8,7 +8,7 @@ export type DiskAction = "create-replica" | "format" | "unformat" | "adopt";
 /** A change that one node makes on its own. */
 export type HostWork =
   | { readonly action: "install-program" | "install-unit" }
-  | { readonly action: "start-agent" | "retire-agent" }
+  | { readonly action: "start-agent" | "retire-agent" | "gate-units" }
   | { readonly action: "restart-agent"; readonly inPlace: boolean }
   | { readonly action: "create-mount-point"; readonly path: string }
   | { readonly action: "take-over"; readonly service: string; readonly stops: boolean }
@@ -73,6 +73,8 @@ export function describeStep(step: Work): string {
       return `write ${listed(step.files)}`;
     case "take-over":
       return `${step.stops ? "stop and disable" : "disable"} ${step.service}`;
+    case "gate-units":
+      return "install the start gates, which keep units from starting on a passive node";
     case "start-agent":
       return "enable and start the agent";
     case "await-agent":

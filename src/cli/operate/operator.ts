@@ -89,8 +89,8 @@ export const cleanupCommand = defineCommand(
     brief: message`Clear the failures of a group, so that banned nodes can run it again.`,
     description:
       `Run this command after you have fixed the cause. In addition, nodes that do not run the
-      group stop any stray copies of its resources. The command also clears the warning about
-      repeated restarts.`,
+      group stop any stray copies of its resources. The command also clears the warnings about
+      repeated restarts and hidden files.`,
   },
   object({
     group: optional(groupArgument),

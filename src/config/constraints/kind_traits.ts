@@ -39,3 +39,11 @@ export function runsPrograms({ kind }: Pick<ResourceConfig, "kind">): boolean {
   const { provides } = KIND_TRAITS[kind];
   return provides === "service" || provides === "guest";
 }
+
+/** Whether a resource is known to provide a device or files to the resources after it. */
+export function providesStorage(resource: ResourceConfig): boolean {
+  if (resource.kind === "systemd") return resource.unit.endsWith(".mount");
+  if (resource.kind === "ocf") return resource.agent === "Filesystem";
+  if (resource.kind === "heartbeat") return resource.script === "Filesystem";
+  return resource.kind === "mount" || providesVolume(resource.kind);
+}

@@ -36,6 +36,7 @@ import { endpoint } from "./endpoint.ts";
 import { withZonedIds } from "./link_local.ts";
 import type { ProviderSet } from "../sections/providers.ts";
 import { checkProvided } from "./provided_addresses.ts";
+import { checkStorageOrder } from "./storage_order.ts";
 
 /** The other parts of the configuration, against which groups are validated. */
 export interface GroupContext {
@@ -149,6 +150,7 @@ function readGroup(
     checkMigration(resources, context.quorum, problems);
     checkStateVolumes(resources, context.volumes.volumes, problems);
     checkComposeFiles(resources, problems);
+    checkStorageOrder(resources, problems);
     const group: GroupConfig = {
       name,
       prefer: prefer.map((field) => field.value),

@@ -119,6 +119,12 @@ export class ComposeKind implements ResourceKind {
       : { state: "failed", reason: "the previous agent process did not stop it" };
   }
 
+  async stray(signal: AbortSignal): Promise<Health> {
+    if (providesEngine(this.#context.before ?? [])) return { state: "stopped" };
+    const containers = await listContainers(this.#config, signal);
+    return { state: containers.some(({ process }) => process) ? "running" : "stopped" };
+  }
+
   /** Reads the project, and checks that this node can start it. */
   async #load(signal: AbortSignal): Promise<Loaded> {
     try {

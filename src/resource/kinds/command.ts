@@ -157,6 +157,10 @@ export class CommandKind implements ResourceKind {
     });
   }
 
+  async stray(signal: AbortSignal): Promise<Health> {
+    return this.#config.status === undefined ? { state: "stopped" } : await this.leftover(signal);
+  }
+
   /**
    * Returns nothing without a status command, because a daemon that is run directly could be
    * mistaken for an unfinished start.

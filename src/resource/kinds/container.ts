@@ -30,6 +30,7 @@ import { guardContainers, type Placed, prepareScopes, releaseScopes } from "./co
 import { announceStarts, withdrawStarts } from "./pending_starts.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import { type Earlier, mayBringAnything } from "../preflight.ts";
+import { providesEngine } from "../compose/needs.ts";
 
 /** The interval at which a starting or stopping container is polled, in milliseconds. */
 const POLL_MS = 250;
@@ -149,6 +150,13 @@ export class ContainerKind implements ResourceKind {
       if (isAbsence(error)) return { state: "stopped" };
       throw error;
     }
+  }
+
+  async stray(signal: AbortSignal): Promise<Health> {
+    // A request to the engine's socket would start the engine without its storage.
+    if (providesEngine(this.#context.before ?? [])) return { state: "stopped" };
+    const state = await this.#inspect(signal);
+    return { state: isDown(state) ? "stopped" : "running" };
   }
 
   #release(): void {

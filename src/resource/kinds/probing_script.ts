@@ -7,6 +7,7 @@ import { startWithAddress } from "../guard/script_address.ts";
 import { ManagedUnits } from "../systemd/managed_units.ts";
 import { ScriptKind } from "./script.ts";
 import { hasSystemd, showUnit } from "../systemd/systemctl.ts";
+import { unitOfScript } from "../systemd/start_gate.ts";
 
 /** A script resource whose start action is skipped if the service is already running. */
 export abstract class ProbingScriptKind extends ScriptKind {
@@ -73,13 +74,17 @@ export abstract class ProbingScriptKind extends ScriptKind {
     return { state: "failed", reason: "the previous agent process started it and did not stop it" };
   }
 
+  /** An untrusted status cannot prove that a copy is running, but it justifies a stop. */
+  async stray(signal: AbortSignal): Promise<Health> {
+    const health = await super.leftover(signal);
+    if (this.trustsStatus) return health;
+    return { state: health.state === "running" ? "failed" : "stopped" };
+  }
+
   /** Called when a start has found the service already running. */
   protected adopted(): void {}
 
-  /** The unit to which an init script delegates under systemd, if any. It has the script's name. */
   #unit(): string | undefined {
-    const script = this.commands()[0]?.[0] ?? "";
-    const name = /^\/etc\/(?:rc\.d\/)?init\.d\/([\w.-]+?)(?:\.sh)?$/.exec(script)?.[1];
-    return name !== undefined && hasSystemd() ? `${name}.service` : undefined;
+    return hasSystemd() ? unitOfScript(this.commands()[0]?.[0] ?? "") : undefined;
   }
 }

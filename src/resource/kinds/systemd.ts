@@ -18,6 +18,7 @@ import {
 } from "../systemd/systemctl.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import type { Earlier } from "../preflight.ts";
+import { hasDropIn } from "../systemd/drop_in.ts";
 
 /** The service types for which systemd does not wait until the service is ready. */
 const UNAWAITED: readonly string[] = ["simple", "exec", "idle"];
@@ -120,7 +121,14 @@ export class SystemdKind implements ResourceKind {
     if (!hasSystemd()) return { state: "stopped" };
     const state = await showUnit(this.#config.unit, signal);
     // An inactive unit with a pending job counts as running, because the boot is about to start it.
-    return { state: isDown(state) && !(Number(state.Job) > 0) ? "stopped" : "running" };
+    if (!isDown(state) || Number(state.Job) > 0) return { state: "running" };
+    // A part that has a drop-in was started for another resource.
+    const parts = namesOfRunning(await showParts(state, signal));
+    return { state: parts.every(hasDropIn) ? "stopped" : "running" };
+  }
+
+  stray(signal: AbortSignal): Promise<Health> {
+    return this.leftover(signal);
   }
 
   monitor(signal: AbortSignal): Promise<Health> {

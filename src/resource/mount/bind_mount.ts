@@ -15,6 +15,7 @@ import { usersOfMounts } from "./mount_users.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import type { Earlier } from "../preflight.ts";
 import { preflightBind } from "./mount_preflight.ts";
+import { MountPoint } from "./mount_point.ts";
 
 /** How long a busy mount is retried in an ordinary stop, and after each signal, in milliseconds. */
 const TIMEOUTS_MS = { busy: 2_000, signalled: 3_000 } as const;
@@ -32,6 +33,7 @@ type Origin = Pick<Mount, "device" | "root">;
  * system is left to the mount that contains the source, which stops later.
  */
 export class BindMountKind implements ResourceKind {
+  readonly mountPoint: MountPoint;
   readonly #config: MountResource;
   readonly #context: ResourceContext;
   /** The origin of the bind mount, which identifies it even after its source has been unmounted. */
@@ -40,6 +42,7 @@ export class BindMountKind implements ResourceKind {
   constructor(config: MountResource, context: ResourceContext) {
     this.#config = config;
     this.#context = context;
+    this.mountPoint = new MountPoint(config.path, context);
   }
 
   preflight(before: Earlier): Promise<void> {
@@ -62,6 +65,7 @@ export class BindMountKind implements ResourceKind {
       await this.ready();
       const why = await whyNotBindable(source, path, signal);
       if (why !== null) throw new Error(why);
+      await this.mountPoint.vacate(signal);
       // Mounts below a shared bind mount would be mirrored below its source, and so would their
       // removal. That would unmount other file systems of the group while they are in use.
       for (const command of await bindCommands(source, path, options)) {
@@ -99,16 +103,22 @@ export class BindMountKind implements ResourceKind {
     return { state: (await this.#mounts()).length > 0 ? "running" : "stopped" };
   }
 
+  stray(): Promise<Health> {
+    return this.leftover();
+  }
+
   async monitor(): Promise<Health> {
     const { path, device: source } = this.#config;
     const table = await mountTable();
     const there = topOn(path, table);
-    if (there === undefined) return { state: "stopped", reason: `nothing is mounted on ${path}` };
+    if (there === undefined) return await this.mountPoint.unmounted();
     if (!this.#isOurs(there, table)) {
       const reason = `${nameOf(there)} is mounted on ${path} instead of ${source}`;
       return { state: "failed", reason };
     }
-    if (there.root === (this.#bound ?? originOf(source, table))?.root) return { state: "running" };
+    if (there.root === (this.#bound ?? originOf(source, table))?.root) {
+      return this.mountPoint.fault ?? { state: "running" };
+    }
     const reason =
       `${source} was removed, renamed or replaced, but ${path} still shows the old one`;
     return { state: "failed", reason };

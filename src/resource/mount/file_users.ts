@@ -34,6 +34,8 @@ interface Query {
   /** Each is "=" and the target of a link, or "^" and the beginning of a target. */
   readonly patterns: readonly string[];
   readonly prints: "targets" | "devices" | "both";
+  /** Whether mapped files may be left out. They are most of the links. */
+  readonly skipsMaps?: boolean;
 }
 
 /** A file, or a directory and all its contents. */
@@ -87,6 +89,32 @@ export async function usersOf(
   );
 }
 
+/** A link in /proc to a file that a process has open, or to its working directory. */
+export interface OpenLink {
+  readonly pid: number;
+  readonly link: string;
+  readonly target: string;
+  readonly device: number;
+}
+
+/** Lists the links to these paths and below, in any namespace. Rejects if the search fails. */
+export async function openLinks(paths: readonly string[]): Promise<OpenLink[]> {
+  const [targets, devices] = [new Map<string, string>(), new Map<string, number>()];
+  const what: Query = { patterns: paths.flatMap(linksTo), prints: "both", skipsMaps: true };
+  const fail = (text: string) => {
+    throw new Error(text);
+  };
+  await search(paths.join(", "), what, fail, (line) => {
+    const [, first = "", rest = ""] = /^(\S+) (.*)$/.exec(line) ?? [];
+    if (first.startsWith("/proc/")) targets.set(first, rest);
+    else devices.set(rest, Number(first));
+  });
+  return [...targets].flatMap(([link, target]) => {
+    const device = devices.get(link);
+    return device === undefined ? [] : [{ pid: Number(link.split("/")[2]), link, target, device }];
+  });
+}
+
 /** The link that a line of {@linkcode STAT} names, if it leads to one of these devices. */
 function linkTo(devices: ReadonlySet<string>, line: string): string | null {
   const [, device, link] = /^(\d+) (.*)$/.exec(line) ?? [];
@@ -138,12 +166,13 @@ export async function holdersOf(
   return othersAmong(pids);
 }
 
-async function commandFor({ patterns, prints }: Query): Promise<string[]> {
+async function commandFor({ patterns, prints, skipsMaps }: Query): Promise<string[]> {
   const launcher = await fallbackFor("find");
   if (launcher !== null) return [launcher, "--links", prints, ...patterns];
   const globs = patterns.map((each) => quote(each.slice(1)) + (each.startsWith("^") ? "*" : ""));
+  const maps = skipsMaps ? ["-o", "-name", "map_files"] : [];
   return [
-    ...["find", "/proc", "-maxdepth", "3", "(", ...OTHERS, ")", "-prune", "-o"],
+    ...["find", "/proc", "-maxdepth", "3", "(", ...OTHERS, ...maps, ")", "-prune", "-o"],
     ...["(", ...globs.flatMap((glob) => ["-o", "-lname", glob]).slice(1), ")"],
     ...prints === "devices" ? [] : ["-printf", "%p %l\\n"],
     ...prints === "targets" ? [] : PRINT_DEVICE,
@@ -170,7 +199,7 @@ async function search(
 }
 
 /** Excludes this process and its ancestors, because killing them could kill the agent. */
-function othersAmong(found: Iterable<number>): FileUser[] {
+export function othersAmong(found: Iterable<number>): FileUser[] {
   const pids = new Set(found);
   for (let pid = Deno.pid; pid > 1; pid = parentOf(pid)) pids.delete(pid);
   return [...pids].flatMap((pid) => {

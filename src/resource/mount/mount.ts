@@ -31,6 +31,7 @@ import { stallTimeoutOf, withStallTimeout } from "./stall_timeout.ts";
 import { afterRunning, runningMs } from "../../os/process/running_time.ts";
 import type { Earlier } from "../preflight.ts";
 import { preflightMount } from "./mount_preflight.ts";
+import { MountPoint } from "./mount_point.ts";
 
 /**
  * Milliseconds for which a busy mount is retried, to outlast brief accesses such as those of
@@ -58,6 +59,7 @@ const STILL_WRITING = "its data is still being written to the disk";
  * clean.
  */
 export class MountKind implements ResourceKind {
+  readonly mountPoint: MountPoint;
   readonly #config: MountResource;
   readonly #context: ResourceContext;
   /** An umount(8) that is still writing cached data to the disk. */
@@ -84,6 +86,7 @@ export class MountKind implements ResourceKind {
   constructor(config: MountResource, context: ResourceContext) {
     this.#config = config;
     this.#context = context;
+    this.mountPoint = new MountPoint(config.path, context);
     this.#health = new MountHealth(config);
   }
 
@@ -128,6 +131,7 @@ export class MountKind implements ResourceKind {
     this.#taken = true;
     try {
       await mounting.check();
+      await this.mountPoint.vacate(signal);
       await mounting.mount();
     } catch (error) {
       this.#taken = signal.aborted || mounting.wasCutShort;
@@ -197,15 +201,21 @@ export class MountKind implements ResourceKind {
     return { state: this.#taken ? "running" : "stopped" };
   }
 
+  /** A file system that was mounted while another node wrote to the device has outdated caches. */
+  async stray(): Promise<Health> {
+    const isMounted = (await mountTable()).some(({ path }) => path === this.#config.path);
+    return isMounted ? await this.leftover() : { state: "stopped" };
+  }
+
   async monitor(_signal: AbortSignal): Promise<Health> {
     const { path, device } = this.#config;
     const there = (await mountTable()).findLast((mount) => mount.path === path);
-    if (there === undefined) return { state: "stopped", reason: `nothing is mounted on ${path}` };
+    if (there === undefined) return await this.mountPoint.unmounted();
     if (!(await this.#device())(there)) {
       const reason = `${there.source} is mounted on ${path} instead of ${device}`;
       return { state: "failed", reason };
     }
-    return await this.#health.check(there);
+    return this.mountPoint.fault ?? await this.#health.check(there);
   }
 
   /** The volume's device, or undefined if this resource does not mount a volume. */

@@ -176,7 +176,7 @@ export async function endFound(
 }
 
 /** Waits until the processes have exited or the signal is aborted. */
-async function survivorsOf(
+export async function survivorsOf(
   processes: readonly ProcessIdentity[],
   signal: AbortSignal,
 ): Promise<ProcessIdentity[]> {

@@ -25,6 +25,9 @@ import { runningMs } from "../../os/process/running_time.ts";
 import { PrerequisiteWatch } from "../process/prerequisite_watch.ts";
 import { resumeReading } from "../process/output/outlet.ts";
 import { withElapsed } from "../../base/phrases.ts";
+import type { Member } from "../strays/probe.ts";
+import { StartChecks } from "../strays/start_checks.ts";
+import { StraySearch } from "../strays/stray_search.ts";
 
 /** The states in which a resource has been started, and no start or stop is in progress. */
 const UP = ["running", "suspended", "failed"];
@@ -72,6 +75,18 @@ export class GroupRunner {
   #retrying = false;
   readonly #retry = new StopRetry();
   #flushing: AbortController | undefined;
+  /** Whether only the volumes were started last. */
+  #isPartial = false;
+  readonly strays: StraySearch = new StraySearch(() => this.#members);
+  readonly #checks: StartChecks = new StartChecks({
+    members: () => this.#members,
+    isSuspended: () => this.#runner.isSuspended,
+    died: (resource, reason) => this.#feed({ type: "died", resource, reason }),
+    stopped: (index, text) => {
+      const found = `Stray copy of ${this.#config.name} on ${this.#context.node}`;
+      this.#note("warning", "stray-stopped", `${found}: ${text}`, index);
+    },
+  });
 
   /** @param create creates the resources; tests pass fakes */
   constructor(
@@ -95,6 +110,9 @@ export class GroupRunner {
    */
   start(record: GroupRecord, options: StartOptions = {}): void {
     this.#wanted = true;
+    this.#isPartial = options.part !== undefined;
+    this.strays.cancel();
+    this.#checks.reset();
     // A node that only resynchronizes its volumes is still waiting for what the group lacked.
     if (options.part === undefined) this.#prerequisites.forget();
     this.#startEpoch = record.epoch;
@@ -176,11 +194,12 @@ export class GroupRunner {
     begins = Promise.resolve(true),
   ): Promise<Swept> {
     const { resources } = this.#config;
-    const all = resources.map((config, index) => ({ config, kind: this.#resources[index]! }));
+    const all = this.#members;
+    this.strays.cancel();
     const sweep = (): Promise<Swept[]> =>
       Promise.all([
         sweepLeftovers(resources, instance, { ...this.#context, group: this.#config.name }),
-        devices.then(() => stopStrays(all, instance)),
+        devices.then(() => stopStrays(all, instance)).then((it) => this.strays.afterSweep(it)),
       ]);
     const { guard } = this.#context;
     guard?.forbidAdoption();
@@ -275,6 +294,7 @@ export class GroupRunner {
   /** Cancels the timers and the operations in progress, without stopping any resource. */
   close(): void {
     this.#closed = true;
+    this.strays.cancel();
     this.#context.guard?.dismissSpare();
     this.#prerequisites.forget();
     clearTimeout(this.#timer);
@@ -283,6 +303,10 @@ export class GroupRunner {
     for (const { controller } of this.#running.values()) {
       controller.abort("the agent is shutting down");
     }
+  }
+
+  get #members(): Member[] {
+    return this.#config.resources.map((config, at) => ({ config, kind: this.#resources[at]! }));
   }
 
   #feed(event: RunnerEvent): void {
@@ -374,6 +398,9 @@ export class GroupRunner {
     if (action !== "monitor") {
       this.#callbacks.work?.({ action: action === "start" ? action : "stop", id: config.id });
     }
+    const extend = (milliseconds: number) =>
+      this.#feed({ type: "stalled", operation, milliseconds });
+    const isChecked = action === "start" && !left && !this.#isPartial;
     const performer: Performer = {
       resource: this.#resources[resource]!,
       config,
@@ -381,9 +408,11 @@ export class GroupRunner {
       prerequisites: this.#prerequisites,
       onlyAdopts: left === true && !providesVolume(config.kind),
       excuse: () => this.#feed({ type: "lost", resources: [resource] }),
-      extend: (milliseconds) => this.#feed({ type: "stalled", operation, milliseconds }),
+      checks: isChecked ? this.#checks.before(resource, controller.signal, extend) : null,
+      extend,
     };
     const result = await perform(performer, action, controller.signal);
+    if (isChecked) this.#checks.withdrawPermits();
     this.#running.delete(operation);
     this.#feed({ type: "finished", operation, ...result });
   }
@@ -447,6 +476,7 @@ export class GroupRunner {
       before: resources.slice(0, index),
       mounts: resources.flatMap((one) => one.kind === "mount" ? [one.path] : []),
       log: (level, text) => this.#context.log(level, text, id),
+      note: (rule, text) => this.#note("warning", rule, text, index),
       epoch: () => this.#startEpoch,
       settling: () => this.#callbacks.work?.({ action: "settle", id }),
       died: (reason) => this.#feed({ type: "died", resource: index, reason }),
@@ -460,7 +490,7 @@ export class GroupRunner {
       group: this.#config.name,
       node: this.#context.node,
       text,
-      known: { resource: this.#config.resources[index]!.id },
+      known: { resource: this.#config.resources[index]?.id ?? "" },
     });
   }
 }

@@ -17,6 +17,8 @@ export interface Performer {
   readonly prerequisites: PrerequisiteWatch;
   /** Whether a start may only adopt a running resource, and must fail if it is not running. */
   readonly onlyAdopts: boolean;
+  /** The checks that a start must pass first, if any. */
+  readonly checks: Promise<void> | null;
   /** Called when a start may have failed because the group was frozen. */
   readonly excuse: () => void;
   /** Postpones the deadline of the operation. */
@@ -25,7 +27,7 @@ export interface Performer {
 
 /** Performs an operation, and returns its result as the runner expects it. Never rejects. */
 export async function perform(
-  { resource, config, guard, prerequisites: lacks, onlyAdopts, excuse, extend }: Performer,
+  { resource, config, guard, prerequisites: lacks, onlyAdopts, checks, excuse, extend }: Performer,
   action: Action,
   signal: AbortSignal,
 ): Promise<Finished> {
@@ -36,6 +38,7 @@ export async function perform(
   try {
     switch (action) {
       case "start":
+        if (checks !== null) await checks;
         if (onlyAdopts) {
           const found = await checkHealth(resource, signal);
           if (found.failure !== undefined) return found;

@@ -7,6 +7,7 @@
  * - `kinds/` has one implementation of {@linkcode ResourceKind} for each kind, and `mount/` has the
  *   one for file systems.
  * - `guard/` ensures that nothing they start keeps running after the lease expires.
+ * - `strays/` finds and stops the copies that the cluster has not started.
  * - `host/` checks whether a machine has what the resources need.
  * - `process/` runs child processes in their own process groups.
  *

@@ -96,6 +96,11 @@ export class Runner {
     return at;
   }
 
+  /** Whether the group has lost its lease. */
+  get isSuspended(): boolean {
+    return this.#suspended;
+  }
+
   /** State of each resource, in order. */
   states(): ResourceState[] {
     return this.#slots.map((slot) => stateOf(slot, this.#suspended));

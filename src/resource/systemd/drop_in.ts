@@ -1,5 +1,7 @@
 /** The runtime drop-in that a unit has from its start by the cluster until its stop. */
 
+import { existsSync } from "node:fs";
+
 /**
  * The settings of a systemd drop-in. Every drop-in also makes the unit obey the guard's start
  * block.
@@ -11,6 +13,8 @@ export interface DropIn {
   readonly isMonitored: boolean;
   /** The target that delays the unit's stop during a shutdown, if any. */
   readonly before: string | null;
+  /** The mount points without which not even an administrator may restart the unit. */
+  readonly mounts?: readonly string[];
 }
 
 /** The directory of units and drop-ins that last until the next boot. */
@@ -21,13 +25,23 @@ export function dropInPath(unit: string): string {
   return `${RUNTIME_UNITS}/${unit}.d/zz-bascule.conf`;
 }
 
+/** Whether the cluster has started a unit, and has not stopped it since. */
+export function hasDropIn(unit: string): boolean {
+  return existsSync(dropInPath(unit));
+}
+
+/** Keeps systemd from expanding specifiers in a path. */
+export function literal(path: string): string {
+  return path.replaceAll("%", "%%");
+}
+
 /** The guard creates this file while the group has no lease. */
 export function startBlockPath(unit: string): string {
   return `${RUNTIME_UNITS}/${unit}.d/bascule-lease-expired`;
 }
 
 /** The content of a drop-in. */
-export function dropInText({ unit, isMonitored, before }: DropIn): string {
+export function dropInText({ unit, isMonitored, before, mounts = [] }: DropIn): string {
   const block = startBlockPath("%n");
   const service = [
     "[Service]",
@@ -42,6 +56,7 @@ export function dropInText({ unit, isMonitored, before }: DropIn): string {
     "# Written by bascule when it started this unit, and removed when it stops the unit.",
     "[Unit]",
     `AssertPathExists=!${block}`,
+    ...mounts.map((path) => `ConditionPathIsMountPoint=${literal(path)}`),
     ...before === null ? [] : [`Before=${before}`],
     ...unit.endsWith(".service") ? service : [],
     "",

@@ -158,6 +158,8 @@ export class ManagedUnits {
 
   async #claim(states: readonly UnitState[], main: UnitState, signal: AbortSignal): Promise<void> {
     const { id, monitorInterval } = this.#config;
+    const { before = [] } = this.#context;
+    const mounts = before.flatMap((each) => each.kind === "mount" ? [each.path] : []);
     const units = states.map((state) => {
       const unit = state.Id;
       this.#units.add(unit);
@@ -166,7 +168,7 @@ export class ManagedUnits {
       this.#context.guard?.addUnit(id, state);
       // The cluster would not notice the failure of a part, so systemd still restarts it.
       const isMonitored = state === main && monitorInterval > 0;
-      return { state, dropIn: { unit, isMonitored, before: this.#targetFor(state) } };
+      return { state, dropIn: { unit, isMonitored, mounts, before: this.#targetFor(state) } };
     });
     await installDropIns(units, signal).catch((error) => this.#warn(error, signal));
   }

@@ -54,6 +54,7 @@ export interface UnitState {
   /** The units that start this unit on demand, such as a socket unit. */
   readonly TriggeredBy: string;
   readonly After: string;
+  readonly FragmentPath: string;
   readonly DropInPaths: string;
   readonly Slice: string;
   /** Empty while the unit has no processes. */
@@ -88,6 +89,7 @@ const NOTHING: UnitState = {
   Triggers: "",
   TriggeredBy: "",
   After: "",
+  FragmentPath: "",
   DropInPaths: "",
   Slice: "",
   ControlGroup: "",

@@ -191,6 +191,10 @@ export class VmKind implements ResourceKind {
     return Promise.resolve({ state: qemuOf(this.#config.name) ? "running" : "stopped" });
   }
 
+  async stray(): Promise<Health> {
+    return this.#context.migration?.isReceiving ? { state: "stopped" } : await this.leftover();
+  }
+
   get #guest(): ProcessIdentity | undefined {
     return this.#own !== undefined && isRunning(this.#own) ? this.#own : undefined;
   }

@@ -63,6 +63,9 @@ export function findingsOf(document: StatusDocument): Finding[] {
     ...(document.hooks ?? []).filter(({ failure }) => failure !== null)
       .map(({ name, event }) => found("hook-failed", name, event)),
     ...groups.flatMap(unreplicatedFindings),
+    ...groups.flatMap(({ name, hiddenFiles }) =>
+      hiddenFiles ? [found("hidden-files", name, hiddenFiles.join("; "))] : []
+    ),
   ];
 }
 

@@ -9,12 +9,12 @@ import type { Problem, Remedy } from "../health_types.ts";
 import {
   failedResources,
   interrupted,
-  stopManually,
   unconfirmedAddresses,
   unknownResources,
 } from "./resource_problems.ts";
 import { guestProblems } from "./guest_problems.ts";
 import { startRepair } from "./causes.ts";
+import { strayProblems } from "./stray_problems.ts";
 
 /** The decisions after which a group starts without an administrator. */
 const ABOUT_TO_START = [
@@ -55,7 +55,7 @@ export function groupProblems(survey: Survey, group: GroupStatus, isExplained: b
     ...unconfirmedAddresses(survey, group),
     ...unknownResources(survey, group),
     ...guestProblems(survey, group),
-    ...strays(survey, group),
+    ...strayProblems(survey, group),
   ];
 }
 
@@ -217,25 +217,4 @@ function bans({ name, failed = {} }: GroupStatus): Problem[] {
       remedies: [cleanup(name, { [node]: reason })],
     })
   );
-}
-
-function strays(survey: Survey, { name, searching }: GroupStatus): Problem[] {
-  const byNode = Map.groupBy(survey.reports("stray-copy", name), ({ node }) => node);
-  const found = [...byNode].map(([node, reports]) =>
-    problem("stray-copy", "group", name, {
-      at: node,
-      summary: `A stray copy of ${name} may be running on ${node}, and cannot be stopped: ` +
-        reports.map(({ detail }) => detail).join("; "),
-      consequence: "The service may run twice",
-      remedies: [stopManually(name, node)],
-    })
-  );
-  if (searching === undefined) return found;
-  return [
-    ...found,
-    problem("stray-search", "group", name, {
-      summary: `The search for stray copies of ${name} has not finished on ${listed(searching)}`,
-      consequence: `${name} cannot start until then`,
-    }),
-  ];
 }

@@ -22,7 +22,8 @@ export function stateOfUnit(unit: string): Promise<UnitState> {
   return withTimeout(TIMEOUT_MS, (signal) => showUnit(unit, signal));
 }
 
-function resourcesOn({ groups }: Config, node: string): ResourceConfig[] {
+/** The resources that a node may run. */
+export function resourcesOn({ groups }: Config, node: string): ResourceConfig[] {
   return groups.filter(({ candidates }) => candidates.includes(node))
     .flatMap(({ resources }) => resources);
 }

@@ -3,7 +3,7 @@
  * help. If the sender disappears, the session finishes its current step before it releases its
  * lock.
  */
-import { dirname } from "node:path";
+import { dirname, resolve } from "node:path";
 import { command, constant } from "@optique/core/primitives";
 import { errorMessage } from "../../../base/errors.ts";
 import { directoryDespiteErrors } from "../../../config/file.ts";
@@ -32,6 +32,8 @@ import { remember, rememberApplied } from "./memory.ts";
 import { syncFileSystem } from "./programs.ts";
 import { takeOver } from "./services.ts";
 import { agentStatus, surveyHost } from "./survey.ts";
+import { installGates } from "./start_gates.ts";
+import { removeGates } from "../../../resource/systemd/start_gate.ts";
 
 /** A sender that has not even sent a ping for this long is considered dead. */
 const IDLE_TIMEOUT_MS = 120_000;
@@ -99,7 +101,7 @@ class Session {
       case "survey":
         return this.#survey(request);
       case "retire-agent":
-        return controlAgent("stop");
+        return this.#retire();
       default:
         return this.#obey(request);
     }
@@ -108,6 +110,13 @@ class Session {
   close(): void {
     this.#files.undo();
     this.#lock?.close();
+  }
+
+  async #retire(): Promise<void> {
+    const { file, paths } = this.#greeting;
+    await controlAgent("stop");
+    const state = paths.state ?? directoryDespiteErrors(file, "state") ?? DEFAULT_PATHS.state;
+    await removeGates(resolve(state));
   }
 
   async #survey(request: SurveyRequest): Promise<HostFacts> {
@@ -151,6 +160,8 @@ class Session {
         return this.#files.commit();
       case "take-over":
         return takeOver(config, node, order);
+      case "gate-units":
+        return installGates(config, node);
       case "start-agent":
         return controlAgent("start");
       case "restart-agent":

@@ -14,6 +14,7 @@ import { inspectReplica } from "./disk_facts.ts";
 import { hasOpened, hasVoted, recall, votedVolumes } from "./memory.ts";
 import { inspectMountPoints } from "./mount_points.ts";
 import { findStrays, inspectServices } from "./services.ts";
+import { missingGates } from "./start_gates.ts";
 
 /** The agent's status, or null if no agent is running. Throws if the agent does not answer. */
 export async function agentStatus(runtime: string): Promise<StatusDocument | null> {
@@ -63,6 +64,7 @@ export async function surveyHost(
     replicas,
     ...points,
     services,
+    needsGates: (await missingGates(config, node)).size > 0,
     strays: await findStrays(config, node, status),
     findings,
   };

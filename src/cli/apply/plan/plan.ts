@@ -39,6 +39,8 @@ export function makePlan(target: Target, survey: Survey, choices: Choices): Plan
     ...restartSteps(situation),
   ];
   const last = [
+    // An agent removes the gates of units that its configuration does not have yet.
+    ...hosts.filter((it) => it.needsGates).map(({ node }) => step(node, { action: "gate-units" })),
     ...retire.after,
     ...pending.grows.map((volume) =>
       step(situation.ownerOf(volume) ?? choices.self, { action: "grow", volume })

@@ -1,0 +1,111 @@
+/** Prevents stray copies with the start gates, and periodically looks for those that exist anyway. */
+import { resolve } from "node:path";
+import { errorMessage } from "../../base/errors.ts";
+import type { Config } from "../../config/types.ts";
+import { runningMs } from "../../os/process/running_time.ts";
+import type { LogEvent } from "../../protocol/messages.ts";
+import type { GroupRunner } from "../../resource/runner/group_runner.ts";
+import {
+  gatedUnitOf,
+  installedGates,
+  removeGates,
+  setPermit,
+} from "../../resource/systemd/start_gate.ts";
+import { hasSystemd } from "../../resource/systemd/systemctl.ts";
+import type { Leftovers } from "./leftovers.ts";
+
+/** The pause between two searches, in milliseconds and as a multiple of the duration of a search. */
+const PAUSE = { least: 10_000, most: 120_000, searches: 30 } as const;
+
+interface Watched {
+  readonly runner: GroupRunner;
+  readonly leftovers: Leftovers;
+}
+
+/** Watches all groups for which this node is a candidate. */
+export class StrayWatch {
+  readonly #node: string;
+  readonly #owner: string;
+  readonly #groups: ReadonlyMap<string, Watched>;
+  readonly #note: (note: LogEvent) => void;
+  #inMaintenance = false;
+  #gateWork = Promise.resolve();
+  #timer: ReturnType<typeof setTimeout> | undefined;
+  #closed = false;
+
+  constructor(
+    config: Config,
+    node: string,
+    groups: ReadonlyMap<string, Watched>,
+    note: (note: LogEvent) => void,
+  ) {
+    this.#node = node;
+    this.#owner = resolve(config.paths.state);
+    this.#groups = groups;
+    this.#note = note;
+    this.#forEachGate((unit) => {
+      setPermit(unit, "manual", false);
+      setPermit(unit, "starting", false);
+    });
+    this.setMaintenance(false);
+    this.follow(config.groups);
+    this.#searchLater(PAUSE.least);
+  }
+
+  /** Removes the gates of the units that this node may no longer run for the cluster. */
+  follow(groups: Config["groups"]): void {
+    const kept = groups.filter(({ candidates }) => candidates.includes(this.#node))
+      .flatMap(({ resources }) => resources).flatMap((each) => gatedUnitOf(each) ?? []);
+    this.#changeGates(async () => {
+      for (const unit of await removeGates(this.#owner, kept)) {
+        this.#log("info", `Removed the start gate of ${unit} from ${this.#node}`);
+      }
+    });
+  }
+
+  /** In maintenance mode, an administrator may start any service on any node. */
+  setMaintenance(on: boolean): void {
+    this.#inMaintenance = on;
+    for (const { runner } of this.#groups.values()) runner.strays.cancel();
+    this.#forEachGate((unit) => setPermit(unit, "maintenance", on));
+  }
+
+  close(): void {
+    this.#closed = true;
+    clearTimeout(this.#timer);
+  }
+
+  #forEachGate(work: (unit: string) => void): void {
+    this.#changeGates(async () => (await installedGates(this.#owner)).forEach(work));
+  }
+
+  #changeGates(work: () => Promise<void>): void {
+    if (!hasSystemd()) return;
+    this.#gateWork = this.#gateWork.then(work).catch((error) =>
+      this.#log("warning", `Cannot update the start gates on ${this.#node}: ${errorMessage(error)}`)
+    );
+  }
+
+  #log(level: LogEvent["level"], text: string): void {
+    this.#note({ level, rule: "resource", node: this.#node, text, known: {} });
+  }
+
+  #searchLater(milliseconds: number): void {
+    if (!this.#closed) this.#timer = setTimeout(() => void this.#search(), milliseconds);
+  }
+
+  async #search(): Promise<void> {
+    const [began, node] = [runningMs(), this.#node];
+    for (const [group, { runner, leftovers }] of this.#groups) {
+      if (this.#closed || this.#inMaintenance || !runner.isIdle || leftovers.mayRun) continue;
+      const wasKnown = runner.strays.found.length > 0;
+      await runner.strays.search();
+      if (wasKnown || runner.strays.found.length === 0) continue;
+      const text = `Stray copy of ${group} on ${node}: ${runner.strays.found.join("; ")}. To ` +
+        `stop it, run "bascule cleanup ${group}"`;
+      this.#note({ level: "error", rule: "stray-found", group, node, text, known: {} });
+    }
+    const pause = PAUSE.searches * (runningMs() - began);
+    this.#searchLater(Math.min(Math.max(pause, PAUSE.least), PAUSE.most));
+  }
+}

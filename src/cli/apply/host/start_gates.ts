@@ -1,0 +1,58 @@
+/** Installs the start gates of the units that a node may run for the cluster. */
+import { resolve } from "node:path";
+import { readText } from "../../../config/file.ts";
+import type { Config } from "../../../config/types.ts";
+import { withTimeout } from "../../../os/process/timers.ts";
+import { dropInPath, writeUnitFile } from "../../../resource/systemd/drop_in.ts";
+import { gatedUnitOf, gatePath, gateText } from "../../../resource/systemd/start_gate.ts";
+import {
+  hasSystemd,
+  showParts,
+  unitsIn,
+  type UnitState,
+} from "../../../resource/systemd/systemctl.ts";
+import { statIfExists } from "../../base/file_errors.ts";
+import { PROGRAM } from "../requests.ts";
+import { runProgram, syncFileSystem } from "./programs.ts";
+import { resourcesOn, stateOfUnit } from "./services.ts";
+
+const TIMEOUT_MS = 60_000;
+
+/** The units that need a gate, each with the unit of its resource. */
+async function gatedUnits(config: Config, node: string) {
+  const mains = resourcesOn(config, node).flatMap((each) => gatedUnitOf(each) ?? []);
+  const found: { main: string; state: UnitState }[] = [];
+  for (const main of hasSystemd() ? mains : []) {
+    const state = await stateOfUnit(main);
+    // The host checks report an alias and a missing unit.
+    if (state.Id !== main || state.LoadState !== "loaded") continue;
+    const parts = await withTimeout(TIMEOUT_MS, (signal) => showParts(state, signal));
+    found.push(...[state, ...parts].map((state) => ({ main, state })));
+  }
+  // A part of several resources could not start with all of them.
+  return found.filter(({ main, state: { Id } }) =>
+    Id === main || found.filter(({ state }) => state.Id === Id).length === 1
+  );
+}
+
+/** Maps each unit whose gate is missing or out of date to the text of that gate. */
+export async function missingGates(config: Config, node: string): Promise<Map<string, string>> {
+  const program = ["/usr/bin/bascule", PROGRAM].find((path) => statIfExists(path)) ??
+    Deno.execPath();
+  const missing = new Map<string, string>();
+  for (const { main, state: { Id, FragmentPath, DropInPaths } } of await gatedUnits(config, node)) {
+    const loaded = [FragmentPath, ...unitsIn(DropInPaths)];
+    const definition = loaded.filter((path) => path !== gatePath(Id) && path !== dropInPath(Id))
+      .map((path) => readText(path)).join("\n");
+    const text = gateText({ main, owner: resolve(config.paths.state), program, definition });
+    if (readText(gatePath(Id)) !== text || !loaded.includes(gatePath(Id))) missing.set(Id, text);
+  }
+  return missing;
+}
+
+/** Writes the missing gates. This does not affect a running unit. */
+export async function installGates(config: Config, node: string): Promise<void> {
+  for (const [unit, text] of await missingGates(config, node)) writeUnitFile(gatePath(unit), text);
+  await syncFileSystem("/etc/systemd");
+  await runProgram("systemctl", "daemon-reload");
+}

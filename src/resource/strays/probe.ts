@@ -1,0 +1,31 @@
+/** Asks whether a resource is running although the cluster has not started it. */
+import { errorMessage } from "../../base/errors.ts";
+import type { ResourceConfig } from "../../config/types.ts";
+import { withTimeout } from "../../os/process/timers.ts";
+import type { Health, ResourceKind } from "../kind.ts";
+import { withinUnstalled } from "../systemd/stalls.ts";
+
+/** A resource's configuration and its implementation. */
+export interface Member {
+  readonly config: ResourceConfig;
+  readonly kind: ResourceKind;
+}
+
+/** Runs an operation of a resource until it times out or the signal is aborted. */
+export function limited<T>(
+  { kind }: Member,
+  timeout: number,
+  signal: AbortSignal,
+  work: (signal: AbortSignal) => Promise<T>,
+): Promise<T> {
+  const within = kind.usesSystemd ? withinUnstalled : withTimeout;
+  return within(timeout, (limit) => work(AbortSignal.any([signal, limit])));
+}
+
+/** Returns the state of a stray copy, which is `failed` if it is unknown. Never rejects. */
+export async function probe(member: Member, signal: AbortSignal): Promise<Health> {
+  const { config, kind } = member;
+  if (kind.stray === undefined) return { state: "stopped" };
+  return await limited(member, config.monitorTimeout, signal, (limit) => kind.stray!(limit))
+    .catch((error) => ({ state: "failed", reason: errorMessage(error) }));
+}

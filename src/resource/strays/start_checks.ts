@@ -1,0 +1,155 @@
+/**
+ * Ensures that a service serves only if it was started after its storage.
+ *
+ * Stray copies are stopped before the storage starts, because a service that saves its state when
+ * it stops could otherwise overwrite the group's files. The later resources are probed again when
+ * the storage is up. A copy that appears after that has the right files, so the start of its
+ * resource keeps it. This is how a unit that an earlier unit requires is started only once.
+ */
+import { errorMessage } from "../../base/errors.ts";
+import { providesStorage, runsPrograms } from "../../config/constraints/kind_traits.ts";
+import { runningMs } from "../../os/process/running_time.ts";
+import { pause } from "../../os/process/timers.ts";
+import type { Health, ResourceKind } from "../kind.ts";
+import { POLL_MS } from "../process/process_group.ts";
+import { gatedUnitOf, setPermit } from "../systemd/start_gate.ts";
+import { limited, type Member, probe } from "./probe.ts";
+
+/** The checks have timeouts of their own, so they suspend that of the start for this long at most. */
+const LONGEST_MS = 86_400_000;
+
+/** What the checks need from the group's runner. */
+export interface StartPorts {
+  members(): readonly Member[];
+  /** Whether the group has lost its lease. */
+  isSuspended(): boolean;
+  /** A stray copy of the resource at this index has been stopped. */
+  stopped(index: number, text: string): void;
+  /** The mount at this index has failed. */
+  died(index: number, reason: string): void;
+}
+
+/** The checks that precede the starts of one group's resources. */
+export class StartChecks {
+  readonly #ports: StartPorts;
+  /** The resources that have no copy that is older than the group's storage. */
+  #cleared = new WeakSet<ResourceKind>();
+  /** The index of the resource that follows storage that has just started. */
+  #afterStorage = -1;
+  #permitted: readonly string[] = [];
+
+  constructor(ports: StartPorts) {
+    this.#ports = ports;
+  }
+
+  /** Forgets all results, at the start of the group. */
+  reset(): void {
+    this.#cleared = new WeakSet();
+    this.#afterStorage = -1;
+  }
+
+  /** Closes the start gates of the units that the cluster has not started. */
+  withdrawPermits(): void {
+    for (const unit of this.#permitted) setPermit(unit, "starting", false);
+    this.#permitted = [];
+  }
+
+  /**
+   * Must precede every start that is not an adoption, and rejects if the resource may not start.
+   * Returns null if there is nothing to wait for. `extend` moves the deadline of the start.
+   */
+  before(index: number, signal: AbortSignal, extend: (ms: number) => void): Promise<void> | null {
+    const members = this.#ports.members();
+    const { config } = members[index]!;
+    const [isStorage, followsStorage] = [providesStorage(config), this.#afterStorage === index];
+    if (isStorage) this.reset();
+    this.#afterStorage = isStorage ? index + 1 : -1;
+    const suspects = isStorage && followsStorage
+      ? []
+      : members.slice(index).filter(({ kind }) => kind.stray && !this.#cleared.has(kind));
+    const mounts = members.slice(0, runsPrograms(config) && !followsStorage ? index : 0)
+      .filter(({ config }) => config.kind === "mount");
+    if (suspects.length + mounts.length === 0) return this.#permit(members.slice(index));
+    const began = runningMs();
+    extend(LONGEST_MS);
+    return (async () => {
+      await this.#requireMounts(mounts, members, signal);
+      await this.#clear(suspects, members, { isStorage, followsStorage }, signal);
+      // The runner begins no start without a lease, and the resources rely on that.
+      while (this.#ports.isSuspended() && !signal.aborted) await pause(POLL_MS, signal);
+      signal.throwIfAborted();
+      for (const { kind } of isStorage ? [] : suspects) this.#cleared.add(kind);
+      this.#permit(members.slice(index));
+    })().finally(() => extend(runningMs() - began - LONGEST_MS));
+  }
+
+  /** A service may need the later units, so all that have their storage are allowed to start. */
+  #permit(members: readonly Member[]): null {
+    const configs = members.map(({ config }) => config);
+    const end = configs.findIndex(providesStorage);
+    this.withdrawPermits();
+    this.#permitted = configs.slice(0, end < 0 ? undefined : end || 1)
+      .flatMap((config) => gatedUnitOf(config) ?? []);
+    for (const unit of this.#permitted) setPermit(unit, "starting", true);
+    return null;
+  }
+
+  /** A service fails at once if it is stopped for an unmount, long before the mount's next check. */
+  async #requireMounts(mounts: Member[], all: readonly Member[], signal: AbortSignal) {
+    for (const mount of mounts) {
+      const { state, reason = "" } = await mount.kind.monitor(signal);
+      if (state === "running") continue;
+      this.#ports.died(all.indexOf(mount), reason);
+      throw new Error(reason);
+    }
+  }
+
+  async #clear(
+    suspects: readonly Member[],
+    all: readonly Member[],
+    { isStorage, followsStorage }: Record<"isStorage" | "followsStorage", boolean>,
+    signal: AbortSignal,
+  ): Promise<void> {
+    // The start of a command stops any copy that the agent has not started.
+    const asked = suspects.filter(({ config }) => isStorage || config.kind !== "command");
+    const found = await Promise.all(asked.map((each) => probe(each, signal)));
+    for (const [nth, member] of [...asked.entries()].reverse()) {
+      signal.throwIfAborted();
+      if (found[nth]!.state === "running") {
+        // A copy that appeared while the storage was starting must not save its state on it.
+        if (!await stopCopy(member, followsStorage, signal)) continue;
+        const text = `stopped ${member.config.id}, which the cluster had not started`;
+        this.#ports.stopped(all.indexOf(member), text);
+      } else if (isStorage && mayRun(found[nth]!)) {
+        // Many scripts fail without their storage. The resource's own start checks it again.
+        await stop(member, false, signal).catch(() => {});
+      }
+    }
+  }
+}
+
+function mayRun({ state, dead, hard }: Health): boolean {
+  return state === "failed" && !dead && !hard;
+}
+
+function stop(member: Member, forced: boolean, signal: AbortSignal): Promise<unknown> {
+  const { config, kind } = member;
+  return limited(member, config.stopTimeout, signal, (limit) => kind.stop(limit, forced));
+}
+
+/** Returns whether a copy was stopped. Rejects if it is known to be running still. */
+async function stopCopy(member: Member, forced: boolean, signal: AbortSignal): Promise<boolean> {
+  try {
+    await stop(member, forced, signal);
+    return true;
+  } catch (error) {
+    signal.throwIfAborted();
+    // Some status commands succeed while nothing runs. The mount still ends the users of its files.
+    if (member.config.kind === "command") return false;
+    if (!forced) return await stopCopy(member, true, signal);
+    throw new Error(
+      `a stray copy of ${member.config.id} cannot be stopped, and could serve the wrong data: ` +
+        errorMessage(error),
+    );
+  }
+}

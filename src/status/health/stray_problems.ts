@@ -1,0 +1,51 @@
+/** The problems of services that run outside the cluster, and of the files that they have written. */
+import { listed } from "../../base/format.ts";
+import type { Problem } from "../health_types.ts";
+import type { GroupStatus } from "../types.ts";
+import { manual, problem, remedy, run } from "./problem.ts";
+import { stopManually } from "./resource_problems.ts";
+import type { Report, Survey } from "./survey.ts";
+
+/** Returns the problems of a group's stray copies on all nodes. */
+export function strayProblems(survey: Survey, { name, searching }: GroupStatus): Problem[] {
+  const byNode = Map.groupBy(survey.reports("stray-copy", name), ({ node }) => node);
+  return [
+    ...[...byNode].map(([node, reports]) => strayCopy(name, node, reports)),
+    ...survey.reports("hidden-files", name).map(hiddenFiles),
+    ...searching === undefined ? [] : [problem("stray-search", "group", name, {
+      summary: `The search for stray copies of ${name} has not finished on ${listed(searching)}`,
+      consequence: `${name} cannot start until then`,
+    })],
+  ];
+}
+
+function strayCopy(name: string, node: string, reports: readonly Report[]): Problem {
+  return problem("stray-copy", "group", name, {
+    at: node,
+    summary: `Group ${name} has a stray copy on ${node}, where the cluster has not started it: ` +
+      reports.map(({ detail }) => detail).join("; "),
+    consequence: "The service may run twice, and the data that the copy writes is not replicated",
+    remedies: [
+      remedy("Let the agent stop the copy", run(node, "Clean up", `bascule cleanup ${name}`)),
+      stopManually(name, node),
+    ],
+  });
+}
+
+function hiddenFiles({ name, node, detail }: Report): Problem {
+  const look = 'To see the files, open a shell with "unshare --mount", and run "umount --lazy" ' +
+    "on the mount point in that shell. This does not affect the service";
+  return problem("hidden-files", "group", name, {
+    at: node,
+    summary: `On ${node}, ${detail}`,
+    consequence: `The files were written to the local disk of ${node}, for example by a stray ` +
+      `copy or a package upgrade. They are not replicated, and ${name} does not see them`,
+    remedies: [
+      remedy(
+        "Save any files that you need, and acknowledge the problem",
+        manual(node, look),
+        run(node, "Acknowledge the problem", `bascule cleanup ${name}`),
+      ),
+    ],
+  });
+}
