@@ -121,6 +121,8 @@ export interface ResourceKind {
    * periodically on passive nodes, so it must be quick, and must not start or release anything.
    */
   stray?(signal: AbortSignal): Promise<Health>;
+  /** Describes a copy that a passive node must report, but that a start can take over, or null. */
+  duplicate?(): string | null;
   /** The directory underneath a mount. */
   readonly mountPoint?: Underlay;
   /**
@@ -182,6 +184,12 @@ export interface ResourceKind {
   suspend?(): void;
   /** Undoes `suspend` when the lease has been regained. */
   resume?(): void;
+}
+
+/** A resource's configuration and its implementation. */
+export interface Member {
+  readonly config: ResourceConfig;
+  readonly kind: ResourceKind;
 }
 
 /** Writes a message about a resource to the process log and the event log. */

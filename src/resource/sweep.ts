@@ -4,7 +4,7 @@ import { errorMessage } from "../base/errors.ts";
 import type { IpResource, ResourceConfig } from "../config/types.ts";
 import { leadsGroup, readFromProcess } from "../os/process/process.ts";
 import { withTimeout } from "../os/process/timers.ts";
-import type { Health, ResourceContext } from "./kind.ts";
+import type { Health, Member, ResourceContext } from "./kind.ts";
 import { killMarked, markedProcesses } from "./process/marked.ts";
 import { endGroup } from "./process/process_group.ts";
 import { interfacesConfiguredWith, lifetimeOf, sweepAddress } from "./service_address.ts";
@@ -12,7 +12,6 @@ import { withinUnstalled } from "./systemd/stalls.ts";
 import { deleteRoute } from "../os/net/routes.ts";
 import { sweepVirtualMac } from "./virtual_mac.ts";
 import { zoneOf } from "../config/groups/link_local.ts";
-import type { Member } from "./strays/probe.ts";
 
 const LEFT = "which the previous agent process left";
 

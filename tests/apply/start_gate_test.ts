@@ -14,6 +14,7 @@ systemctl daemon-reload`;
 const RESOURCES = 's|"systemd:app"|{ kind = "mount", path = "/var/app", bind = "/var/storage" }, ' +
   '&, "systemd:cache"|';
 const SERVED = "cat /proc/$(systemctl show --value -p MainPID app)/fd/3";
+const INTERFACE = "$(ip -o address show to 10.88.0.2 | cut -d ' ' -f 2)";
 const GATES = "cd /etc/systemd/system; echo *.d/bascule-gate.conf";
 
 /** The command must succeed even if the start is skipped, because packages run it. */
@@ -23,7 +24,7 @@ async function starts(admin: Administrator, host: string, unit: string): Promise
 }
 
 function until(admin: Administrator, host: string, condition: string): Promise<string> {
-  const script = `for i in $(seq 150); do if ${condition}; then exit; fi; sleep 0.5; done`;
+  const script = `for i in $(seq 80); do if ${condition}; then exit; fi; sleep 0.5; done`;
   return admin.sh(host, `${script}; bascule status; false`);
 }
 
@@ -39,7 +40,9 @@ async function throughTheGate(admin: Administrator): Promise<void> {
   // Even then, the node that has the virtual IP address does not serve its local files.
   await admin.sh("node1", "systemctl stop app; umount /var/app");
   assert.ok(!await starts(admin, "node1", "app"));
-  await admin.sh("node1", "mount --bind /var/storage /var/app");
+  await admin.sh("node1", "mount -t ramfs wrong /var/app");
+  assert.ok(!await starts(admin, "node1", "app"));
+  await admin.sh("node1", "umount /var/app; mount --bind /var/storage /var/app");
   assert.ok(await starts(admin, "node1", "app"));
   await admin.sh("node1", "bascule maintenance off");
   await until(admin, "node2", "! systemctl is-active cache");
@@ -52,7 +55,9 @@ async function aroundTheGate(admin: Administrator): Promise<void> {
     "node2",
     "rm /etc/systemd/system/*.d/bascule-gate.conf; systemctl daemon-reload; systemctl start app",
   );
+  await admin.sh("node2", `ip address add 10.88.0.3/24 dev ${INTERFACE}`);
   await until(admin, "witness", reports("stray-copy:web:node2"));
+  await until(admin, "witness", "bascule status --json | grep -c 'app is running.*; interface'");
   await admin.sh("node1", "bascule move web node2");
   assert.equal(await admin.sh("node2", SERVED), "replicated\n");
   assert.ok(!await starts(admin, "node1", "cache"));

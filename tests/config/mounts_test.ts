@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { parseConfig } from "../../src/config/parse.ts";
-import { configOf, type Edit, edited, reports } from "./sample.ts";
+import { configOf, type Edit, edited, problemsOf, reports } from "./sample.ts";
 
 const IP = '"ip:192.0.2.3/24"';
 
@@ -191,4 +191,15 @@ Deno.test("configuration: a bind mount needs a source that its group has mounted
     const { problems } = parseConfig(edited([IP, resources]), "");
     assert.match(problems.map((one) => `${one.severity}: ${one.message}`).join("\n"), expected);
   }
+});
+
+Deno.test("configuration: a service that is listed before its mount causes a warning", () => {
+  const warnings = (resources: string) =>
+    problemsOf(edited(...DEVICES, [IP, resources])).filter((it) => it.includes("starts before"));
+  const lvm = '{ kind = "mount", path = "/srv", device = "/dev/vg/srv" }';
+  assert.match(warnings('"systemd:db", "mount:/srv"').join(), /list systemd:db after mount:\/srv/);
+  assert.equal(warnings('"systemd:db", "mount:/srv", "systemd:web"').length, 1);
+  assert.deepEqual(warnings('"mount:/srv", "systemd:db"'), []);
+  assert.deepEqual(warnings(`"systemd:unlock", ${lvm}, "systemd:db"`), []);
+  assert.deepEqual(warnings('"heartbeat:portblock", "mount:/srv", "systemd:db"'), []);
 });

@@ -170,7 +170,8 @@ withDirectory("the guard freezes and ends a container that a daemon runs", async
   const pid = ends(await numberIn(`${dir}/pid`));
   const config = engine(
     dir,
-    `container) [ -e /proc/${pid}/cwd ] && is running ${pid} || is exited 0 ;;`,
+    `start) touch up ;;
+    container) [ -e up -a -e /proc/${pid}/cwd ] && is running ${pid} || is exited 0 ;;`,
   );
   const group = new GuardedGroup(dir, [config]);
   await group.start();

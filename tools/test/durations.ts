@@ -174,6 +174,7 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/resource/matrix_test.ts": 5,
   "tests/resource/mount_test.ts": 21,
   "tests/resource/mount_users_test.ts": 26,
+  "tests/resource/strays_test.ts": 8,
   "tests/resource/systemd_test.ts": 17,
   "tests/scenarios/scenarios_test.ts": 27,
   "tests/sim/lasting_test.ts": 7,

@@ -1,21 +1,11 @@
 /** Checks what a project needs from a node. A start, the forecast and `check` share these checks. */
 
 import type { ComposeResource } from "../../config/types.ts";
-import { findEngine } from "../kinds/container_engine.ts";
-import { isWithin } from "../mount/mount_table.ts";
+import { findEngine, providesEngine } from "../kinds/container_engine.ts";
 import type { Earlier } from "../preflight.ts";
 import { call, type Container, describePolicy, listContainers } from "./engine.ts";
 import { loadProject } from "./program.ts";
 import type { Project } from "./project.ts";
-
-/** Whether the group starts the engine or mounts its data. A passive node must not use it then. */
-export function providesEngine(before: Earlier): boolean {
-  return before.some((each) =>
-    each.kind === "mount"
-      ? ["/var/lib/docker", "/var/lib/containers/storage"].some((it) => isWithin(it, each.path))
-      : /^(systemd|lsb|process|command):(dockerd?|podman)(\.socket)?$/.test(each.id)
-  );
-}
 
 /** Rejects if an image, or an external network or volume, is missing. */
 export async function checkObjects(

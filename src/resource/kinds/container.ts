@@ -18,6 +18,7 @@ import {
   healthCheckTime,
   inspect,
   localPid,
+  providesEngine,
   sparingHelpers,
   whyUnfit,
 } from "./container_engine.ts";
@@ -30,7 +31,6 @@ import { guardContainers, type Placed, prepareScopes, releaseScopes } from "./co
 import { announceStarts, withdrawStarts } from "./pending_starts.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import { type Earlier, mayBringAnything } from "../preflight.ts";
-import { providesEngine } from "../compose/needs.ts";
 
 /** The interval at which a starting or stopping container is polled, in milliseconds. */
 const POLL_MS = 250;

@@ -3,6 +3,8 @@
 import type { ContainerResource } from "../../config/types.ts";
 import { type ChildOptions, type CommandResult, runCommand } from "../process/child.ts";
 import { findProgram } from "../process/program.ts";
+import { isWithin } from "../mount/mount_table.ts";
+import type { Earlier } from "../preflight.ts";
 
 /** States in which no process of a container runs. */
 export const DOWN: readonly string[] = [
@@ -159,4 +161,13 @@ export function localPid({ id, pid }: Pick<ContainerState, "id" | "pid">): numbe
   } catch {
     return 0;
   }
+}
+
+/** Whether the group starts the engine or mounts its data. A passive node must not use it then. */
+export function providesEngine(before: Earlier): boolean {
+  return before.some((each) =>
+    each.kind === "mount"
+      ? ["/var/lib/docker", "/var/lib/containers/storage"].some((it) => isWithin(it, each.path))
+      : /^(systemd|lsb|process|command):(dockerd?|podman)(\.socket)?$/.test(each.id)
+  );
 }

@@ -16,7 +16,7 @@ import { AddressKeeper } from "./address_keeper.ts";
 import { AddressProbe } from "./address_probe.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
 import { MissingPrerequisite } from "../process/prerequisite_watch.ts";
-import { addressPresent, lifetimeOf } from "../service_address.ts";
+import { addressPresent, interfacesConfiguredWith, lifetimeOf } from "../service_address.ts";
 import { MAX_LABEL_LENGTH, wholeLabel } from "../../config/groups/ip_resource.ts";
 import { linkShutdown } from "../../os/net/macvlan.ts";
 import { deletionsEnded, ownInterfaces, VirtualMac } from "../virtual_mac.ts";
@@ -90,6 +90,13 @@ export class IpKind implements ResourceKind {
   preflight(before: Earlier): void {
     if (isInContainer()) checkContainer(this.#config);
     if (!before.some(mayBringAnything)) this.#findInterface();
+  }
+
+  duplicate(): string | null {
+    const [{ address }, { addressLifetime, node }] = [this.#config, this.#context];
+    const zone = zoneOf(this.#config, node);
+    const [name] = interfacesConfiguredWith(address, lifetimeOf(addressLifetime), zone);
+    return name === undefined ? null : `interface ${name} has the virtual IP address ${address}`;
   }
 
   async start(signal: AbortSignal): Promise<void> {

@@ -4,7 +4,7 @@
  * recognizes a stray copy however it was started, even if its resource's status does not.
  */
 import { readFromProcess } from "../../os/process/process.ts";
-import { hasDropIn } from "../systemd/drop_in.ts";
+import { hasDropIn } from "../process/unit_mark.ts";
 import { type FileUser, type OpenLink, openLinks, othersAmong } from "./file_users.ts";
 import { isWithin } from "./mount_table.ts";
 

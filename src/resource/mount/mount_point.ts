@@ -59,7 +59,9 @@ export class MountPoint {
   /** The health of a missing mount. In maintenance mode, an administrator may mount it again. */
   async unmounted(): Promise<Health> {
     if (this.#context.inMaintenance?.()) {
-      this.#seen = await this.#writers().catch(() => this.#seen);
+      const found = await this.#writers().catch(() => []);
+      // A search finds nothing if the path is mounted meanwhile.
+      if (found.length > 0) this.#seen = found;
     }
     return { state: "stopped", reason: `nothing is mounted on ${this.#path}` };
   }

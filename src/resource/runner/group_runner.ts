@@ -5,8 +5,8 @@ import { errorMessage } from "../../base/errors.ts";
 import { providesVolume, runsPrograms } from "../../config/constraints/kind_traits.ts";
 import type { GroupRecord, LogEvent } from "../../protocol/messages.ts";
 import type { GroupConfig } from "../../config/types.ts";
-import type { ResourceContext, ResourceKind } from "../kind.ts";
-import { createResource, forRunner } from "./resource.ts";
+import type { Member, ResourceKind } from "../kind.ts";
+import { contextOf, createResource, forRunner } from "./resource.ts";
 import { Runner } from "./runner.ts";
 import {
   type ResourceStatus,
@@ -23,19 +23,12 @@ import { flushInRounds } from "./early_flush.ts";
 import { StopRetry } from "./stop_retry.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import { PrerequisiteWatch } from "../process/prerequisite_watch.ts";
-import { resumeReading } from "../process/output/outlet.ts";
 import { withElapsed } from "../../base/phrases.ts";
-import type { Member } from "../strays/probe.ts";
 import { StartChecks } from "../strays/start_checks.ts";
 import { StraySearch } from "../strays/stray_search.ts";
 
 /** The states in which a resource has been started, and no start or stop is in progress. */
 const UP = ["running", "suspended", "failed"];
-
-interface Running {
-  readonly resource: number;
-  readonly controller: AbortController;
-}
 
 /** Runs the resources of one group. No call blocks, and callbacks may be invoked synchronously. */
 export class GroupRunner {
@@ -52,7 +45,7 @@ export class GroupRunner {
   /** Whether the resources of the previous agent process are being adopted. */
   #adopts = false;
   readonly #runner: Runner;
-  readonly #running = new Map<number, Running>();
+  readonly #running = new Map<number, AbortController>();
   readonly #prerequisites = new PrerequisiteWatch();
   readonly #queue: RunnerEvent[] = [];
   #handling = false;
@@ -82,10 +75,7 @@ export class GroupRunner {
     members: () => this.#members,
     isSuspended: () => this.#runner.isSuspended,
     died: (resource, reason) => this.#feed({ type: "died", resource, reason }),
-    stopped: (index, text) => {
-      const found = `Stray copy of ${this.#config.name} on ${this.#context.node}`;
-      this.#note("warning", "stray-stopped", `${found}: ${text}`, index);
-    },
+    stopped: (index, text) => this.#note("warning", "stray-stopped", text, index),
   });
 
   /** @param create creates the resources; tests pass fakes */
@@ -300,7 +290,7 @@ export class GroupRunner {
     clearTimeout(this.#timer);
     this.#retry.cancel();
     this.#flushing?.abort();
-    for (const { controller } of this.#running.values()) {
+    for (const controller of this.#running.values()) {
       controller.abort("the agent is shutting down");
     }
   }
@@ -341,10 +331,8 @@ export class GroupRunner {
   }
 
   #feedHold(): void {
-    this.#feed({
-      type: "hold",
-      on: this.#inMaintenance || this.#deferred || this.#sweeping !== null,
-    });
+    const on = this.#inMaintenance || this.#deferred || this.#sweeping !== null;
+    this.#feed({ type: "hold", on });
   }
 
   #setTimer(): void {
@@ -359,7 +347,7 @@ export class GroupRunner {
       case "run":
         return void this.#run(effect);
       case "abort":
-        return this.#running.get(effect.operation)?.controller.abort(effect.reason);
+        return this.#running.get(effect.operation)?.abort(effect.reason);
       case "suspend":
       case "resume":
         return this.#pass(effect.type, effect.resource);
@@ -393,7 +381,7 @@ export class GroupRunner {
 
   async #run({ operation, resource, action, left }: RunnerEffect & { type: "run" }): Promise<void> {
     const controller = new AbortController();
-    this.#running.set(operation, { resource, controller });
+    this.#running.set(operation, controller);
     const config = this.#config.resources[resource]!;
     if (action !== "monitor") {
       this.#callbacks.work?.({ action: action === "start" ? action : "stop", id: config.id });
@@ -461,36 +449,20 @@ export class GroupRunner {
   }
 
   #createFrom(config: GroupConfig, from: number): ResourceKind[] {
-    return config.resources.slice(from).map((resource, nth) => {
-      const context = this.#contextOf(config, from + nth);
-      resumeReading(context, resource.id);
-      return this.#create(resource, context);
-    });
-  }
-
-  #contextOf({ resources }: GroupConfig, index: number): ResourceContext {
-    const { id } = resources[index]!;
-    return {
-      ...this.#context,
-      group: this.#config.name,
-      before: resources.slice(0, index),
-      mounts: resources.flatMap((one) => one.kind === "mount" ? [one.path] : []),
-      log: (level, text) => this.#context.log(level, text, id),
-      note: (rule, text) => this.#note("warning", rule, text, index),
-      epoch: () => this.#startEpoch,
-      settling: () => this.#callbacks.work?.({ action: "settle", id }),
-      died: (reason) => this.#feed({ type: "died", resource: index, reason }),
-    };
+    return config.resources.slice(from).map((resource, nth) =>
+      this.#create(resource, {
+        ...contextOf(this.#context, config, from + nth),
+        note: (rule, text) => this.#note("warning", rule, text, from + nth),
+        epoch: () => this.#startEpoch,
+        settling: () => this.#callbacks.work?.({ action: "settle", id: resource.id }),
+        died: (reason) => this.#feed({ type: "died", resource: from + nth, reason }),
+      })
+    );
   }
 
   #note(level: LogEvent["level"], rule: Rule, text: string, index: number): void {
-    this.#callbacks.note({
-      level,
-      rule,
-      group: this.#config.name,
-      node: this.#context.node,
-      text,
-      known: { resource: this.#config.resources[index]?.id ?? "" },
-    });
+    const [{ name: group, resources }, { node }] = [this.#config, this.#context];
+    const known = { resource: resources[index]?.id ?? "" };
+    this.#callbacks.note({ level, rule, group, node, text, known });
   }
 }

@@ -38,6 +38,7 @@ import { RouteKind } from "../kinds/route.ts";
 import type { Preflight } from "../preflight.ts";
 import { isProvided } from "../../config/resource_types.ts";
 import { ProvidedKind } from "../kinds/provided.ts";
+import { resumeReading } from "../process/output/outlet.ts";
 
 /** Creates the implementation of a configured resource, without starting it. */
 export function createResource(
@@ -75,6 +76,24 @@ export function createResource(
     case "vm":
       return new VmKind(config, context);
   }
+}
+
+/** Derives a resource's context from that of its group, and resumes the reading of its output. */
+export function contextOf(
+  group: GroupContext,
+  { name, resources }: GroupConfig,
+  index: number,
+): ResourceContext {
+  const { id } = resources[index]!;
+  const context: ResourceContext = {
+    ...group,
+    group: name,
+    before: resources.slice(0, index),
+    mounts: resources.flatMap((one) => one.kind === "mount" ? [one.path] : []),
+    log: (level, text) => group.log(level, text, id),
+  };
+  resumeReading(context, id);
+  return context;
 }
 
 /** Describes a group's resources for the pure runner. */

@@ -277,12 +277,7 @@ export class Runner {
     }
   }
 
-  #startEnded(
-    now: number,
-    resource: number,
-    operation: Operation,
-    why: string | undefined,
-  ): void {
+  #startEnded(now: number, resource: number, operation: Operation, why?: string): void {
     const slot = this.#slots[resource]!;
     if (why === undefined) {
       counts.beginCounting(slot);

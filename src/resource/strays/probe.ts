@@ -1,15 +1,8 @@
 /** Asks whether a resource is running although the cluster has not started it. */
 import { errorMessage } from "../../base/errors.ts";
-import type { ResourceConfig } from "../../config/types.ts";
 import { withTimeout } from "../../os/process/timers.ts";
-import type { Health, ResourceKind } from "../kind.ts";
+import type { Health, Member } from "../kind.ts";
 import { withinUnstalled } from "../systemd/stalls.ts";
-
-/** A resource's configuration and its implementation. */
-export interface Member {
-  readonly config: ResourceConfig;
-  readonly kind: ResourceKind;
-}
 
 /** Runs an operation of a resource until it times out or the signal is aborted. */
 export function limited<T>(

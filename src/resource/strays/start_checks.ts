@@ -10,10 +10,10 @@ import { errorMessage } from "../../base/errors.ts";
 import { providesStorage, runsPrograms } from "../../config/constraints/kind_traits.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import { pause } from "../../os/process/timers.ts";
-import type { Health, ResourceKind } from "../kind.ts";
+import type { Health, Member, ResourceKind } from "../kind.ts";
 import { POLL_MS } from "../process/process_group.ts";
 import { gatedUnitOf, setPermit } from "../systemd/start_gate.ts";
-import { limited, type Member, probe } from "./probe.ts";
+import { limited, probe } from "./probe.ts";
 
 /** The checks have timeouts of their own, so they suspend that of the start for this long at most. */
 const LONGEST_MS = 86_400_000;
@@ -118,7 +118,8 @@ export class StartChecks {
       if (found[nth]!.state === "running") {
         // A copy that appeared while the storage was starting must not save its state on it.
         if (!await stopCopy(member, followsStorage, signal)) continue;
-        const text = `stopped ${member.config.id}, which the cluster had not started`;
+        const text =
+          `Stopped a stray copy of ${member.config.id}, which the cluster had not started`;
         this.#ports.stopped(all.indexOf(member), text);
       } else if (isStorage && mayRun(found[nth]!)) {
         // Many scripts fail without their storage. The resource's own start checks it again.

@@ -2,9 +2,10 @@
 import { errorMessage } from "../../base/errors.ts";
 import { runsPrograms } from "../../config/constraints/kind_traits.ts";
 import type { ResourceConfig } from "../../config/types.ts";
-import type { ResourceKind } from "../kind.ts";
+import type { Member, ResourceKind } from "../kind.ts";
 import type { Swept } from "../sweep.ts";
-import { type Member, probe } from "./probe.ts";
+import { probe } from "./probe.ts";
+import { inTurn } from "../../os/process/turns.ts";
 
 /** The kinds whose status comes from a script, which may report any copy, or always succeed. */
 const SCRIPTED: readonly ResourceConfig["kind"][] = ["command", "lsb", "heartbeat", "ocf"];
@@ -44,21 +45,25 @@ export class StraySearch {
   /** Updates `found`. Never rejects. */
   async search(): Promise<void> {
     const { signal } = this.#search = new AbortController();
-    const [services, writers]: [string[], string[]] = [[], []];
+    const [services, writers, duplicates]: [string[], string[], string[]] = [[], [], []];
     for (const member of this.#members()) {
       const { config, kind } = member;
       const text = await kind.mountPoint?.lastingWriters(signal);
       if (text) writers.push(text);
+      const duplicate = kind.duplicate && await inTurn(() => kind.duplicate!()).catch(() => null);
+      if (duplicate) duplicates.push(duplicate);
       // The preflight reports a stray mount. A script without health checks has no usable status.
       const isMute = SCRIPTED.includes(config.kind) && config.monitorInterval === 0;
       if (signal.aborted || !runsPrograms(config) || isMute) continue;
       const { state } = await probe(member, signal);
       if (state === "stopped") this.#unreliable.delete(kind);
-      if (state === "running" && !this.#unreliable.has(kind)) services.push(config.id);
+      if (state === "running" && !this.#unreliable.has(kind)) {
+        services.push(`${config.id} is running`);
+      }
     }
     if (signal.aborted) return;
     // The writers are usually the processes of those services.
-    this.#found = services.length > 0 ? services.map((id) => `${id} is running`) : writers;
+    this.#found = [...services.length > 0 ? services : writers, ...duplicates];
   }
 
   /** Completes a cleanup that has stopped the resources, and returns its whole result. */

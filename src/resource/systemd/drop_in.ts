@@ -1,6 +1,8 @@
 /** The runtime drop-in that a unit has from its start by the cluster until its stop. */
 
-import { existsSync } from "node:fs";
+import { dropInPath, hasDropIn, RUNTIME_UNITS } from "../process/unit_mark.ts";
+
+export { dropInPath, hasDropIn, RUNTIME_UNITS };
 
 /**
  * The settings of a systemd drop-in. Every drop-in also makes the unit obey the guard's start
@@ -13,21 +15,17 @@ export interface DropIn {
   readonly isMonitored: boolean;
   /** The target that delays the unit's stop during a shutdown, if any. */
   readonly before: string | null;
-  /** The mount points without which not even an administrator may restart the unit. */
-  readonly mounts?: readonly string[];
+  /** The mounts without which not even an administrator may restart the unit. */
+  readonly mounts?: readonly NeededMount[];
+  /** Whether the unit's commands run in a root directory that may have no shell. */
+  readonly isChrooted?: boolean;
 }
 
-/** The directory of units and drop-ins that last until the next boot. */
-export const RUNTIME_UNITS = "/run/systemd/system";
-
-/** Drop-ins apply in the order of their names, so this one overrides those of the administrator. */
-export function dropInPath(unit: string): string {
-  return `${RUNTIME_UNITS}/${unit}.d/zz-bascule.conf`;
-}
-
-/** Whether the cluster has started a unit, and has not stopped it since. */
-export function hasDropIn(unit: string): boolean {
-  return existsSync(dropInPath(unit));
+/** A mount point, and the file system that must be visible there if that is known. */
+export interface NeededMount {
+  readonly path: string;
+  readonly device?: string;
+  readonly type?: string;
 }
 
 /** Keeps systemd from expanding specifiers in a path. */
@@ -41,7 +39,7 @@ export function startBlockPath(unit: string): string {
 }
 
 /** The content of a drop-in. */
-export function dropInText({ unit, isMonitored, before, mounts = [] }: DropIn): string {
+export function dropInText({ unit, isMonitored, before, mounts = [], isChrooted }: DropIn): string {
   const block = startBlockPath("%n");
   const service = [
     "[Service]",
@@ -51,16 +49,27 @@ export function dropInText({ unit, isMonitored, before, mounts = [] }: DropIn): 
     ...isMonitored
       ? ["Restart=no", "RestartForceExitStatus="]
       : [`ExecCondition=+/usr/bin/test ! -e ${block}`],
+    ...isChrooted ? [] : mounts.flatMap(fileSystemCondition),
   ];
   return [
     "# Written by bascule when it started this unit, and removed when it stops the unit.",
     "[Unit]",
     `AssertPathExists=!${block}`,
-    ...mounts.map((path) => `ConditionPathIsMountPoint=${literal(path)}`),
+    ...mounts.map(({ path }) => `ConditionPathIsMountPoint=${literal(path)}`),
     ...before === null ? [] : [`Before=${before}`],
     ...unit.endsWith(".service") ? service : [],
     "",
   ].join("\n");
+}
+
+/** Skips a start if another file system covers the mount. If findmnt fails, the start continues. */
+function fileSystemCondition({ path, device, type }: NeededMount): string[] {
+  if (device === undefined) return [];
+  // A virtual device number changes if an administrator mounts the file system again.
+  const expected = device.startsWith("0:") ? `FSTYPE ${type}` : `MAJ:MIN ${device}`;
+  const script = '! findmnt -nrN 1 -o $$1 -M "$$0" | tail -n 1 | grep -qvxF $$2';
+  const word = literal(JSON.stringify(path)).replaceAll("$", () => "$$");
+  return [`ExecCondition=+/bin/sh -c '${script}' ${word} ${expected}`];
 }
 
 /** Writes a file that systemd may read at any moment, and returns its previous content. Throws. */

@@ -7,10 +7,11 @@ import type { Health, ResourceContext } from "../kind.ts";
 import { unitProcesses } from "./unit_processes.ts";
 import { endFound } from "../process/marked.ts";
 import { isDown, showParts, showUnit, systemctl, unitsIn, type UnitState } from "./systemctl.ts";
-import { removeStartBlock } from "./drop_in.ts";
+import { type NeededMount, removeStartBlock } from "./drop_in.ts";
 import { RefusedStarts } from "./refused_starts.ts";
 import { installDropIns, uninstallDropIns } from "./reload.ts";
 import { isShuttingDown, prepareShutdownOrder, type ShutdownOrder } from "./shutdown_order.ts";
+import { mountTable } from "../mount/mount_table.ts";
 
 /** Shares of `monitor_timeout`: until systemd itself is tested, and for that test. */
 const SHARES = { check: 0.6, systemd: 0.2 } as const;
@@ -25,6 +26,7 @@ export class ManagedUnits {
   /** The main process that systemd reported last. */
   #main: ProcessIdentity | "none" | "exited" = "none";
   #isSilent = false;
+  #mounts: readonly NeededMount[] = [];
 
   constructor(config: ResourceBase, context: ResourceContext) {
     this.#config = config;
@@ -41,6 +43,9 @@ export class ManagedUnits {
   async claim(state: UnitState, signal: AbortSignal): Promise<void> {
     this.#units.clear();
     if (state.LoadState !== "loaded") return;
+    const mounts = (this.#context.before ?? []).filter((each) => each.kind === "mount");
+    const table = mounts.length === 0 ? [] : await mountTable();
+    this.#mounts = mounts.map(({ path }) => table.findLast((it) => it.path === path) ?? { path });
     this.#order = await prepareShutdownOrder(signal).catch((error) => this.#warn(error, signal));
     await this.#claim([state, ...await this.#newParts(state, signal)], state, signal);
   }
@@ -158,8 +163,6 @@ export class ManagedUnits {
 
   async #claim(states: readonly UnitState[], main: UnitState, signal: AbortSignal): Promise<void> {
     const { id, monitorInterval } = this.#config;
-    const { before = [] } = this.#context;
-    const mounts = before.flatMap((each) => each.kind === "mount" ? [each.path] : []);
     const units = states.map((state) => {
       const unit = state.Id;
       this.#units.add(unit);
@@ -168,7 +171,9 @@ export class ManagedUnits {
       this.#context.guard?.addUnit(id, state);
       // The cluster would not notice the failure of a part, so systemd still restarts it.
       const isMonitored = state === main && monitorInterval > 0;
-      return { state, dropIn: { unit, isMonitored, mounts, before: this.#targetFor(state) } };
+      const isChrooted = state.RootDirectory + state.RootImage !== "";
+      const [mounts, before] = [this.#mounts, this.#targetFor(state)];
+      return { state, dropIn: { unit, isMonitored, mounts, isChrooted, before } };
     });
     await installDropIns(units, signal).catch((error) => this.#warn(error, signal));
   }

@@ -56,6 +56,8 @@ export interface UnitState {
   readonly After: string;
   readonly FragmentPath: string;
   readonly DropInPaths: string;
+  readonly RootDirectory: string;
+  readonly RootImage: string;
   readonly Slice: string;
   /** Empty while the unit has no processes. */
   readonly ControlGroup: string;
@@ -91,6 +93,8 @@ const NOTHING: UnitState = {
   After: "",
   FragmentPath: "",
   DropInPaths: "",
+  RootDirectory: "",
+  RootImage: "",
   Slice: "",
   ControlGroup: "",
 };

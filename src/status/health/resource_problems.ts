@@ -98,7 +98,7 @@ export function failedResources(survey: Survey, { name, failed = {} }: GroupStat
 export function stopManually(group: string, node: string): Remedy {
   return remedy(
     "Stop it manually",
-    manual(node, "End the remaining processes, or reboot the node"),
+    manual(node, "End the remaining processes and remove the addresses, or reboot the node"),
     run(node, "Let the agent check again", `bascule cleanup ${group}`),
   );
 }
