@@ -40,6 +40,8 @@ export interface Opening {
   readonly access: Access;
   /** The fingerprint of the sender's key, which a new folder records. */
   readonly key?: string;
+  /** Even with the access `write`, no new folder is created. */
+  readonly mustExist?: boolean;
   readonly isAppendOnly: boolean;
 }
 
@@ -78,10 +80,12 @@ export class Folder implements AsyncDisposable {
     held.use(storage);
     let { access } = opening;
     const read = async () => new TextDecoder().decode(await storage.read(FORMAT_FILE) ?? NOTHING);
+    const requireCreatable = () => {
+      if (access === "write" && !opening.mustExist) return;
+      throw new NoBackupError(`there is no backup of volume ${opening.volume}`);
+    };
     if (await storage.read(FORMAT_FILE) === null) {
-      if (access !== "write") {
-        throw new NoBackupError(`there is no backup of volume ${opening.volume}`);
-      }
+      requireCreatable();
       if (!await storage.create()) {
         throw new BackupError(`${storage.location} already contains other files`);
       }
@@ -96,9 +100,8 @@ export class Folder implements AsyncDisposable {
     }
     // Initialize only a folder without backups. Otherwise the empty format file indicates damage,
     // and the backups may use a different key than the sender.
-    if (
-      access === "write" && await read() === "" && (await idsIn(storage, "backups")).length === 0
-    ) {
+    if (await read() === "" && (await idsIn(storage, "backups")).length === 0) {
+      requireCreatable();
       await storage.initialize(
         encode(`bascule backup ${opening.key ? `2\nkey ${opening.key}` : 1}\n`),
       );
@@ -114,12 +117,12 @@ export class Folder implements AsyncDisposable {
     return this.#held.disposeAsync();
   }
 
-  /** All backups, the oldest first. */
-  async list(): Promise<Listed[]> {
+  /** The backups from the id `first` on, the oldest first. */
+  async list(first = 1): Promise<Listed[]> {
     const pins = await idsIn(this.#storage, "pins");
     const received = await idsIn(this.#storage, "received");
     return await Array.fromAsync(
-      await this.#currentCatalog().heads(await this.#ids()),
+      await this.#currentCatalog().heads((await this.#ids()).filter((id) => id >= first)),
       async ([id, head]) => ({
         id,
         head,

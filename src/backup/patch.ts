@@ -30,6 +30,9 @@ export class BusyError extends BackupError {}
 /** The repository has no backup that a command could use. */
 export class NoBackupError extends BackupError {}
 
+/** The directory or the bucket does not exist, so it is unknown whether there are any copies. */
+export class NoLocationError extends BackupError {}
+
 /** The key is not that of the repository. */
 export class KeyError extends BackupError {}
 

@@ -14,6 +14,7 @@ const opening = object({
   volume: volumeShape,
   access: oneOf("list", "read", "repair", "write"),
   key: optional(text(16, 16)),
+  mustExist: optional(flag),
 }, "drop");
 const pruning = object({ keep: count, lineage: optional(name) }, "drop");
 
@@ -53,7 +54,7 @@ export class BackupReceiver implements Receiver {
       );
     }
     const { objects } = folder;
-    if (type === "LIST") return folder.list();
+    if (type === "LIST") return folder.list(count(argument ?? 1, "first"));
     if (type === "DAMAGED") return folder.damaged();
     if (type === "VERIFY") return folder.verify();
     if (type === "MANIFEST") return folder.manifest(count(argument, "id"));

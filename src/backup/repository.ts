@@ -11,6 +11,7 @@ import {
   type Extent,
   KeyError,
   NoBackupError,
+  NoLocationError,
   pack,
   sumInBackground,
 } from "./patch.ts";
@@ -32,12 +33,16 @@ export class Repository extends Session {
    */
   readonly #storing = new Map<string, Promise<void>>();
 
-  /** Takes over the transport. Only making and reading a backup require the key. */
+  /**
+   * Takes over the transport. Only making and reading a backup require the key. `beforeCreation` can
+   * prevent a new repository by throwing. A receiver up to version 0.3.0 creates one regardless.
+   */
   static async open(
     transport: Transport,
     volume: string,
     access: Access,
     key?: BackupKey,
+    beforeCreation?: () => Promise<void>,
   ): Promise<Repository> {
     const repository = new Repository(transport);
     try {
@@ -47,11 +52,16 @@ export class Repository extends Session {
       });
       if (key !== undefined) repository.#requireFeature("encryption");
       repository.#key = key;
-      repository.#fingerprint = await repository.call("OPEN", {
-        volume,
-        access,
-        ...(key && { key: key.fingerprint }),
-      });
+      const opening = { volume, access, ...(key && { key: key.fingerprint }) };
+      try {
+        const guard = beforeCreation && { mustExist: true };
+        repository.#fingerprint = await repository.call("OPEN", { ...opening, ...guard });
+      } catch (error) {
+        const isAbsent = error instanceof NoBackupError || error instanceof NoLocationError;
+        if (!isAbsent || !beforeCreation) throw error;
+        await beforeCreation();
+        repository.#fingerprint = await repository.call("OPEN", opening);
+      }
       if (key !== undefined || access === "write") repository.#requireKey();
       return repository;
     } catch (error) {
@@ -62,9 +72,9 @@ export class Repository extends Session {
     }
   }
 
-  /** All backups, the oldest first. */
-  list(): Promise<Listed[]> {
-    return this.call("LIST");
+  /** All backups, the oldest first. The receiver may leave out those before the id `first`. */
+  list(first?: number): Promise<Listed[]> {
+    return this.call("LIST", first);
   }
 
   /** The backups that are known to be damaged. */

@@ -4,7 +4,7 @@ import { watchPauses } from "../os/process/running_time.ts";
 import { sleep } from "../os/process/timers.ts";
 import { encode, NOTHING } from "../wire/link_messages.ts";
 import { object, type Shape, ShapeError, text } from "../wire/shape.ts";
-import { BackupError, BusyError, NoBackupError } from "./patch.ts";
+import { BackupError, BusyError, NoBackupError, NoLocationError } from "./patch.ts";
 import { encodeMessage, GREETING, type Message, MessageReader } from "./stream.ts";
 
 /**
@@ -30,6 +30,7 @@ interface Reply {
   readonly error?: string;
   readonly busy?: boolean;
   readonly empty?: boolean;
+  readonly absent?: boolean;
 }
 
 /** The receiver has answered with an error. */
@@ -81,7 +82,8 @@ export class Session implements AsyncDisposable {
   ): Promise<Result> {
     this.sentBytes += data.length;
     const reply = await this.#transport.exchange({ json: { type, argument }, data });
-    const { result = reply.data, error, busy, empty } = reply.json as Reply;
+    const { result = reply.data, error, busy, empty, absent } = reply.json as Reply;
+    if (absent) throw new NoLocationError(error);
     if (empty) throw new NoBackupError(error);
     if (error !== undefined) throw busy ? new BusyError(error) : new RefusedError(error);
     return result as Result;
@@ -161,6 +163,7 @@ async function answer(receiver: Receiver, { json, data }: Message): Promise<Mess
         error: errorMessage(error),
         busy: error instanceof BusyError,
         ...(error instanceof NoBackupError && { empty: true }),
+        ...(error instanceof NoLocationError && { absent: true }),
       },
       data: NOTHING,
     };

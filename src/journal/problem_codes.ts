@@ -226,9 +226,14 @@ const TABLE = {
   "backup-damaged": warning("A verification has found backups that cannot be restored."),
   "backup-suspect": warning("The newest backup may contain damage that was found on a replica."),
   "backup-unmatched": warning("The newest backups of a group's volumes are not of one moment."),
+  "backup-missing": warning("The repository has vanished, or no longer has its newest backup."),
+  "backup-foreign": warning(
+    "The repository belongs to another cluster or an earlier installation.",
+  ),
   "backup-key-wrong": warning(
     "The backup key on a node is unreadable or does not fit the repository.",
   ),
+  "offsite-missing": warning("The off-site copy has vanished."),
   "offsite-unmatched": warning("The off-site copies of a group's volumes are not of one moment."),
   "offsite-suspect": warning("The off-site copy may contain damage that was found on a replica."),
   "offsite-failed": warning("The last attempt to update the off-site copy has failed."),

@@ -1,11 +1,16 @@
 /** Executes snapshot commands on both replicas. No write waits for these messages. */
 import type { LayerCommand } from "../volume/layer_types.ts";
 import type { VolumeIo } from "../volume/types.ts";
+import { type CopyMemory, MAX_SIGHTINGS } from "../wire/copy_memory.ts";
 import type { ControlMessage } from "../wire/link_frames.ts";
 import { TEXT_MAX } from "../wire/shape.ts";
 import type { SnapshotLabel, SnapshotMessage, StoreReport } from "../wire/snapshot_frames.ts";
 import type { Keeper } from "./keeper.ts";
+import { type CopyKind, isCopyKind } from "./names.ts";
 import type { Outcome } from "./types.ts";
+
+/** Sent in place of a snapshot's name. An older agent refuses the name, but stays connected. */
+const MEMORY_NAME = ":remember";
 
 /** One replica's part in creating and deleting snapshots. */
 export class Coordinator {
@@ -43,6 +48,17 @@ export class Coordinator {
           },
           done,
         );
+      case "remember": {
+        const { kind, memory } = command;
+        if (this.#keeper.port.followedSession() === 0) return this.#remember(kind, memory, done);
+        return this.#ask({
+          type: "SNAPSHOT",
+          id: this.#id(),
+          what: kind,
+          name: MEMORY_NAME,
+          memory,
+        }, done);
+      }
       case "reply":
         this.#reply(command.to)(command.problem);
         return done(null);
@@ -66,7 +82,9 @@ export class Coordinator {
         return true;
       case "SNAPSHOT":
         if (message.what === "delete") keeper.delete(message.name, this.#reply(message.id));
-        else this.#io.sendToCluster({ ...message, type: "snapshotWanted" });
+        else if (message.memory && isCopyKind(message.what)) {
+          this.#remember(message.what, message.memory, this.#reply(message.id));
+        } else this.#io.sendToCluster({ ...message, type: "snapshotWanted" });
         return true;
       case "ROLLBACK":
         this.review();
@@ -131,6 +149,18 @@ export class Coordinator {
     if (this.peer === null) remote(null);
     else this.#ask({ type: "SNAPSHOT", id: this.#id(), what: "delete", name }, remote);
     this.#keeper.delete(name, local);
+  }
+
+  #remember(kind: CopyKind, memory: CopyMemory, done: Outcome): void {
+    const { port, node } = this.#keeper;
+    if (!port.isServing()) return done(`${node} is not serving the volume`);
+    if (memory.seen.length > MAX_SIGHTINGS) return done("the memory has too many entries");
+    const { copied = { backup: [], offsite: [] } } = port.history();
+    if (memory.version !== (copied.memory?.[kind]?.version ?? 0) + 1) {
+      return done("another command has examined the destination meanwhile");
+    }
+    port.setCopied({ ...copied, memory: { ...copied.memory, [kind]: memory } }, () => done(null));
+    this.#keeper.changed();
   }
 
   #exists(name: string): boolean {

@@ -58,7 +58,8 @@ export function historyReport(
 }
 
 function ancestryOf({ generations: { current, history }, copied }: DataHistory): string[] {
-  return [...new Set([current, ...history, ...Object.values(copied ?? {}).flat()])];
+  const { backup = [], offsite = [] } = copied ?? {};
+  return [...new Set([current, ...history, ...backup, ...offsite])];
 }
 
 /** What {@linkcode Provenance} needs from the rest of the layer. */
@@ -126,6 +127,8 @@ export class Provenance {
       return [...new Set([...inUse, ...history.copied?.[kind] ?? []])].slice(0, MAX_COPIED);
     };
     const [backup, offsite] = [of("backup"), of("offsite")];
+    const memory = history.copied?.memory;
+    if (memory !== undefined) return { backup, offsite, memory };
     return backup.length + offsite.length === 0 ? undefined : { backup, offsite };
   }
 }

@@ -31,7 +31,10 @@ export interface RestoreTestStatus {
 }
 
 /** The codes of the problems that a node can see even if it does not make the copies. */
-export type CopyProblem = `${"backup" | "offsite"}-${"suspect" | "unmatched"}` | "backup-key-wrong";
+export type CopyProblem =
+  | `${"backup" | "offsite"}-${"suspect" | "unmatched" | "missing"}`
+  | "backup-foreign"
+  | "backup-key-wrong";
 
 /** The scheduled copies of one volume. */
 export interface CopiesStatus {

@@ -1,4 +1,5 @@
 /** The command about snapshots in the agent's API. */
+import { memoryShape } from "../wire/copy_memory.ts";
 import { flag, list, name, object, oneOf, optional } from "../wire/shape.ts";
 
 /** Validates the command. */
@@ -15,6 +16,7 @@ export const snapshotCommand = object(
       "restore",
       "abandon",
       "cancel",
+      "remember",
     ),
     name,
     /** All volumes of the group that are cut or rolled back together, including `volume`. */
@@ -22,6 +24,8 @@ export const snapshotCommand = object(
     /** The restore writes through its own export, so all other clients can be refused. */
     exclusive: optional(flag),
     undo: optional(flag),
+    /** For `remember`, whose `name` is the kind of copy. */
+    memory: optional(memoryShape),
   },
   "refuse",
 );

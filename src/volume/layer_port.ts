@@ -30,7 +30,7 @@ export function layerPort(
     rollback: () => superblock.value.rollback,
     setRollback: (rollback, done) => superblock.update({ rollback }, done),
     history: () => superblock.value,
-    setCopied: (copied) => superblock.update({ copied }),
+    setCopied: (copied, done) => superblock.update({ copied }, done),
     flush: (done) => context.flushDisk(done),
     note: (level, rule, text) => context.logEvent(level, rule, text),
   };

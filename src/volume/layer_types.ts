@@ -1,6 +1,7 @@
 /** The interfaces between a volume, its optional snapshot layer (`src/snapshot`) and the agent. */
 import type { LogEvent } from "../protocol/messages.ts";
 import type { Audit } from "../wire/audit.ts";
+import type { CopyMemory } from "../wire/copy_memory.ts";
 import type { History } from "../wire/copy_origin.ts";
 import type { Generations } from "../wire/link_frames.ts";
 import type {
@@ -71,7 +72,7 @@ export interface LayerPort {
   /** Includes changes that are not durable yet. */
   history(): DataHistory;
   /** See `Superblock.copied`. */
-  setCopied(copied: Copied | undefined): void;
+  setCopied(copied: Copied | undefined, done?: () => void): void;
   /** Flushes the disk. */
   flush(done: () => void): void;
   /** Logs an event of the volume. */
@@ -133,5 +134,7 @@ export type LayerCommand =
     readonly name: string;
     readonly together?: readonly string[];
   }
+  /** Stores the next version of the memory on the Primary, from which the Secondary takes it. */
+  | { readonly what: "remember"; readonly kind: "backup" | "offsite"; readonly memory: CopyMemory }
   /** The result of a `snapshotWanted`. */
   | { readonly what: "reply"; readonly to: string; readonly problem: string | null };

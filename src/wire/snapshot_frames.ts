@@ -1,4 +1,5 @@
 /** The messages about snapshots on a replication link, and the values that they carry. */
+import { type CopyMemory, memoryShape } from "./copy_memory.ts";
 import { count, flag, list, object, oneOf, optional, orNull, text, TEXT_MAX } from "./shape.ts";
 
 /** Identifies and describes a snapshot. It is the same on every replica. */
@@ -66,6 +67,8 @@ export type SnapshotMessage =
     readonly name: string;
     /** All volumes that are to be cut at one moment. An older Primary ignores this. */
     readonly together?: readonly string[];
+    /** Asks the Primary to store this for the kind of copy in `what`, and to take no snapshot. */
+    readonly memory?: CopyMemory;
   }
   /** From the Primary: asks for a reply once `rollback` of its last STORE is in the superblock. */
   | { readonly type: "ROLLBACK"; readonly id: string }
@@ -84,9 +87,15 @@ const provenance = {
 };
 
 /** Validates {@linkcode Copied}. */
-export const copiedShape = object({ backup: list(generation), offsite: list(generation) }, "drop");
+export const copiedShape = object({
+  backup: list(generation),
+  offsite: list(generation),
+  memory: optional(
+    object({ backup: optional(memoryShape), offsite: optional(memoryShape) }, "drop"),
+  ),
+}, "drop");
 
-/** The latest generations in which each kind of copy was made. */
+/** The latest generations in which each kind of copy was made, and the memory of its destinations. */
 export type Copied = ReturnType<typeof copiedShape>;
 
 /** Validates a {@linkcode SnapshotLabel}. */
@@ -117,6 +126,7 @@ export const SNAPSHOT_SHAPES = {
       what: oneOf("create", "backup", "offsite", "delete"),
       name,
       together: optional(list(text(1, 255))),
+      memory: optional(memoryShape),
     },
     "drop",
   ),

@@ -4,7 +4,7 @@ import { cancelBackups, type CancelParts } from "../../src/agent/snapshots/backu
 import { EXIT_BUSY, EXIT_WRONG_KEY } from "../../src/agent/snapshots/backup_record.ts";
 import { BackupSchedule, type ScheduleParts } from "../../src/agent/snapshots/backup_schedule.ts";
 import { runCopy } from "../../src/agent/snapshots/copy_command.ts";
-import { KeyWatch } from "../../src/agent/snapshots/key_watch.ts";
+import { RepositoryWatch } from "../../src/agent/snapshots/repository_watch.ts";
 import { RestoreRecordFile } from "../../src/agent/snapshots/restore_record.ts";
 import { RestoreSchedule } from "../../src/agent/snapshots/restore_schedule.ts";
 import type { RestoreTestSettings } from "../../src/config/backup_types.ts";
@@ -72,7 +72,7 @@ const once = (failure: string) => `[ -e tried ] && ${HANGS}; : >tried; ${failure
 const SCHEDULES = {
   "backup": ({ parts }: Node) => new BackupSchedule(parts),
   "restore test": ({ parts }: Node) => new RestoreSchedule(parts, RESTORE_TEST),
-  "key check": ({ parts, dir }: Node) => new KeyWatch(parts, `${dir}/key`),
+  "key check": ({ parts, dir }: Node) => new RepositoryWatch(parts, `${dir}/key`),
 };
 
 for (const [what, create] of Object.entries(SCHEDULES)) {
@@ -129,7 +129,7 @@ withCommand(
 const NEEDS_KEY = `test -e key || exit ${EXIT_WRONG_KEY}`;
 
 withCommand("a missing backup key is reported until it is installed", NEEDS_KEY, async (node) => {
-  const watch = node.own(new KeyWatch(node.parts, `${node.dir}/key`));
+  const watch = node.own(new RepositoryWatch(node.parts, `${node.dir}/key`));
   await until("the key is reported", () => watch.problems.includes("backup-key-wrong"));
   Deno.writeTextFileSync(`${node.dir}/key`, "");
   await until("the problem has ended", () => watch.problems.length === 0, { timeout: 30_000 });

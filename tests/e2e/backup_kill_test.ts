@@ -101,7 +101,9 @@ for (const family of FULL ? ["backup", "offsite"] as const : ["backup"] as const
         const contents = () => CONTENTS[family](`${directory}/vault`);
         const setting = family === "backup" ? "keep = 2" : 'every = "24h"';
         addStores(cluster, 'size = "64MiB"', ...await prepareSsh(cluster, family), setting);
-        await Deno.writeTextFile(`${directory}/fault`, `echo $$ >${directory}/pid`);
+        // The checks of the agents start receivers too, but with a lower priority.
+        const isCheck = `[ $(nice) != ${(await must(["nice"])).trim()} ]`;
+        await Deno.writeTextFile(`${directory}/fault`, `${isCheck} || echo $$ >${directory}/pid`);
         await cluster.start();
         await waitForStores(cluster, beta);
         const states = [await scribble(cluster)];

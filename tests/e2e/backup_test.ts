@@ -77,7 +77,10 @@ e2eTest(
       assert.match((await beta.bascule("backup", "test", "data")).stderr, new RegExp(first));
       const client = await alpha.nbd();
       await client.write(11 << 20, randomBytes(2 << 20)).finally(() => client.disconnect());
-      await Deno.writeTextFile(`${dir}/fault`, `mount -t tmpfs -o size=64k full ${dir}/vault`);
+      await Deno.writeTextFile(
+        `${dir}/fault`,
+        `cd ${dir}/vault; mount -t tmpfs -o size=256k full ${dir}/vault; cp -a data ${dir}/vault`,
+      );
       await refused(beta, "backup run data", /No space left on device.*backup prune/);
       await Deno.writeTextFile(`${dir}/fault`, "");
       await backup(beta, "run");

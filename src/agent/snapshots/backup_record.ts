@@ -18,6 +18,8 @@ const shape = object({
   to: optional(text(1, 8192)),
   /** The origin of that backup. */
   newest: optional(object({ lineage: name, snapshot: object({ name }, "drop") }, "drop")),
+  /** `CopyMemory.accepted` at that time. A later acceptance means that the copy may be gone. */
+  accepted: optional(count),
   /** When a run last succeeded on this node. */
   succeededAt: optional(count),
   /** When `backup cancel` last paused the schedule. */
@@ -34,8 +36,9 @@ export type BackupRecord = ReturnType<typeof shape>;
 export function newestCopy(
   to: string,
   { lineage, snapshot: { at, name } }: { lineage: string; snapshot: { at: number; name: string } },
+  accepted = 0,
 ): BackupRecord {
-  return { to, newestAt: at, newest: { lineage, snapshot: { name } } };
+  return { to, newestAt: at, newest: { lineage, snapshot: { name } }, accepted };
 }
 
 /** The record of one volume. It is only a cache, because the destination has the facts. */

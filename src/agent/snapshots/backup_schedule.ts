@@ -14,6 +14,7 @@ import { type BackupRecord, BackupRecordFile, EXIT_BUSY } from "./backup_record.
 import { runCopy } from "./copy_command.ts";
 import { dutyOf } from "./copy_duty.ts";
 import { intervalAfter, pauseAfter } from "./copy_times.ts";
+import { destinationOf } from "./destination.ts";
 import type { ScheduleContext } from "./schedule_context.ts";
 
 /** Milliseconds between two checks, and until the first retry. */
@@ -64,6 +65,7 @@ export class BackupSchedule {
   #responsibleSince: number | null = null;
   #failure: { readonly why: string; readonly delay: number } | null = null;
   #isRunning = false;
+  #wasRefused = false;
   #retryAt = -Infinity;
   #cancelledAt: number | undefined;
   #attempt = new AbortController();
@@ -173,9 +175,15 @@ export class BackupSchedule {
     const { context, kind, volume } = this.parts;
     const record = await new BackupRecordFile(context.config.paths.state, kind, volume).read();
     if (record.succeededAt !== this.#record.succeededAt) this.#forgetFailure();
+    const { problem, accepted } = destinationOf(this.parts, kind);
+    if (this.#wasRefused && !problem) this.#forgetFailure();
+    this.#wasRefused = problem !== undefined;
+    const mayBeGone = this.#wasRefused || (record.accepted ?? 0) !== accepted;
     // A manual run with an edited file may have used another destination.
     const { newestAt: _, ...withoutCopy } = record;
-    this.#record = (record.to ?? this.parts.to) === this.parts.to ? record : withoutCopy;
+    this.#record = (record.to ?? this.parts.to) === this.parts.to && !mayBeGone
+      ? record
+      : withoutCopy;
   }
 
   #forgetFailure(): void {

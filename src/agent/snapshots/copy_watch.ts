@@ -8,11 +8,12 @@ import { runsIn } from "./backup_runs.ts";
 import type { ScheduleParts } from "./backup_schedule.ts";
 import { dutyOf } from "./copy_duty.ts";
 import { CopyVerdicts, type Renewer } from "./copy_verdicts.ts";
+import { destinationOf } from "./destination.ts";
 
 /** Milliseconds between two readings of the records. */
 const INTERVAL = 2000;
 
-type Parts = Pick<ScheduleParts, "context" | "volume" | "kind"> & {
+type Parts = Pick<ScheduleParts, "context" | "node" | "volume" | "kind" | "report"> & {
   readonly isScheduled: boolean;
   reportOf(volume: string): VolumeReport | null;
 };
@@ -37,6 +38,8 @@ export class CopyWatch {
   /** The verdicts are computed from the current reports, so that no timer delays them. */
   get problems(): CopyProblem[] {
     const [{ volume, kind, reportOf }, records] = [this.#parts, this.#records];
+    const { problem } = destinationOf(this.#parts, kind);
+    if (problem) return [problem === "foreign" ? "backup-foreign" : `${kind}-missing`];
     if (records === null) return [];
     const factsOf = (name: string) => ({
       store: reportOf(name)?.store,

@@ -27,7 +27,7 @@ import type { VolumeMessage } from "../../volume/types.ts";
 import { CANCEL_NAME, cancelBackups, cancelLocally, type CancelParts } from "./backup_cancel.ts";
 import { BackupSchedule, type ScheduleParts, type Timing } from "./backup_schedule.ts";
 import { CopyWatch } from "./copy_watch.ts";
-import { KeyWatch } from "./key_watch.ts";
+import { RepositoryWatch } from "./repository_watch.ts";
 import { RestoreSchedule } from "./restore_schedule.ts";
 import { ScheduleContext } from "./schedule_context.ts";
 import { runningTimeout } from "../../os/process/running_time.ts";
@@ -48,7 +48,7 @@ interface Tasks {
   readonly timer?: ReturnType<typeof setInterval>;
   readonly copies?: BackupSchedule;
   readonly tests?: RestoreSchedule;
-  readonly watches?: readonly (CopyWatch | KeyWatch)[];
+  readonly watches?: readonly (CopyWatch | RepositoryWatch)[];
 }
 
 /** The snapshots of all volumes that have a store on this node. */
@@ -111,7 +111,7 @@ export class Snapshots {
 
   /** Carries out an administrator's command. Resolves to an error or null. */
   async command(
-    { volume, what, name, together, undo = true, exclusive = false }: SnapshotCommand,
+    { volume, what, name, together, undo = true, exclusive = false, memory }: SnapshotCommand,
     againstOverwriting: (volume: string) => Promise<string | null>,
   ): Promise<string | null> {
     const members = membersOf(volume, together);
@@ -127,6 +127,10 @@ export class Snapshots {
     if (what === "delete") return await this.#volumes.operate(volume, { what, name });
     if (what === "restore") return await this.#volumes.operate(volume, { what, name, exclusive });
     if (what === "cancel") return await cancelBackups(this.#cancelParts(), volume);
+    if (what === "remember") {
+      if (!memory || !isCopyKind(name)) return "remember requires a kind of copy and its memory";
+      return await this.#volumes.operate(volume, { what, kind: name, memory });
+    }
     if (what === "abandon") return await this.#volumes.operate(volume, { what });
     if (what === "rollback") return await this.#volumes.operate(volume, { what, name, undo });
     const report = this.#volumes.report(volume);
@@ -200,8 +204,10 @@ export class Snapshots {
     const [{ every, test, keyFile }, parts] = [backup, this.#partsOf(volume)];
     const copies = every &&
       this.#scheduleCopies(volume, { ...backup, kind: "backup", every, warnAfter: 2 * every });
-    const keys = keyFile ? [new KeyWatch(parts, keyFile)] : [];
-    const watches = [...keys, this.#watchCopies(volume, "backup", every !== undefined)];
+    const watches = [
+      new RepositoryWatch(parts, keyFile),
+      this.#watchCopies(volume, "backup", every !== undefined),
+    ];
     return { volume, ...(copies && { copies }), tests: new RestoreSchedule(parts, test), watches };
   }
 

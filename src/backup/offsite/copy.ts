@@ -15,7 +15,14 @@ import { ERRNO } from "../../os/errno.ts";
 import { lastErrno, libc, throwErrno } from "../../os/libc.ts";
 import type { SnapshotLabel } from "../../wire/snapshot_frames.ts";
 import { exists, readFrom } from "../image.ts";
-import { BackupError, BusyError, pieceSums, RANGE_BYTES, unpack } from "../patch.ts";
+import {
+  BackupError,
+  BusyError,
+  NoLocationError,
+  pieceSums,
+  RANGE_BYTES,
+  unpack,
+} from "../patch.ts";
 import { appendRecord, readRecords } from "./journal.ts";
 import { EMPTY, type OffsiteState, readState, writeState } from "./state.ts";
 
@@ -53,12 +60,14 @@ export class OffsiteCopy implements Disposable {
     this.#volume = volume;
     this.#statePath = `${root}/${volume}.state`;
     this.#journalPath = `${root}/${volume}.journal`;
-    if (!exists(root)) throw new BackupError(`the directory ${root} does not exist`);
+    if (!exists(root)) throw new NoLocationError(`the directory ${root} does not exist`);
     if (!exists(path)) {
       if (!mayCreate || exists(this.#statePath)) {
         throw new BackupError(
           `${path} does not exist${
-            mayCreate ? `. To start a new copy, delete ${this.#statePath}` : ""
+            mayCreate
+              ? `. To start a new copy, delete ${this.#statePath}, and run "bascule offsite accept ${volume}" on a data node`
+              : ""
           }`,
         );
       }
@@ -77,7 +86,7 @@ export class OffsiteCopy implements Disposable {
 
   /** Reads the state without a lock. Returns null if there is no copy. */
   static stateOf(root: string, volume: string): OffsiteState | null {
-    if (!exists(root)) throw new BackupError(`the directory ${root} does not exist`);
+    if (!exists(root)) throw new NoLocationError(`the directory ${root} does not exist`);
     return readState(`${root}/${volume}.state`);
   }
 

@@ -3,7 +3,7 @@ import { dirname } from "node:path";
 import { syncDirectory, writeAt } from "../../os/disk/durable_file.ts";
 import { NOTHING } from "../../wire/link_messages.ts";
 import { exists } from "../image.ts";
-import { BackupError } from "../patch.ts";
+import { BackupError, NoLocationError } from "../patch.ts";
 import { DeniedError, FORMAT_FILE, type Storage } from "./storage.ts";
 
 const TEMPORARY = "incoming";
@@ -15,7 +15,7 @@ export class Directory implements Storage {
 
   /** The root is never created, because it may be on a file system that is not mounted. */
   constructor(root: string, volume: string) {
-    if (!exists(root)) throw new BackupError(`the directory ${root} does not exist`);
+    if (!exists(root)) throw new NoLocationError(`the directory ${root} does not exist`);
     this.location = `${root}/${volume}`;
   }
 

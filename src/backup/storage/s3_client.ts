@@ -4,7 +4,7 @@ import { parseXml, XmlElement } from "@rgrove/parse-xml";
 import { AwsV4Signer } from "aws4fetch";
 import { sleep } from "../../os/process/timers.ts";
 import { NOTHING } from "../../wire/link_messages.ts";
-import { BackupError } from "../patch.ts";
+import { BackupError, NoLocationError } from "../patch.ts";
 import { HttpConnection, type HttpLimits, type HttpReply } from "./http_connection.ts";
 import type { S3Credentials } from "./s3_credentials.ts";
 import { DeniedError } from "./storage.ts";
@@ -200,6 +200,7 @@ function errorOf(request: string, status: number, details: XmlElement | null): B
   const parts = ["Code", "Message", "Endpoint"].map((name) => textOf(details, name));
   const text = [`the server answered ${request} with status ${status}`, ...parts]
     .filter((part) => part !== "").join(": ").replace(/\p{Cc}/gu, " ").replace(/\.$/, "");
+  if (parts[0] === "NoSuchBucket") return new NoLocationError(text.slice(0, 500));
   // Servers report a full bucket with various statuses, including the one for missing permissions.
   const isFull = status === 507 || parts.some((part) => /quota|limit exceeded/i.test(part));
   const error = new (status === 403 ? DeniedError : BackupError)(text.slice(0, 500));

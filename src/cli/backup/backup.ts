@@ -33,6 +33,7 @@ import { expiryCommands } from "./expiry.ts";
 import { listBackups } from "./list.ts";
 import { keyCommand } from "./key.ts";
 import { checkCommand } from "./check.ts";
+import { acceptCommand } from "./ownership.ts";
 import { cancelCommand } from "./cancel.ts";
 
 export const backupCommands: readonly Command[] = [
@@ -95,6 +96,7 @@ export const backupCommands: readonly Command[] = [
   ...expiryCommands,
   keyCommand,
   checkCommand,
+  acceptCommand,
   defineCommand(
     "receive",
     message`Serve a repository on standard input and output. The other backup commands run this through ssh.`,

@@ -5,13 +5,15 @@ import { BY_AGENT, EXIT_WRONG_KEY } from "../../agent/snapshots/backup_record.ts
 import { KeyError } from "../../backup/patch.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
-import { printLine } from "../base/output.ts";
+import { printError, printLine } from "../base/output.ts";
 import { readKey } from "../check/backup_secrets.ts";
+import { NoIdentityError } from "./memory.ts";
+import { requireOwn, requireUnused } from "./ownership.ts";
 import { placeOptions, settingsOf, withRepository } from "./place.ts";
 
 export const checkCommand = defineCommand(
   "check",
-  message`Check that this node can open the repository, and that the configured key fits it.`,
+  message`Check that this node can open the repository, that the configured key fits it, and that it is the one that this cluster has been using.`,
   object({ volume: placeOptions.volume }),
   async (given) => {
     const loaded = Deno.env.has(BY_AGENT) && await new Response(Deno.stdin.readable).json();
@@ -24,7 +26,17 @@ export const checkCommand = defineCommand(
     } catch (error) {
       throw wrongKey(error as Error);
     }
-    await withRepository(options, "list", () => Promise.resolve()).catch((error) => {
+    // The key must be testable before a cluster exists.
+    const unlessUnknown = (error: Error) => {
+      if (!(error instanceof NoIdentityError)) throw error;
+      printError(`warning: the owner of the repository was not checked: ${error.message}`);
+    };
+    const ifAbsent = () => requireUnused(options).catch(unlessUnknown);
+    await withRepository({ ...options, ifAbsent }, "list", async (repository) => {
+      const known = await requireOwn(options, repository).catch(unlessUnknown);
+      // The failure makes the agent repeat the check soon.
+      if (loaded && known?.unrecorded) throw new CommandError(known.unrecorded);
+    }).catch((error) => {
       throw error.cause instanceof KeyError ? wrongKey(error) : error;
     });
     const key = keyFile === undefined ? "No key is configured" : `The key in ${keyFile} fits`;

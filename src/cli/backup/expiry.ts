@@ -6,9 +6,11 @@ import { option } from "@optique/core/primitives";
 import { integer } from "@optique/core/valueparser";
 import type { Repository } from "../../backup/repository.ts";
 import { expiredIds, type Retention, type Verdict } from "../../backup/retention.ts";
+import { lastOwn } from "../../backup/series.ts";
 import { judgeWithSets } from "../../backup/sets.ts";
 import { againstExpiry } from "../../status/expiry.ts";
 import type { StatusDocument } from "../../status/types.ts";
+import type { History } from "../../wire/copy_origin.ts";
 import { askAgent } from "../base/ask_agent.ts";
 import { openConfig } from "../base/options.ts";
 import { groupOption } from "../snapshot/group.ts";
@@ -19,6 +21,8 @@ import { formatTable, printError, printLine } from "../base/output.ts";
 import { confirm } from "../operate/manual_override.ts";
 import { timeOf } from "../snapshot/inventory.ts";
 import { listBackups } from "./list.ts";
+import { NoIdentityError } from "./memory.ts";
+import { requireOwn } from "./ownership.ts";
 import {
   backupId,
   informAgent,
@@ -69,7 +73,10 @@ export const expiryCommands: readonly Command[] = [
       if (keep === undefined) throw new CommandError("--from requires --keep COUNT", EXIT.usage);
       const retention = { keep, keepDaily, keepWeekly, keepMonthly };
       if (set !== undefined && !options.dryRun) await refuseUntrustedRules(options);
-      return await deleteByHand(options, (repository) => judgeHistory(repository, retention));
+      return await deleteByHand(options, async (repository, history) => {
+        const series = history && (lastOwn(await repository.list(), history)?.head.lineage ?? null);
+        return await judgeHistory(repository, retention, false, series);
+      });
     },
   ),
   defineCommand(
@@ -113,11 +120,12 @@ export async function expireBackups(
   repository: Repository,
   retention: Retention,
   isCompleteSet = false,
+  series?: string,
 ): Promise<void> {
   if (repository.features?.appendOnly) return;
   await deleteBackups(
     repository,
-    expiredIds(await judgeHistory(repository, retention, isCompleteSet)),
+    expiredIds(await judgeHistory(repository, retention, isCompleteSet, series)),
   );
 }
 
@@ -129,11 +137,29 @@ async function refuseUntrustedRules(options: PlaceOptions): Promise<void> {
   if (why) throw new CommandError(`no backups were deleted, because ${why}`);
 }
 
-/** Only the backups in the history of the newest one can expire. */
+/** Throws unless the repository is the cluster's. With `--from`, the administrator has chosen it. */
+async function ownHistory(
+  options: PlaceOptions,
+  repository: Repository,
+): Promise<History | undefined> {
+  if (options.from !== undefined) return undefined;
+  try {
+    return (await requireOwn(options, repository)).history;
+  } catch (error) {
+    if (!(error instanceof NoIdentityError)) throw error;
+    throw new CommandError(
+      `nothing was changed, because the owner of the repository cannot be checked: ` +
+        `${error.message}\nTo skip this check, specify the repository with --from`,
+    );
+  }
+}
+
+/** Only the backups of one series can expire. The default is the series of the newest backup. */
 async function judgeHistory(
   repository: Repository,
   retention: Retention,
-  isCompleteSet = false,
+  isCompleteSet: boolean,
+  series?: string | null,
 ): Promise<Verdict[]> {
   const [backups, damaged] = [await repository.list(), await repository.damaged()];
   const newest = backups.findLast(({ head }) => head !== null)?.head;
@@ -141,19 +167,19 @@ async function judgeHistory(
     backups,
     damaged,
     retention,
-    ({ lineage }) => lineage === newest?.lineage,
+    ({ lineage }) => lineage === (series === undefined ? newest?.lineage : series),
     isCompleteSet,
   );
 }
 
 async function deleteByHand(
   options: PlaceOptions & { readonly dryRun: boolean; readonly yes: boolean },
-  judge: (repository: Repository) => Promise<Verdict[]>,
+  judge: (repository: Repository, history?: History) => Promise<Verdict[]>,
 ): Promise<number> {
   // Close the repository before asking for confirmation, because the receiver ends an idle session.
   let verdicts: Verdict[] = [];
   await withRepository(options, "list", async (repository) => {
-    verdicts = await judge(repository);
+    verdicts = await judge(repository, await ownHistory(options, repository));
   });
   if (options.dryRun) {
     const rows = verdicts.map(({ id, head, reasons }) => [
@@ -166,13 +192,26 @@ async function deleteByHand(
   }
   const approved = expiredIds(verdicts);
   const what = approved.length > 0 ? `backups ${approved.join(", ")}` : "the unused backup data";
-  confirm(`DELETE ${what} of volume ${options.volume}?`, options.yes);
+  confirm(`DELETE ${what} of volume ${options.volume}${originText(verdicts)}?`, options.yes);
   return await withRepository(options, "repair", async (repository) => {
-    const expired = expiredIds(await judge(repository));
+    const expired = expiredIds(await judge(repository, await ownHistory(options, repository)));
     await deleteBackups(repository, expired.filter((id) => approved.includes(id)));
     await informAgent(options, { damaged: await repository.damaged() });
     await listBackups(repository, options);
   });
+}
+
+/** States whose backups have expired. */
+function originText(verdicts: readonly Verdict[]): string {
+  const newest = verdicts.findLast(({ head }) => head !== null)?.head;
+  const expired = verdicts.filter(({ head, reasons }) => head !== null && reasons.length === 0);
+  if (expired.length === 0) return "";
+  const clusters = [...new Set(expired.map(({ head }) => head!.cluster))].join(" and ");
+  const others = expired.filter(({ head }) => head!.lineage !== newest!.lineage).map(({ id }) =>
+    id
+  );
+  return ` of cluster ${clusters}` +
+    (others.length > 0 ? `, including ${others.join(", ")} from another history` : "");
 }
 
 async function deleteBackups(repository: Repository, ids: readonly number[]): Promise<void> {
@@ -190,6 +229,7 @@ async function setPin(
 ): Promise<number> {
   for (const each of await selectBackups(options)) {
     await withRepository(each, "read", async (repository) => {
+      if (!pinned) await ownHistory(each, repository);
       await repository.pin(each.id, pinned);
       printLine(`volume ${each.volume}: ${pinned ? "pinned" : "unpinned"} backup ${each.id}`);
     });

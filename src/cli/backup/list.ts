@@ -1,4 +1,5 @@
 /** Prints the backups of a volume. */
+import type { Listed } from "../../backup/folder.ts";
 import type { Repository } from "../../backup/repository.ts";
 import { formatBytes } from "../../base/format.ts";
 import { formatTable, printLine } from "../base/output.ts";
@@ -40,6 +41,11 @@ export async function listBackups(
       'The receiver is append-only. Only "bascule backup expire" on the server deletes backups.',
     );
   }
+  remarkOnHistories(backups);
+}
+
+/** Names the backups that are not in the series of the newest one. */
+export function remarkOnHistories(backups: readonly Listed[]): void {
   const lineage = backups.findLast(({ head }) => head !== null)?.head?.lineage;
   const earlier = backups.filter(({ head }) => head !== null && head.lineage !== lineage);
   if (earlier.length === 0) return;

@@ -1,5 +1,5 @@
 /**
- * The commands `bascule offsite run`, `status`, `finish`, `reset` and `receive`.
+ * The commands `bascule offsite run`, `status`, `accept`, `finish`, `reset` and `receive`.
  *
  * @module
  */
@@ -35,6 +35,7 @@ import { confirm } from "../operate/manual_override.ts";
 import { consistency, subjectOf, timeOf } from "../snapshot/inventory.ts";
 import { findVolume } from "../volume/volume.ts";
 import { historyOf } from "./history.ts";
+import { acceptLoss, rememberCopy, requirePresent } from "./offsite_memory.ts";
 import { exitCodeOf, type PlaceOptions, progressOf, serve, transportTo } from "./place.ts";
 import { isRecent, supervised } from "./scheduled.ts";
 import { withNewSnapshots } from "./source.ts";
@@ -73,6 +74,29 @@ export const offsiteCommands: readonly Command[] = [
       json: option("--json", { description: message`Print the result as JSON.` }),
     }),
     (options) => explained(options.volume, () => status(options)),
+  ),
+  defineCommand(
+    "accept",
+    message`On a data node, allow the next update to start a new copy in place of one that has vanished.`,
+    object({ volume, yes }),
+    (options) =>
+      explained(options.volume, async () => {
+        const [subject, { to }, { volume, yes }] = [
+          subjectOf(options),
+          settingsOf(options),
+          options,
+        ];
+        {
+          await using sender = connect(settingsOf(options));
+          if (await sender.state(volume) !== null) {
+            await requirePresent(subject, sender);
+            return printLine(`volume ${volume}: the off-site copy at ${to} is not missing`);
+          }
+        }
+        confirm(`Start a new off-site copy of volume ${volume} at ${to}?`, yes);
+        await acceptLoss(subject);
+        printLine(`volume ${volume}: the next update starts a new off-site copy`);
+      }),
   ),
   defineCommand(
     "finish",
@@ -181,11 +205,14 @@ async function claim(options: RunOptions, sender: OffsiteSender) {
   const [{ config }, { volume, ifDue }] = [subject, options];
   const { lineage } = await historyOf(subject);
   const record = new BackupRecordFile(config.paths.state, "offsite", volume);
+  const { accepted } = (await requirePresent(subject, sender)).memory ?? {};
+  const newest = (snapshot: SnapshotLabel) =>
+    newestCopy(settings.to, { lineage, snapshot }, accepted);
   const { snapshot, comparedAt, own, history } = await claimCopy(sender, volume, {
     cluster: config.cluster.name,
     lineage,
   }, (copy) => historyOf(subject, copy));
-  if (own && snapshot) await record.update(newestCopy(settings.to, { lineage, snapshot }));
+  if (own && snapshot) await record.update(newest(snapshot));
   return {
     subject,
     sender,
@@ -193,8 +220,10 @@ async function claim(options: RunOptions, sender: OffsiteSender) {
     full: options.full ||
       ifDue && Math.abs(Date.now() - comparedAt) >= (settings.verify ?? Infinity),
     isCurrent: own && snapshot && standsIn(own, history) && isRecent(subject, snapshot, settings),
-    recordSuccess: (snapshot: SnapshotLabel) =>
-      record.update({ ...newestCopy(settings.to, { lineage, snapshot }), succeededAt: Date.now() }),
+    async recordSuccess(snapshot: SnapshotLabel) {
+      await record.update({ ...newest(snapshot), succeededAt: Date.now() });
+      await rememberCopy(subject);
+    },
   };
 }
 

@@ -68,6 +68,8 @@ export type PlaceOptions = GlobalOptions & {
   readonly credentialsFile?: string | undefined;
   readonly ifDue?: boolean;
   readonly noLock?: boolean;
+  /** Called if the repository does not exist, and before it is created. */
+  readonly ifAbsent?: () => Promise<void>;
 };
 
 /** The volume's `backup` table. */
@@ -104,13 +106,17 @@ export async function withRepository(
 ): Promise<number> {
   const { volume, from } = options;
   const destination: RepositoryPlace = from === undefined ? settingsOf(options) : { to: from };
-  const { keyFile = destination.keyFile, credentialsFile = destination.credentialsFile } = options;
+  const { keyFile = destination.keyFile } = options;
   try {
     const key = keyFile === undefined ? undefined : readKey(keyFile);
-    const transport = parseLocation(destination.to) === null
-      ? await transportToBucket(destination, credentialsFile, options.noLock)
-      : transportTo(destination, "backup", (path) => new BackupReceiver(path));
-    await using repository = await Repository.open(transport, volume, access, key);
+    const transport = await transportToRepository(destination, options);
+    await using repository = await Repository.open(
+      transport,
+      volume,
+      access,
+      key,
+      options.ifAbsent,
+    );
     await work(repository);
     return EXIT.done;
   } catch (error) {
@@ -147,11 +153,17 @@ function failureOf(options: PlaceOptions, error: unknown): CommandError {
   );
 }
 
-async function transportToBucket(
-  { to, rateMax = Infinity }: Destination,
-  credentialsFile: string | undefined,
-  noLock = false,
+/** Returns the transport to a repository of any kind. */
+export async function transportToRepository(
+  destination: RepositoryPlace,
+  options: Pick<PlaceOptions, "credentialsFile" | "noLock">,
+  credentialsIn = readCredentials,
 ): Promise<Transport> {
+  const { to, rateMax = Infinity } = destination;
+  const { credentialsFile = destination.credentialsFile, noLock = false } = options;
+  if (parseLocation(to) !== null) {
+    return transportTo(destination, "backup", (path) => new BackupReceiver(path));
+  }
   const url = bucketUrl(to);
   if (url === null) {
     throw new CommandError(`the location ${to} must be ${REPOSITORY_FORMS}`, EXIT.usage);
@@ -159,7 +171,7 @@ async function transportToBucket(
   if (credentialsFile === undefined) {
     throw new CommandError("a repository on S3 requires --credentials-file FILE", EXIT.usage);
   }
-  const credentials = readCredentials(credentialsFile);
+  const credentials = credentialsIn(credentialsFile);
   // Import the S3 code on demand, so that other commands and the agent do not load its HTTP client.
   const { Bucket } = await import("../../backup/storage/bucket.ts");
   return localTransport(

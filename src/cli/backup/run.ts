@@ -9,7 +9,6 @@ import {
 import { lastOwn, placeInSeries, suspectIds } from "../../backup/series.ts";
 import { aboutVolume } from "../../base/phrases.ts";
 import { standsIn } from "../../wire/copy_origin.ts";
-import { BackupError } from "../../backup/patch.ts";
 import type { Repository } from "../../backup/repository.ts";
 import { backUp } from "../../backup/transfer.ts";
 import type { Listed } from "../../backup/folder.ts";
@@ -30,6 +29,8 @@ import {
 } from "./place.ts";
 import { allowCancel, isRecent, mayExpire } from "./scheduled.ts";
 import { type CopyPlan, type SnapshotSource, withNewSnapshots } from "./source.ts";
+import { warnIfUnrecorded } from "./memory.ts";
+import { requireOwn, requireUnused } from "./ownership.ts";
 import { expireBackups } from "./expiry.ts";
 
 /**
@@ -76,7 +77,8 @@ export async function runBackup(options: RunOptions): Promise<number> {
  */
 function backUpAll(options: RunOptions, names: string[], onBegin = () => {}): Promise<void> {
   const places = names.map((volume) => ({ ...options, volume }));
-  return withRepositories(places, "write", async (repositories) => {
+  const guarded = places.map((place) => ({ ...place, ifAbsent: () => requireUnused(place) }));
+  return withRepositories(guarded, "write", async (repositories) => {
     const [jobs, intact] = [[] as Job[], new Map<string, Listed[]>()];
     for (const index of new Set([names.indexOf(options.volume), ...names.keys()])) {
       const place = places[index]!;
@@ -116,14 +118,10 @@ async function prepare(
   const record = new BackupRecordFile(paths.state, "backup", volume);
   const backups = await repository.list();
   const last = backups.findLast(({ head }) => head !== null);
-  if (last?.head && last.head.cluster !== cluster) {
-    throw new BackupError(
-      `the backups belong to cluster ${last.head.cluster}. Use another directory`,
-    );
-  }
   const history = await historyOf(subject, last?.head);
+  const { accepted } = (await requireOwn(options, repository)).memory ?? {};
   const { id, head } = lastOwn(backups, history) ?? {};
-  if (head) await record.update(newestCopy(settings.to, head));
+  if (head) await record.update(newestCopy(settings.to, head, accepted));
   const mayWait = ifDue && !isWanted;
   if (mayWait && head && standsIn(head, history) && isRecent(subject, head.snapshot, settings)) {
     await record.update({ damaged: await repository.damaged() });
@@ -156,10 +154,11 @@ async function prepare(
       const id = await backUp(repository, source, head, previous, progressOf(snapshot.size));
       const amounts = source.summary(repository.sentBytes);
       printLine(`volume ${volume}: created backup ${id} on ${node}; ${amounts}${remark}`);
-      await record.update(newestCopy(settings.to, { lineage, snapshot }));
+      await record.update(newestCopy(settings.to, { lineage, snapshot }, accepted));
+      warnIfUnrecorded((await requireOwn(options, repository)).unrecorded);
     },
     async finish(isSet) {
-      if (await mayExpire(subject)) await expireBackups(repository, settings, isSet);
+      if (await mayExpire(subject)) await expireBackups(repository, settings, isSet, lineage);
       await record.update({ succeededAt: Date.now(), damaged: await repository.damaged() });
     },
   };

@@ -11,6 +11,7 @@ import { openConfig } from "../base/options.ts";
 import { formatTable, printError, printLine } from "../base/output.ts";
 import { volumesText } from "../snapshot/group.ts";
 import { timeOf } from "../snapshot/inventory.ts";
+import { remarkOnHistories } from "./list.ts";
 import { type PlaceOptions, withRepository } from "./place.ts";
 
 interface Listing {
@@ -84,6 +85,7 @@ export async function listSets(
   ]);
   const table = formatTable(["CREATED", ...listings.keys(), "SET"], rows);
   printLine(options.json ? JSON.stringify(sets, null, 2) : table.join("\n"));
+  if (!options.json) remarkOnHistories(own.backups);
   return EXIT.done;
 }
 

@@ -118,7 +118,7 @@ export async function tell(
   { config, volume }: Subject,
   what: SnapshotCommand["what"],
   name: string,
-  more: Pick<SnapshotCommand, "exclusive" | "together" | "undo"> = {},
+  more: Pick<SnapshotCommand, "exclusive" | "memory" | "together" | "undo"> = {},
 ): Promise<void> {
   const problem = nameProblem(name);
   if (problem !== null) throw new CommandError(problem, EXIT.usage);

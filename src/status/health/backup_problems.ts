@@ -1,8 +1,8 @@
 /** The problems of a volume's scheduled backups and of its off-site copy. */
 import type { Code } from "../../journal/problem_codes.ts";
-import type { Problem } from "../health_types.ts";
+import type { Problem, Remedy } from "../health_types.ts";
 import type { VolumeStatus } from "../types.ts";
-import { manual, problem, remedy, run } from "./problem.ts";
+import { confirmed, manual, problem, remedy, run } from "./problem.ts";
 import type { Survey } from "./survey.ts";
 
 /** Returns the problems that the responsible nodes report. */
@@ -14,8 +14,13 @@ export function backupProblems(survey: Survey, volume: VolumeStatus): Problem[] 
     code.endsWith("-failed") && survey.reports(code, name).length === 1
       ? ", unless the other data node can copy them"
       : "";
+  // A refused destination explains the failures of its node.
+  const unexplained = (code: Code, ...causes: Code[]) =>
+    survey.reports(code, name).filter(({ node }) =>
+      !causes.some((cause) => survey.reports(cause, name).some((each) => each.node === node))
+    );
   const late = (code: "backup-failed" | "backup-overdue", summary: string) =>
-    survey.reports(code, name).map(({ node }) =>
+    unexplained(code, "backup-missing", "backup-foreign").map(({ node }) =>
       problem(code, "volume", name, {
         at: node,
         summary: code === "backup-failed" ? `${summary} on ${node}` : summary,
@@ -24,7 +29,7 @@ export function backupProblems(survey: Survey, volume: VolumeStatus): Problem[] 
       })
     );
   const stale = (code: "offsite-failed" | "offsite-overdue", summary: string) =>
-    survey.reports(code, name).map(({ node }) =>
+    unexplained(code, "offsite-missing").map(({ node }) =>
       problem(code, "volume", name, {
         at: node,
         summary: code === "offsite-failed" ? `${summary} on ${node}` : summary,
@@ -37,6 +42,7 @@ export function backupProblems(survey: Survey, volume: VolumeStatus): Problem[] 
       })
     );
   return [
+    ...refusedDestinations(survey, name),
     ...unmatchedCopies(survey, volume),
     ...wrongKeys(survey, name),
     ...restoreTestProblems(survey, name),
@@ -93,6 +99,53 @@ function unmatchedCopies(survey: Survey, volume: VolumeStatus): Problem[] {
   return [
     ...unmatched("backup", "newest backups", "A recovery needs an older set, if there is one"),
     ...unmatched("offsite", "off-site copies", "Data that spans the volumes may be unusable"),
+  ];
+}
+
+function refusedDestinations(survey: Survey, name: string): Problem[] {
+  const refused = (code: Code, summary: string, remedies: (node: string) => Remedy[]) => {
+    const nodes = survey.reports(code, name).map(({ node }) => node).sort();
+    const consequence = `No further copies are made on ${nodes.join(" or ")}`;
+    return nodes.slice(0, 1).map((node) =>
+      problem(code, "volume", name, { summary, consequence, remedies: remedies(node) })
+    );
+  };
+  const accept = (node: string, kind: string, text: string) =>
+    remedy(text, confirmed(node, "Accept the location as it is", `bascule ${kind} accept ${name}`));
+  const recover = (node: string, command: string) =>
+    remedy(
+      "Make the original location available again",
+      manual(node, "Mount the file system of the location, or recover its files"),
+      run(node, "Examine the location", command),
+    );
+  return [
+    ...refused(
+      "backup-missing",
+      `Backups of volume ${name} have vanished from the repository`,
+      (node) => [
+        recover(node, `bascule backup check ${name}`),
+        accept(node, "backup", "If the backups are permanently lost, continue without them"),
+      ],
+    ),
+    ...refused(
+      "backup-foreign",
+      `The repository of volume ${name} belongs to another cluster or to an earlier installation`,
+      (node) => [
+        remedy(
+          "If the other cluster still exists, use a different repository",
+          manual(node, `Change "to" in [volumes.${name}.backup], and run "bascule apply"`),
+        ),
+        accept(
+          node,
+          "backup",
+          "If this cluster replaces the former owner, take the repository over",
+        ),
+      ],
+    ),
+    ...refused("offsite-missing", `The off-site copy of volume ${name} has vanished`, (node) => [
+      recover(node, `bascule offsite run ${name}`),
+      accept(node, "offsite", "If the copy is permanently lost, start a new one"),
+    ]),
   ];
 }
 

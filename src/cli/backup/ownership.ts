@@ -1,0 +1,115 @@
+/** Keeps commands from using a repository that is not the cluster's, and `bascule backup accept`. */
+import { object } from "@optique/core/constructs";
+import { message } from "@optique/core/message";
+import type { Listed } from "../../backup/folder.ts";
+import { firstRelevantId, judgeRepository, sightingOf } from "../../backup/ownership.ts";
+import { BackupError, NoBackupError, NoLocationError } from "../../backup/patch.ts";
+import type { Repository } from "../../backup/repository.ts";
+import { count } from "../../base/format.ts";
+import { type Sighting, withAcceptance, withSighting } from "../../wire/copy_memory.ts";
+import { defineCommand } from "../base/command.ts";
+import { CommandError, EXIT } from "../base/exit.ts";
+import { printLine } from "../base/output.ts";
+import { confirm, yesOption } from "../operate/manual_override.ts";
+import { type Subject, subjectOf, timeOf } from "../snapshot/inventory.ts";
+import { type Knowledge, NoIdentityError, requireRecorded, revise } from "./memory.ts";
+import { type PlaceOptions, placeOptions, settingsOf, withRepository } from "./place.ts";
+
+/** Lists at least the backups from this id on. */
+type Lister = Pick<Repository, "list">;
+
+/**
+ * Throws unless the configured repository is the cluster's, and records the verdict for the agents.
+ * `unrecorded` is the reason why that was not possible.
+ */
+export async function requireOwn(
+  options: PlaceOptions,
+  repository: Lister,
+): Promise<Knowledge & { readonly unrecorded: string | null }> {
+  let last!: { known: Knowledge; backups: Listed[]; sighting: Sighting };
+  // The memory is read before the list, so that a concurrent backup does not appear to be missing.
+  const unrecorded = await revise(dataNodeOf(options), "backup", async (known) => {
+    const first = firstRelevantId(known);
+    let backups = await repository.list(first);
+    if (first > 1 && !backups.some(({ head }) => head)) backups = await repository.list();
+    const sighting = judgeRepository(backups, known);
+    last = { known, backups, sighting };
+    const isUnused = known.seen.length === 0 && !sighting.id && !sighting.problem;
+    return isUnused ? null : withSighting(known.memory, sighting);
+  });
+  const { known, backups, sighting: { problem } } = last;
+  if (problem === undefined) return { ...known, unrecorded };
+  const accept = `run "bascule backup accept ${options.volume}" on ${known.node}`;
+  throw new BackupError(
+    problem === "missing"
+      ? `backups that cluster ${known.cluster} has made are missing, so the repository is not ` +
+        `used. ${newestText(backups)}. Mount or recover the repository. If the backups are ` +
+        `permanently lost, ${accept}`
+      : `the backups belong to another cluster or to an earlier installation, so the repository ` +
+        `is not used. ${newestText(backups)}. Configure a different location. If this cluster ` +
+        `replaces the former owner, ${accept}`,
+  );
+}
+
+/** Throws if a repository that could not be found should exist. */
+export async function requireUnused(options: PlaceOptions): Promise<void> {
+  const list = () =>
+    backupsAt(options).catch((error) => {
+      if (error.cause instanceof NoLocationError) return [];
+      throw error;
+    });
+  await requireOwn(options, { list });
+}
+
+export const acceptCommand = defineCommand(
+  "accept",
+  message`Use the configured repository as it is, although backups are missing or another cluster has made them.`,
+  object({ volume: placeOptions.volume, yes: yesOption }),
+  async (options) => {
+    const [subject, { to }, { volume, yes }] = [subjectOf(options), settingsOf(options), options];
+    const backups = await backupsAt(options);
+    const newest = backups.findLast(({ head }) => head) ?? backups.at(-1);
+    const amount = count(backups.length, "backup");
+    printLine(`volume ${volume}: ${to} has ${amount}${newest ? `. ${newestText(backups)}` : ""}`);
+    confirm(
+      "Stop reporting any missing backups, and take the repository over from any other cluster, " +
+        "whose backups will then fail?",
+      yes === true,
+    );
+    const accept = (known: Knowledge) =>
+      withAcceptance(known.memory, known.place, newest ? [sightingOf(newest, known)] : []);
+    requireRecorded(await revise(subject, "backup", accept));
+    printLine(`volume ${volume}: cluster ${subject.config.cluster.name} now uses ${to}`);
+    return EXIT.done;
+  },
+);
+
+function dataNodeOf(options: PlaceOptions): Subject {
+  try {
+    return subjectOf(options);
+  } catch (error) {
+    throw error instanceof CommandError
+      ? new NoIdentityError(error.message, error.exitCode)
+      : error;
+  }
+}
+
+/** Lists the backups without creating a repository. */
+async function backupsAt(options: PlaceOptions): Promise<Listed[]> {
+  let backups: Listed[] = [];
+  await withRepository(options, "list", async (repository) => {
+    backups = await repository.list();
+  }).catch((error) => {
+    if (!(error.cause instanceof NoBackupError)) throw error;
+  });
+  return backups;
+}
+
+function newestText(backups: readonly Listed[]): string {
+  const { id, head } = backups.findLast(({ head }) => head) ?? {};
+  return head
+    ? `The newest backup is ${id}, which a cluster named ${head.cluster} made at ${
+      timeOf(head.snapshot)
+    }`
+    : "The location has no readable backup";
+}
