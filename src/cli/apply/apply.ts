@@ -18,7 +18,7 @@ import { reportedHealth } from "../../status/health/health.ts";
 import type { Problem } from "../../status/health_types.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
-import { nodeName } from "../base/names.ts";
+import { nodeName, volumeName } from "../base/names.ts";
 import { localNode, openConfig } from "../base/options.ts";
 import { printError, printLine, writeText } from "../base/output.ts";
 import { sshOptions } from "../base/ssh.ts";
@@ -26,6 +26,7 @@ import { checkAmong, type CopyOptions } from "../copy/copy.ts";
 import { identifyLocalNode } from "../init/this_machine.ts";
 import { confirm, yesOption } from "../operate/manual_override.ts";
 import { durationOf } from "../update/update.ts";
+import { findVolume } from "../volume/volume.ts";
 import { execute, type Job, prepare, recheck, Restored } from "./executor.ts";
 import { Fleet } from "./fleet.ts";
 import type { Choices } from "./plan/situation.ts";
@@ -40,6 +41,7 @@ interface ApplyOptions extends CopyOptions {
   readonly yes: boolean | undefined;
   readonly json: boolean;
   readonly adopt: readonly string[];
+  readonly empty: readonly string[];
   readonly ignoreChecks: boolean;
   readonly timeout: string | undefined;
 }
@@ -73,6 +75,10 @@ export const applyCommand = defineCommand(
     adopt: multiple(option("--adopt", string({ metavar: "VOLUME=NODE" }), {
       description:
         message`Keep the data on the disk of NODE as the content of a new volume. May be repeated.`,
+    })),
+    empty: multiple(option("--empty", volumeName, {
+      description:
+        message`Create a new volume empty, although it has backups or an off-site copy, or their location is inaccessible. May be repeated.`,
     })),
     without: multiple(option("--without", nodeName, {
       description: message`Skip a node that is down. May be repeated.`,
@@ -157,6 +163,7 @@ function choicesOf(config: Config, options: ApplyOptions): Choices {
   const self = (identifyLocalNode(config, options) ?? localNode(config, options)).name;
   const others = config.nodes.map(({ name }) => name).filter((name) => name !== self);
   checkAmong("--without", options.without, others);
+  for (const name of options.empty) findVolume(config, name);
   const valid = config.volumes.flatMap(({ name, replicas }) =>
     replicas.map(({ node }) => `${name}=${node}`)
   );
@@ -170,7 +177,7 @@ function choicesOf(config: Config, options: ApplyOptions): Choices {
     }
     adopt.set(volume, node);
   }
-  return { self, adopt, ignoreChecks: options.ignoreChecks };
+  return { self, adopt, empty: options.empty, ignoreChecks: options.ignoreChecks };
 }
 
 /** The answer is read asynchronously, because the sessions end if their pings stop. */

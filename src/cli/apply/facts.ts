@@ -46,6 +46,16 @@ export interface ReplicaFacts {
   readonly unadoptable: string | null;
 }
 
+/** The content of a repository or an off-site location, for a volume that may be new. */
+export interface CopyFacts {
+  readonly volume: string;
+  readonly kind: "backup" | "offsite";
+  /** Describes the copies, if there are any. */
+  readonly found: string | null;
+  /** Why the location could not be examined. */
+  readonly failure: string | null;
+}
+
 /** A service of a group that the operating system has started, or would start at boot. */
 export interface ServiceFacts {
   readonly id: string;
@@ -91,6 +101,8 @@ export interface HostFacts {
   /** The files that a copy would change. */
   readonly files: readonly string[];
   readonly replicas: readonly ReplicaFacts[];
+  /** Absent up to version 0.3.0. */
+  readonly copies?: readonly CopyFacts[];
   readonly missingMountPoints: readonly string[];
   /** The mount points that contain files and are not mounted. */
   readonly filledMountPoints: readonly string[];

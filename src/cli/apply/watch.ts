@@ -160,7 +160,8 @@ export class Watch {
       .filter((each) => !isResync(each) && !repaired.includes(each.subject.name))
       .filter(({ code }) => !/^config-|^restart-required|^group-in-transition/.test(code));
     const isExcused = ({ id, code }: Problem) =>
-      ["node-standby", "group-stopped"].includes(code) || old.some((each) => each.id === id);
+      ["node-standby", "group-stopped", "backup-foreign"].includes(code) ||
+      old.some((each) => each.id === id);
     const statuses = await this.until(
       (statuses) => problemsOf(statuses).find((each) => !isExcused(each))?.summary,
       true,

@@ -26,6 +26,7 @@ import { runVolumeResize } from "../../volume/volume_resize.ts";
 import type { HostFacts, Target } from "../facts.ts";
 import { type Greeting, MARK, type Order, PROGRAM, type Reply, type Request } from "../requests.ts";
 import { controlAgent } from "./agent_service.ts";
+import { findCopies } from "./copies.ts";
 import { prepareDisk } from "./disk_work.ts";
 import { installProgram, installUnit } from "./installation.ts";
 import { remember, rememberApplied } from "./memory.ts";
@@ -130,7 +131,9 @@ class Session {
     }
     const config = parseConfig(staged.text, file, paths).config!;
     this.#target = { ...request, config, text: staged.text };
-    return { ...await surveyHost(config, name, staged.paths), hasProgram: this.#hasProgram };
+    const facts = await surveyHost(config, name, staged.paths);
+    const copies = await findCopies(config, facts, request.parcels);
+    return { ...facts, copies, hasProgram: this.#hasProgram };
   }
 
   #obey(order: Order): unknown {

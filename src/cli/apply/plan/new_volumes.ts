@@ -8,6 +8,7 @@ import { ownVolumes } from "../../../config/constraints/volume_sets.ts";
 import { mountOf } from "../../../config/groups/mounts.ts";
 import type { GroupConfig, VolumeConfig } from "../../../config/types.ts";
 import type { Step } from "../steps.ts";
+import { againstEmpty, copyNotes } from "./copies.ts";
 import { interruptedByMove, interruptedOn } from "./interruptions.ts";
 import { diskStep, isKnown, type Side, sidesOf, stateOf } from "./sides.ts";
 import { groupOfVolume, type Situation, step } from "./situation.ts";
@@ -43,7 +44,11 @@ export function create(situation: Situation, volume: VolumeConfig, sides: Side[]
   const rest = sides.filter(({ node, disk }) =>
     disk.holds === "nothing" && first.every((each) => each.node !== node)
   );
-  return [...first, ...rest.map((side) => diskStep(side, "create-replica"))];
+  const steps = [...first, ...rest.map((side) => diskStep(side, "create-replica"))];
+  // A volume without a group stays new, and must not obstruct later changes.
+  if (steps.length === 0 && group === undefined) return steps;
+  situation.notes.push(...copyNotes(situation, volume));
+  return seed && holdsData(seed) ? steps : againstEmpty(situation, volume) ?? steps;
 }
 
 /** Moves each running group whose new volume has its data on another node. */

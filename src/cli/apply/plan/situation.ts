@@ -17,6 +17,8 @@ export interface Choices {
   readonly self: string;
   /** For each volume to adopt, the node that has its data. */
   readonly adopt: ReadonlyMap<string, string>;
+  /** The new volumes that may start empty although they may have copies. */
+  readonly empty?: readonly string[];
   readonly ignoreChecks: boolean;
 }
 
