@@ -9,9 +9,6 @@ import type { Keeper } from "./keeper.ts";
 import { type CopyKind, isCopyKind } from "./names.ts";
 import type { Outcome } from "./types.ts";
 
-/** Sent in place of a snapshot's name. An older agent refuses the name, but stays connected. */
-const MEMORY_NAME = ":remember";
-
 /** One replica's part in creating and deleting snapshots. */
 export class Coordinator {
   /** The peer's store. Null if the peer is not connected or has no store. */
@@ -51,11 +48,12 @@ export class Coordinator {
       case "remember": {
         const { kind, memory } = command;
         if (this.#keeper.port.followedSession() === 0) return this.#remember(kind, memory, done);
+        if (!this.peer?.remembers) return done("the agent on the active node is too old");
         return this.#ask({
           type: "SNAPSHOT",
           id: this.#id(),
           what: kind,
-          name: MEMORY_NAME,
+          name: kind,
           memory,
         }, done);
       }
@@ -119,7 +117,10 @@ export class Coordinator {
 
   /** Sends the state of the local store to the peer. */
   announce(): void {
-    this.#keeper.io.send({ type: "STORE", store: { ...this.#keeper.store.report, sets: true } });
+    this.#keeper.io.send({
+      type: "STORE",
+      store: { ...this.#keeper.store.report, sets: true, remembers: true },
+    });
   }
 
   /** The connection has ended or has been replaced. */

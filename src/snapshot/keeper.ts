@@ -80,6 +80,7 @@ export class Keeper implements StoreHost {
     return {
       ...this.store.report,
       sets: true,
+      remembers: true,
       ...(this.#failure !== null && { failure: this.#failure.why }),
       ...(this.#isHung && { hung: true }),
       droppedTotal: this.#droppedTotal,

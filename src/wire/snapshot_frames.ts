@@ -40,6 +40,8 @@ export interface StoreReport {
   readonly copied?: Copied;
   /** The agent can cut several volumes at one moment. Version 0.2.0 cannot. */
   readonly sets?: boolean;
+  /** The agent stores `copied.memory`. Version 0.3.0 does not. */
+  readonly remembers?: boolean;
 }
 
 /**
@@ -116,6 +118,7 @@ export const SNAPSHOT_SHAPES = {
       rollback,
       copied: optional(copiedShape),
       sets: optional(flag),
+      remembers: optional(flag),
     }, "drop"),
   }, "drop"),
   CUT: object({ type: oneOf("CUT"), id, session: count, label: labelShape }, "drop"),

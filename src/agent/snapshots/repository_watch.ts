@@ -68,7 +68,7 @@ export class RepositoryWatch {
   /** Changes whenever the verdict may. It is null while no Primary could record a verdict. */
   #news(): string | null {
     const { role, frozen, store } = this.#parts.report() ?? {};
-    if (!store?.lineage || (role === "Primary" ? frozen : !store.peer)) return null;
+    if (!store?.lineage || (role === "Primary" ? frozen : !store.peer?.remembers)) return null;
     const { accepted, others } = destinationOf(this.#parts, "backup");
     return JSON.stringify([store.lineage, accepted, others]);
   }

@@ -1,6 +1,7 @@
 /** Reads and changes the cluster's memory of its destinations, through the local agent. */
 import { BackupRecordFile } from "../../agent/snapshots/backup_record.ts";
 import type { Expectation } from "../../backup/ownership.ts";
+import { withoutVolume } from "../../base/phrases.ts";
 import { sleep } from "../../os/process/timers.ts";
 import type { CopyKind } from "../../snapshot/names.ts";
 import { type CopyMemory, placeOf, seenAt } from "../../wire/copy_memory.ts";
@@ -17,7 +18,7 @@ export class NoIdentityError extends CommandError {}
 
 /** What this node knows about the configured destination. */
 export interface Knowledge extends Expectation {
-  readonly history: History;
+  readonly history: History & { readonly remembers?: boolean };
   readonly memory: CopyMemory | undefined;
 }
 
@@ -61,6 +62,7 @@ export async function revise(
   for (let attempt = 1;; attempt++) {
     const memory = await change(known);
     if (memory === null) return null;
+    if (!known.history.remembers) return `the agent on ${known.node} is too old or not running`;
     try {
       await tell(subject, "remember", kind, { memory });
       return null;
@@ -69,7 +71,9 @@ export async function revise(
       await sleep(RETRY_MS);
       const { memory: before } = known;
       known = await recall(subject, kind);
-      if (attempt === ATTEMPTS || known.memory?.version === before?.version) return error.message;
+      if (attempt === ATTEMPTS || known.memory?.version === before?.version) {
+        return withoutVolume(subject.volume.name, error.message);
+      }
     }
   }
 }
