@@ -72,6 +72,7 @@ export interface MigrationControl {
 /** The parts of `mount/mount_point.ts` that the search for stray copies uses. */
 export interface Underlay {
   lastingWriters(signal: AbortSignal): Promise<string | null>;
+  endCoveredWriters(): Promise<string | null>;
   stopSeenWriters(): Promise<string | null>;
   readonly hiddenFiles:
     | { readonly report: string | null; begin(): void; acknowledge(): void }
@@ -124,7 +125,7 @@ export interface ResourceKind {
   /** Describes a copy that a passive node must report, but that a start can take over, or null. */
   duplicate?(): string | null;
   /** The directory underneath a mount. */
-  readonly mountPoint?: Underlay;
+  readonly mountPoint?: Underlay | undefined;
   /**
    * The command lines of the start and the stop, used to find such a command that has outlived its
    * agent.

@@ -8,6 +8,7 @@ import { GroupRunner } from "../../src/resource/runner/group_runner.ts";
 import { must, run } from "../e2e/network.ts";
 import { eventually, lives, numberIn, sh, testContext, TIMES, withDirectory } from "./fixtures.ts";
 import { deviceTest } from "./loop_device.ts";
+import { mountPointOf } from "../../src/config/constraints/kind_traits.ts";
 
 const VOLUME = { kind: "volume", id: "volume:data", ...TIMES, volume: "data" } as const;
 const read = (path: string) => Deno.readTextFileSync(path).trim();
@@ -22,6 +23,7 @@ class Group {
       storage: { volumes: [], paths: { state: dir, runtime: dir } } as
         & ResourceContext["storage"]
         & {},
+      runsElsewhere: () => true,
       inMaintenance: () => this.inMaintenance,
       volumes: () => ({
         promote: async () => void await must(sh(`echo promote >>'${dir}/log'; ${promote}`)),
@@ -130,6 +132,7 @@ withDirectory(
     await using group = new Group(dir, [vague, service(dir)]);
     const { runner } = group;
     await runner.sweep(dir);
+    await runner.strays.search();
     await must(["touch", `${dir}/up`]);
     await runner.strays.search();
     assert.deepEqual(runner.strays.found, ["lsb:db is running"]);
@@ -211,21 +214,51 @@ await mountTest("a service is not restarted on the directory underneath its moun
   assert.equal(read(`${rig.path}/rows`), "row\nrow");
 });
 
-await mountTest("a manual mount over a running service does not count as healthy", async (rig) => {
-  await using group = new Group(rig.dir, [{ ...rig.mount, monitorInterval: 50 }]);
+for (const isBind of [false, true]) {
+  const kind = isBind ? "a local bind mount" : "a mount";
+  await mountTest(`a service underneath ${kind} ends with maintenance mode`, async (rig) => {
+    // Breaks when the unmount, the start and the mount all fall between two health checks.
+    await Deno.mkdir(`${rig.dir}/source`);
+    const [device, options] = isBind ? [`${rig.dir}/source`, "bind"] : [rig.device, "rw"];
+    await using group = new Group(rig.dir, [{ ...rig.mount, device, options } as ResourceConfig]);
+    const { strays } = group.runner;
+    await group.start();
+    group.inMaintenance = true;
+    await must(["umount", rig.path]);
+    const covered = [await rig.spawn(WRITES), await rig.spawn(LISTENS)];
+    await must(["mount", "-o", options, device, rig.path]);
+    const proper = await rig.spawn(`${LISTENS}; f = open("data", "a")`);
+    await strays.searchUnderMounts();
+    const pids = strays.found.join().match(/(?<=pid )\d+/g)!.map(Number);
+    assert.deepEqual(new Set(pids), new Set(covered.filter(lives)));
+    assert.equal(pids.length, 2);
+    group.inMaintenance = false;
+    await strays.searchUnderMounts();
+    await eventually("their end", () => !covered.some(lives) && strays.hiddenFiles.length === 1);
+    assert.ok(lives(proper));
+    Deno.kill(proper);
+  });
+}
+
+await mountTest("the script Filesystem is protected like a mount", async (rig) => {
+  const text = `#!/bin/sh\ncase $3 in start) mount "$1" "$2";; stop) umount "$2" || :;;
+    status) mountpoint -q "$2" && echo running;; esac`;
+  Deno.writeTextFileSync(`${rig.dir}/Filesystem`, text, { mode: 0o755 });
+  const script = { script: "Filesystem", directory: rig.dir, args: [rig.device, `${rig.path}/`] };
+  const mount = { ...rig.mount, kind: "heartbeat", ...script, monitorInterval: 600_000 } as const;
+  await using group = new Group(rig.dir, [mount, service(rig.dir, { start: "echo 1 >>mnt/rows" })]);
+  const stray = await rig.spawn(WRITES);
   await group.start();
-  group.runner.setMaintenance(group.inMaintenance = true);
-  group.runner.suspend();
-  await must(["umount", "--lazy", rig.path]);
-  const pid = await rig.spawn(WRITES);
-  group.runner.resume();
-  await group.until("failed-held");
-  await must(["mount", rig.device, rig.path]);
-  await sleep(300);
-  assert.equal(group.runner.resources()[0]!.state, "failed");
-  group.runner.setMaintenance(group.inMaintenance = false);
-  await eventually("the restart", () => group.runner.resources()[0]!.state === "running");
-  assert.ok(!lives(pid));
+  assert.ok(!lives(stray));
+  await must(sh(`umount '${rig.path}' && rm '${rig.dir}/up'`));
+  await eventually("the restart", () => existsSync(`${rig.dir}/up`));
+  assert.equal(read(`${rig.path}/rows`), "1\n1");
+});
+
+Deno.test("the mount point of a mount unit follows from its name", () => {
+  const pathOf = (unit: string) => mountPointOf({ kind: "systemd", id: unit, ...TIMES, unit });
+  assert.equal(pathOf("srv-caf\\xc3\\xa9\\x2ddb.mount"), "/srv/café-db");
+  assert.equal(pathOf("srv.service") ?? pathOf("-.mount"), undefined);
 });
 
 await mountTest("a file system that was mounted by hand is mounted again", async (rig) => {

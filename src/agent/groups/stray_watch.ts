@@ -66,7 +66,10 @@ export class StrayWatch {
   /** In maintenance mode, an administrator may start any service on any node. */
   setMaintenance(on: boolean): void {
     this.#inMaintenance = on;
-    for (const { runner } of this.#groups.values()) runner.strays.cancel();
+    for (const { runner } of this.#groups.values()) {
+      runner.strays.cancel();
+      if (!on && !runner.isIdle) void runner.strays.searchUnderMounts();
+    }
     this.#forEachGate((unit) => setPermit(unit, "maintenance", on));
   }
 
@@ -97,12 +100,12 @@ export class StrayWatch {
   async #search(): Promise<void> {
     const [began, node] = [runningMs(), this.#node];
     for (const [group, { runner, leftovers }] of this.#groups) {
-      if (this.#closed || this.#inMaintenance || !runner.isIdle || leftovers.mayRun) continue;
+      if (this.#closed || runner.isIdle && (this.#inMaintenance || leftovers.mayRun)) continue;
       const wasKnown = runner.strays.found.length > 0;
-      await runner.strays.search();
+      await (runner.isIdle ? runner.strays.search() : runner.strays.searchUnderMounts());
       if (wasKnown || runner.strays.found.length === 0) continue;
       const text = `Stray copy of ${group} on ${node}: ${runner.strays.found.join("; ")}. To ` +
-        `stop it, run "bascule cleanup ${group}"`;
+        `stop it, run "bascule ${this.#inMaintenance ? "maintenance off" : `cleanup ${group}`}"`;
       this.#note({ level: "error", rule: "stray-found", group, node, text, known: {} });
     }
     const pause = PAUSE.searches * (runningMs() - began);

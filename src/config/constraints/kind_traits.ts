@@ -40,10 +40,29 @@ export function runsPrograms({ kind }: Pick<ResourceConfig, "kind">): boolean {
   return provides === "service" || provides === "guest";
 }
 
+/** The mount point of a mount, of a `.mount` unit, or of the script or resource agent Filesystem. */
+export function mountPointOf(resource: ResourceConfig): string | undefined {
+  if (resource.kind === "mount") return resource.path;
+  if (resource.kind === "systemd") return pathOfMountUnit(resource.unit);
+  const directory = resource.kind === "ocf" && resource.agent === "Filesystem"
+    ? resource.parameters.directory
+    : resource.kind === "heartbeat" && resource.script === "Filesystem"
+    ? resource.args[1]
+    : undefined;
+  return /^(\/.*[^/])\/*$/.exec(directory ?? "")?.[1];
+}
+
+/** systemd requires the name of a mount unit to be its escaped path. See systemd.unit(5). */
+function pathOfMountUnit(unit: string): string | undefined {
+  const name = /^([^-].*)\.mount$/.exec(unit)?.[1];
+  try {
+    return name && decodeURIComponent(`/${name.replaceAll("-", "/").replaceAll("\\x", "%")}`);
+  } catch {
+    return undefined; // The path is not UTF-8.
+  }
+}
+
 /** Whether a resource is known to provide a device or files to the resources after it. */
 export function providesStorage(resource: ResourceConfig): boolean {
-  if (resource.kind === "systemd") return resource.unit.endsWith(".mount");
-  if (resource.kind === "ocf") return resource.agent === "Filesystem";
-  if (resource.kind === "heartbeat") return resource.script === "Filesystem";
-  return resource.kind === "mount" || providesVolume(resource.kind);
+  return providesVolume(resource.kind) || mountPointOf(resource) !== undefined;
 }

@@ -1,6 +1,6 @@
 /** The base class for scripts whose status is checked before they are started. */
 
-import type { ResourceBase } from "../../config/types.ts";
+import type { ResourceConfig } from "../../config/types.ts";
 import { ProbedStart } from "../process/probed_start.ts";
 import type { Health, ResourceContext, StopResult } from "../kind.ts";
 import { startWithAddress } from "../guard/script_address.ts";
@@ -8,12 +8,14 @@ import { ManagedUnits } from "../systemd/managed_units.ts";
 import { ScriptKind } from "./script.ts";
 import { hasSystemd, showUnit } from "../systemd/systemctl.ts";
 import { unitOfScript } from "../systemd/start_gate.ts";
+import { type MountPoint, mountPointFor } from "../mount/mount_point.ts";
 
 /** A script resource whose start action is skipped if the service is already running. */
 export abstract class ProbingScriptKind extends ScriptKind {
   readonly #id: string;
   readonly #starts: ProbedStart;
   readonly #units: ManagedUnits;
+  readonly mountPoint: MountPoint | undefined;
   /** The IP address that the script adds, if it is known to add one. */
   protected readonly address: string | undefined = undefined;
   /**
@@ -22,11 +24,12 @@ export abstract class ProbingScriptKind extends ScriptKind {
    */
   protected readonly trustsStatus: boolean = true;
 
-  constructor(config: ResourceBase, context: ResourceContext) {
+  constructor(config: ResourceConfig, context: ResourceContext) {
     super(config, context);
     this.#id = config.id;
     this.#starts = new ProbedStart(config, context);
     this.#units = new ManagedUnits(config, context);
+    this.mountPoint = mountPointFor(config, context);
   }
 
   get usesSystemd(): boolean {
@@ -40,7 +43,10 @@ export abstract class ProbingScriptKind extends ScriptKind {
       const adopted = await this.#starts.start({
         checkStatus: this.trustsStatus ? (limit) => this.leftover(limit) : undefined,
         clear: () => super.stop(signal, false),
-        start: () => super.start(signal),
+        start: async () => {
+          await this.mountPoint?.vacate(signal);
+          await super.start(signal);
+        },
       }, signal);
       if (adopted) this.adopted();
     });

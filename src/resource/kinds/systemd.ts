@@ -19,6 +19,7 @@ import {
 import { runningMs } from "../../os/process/running_time.ts";
 import type { Earlier } from "../preflight.ts";
 import { hasDropIn } from "../systemd/drop_in.ts";
+import { type MountPoint, mountPointFor } from "../mount/mount_point.ts";
 
 /** The service types for which systemd does not wait until the service is ready. */
 const UNAWAITED: readonly string[] = ["simple", "exec", "idle"];
@@ -47,12 +48,14 @@ export class SystemdKind implements ResourceKind {
   #restarts = "0";
   readonly #watch: ExitWatch;
   readonly #units: ManagedUnits;
+  readonly mountPoint: MountPoint | undefined;
 
   constructor(config: SystemdResource, context: ResourceContext) {
     this.#config = config;
     this.#context = context;
     this.#watch = new ExitWatch(this, config, context);
     this.#units = new ManagedUnits(config, context);
+    this.mountPoint = mountPointFor(config, context);
   }
 
   async preflight(_before: Earlier, signal: AbortSignal): Promise<void> {
@@ -82,6 +85,7 @@ export class SystemdKind implements ResourceKind {
     // Reset the start limit, which makes systemd refuse after a few failures. This fails harmlessly
     // if the unit is not loaded yet.
     await systemctl(["reset-failed", "--", unit], signal);
+    await this.mountPoint?.vacate(signal);
     // The lease may have expired during the systemctl calls above.
     await guard?.admit(signal);
     const text = await this.#job("start", signal);

@@ -111,14 +111,12 @@ export class BindMountKind implements ResourceKind {
     const { path, device: source } = this.#config;
     const table = await mountTable();
     const there = topOn(path, table);
-    if (there === undefined) return await this.mountPoint.unmounted();
+    if (there === undefined) return { state: "stopped", reason: `nothing is mounted on ${path}` };
     if (!this.#isOurs(there, table)) {
       const reason = `${nameOf(there)} is mounted on ${path} instead of ${source}`;
       return { state: "failed", reason };
     }
-    if (there.root === (this.#bound ?? originOf(source, table))?.root) {
-      return this.mountPoint.fault ?? { state: "running" };
-    }
+    if (there.root === (this.#bound ?? originOf(source, table))?.root) return { state: "running" };
     const reason =
       `${source} was removed, renamed or replaced, but ${path} still shows the old one`;
     return { state: "failed", reason };

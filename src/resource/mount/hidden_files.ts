@@ -40,6 +40,15 @@ export class HiddenFiles {
     return this.#report;
   }
 
+  /** Reports hidden files. The mount is the subject of `predicate`. */
+  add(predicate: string): void {
+    void this.#inTurn(() => {
+      this.#report = `the mount on ${this.#path} ${predicate}`;
+      this.#context.note?.("hidden-files", `On ${this.#context.node}, ${this.#report}`);
+      return Deno.writeTextFile(this.#record, this.#report);
+    });
+  }
+
   acknowledge(): void {
     void this.#inTurn(() => {
       this.#report = null;
@@ -58,11 +67,7 @@ export class HiddenFiles {
     const found = this.#list(entered.resolve).finally(entered.resolve);
     void this.#inTurn(async () => {
       const report = await found;
-      if (report !== null) {
-        this.#report = report;
-        this.#context.note?.("hidden-files", `On ${this.#context.node}, ${report}`);
-        await Deno.writeTextFile(this.#record, report);
-      }
+      if (report !== null) this.add(report);
       await Deno.writeTextFile(this.#stamp, "");
     });
     await waitAtMost(TIMEOUTS_MS.enter, entered.promise);
@@ -85,8 +90,11 @@ export class HiddenFiles {
       const why = errorMessage(error);
       this.#context.log("warning", `cannot list the local files in ${this.#path}: ${why}`);
     }
-    return files === 0 ? null : `the mount on ${this.#path} hides ` +
-      `${count(files, "new or changed file")}${files > 1 ? ", such as" : ":"} ${quote(first)}`;
+    return files === 0
+      ? null
+      : `hides ${count(files, "new or changed file")}${files > 1 ? ", such as" : ":"} ${
+        quote(first)
+      }`;
   }
 
   async #load(): Promise<void> {
@@ -100,7 +108,7 @@ export class HiddenFiles {
 }
 
 async function hasEntries(path: string): Promise<boolean> {
-  if (!(await Deno.stat(path)).isDirectory) return false;
+  if (!(await Deno.stat(path).catch(() => null))?.isDirectory) return false;
   for await (const _ of Deno.readDir(path)) return true;
   return false;
 }

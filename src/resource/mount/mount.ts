@@ -210,12 +210,12 @@ export class MountKind implements ResourceKind {
   async monitor(_signal: AbortSignal): Promise<Health> {
     const { path, device } = this.#config;
     const there = (await mountTable()).findLast((mount) => mount.path === path);
-    if (there === undefined) return await this.mountPoint.unmounted();
+    if (there === undefined) return { state: "stopped", reason: `nothing is mounted on ${path}` };
     if (!(await this.#device())(there)) {
       const reason = `${there.source} is mounted on ${path} instead of ${device}`;
       return { state: "failed", reason };
     }
-    return this.mountPoint.fault ?? await this.#health.check(there);
+    return await this.#health.check(there);
   }
 
   /** The volume's device, or undefined if this resource does not mount a volume. */

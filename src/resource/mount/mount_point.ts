@@ -3,17 +3,28 @@ import { resolve } from "node:path";
 import { errorMessage } from "../../base/errors.ts";
 import { isRunning, killProcess } from "../../os/process/process.ts";
 import { withTimeout } from "../../os/process/timers.ts";
-import type { Health, ResourceContext } from "../kind.ts";
+import type { ResourceContext } from "../kind.ts";
 import { survivorsOf } from "../process/marked.ts";
 import { type FileUser, nameUsers } from "./file_users.ts";
 import { HiddenFiles } from "./hidden_files.ts";
-import { isManaged, localWriters } from "./local_writers.ts";
+import { coveredWriters, localWriters, unmanaged } from "./local_writers.ts";
 import { isWithin, mountTable } from "./mount_table.ts";
+import { mountPointOf } from "../../config/constraints/kind_traits.ts";
+import type { ResourceConfig } from "../../config/types.ts";
 
 /** Milliseconds for a process to exit after each signal. The group is down meanwhile. */
 const EXIT_TIMEOUT_MS = 5_000;
 /** SIGKILL is repeated for the processes that a dying server has started in the meantime. */
 const SIGNALS = ["SIGTERM", "SIGKILL", "SIGKILL"] as const;
+
+/** Returns the mount point of a unit or script that is known to mount a file system. */
+export function mountPointFor(
+  config: ResourceConfig,
+  context: ResourceContext,
+): MountPoint | undefined {
+  const path = mountPointOf(config);
+  return path === undefined ? undefined : new MountPoint(path, context);
+}
 
 /** Watches the mount point of one resource. */
 export class MountPoint {
@@ -21,23 +32,26 @@ export class MountPoint {
   readonly hiddenFiles: HiddenFiles | undefined;
   readonly #path: string;
   readonly #context: ResourceContext;
+  /** The group's earlier mount points that contain this one. */
+  readonly #outer: readonly string[];
   /** The writers that the previous search found. */
   #seen: readonly FileUser[] = [];
 
   constructor(path: string, context: ResourceContext) {
     const { storage, before = [] } = this.#context = context;
     this.#path = path;
-    const isLocal = !before.some((each) => each.kind === "mount" && isWithin(path, each.path));
-    this.hiddenFiles = storage && isLocal
+    this.#outer = before.flatMap((each) => mountPointOf(each) ?? []).filter((it) =>
+      isWithin(path, it)
+    );
+    this.hiddenFiles = storage && this.#outer.length === 0
       ? new HiddenFiles(path, resolve(storage.paths.state), context)
       : undefined;
   }
 
   /** Must directly precede the mount. Rejects if a process keeps working in the directory. */
   async vacate(signal: AbortSignal): Promise<void> {
-    const { note, group, node } = this.#context;
     const stopped = await this.#stopWriters(signal);
-    if (stopped !== null) note?.("stray-stopped", `Stray copy of ${group} on ${node}: ${stopped}`);
+    if (stopped !== null) this.#report(stopped);
     await this.hiddenFiles?.search();
   }
 
@@ -56,20 +70,26 @@ export class MountPoint {
     return this.#seen.some(isRunning) ? await this.#stopWriters() : null;
   }
 
-  /** The health of a missing mount. In maintenance mode, an administrator may mount it again. */
-  async unmounted(): Promise<Health> {
-    if (this.#context.inMaintenance?.()) {
-      const found = await this.#writers().catch(() => []);
-      // A search finds nothing if the path is mounted meanwhile.
-      if (found.length > 0) this.#seen = found;
-    }
-    return { state: "stopped", reason: `nothing is mounted on ${this.#path}` };
+  /**
+   * Kills the writers underneath the mount, which an administrator has started between an unmount
+   * and a mount. In an orderly stop, they could save their state over the group's files. In
+   * maintenance mode, they are only described.
+   */
+  async endCoveredWriters(): Promise<string | null> {
+    const mount = (await mountTable()).findLast(({ path }) => path === this.#path);
+    if (mount === undefined || this.#outer.length > 0) return null;
+    const found = await unmanaged(await coveredWriters(mount));
+    if (found.length === 0) return null;
+    if (this.#context.inMaintenance?.()) return this.#describe(found);
+    for (const each of found) killProcess(each, "SIGKILL");
+    this.#report(`killed ${nameUsers(found)}, which used the files that ${this.#path} hides`);
+    this.hiddenFiles?.add(`hides the files that ${nameUsers(found)} had open`);
+    return null;
   }
 
-  /** The failure of a mount that an administrator has put over the files of a running service. */
-  get fault(): Health | null {
-    const covered = this.#seen.filter(isRunning);
-    return covered.length === 0 ? null : { state: "failed", reason: this.#describe(covered) };
+  #report(text: string): void {
+    const { note, group, node } = this.#context;
+    note?.("stray-stopped", `Stray copy of ${group} on ${node}: ${text}`);
   }
 
   #describe(users: readonly FileUser[]): string {
@@ -97,17 +117,10 @@ export class MountPoint {
     return `stopped ${nameUsers(first)}, which used the unreplicated files in ${this.#path}`;
   }
 
-  async #strays(): Promise<FileUser[]> {
-    const writers = await this.#writers();
-    const managed = await Promise.all(writers.map(isManaged));
-    return writers.filter((_, index) => !managed[index]);
-  }
-
   /** A mounted file system of the group may be frozen, and its mount point has been searched. */
-  async #writers(): Promise<FileUser[]> {
-    const around = [this.#path, ...this.#context.mounts ?? []]
-      .filter((path) => isWithin(this.#path, path));
+  async #strays(): Promise<FileUser[]> {
+    const around = [this.#path, ...this.#outer];
     const isCovered = (await mountTable()).some(({ path }) => around.includes(path));
-    return isCovered ? [] : await localWriters(this.#path);
+    return isCovered ? [] : await unmanaged(await localWriters(this.#path));
   }
 }

@@ -70,7 +70,7 @@ export class GroupRunner {
   #flushing: AbortController | undefined;
   /** Whether only the volumes were started last. */
   #isPartial = false;
-  readonly strays: StraySearch = new StraySearch(() => this.#members);
+  readonly strays: StraySearch;
   readonly #checks: StartChecks = new StartChecks({
     members: () => this.#members,
     isSuspended: () => this.#runner.isSuspended,
@@ -89,6 +89,7 @@ export class GroupRunner {
     this.#context = context;
     this.#callbacks = callbacks;
     this.#create = create;
+    this.strays = new StraySearch(() => this.#members, () => context.runsElsewhere?.() ?? false);
     this.#resources = this.#createFrom(config, 0);
     this.#runner = new Runner(forRunner(config, this.#resources, context));
     if (context.guard) context.guard.onFired = () => this.#feed({ type: "tick" });

@@ -7,13 +7,18 @@
  * resource keeps it. This is how a unit that an earlier unit requires is started only once.
  */
 import { errorMessage } from "../../base/errors.ts";
-import { providesStorage, runsPrograms } from "../../config/constraints/kind_traits.ts";
+import {
+  mountPointOf,
+  providesStorage,
+  runsPrograms,
+} from "../../config/constraints/kind_traits.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import { pause } from "../../os/process/timers.ts";
 import type { Health, Member, ResourceKind } from "../kind.ts";
 import { POLL_MS } from "../process/process_group.ts";
 import { gatedUnitOf, setPermit } from "../systemd/start_gate.ts";
 import { limited, probe } from "./probe.ts";
+import { mountTable } from "../mount/mount_table.ts";
 
 /** The checks have timeouts of their own, so they suspend that of the start for this long at most. */
 const LONGEST_MS = 86_400_000;
@@ -68,7 +73,7 @@ export class StartChecks {
       ? []
       : members.slice(index).filter(({ kind }) => kind.stray && !this.#cleared.has(kind));
     const mounts = members.slice(0, runsPrograms(config) && !followsStorage ? index : 0)
-      .filter(({ config }) => config.kind === "mount");
+      .filter(({ config }) => mountPointOf(config) !== undefined);
     if (suspects.length + mounts.length === 0) return this.#permit(members.slice(index));
     const began = runningMs();
     extend(LONGEST_MS);
@@ -97,7 +102,16 @@ export class StartChecks {
   /** A service fails at once if it is stopped for an unmount, long before the mount's next check. */
   async #requireMounts(mounts: Member[], all: readonly Member[], signal: AbortSignal) {
     for (const mount of mounts) {
-      const { state, reason = "" } = await mount.kind.monitor(signal);
+      const { config, kind } = mount;
+      // The check of a script or unit is slow, and may fail for other reasons.
+      const isListed = (await mountTable()).some(({ path }) => path === mountPointOf(config));
+      if (isListed && config.kind !== "mount") continue;
+      const { state, reason = "" } = await limited(
+        mount,
+        config.monitorTimeout,
+        signal,
+        (it) => kind.monitor(it),
+      );
       if (state === "running") continue;
       this.#ports.died(all.indexOf(mount), reason);
       throw new Error(reason);

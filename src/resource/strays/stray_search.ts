@@ -1,4 +1,4 @@
-/** Looks for stray copies of a group on a node that does not run it, without stopping them. */
+/** Looks for stray copies of a group outside its starts. */
 import { errorMessage } from "../../base/errors.ts";
 import { runsPrograms } from "../../config/constraints/kind_traits.ts";
 import type { ResourceConfig } from "../../config/types.ts";
@@ -15,11 +15,16 @@ export class StraySearch {
   readonly #members: () => readonly Member[];
   #found: readonly string[] = [];
   #search = new AbortController();
-  /** The resources whose status has reported "running" ever since a successful stop. */
-  readonly #unreliable = new WeakSet<ResourceKind>();
+  readonly #runsElsewhere: () => boolean;
+  /**
+   * Whether a script's status is known to be about this node, because it has reported no service
+   * while another node ran the group. Scripts that follow a standard are trusted until a cleanup.
+   */
+  readonly #isLocal = new WeakMap<ResourceKind, boolean>();
 
-  constructor(members: () => readonly Member[]) {
+  constructor(members: () => readonly Member[], runsElsewhere: () => boolean) {
     this.#members = members;
+    this.#runsElsewhere = runsElsewhere;
   }
 
   /** One sentence for each copy that the latest search found. */
@@ -42,7 +47,7 @@ export class StraySearch {
     this.#found = [];
   }
 
-  /** Updates `found`. Never rejects. */
+  /** Updates `found` on a passive node. Never rejects. */
   async search(): Promise<void> {
     const { signal } = this.#search = new AbortController();
     const [services, writers, duplicates]: [string[], string[], string[]] = [[], [], []];
@@ -52,12 +57,7 @@ export class StraySearch {
       if (text) writers.push(text);
       const duplicate = kind.duplicate && await inTurn(() => kind.duplicate!()).catch(() => null);
       if (duplicate) duplicates.push(duplicate);
-      // The preflight reports a stray mount. A script without health checks has no usable status.
-      const isMute = SCRIPTED.includes(config.kind) && config.monitorInterval === 0;
-      if (signal.aborted || !runsPrograms(config) || isMute) continue;
-      const { state } = await probe(member, signal);
-      if (state === "stopped") this.#unreliable.delete(kind);
-      if (state === "running" && !this.#unreliable.has(kind)) {
+      if (!signal.aborted && await this.#runs(member, signal)) {
         services.push(`${config.id} is running`);
       }
     }
@@ -66,20 +66,38 @@ export class StraySearch {
     this.#found = [...services.length > 0 ? services : writers, ...duplicates];
   }
 
+  async #runs(member: Member, signal: AbortSignal): Promise<boolean> {
+    const { config, kind } = member;
+    // The preflight reports a stray mount. A script without health checks has no usable status.
+    const isMute = SCRIPTED.includes(config.kind) && config.monitorInterval === 0;
+    if (!runsPrograms(config) || isMute) return false;
+    const ranElsewhere = this.#runsElsewhere();
+    const { state, dead } = await probe(member, signal);
+    const isAbsent = state === "stopped" || dead === true;
+    if (isAbsent && ranElsewhere && this.#runsElsewhere()) this.#isLocal.set(kind, true);
+    return state === "running" && (this.#isLocal.get(kind) ?? config.kind !== "command");
+  }
+
+  /** Updates `found` on the active node, where a copy can work underneath a mount. Never rejects. */
+  async searchUnderMounts(): Promise<void> {
+    const { signal } = this.#search = new AbortController();
+    const found = await Promise.all(
+      this.#members().map(({ kind }) => kind.mountPoint?.endCoveredWriters().catch(() => null)),
+    );
+    if (!signal.aborted) this.#found = found.flatMap((text) => text ?? []);
+  }
+
   /** Completes a cleanup that has stopped the resources, and returns its whole result. */
   async afterSweep(swept: Swept): Promise<Swept> {
     const [removed, failed] = [[...swept.removed], [...swept.failed]];
-    for (const member of this.#members()) {
-      const { config, kind } = member;
+    for (const { config, kind } of this.#members()) {
       kind.mountPoint?.hiddenFiles?.begin();
       await kind.mountPoint?.stopSeenWriters().then(
         (text) => text === null || removed.push(text),
         (error) => failed.push(`${config.id}: ${errorMessage(error)}`),
       );
-      const hasStopped = swept.removed.length > 0 && swept.failed.length === 0;
-      if (!hasStopped || !SCRIPTED.includes(config.kind)) continue;
-      const { state } = await probe(member, new AbortController().signal);
-      if (state === "running") this.#unreliable.add(kind);
+      const hasFound = swept.removed.length + swept.failed.length > 0;
+      if (hasFound && SCRIPTED.includes(config.kind)) this.#isLocal.set(kind, false);
     }
     return { removed, failed };
   }

@@ -25,6 +25,7 @@ export interface DropIn {
 export interface NeededMount {
   readonly path: string;
   readonly device?: string;
+  readonly source?: string;
   readonly type?: string;
 }
 
@@ -63,11 +64,15 @@ export function dropInText({ unit, isMonitored, before, mounts = [], isChrooted 
 }
 
 /** Skips a start if another file system covers the mount. If findmnt fails, the start continues. */
-function fileSystemCondition({ path, device, type }: NeededMount): string[] {
+function fileSystemCondition({ path, device, source = "", type }: NeededMount): string[] {
   if (device === undefined) return [];
-  // A virtual device number changes if an administrator mounts the file system again.
-  const expected = device.startsWith("0:") ? `FSTYPE ${type}` : `MAJ:MIN ${device}`;
-  const script = '! findmnt -nrN 1 -o $$1 -M "$$0" | tail -n 1 | grep -qvxF $$2';
+  // A mapped or virtual device may get another number if an administrator sets it up again.
+  const expected = /^\/dev\/mapper\/[\w.+-]+$/.test(source)
+    ? `SOURCE ${source}`
+    : device.startsWith("0:")
+    ? `FSTYPE ${type}`
+    : `MAJ:MIN ${device}`;
+  const script = '! findmnt -nrvN 1 -o $$1 -M "$$0" | tail -n 1 | grep -qvxF $$2';
   const word = literal(JSON.stringify(path)).replaceAll("$", () => "$$");
   return [`ExecCondition=+/bin/sh -c '${script}' ${word} ${expected}`];
 }

@@ -12,6 +12,7 @@ import { RefusedStarts } from "./refused_starts.ts";
 import { installDropIns, uninstallDropIns } from "./reload.ts";
 import { isShuttingDown, prepareShutdownOrder, type ShutdownOrder } from "./shutdown_order.ts";
 import { mountTable } from "../mount/mount_table.ts";
+import { mountPointOf } from "../../config/constraints/kind_traits.ts";
 
 /** Shares of `monitor_timeout`: until systemd itself is tested, and for that test. */
 const SHARES = { check: 0.6, systemd: 0.2 } as const;
@@ -43,9 +44,13 @@ export class ManagedUnits {
   async claim(state: UnitState, signal: AbortSignal): Promise<void> {
     this.#units.clear();
     if (state.LoadState !== "loaded") return;
-    const mounts = (this.#context.before ?? []).filter((each) => each.kind === "mount");
+    const mounts = (this.#context.before ?? []).filter(mountPointOf);
     const table = mounts.length === 0 ? [] : await mountTable();
-    this.#mounts = mounts.map(({ path }) => table.findLast((it) => it.path === path) ?? { path });
+    this.#mounts = mounts.flatMap<NeededMount>((each) =>
+      // The directory of a script is not in the table if it is a symbolic link.
+      table.findLast(({ path }) => path === mountPointOf(each)) ??
+        (each.kind === "mount" ? { path: each.path } : [])
+    );
     this.#order = await prepareShutdownOrder(signal).catch((error) => this.#warn(error, signal));
     await this.#claim([state, ...await this.#newParts(state, signal)], state, signal);
   }

@@ -10,7 +10,7 @@ import type { Report, Survey } from "./survey.ts";
 export function strayProblems(survey: Survey, { name, searching }: GroupStatus): Problem[] {
   const byNode = Map.groupBy(survey.reports("stray-copy", name), ({ node }) => node);
   return [
-    ...[...byNode].map(([node, reports]) => strayCopy(name, node, reports)),
+    ...[...byNode].map(([node, reports]) => strayCopy(survey, name, node, reports)),
     ...survey.reports("hidden-files", name).map(hiddenFiles),
     ...searching === undefined ? [] : [problem("stray-search", "group", name, {
       summary: `The search for stray copies of ${name} has not finished on ${listed(searching)}`,
@@ -19,14 +19,22 @@ export function strayProblems(survey: Survey, { name, searching }: GroupStatus):
   ];
 }
 
-function strayCopy(name: string, node: string, reports: readonly Report[]): Problem {
+function strayCopy(
+  { document }: Survey,
+  name: string,
+  node: string,
+  reports: readonly Report[],
+): Problem {
+  const stop = document.maintenance
+    ? run(node, "End maintenance mode", "bascule maintenance off")
+    : run(node, "Clean up", `bascule cleanup ${name}`);
   return problem("stray-copy", "group", name, {
     at: node,
-    summary: `Group ${name} has a stray copy on ${node}, where the cluster has not started it: ` +
+    summary: `Group ${name} has a stray copy on ${node}, which the cluster has not started: ` +
       reports.map(({ detail }) => detail).join("; "),
     consequence: "The service may run twice, and the data that the copy writes is not replicated",
     remedies: [
-      remedy("Let the agent stop the copy", run(node, "Clean up", `bascule cleanup ${name}`)),
+      remedy("Let the agent stop the copy", stop),
       stopManually(name, node),
     ],
   });
