@@ -26,6 +26,7 @@ import { inDirectory } from "./agent_error.ts";
 import { type End, Notifications } from "./notify/notifications.ts";
 import { ConsoleReport, writeConsole } from "./power/console_report.ts";
 import { afterBattery, awaitPowerAtBoot } from "./power/outage.ts";
+import { claimState, requireOwnState } from "./state/state_owner.ts";
 import { VoterStore } from "./state/voter_store.ts";
 import { reapInherited } from "../os/process/process_end.ts";
 import { Program } from "./restart/program.ts";
@@ -181,10 +182,11 @@ function consoleReport(manager: ServiceManager): ConsoleReport {
   });
 }
 
-function openState({ config, node }: DaemonOptions) {
+function openState({ config, node, keys }: DaemonOptions) {
   const secrets = new ScriptArguments().learn(config);
-  // Open the voter store first, because its lock keeps a second agent out of this state directory.
   const { state } = config.paths;
+  requireOwnState(state, config.cluster.name, keys);
+  // Open the voter store first, because its lock keeps a second agent out of this state directory.
   const { voter, journal } = inDirectory(state, "the agent's state", "--state-dir", () => ({
     voter: VoterStore.open(state, {
       foreign: (records) => copiedVoter(records, node.name, config.nodes),
@@ -195,6 +197,7 @@ function openState({ config, node }: DaemonOptions) {
       filter: (entry) => secrets.hide(entry),
     }),
   }));
+  claimState(state, config.cluster.name, keys);
   const logs = new ResourceLogs(state, (level, text) => logText(level, secrets.hide(text)));
   const note = (full: LogEvent) => {
     if (!logs.handle(full)) return;

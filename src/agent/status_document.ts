@@ -272,6 +272,7 @@ function volumeStatus(
     upToDate: (entry?.upToDate ?? []).map((id) => nodeOf.get(id) ?? id),
     generation: entry?.generation ?? report?.generation ?? "",
     ...(problem !== undefined && { failure: problem }),
+    ...(report?.wrongDisk && { wrongDisk: true }),
   };
   if (report === null) {
     const diskOf = (node: string) => {

@@ -15,7 +15,7 @@ import { type DiskRelease, useReplica } from "../disk/replica_disk.ts";
 import type { SharedMessage, SharedStart, WorkerMessage } from "./control/messages.ts";
 import { createPlane } from "./create_plane.ts";
 import type { DataPlane, OpenVolume } from "./data_plane.ts";
-import { reasonOf, recordsOf } from "./volume_init.ts";
+import { fatalOf, recordsOf } from "./volume_init.ts";
 import { DRAIN_TIMEOUT_MS } from "./memory/operations.ts";
 
 /**
@@ -159,5 +159,5 @@ function cleanUp({ ending }: Member, step: () => void): boolean {
 }
 
 function failure(error: unknown): WorkerMessage {
-  return { type: "fatal", reason: reasonOf(error) };
+  return fatalOf(error);
 }

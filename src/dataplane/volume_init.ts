@@ -3,7 +3,7 @@ import { randomBytes } from "node:crypto";
 import { errorMessage } from "../base/errors.ts";
 import { aboutVolume } from "../base/phrases.ts";
 import { ChangeDetector } from "../disk/change_detector.ts";
-import { DiskError } from "../disk/disk.ts";
+import { DiskError, WrongDisk } from "../disk/disk.ts";
 import type { ReplicaDisk } from "../disk/replica_disk.ts";
 import { ReplicaStateFile } from "../disk/replica_state_file.ts";
 import type { ReplicationAddress } from "../config/types.ts";
@@ -12,7 +12,7 @@ import { listenTcp } from "../os/net/sockets.ts";
 import type { VolumeInit } from "../volume/types.ts";
 import type { Volume } from "../volume/volume.ts";
 import type { ExportSettings } from "./clients/export_settings.ts";
-import type { WorkerInit } from "./control/messages.ts";
+import type { Fatal, WorkerInit } from "./control/messages.ts";
 import type { DiskFiles } from "./disk_io.ts";
 import type { ReplicationSettings } from "./peers/settings.ts";
 import type { AttachmentServer } from "./attachments/server.ts";
@@ -22,8 +22,14 @@ export function recordsOf(init: WorkerInit): [ReplicaStateFile, ChangeDetector] 
   return [new ReplicaStateFile(init.state, init, init.peers.length > 0), new ChangeDetector(init)];
 }
 
+/** The message that ends a Worker's task after an error. */
+export function fatalOf(error: unknown): Fatal {
+  const reason = reasonOf(error);
+  return { type: "fatal", reason, ...(error instanceof WrongDisk && { wrongDisk: true }) };
+}
+
 /** Describes a problem that an administrator can fix in one line, and a bug with its location. */
-export function reasonOf(error: unknown): string {
+function reasonOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   if (error.name === "DiskError" || error.name === "OsError") return error.message;
   return error.stack ?? error.message;

@@ -18,7 +18,7 @@ import {
 import { createPlane } from "./create_plane.ts";
 import type { OpenVolume } from "./data_plane.ts";
 import { SharedLoop } from "./shared_loop.ts";
-import { reasonOf, recordsOf } from "./volume_init.ts";
+import { fatalOf, recordsOf } from "./volume_init.ts";
 import type { RelayInit } from "./attachments/messages.ts";
 import { serveRelay } from "./attachments/relay_plane.ts";
 import { DRAIN_TIMEOUT_MS } from "./memory/operations.ts";
@@ -40,7 +40,7 @@ export function serveDataPlane(open: OpenVolume = openVolume): void {
       if (data.type === "relay") return serveRelay(data, post);
       post(data.type === "bascule-data-plane" ? serveAlone(data, open, post) : carryOut(data));
     } catch (error) {
-      post({ type: "fatal", reason: reasonOf(error) });
+      post(fatalOf(error));
     }
   };
   post(LOADED);

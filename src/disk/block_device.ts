@@ -1,12 +1,6 @@
 /** Reads the attributes of block devices from sysfs. */
 import { isWithin, parseMountTable } from "../resource/mount/mount_table.ts";
 
-/** The attributes that identify a disk, by name. Empty if the disk has none. */
-export type DiskIdentity = Readonly<Record<string, string>>;
-
-/** The sysfs attributes that never change for a given disk, logical volume or array. */
-const IDENTITIES = ["wwid", "device/wwid", "serial", "device/serial", "dm/uuid", "md/uuid"];
-
 /** The sysfs `queue` directory of a device. For a partition, this is the directory of its disk. */
 export function queueDirectory(device: number): string | undefined {
   const directory = sysfsDirectory(device);
@@ -17,19 +11,6 @@ export function queueDirectory(device: number): string | undefined {
 export function readaheadOf(path: string): number {
   const { isFile, dev, rdev } = Deno.statSync(path);
   return 1024 * Number(readAttribute(queueDirectory(isFile ? dev : rdev ?? 0), "read_ahead_kb"));
-}
-
-/** Identifies a file by its inode, and a device by its serial number, WWID or UUID. */
-export function diskIdentity(path: string): DiskIdentity {
-  const { isFile, ino, rdev } = Deno.statSync(path);
-  if (isFile) return { inode: String(ino) };
-  const directory = sysfsDirectory(rdev ?? 0);
-  const start = readAttribute(directory, "start");
-  const disk = start === undefined ? directory : `${directory}/..`;
-  const known = IDENTITIES.map((name) => [name, readAttribute(disk, name) ?? ""] as const)
-    .filter(([, value]) => value !== "");
-  if (known.length === 0) return {};
-  return { ...Object.fromEntries(known), ...(start !== undefined && { start }) };
 }
 
 /**

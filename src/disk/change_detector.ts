@@ -45,6 +45,8 @@ export interface FoundSuperblock {
  */
 export interface Verdict {
   readonly changed?: string;
+  readonly isPlausible?: boolean;
+  readonly bound?: boolean;
   readonly watch?: string;
 }
 
@@ -109,6 +111,16 @@ export class ChangeDetector {
       // `watch` invalidates the old checksums.
       return verdict;
     }
+  }
+
+  /** Whether the evidence is that of a different device or of different content. */
+  disproves({ superblock, sequence }: FoundSuperblock, lostCache: boolean): boolean {
+    const { disk, bootId } = this.#init;
+    const { replicaId, closed: last } = this.#read() ?? {};
+    const closed = replicaId === superblock.replicaId && last?.sequence === sequence ? last : null;
+    const isComparable = closed?.device.startsWith(`device ${bootId} `);
+    if (isComparable) return closed!.device !== this.#stampOf(disk, bootId).device;
+    return !lostCache && this.#judgeContent(superblock, closed?.digest) !== null;
   }
 
   /** Removes the note of a detected change, once the superblock records that change durably. */

@@ -24,6 +24,9 @@ export class DiskError extends Error {
   override readonly name = "DiskError";
 }
 
+/** A disk is not proven to be the replica. It may hold other data, so no remedy may erase it. */
+export class WrongDisk extends DiskError {}
+
 /** An open and locked disk. */
 export interface Disk {
   readonly path: string;
@@ -53,6 +56,8 @@ export interface ReplicaLocation {
   readonly disk: string;
   /** The path of the metadata, or `internal` if it follows the data on the same disk. */
   readonly metaDisk: string;
+  /** The nodes with the other replicas. */
+  readonly peers?: readonly { readonly node: string }[];
 }
 
 /**

@@ -3,11 +3,18 @@
  *
  * @module
  */
+import { Buffer } from "node:buffer";
 import { closeDisk, extentAt, openDisk } from "../os/disk/files.ts";
 import { META_PAGE_BYTES } from "../volume/disk/layout.ts";
 import { decodeSuperblock } from "../volume/disk/superblock.ts";
+import { type Disk, DiskError } from "./disk.ts";
 import { findSignatures, HEAD_BYTES, TAIL_BYTES } from "./signatures.ts";
 
+/** A file or block device, which need not be open. */
+export type Place = Pick<Disk, "path" | "size" | "block">;
+
+/** A device without a signature is blank if it begins with this many bytes of zeroes. */
+export const BLANK_CHECK_BYTES = 32 << 20;
 /** The size of each read when a disk is scanned. */
 const SCAN_BYTES = 1 << 20;
 /**
@@ -46,6 +53,25 @@ export function contentOf(disk: { path: string; size: number; block: boolean }):
   const volume = disk.block ? volumeAtEnd(disk.path, disk.size) : null;
   if (volume !== null) return `a replica of bascule volume ${volume}`;
   return disk.block || readsAsZeroes(disk.path, 0, disk.size) ? null : "data";
+}
+
+/** Like {@linkcode contentOf}, but data without a signature counts too. It may be encrypted. */
+export function describeContent(disk: Place): string | null {
+  return contentOf(disk) ?? (beginsBlank(disk, disk.size) ? null : "unrecognized data");
+}
+
+/** Whether the first `size` bytes, but at most {@linkcode BLANK_CHECK_BYTES}, are zero. */
+export function beginsBlank({ path }: Place, size: number): boolean {
+  const beginning = readAt(path, 0, Math.min(size, BLANK_CHECK_BYTES));
+  return Buffer.alloc(beginning.length).equals(beginning);
+}
+
+/** Determines the size and the kind of a disk. */
+export function measure(path: string): Place {
+  const { isFile, isBlockDevice } = Deno.statSync(path);
+  if (!isFile && !isBlockDevice) throw new DiskError(`${path} is not a file or a block device`);
+  using file = Deno.openSync(path);
+  return { path, size: file.seekSync(0, Deno.SeekMode.End), block: !isFile };
 }
 
 /** Returns the name of the volume whose internal metadata is near the end of a disk, or null. */

@@ -4,8 +4,8 @@ import { diskSize, dropPageCache } from "../os/disk/files.ts";
 import { geometry, internalMetadataOffset, LOG_OFFSET } from "../volume/disk/layout.ts";
 import { locateRegion } from "../volume/disk/locate.ts";
 import { newestSuperblock, NO_MAGIC } from "../volume/disk/superblock.ts";
-import { type DiskIdentity, diskIdentity } from "./block_device.ts";
-import type { ChangeDetector, Verdict } from "./change_detector.ts";
+import { bind, type Binding, readBinding } from "./binding.ts";
+import type { ChangeDetector, FoundSuperblock, Verdict } from "./change_detector.ts";
 import {
   checkSize,
   type Disk,
@@ -16,10 +16,14 @@ import {
   type ReplicaLocation,
   setFileSize,
   statDisk,
+  WrongDisk,
 } from "./disk.ts";
 import { readAt, signaturesOf } from "./disk_content.ts";
 import { DurableSuperblocks } from "./durable_superblocks.ts";
 import { holdersOf, inUseText } from "./holders.ts";
+import { type DiskIdentity, diskIdentity } from "./identity.ts";
+import { examine, type Proof, refusal, type Subject } from "./proof.ts";
+import { completeReplacement, isReplacementDue } from "./replacement.ts";
 import type { ReplicaStateFile } from "./replica_state_file.ts";
 import type { SectorWatch } from "./sector_watch.ts";
 
@@ -41,6 +45,8 @@ export interface LockedReplica {
   readonly lostCache: boolean;
   /** Whether another program has used the disk. */
   readonly verdict: Verdict;
+  /** The binding of a `meta_disk`. All writes must then pass through a `SampleGate`. */
+  readonly binding?: Binding;
   /** The size of the replica's data in bytes. */
   readonly size: number;
 }
@@ -90,7 +96,8 @@ export function lockReplica(
   stateFile: ReplicaStateFile,
   detector: ChangeDetector,
 ): LockedReplica {
-  refuseHeld(location, stateFile, detector);
+  const subject = { location, stateFile, detector };
+  refuseHeld(subject);
   const fds: number[] = [];
   try {
     const { disk, metaFd, metaPath, internal } = lockBoth(location, io, fds);
@@ -99,20 +106,71 @@ export function lockReplica(
     if (stateFile.lostCache) dropPageCache(disk.fd);
     if (!internal) dropPageCache(metaFd);
     const metaStart = startOfRegion(location, stateFile);
+    const proof = requireProof(subject, readAt(metaPath, metaStart, LOG_OFFSET));
     const metadata = readRegion(metaPath, metaStart, location);
     const newest = newestSuperblock(metadata);
     const { superblock: found = location } = newest;
     const size = Math.min(found.size, location.size);
     checkSize(disk, { ...location, size, alExtents: found.alExtents });
-    const identity = internal ? {} : diskIdentity(location.disk);
-    const lostCache = stateFile.check(metadata, identity);
-    const verdict = newest.error === undefined ? detector.open(newest, lostCache) : {};
-    return { disk, identity, metaFd, metaStart, metadata, size, lostCache, verdict };
+    const identity = diskIdentity(location.disk);
+    const { lostCache } = proof;
+    const records = newest.error === undefined ? record(subject, newest, proof) : { verdict: {} };
+    return { disk, identity, metaFd, metaStart, metadata, size, lostCache, ...records };
   } catch (error) {
     fds.forEach(releaseDisk);
     throw error;
   } finally {
     detector.sectors.close();
+  }
+}
+
+type Admission = Proof & { readonly lostCache: boolean };
+
+/** Throws a {@linkcode WrongDisk} before anything is recorded about a disk that is not the replica. */
+function requireProof(subject: Subject, head: Uint8Array): Admission {
+  const { location, stateFile } = subject;
+  const found = newestSuperblock(head);
+  // The volume does not open without a superblock, and reports why.
+  if (found.error !== undefined) return { is: "proven", lostCache: false };
+  if (found.superblock.volume !== location.volume) {
+    throw new WrongDisk(
+      `the disk holds a replica of volume ${found.superblock.volume}. Correct disk and ` +
+        "meta_disk in the configuration file",
+    );
+  }
+  const proof = examine(subject, found);
+  if (proof.is === "wrong" && isReplacementDue(subject, found.superblock)) {
+    completeReplacement(subject, found.superblock);
+    return { is: "proven", lostCache: false };
+  }
+  const lostCache = stateFile.check(head);
+  if (proof.is === "wrong") throw refusal(location, proof.why);
+  return { ...proof, lostCache };
+}
+
+/** Begins the records by which the next start recognizes the disk and any outside change. */
+function record(
+  subject: Subject,
+  found: FoundSuperblock,
+  proof: Admission,
+): Pick<LockedReplica, "verdict" | "binding"> {
+  const { location, detector } = subject;
+  const isResumed = detector.sectors.wasLeftOpen;
+  const detected = detector.open(found, proof.lostCache);
+  const finding = proof.is === "proven" ? undefined : {
+    changed: proof.why,
+    isPlausible: proof.is === "plausible",
+  };
+  const verdict = detected.changed === undefined ? { ...detected, ...finding } : detected;
+  if (location.metaDisk === "internal") return { verdict };
+  // New samples need a flush, which could take too long for a group that awaits its adoption.
+  const kept = isResumed && !finding ? readBinding(location.metaDisk) : null;
+  try {
+    const binding = bind(location, { finding, ...(kept && { samples: kept.samples }) });
+    return { verdict: { ...verdict, bound: true }, binding };
+  } catch {
+    // The volume must also open on a full file system. Omitting `bound` voids the old samples.
+    return { verdict };
   }
 }
 
@@ -193,11 +251,8 @@ function lockBoth(location: ReplicaLocation, io: "direct" | "buffered", fds: num
 }
 
 /** Throws if the disk is mounted or has a device on top, and records that for its replica. */
-function refuseHeld(
-  location: ReplicaLocation,
-  stateFile: ReplicaStateFile,
-  detector: ChangeDetector,
-): void {
+function refuseHeld(subject: Subject): void {
+  const { location, stateFile, detector } = subject;
   const { volume, disk, metaDisk } = location;
   statDisk(disk);
   const holders = holdersOf(disk);
@@ -205,10 +260,16 @@ function refuseHeld(
   try {
     const metaPath = metaDisk === "internal" ? disk : metaDisk;
     const head = readAt(metaPath, startOfRegion(location, stateFile), LOG_OFFSET);
-    const { superblock } = newestSuperblock(head);
+    const found = newestSuperblock(head);
     const reason = `the agent found ${disk} in use (${holders[0]!.what})`;
-    if (superblock?.volume === volume) detector.suspect(superblock, reason);
-  } catch {
+    if (found.error === undefined && found.superblock.volume === volume) {
+      const proof = examine(subject, found);
+      // The use of some other disk must not count against the replica.
+      if (proof.is === "wrong") throw refusal(location, `${proof.why} (${holders[0]!.what})`);
+      detector.suspect(found.superblock, reason);
+    }
+  } catch (error) {
+    if (error instanceof WrongDisk) throw error;
     // Ignore this error, so that the error below reports who uses the disk. The next attempt to
     // open the disk tries again to record that use.
   }
@@ -228,7 +289,8 @@ function seal(detector: ChangeDetector, head: Uint8Array): void {
   }
 }
 
-function startOfRegion(location: ReplicaLocation, stateFile: ReplicaStateFile): number {
+/** The byte offset of the metadata on the disk that holds it. */
+export function startOfRegion(location: ReplicaLocation, stateFile: ReplicaStateFile): number {
   const { volume, disk, metaDisk, size } = location;
   if (metaDisk !== "internal") return 0;
   const sizes = [size, ...stateFile.sizes];
@@ -272,7 +334,7 @@ function readRegion(
   const never = newest.error === NO_MAGIC;
   const foreign = never ? signaturesOf(location.disk, location.size) : [];
   if (foreign.length > 0) {
-    throw new DiskError(
+    throw new WrongDisk(
       `${location.disk} holds ${foreign.join(" and ")}, not a replica of volume ` +
         `${location.volume}. Correct the disk in the configuration file, or create the replica ` +
         `with "bascule volume create ${location.volume}"`,

@@ -7,8 +7,8 @@
 import { replaceFile } from "../os/disk/durable_file.ts";
 import { newestSuperblock } from "../volume/disk/superblock.ts";
 import { count, flag, map, object, optional, ShapeError, text } from "../wire/shape.ts";
-import type { DiskIdentity } from "./block_device.ts";
-import { DiskError, type ReplicaLocation } from "./disk.ts";
+import { type ReplicaLocation, WrongDisk } from "./disk.ts";
+import { type DiskIdentity, diskIdentity } from "./identity.ts";
 
 interface StoredState {
   readonly replicaId: string;
@@ -18,7 +18,7 @@ interface StoredState {
   readonly next?: number;
   /** The sequence number of the last superblock that is known to have been durable. */
   readonly sequence: number;
-  /** The identity of the data disk. It is empty unless the metadata is on a separate disk. */
+  /** The identity of the data disk. Its key `home` identifies the state directory. */
   readonly data: DiskIdentity;
   /** The disk may have lost its cache since it was opened. */
   readonly cacheLost: boolean;
@@ -34,24 +34,21 @@ export const replicaStateShape = object({
   cacheLost: flag,
 }, "refuse");
 
-/**
- * The state file of one replica. If the file is removed, the disk is accepted unchecked at the next
- * start.
- */
+/** The state file of one replica. */
 export class ReplicaStateFile {
   readonly #location: ReplicaLocation;
-  readonly #directory: string;
+  readonly directory: string;
   readonly #name: string;
-  readonly #replicated: boolean;
+  readonly isReplicated: boolean;
 
   /**
    * `directory` is the agent's state directory. If the volume is not `replicated`, an old copy of
    * the disk is accepted, because it may be a restored backup.
    */
   constructor(directory: string, location: ReplicaLocation, replicated: boolean) {
-    this.#directory = directory;
+    this.directory = directory;
     this.#location = location;
-    this.#replicated = replicated;
+    this.isReplicated = replicated;
     this.#name = `replica-${location.volume}.json`;
   }
 
@@ -65,17 +62,28 @@ export class ReplicaStateFile {
     return [size, next].filter((each) => each !== undefined);
   }
 
+  /** The replica that was last open. `isCopied` if that was recorded in a different directory. */
+  get lastOpened(): StoredState & { readonly isCopied: boolean } | null {
+    const stored = this.#read();
+    return stored && { ...stored, isCopied: stored.data.home !== this.#home };
+  }
+
+  get #home(): string {
+    const { inode, born = "" } = diskIdentity(this.directory);
+    return `${inode} ${born}`;
+  }
+
   /** Whether the disk lost its write cache while the replica was last open. */
   get lostCache(): boolean {
     return this.#read()?.cacheLost ?? false;
   }
 
   /**
-   * Throws a {@linkcode DiskError} if the metadata is an old copy or the data disk was replaced.
+   * Throws a {@linkcode WrongDisk} if the metadata is an old copy.
    * Returns whether the disk lost its cache in the last run.
    */
-  check(metadata: Uint8Array, data: DiskIdentity): boolean {
-    const found = this.#present(metadata, data);
+  check(metadata: Uint8Array): boolean {
+    const found = this.#present(metadata, {});
     const before = this.#read();
     if (found === null || before === null || found.replicaId !== before.replicaId) return false;
     const { volume, disk, metaDisk } = this.#location;
@@ -83,23 +91,14 @@ export class ReplicaStateFile {
       `run "bascule volume create ${volume} --force". If the other node is permanently lost, ` +
       `keep the data on ${disk} with "bascule volume create ${volume} --keep-data --force", ` +
       `then run "bascule volume promote ${volume} --force"`;
-    if (this.#replicated && found.sequence < before.sequence) {
-      throw new DiskError(
+    if (this.isReplicated && found.sequence < before.sequence) {
+      throw new WrongDisk(
         `${metaDisk === "internal" ? disk : metaDisk} holds an old copy of the replica of ` +
           `volume ${volume} (metadata update ${found.sequence}, expected at least ` +
           `${before.sequence}). Reattach the correct disk if you have it. ${recreate}`,
       );
     }
-    const other = Object.keys(found.data).find((name) =>
-      before.data[name] !== undefined && before.data[name] !== found.data[name]
-    );
-    if (other === undefined) return before.cacheLost;
-    throw new DiskError(
-      `${disk} is not the disk that ${metaDisk} describes (${other} ${found.data[other]}, ` +
-        `expected ${before.data[other]}). Reattach the correct disk if you have it. ` +
-        `${recreate}. If you moved all the data to ${disk} on purpose, remove ` +
-        `${this.#directory}/${this.#name}`,
-    );
+    return before.cacheLost;
   }
 
   /**
@@ -107,7 +106,7 @@ export class ReplicaStateFile {
    * older.
    */
   save(metadata: Uint8Array, data: DiskIdentity): void {
-    const found = this.#present(metadata, data);
+    const found = this.#present(metadata, { ...data, home: this.#home });
     if (found !== null) this.#write(found);
   }
 
@@ -128,7 +127,7 @@ export class ReplicaStateFile {
 
   #write(remembered: StoredState): void {
     const bytes = new TextEncoder().encode(JSON.stringify(remembered));
-    replaceFile(this.#directory, this.#name, bytes).close();
+    replaceFile(this.directory, this.#name, bytes).close();
   }
 
   #present(metadata: Uint8Array, data: DiskIdentity): StoredState | null {
@@ -145,7 +144,7 @@ export class ReplicaStateFile {
 
   #read(): StoredState | null {
     try {
-      const text = Deno.readTextFileSync(`${this.#directory}/${this.#name}`);
+      const text = Deno.readTextFileSync(`${this.directory}/${this.#name}`);
       return replicaStateShape(JSON.parse(text), this.#name);
     } catch (error) {
       const damaged = error instanceof SyntaxError || error instanceof ShapeError;

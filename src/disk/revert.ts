@@ -19,6 +19,7 @@ import {
 import { SlotTable } from "../snapshot/slot_table.ts";
 import { encodeSuperblock, readSuperblocks, type Superblock } from "../volume/disk/superblock.ts";
 import type { SnapshotLabel } from "../wire/snapshot_frames.ts";
+import { bind } from "./binding.ts";
 import { ChangeDetector } from "./change_detector.ts";
 import { DiskError } from "./disk.ts";
 import { readAt } from "./disk_content.ts";
@@ -65,7 +66,7 @@ export function revertReplica(
     // Force a comparison of all blocks if the Primary returns, because the revert overwrites blocks
     // that it believes to be in sync.
     const begun = { untracked: true, storage: randomBytes(8).toString("hex"), bootId: bootId() };
-    update(replica, metaPath, { ...begun, watch: replica.verdict.watch });
+    update(replica, metaPath, { ...begun, watch: replica.verdict.watch, bound: undefined });
     using disk = Deno.openSync(own.disk, { write: true });
     for (const [offset, data] of source.chunks()) {
       replica.sectors.writing(offset, data.length, data, 0);
@@ -77,6 +78,7 @@ export function revertReplica(
       clean: true,
       rollback: source.label.rollback,
     });
+    if (replica.binding) bind(own);
     replica.closed(replica.size);
   } finally {
     replica.close();

@@ -13,6 +13,8 @@ export const TAIL_BYTES = 128 * 1024;
 /** The signature that follows the content of a DRBD device, and is no part of it. */
 export const DRBD_METADATA = "DRBD's metadata";
 
+const STORE = "a snapshot store of bascule";
+
 interface Magic {
   readonly name: string;
   /** Byte offsets from the start of the disk. Negative offsets count from its end. */
@@ -75,6 +77,7 @@ const MAGICS: readonly Magic[] = [
   text("a Ceph OSD", "bluestore block device", 0),
   text("a dm-integrity device", "integrt", 0),
   text("the metadata of a bascule volume", "BASCULE\0", 0),
+  text(STORE, "BSCSTORE", 0),
   hex("a QCOW2 image", "514649fb", 0),
 ];
 
@@ -100,6 +103,15 @@ export function findSignatures(head: Uint8Array, tail: Uint8Array, size: number)
   // The boot sector of a file system ends with the same signature as an MBR, so test this last.
   if (found.size === 0 && hasPartitions(disk)) found.add("an MBR partition table");
   return [...found];
+}
+
+/**
+ * Names the format that has taken the place of a snapshot store, or returns null. Programs such as
+ * mkswap and pvcreate leave the second copy of the store's header intact.
+ */
+export function reformattedAs(start: Uint8Array): string | null {
+  const found = findSignatures(start, start, start.length);
+  return found.includes(STORE) ? null : found[0] ?? null;
 }
 
 /** The first and last bytes of a disk, addressed by their offsets on the disk. */

@@ -9,6 +9,7 @@ import { writeAllSync } from "../os/write_all.ts";
 import { emptyStore, findHeader, TABLE_OFFSET } from "../snapshot/format.ts";
 import { type Disk, DiskError, lockDisk, releaseDisk, setFileSize } from "./disk.ts";
 import { contentOf, readAt } from "./disk_content.ts";
+import { reformattedAs } from "./signatures.ts";
 import { makeIfMissing } from "./volume_create.ts";
 
 /**
@@ -61,9 +62,11 @@ function allocate({ fd, path }: Disk, { name, size, snapshots }: VolumeConfig): 
   );
 }
 
-function ownerOf(path: string): string | undefined {
+/** The volume whose store is at this path. */
+export function ownerOf(path: string): string | undefined {
   try {
-    return findHeader(readAt(path, 0, TABLE_OFFSET))?.header.volume;
+    const start = readAt(path, 0, TABLE_OFFSET);
+    return reformattedAs(start) === null ? findHeader(start)?.header.volume : undefined;
   } catch {
     // Opening the store reports the problem.
     return undefined;

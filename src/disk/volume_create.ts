@@ -23,6 +23,7 @@ import {
 import { newestSuperblock, type Superblock } from "../volume/disk/superblock.ts";
 import { foreignReplicaError } from "../volume/history/replica_identity.ts";
 import { checkAdoption, type OffsiteImage } from "./adoption.ts";
+import { bind } from "./binding.ts";
 import { type Disk, DiskError, lockDisk, releaseDisk, setFileSize } from "./disk.ts";
 import { contentOf, readAt, readsAsZeroes } from "./disk_content.ts";
 
@@ -125,6 +126,7 @@ export function createReplica(
         node,
       }),
     );
+    if (!plan.internal) bind(plan);
     made.forEach(syncCreation);
     if (renewed) offsite.markUsed();
     const { metaDisk, metaStart, metaBytes } = plan;
@@ -285,7 +287,7 @@ function largestVolume(bytes: number, { logExtents, internal }: Plan): number {
 /**
  * Writes the metadata region. Each superblock is written only after all earlier chunks are durable.
  */
-function writeChunks(path: string, start: number, chunks: Iterable<MetadataChunk>): void {
+export function writeChunks(path: string, start: number, chunks: Iterable<MetadataChunk>): void {
   const file = Deno.openSync(path, { write: true });
   try {
     for (const { offset, bytes } of chunks) {

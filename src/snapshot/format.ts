@@ -15,7 +15,7 @@
  * ```
  */
 import { crc32 } from "node:zlib";
-import { count, list, object, text } from "../wire/shape.ts";
+import { count, list, object, optional, text } from "../wire/shape.ts";
 import { labelShape } from "../wire/snapshot_frames.ts";
 
 /** The unit in which the volume is copied. */
@@ -39,6 +39,8 @@ const CONTENT_OFFSET = 28;
 
 const headerShape = object({
   volume: text(1, 255),
+  /** The cluster that last used the store. An older version drops it. */
+  cluster: optional(text(1, 255)),
   slots: count,
   /** The snapshots are valid only if the replica's superblock holds one of these. */
   tokens: list(text(1, 128)),

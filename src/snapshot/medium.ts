@@ -122,9 +122,10 @@ export class Medium {
     }
   }
 
-  /** Returns null if neither copy is intact. */
+  /** Returns null if neither copy is intact, or if the disk has been formatted since. */
   *readHeader(): Steps<StoreHeader | null> {
     yield this.#read(0, TABLE_OFFSET, 0);
+    if (this.#io.reformattedAs?.(this.#io.memory.subarray(0, TABLE_OFFSET))) return null;
     const found = findHeader(this.#io.memory);
     this.#sequence = found?.sequence ?? 0;
     this.#trustedCopy = found?.copy ?? 0;

@@ -202,9 +202,11 @@ export class Store {
     if (io.unusable !== null) return this.fail(io.unusable);
     const header = slotsIn(io.bytes) > 0 ? yield* this.medium.readHeader() : null;
     // Never overwrite a store without this volume's header, because it may contain other data.
-    if (header?.volume !== volume) {
+    if (header?.volume !== volume || this.#isForeign(header)) {
       const why = header === null
         ? "the store is not initialized, or its header is damaged"
+        : header.volume === volume
+        ? `the store is not initialized for this cluster, and holds snapshots of ${header.cluster}`
         : `the store belongs to volume ${header.volume}`;
       io.reject(why);
       return this.fail(why);
@@ -222,6 +224,13 @@ export class Store {
     this.#unblock();
     this.#host.changed();
     if (this.#snapshots.length > 0) yield this.#rotate;
+  }
+
+  /** The token still proves the owner after the cluster has been renamed. */
+  #isForeign({ cluster, snapshots, tokens }: StoreHeader): boolean {
+    const { io, port } = this.#host;
+    return snapshots.length > 0 && cluster !== undefined && cluster !== io.cluster &&
+      !tokens.includes(port.token() ?? "");
   }
 
   /** Returns the reason if the snapshots in the header are not valid. */
@@ -303,6 +312,7 @@ export class Store {
     const deleted = this.#snapshots.filter(({ state }) => state === "deleted");
     yield* this.medium.writeHeader({
       volume: this.#host.volume,
+      ...(this.#host.io.cluster !== undefined && { cluster: this.#host.io.cluster }),
       slots: this.table.slots,
       tokens: this.#tokens,
       serial: this.#serial,

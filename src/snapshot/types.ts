@@ -22,6 +22,8 @@ export type Outcome = (problem: string | null) => void;
 export interface StoreIo {
   /** Whether a snapshot is taken before each resync, and not only before a discard. */
   readonly beforeResync: boolean;
+  /** The name of the cluster, by which the store of a volume with the same name is told apart. */
+  readonly cluster?: string;
   /** The size of the store. */
   readonly bytes: number;
   /** Why the store could not be opened. No I/O is requested then. */
@@ -38,6 +40,8 @@ export interface StoreIo {
   write(offset: number, length: number, at: number, done: Done): void;
   /** Makes everything durable that can be read from the store. */
   flush(done: Done): void;
+  /** Names the foreign format with which the store begins, or returns null. */
+  reformattedAs?(start: Uint8Array): string | null;
   /** Closes a file that is not the store of this volume, so that it can be initialized. */
   reject(why: string): void;
   /** Keeps the content of a buffer until the returned handle is passed to `VolumeIo.release`. */

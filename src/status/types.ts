@@ -335,6 +335,8 @@ export interface VolumeStatus {
   readonly memory?: { readonly bitmap: number; readonly log: number };
   /** Why the local replica is unavailable, if it is. */
   readonly failure?: string;
+  /** The `failure` is that the disk is not proven to be the replica. */
+  readonly wrongDisk?: boolean;
   /** The backing file that the replica has open was deleted or replaced, as a sentence. */
   readonly fileLost?: string;
   /** Why the export of the Primary refuses every new client. */

@@ -188,6 +188,8 @@ export interface VolumeReport extends ReplicaReport {
   readonly differs?: boolean;
   /** Why the local disk is no longer used. */
   readonly failure?: string;
+  /** The disk was refused because it is not proven to be the replica. */
+  readonly wrongDisk?: true;
   /** Whether the disk failure may have lost writes that had already completed. */
   readonly cacheLost?: boolean;
   /** Writes are waiting for free space on the disk. */
@@ -421,6 +423,10 @@ export interface VolumeInit {
   readonly changed?: string;
   /** Identifies the checksums by which the agent finds that out after a crash. */
   readonly watch?: string;
+  /** Nothing proves the `changed` disk wrong, so it may serve if the other replica is no better. */
+  readonly isPlausible?: boolean;
+  /** Whether the agent keeps the binding between the `meta_disk` and the data disk up to date. */
+  readonly bound?: boolean;
   /**
    * 64 new random bits in hexadecimal, which become the storage incarnation if that must change.
    */

@@ -250,7 +250,7 @@ export class Replicas {
     };
     worker.onAsk = (ask) => this.#asked(managed, ask);
     worker.onNote = (note) => this.#logRateLimited(note);
-    worker.onFatal = (reason) => this.#failed(managed, reason);
+    worker.onFatal = (reason, wrongDisk) => this.#failed(managed, reason, wrongDisk);
     if (managed.record) worker.sendCommand(managed.record);
   }
 
@@ -292,7 +292,7 @@ export class Replicas {
     this.#events.ask(managed.config.name, ask);
   }
 
-  #failed(managed: ManagedVolume, reason: string): void {
+  #failed(managed: ManagedVolume, reason: string, wrongDisk?: true): void {
     if (managed.worker !== null && managed.isDirect) {
       this.sockets.serving(managed.config.name, managed.worker, null);
       managed.device?.serving(managed.worker, null);
@@ -309,7 +309,7 @@ export class Replicas {
     if (managed.failure !== reason) {
       managed.failure = reason;
       this.#note(managed, "error", "volume-failed", reason);
-      managed.report = diskless();
+      managed.report = { ...diskless(), ...(wrongDisk && { wrongDisk }) };
       this.#events.report(managed.config.name, managed.report);
     }
     managed.timer = setTimeout(() => this.#open(managed), REOPEN_INTERVAL);

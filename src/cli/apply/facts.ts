@@ -29,6 +29,8 @@ export type DiskFacts =
     readonly size: number;
     /** The data begins with zeroes, so it is not a file system. */
     readonly isBlank: boolean;
+    /** Why the agent will compare the disk with the other replica before it trusts the disk. */
+    readonly doubt?: string;
   }
   | { readonly holds: "nothing" }
   /** `formatted`: an interrupted run has created the file system, but not the replica. */

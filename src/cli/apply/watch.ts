@@ -15,6 +15,7 @@ const REPORT_INTERVAL = 5_000;
 const STEADY_MS = 3_000;
 /** Replicas with different settings may be unable to connect until both agents have restarted. */
 const RECONNECT_MS = 30_000;
+const LOST_REPLICA = ["disk-failed", "disk-changed", "replica-unavailable"];
 
 /** A wait has reached its time limit. */
 export class TimedOut extends CommandError {}
@@ -81,6 +82,11 @@ export class Watch {
       const busy = statuses.flatMap(({ groups }) => groups)
         .find(({ state }) => ["taking", "starting", "stopping"].includes(state));
       if (busy !== undefined) return `group ${busy.name} is ${busy.state}`;
+      // A change that has cost one node its replica would do the same to the next node.
+      const harm = problemsOf(statuses).find(({ id, code }) =>
+        LOST_REPLICA.includes(code) && !problemsOf(this.#before).some((each) => each.id === id)
+      );
+      if (harm !== undefined) return harm.summary;
       if (problemsOf(statuses).some(isResync)) since = now();
       if (!handsOver || now() - since > RECONNECT_MS) return undefined;
       const behind = statuses.flatMap(({ volumes }) => volumes)

@@ -8,6 +8,8 @@ import { message } from "@optique/core/message";
 import { optional } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
 import { DiskError } from "../../disk/disk.ts";
+import { isDispensable, requestReplacement } from "../../disk/replacement.ts";
+import { examineReplica, lacksDataDisk } from "../../disk/wrong_disk.ts";
 import { createStore } from "../../disk/store_file.ts";
 import { type CreatedReplica, createReplica } from "../../disk/volume_create.ts";
 import { readReplica, type ReplicaOnDisk } from "../../disk/volume_inspect.ts";
@@ -108,6 +110,8 @@ export async function runVolumeCreate(
   makeStateDirectory(config.paths.state, volume, node);
   // Create the store first, because a running agent opens both as soon as the replica exists.
   if (store !== undefined) makeStore(volume, store, false);
+  const replace = () => replaceDataDisk(config, volume, node, options.force === true);
+  if (options.keepData !== true && attempt(volume, replace)) return EXIT.done;
   const created = attempt(volume, () =>
     createReplica(volume, node, {
       force: options.force === true,
@@ -116,6 +120,21 @@ export async function runVolumeCreate(
     }));
   for (const line of creationLines(volume, node, created)) printLine(line);
   return EXIT.done;
+}
+
+/** Returns false unless the node's `meta_disk` stays and only its data disk is new. */
+function replaceDataDisk(config: Config, volume: VolumeConfig, node: string, force: boolean) {
+  const examined = examineReplica(config, volume, node);
+  if (examined === null || !lacksDataDisk(examined)) return false;
+  const { superblock, location } = examined;
+  const startsOver = superblock.size > volume.size || !isDispensable(examined, superblock);
+  if (force && startsOver) return false;
+  requestReplacement(examined, superblock, force);
+  printLine(
+    `volume ${volume.name}: ${location.disk} replaces the previous disk. When the agent on ` +
+      `${node} opens it, it becomes an empty replica and is resynchronized`,
+  );
+  return true;
 }
 
 function makeStore(volume: VolumeConfig, path: string, force: boolean): void {
@@ -196,7 +215,8 @@ export function findVolume(config: Config, name: string): VolumeConfig {
   );
 }
 
-function attempt<T>(volume: VolumeConfig, work: () => T): T {
+/** Runs `work`, and reports a problem with a disk as an error of the command. */
+export function attempt<T>(volume: VolumeConfig, work: () => T): T {
   try {
     return work();
   } catch (error) {

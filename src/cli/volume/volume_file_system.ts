@@ -11,7 +11,7 @@ import { multiple, optional } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
 import { choice, string } from "@optique/core/valueparser";
 import { readAttribute } from "../../disk/block_device.ts";
-import { readAt, signaturesOf } from "../../disk/disk_content.ts";
+import { BLANK_CHECK_BYTES, readAt, signaturesOf } from "../../disk/disk_content.ts";
 import { mountOf } from "../../config/groups/mounts.ts";
 import { usersOf } from "../../config/constraints/shared.ts";
 import type { Config } from "../../config/types.ts";
@@ -37,11 +37,6 @@ import { locateVolume, withUnmountedDevice } from "./volume_device.ts";
 
 /** How long to wait for the kernel's device to report the volume's new size. */
 const GROWTH_TIMEOUT_MS = 60_000;
-/**
- * The number of initial bytes that are checked for data. Every file system stores more than its
- * superblock in them.
- */
-export const BLANK_CHECK_BYTES = 32 << 20;
 /** OCFS2 gets journals for this many more nodes than its group has. */
 export const SPARE_SLOTS = 2;
 

@@ -8,6 +8,7 @@ import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
 import { optional } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
+import { acceptDisk, examineReplica } from "../../disk/wrong_disk.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import type { VolumeOperation } from "../../volume/types.ts";
 import { askAgent, runtimeDirectory } from "../base/ask_agent.ts";
@@ -18,7 +19,7 @@ import { volumeName } from "../base/names.ts";
 import { type GlobalOptions, localNode, openConfig } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
 import { splitLines } from "./split_brain_lines.ts";
-import { findVolume } from "./volume.ts";
+import { attempt, findVolume } from "./volume.ts";
 
 const volume = argument(volumeName, {
   description: message`The name of a volume in the configuration file.`,
@@ -61,7 +62,7 @@ export const volumeDiscardCommand = defineCommand(
 
 export const volumeAcceptCommand = defineCommand(
   "accept",
-  message`Use this node's replica although its disk was changed outside bascule.`,
+  message`Use this node's replica although its disk was changed outside bascule, or is not the recorded disk.`,
   object({
     volume,
     yes: optional(option("--yes", { description: message`Do not ask for confirmation.` })),
@@ -113,10 +114,27 @@ export async function runDiscard(
 export async function runAccept(
   options: GlobalOptions & { readonly volume: string; readonly yes: boolean | undefined },
 ): Promise<number> {
-  const { name } = findVolume(openConfig(options), options.volume);
+  const config = openConfig(options);
+  const volume = findVolume(config, options.volume);
+  const { name } = volume;
   const status = await askAgent(runtimeDirectory(options), "GET", "/v1/status") as StatusDocument;
   const { node } = status;
-  const reason = status.volumes.find((one) => one.name === name)?.changed?.[node];
+  const { changed, wrongDisk } = status.volumes.find((one) => one.name === name) ?? {};
+  const examined = wrongDisk ? attempt(volume, () => examineReplica(config, volume, node)) : null;
+  if (examined?.proof.is === "wrong") {
+    const { disk } = examined.location;
+    printLine(`volume ${name}: on ${node}, ${examined.proof.why}`);
+    printLine(
+      volume.replicas.length > 1
+        ? `An up-to-date replica will OVERWRITE the blocks that differ on ${disk}.`
+        : `Clients will read and OVERWRITE the content of ${disk}.`,
+    );
+    confirm(`Use ${disk} as the replica on ${node}?`, options.yes === true);
+    attempt(volume, () => acceptDisk(examined));
+    printLine(`volume ${name}: ${disk} is accepted; "bascule status" shows the result`);
+    return EXIT.done;
+  }
+  const reason = changed?.[node];
   if (reason !== undefined) {
     printLine(`volume ${name}: the disk of ${node} was used outside bascule: ${reason}`);
     printLine(

@@ -102,7 +102,7 @@ export class VolumeWorker {
   /** Called with each event to log. */
   onNote: (note: LogEvent) => void = () => {};
   /** Called when the Worker has failed to start or cannot continue. It has then been ended. */
-  onFatal: (reason: string) => void = () => {};
+  onFatal: (reason: string, wrongDisk?: true) => void = () => {};
   /** Called when the export starts or changes its size, and with null when it stops. */
   onServing: (entry: NbdExport | null) => void = () => {};
   /**
@@ -329,7 +329,7 @@ export class VolumeWorker {
         this.#flushed?.resolve();
         return void (this.#flushed = null);
       case "fatal":
-        return this.#fatal(message.reason);
+        return this.#fatal(message.reason, message.wrongDisk);
       case "ended":
         return this.#end();
     }
@@ -349,10 +349,10 @@ export class VolumeWorker {
     }
   }
 
-  #fatal(reason: string): void {
+  #fatal(reason: string, wrongDisk?: true): void {
     if (this.#hasEnded) return;
     this.#end();
-    this.onFatal(reason);
+    this.onFatal(reason, wrongDisk);
   }
 
   #end(): void {

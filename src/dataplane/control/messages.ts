@@ -225,7 +225,7 @@ export type WorkerMessage =
   /** The last message after a normal end. All descriptors have been closed. */
   | { readonly type: "ended" }
   /** The last message of a Worker that has failed to start or cannot continue. */
-  | { readonly type: "fatal"; readonly reason: string };
+  | Fatal;
 
 /** A task that may wait for a disk, and is therefore kept out of the threads that volumes share. */
 export type DiskJob =
@@ -239,7 +239,14 @@ export type DiskResult =
    */
   | { readonly type: "locked"; readonly replica: LockedReplica; readonly fileSystems: string }
   | { readonly type: "released" }
-  | { readonly type: "fatal"; readonly reason: string };
+  | Fatal;
+
+/** The volume cannot be opened or served. See `VolumeReport.wrongDisk`. */
+export interface Fatal {
+  readonly type: "fatal";
+  readonly reason: string;
+  readonly wrongDisk?: true;
+}
 
 /** Adds a volume to a shared thread. */
 export interface SharedStart {

@@ -1,4 +1,5 @@
 /** Carries out the operations of the snapshot layer, without ever waiting for the store. */
+import { reformattedAs } from "../../disk/signatures.ts";
 import { randomBytes } from "node:crypto";
 import type { OpenedDisk } from "../../os/disk/background_open.ts";
 import { ERRNO } from "../../os/errno.ts";
@@ -30,6 +31,8 @@ export interface PlaneParts {
 /** The open store of one replica. */
 export class StoreFile implements StoreIo {
   beforeResync: boolean;
+  readonly cluster: string;
+  readonly reformattedAs = reformattedAs;
   bytes = 0;
   unusable: string | null = null;
   readonly #slab = Slab.allocate(MEMORY_BYTES);
@@ -47,6 +50,7 @@ export class StoreFile implements StoreIo {
 
   constructor(init: WorkerInit, plane: PlaneParts, links: Replication, dataFd: number) {
     this.beforeResync = init.snapshotBeforeResync === true;
+    this.cluster = init.cluster;
     this.#plane = plane;
     this.#links = links;
     this.#dataFd = dataFd;

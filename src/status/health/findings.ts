@@ -87,6 +87,7 @@ function diskFindings(volume: VolumeStatus): Finding[] {
   const blocks = split?.blocks == null ? "all blocks" : `up to ${count(split.blocks, "block")}`;
   return [
     ...(failure === undefined ? [] : [found("disk-failed", name, failure)]),
+    ...(volume.wrongDisk ? [{ code: WRONG_DISK, name, detail: "" }] : []),
     ...(fileLost === undefined ? [] : [found("disk-file-lost", name, fileLost)]),
     ...(volume.differs ? [found("replicas-differ", name)] : []),
     ...(full ? [found("disk-full", name)] : []),
@@ -96,6 +97,9 @@ function diskFindings(volume: VolumeStatus): Finding[] {
     ]),
   ];
 }
+
+/** Accompanies the finding `disk-failed` if the disk was refused. It is not a problem of its own. */
+export const WRONG_DISK = "wrong-disk";
 
 /** The detail of a split brain on the node whose changes are about to be overwritten. */
 export const DISCARDED = "discarded";

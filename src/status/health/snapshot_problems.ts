@@ -32,6 +32,10 @@ export function snapshotProblems(survey: Survey, volume: VolumeStatus): Problem[
               "If the store was slow or had I/O errors, the agent tries it again every 30 seconds",
               manual(node, "Check the disk of the store"),
             ),
+            remedy(
+              "If the path leads to other data, nothing was written there",
+              manual(node, "Correct the path of the store"),
+            ),
           ],
       })
     ),

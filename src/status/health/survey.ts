@@ -1,4 +1,5 @@
 /** Answers the questions about a status document that several kinds of problems have in common. */
+import type { WRONG_DISK } from "./findings.ts";
 import type { GroupStatus, NodeStatus, StatusDocument, VolumeStatus } from "../types.ts";
 import type { Code } from "../../journal/problem_codes.ts";
 import { isPrimaryGroup, primaryGroupName } from "../../config/constraints/shared.ts";
@@ -41,7 +42,7 @@ export class Survey {
   }
 
   /** Returns the findings with this code, or only those about the group or volume `name`. */
-  reports(code: Code, name?: string): Report[] {
+  reports(code: Code | typeof WRONG_DISK, name?: string): Report[] {
     return this.#reports.filter((each) => each.code === code && each.name === (name ?? each.name));
   }
 

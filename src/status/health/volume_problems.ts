@@ -4,7 +4,7 @@ import type { VolumeStatus } from "../types.ts";
 import { attachmentProblems } from "./attachment_problems.ts";
 import { backupProblems } from "./backup_problems.ts";
 import { differenceProblems } from "./difference_problems.ts";
-import { DISCARDED } from "./findings.ts";
+import { DISCARDED, WRONG_DISK } from "./findings.ts";
 import { confirmed, destructive, manual, problem, remedy, restart, run } from "./problem.ts";
 import { snapshotProblems } from "./snapshot_problems.ts";
 import { type Report, type Survey, upToDateNames } from "./survey.ts";
@@ -125,14 +125,24 @@ function diskFailed(survey: Survey, volume: VolumeStatus, { node, detail }: Repo
   const create = run(node, "Create an empty replica", `bascule volume create ${name}`);
   // The group must move away first, because a Primary never opens a replacement disk.
   const away = group?.owner === node && peer !== undefined ? group.name : undefined;
+  const isWrong = survey.reports(WRONG_DISK, name).some((each) => each.node === node);
   const rebuild = remedy(
     `Replace the disk. The replica is then resynchronized from ${peer}`,
     ...(away ? [run(node, `Move the group to ${peer}`, `bascule move ${away} ${peer}`)] : []),
-    manual(node, "Replace the disk, or remove the unusable backing file"),
+    manual(
+      node,
+      isWrong
+        ? "Replace the disk with a blank one, unless it is blank. Do not erase the refused disk"
+        : "Replace the disk, or remove the unusable backing file",
+    ),
     create,
     ...(away ? [run(node, "Remove the constraint", `bascule unmove ${away}`)] : []),
   );
   const repair = remedy("Restore the disk", manual(node, "Reconnect or repair the disk"));
+  const correct = remedy(
+    "Return to the right disk. Nothing was written to the refused disk",
+    manual(node, 'Reattach the right disk, or correct its path and run "bascule apply"'),
+  );
   return problem("disk-failed", "volume", name, {
     at: node,
     summary: `The disk of volume ${name} on ${node} is not in use: ${detail}`,
@@ -140,7 +150,9 @@ function diskFailed(survey: Survey, volume: VolumeStatus, { node, detail }: Repo
       ? "No reachable replica is known to have all writes"
       : `Only ${peer} has the data, and no group with this volume can fail over to ${node}`,
     stops: strandedGroups(survey, volume, node),
-    remedies: peer !== undefined
+    remedies: isWrong && upToDate.length > 0
+      ? [correct, ...(peer === undefined ? [] : [rebuild])]
+      : peer !== undefined
       ? [rebuild]
       : upToDate.length > 0
       ? [repair]

@@ -7,7 +7,9 @@
  *
  * ```
  * 0        superblock, copy 0: 4 KiB (superblock.ts)
+ * 8 KiB    on a meta_disk: binding, copy 0: 8 KiB (disk/binding.ts)
  * 32 KiB   superblock, copy 1
+ * 40 KiB   on a meta_disk: binding, copy 1
  * 64 KiB   activity log: a ring of 4 KiB transactions (log_format.ts)
  *          then one dirty bitmap per peer: 4 KiB pages (bitmap.ts)
  * ```
@@ -29,6 +31,10 @@ export const LAYOUT_VERSION = 1;
 export const META_PAGE_BYTES = 4096;
 /** Offsets of the superblock's copies. */
 export const SUPERBLOCK_OFFSETS: readonly [number, number] = [0, 32 * 1024];
+/** Offsets of the binding's copies. */
+export const BINDING_OFFSETS: readonly [number, number] = [8 * 1024, 40 * 1024];
+/** Size of a copy of the binding. */
+export const BINDING_BYTES = 8 * 1024;
 /** Where the activity log starts. */
 export const LOG_OFFSET = 64 * 1024;
 

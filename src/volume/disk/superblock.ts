@@ -130,6 +130,8 @@ export interface Superblock {
    * See `VolumeInit.watch`. An older program drops it, and so voids what the agent had recorded.
    */
   readonly watch?: string | undefined;
+  /** See `VolumeInit.bound`. An older program drops it, and so voids the binding. */
+  readonly bound?: boolean | undefined;
   /** The token of the snapshot store that has seen every write. An older program drops it. */
   readonly store?: string | undefined;
   /** The snapshot to which a rollback has begun but not finished. */
@@ -211,6 +213,7 @@ const ADDITIONS = {
   unwrittenSince: optional(id),
   changed: optional(text(0, CHANGE_REASON_MAX)),
   watch: optional(id),
+  bound: optional(flag),
   store: optional(id),
   rollback: optional(id),
   continuity: optional(id),

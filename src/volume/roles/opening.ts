@@ -41,12 +41,14 @@ export function openReplica(context: VolumeContext, log: ActivityLog, metadata: 
   context.tasks.add((done) => {
     context.bitmapWriter.flush(() => {
       const untracked = !hasPeer && found.untracked === true;
-      const { bootId, node, watch } = init;
-      const begun = { clean: false, bootId, node, watch, store, logFrom: log.logFrom, untracked };
+      const { bootId, node, watch, bound } = init;
+      const { logFrom } = log;
+      const begun = { clean: false, bootId, node, watch, bound, store, logFrom, untracked };
       superblock.update(
         { ...begun, ...storage, ...changeFound(context), rollback, copied, growing: undefined },
         () => {
-          context.logEvent("info", "open", `opened the replica on ${node}`, {
+          const doubt = init.isPlausible ? `. ${init.changed}, so all blocks will be compared` : "";
+          context.logEvent("info", "open", `opened the replica on ${node}${doubt}`, {
             clean: found.clean,
             rebooted,
             dirtyBlocks: bitmap.count,

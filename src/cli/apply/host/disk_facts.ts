@@ -1,27 +1,32 @@
 /** Finds out what the disks of a replica hold, without writing to them. */
-import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
 import { basename, dirname, join } from "node:path";
 import { errorMessage } from "../../../base/errors.ts";
 import { shellLine } from "../../../base/quote.ts";
 import type { Config, ReplicaConfig, VolumeConfig } from "../../../config/types.ts";
 import { checkAdoption } from "../../../disk/adoption.ts";
-import { checkSize, type Disk, DiskError, lockDisk, releaseDisk } from "../../../disk/disk.ts";
-import { contentOf, readAt, readsAsZeroes, volumeAtEnd } from "../../../disk/disk_content.ts";
-import { ReplicaStateFile } from "../../../disk/replica_state_file.ts";
+import { checkSize, DiskError, lockDisk, releaseDisk } from "../../../disk/disk.ts";
+import {
+  beginsBlank,
+  BLANK_CHECK_BYTES,
+  describeContent,
+  measure,
+  type Place,
+  readAt,
+  readsAsZeroes,
+  volumeAtEnd,
+} from "../../../disk/disk_content.ts";
+import { isDispensable, isReplacementDue } from "../../../disk/replacement.ts";
 import { HEAD_BYTES } from "../../../disk/signatures.ts";
-import { findHeader, TABLE_OFFSET } from "../../../snapshot/format.ts";
-import { META_PAGE_BYTES, metadataSize, SUPERBLOCK_OFFSETS } from "../../../volume/disk/layout.ts";
-import { locateRegion } from "../../../volume/disk/locate.ts";
-import { newestSuperblock, type Superblock } from "../../../volume/disk/superblock.ts";
+import { type Examined, examineReplica, lacksDataDisk } from "../../../disk/wrong_disk.ts";
+import { ownerOf } from "../../../disk/store_file.ts";
+import { metadataSize } from "../../../volume/disk/layout.ts";
+import type { Superblock } from "../../../volume/disk/superblock.ts";
 import { statIfExists } from "../../base/file_errors.ts";
 import { offsiteImageAt } from "../../volume/offsite_image.ts";
-import { BLANK_CHECK_BYTES } from "../../volume/volume_file_system.ts";
 import type { DiskFacts, ReplicaFacts } from "../facts.ts";
 import { whyUnformattable } from "./file_system.ts";
 import { hasOpened, recall } from "./memory.ts";
-
-type Place = Pick<Disk, "path" | "size" | "block">;
 
 /** Records that a disk was blank when a run began to format it. */
 export interface FormatMark {
@@ -57,7 +62,9 @@ export async function inspectReplica(
 function inspectDisk(config: Config, volume: VolumeConfig, replica: ReplicaConfig): DiskFacts {
   const disk = placeOf(config, replica.disk);
   const meta = replica.metaDisk === "internal" ? disk : placeOf(config, replica.metaDisk);
-  const found = meta && superblockOf(config, volume, replica, meta.path);
+  const examined = examineReplica(config, volume, replica.node);
+  if (examined?.proof.is === "wrong") return inspectWrongDisk(examined, examined.proof.why, disk);
+  const found = examined?.superblock;
   if (disk?.block && found?.size !== volume.size) {
     checkSize(disk, { ...volume, ...replica, volume: volume.name });
   }
@@ -70,7 +77,8 @@ function inspectDisk(config: Config, volume: VolumeConfig, replica: ReplicaConfi
   if (found && disk) {
     const isBlank = beginsBlank(disk, Math.min(found.size, HEAD_BYTES));
     const facts = { holds: "replica", size: found.size, isBlank } as const;
-    if (found.epoch > 0) return { ...facts, use: "served" };
+    const doubt = examined.proof.is === "proven" ? {} : { doubt: examined.proof.why };
+    if (found.epoch > 0) return { ...facts, use: "served", ...doubt };
     const isUnopened = !hasOpened(config, volume.name);
     if (found.blank === "no") {
       return { ...facts, use: isUnopened && isAsFormatted() ? "formatted" : "adopted" };
@@ -101,6 +109,26 @@ function inspectDisk(config: Config, volume: VolumeConfig, replica: ReplicaConfi
     `the formatting of ${disk.path} was interrupted, and it holds ${content}. To DESTROY its ` +
       `content, run "${shellLine(...erase, disk.path)}". To keep it, configure a different disk`,
   );
+}
+
+/** A disk that the agent would refuse can become a replica only if it is blank. */
+function inspectWrongDisk(examined: Examined, why: string, disk: Place | undefined): DiskFacts {
+  const { location, superblock } = examined;
+  if (disk && isReplacementDue(examined, superblock)) {
+    return { holds: "replica", size: superblock.size, isBlank: true, use: "empty" };
+  }
+  if (!lacksDataDisk(examined) || disk && describeContent(disk) !== null) {
+    throw new DiskError(`${why}. Correct the path, or configure a blank disk`);
+  }
+  if (!isDispensable(examined, superblock)) {
+    throw new DiskError(
+      `${location.disk} is blank, but the previous disk holds the only up-to-date replica. ` +
+        "Correct the path, or reattach that disk",
+    );
+  }
+  if (disk?.block) checkSize(disk, location);
+  if (disk) releaseDisk(lockDisk(disk.path, { direct: false }).fd);
+  return { holds: "nothing" };
 }
 
 /** The agent checks this only after the push, when the size can no longer be lowered. */
@@ -144,37 +172,6 @@ function placeOf({ paths }: Config, path: string): Place | undefined {
   throw new DiskError(`${needed} does not exist. Create it, or correct the path`);
 }
 
-function measure(path: string): Place {
-  const { isFile, isBlockDevice } = Deno.statSync(path);
-  if (!isFile && !isBlockDevice) throw new DiskError(`${path} is not a file or a block device`);
-  using file = Deno.openSync(path);
-  return { path, size: file.seekSync(0, Deno.SeekMode.End), block: !isFile };
-}
-
-function superblockOf(
-  { paths }: Config,
-  volume: VolumeConfig,
-  replica: ReplicaConfig,
-  path: string,
-): Superblock | undefined {
-  const read = (offset: number) => readAt(path, offset, SUPERBLOCK_OFFSETS[1] + META_PAGE_BYTES);
-  const location = { ...volume, ...replica, volume: volume.name };
-  const sizes = [volume.size, ...new ReplicaStateFile(paths.state, location, false).sizes];
-  const start = replica.metaDisk === "internal" ? locateRegion(volume.name, sizes, read) : 0;
-  const found = start === null ? undefined : newestSuperblock(read(start)).superblock;
-  return found?.volume === volume.name ? found : undefined;
-}
-
-function beginsBlank({ path }: Place, size: number): boolean {
-  const beginning = readAt(path, 0, Math.min(size, BLANK_CHECK_BYTES));
-  return Buffer.alloc(beginning.length).equals(beginning);
-}
-
-/** Data without a signature counts too, because it may be encrypted or a damaged file system. */
-function describeContent(disk: Place): string | null {
-  return contentOf(disk) ?? (beginsBlank(disk, disk.size) ? null : "unrecognized data");
-}
-
 function requireBlank(place: Place): void {
   const content = describeContent(place);
   if (content === null) return;
@@ -185,7 +182,7 @@ function needsStore(config: Config, { name }: VolumeConfig, { store }: ReplicaCo
   if (store === undefined) return false;
   const place = placeOf(config, store);
   if (place === undefined) return true;
-  if (findHeader(readAt(store, 0, TABLE_OFFSET))?.header.volume === name) return false;
+  if (ownerOf(store) === name) return false;
   requireBlank(place);
   return true;
 }

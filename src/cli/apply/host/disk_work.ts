@@ -1,13 +1,16 @@
 /** Carries out the steps that write to a disk. Each one inspects the disk again first. */
 import type { Config, VolumeConfig } from "../../../config/types.ts";
+import { bind } from "../../../disk/binding.ts";
 import { setFileSize } from "../../../disk/disk.ts";
+import { BLANK_CHECK_BYTES } from "../../../disk/disk_content.ts";
+import { requestReplacement } from "../../../disk/replacement.ts";
 import { createStore } from "../../../disk/store_file.ts";
 import { createReplica, makeIfMissing } from "../../../disk/volume_create.ts";
+import { examineReplica } from "../../../disk/wrong_disk.ts";
 import { syncFolderOf } from "../../../os/disk/durable_file.ts";
 import { writeAllSync } from "../../../os/write_all.ts";
 import { CommandError } from "../../base/exit.ts";
 import { offsiteImageAt } from "../../volume/offsite_image.ts";
-import { BLANK_CHECK_BYTES } from "../../volume/volume_file_system.ts";
 import type { DiskAction } from "../steps.ts";
 import { digestOf, type FormatMark, inspectReplica } from "./disk_facts.ts";
 import { makeFileSystem } from "./file_system.ts";
@@ -35,12 +38,15 @@ export async function prepareDisk(
   if (!REQUIRED[action].includes(disk.holds === "replica" ? disk.use : disk.holds)) {
     throw new CommandError(`${replica.disk} has changed since the plan was made, and was not used`);
   }
+  const former = action === "create-replica" ? examineReplica(config, volume, node) : null;
+  if (former !== null) return requestReplacement(former, former.superblock, false);
   if (action === "format") await format(config, volume, replica.disk);
   // Force only overwrites what this command has itself written to a blank disk.
   const force = action !== "create-replica" && disk.holds !== "data";
   const keepData = action === "format" || action === "adopt";
   createReplica(volume, node, { keepData, force, offsiteImageAt });
   if (action === "unformat") eraseBeginning(volume, replica.disk);
+  if (action === "unformat" && replica.metaDisk !== "internal") bind(replica);
   if (!keepData) remember(config, `format-${volume.name}`, null);
 }
 

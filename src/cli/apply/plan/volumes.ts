@@ -77,7 +77,14 @@ export function volumeNotes(situation: Situation): string[] {
       "or removed"
     )
   );
-  return [...gains, ...losses];
+  const doubts = situation.config.volumes.filter(({ replicas }) => replicas.length > 1)
+    .flatMap((volume) => sidesOf(situation, volume)).flatMap(({ volume, node, disk }) =>
+      "doubt" in disk
+        ? `On ${node}, ${disk.doubt}. It will be resynchronized from the other replica, and any ` +
+          `snapshots of volume ${volume} on ${node} will be LOST`
+        : []
+    );
+  return [...gains, ...losses, ...doubts];
 }
 
 /** A push grows a volume, but not its file system. */

@@ -1,0 +1,57 @@
+/**
+ * Records which cluster a state directory belongs to. The votes of another cluster would name groups
+ * and replicas that this one never had. A cluster can change its name or its keys, so either of them
+ * is proof enough.
+ */
+import { createHmac } from "node:crypto";
+import { existsSync } from "node:fs";
+import type { ClusterKeys } from "../../config/secrets/key_file.ts";
+import { writeFileAtomically } from "../../os/disk/durable_file.ts";
+import { list, object, text } from "../../wire/shape.ts";
+import { AgentError } from "../agent_error.ts";
+
+const ownerShape = object({ cluster: text(1, 255), keys: list(text(1, 64)) }, "drop");
+type Owner = ReturnType<typeof ownerShape>;
+
+/** Throws an {@linkcode AgentError} if the directory holds the votes of a different cluster. */
+export function requireOwnState(directory: string, cluster: string, keys: ClusterKeys): void {
+  const owner = readOwner(directory);
+  if (owner === null || owner.cluster === cluster || !existsSync(`${directory}/voter.log`)) return;
+  if (fingerprints(keys).some((each) => owner.keys.includes(each))) return;
+  throw new AgentError(
+    `${directory} holds the state of cluster ${owner.cluster}, which has a different key than ` +
+      `cluster ${cluster}. Select a different directory with --state-dir, or move voter.log and ` +
+      `voter.mark out of it if cluster ${owner.cluster} no longer exists. If you renamed the ` +
+      `cluster, remove ${pathOf(directory)}`,
+  );
+}
+
+/** Records the owner. The caller must hold the lock of the directory. */
+export function claimState(directory: string, cluster: string, keys: ClusterKeys): void {
+  const content = JSON.stringify({ cluster, keys: fingerprints(keys) });
+  if (content === JSON.stringify(readOwner(directory))) return;
+  try {
+    writeFileAtomically(pathOf(directory), new TextEncoder().encode(content));
+  } catch {
+    // The agent must start on a full disk, which `StateWatch` reports.
+  }
+}
+
+function pathOf(directory: string): string {
+  return `${directory}/owner.json`;
+}
+
+function fingerprints({ keys }: ClusterKeys): string[] {
+  return [...keys.values()].map((key) =>
+    createHmac("sha256", key).update("bascule state owner").digest("hex").slice(0, 16)
+  );
+}
+
+function readOwner(directory: string): Owner | null {
+  try {
+    return ownerShape(JSON.parse(Deno.readTextFileSync(pathOf(directory))), "owner");
+  } catch {
+    // Older versions record no owner.
+    return null;
+  }
+}
