@@ -26,17 +26,16 @@ export interface Subject {
 
 const PROVEN = { is: "proven" } as const;
 
-/** Examines the data disk. `identity` is replaced by tests, which cannot reboot the machine. */
+/** Examines the data disk. */
 export function examine(
   subject: Subject,
   found: FoundSuperblock,
-  identity: DiskIdentity = diskIdentity(subject.location.disk),
 ): Proof {
   const { location: { disk, metaDisk, peers = [] }, stateFile } = subject;
   const { replicaId, epoch, node } = found.superblock;
   // The volume refuses a copy of the peer's replica itself, with the instructions for that case.
   if (peers.some((peer) => peer.node === node)) return PROVEN;
-  const last = stateFile.lastOpened;
+  const [last, identity] = [stateFile.lastOpened, diskIdentity(disk)];
   const relation = relationOf(last?.data ?? {}, identity);
   const isKnown = last?.replicaId === replicaId;
   // A newly created replica has no epoch when it is first opened.
@@ -83,6 +82,8 @@ function bySamples(
   const relation = relationOf(binding.identity, identity);
   if (relation === "different") return notDescribed(location);
   const results = compare(location, binding.samples);
+  const isUnreadable = results.length === 0 && binding.samples.length > 0;
+  if (isUnreadable && relation !== "same") return notDescribed(location);
   // Zeroes can disprove a disk, but any blank disk has them.
   const telling = results.filter(({ sum, length }) => sum !== sumOfZeroes(length));
   if (results.some(({ matches }) => !matches)) {

@@ -37,7 +37,7 @@ Deno.test("an old copy of a replica's disk is refused", () =>
     pair.assertSame();
   }));
 
-Deno.test("a replaced data disk with separate metadata is refused until the state file is removed", () =>
+Deno.test("a replaced data disk with separate metadata is refused until the right one returns", () =>
   withRig((rig) => {
     const size = 4 * MIB;
     const [disk, metaDisk] = [`${rig.directory}/data`, `${rig.directory}/meta`];
@@ -85,8 +85,8 @@ Deno.test("a replaced data disk with separate metadata is refused until the stat
     Deno.writeFileSync(disk, new Uint8Array(size));
     replaced.closed(size);
     replaced.close();
-    assert.throws(open, /data is not the disk that .*meta describes \(inode /);
-    Deno.removeSync(`${rig.directory}/replica-data.json`);
+    assert.throws(open, /data is not the disk that .*meta describes/);
+    Deno.renameSync(`${disk}.old`, disk);
     begin();
     begin();
 

@@ -17,6 +17,10 @@ Deno.test("creating a store destroys nothing unless it is forced", async () => {
     assert.ok("fd" in store && store.bytes === 2 << 20);
     assert.match(JSON.stringify(await openInBackground(path, 1)), /is in use/);
     await closeInBackground(store.fd);
+    // mkswap writes only the first page, so the second copy of the header remains.
+    using file = Deno.openSync(path, { write: true });
+    file.writeSync(new TextEncoder().encode("SWAPSPACE2".padStart(4096, "\0")));
+    assert.throws(() => createStore(volume, path, false), /holds swap space/);
   } finally {
     Deno.removeSync(path);
   }

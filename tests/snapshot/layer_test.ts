@@ -3,6 +3,8 @@ import { CHUNK_BLOCKS } from "../../src/sim/checks/store_watch.ts";
 import {
   CHUNK_BYTES,
   emptyStore,
+  encodeHeader,
+  findHeader,
   HEADER_BYTES,
   slotOffset,
   slotsIn,
@@ -258,6 +260,21 @@ for (const [what, [damage, left]] of Object.entries(DAMAGE)) {
     assert.deepEqual(site.names, [...left, "new"]);
   });
 }
+
+Deno.test("the snapshots of another cluster are kept, and so are those of a renamed one", () => {
+  for (const isRenamed of [false, true]) {
+    const story = new Story();
+    story.snapshot("one");
+    const { bytes } = story.sites[1].store;
+    const { header, sequence } = findHeader(bytes)!;
+    const tokens = isRenamed ? header.tokens : ["other"];
+    bytes.set(encodeHeader({ ...header, cluster: "other", tokens }, sequence + 1));
+    story.sites[1].store.isDamaged = true;
+    story.restartSecondary();
+    assert.deepEqual(story.sites[1].names, isRenamed ? ["one"] : []);
+    assert.equal(findHeader(bytes)!.header.snapshots.length, 1);
+  }
+});
 
 Deno.test("foreign data and the store of another volume are never overwritten", () => {
   for (const start of [new Uint8Array(TABLE_OFFSET).fill(7), emptyStore("other")]) {

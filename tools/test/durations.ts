@@ -88,6 +88,7 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/e2e/backup_test.ts": 18,
   "tests/e2e/busy_clients_test.ts": 20,
   "tests/e2e/changed_disk_test.ts": 8,
+  "tests/e2e/wrong_disk_test.ts": 15,
   "tests/e2e/clone_test.ts": 13,
   "tests/e2e/cluster_change_test.ts": 25,
   "tests/e2e/dashboard_test.ts": 30,

@@ -64,11 +64,12 @@ function inspectDisk(config: Config, volume: VolumeConfig, replica: ReplicaConfi
   const meta = replica.metaDisk === "internal" ? disk : placeOf(config, replica.metaDisk);
   const examined = examineReplica(config, volume, replica.node);
   if (examined?.proof.is === "wrong") return inspectWrongDisk(examined, examined.proof.why, disk);
+  if (examined?.location.metaDisk === "internal") refuseOldCopy(examined);
   const found = examined?.superblock;
   if (disk?.block && found?.size !== volume.size) {
     checkSize(disk, { ...volume, ...replica, volume: volume.name });
   }
-  if (found && found.size < volume.size) {
+  if (meta && found && found.size < volume.size) {
     requireGrowable(volume, found, meta === disk ? null : meta);
   }
   const mark = recall<FormatMark>(config, `format-${volume.name}`);
@@ -129,6 +130,14 @@ function inspectWrongDisk(examined: Examined, why: string, disk: Place | undefin
   if (disk?.block) checkSize(disk, location);
   if (disk) releaseDisk(lockDisk(disk.path, { direct: false }).fd);
   return { holds: "nothing" };
+}
+
+/** A copy of an open replica becomes an old one when the agent closes the original. */
+function refuseOldCopy({ proof, stateFile, detector, head }: Examined): void {
+  if (proof.is === "proven") return;
+  stateFile.check(head);
+  if (proof.is !== "changed" || !detector.sectors.wasLeftOpen) return;
+  throw new DiskError(`${proof.why}. Correct the path, or configure a blank disk`);
 }
 
 /** The agent checks this only after the push, when the size can no longer be lowered. */
