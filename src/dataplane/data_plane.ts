@@ -29,13 +29,12 @@ import type {
   WorkerTuning,
 } from "./control/messages.ts";
 import { CommandReceiver } from "./control/command_receiver.ts";
-import { DiskIo } from "./disk_io.ts";
+import { ReplicaIo } from "./replica_io.ts";
 import { DiskWatch } from "./disk_watch.ts";
 import { IoStats } from "./memory/io_stats.ts";
 import { Operations } from "./memory/operations.ts";
 import type { ReplicationEvents } from "./peers/link_events.ts";
 import { Replication } from "./peers/replication.ts";
-import { type DiskWriter, SampleGate } from "./sample_gate.ts";
 import { LayerSlot } from "./snapshots/layer_slot.ts";
 import { TurnTimer } from "./turn_timer.ts";
 import {
@@ -70,9 +69,7 @@ export class DataPlane extends PlaneBuffers implements VolumeIo, ExportHost, Rep
   readonly #lease: LeaseCell;
   readonly #replica: ReplicaDisk;
   readonly #notes: ReplicaRecorder;
-  readonly #disk: DiskIo;
-  readonly #gate: SampleGate | undefined;
-  readonly #writer: DiskWriter;
+  readonly #disk: ReplicaIo;
   readonly #watch: DiskWatch;
   readonly #exports: ExportServer;
   readonly #links: Replication;
@@ -121,14 +118,11 @@ export class DataPlane extends PlaneBuffers implements VolumeIo, ExportHost, Rep
     this.#attachments = init.sharing && new AttachmentServer(this, init.sharing, post);
     this.#links = new Replication(this, linkSettings(init, sockets, this.#attachments), this.#now);
     const places = diskFiles(replica, init.io);
-    const done = (tag: number, errno: number) => (this.#gate ?? this.#slot).done(tag, errno);
-    this.#disk = new DiskIo(engine, this.operations, this.pool, places, this.stats, done);
+    const done = (tag: number, errno: number) => this.#slot.done(tag, errno);
+    this.#disk = new ReplicaIo(this, replica, places, done);
     this.#watch = new DiskWatch(this.#disk, init.disk, (...said) => this.note(...said));
     const { dataFd } = places;
     this.#slot = new LayerSlot(init, { plane: this, links: this.#links, dataFd, post });
-    const host = { ...replica.disk, disk: this.#disk, pool: this.pool, volume: this.#slot };
-    this.#gate = replica.binding && new SampleGate(replica.binding, host);
-    this.#writer = this.#gate ?? this.#disk;
     this.#exports = new ExportServer(this, exportSettings(init, this.#replica));
     this.#commands = new CommandReceiver(engine, this.operations, init.orders, {
       handleCommand: (command) => this.#handleCommand(command),
@@ -178,9 +172,9 @@ export class DataPlane extends PlaneBuffers implements VolumeIo, ExportHost, Rep
     if (this.#now >= this.#housekeepingAt + HOUSEKEEPING) {
       this.#housekeepingAt = this.#now;
       this.#links.tick();
-      if (this.#report?.disk !== "Diskless") this.#gate?.tick();
       this.#slot.volume.reportDiskStall(this.#watch.check(this.#now));
       this.#exports.tick(this.#watch.slow);
+      this.#disk.tick();
     }
     if (this.#endBy !== null && this.stats.running >= this.#endBy) {
       this.note("warning", "end-unclean", "the disk was too slow to record a clean shutdown");
@@ -306,23 +300,23 @@ export class DataPlane extends PlaneBuffers implements VolumeIo, ExportHost, Rep
     at: number,
     durable: boolean,
   ): void {
-    this.#writer.write(this.#slot.track(tag), offset, length, buffer, at, durable);
+    this.#disk.write(this.#slot.track(tag), offset, length, buffer, at, durable);
   }
 
   discard(tag: number, offset: number, length: number): void {
-    this.#writer.discard(this.#slot.track(tag), offset, length);
+    this.#disk.discard(this.#slot.track(tag), offset, length);
   }
 
   zero(tag: number, offset: number, length: number, keepAllocated: boolean): void {
-    this.#writer.zero(this.#slot.track(tag), offset, length, keepAllocated);
+    this.#disk.zero(this.#slot.track(tag), offset, length, keepAllocated);
   }
 
   flush(tag: number): void {
-    this.#writer.flush(tag);
+    this.#disk.flush(tag);
   }
 
   writeMeta(tag: number, offset: number, bytes: Uint8Array): void {
-    this.#writer.writeMeta(tag, offset, bytes);
+    this.#disk.writeMeta(tag, offset, bytes);
   }
 
   ensureSpace(size: number, metadata: number): string | null {
@@ -377,7 +371,7 @@ export class DataPlane extends PlaneBuffers implements VolumeIo, ExportHost, Rep
     this.#notes.reported(this.#report, report);
     this.#report = report;
     this.#timer.reported(report, this.#now);
-    if (report.disk === "Diskless") [this.#disk, this.#gate].forEach((it) => it?.abandon());
+    if (report.disk === "Diskless") this.#disk.abandon();
     this.#attachments?.admission.follow(report);
     this.#exports.resize(report.size);
     if (report.role !== "Primary") this.#exports.stopServing();

@@ -28,8 +28,8 @@ async function play(cluster: Cluster, devices: string[]): Promise<void> {
   const ledger = new Ledger();
   const write = async (node: Node, from: number) => {
     const client = await node.nbd();
-    await ledger.verify(client);
     await ledger.writeAll(client, blocks(from, 64));
+    await ledger.verify(client);
     await client.disconnect();
   };
   await write(alpha, 0);
@@ -61,7 +61,7 @@ async function play(cluster: Cluster, devices: string[]): Promise<void> {
   await Promise.all([alpha.powerOn(), beta.powerOn()]);
   const owner = await cluster.waitForAnyOwner(epoch);
   await cluster.waitInSync(owner);
-  await write(owner, 100);
+  await write(owner, 200);
 
   const passive = cluster.other(owner);
   await passive.stop();

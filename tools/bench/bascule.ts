@@ -96,6 +96,7 @@ export class Plane {
 
 /** The settings of the benchmarked volume and its data planes. */
 export interface PlaneOptions {
+  readonly hasMetaDisk?: boolean;
   readonly directory: string;
   readonly size: number;
   readonly io: "direct" | "buffered";
@@ -165,7 +166,7 @@ export function benchVolume(options: PlaneOptions): VolumeConfig {
     replicas: nodes.map((node) => ({
       node,
       disk: `${directory}/${node}.img`,
-      metaDisk: "internal",
+      metaDisk: options.hasMetaDisk ? `${directory}/${node}.meta` : "internal",
       host: "127.0.0.1",
       port: freePort(),
     })),

@@ -1,8 +1,8 @@
 /**
  * `deno task bench:al` measures the cost of volume settings. For several values of `al_extents`, it
  * measures random 4 KiB writes to a volume that has many more extents than the activity log holds.
- * It also measures writes to a replicated volume with and without `encrypt = true`. Rounds are
- * interleaved, and the figures are medians.
+ * It also measures writes to a replicated volume with and without `encrypt = true`, and with a
+ * `meta_disk`. Rounds are interleaved, and the figures are medians.
  *
  * @module
  */
@@ -90,6 +90,12 @@ const links = [false, true].flatMap((encrypt) =>
     workload,
   }))
 );
+links.push({
+  label: ["plain, meta_disk", `${RANDOM.block} ${RANDOM.rw}`],
+  planes: { nodes: ["a", "b"], hasMetaDisk: true },
+  size: GIB / 4,
+  workload: RANDOM,
+});
 printLine("");
 printLine("two replicas over loopback, protocol C");
 for (

@@ -14,9 +14,9 @@ import { CHANGE_REASON_MAX, type Superblock } from "../disk/superblock.ts";
 export function changeFound({ init, hasPeer, superblock }: VolumeContext): Partial<Superblock> {
   // Without a peer, or before the first epoch, no other replica is believed to be identical.
   if (init.changed === undefined || !hasPeer || superblock.value.epoch === 0) return {};
-  const unclean = { unclean: true, storage: init.freshStorage };
-  if (init.isPlausible) return unclean;
-  return { changed: init.changed.slice(0, CHANGE_REASON_MAX), ...unclean };
+  if (init.isPlausible) return { unclean: true, storage: init.freshStorage };
+  const changed = init.changed.slice(0, CHANGE_REASON_MAX);
+  return { changed, unclean: true, storage: init.freshStorage };
 }
 
 /** Logs a change that has been neither repaired nor accepted. */
