@@ -118,8 +118,7 @@ export class DataPlane extends PlaneBuffers implements VolumeIo, ExportHost, Rep
     this.#attachments = init.sharing && new AttachmentServer(this, init.sharing, post);
     this.#links = new Replication(this, linkSettings(init, sockets, this.#attachments), this.#now);
     const places = diskFiles(replica, init.io);
-    const done = (tag: number, errno: number) => this.#slot.done(tag, errno);
-    this.#disk = new ReplicaIo(this, replica, places, done);
+    this.#disk = new ReplicaIo(this, replica, places, (tag, errno) => this.#slot.done(tag, errno));
     this.#watch = new DiskWatch(this.#disk, init.disk, (...said) => this.note(...said));
     const { dataFd } = places;
     this.#slot = new LayerSlot(init, { plane: this, links: this.#links, dataFd, post });

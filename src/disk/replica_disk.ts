@@ -130,6 +130,14 @@ type Admission = Proof & { readonly lostCache: boolean };
 function requireProof(subject: Subject, head: Uint8Array): Admission {
   const { location, stateFile } = subject;
   const found = newestSuperblock(head);
+  if (found.error === NO_MAGIC && stateFile.lastOpened !== null) {
+    const { volume, disk, metaDisk } = location;
+    throw new WrongDisk(
+      `${metaDisk === "internal" ? disk : metaDisk} holds no metadata of volume ${volume}. ` +
+        "Correct the path, or reattach the right disk. If the disk is new, run " +
+        `"bascule volume create ${volume}"`,
+    );
+  }
   // The volume does not open without a superblock, and reports why.
   if (found.error !== undefined) return { is: "proven", lostCache: false };
   if (found.superblock.volume !== location.volume) {

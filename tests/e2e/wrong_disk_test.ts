@@ -46,10 +46,12 @@ async function play(cluster: Cluster, devices: string[]): Promise<void> {
     assert.equal((await beta.bascule("volume", "create", "data")).code, 1);
     assert.equal(await must(["cksum", device]), before);
   }
-  await cluster.until("the witness shows what to do", async () => {
-    const { stdout } = await witness.bascule("status");
-    return stdout.includes("Return to the right disk");
-  });
+  for (const node of [witness, beta]) {
+    await cluster.until(`${node.name} shows both remedies`, async () => {
+      const { stdout } = await node.bascule("status");
+      return /Return to the right disk[^]*resynchronized from alpha/.test(stdout);
+    });
+  }
   await must(beta.command("volume", "create", "data"));
   await cluster.waitInSync(alpha);
   await write(alpha, 0);

@@ -76,7 +76,8 @@ function failedDisks(survey: Survey, { name, role, peers, upToDate }: VolumeStat
 
 /** Returns another node from which the replica on `node` could be rebuilt now. */
 function goodPeer(survey: Survey, volume: VolumeStatus, node: string): string | undefined {
-  return survey.replicasOf(volume).find((each) => each !== node && survey.isInSync(volume, each));
+  // A node whose replica is not open reports no peers, but still knows the in-sync set.
+  return volume.upToDate.find((each) => each !== node && survey.isInSync(volume, each));
 }
 
 /** In maintenance mode, a node without a disk keeps its group even if it cannot reach the peer's. */
