@@ -270,45 +270,39 @@ e2eTest(
 );
 
 if (FULL) {
-  e2eTest(`a gain waits for the restart of an agent of ${LAST_RELEASE}`, ["xz", "cc"], async () => {
-    const released = await releasedExecutable();
-    await withCluster({}, async (cluster) => {
-      const [{ alpha, beta }, logs] = [cluster, new Ledger()];
-      beta.executable = released;
-      await cluster.start();
-      const restartBeta = async (advice: RegExp) => {
-        const { stdout, stderr } = await alpha.bascule("config", "push");
-        assert.match(stdout + stderr, advice);
-        await beta.stop();
-        beta.start();
-        await cluster.until("the push has taken effect", async () => {
-          const { nodes, config } = (await alpha.status())!;
-          return nodes.every((node) => node.config === config!.pushed);
-        });
+  e2eTest(
+    `a store and a volume are added beside an agent of ${LAST_RELEASE}`,
+    ["xz", "cc"],
+    async () => {
+      const released = await releasedExecutable();
+      await withCluster({}, async (cluster) => {
+        const [{ alpha, beta }, logs] = [cluster, new Ledger()];
+        beta.executable = released;
+        await cluster.start();
+        addStores(cluster, 'size = "32MiB"');
+        await create(cluster, "data", "--store");
+        await push(cluster);
+        await waitForStores(cluster, alpha);
+        cluster.reconfigure(
+          ["[groups.web]", `${volumeTable(cluster, "logs", 6950)}[groups.web]`],
+          ['/24"', '/24", "volume:logs"'],
+        );
+        Deno.writeFileSync(`${alpha.disk}.logs`, new Uint8Array(8 << 20).fill(7));
+        await must(alpha.command("volume", "create", "logs", "--keep-data"));
+        await must(beta.command("volume", "create", "logs"));
+        await push(cluster);
         await settled(cluster, alpha);
-      };
-      addStores(cluster, 'size = "32MiB"');
-      await create(cluster, "data", "--store");
-      await restartBeta(/restart is required .*: beta\./);
-      await waitForStores(cluster, alpha);
-      cluster.reconfigure(
-        ["[groups.web]", `${volumeTable(cluster, "logs", 6950)}[groups.web]`],
-        ['/24"', '/24", "volume:logs"'],
-      );
-      Deno.writeFileSync(`${alpha.disk}.logs`, new Uint8Array(8 << 20).fill(7));
-      await must(alpha.command("volume", "create", "logs", "--keep-data"));
-      await must(beta.command("volume", "create", "logs"));
-      await restartBeta(/"systemctl restart bascule" on beta/);
-      assert.equal(await cluster.epoch(alpha), 1);
-      await use(socketOf(alpha, "logs"), "logs", (nbd) => logs.writeAll(nbd, blocks(1, 16)));
-      await alpha.powerCut();
-      await cluster.waitForOwner(beta);
-      await use(socketOf(beta, "logs"), "logs", async (nbd) => {
-        await logs.verify(nbd);
-        assert.deepEqual(await nbd.read(0, 512), new Uint8Array(512).fill(7));
+        assert.equal(await cluster.epoch(alpha), 1);
+        await use(socketOf(alpha, "logs"), "logs", (nbd) => logs.writeAll(nbd, blocks(1, 16)));
+        await alpha.powerCut();
+        await cluster.waitForOwner(beta);
+        await use(socketOf(beta, "logs"), "logs", async (nbd) => {
+          await logs.verify(nbd);
+          assert.deepEqual(await nbd.read(0, 512), new Uint8Array(512).fill(7));
+        });
       });
-    });
-  });
+    },
+  );
 }
 
 e2eTest(

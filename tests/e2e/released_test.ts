@@ -47,6 +47,7 @@ const WITH_COPIES = `${
 size = "64MiB"
 [volumes.data.backup]
 to = "DIRECTORY/backups"
+BACKUP_KEY
 [volumes.data.offsite]
 to = "DIRECTORY/offsite"
 every = "24h"
@@ -158,7 +159,9 @@ async function openReleased(release: string): Promise<void> {
   try {
     const archive = releasedFile(`${release}.tar.xz`);
     await must(["tar", "--extract", "--file", archive, "--directory", directory]);
-    const toml = (kept === null ? CONFIGURATION : WITH_COPIES).replaceAll("DIRECTORY", directory);
+    const key = existsSync(`${directory}/backup.key`) ? 'key_file = "DIRECTORY/backup.key"' : "";
+    const toml = (kept === null ? CONFIGURATION : WITH_COPIES).replace("BACKUP_KEY", key)
+      .replaceAll("DIRECTORY", directory);
     await Deno.writeTextFile(`${directory}/bascule.toml`, toml);
     const executable = await basculeExecutable();
     for (const [index, name] of names.entries()) {

@@ -151,7 +151,7 @@ e2eTest(
         (await beta.status())!.nodes.filter(({ links }) => links[0]!.encrypted).map((it) =>
           it.name
         );
-      assert.ok(!(await encrypted()).includes("alpha"));
+      assert.ok((await encrypted()).includes("alpha"));
       await upgrade.inPlace(alpha);
       await upgrade.move();
       assert.deepEqual(await encrypted(), ["alpha", "witness"]);

@@ -24,15 +24,21 @@ const utf8 = (text: string) => new TextEncoder().encode(text);
 const textOf = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
 const json = (value: unknown) => utf8(JSON.stringify(value));
 
-/** The codecs, by the name of their format. */
-export const CODECS: Readonly<Record<string, Codec>> = {
-  "cluster message": {
-    encode: (body) => sealFrame(1, KEY, "web", { ...FROM, seq: 5, protocol: 2, body }),
+function frameCodec(nonce: Uint8Array | null): Codec {
+  return {
+    encode: (body) =>
+      sealFrame(1, KEY, "web", { ...FROM, seq: 5, protocol: 2, body }, false, nonce),
     decode(bytes) {
       const opened = openFrame(new Map([[1, KEY]]), "web", bytes);
       return opened.frame?.body ?? opened;
     },
-  },
+  };
+}
+
+/** The codecs, by the name of their format. */
+export const CODECS: Readonly<Record<string, Codec>> = {
+  "cluster message": frameCodec(null),
+  "encrypted cluster message": frameCodec(new Uint8Array(24).fill(9)),
   "notices in a heartbeat": {
     encode: json,
     decode: (bytes) => readGossip(JSON.parse(textOf(bytes))),

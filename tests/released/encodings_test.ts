@@ -1,6 +1,6 @@
 /**
  * Messages and state files are serialized objects, so the names of their properties are part of the
- * formats. The examples have every optional field of version 0.2.0.
+ * formats. The examples have every optional field of versions 0.2.0 and 0.3.0.
  */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
@@ -8,6 +8,8 @@ import { evidenceShape } from "../../src/disk/change_detector.ts";
 import { replicaStateShape } from "../../src/disk/replica_state_file.ts";
 import { SelfFences } from "../../src/agent/fencing/self_fences.ts";
 import { BackupRecordFile } from "../../src/agent/snapshots/backup_record.ts";
+import { RestoreRecordFile } from "../../src/agent/snapshots/restore_record.ts";
+import { LinkMemory } from "../../src/agent/state/link_memory.ts";
 import { KnownFiles } from "../../src/agent/state/known_files.ts";
 import { SeenVotesFile } from "../../src/agent/state/seen_votes_file.ts";
 import { readState } from "../../src/backup/offsite/state.ts";
@@ -20,7 +22,7 @@ const readJson = (path: string) => JSON.parse(Deno.readTextFileSync(path));
 /** Removes the differences between prototypes, which are not part of a format. */
 const plain = (value: unknown) => JSON.parse(JSON.stringify(value ?? null));
 
-/** For each format, the examples by the SHA-256 of the bytes that version 0.2.0 encodes. */
+/** For each format, the examples by the SHA-256 of the bytes that their release encodes. */
 const ENCODINGS: Record<string, Record<string, never>> = readJson(
   releasedFile("formats/encodings.json"),
 );
@@ -42,6 +44,14 @@ const READERS: Record<string, (directory: string, path: string) => unknown> = {
   "known-files.json": (directory) => new KnownFiles(directory).read(),
   "seen-votes.json": (directory) => new SeenVotesFile(directory).read(),
   "backup-data.json": (directory) => new BackupRecordFile(directory, "backup", "data").read(),
+  "restore-test-data.json": (directory) => new RestoreRecordFile(directory, "data").read(),
+  "links": async (directory, path) => {
+    // Any change rewrites the file from what was parsed.
+    const memory = new LinkMemory(directory, []);
+    memory.setAddress("unknown", null);
+    await memory.close();
+    return readJson(path);
+  },
   "peer-events.json": (directory) => JSON.parse(copiesText(readCopies(directory, 9000), 0)),
   "replica-data.json": (_, path) => replicaStateShape(readJson(path), path),
   "disk-data.json": (_, path) => evidenceShape(readJson(path), path),
@@ -59,9 +69,15 @@ const READERS: Record<string, (directory: string, path: string) => unknown> = {
   },
 };
 
-for (const [file, content] of Object.entries(readJson(releasedFile("formats/state_files.json")))) {
+const STATE_FILES = Object.entries({ "0.2.0": "state_files", "0.3.0": "state_files_of_0.3" })
+  .flatMap(([version, name]) =>
+    Object.entries(readJson(releasedFile(`formats/${name}.json`)))
+      .map(([file, content]) => ({ version, file, content }))
+  );
+
+for (const { version, file, content } of STATE_FILES) {
   // Breaks when a field is renamed. Most readers would then silently ignore the file.
-  Deno.test(`the released state file ${file} is read completely`, async () => {
+  Deno.test(`the state file ${file} of ${version} is read completely`, async () => {
     const directory = await Deno.makeTempDir();
     try {
       const path = `${directory}/${file}`;

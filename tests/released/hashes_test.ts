@@ -7,7 +7,7 @@ import { layoutOf } from "../../src/protocol/layout.ts";
 import { configOf } from "../config/sample.ts";
 import { releasedFile } from "./releases.ts";
 
-/** The hashes that version 0.2.0 computes. They must never change. */
+/** The hashes that the releases compute. They must never change. */
 const HASHES = {
   "4ba41b5.toml": "bc9eeff784e9d814c1a45f44ba7ba14dad0a1016eed615e853baf02f9241f3ae",
   "7d1f035.toml": "73055b59009af206749d97d0584367308bae6a64cfeca9827f20221e9daf62d9",
@@ -16,6 +16,10 @@ const HASHES = {
   "formats/every_key.toml": "aecbb5f3ae2f5d2dc8d05f413616317d1c1f4cd75e7f9d207dd8d71bde704910",
   "formats/fencing.toml": "7e20a58805ab2b436ddb3bcedfe811d7343ea0f1c3b84efd776bfd716c2d91f4",
   "formats/survivor.toml": "0b113cac3aabc0c4a740c1abc88a237e2f657047e2fbcbc1fda02897947b0056",
+  "e5c5532.toml": "7596ac3c48e03ec3337c9434bf2e0ba68ce068f11048e3fe06510e37ceb184ee",
+  "formats/defaults_of_0.3.toml":
+    "48cdd0770de31374e728c7eae3bebff565e60a3372ec5014246cbe5e621a26cb",
+  "formats/keys_of_0.3.toml": "1550757a39441a28e80531bb13a2f4f44a87e4e9485db7db533a0599a47ad76a",
 };
 
 const read = (file: string) => configOf(Deno.readTextFileSync(releasedFile(file)));
@@ -49,5 +53,8 @@ Deno.test("the digests of the resources are the released ones", () => {
       "f9edee23",
     ],
     "@files": ["3fbda528"],
+  });
+  assert.deepEqual(layoutOf(read("formats/defaults_of_0.3.toml")), {
+    "web": ["5ed5c217", "c09d1d60", "96355d30", "c4324091", "e40fcbe3", "e0b0e45c"],
   });
 });
