@@ -120,8 +120,8 @@ export class DataPlane extends PlaneBuffers implements VolumeIo, ExportHost, Rep
     const places = diskFiles(replica, init.io);
     this.#disk = new ReplicaIo(this, replica, places, (tag, errno) => this.#slot.done(tag, errno));
     this.#watch = new DiskWatch(this.#disk, init.disk, (...said) => this.note(...said));
-    const { dataFd } = places;
-    this.#slot = new LayerSlot(init, { plane: this, links: this.#links, dataFd, post });
+    const data = { fd: places.dataFd, writeback: this.#disk.writeback };
+    this.#slot = new LayerSlot(init, { plane: this, links: this.#links, data, post });
     this.#exports = new ExportServer(this, exportSettings(init, this.#replica));
     this.#commands = new CommandReceiver(engine, this.operations, init.orders, {
       handleCommand: (command) => this.#handleCommand(command),
@@ -138,7 +138,7 @@ export class DataPlane extends PlaneBuffers implements VolumeIo, ExportHost, Rep
       init,
       (io) => openOrExplain(init.name, () => open(io, init, this.#replica.metadata)),
     );
-    this.#attachments?.start(this.#init, this.#replica.disk.fd);
+    this.#attachments?.start(this.#init, this.#replica);
     this.#links.listen();
     this.#commands.receive();
     const [{ port }, { alignment: sector }] = [this.#links, this.#replica.disk];

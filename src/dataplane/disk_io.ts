@@ -2,7 +2,7 @@
 import { NBD_STATE } from "../nbd/mod.ts";
 import type { Engine } from "../os/io/engine.ts";
 import { ERRNO } from "../os/errno.ts";
-import { dirtyBytes, isCachedRange } from "../os/disk/files.ts";
+import { dirtyBytes, isCachedAndClean } from "../os/disk/files.ts";
 import { Slab } from "../os/memory.ts";
 import { RequestKind } from "../volume/types.ts";
 import { allocationOf } from "../disk/disk.ts";
@@ -13,6 +13,7 @@ import type { IoStats } from "./memory/io_stats.ts";
 import type { Completion, Operations } from "./memory/operations.ts";
 import { UnalignedIo } from "./unaligned_io.ts";
 import { type Sync, WriteBehind } from "./write_behind.ts";
+import { WritebackWatch } from "./writeback_watch.ts";
 
 /** The size of each write when a range must be zeroed by writing zeroes. */
 const ZERO_BYTES = 1 << 20;
@@ -28,6 +29,8 @@ const MIN_SENDFILE_BYTES = 64 * 1024;
 /** The descriptors and the capabilities of a replica's disks. */
 export interface DiskFiles {
   readonly dataFd: number;
+  /** See `WritebackWatch`. */
+  readonly watchFd?: number | undefined;
   /** Whether `dataFd` is a block device. */
   readonly block: boolean;
   /** Whether I/O on `dataFd` goes through the page cache. */
@@ -88,6 +91,11 @@ class DiskOperation implements Completion, Sync {
   }
 
   settle(result: number): void {
+    // A sync needs the check too. Its error may have gone to a concurrent sync, and its ENOSPC may
+    // concern earlier writes, which a retry would not repeat.
+    if (this.syncsData || this.kind === RequestKind.Read) {
+      result = this.#owner.writeback.confirm(result);
+    }
     if (result === this.expected) this.succeeded?.();
     this.succeeded = undefined;
     if (this.buffer >= 0) this.pool!.release(this.buffer);
@@ -106,6 +114,7 @@ class DiskOperation implements Completion, Sync {
  */
 export class DiskIo {
   readonly writeBehind: WriteBehind;
+  readonly writeback: WritebackWatch;
   readonly #engine: Engine;
   readonly #operations: Operations;
   readonly #pool: BufferPool;
@@ -149,6 +158,7 @@ export class DiskIo {
     this.#done = done;
     const { dataFd, alignment } = files;
     this.#parts = alignment > 1 ? new UnalignedIo(engine, operations, dataFd, alignment) : null;
+    this.writeback = new WritebackWatch(files.watchFd);
     this.writeBehind = new WriteBehind({
       flushRange: (offset, length, ended) => {
         const operation = this.#beginOther((result) => {
@@ -225,7 +235,10 @@ export class DiskIo {
   ): number {
     // A block device has no holes, and asking it would wait for its writes.
     const fd = hasData && !this.#files.block ? this.#files.dataFd : null;
-    return allocationOf(fd, offset, length, extents, most, NBD_STATE.HOLE | NBD_STATE.ZERO);
+    const count = allocationOf(fd, offset, length, extents, most, NBD_STATE.HOLE | NBD_STATE.ZERO);
+    // A write into a hole leaves that hole if its writeback fails.
+    if (fd === null || !this.writeback.hasFailed()) return count;
+    return allocationOf(null, offset, length, extents, most, 0);
   }
 
   /** Whether a discard frees space. Otherwise it would be emulated by writing zeroes. */
@@ -235,13 +248,14 @@ export class DiskIo {
 
   /**
    * Returns the descriptor if the range is in the page cache and long enough for sendfile(2), and
-   * otherwise -1.
+   * otherwise -1. Dirty pages do not qualify, because a failed writeback could lose them while the
+   * reply waits for its socket. The request's short read detects any earlier failure.
    */
   sendfileSource(offset: number, length: number): number {
     // Pages count as cached while they are still being read, and sendfile(2) would wait for them.
     if (this.#engine.sharesThread) return -1;
     const { dataFd, buffered } = this.#files;
-    return buffered && length >= MIN_SENDFILE_BYTES && isCachedRange(dataFd, offset, length)
+    return buffered && length >= MIN_SENDFILE_BYTES && isCachedAndClean(dataFd, offset, length)
       ? dataFd
       : -1;
   }

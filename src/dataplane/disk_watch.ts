@@ -50,9 +50,10 @@ export class DiskWatch {
 
   /**
    * Returns the milliseconds for which the disk has had outstanding I/O without making progress.
-   * Called periodically.
+   * Called periodically. It also reports a failed writeback that no request has noticed.
    */
   check(now: number): number {
+    this.#disk.writeback.check();
     const { pendingSince, hasPendingWrite, completions, readCompletions } = this.#disk;
     const isPending = pendingSince < Infinity;
     this.#pendingFor = isPending ? now - pendingSince : 0;

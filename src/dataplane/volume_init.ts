@@ -68,12 +68,12 @@ export function exportSettings(init: WorkerInit, { size, disk }: ReplicaDisk): E
 }
 
 export function diskFiles(replica: ReplicaDisk, io: "direct" | "buffered"): DiskFiles {
-  const { disk, metaFd, metaStart, sectors, superblocks } = replica;
+  const { disk, metaFd, metaStart, sectors, superblocks, watchFds: [watchFd] } = replica;
   const { fd: dataFd, block, alignment, fastZero, fastZeroAllocated, zeroUnit } = disk;
   const buffered = io === "buffered";
   const zeroing = { fastZero, fastZeroAllocated, zeroUnit };
   const metadata = { metaFd, metaStart, superblocks };
-  return { dataFd, block, buffered, alignment, sectors, ...metadata, ...zeroing };
+  return { dataFd, watchFd, block, buffered, alignment, sectors, ...metadata, ...zeroing };
 }
 
 /**

@@ -1,6 +1,7 @@
 /** Opens, locks and reads the disk and the metadata of a replica. */
 import { errorMessage } from "../base/errors.ts";
 import { diskSize, dropPageCache } from "../os/disk/files.ts";
+import { openWritebackWatch } from "../os/disk/writeback.ts";
 import { geometry, internalMetadataOffset, LOG_OFFSET } from "../volume/disk/layout.ts";
 import { locateRegion } from "../volume/disk/locate.ts";
 import { newestSuperblock, NO_MAGIC } from "../volume/disk/superblock.ts";
@@ -37,6 +38,8 @@ export interface LockedReplica {
    * always synced.
    */
   readonly metaFd: number;
+  /** With buffered I/O, the descriptors through which two threads detect a failed writeback. */
+  readonly watchFds: readonly [plane: number, relay: number] | readonly [];
   /** The byte offset of the metadata in `metaFd`. */
   readonly metaStart: number;
   /** The whole metadata region. */
@@ -105,6 +108,9 @@ export function lockReplica(
     // that matches only in the cache, and the metadata could appear newer than it is.
     if (stateFile.lostCache) dropPageCache(disk.fd);
     if (!internal) dropPageCache(metaFd);
+    // A watch sees an earlier error only if no flush has reported it yet.
+    const watch = () => fds[fds.push(openWritebackWatch(disk.fd)) - 1]!;
+    const watchFds = io === "buffered" ? [watch(), watch()] as const : [] as const;
     const metaStart = startOfRegion(location, stateFile);
     const proof = requireProof(subject, readAt(metaPath, metaStart, LOG_OFFSET));
     const metadata = readRegion(metaPath, metaStart, location);
@@ -115,7 +121,7 @@ export function lockReplica(
     const identity = diskIdentity(location.disk);
     const { lostCache } = proof;
     const records = newest.error === undefined ? record(subject, newest, proof) : { verdict: {} };
-    return { disk, identity, metaFd, metaStart, metadata, size, lostCache, ...records };
+    return { disk, identity, metaFd, watchFds, metaStart, metadata, size, lostCache, ...records };
   } catch (error) {
     fds.forEach(releaseDisk);
     throw error;
@@ -235,8 +241,8 @@ export function openReplicaDisk(
 }
 
 /** The descriptors that a locked replica holds. */
-export function descriptorsOf({ disk, metaFd }: LockedReplica): number[] {
-  return [...new Set([disk.fd, metaFd])];
+export function descriptorsOf({ disk, metaFd, watchFds }: LockedReplica): number[] {
+  return [...new Set([...watchFds, disk.fd, metaFd])];
 }
 
 /** Records the state of a cleanly closed disk, and unlocks the disk. */

@@ -80,6 +80,7 @@ const SYMBOLS = {
   shutdown: { parameters: ["i32", "i32"], result: "i32" },
   socket: { parameters: ["i32", "i32", "i32"], result: "i32" },
   socketpair: { parameters: ["i32", "i32", "i32", "buffer"], result: "i32" },
+  sync_file_range: { parameters: ["i32", "i64", "i64", "u32"], result: "i32" },
   syscall: { parameters: ["i64", "i64", "i64", "i64", "i64", "i64", "i64"], result: "i32" },
   sysconf: { parameters: ["i32"], result: "i64" },
   umask: { parameters: ["u32"], result: "u32" },
@@ -174,6 +175,8 @@ export const libc: Libc = {
   sendmsg: (fd, message, flags) => raw.sendmsg(fd, wide(0, message), flags),
   sendto: (fd, buffer, length, flags, to, toLength) =>
     raw.sendto(fd, buffer, wide(0, length), flags, to, toLength),
+  sync_file_range: (fd, position, length, flags) =>
+    raw.sync_file_range(fd, wide(0, position), wide(1, length), flags),
   syscall: (number, a, b, c, d, e, f) =>
     raw.syscall(
       wide(0, number),

@@ -165,6 +165,12 @@ export class SnapshotLayer implements Volume {
     this.#keeper.review();
   }
 
+  writebackFailed(errno: number): void {
+    this.#volume.writebackFailed(errno);
+    this.#keeper.review();
+    this.#rollback.review();
+  }
+
   bufferFree(): void {
     this.#volume.bufferFree();
   }

@@ -83,6 +83,11 @@ export interface Volume {
    * outstanding I/O.
    */
   reportDiskStall(milliseconds: number): void;
+  /**
+   * Reports that the disk has lost writes that it had completed. Every read that completes later
+   * must fail.
+   */
+  writebackFailed(errno: number): void;
   /** Signals that `io.acquire` may succeed again. */
   bufferFree(): void;
   /**
@@ -262,6 +267,13 @@ class VolumeMachine implements Volume {
   reportDiskStall(milliseconds: number): void {
     const more = { table: this.#table, reads: this.#reads, flushes: this.#flushes };
     handleDiskTimeout(this.#context, { ...this.#parts, ...more }, milliseconds);
+    this.#reportIfChanged();
+  }
+
+  writebackFailed(errno: number): void {
+    this.#context.fail("writing cached data to the disk failed", errno);
+    // A walk would report every remaining block as a bad sector.
+    this.#walks.stop();
     this.#reportIfChanged();
   }
 

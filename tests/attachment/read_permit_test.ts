@@ -76,11 +76,11 @@ Deno.test("a write excludes every read that it touches, but not distant ones", (
 Deno.test("a restarted data plane gets the permit only after its predecessor has released it", () => {
   const memory = localReadMemory();
   const [first, second] = [new LocalReadCell(memory), new LocalReadCell(memory)];
-  assert.ok(first.claim(10, 0) && !second.claim(11, 0));
+  assert.ok(first.claim(10, 0, 20) && !second.claim(11, 0, 21));
   first.permit.grant(5, 1, 100);
   assert.ok(!reads(second.permit, { meanwhile: () => first.release() }));
   first.permit.beginWrite(READ);
-  assert.ok(second.claim(11, 0) && !reads(second.permit));
+  assert.ok(second.claim(11, 0, 21) && !reads(second.permit));
   second.permit.grant(5, 1, 100);
   assert.deepEqual([reads(first.permit), first.fd], [true, 11]);
 });

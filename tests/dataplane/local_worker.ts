@@ -111,6 +111,7 @@ class LocalVolume implements Volume {
   }
 
   reportDiskStall(): void {}
+  writebackFailed(): void {}
   bufferFree(): void {}
   connected(): void {}
   accepted(): void {}

@@ -48,6 +48,7 @@ testUnless(
       await rig.promote(replica, { generation, upToDate: [replicaId] });
       const client = await NbdConnection.open(replica.socket, "data");
       await client.write(0, DATA);
+      await client.flush();
       // More replies might not fit the socket, whose size depends on net.core.wmem_max.
       for (let count = 0; count < REQUESTS; count += 2) {
         const reads = Array.from({ length: 2 }, () => client.read(0, DATA.length));
@@ -59,6 +60,7 @@ testUnless(
         preadv2: 1,
         send: 1,
         sendfile: 1,
+        sync_file_range: 1,
         fcntl: 2,
         syscall: 3,
       });

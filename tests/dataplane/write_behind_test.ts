@@ -208,7 +208,7 @@ for (const engine of ENGINES) {
           disk.fail();
           void pair.a.worker.flush();
           await pair.a.until("the disk has failed", () => !!pair.a.report.failure);
-          assert.match(pair.a.report.failure!, /flushing the disk failed/);
+          assert.match(pair.a.report.failure!, /writing cached data to the disk failed/);
         }, true)
       ),
   );

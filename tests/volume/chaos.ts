@@ -17,6 +17,8 @@ export interface ChaosOptions extends WorldOptions {
   readonly power: boolean;
   /** One disk at a time fails, fills up or returns read errors. */
   readonly disks?: boolean;
+  /** With `disks`, a disk fails between requests, as after a failed writeback. */
+  readonly writeback?: boolean;
   /** Disks hang for a while, sometimes beyond their timeout. */
   readonly hangs?: boolean;
   /** An operator runs random commands, and agents sometimes start without a configured peer. */
@@ -195,9 +197,12 @@ export function chaos(options: ChaosOptions): string | null {
   const disturbDisk = () => {
     const bad = world.nodes.find(({ disk }) => disk.writeError || disk.readError || disk.metaError);
     if (bad === undefined) {
-      const { disk, name } = random.is(0.5) ? world.nodes[0] : world.nodes[1];
+      const { disk, name, volume } = random.is(0.5) ? world.nodes[0] : world.nodes[1];
       const kind = random.next();
-      if (kind < 0.4) disk.writeError = random.is(0.5) ? 5 : 28;
+      if (options.writeback) {
+        disk.readError = 5;
+        volume?.writebackFailed(5);
+      } else if (kind < 0.4) disk.writeError = random.is(0.5) ? 5 : 28;
       else if (kind < 0.7) disk.readError = 5;
       else if (kind < 0.8) disk.metaError = 5;
       else Object.assign(disk, { writeError: 5, readError: 5, metaError: 5 });

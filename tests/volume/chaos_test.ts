@@ -31,6 +31,15 @@ Deno.test("the guarantees hold when disks fail, fill up or return read errors", 
   }
 });
 
+// Breaks when the volume expects its disk to fail only at the completion of a request.
+Deno.test("the guarantees hold when a writeback fails at any moment", () => {
+  for (let seed = 9000; seed < 9150; seed += STRIDE) {
+    const onIoError = seed % 4 === 0 ? "hand-over" : "detach";
+    const options = { seed, steps: 1500, power: seed % 3 === 0, strict: true, onIoError } as const;
+    assert.equal(chaos({ ...options, disks: true, writeback: true }), null);
+  }
+});
+
 Deno.test("the guarantees hold when disks hang or time out", () => {
   for (let seed = 8000; seed < 8150; seed += STRIDE) {
     const power = seed % 3 === 0;

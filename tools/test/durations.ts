@@ -72,6 +72,7 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/dataplane/tls_relay_test.ts": 13,
   "tests/dataplane/tools_test.ts": 7,
   "tests/dataplane/verify_test.ts": 14,
+  "tests/dataplane/writeback_test.ts": 15,
   "tests/demo/demo_test.ts": 21,
   "tests/dataplane/shared_thread_test.ts": 14,
   "tests/demo/options_test.ts": 20,

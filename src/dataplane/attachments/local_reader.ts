@@ -31,7 +31,8 @@ export class LocalReader implements LocalReplica {
   copy({ offset, length, buffer }: RelayRequest): boolean {
     const address = this.#pool.slab.at(this.#pool.offset(buffer), length);
     // If the descriptor has just been closed or reused, the revoked permit discards the result.
-    return this.#reader.read(this.#cell.fd, this.#cell.readahead, address, length, offset);
+    return this.#reader.read(this.#cell.fd, this.#cell.readahead, address, length, offset) &&
+      !this.#cell.hasLostWrites();
   }
 
   free(): void {

@@ -9,6 +9,7 @@ import type { BufferPool } from "../memory/buffers.ts";
 import type { WorkerInit, WorkerMessage } from "../control/messages.ts";
 import { LocalReadCell } from "../control/local_read_cell.ts";
 import { readaheadOf } from "../../disk/block_device.ts";
+import type { LockedReplica } from "../../disk/replica_disk.ts";
 import { prepareCachedReads } from "../../os/io/cached_read.ts";
 import { NO_HEAD } from "../../wire/replication.ts";
 import { RELAY_PREFIX } from "../../wire/attachment_frames.ts";
@@ -55,11 +56,12 @@ export class AttachmentServer {
   }
 
   /** Lets the relay of this node read from the replica's descriptor, if the disk is suitable. */
-  start({ localReads, disk }: WorkerInit, fd: number): void {
-    if (localReads === undefined) return;
+  start({ localReads, disk }: WorkerInit, replica: LockedReplica): void {
+    const { disk: { fd }, watchFds: [, watchFd] } = replica;
+    if (localReads === undefined || watchFd === undefined) return;
     const cell = new LocalReadCell(localReads);
     const readahead = prepareCachedReads(fd, readaheadOf(disk));
-    if (readahead === null || !cell.claim(fd, readahead)) return;
+    if (readahead === null || !cell.claim(fd, readahead, watchFd)) return;
     this.#localReads = cell;
     this.admission.permit = cell.permit;
   }

@@ -3,12 +3,15 @@
  * both, which are restarted independently.
  */
 import { PERMIT_BYTES, ReadPermit } from "../../attachment/read_permit.ts";
+import { takeWritebackError } from "../../os/disk/writeback.ts";
 import { LeaseCell } from "./lease_cell.ts";
 
 const enum Word {
   IsClaimed,
   Descriptor,
   Readahead,
+  Watch,
+  HasLostWrites,
   Count,
 }
 
@@ -52,12 +55,24 @@ export class LocalReadCell {
     return Atomics.load(this.#words, Word.Readahead);
   }
 
+  /**
+   * Whether a writeback of the replica has failed. Only the relay may call this. The kernel reports
+   * the error once, so the cell remembers it for a restarted relay.
+   */
+  hasLostWrites(): boolean {
+    const errno = takeWritebackError(Atomics.load(this.#words, Word.Watch));
+    if (errno !== 0) Atomics.store(this.#words, Word.HasLostWrites, 1);
+    return Atomics.load(this.#words, Word.HasLostWrites) === 1;
+  }
+
   /** Makes the caller the only writer of the permit. Returns false if there is already one. */
-  claim(fd: number, readahead: number): boolean {
+  claim(fd: number, readahead: number, watchFd: number): boolean {
     if (Atomics.compareExchange(this.#words, Word.IsClaimed, 0, 1) !== 0) return false;
     this.permit.reset();
     Atomics.store(this.#words, Word.Descriptor, fd);
     Atomics.store(this.#words, Word.Readahead, readahead);
+    Atomics.store(this.#words, Word.Watch, watchFd);
+    Atomics.store(this.#words, Word.HasLostWrites, 0);
     return true;
   }
 

@@ -15,7 +15,7 @@ import { SNAPSHOTS_SINCE } from "../../wire/link_versions.ts";
 import type { WorkerInit, WorkerMessage } from "../control/messages.ts";
 import type { Replication } from "../peers/replication.ts";
 import { SnapshotService } from "./service.ts";
-import { type PlaneParts, StoreFile } from "./store_io.ts";
+import { type PlaneParts, type ReplicaData, StoreFile } from "./store_io.ts";
 import { tryRemove } from "../../os/best_effort.ts";
 import { snapshotSocket } from "../../config/sections/snapshots.ts";
 
@@ -27,7 +27,7 @@ const NO_STORE = "the replica has no snapshot store";
 export interface SlotHost {
   readonly plane: PlaneParts & VolumeIo;
   readonly links: Replication;
-  readonly dataFd: number;
+  readonly data: ReplicaData;
   post(message: WorkerMessage): void;
 }
 
@@ -55,6 +55,7 @@ export class LayerSlot {
   constructor(init: WorkerInit, host: SlotHost) {
     this.#init = init;
     this.#host = host;
+    host.data.writeback.onFailure = (errno) => this.volume.writebackFailed(errno);
   }
 
   /** Whether the event loop must not sleep for long. */
@@ -156,12 +157,12 @@ export class LayerSlot {
   }
 
   #build(open: (io: VolumeIo) => Volume): void {
-    const [init, { plane, links, dataFd }] = [this.#init, this.#host];
+    const [init, { plane, links, data }] = [this.#init, this.#host];
     this.#serial++;
     this.#path = init.store;
     this.#service = init.store === undefined
       ? null
-      : new SnapshotService(init, plane, new StoreFile(init, plane, links, dataFd));
+      : new SnapshotService(init, plane, new StoreFile(init, plane, links, data));
     this.#layer = this.#service?.around({ ...this.#volumeInit, timeout: init.timeout }, open) ??
       null;
     this.volume = this.#layer ?? open(plane);

@@ -13,6 +13,7 @@ import type { WorkerInit } from "../control/messages.ts";
 import type { BufferPool } from "../memory/buffers.ts";
 import type { Operations } from "../memory/operations.ts";
 import type { Replication } from "../peers/replication.ts";
+import type { WritebackWatch } from "../writeback_watch.ts";
 
 /**
  * The maximum number of concurrent operations on the store. If the store hangs, each may occupy one
@@ -28,7 +29,13 @@ export interface PlaneParts {
   readonly pool: BufferPool;
 }
 
-/** The open store of one replica. */
+/** The disk from which snapshots read their unchanged chunks. */
+export interface ReplicaData {
+  readonly fd: number;
+  readonly writeback: WritebackWatch;
+}
+
+/** The open store of one replica. It needs no `WritebackWatch`, because all its writes are durable. */
 export class StoreFile implements StoreIo {
   beforeResync: boolean;
   readonly cluster: string;
@@ -40,7 +47,7 @@ export class StoreFile implements StoreIo {
   readonly #plane: PlaneParts;
   readonly #disk: DiskCalls;
   readonly #links: Replication;
-  readonly #dataFd: number;
+  readonly #data: ReplicaData;
   #fd = -1;
   #pending = 0;
   #atStore = 0;
@@ -48,12 +55,12 @@ export class StoreFile implements StoreIo {
   #isClosed = false;
   #onOpened: Done | undefined;
 
-  constructor(init: WorkerInit, plane: PlaneParts, links: Replication, dataFd: number) {
+  constructor(init: WorkerInit, plane: PlaneParts, links: Replication, data: ReplicaData) {
     this.beforeResync = init.snapshotBeforeResync === true;
     this.cluster = init.cluster;
     this.#plane = plane;
     this.#links = links;
-    this.#dataFd = dataFd;
+    this.#data = data;
     // Without io_uring, access the store on a background thread. The epoll engine performs disk I/O
     // synchronously, so a hung store would stop the volume.
     this.#disk = plane.engine.name === "io_uring"
@@ -75,7 +82,8 @@ export class StoreFile implements StoreIo {
   }
 
   readData(offset: number, length: number, at: number, done: Done): void {
-    this.#plane.engine.read(this.#dataFd, this.#slab, at, length, offset, this.#tag(length, done));
+    const { fd, writeback } = this.#data;
+    this.#plane.engine.read(fd, this.#slab, at, length, offset, this.#tag(length, done, writeback));
   }
 
   read(offset: number, length: number, at: number, done: Done): void {
@@ -142,10 +150,11 @@ export class StoreFile implements StoreIo {
     start();
   }
 
-  #tag(expected: number, done: Done): number {
+  #tag(expected: number, done: Done, writeback?: WritebackWatch): number {
     this.#pending++;
     return this.#plane.operations.begin({
       completed: (_what, result) => {
+        if (writeback && !this.#isClosed) result = writeback.confirm(result);
         this.#pending--;
         if (!this.#isClosed) done(result < 0 ? -result : result === expected ? 0 : ERRNO.EIO);
         else if (this.#pending === 0) this.#slab.free();

@@ -46,6 +46,11 @@ export function isCachedRange(fd: number, position: number, length: number): boo
   return cacheState[0]! === pages;
 }
 
+/** Like {@linkcode isCachedRange}, but no page may be dirty or being written back. */
+export function isCachedAndClean(fd: number, position: number, length: number): boolean {
+  return isCachedRange(fd, position, length) && cacheState[2]! + cacheState[4]! === 0;
+}
+
 /** The bytes of a range that are dirty or being written back. Null before Linux 6.5. */
 export function dirtyBytes(fd: number, position: number, length: number): number | null {
   if (!readCacheState(fd, position, length)) return null;
