@@ -4,18 +4,15 @@
  * `BASCULE_LAB` is set.
  */
 import assert from "node:assert/strict";
+import { supportsUserMode } from "./hardware.ts";
 import { Lab, missingLabPrerequisites } from "./lab.ts";
 import { PLAIN, VIRTUAL_ADDRESS } from "./plan.ts";
 import { keepWriting, SyncedFiles } from "./synced_files.ts";
 
 const NAME = "two servers and a witness run and fail over on real kernels";
 
-/**
- * User-mode Linux needs less than half the time of emulation. Its Linux 6.1 assumes a fixed size for the
- * processor's register state, which the AMX registers exceed.
- */
-const EMULATED = missingLabPrerequisites(false) !== "" ||
-  /\bamx_tile\b/.test(Deno.readTextFileSync("/proc/cpuinfo"));
+/** User-mode Linux needs less than half the time of emulation. */
+const EMULATED = missingLabPrerequisites(false) !== "" || !supportsUserMode();
 
 const SCENES: Readonly<Record<string, (lab: Lab) => Promise<void>>> = {
   async "the systemd unit runs the agents, and the cluster becomes healthy"(lab) {

@@ -32,6 +32,14 @@ export interface Hardware {
 /** The kernel executable of Debian's user-mode-linux package. */
 export const USER_MODE = "linux.uml";
 
+/**
+ * Whether User-mode Linux can boot on this processor. Linux 6.1 assumes a fixed size for the
+ * processor's register state, which the AMX registers exceed.
+ */
+export function supportsUserMode(): boolean {
+  return !/\bamx_tile\b/.test(Deno.readTextFileSync("/proc/cpuinfo"));
+}
+
 /** The machine that QEMU emulates for each architecture. */
 export const EMULATORS = {
   // Instructions newer than Nehalem's cost more to emulate than they save.

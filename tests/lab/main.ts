@@ -11,6 +11,7 @@ import { ROOT } from "../../tools/source_tree.ts";
 import { basculeExecutable } from "../executable.ts";
 import { bench } from "./bench.ts";
 import { DEBIAN, type Debian } from "./debian.ts";
+import { supportsUserMode } from "./hardware.ts";
 import { Lab, missingLabPrerequisites } from "./lab.ts";
 import { Ledger } from "./ledger.ts";
 import { type Figures, secondsOf, type Trial } from "./trial.ts";
@@ -25,6 +26,7 @@ import { cableOn, installationOn } from "./trials/installation.ts";
 import { kindsOn } from "./trials/kinds.ts";
 import { lifeCycleOn } from "./trials/life_cycle.ts";
 import { MACHINES } from "./trials/machines.ts";
+import { mariadbOn } from "./trials/mariadb.ts";
 import { OCFS2 } from "./trials/ocfs2.ts";
 import { POWER } from "./trials/power.ts";
 import { RESCUE } from "./trials/rescue.ts";
@@ -53,6 +55,7 @@ const trialsOn = (debian: Debian) => [
   installationOn(debian),
   cableOn(debian),
   lifeCycleOn(debian),
+  mariadbOn(debian),
   ...appliedEditsOn(debian),
   ...guidesOn(debian),
 ];
@@ -86,7 +89,7 @@ function settings() {
     allowPositionals: true,
     options: {
       long: { type: "boolean", default: false },
-      emulated: { type: "boolean", default: false },
+      emulated: { type: "boolean", default: !supportsUserMode() },
       debian: { type: "string" },
       minutes: { type: "string", default: "1440" },
       ledger: { type: "string" },

@@ -8,7 +8,7 @@ packages=(
   systemd-sysv dbus libpam-systemd udev lvm2 e2fsprogs
   kmod iproute2 iputils-arping iputils-ping procps psmisc socat busybox-static
   openssh-server curl wget net-tools iptables lsof
-  nginx apache2 postgresql nfs-kernel-server rsync vsftpd bind9 bind9-host
+  nginx apache2 postgresql mariadb-server nfs-kernel-server rsync vsftpd bind9 bind9-host
   resource-agents heartbeat podman crun docker.io docker-compose
   haproxy fence-agents ipmitool openipmi cryptsetup-bin ocfs2-tools
   libvirt-daemon-system libvirt-clients qemu-system-x86 qemu-utils ovmf swtpm swtpm-tools
@@ -34,6 +34,8 @@ hostname localhost
 mount -t proc -o ro proc "$root/proc"
 env -u APT_CONFIG unshare --net chroot "$root" sh -c 'apt-get -qq -y --no-install-recommends install /packages/*.deb'
 umount "$root/proc"
+# A trial reinstalls this package, and guests cannot reach a mirror.
+mv "$root"/packages/mariadb-server_*.deb "$root/var/cache/"
 
 # The host supplies the kernel at boot, so the image needs only its modules.
 kernel=$(apt-cache depends linux-image-amd64 | sed -n 's/.*Depends: //p')
