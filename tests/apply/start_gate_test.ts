@@ -15,7 +15,7 @@ const RESOURCES = 's|"systemd:app"|{ kind = "mount", path = "/var/app", bind = "
   '&, "systemd:cache"|';
 const SERVED = "cat /proc/$(systemctl show --value -p MainPID app)/fd/3";
 const INTERFACE = "$(ip -o address show to 10.88.0.2 | cut -d ' ' -f 2)";
-const GATES = "cd /etc/systemd/system; echo *.d/bascule-gate.conf";
+const GATES = "cd /etc/systemd/system; echo *.d/zz-bascule-gate.conf";
 
 /** The command must succeed even if the start is skipped, because packages run it. */
 async function starts(admin: Administrator, host: string, unit: string): Promise<boolean> {
@@ -53,7 +53,7 @@ async function throughTheGate(admin: Administrator): Promise<void> {
 async function aroundTheGate(admin: Administrator): Promise<void> {
   await admin.sh(
     "node2",
-    "rm /etc/systemd/system/*.d/bascule-gate.conf; systemctl daemon-reload; systemctl start app",
+    "rm /etc/systemd/system/*.d/zz-bascule-gate.conf; systemctl daemon-reload; systemctl start app",
   );
   await admin.sh("node2", `ip address add 10.88.0.3/24 dev ${INTERFACE}`);
   await until(admin, "witness", reports("stray-copy:web:node2"));
@@ -82,7 +82,7 @@ siteTest("a service that is started on the passive node never serves clients", a
   await admin.edit('s/"systemd:app", //');
   await admin.apply("applied");
   for (const host of ["node1", "node2"]) {
-    assert.equal(await admin.sh(host, GATES), "cache.service.d/bascule-gate.conf\n");
+    assert.equal(await admin.sh(host, GATES), "cache.service.d/zz-bascule-gate.conf\n");
   }
   assert.ok(await starts(admin, "node1", "part"));
   await admin.sh("node1", "systemctl stop bascule");

@@ -1,6 +1,6 @@
 /** The parts of the `compose` resource that need no engine. */
 import assert from "node:assert/strict";
-import { providesEngine } from "../../src/resource/compose/needs.ts";
+import { providesEngine } from "../../src/resource/kinds/container_engine.ts";
 import { type Member, nextStep, stopOrder } from "../../src/resource/compose/order.ts";
 import { projectOf } from "../../src/resource/compose/project.ts";
 import { Cell } from "../../src/resource/guard/cell.ts";

@@ -3,7 +3,6 @@ import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import type { GroupConfig, ResourceConfig } from "../../src/config/types.ts";
 import { sleep } from "../../src/os/process/timers.ts";
-import type { ResourceContext } from "../../src/resource/kind.ts";
 import { GroupRunner } from "../../src/resource/runner/group_runner.ts";
 import { must, run } from "../e2e/network.ts";
 import { eventually, lives, numberIn, sh, testContext, TIMES, withDirectory } from "./fixtures.ts";
@@ -20,9 +19,7 @@ class Group {
 
   constructor(dir: string, resources: readonly ResourceConfig[], promote = "") {
     const context = testContext({
-      storage: { volumes: [], paths: { state: dir, runtime: dir } } as
-        & ResourceContext["storage"]
-        & {},
+      storage: { volumes: [], paths: { state: dir, runtime: dir } },
       runsElsewhere: () => true,
       inMaintenance: () => this.inMaintenance,
       volumes: () => ({

@@ -31,9 +31,9 @@ export interface Gate {
   readonly definition: string;
 }
 
-/** The file of a unit's gate. */
+/** The file of a unit's gate. It applies late, because a drop-in can reset all earlier conditions. */
 export function gatePath(unit: string): string {
-  return `${UNITS}/${unit}.d/bascule-gate.conf`;
+  return `${UNITS}/${unit}.d/zz-bascule-gate.conf`;
 }
 
 function permitPath(unit: string, suffix: string): string {

@@ -114,6 +114,7 @@ async function recover(lab: Lab): Promise<void> {
   }
   await lab.everywhere("systemctl start bascule");
   await waitForCommits(lab);
+  for (const { volume } of backups) await lab.a.must(`bascule backup accept ${volume} --yes`);
 }
 
 async function play(lab: Lab): Promise<Figures> {

@@ -12,7 +12,7 @@ import { prepareSsh, RELAX_TIMEOUTS } from "./installation.ts";
 import { onDataNodes, ROWS, SIZE_MIB } from "./life_cycle.ts";
 
 const DATA = "/var/lib/mysql";
-const GATE = "/etc/systemd/system/mariadb.service.d/bascule-gate.conf";
+const GATE = "/etc/systemd/system/mariadb.service.d/zz-bascule-gate.conf";
 const SQL = `timeout 60 mariadb -h ${VIRTUAL_ADDRESS} -u lab -plab --connect-timeout 20 -N lab -e`;
 /** Records a row only after the server has confirmed its commit. */
 const CLIENT = `for ((id = 1;; id++)); do

@@ -6,7 +6,7 @@ case "$1" in remove | purge) ;; *) exit 0 ;; esac
 
 # The start gates stay if a manually installed executable takes the place of the package.
 if [ ! -e "$DPKG_ROOT/usr/local/bin/bascule" ]; then
-  for gate in "$DPKG_ROOT"/etc/systemd/system/*.d/bascule-gate.conf; do
+  for gate in "$DPKG_ROOT"/etc/systemd/system/*.d/zz-bascule-gate.conf; do
     rm -f "$gate"
     rmdir "${gate%/*}" 2>/dev/null || true
   done
