@@ -22,11 +22,14 @@ export interface Client {
 }
 
 /** Returns the whole response to an HTTP request, or an empty string if there is none. */
-export async function get(hostname: string, port: number, path = "/"): Promise<string> {
+export function get(hostname: string, port: number, path = "/"): Promise<string> {
+  return exchange(hostname, port, `GET ${path} HTTP/1.0\r\nHost: ${hostname}\r\n\r\n`);
+}
+
+async function exchange(hostname: string, port: number, request: string): Promise<string> {
   try {
     const signal = AbortSignal.timeout(TIMEOUT_MS);
     const connection = await Deno.connect({ hostname, port, signal });
-    const request = `GET ${path} HTTP/1.0\r\nHost: ${hostname}\r\n\r\n`;
     await connection.write(new TextEncoder().encode(request));
     const text = connection.readable.pipeThrough(new TextDecoderStream(), { signal });
     return (await Array.fromAsync(text)).join("");
@@ -72,6 +75,42 @@ export class Visitor implements Client {
     const [, body] = (await get(this.address, this.port)).split("\r\n\r\n");
     if (body) [this.answer, this.servedAt] = [body, begun];
     await sleep(500);
+  }
+}
+
+/** Writes to Redis. Write N sets character N of one value, which is read back with every write. */
+export class DatabaseClient implements Client {
+  readonly name = "the database";
+  servedAt = 0;
+  /** The number of acknowledged writes. */
+  commits = 0;
+  /** Descriptions of wrong answers that no checker has collected yet. */
+  readonly losses: string[] = [];
+  /** The acknowledged writes, except for those whose loss has been reported. */
+  readonly #expected = new Set<number>();
+
+  constructor(readonly group: string, readonly address: string) {}
+
+  /** Sets one character. Returns the whole value, or undefined if there is no acknowledgement. */
+  async mark(index: number, character: string): Promise<string | undefined> {
+    const request = `SETRANGE ledger ${index} ${character}\r\nGET ledger\r\nQUIT\r\n`;
+    const answer = await exchange(this.address, 6379, request);
+    return /^:\d+\r\n\$\d+\r\n(.*)\r\n/.exec(answer)?.[1];
+  }
+
+  /** Attempts the next write. */
+  async step(): Promise<void> {
+    const begun = Date.now();
+    const value = await this.mark(this.commits, "x");
+    if (value === undefined) return;
+    this.#expected.add(this.commits++);
+    this.servedAt = begun;
+    const lost = [...this.#expected].filter((write) => value[write] !== "x");
+    if (lost.length === 0) return;
+    for (const write of lost) this.#expected.delete(write);
+    this.losses.push(
+      `${this.name} has lost ${lost.length} acknowledged writes, from ${lost[0]} to ${lost.at(-1)}`,
+    );
   }
 }
 

@@ -6,6 +6,8 @@ import { withOwnFiles } from "../e2e/own_files.ts";
 import { sh } from "../shell.ts";
 import { FEATURES } from "./features/table.ts";
 import { distribute } from "./features/toml.ts";
+import { textOf } from "./files.ts";
+import { installAgent, installSshd } from "./host/units.ts";
 import type { Machine } from "./machine.ts";
 import { OBSERVER, type Site } from "./site.ts";
 
@@ -14,19 +16,38 @@ export async function install(site: Site): Promise<void> {
   await joinNetwork(site);
   await Deno.mkdir(`${site.directory}/traces`);
   await withOwnFiles(site.cluster);
+  await installSystems(site);
   const tables = [];
   for (const feature of FEATURES) tables.push(await feature.configure?.(site) ?? "");
   distribute(site, `${tables.join("\n").replace(/^ +/gm, "")}\n`);
   for (const machine of site.machines) installCommands(site, machine);
-  await Promise.all(site.servers.map(async (server) => {
-    await server.mountDisk();
-    for (const name of site.volumes) await must(server.node.command("volume", "create", name));
+  // A machine sees only the disks that were mounted before it booted.
+  await Promise.all(site.servers.map((server) => server.mountDisk()));
+  await Promise.all(site.machines.map((machine) => machine.powerOn(false)));
+  await Promise.all(site.servers.map(async ({ node }) => {
+    for (const name of site.volumes) await must(node.command("volume", "create", name));
   }));
+  for (const feature of FEATURES) await feature.prepare?.(site);
   for (const machine of site.machines) {
     await machine.start();
     pollStatus(site, machine);
   }
   for (const client of site.clients) site.repeat(200, () => client.step());
+}
+
+async function installSystems({ machines, directory }: Site): Promise<void> {
+  const ssh = `${directory}/ssh_config`;
+  for (const machine of machines) {
+    await machine.host.install();
+    machine.node.enter = machine.host.enter;
+    machine.node.file = `${directory}/etc/bascule.toml`;
+    installAgent(machine);
+    // ssh uses the first value of each option.
+    Deno.writeTextFileSync(
+      ssh,
+      `${installSshd(machine, `${directory}/sshd_config`)}Host *\n${textOf(ssh)}`,
+    );
+  }
 }
 
 /** Connects this process to the client network. */
@@ -44,7 +65,6 @@ async function joinNetwork({ directory, cluster: { network } }: Site): Promise<v
 
 /** Provides `bascule` and `scp`, so that remedies can be run as they are printed. */
 function installCommands(site: Site, { node, directory }: Machine): void {
-  node.file = `${site.directory}/etc/bascule.toml`;
   const ssh = `${site.directory}/ssh_config`;
   const [program, ...options] = node.command().slice(node.enter.length);
   const scripts = {
@@ -61,7 +81,7 @@ function installCommands(site: Site, { node, directory }: Machine): void {
 function pollStatus(site: Site, machine: Machine): void {
   let previous = "";
   site.repeat(1000, async () => {
-    machine.status = await machine.node.status();
+    machine.status = await machine.ask();
     const { verdict = "nothing", problems = [] } = machine.status?.health ?? {};
     const line = [verdict, ...problems.map(({ id }) => id)].join(" ");
     if (line !== previous) site.report.log(`${machine.name} reports ${previous = line}`);

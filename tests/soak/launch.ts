@@ -3,7 +3,7 @@ import { makeCgroup } from "../../src/os/process/cgroup.ts";
 import { basculeExecutable } from "../executable.ts";
 import { whyNot } from "../needs.ts";
 import { namespacesMissing } from "../os/namespace.ts";
-import { destroyCgroup } from "./machine.ts";
+import { destroyCgroup } from "./host/host.ts";
 import type { Result, Settings } from "./settings.ts";
 import { becomes } from "./waiting.ts";
 
@@ -13,6 +13,8 @@ const PROGRAMS = [
   "mkfs.ext4",
   "openssl",
   "qemu-io",
+  "redis-server",
+  "systemctl",
   "ssh",
   "/usr/sbin/sshd",
   "/usr/bin/python3",
@@ -21,9 +23,10 @@ const PROGRAMS = [
 /** Returns why this machine cannot run the soak test, or undefined if it can. */
 export function soakMissing(): string | undefined {
   return namespacesMissing(PROGRAMS) ?? whyNot([], [
-    `losetup --find; group=$(mktemp -dp "$(findmnt -fnt cgroup2 -o TARGET)")
+    `losetup --find; test -w /dev/fuse; grep -qw overlay /proc/filesystems || modprobe overlay
+    group=$(mktemp -dp "$(findmnt -fnt cgroup2 -o TARGET)")
     trap 'rmdir "$group"' EXIT; test -e "$group/cgroup.kill"`,
-    "loop devices and the cgroups of Linux 5.14",
+    "loop devices, FUSE, overlays and the cgroups of Linux 5.14",
   ]);
 }
 

@@ -1,10 +1,11 @@
 /** A node of the soak test as a machine, with a power switch, cables, a disk and a service manager. */
-import { isPopulated, removeCgroup } from "../../src/os/process/cgroup.ts";
+import { request } from "../../src/api/client.ts";
 import type { StatusDocument } from "../../src/status/types.ts";
-import { must, type Network } from "../e2e/network.ts";
+import { must, type Network, run } from "../e2e/network.ts";
 import type { Node } from "../e2e/node.ts";
 import { sh } from "../shell.ts";
 import { textOf } from "./files.ts";
+import { Host } from "./host/host.ts";
 import { becomes } from "./waiting.ts";
 
 /** Sends a signal to a process that may have ended. */
@@ -22,7 +23,8 @@ export class Machine {
   readonly directory: string;
   /** The mount point of the file system that disk faults affect. */
   readonly disk: string;
-  isOn = true;
+  readonly host: Host;
+  isOn = false;
   /** The process id of the agent, while the agent is expected to run. */
   pid: number | undefined;
   /** The agent's answer to the latest request, or null if it gave none. */
@@ -37,12 +39,14 @@ export class Machine {
     const { name, directory } = node;
     [this.name, this.directory, this.disk] = [name, directory, `${directory}/disk`];
     this.#network = network;
-    const enter = `echo $$ >${cgroup}/cgroup.procs
-      mount --bind ${directory}/boot_id /proc/sys/kernel/random/boot_id; exec "$@"`;
-    Deno.writeTextFileSync(`${directory}/enter`, enter);
+    this.host = new Host(name, network, cgroup);
     Deno.writeTextFileSync(`${directory}/agent.log`, "");
-    node.enter = [...node.enter, "sh", "-e", `${directory}/enter`];
-    this.#boot();
+  }
+
+  /** Requests the agent's status. Returns null if the agent does not respond. */
+  async ask(): Promise<StatusDocument | null> {
+    const asking = request(`${this.directory}/run`, "GET", "/v1/status");
+    return await asking.catch(() => null) as StatusDocument | null;
   }
 
   /** Whether the agent has ended although it is expected to run. */
@@ -59,16 +63,16 @@ export class Machine {
   /** Starts the agent, unless it is running or the machine is off. */
   async start(): Promise<void> {
     await this.#stopping;
-    if (!this.isOn || this.pid !== undefined) return;
-    this.node.start();
-    this.pid = this.node.pid;
+    await this.#inTurn(() => this.#startAgent());
   }
 
-  /** Ends the agent if it is running. Returns the exit code after `stop`. */
+  /** Ends the agent if it is running, and returns its exit code unless the machine has lost power. */
   async end(how: "stop" | "kill"): Promise<number | void> {
-    if (this.pid === undefined) return;
+    const { pid } = this;
+    if (pid === undefined) return;
     this.pid = undefined;
-    const ending = this.node[how]();
+    signal(pid, how === "stop" ? "SIGTERM" : "SIGKILL");
+    const ending = this.#exitCode(pid);
     this.#stopping = ending.catch(() => {});
     return await ending;
   }
@@ -79,15 +83,15 @@ export class Machine {
     return this.#inTurn(() => this.#network.plug(this.name, isPlugged && this.isOn, [cable]));
   }
 
-  /** Ends all processes, and clears the state that a reboot loses, except for the page cache. */
+  /** Ends all processes, and clears the state that a reboot loses, except for the disk's page cache. */
   powerOff(): Promise<void> {
     return this.#inTurn(async () => {
       if (!this.isOn) return;
       this.isOn = false;
-      Deno.writeTextFileSync(`${this.cgroup}/cgroup.freeze`, "1");
+      this.pid = undefined;
+      this.host.freeze();
       await this.#network.plug(this.name, false);
-      await Promise.all([this.end("kill"), this.thawDisk()]);
-      if (!await destroyCgroup(this.cgroup)) throw new Error(`${this.name} does not power off`);
+      await Promise.all([this.host.cutPower(), this.thawDisk()]);
       const reset = `rm -rf ${this.directory}/run
         ip -o link show type macvlan | sed 's/^[0-9]*: //; s/@.*//' | xargs -rn1 ip link del
         ip -4 address flush dev eth0
@@ -97,14 +101,14 @@ export class Machine {
   }
 
   /** Boots the machine if it is off. */
-  powerOn(): Promise<void> {
+  powerOn(startsAgent = true): Promise<void> {
     return this.#inTurn(async () => {
       if (this.isOn) return;
-      this.#boot();
+      await this.host.boot();
       const cables = ([0, 1] as const).filter((cable) => !this.#pulled.has(cable));
       await this.#network.plug(this.name, true, cables);
       this.isOn = true;
-      await this.start();
+      if (startsAgent) await this.#startAgent();
     });
   }
 
@@ -128,20 +132,30 @@ export class Machine {
     if ((await freezer?.status)?.success === false) throw new Error("fsfreeze has failed");
   }
 
-  #boot(): void {
-    Deno.writeTextFileSync(`${this.directory}/boot_id`, `${crypto.randomUUID()}\n`);
-    Deno.mkdirSync(this.cgroup);
+  async #startAgent(): Promise<void> {
+    if (!this.isOn || this.pid !== undefined) return;
+    const file = `${this.directory}/pid`;
+    Deno.writeTextFileSync(file, "");
+    await must([...this.host.enter, "systemctl", "start", "--no-block", "bascule"]);
+    if (!await becomes(60_000, () => textOf(file))) {
+      throw new Error(`systemd does not start the agent of ${this.name}`);
+    }
+    this.pid = Number(textOf(file));
+  }
+
+  async #exitCode(pid: number): Promise<number | void> {
+    if (!await becomes(60_000, () => textOf(`/proc/${pid}/stat`) === "")) {
+      signal(pid, "SIGKILL");
+      throw new Error(`the agent of ${this.name} did not end`);
+    }
+    const show = ["systemctl", "show", "--value", "-pExecMainCode,ExecMainStatus", "bascule"];
+    const { code, stdout } = await run([...this.host.enter, ...show]);
+    const [cause, status] = stdout.split("\n").map(Number);
+    // As in waitid(2), a cause above 1 means that the status is a signal.
+    if (code === 0) return cause! > 1 ? 128 + status! : status!;
   }
 
   #inTurn(work: () => Promise<void>): Promise<void> {
     return this.#switching = this.#switching.then(work, work);
   }
-}
-
-/** Kills the processes of a cgroup and removes it. Returns whether that succeeded. */
-export function destroyCgroup(directory: string): Promise<boolean> {
-  return becomes(60_000, () => {
-    Deno.writeTextFileSync(`${directory}/cgroup.kill`, "1");
-    return !isPopulated(directory) && removeCgroup(directory, directory);
-  });
 }

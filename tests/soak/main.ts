@@ -11,6 +11,7 @@ import { option } from "@optique/core/primitives";
 import { choice, float, integer, string } from "@optique/core/valueparser";
 import { run } from "@optique/run";
 import { printLine } from "../../src/cli/base/output.ts";
+import { mistakes } from "./features/mistakes.ts";
 import { ACTIONS } from "./features/table.ts";
 import { launch, soakMissing } from "./launch.ts";
 import { MODES, type Result } from "./settings.ts";
@@ -25,6 +26,7 @@ const options = run(
     changes: withDefault(option("--changes", integer({ min: 0 })), 1),
     keepAgents: option("--keep-agents"),
     only: multiple(option("--only", choice(Object.keys(ACTIONS), { metavar: "ACTION" }))),
+    mistakes: option("--mistakes"),
     logs: withDefault(option("--logs", string({ metavar: "DIR" })), `dist/soak-${Date.now()}`),
   }),
   { programName: "deno task soak", help: "option", args: Deno.args },
@@ -32,7 +34,8 @@ const options = run(
 
 /** Gives each mode an equal share of the time. A cluster that cannot be repaired is replaced. */
 async function soak(logs: string, signal: AbortSignal): Promise<Result[]> {
-  const { seed, keepAgents, only, changes, minutes } = options;
+  const { seed, keepAgents, changes, minutes } = options;
+  const only = [...options.only, ...options.mistakes ? Object.keys(mistakes.actions!) : []];
   const modes = options.modes.length > 0 ? options.modes : MODES.slice(0, keepAgents ? 1 : 3);
   const deadtime = 1000 * options.deadtime;
   const delay = 4 * deadtime + 10_000;

@@ -3,12 +3,12 @@
  * in a network namespace and a mount namespace of its own.
  */
 import { withCluster } from "../e2e/cluster.ts";
-import { must, run } from "../e2e/network.ts";
+import { run } from "../e2e/network.ts";
 import { testChange } from "./checkers/interruptions.ts";
 import { followRemedies, isHealthy } from "./checkers/remedies.ts";
 import { CHECKERS } from "./checkers/table.ts";
 import { install } from "./install.ts";
-import { drawPlan, FIXED_PLAN } from "./plan.ts";
+import { drawPlan, FIXED_PLANS } from "./plan.ts";
 import { Report } from "./report.ts";
 import { play } from "./round.ts";
 import type { Settings } from "./settings.ts";
@@ -24,6 +24,9 @@ async function soak(site: Site): Promise<void> {
   if (!await becomes(site.limits.repair, () => isHealthy(site, 0))) {
     return site.find("start", "the new cluster did not become healthy");
   }
+  // The cluster was set up manually, so this installs the start gates.
+  const { code, stderr } = await site.run(site.servers[0]!, "bascule apply --yes");
+  if (code !== 0) return site.find("start", `bascule apply failed: ${stderr}`);
   const checkers = new Map<string, Checker>();
   for (const [name, create] of Object.entries(CHECKERS)) {
     const checker = create(site, (text) => site.find(name, text));
@@ -31,8 +34,10 @@ async function soak(site: Site): Promise<void> {
     if (checker.watch) site.repeat(500, checker.watch);
   }
   while (await playRound(site, checkers)) {
-    if (settings.fixed) return await sabotage(site, checkers);
-    if (Date.now() > settings.until) return;
+    if (settings.fixed && report.lastRound === FIXED_PLANS.length) {
+      return await sabotage(site, checkers);
+    }
+    if (!settings.fixed && Date.now() > settings.until) return;
     await keepLogs(site);
     report.lastRound++;
   }
@@ -41,7 +46,9 @@ async function soak(site: Site): Promise<void> {
 /** Returns whether the cluster is fit for another round. */
 async function playRound(site: Site, checkers: Checkers): Promise<boolean> {
   const { report, settings } = site;
-  const plan = settings.fixed ? FIXED_PLAN : drawPlan(settings, report.lastRound);
+  const plan = settings.fixed
+    ? FIXED_PLANS[report.lastRound - 1]!
+    : drawPlan(settings, report.lastRound);
   report.print(`${settings.mode}: ${plan.entries.map(({ action }) => action).join(" ")}`);
   await play(site, plan);
   if (!await followRemedies(site)) return false;
@@ -83,11 +90,11 @@ async function sabotage(site: Site, checkers: Checkers): Promise<void> {
 /** Copies the logs, the state and the configuration of every node if the round has a finding. */
 async function keepLogs({ report, settings, machines }: Site): Promise<void> {
   if (report.findings.at(-1)?.round !== report.lastRound) return;
-  for (const { name, directory } of machines) {
+  for (const { name, directory, host } of machines) {
     const target = `${settings.logs}/round-${report.lastRound}/${name}`;
     await Deno.mkdir(target, { recursive: true });
     const files = ["agent.log", "state", "etc/bascule.toml"].map((it) => `${directory}/${it}`);
-    await run(["cp", "-r", ...files, target]);
+    await run(["cp", "-r", ...files, `${host.root}/var/log/redis`, target]);
   }
 }
 
@@ -97,13 +104,10 @@ if (import.meta.main) {
   const report = new Report(settings);
   // Standard input ends when the supervising process does.
   Deno.stdin.read(new Uint8Array(1)).then(() => Deno.exit(1));
-  // `ip netns exec` hides /sys/fs/cgroup, but the guards need their cgroups.
-  await Deno.mkdir(`${scratch}/cgroup`);
-  await must(["mount", "--bind", cgroup, `${scratch}/cgroup`]);
   await withCluster(
     settings.mode === "majority" ? {} : { pair: settings.mode },
     async (cluster) => {
-      const site = new Site(cluster, settings, report, `${scratch}/cgroup`);
+      const site = new Site(cluster, settings, report, cgroup);
       await site.attempt(() => soak(site));
       await site.close();
       await keepLogs(site);

@@ -13,6 +13,8 @@ export interface Entry {
   readonly duration: number | "lasting";
   /** After how many milliseconds its commands are interrupted. */
   readonly interrupt?: number;
+  /** Selects its server by that server's role for the database, instead of at random. */
+  readonly on?: "active" | "passive";
   /** Determines its node, its group and its other choices. */
   readonly seed: number;
 }
@@ -27,6 +29,8 @@ export interface Change {
 /** One round. */
 export interface Plan {
   readonly entries: readonly Entry[];
+  /** Whether each action waits until the previous one has ended. */
+  readonly isSequential?: true;
   /** Whether the forecast is tested with a power cut before the lasting faults end. */
   readonly cutsPower: boolean;
   /** They follow the repair, so that no fault can explain an interruption. */
@@ -36,8 +40,7 @@ export interface Plan {
 /** Many of the durations are near the deadtime, where a fault ends just as it is detected. */
 const DURATIONS = [0.1, 0.5, 0.9, 1, 1.1, 1.5, 2, 3.5];
 
-/** The plan that CI plays. */
-export const FIXED_PLAN: Plan = {
+const FIXED_FAULTS: Plan = {
   entries: [
     { action: "replication-cable", at: 0, duration: 0.5, seed: 1 },
     { action: "service-crash", at: 0, duration: 0, seed: 2 },
@@ -48,6 +51,23 @@ export const FIXED_PLAN: Plan = {
   cutsPower: true,
   changes: [{ edits: ["revision", "volume", "grow", "keep", "deadtime"], seed: 1 }],
 };
+
+const FIXED_MISTAKES: Plan = {
+  entries: ([
+    ["unit-enable", "passive"],
+    ["reinstall", "passive"],
+    ["unit-start-ungated", "passive"],
+    ["move-database", "active"],
+    ["unmount", "active"],
+    ["swapped-disks", "passive"],
+  ] as const).map(([action, on]) => ({ action, on, at: 0, duration: 0.5, seed: 1 })),
+  isSequential: true,
+  cutsPower: false,
+  changes: [],
+};
+
+/** The rounds that CI plays. */
+export const FIXED_PLANS: readonly Plan[] = [FIXED_FAULTS, FIXED_MISTAKES];
 
 /** Returns the plan of a random round. */
 export function drawPlan(

@@ -3,6 +3,7 @@ import { sleep } from "../../src/os/process/timers.ts";
 import { SeededRandom } from "../../src/sim/ground/seeded_random.ts";
 import { readyGroups, testForecast } from "./checkers/forecast.ts";
 import { isHealthy } from "./checkers/remedies.ts";
+import { DATABASE } from "./features/database.ts";
 import { ACTIONS } from "./features/table.ts";
 import type { Entry, Plan } from "./plan.ts";
 import type { Site } from "./site.ts";
@@ -16,10 +17,14 @@ interface Lasting {
 }
 
 /** Plays a plan. Afterwards all faults have ended, but their consequences are not repaired. */
-export async function play(site: Site, { entries, cutsPower }: Plan): Promise<void> {
+export async function play(site: Site, { entries, cutsPower, isSequential }: Plan): Promise<void> {
   const { deadtime, delay } = site.settings;
   const held = new Set<string>();
-  const results = entries.map((entry) => site.attempt(() => perform(site, entry, held)));
+  const results = [];
+  for (const entry of entries) {
+    results.push(site.attempt(() => perform(site, entry, held)));
+    if (isSequential) await results.at(-1);
+  }
   const lasting = (await Promise.all(results)).filter((each) => each !== undefined);
   // A wrong verdict can be noticed only if the fault lasts longer than the stated delay.
   if (lasting.length > 0) await sleep(delay + deadtime);
@@ -36,9 +41,9 @@ export async function play(site: Site, { entries, cutsPower }: Plan): Promise<vo
   site.report.log("all faults have ended");
 }
 
-function turnOf(site: Site, { seed, interrupt }: Entry): Turn {
+function turnOf(site: Site, { seed, interrupt, on: role }: Entry): Turn {
   const random = new SeededRandom(seed);
-  const server = random.pick(site.servers);
+  const server = role ? site[role](DATABASE.group) : random.pick(site.servers);
   const machine = random.is(0.2) ? site.machines[2] ?? server : server;
   const bascule = async (words: string, on = machine) =>
     (await site.run(on, `bascule ${words}`, interrupt)).code === 0;

@@ -8,9 +8,11 @@ import os, select, signal, socket, sys
 
 directory, port = sys.argv[1], int(sys.argv[2])
 node, group = os.environ["BASCULE_NODE"], os.environ["BASCULE_GROUP"]
+# The test is outside the PID namespace of this machine.
+pid = os.readlink("/run/outer/self")
 body = f"{node} {os.environ.get('REVISION')}"
 with open(f"{directory}/starts", "a") as starts:
-    print(os.getpid(), group, os.environ.get("BASCULE_RESOURCE"), file=starts)
+    print(pid, group, os.environ.get("BASCULE_RESOURCE"), file=starts)
 trace = open(f"{directory}/traces/{group}", "a", buffering=1)
 # A second copy on the same node must be able to start, or it would not be noticed.
 listener = socket.create_server(("", port), reuse_port=True)
@@ -24,7 +26,7 @@ def hang(*_):
 
 signal.signal(signal.SIGUSR1, hang)
 while not os.path.exists(f"{directory}/{node}/broken-{group}"):
-    trace.write(f"{node} {os.getpid()}\n")
+    trace.write(f"{node} {pid}\n")
     for ready in select.select(sockets, [], [], 0.1)[0]:
         try:
             if ready is listener:

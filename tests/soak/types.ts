@@ -44,6 +44,8 @@ export type Actions = Readonly<Record<string, Action>>;
 export interface Feature {
   /** Creates the feature's files and clients, and returns its tables of the configuration. */
   configure?(site: Site): string | Promise<string>;
+  /** Prepares the machines after their first boot, before the agents start. */
+  prepare?(site: Site): Promise<void>;
   readonly actions?: Actions;
   /** Asserts what must be true of a repaired cluster. It is repeated for a while if it throws. */
   verify?(site: Site): unknown;

@@ -66,6 +66,7 @@ export const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   "qemu-block-extra": ["qemu-img"],
   "qemu-system-x86": ["qemu-system-x86_64"],
   "qemu-utils": ["qemu-img", "qemu-io", "qemu-nbd"],
+  "redis-server": ["redis-server"],
   "resource-agents": ["resource-agents", "/usr/lib/ocf/resource.d/heartbeat/IPaddr2"],
   "rpm": ["rpmbuild"],
   "sudo": ["sudo"],

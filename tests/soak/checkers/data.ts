@@ -92,7 +92,8 @@ export const snapshots: CheckerFactory = (site, find) => {
   const labelsIn = (status: Machine["status"]) =>
     status?.volumes.find(({ name }) => name === "data")?.store?.snapshots ?? [];
   const check = async (isRepaired: boolean) => {
-    for (const { name, directory, status, node } of site.servers) {
+    for (const server of site.servers) {
+      const { name, directory, status } = server;
       for (const label of labelsIn(status)) {
         if (!isRepaired && known.has(name + label.id)) continue;
         const socket = `${directory}/run/data@snapshots.sock`;
@@ -104,7 +105,7 @@ export const snapshots: CheckerFactory = (site, find) => {
             (it) => it.read(0, it.info.size),
           );
           // The snapshot may have been deleted, and its name may have been used again.
-          if (!labelsIn(await node.status()).some(({ id }) => id === label.id)) return true;
+          if (!labelsIn(await server.ask()).some(({ id }) => id === label.id)) return true;
           if (image === undefined) return false;
           judge(title, label, image);
           return known.add(name + label.id);

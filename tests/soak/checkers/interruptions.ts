@@ -73,7 +73,7 @@ export async function testChange(site: Site, { edits, seed }: Change): Promise<v
   report.log(`observed: ${unplanned(signs, []).join("; ") || "no interruption"}`);
   const wrong = unplanned(signs, plan);
   if (wrong.length > 0) site.find("interruptions", `${title}: ${wrong.join("; ")}`);
-  for (const machine of machines) machine.status = await machine.node.status();
+  for (const machine of machines) machine.status = await machine.ask();
   assertApplied(site, text);
   for (const name of edits) report.count(`edits of ${name}`);
   report.count("plans checked");

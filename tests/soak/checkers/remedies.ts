@@ -25,17 +25,17 @@ const MANUAL_WORK: readonly (readonly [RegExp, Work])[] = [
   [/^(Check|Fix|Free|Remove the cause|Reconnect|Repair)/, () => true],
 ];
 
-async function replaceDisk({ node, disk }: Machine, _site: Site, volume: string): Promise<boolean> {
+async function replaceDisk(machine: Machine, _site: Site, volume: string): Promise<boolean> {
   // Replace only a disk that is still failed. The agent may have reopened it during the previous
   // step.
-  const replica = (await node.status())?.volumes.find(({ name }) => name === volume);
+  const replica = (await machine.ask())?.volumes.find(({ name }) => name === volume);
   if (replica?.failure === undefined) return false;
-  await Deno.remove(`${disk}/${volume}.img`).catch(() => {});
+  await Deno.remove(`${machine.disk}/${volume}.img`).catch(() => {});
   return true;
 }
 
 async function deleteSnapshots(machine: Machine, site: Site): Promise<boolean> {
-  const store = (await machine.node.volume())?.store;
+  const store = (await machine.ask())?.volumes.find(({ name }) => name === "data")?.store;
   for (const { name } of store?.snapshots.slice(0, -3) ?? []) {
     await site.run(machine, `bascule snapshot delete data ${name}`);
   }
@@ -91,16 +91,16 @@ function administrator(site: Site, problem: Problem): Administrator {
 /** Tries to resolve each problem that a node reports. `triedAt` gives each remedy time to work. */
 async function attendTo(
   site: Site,
-  { name, node, status }: Machine,
+  machine: Machine,
   triedAt: Map<string, number>,
 ): Promise<void> {
-  for (const { id, since, remedies } of status?.health?.problems ?? []) {
+  for (const { id, since, remedies } of machine.status?.health?.problems ?? []) {
     if (remedies.length === 0 || Date.now() - Date.parse(since ?? "") < REACTION_TIME) continue;
     if (Date.now() - (triedAt.get(id) ?? 0) < RETRY_TIME) continue;
     // An earlier remedy may have resolved or changed the problem.
-    const problem = (await node.status())?.health?.problems.find((each) => each.id === id);
+    const problem = (await machine.ask())?.health?.problems.find((each) => each.id === id);
     if (problem === undefined) continue;
-    await repair(administrator(site, problem), name).catch((error) => {
+    await repair(administrator(site, problem), machine.name).catch((error) => {
       if (!(error instanceof assert.AssertionError)) throw error;
       site.report.log(`the remedy for ${id} was refused`);
     });

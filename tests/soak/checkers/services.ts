@@ -2,9 +2,11 @@
 import type { StatusDocument } from "../../../src/status/types.ts";
 import { VIRTUAL_ADDRESS } from "../../e2e/cluster.ts";
 import { must } from "../../e2e/network.ts";
+import { DATABASE } from "../features/database.ts";
 import { FEATURES } from "../features/table.ts";
 import { serviceCommand } from "../features/toml.ts";
 import { follower, namesIn } from "../files.ts";
+import { signal } from "../machine.ts";
 import type { CheckerFactory } from "../types.ts";
 import { becomes } from "../waiting.ts";
 
@@ -27,10 +29,10 @@ export const copies: CheckerFactory = (site, find) => {
       }
     },
     sabotage() {
-      const [program, ...args] = site.cluster.network.on("client", serviceCommand(site, 8001));
+      const [program, ...args] = [...site.passive("web").host.enter, ...serviceCommand(site, 8001)];
       const env = { BASCULE_NODE: "client", BASCULE_GROUP: "web" };
-      const child = new Deno.Command(program!, { args, env }).spawn();
-      return Promise.resolve(() => child.kill());
+      const child = new Deno.Command(program!, { args, env, detached: true }).spawn();
+      return Promise.resolve(() => signal(-child.pid, "SIGTERM"));
     },
   };
 };
@@ -38,7 +40,7 @@ export const copies: CheckerFactory = (site, find) => {
 /** No virtual IP address is on both servers. */
 export const addresses: CheckerFactory = (site, find) => ({
   async watch() {
-    let common = site.visitors.map(({ address }) => address);
+    let common = [...site.visitors, DATABASE].map(({ address }) => address);
     // The first server is asked twice, because an address may move between two requests.
     for (const server of [...site.servers, site.servers[0]!]) {
       const held = await server.addresses();

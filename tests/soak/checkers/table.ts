@@ -2,6 +2,7 @@
 import type { CheckerFactory } from "../types.ts";
 import { crashes, growth, stackTraces } from "./agents.ts";
 import { backups, offsite, replicas, snapshots, writes } from "./data.ts";
+import { commits, foreignDisks } from "./database.ts";
 import { forecast } from "./forecast.ts";
 import { interruptions } from "./interruptions.ts";
 import { remedies } from "./remedies.ts";
@@ -15,6 +16,8 @@ export const CHECKERS: Readonly<Record<string, CheckerFactory>> = {
   copies,
   verdict,
   features,
+  commits,
+  "foreign-disks": foreignDisks,
   replicas,
   snapshots,
   backups,

@@ -1,8 +1,9 @@
 /**
- * The edits that the test makes with `bascule apply`. None of them restarts an agent, which would
- * need a service manager while NBD clients are connected.
+ * The edits that the test makes with `bascule apply`. None of them restarts an agent, because the
+ * test would take that for a crash.
  */
 import type { SeededRandom } from "../../../src/sim/ground/seeded_random.ts";
+import { OUTER_PROC } from "../host/host.ts";
 import type { Site } from "../site.ts";
 import type { Feature } from "../types.ts";
 import * as toml from "./toml.ts";
@@ -29,7 +30,8 @@ const POSITIONS = ['"volume:data",', '"volume:queue",', '"ip:10.88.0.12/24",', '
 
 /** Returns a service that only records its start, as `service.py` does. */
 function idleService({ directory }: Site, name: string): string {
-  const script = `echo $$ $BASCULE_GROUP $BASCULE_RESOURCE >>${directory}/starts; exec sleep 30d`;
+  const script = `read -r pid _ <${OUTER_PROC}/self/stat; ` +
+    `echo $pid $BASCULE_GROUP $BASCULE_RESOURCE >>${directory}/starts; exec sleep 30d`;
   return `{ kind = "process", name = "${name}", command = ["/bin/sh", "-c", "${script}"] }`;
 }
 

@@ -1,7 +1,9 @@
 /** The features that the soak test enables together. A new feature adds an entry here. */
 import type { Actions, Feature } from "../types.ts";
+import { database } from "./database.ts";
 import { edits } from "./edits.ts";
 import { colocation, groups, placement } from "./groups.ts";
+import { mistakes } from "./mistakes.ts";
 import { nat } from "./nat.ts";
 import { networks } from "./networks.ts";
 import { nodes } from "./nodes.ts";
@@ -23,6 +25,8 @@ export const FEATURES: readonly Feature[] = [
   sharing,
   tls,
   rollbacks,
+  database,
+  mistakes,
   monitoring,
   hooks,
   notifications,

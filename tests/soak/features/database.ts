@@ -1,0 +1,76 @@
+/** Debian's Redis with its own unit. Its data are in a file system on a volume with a meta_disk. */
+import { must } from "../../e2e/network.ts";
+import { sh } from "../../shell.ts";
+import { DatabaseClient } from "../clients.ts";
+import type { Machine } from "../machine.ts";
+import type { Feature } from "../types.ts";
+import * as toml from "./toml.ts";
+
+/** The names by which the administrator knows the database. */
+export const DATABASE = {
+  group: "db",
+  volume: "records",
+  device: "/dev/records",
+  unit: "redis-server",
+  data: "/var/lib/redis",
+  address: "10.88.0.15",
+} as const;
+
+const { group, volume, device, unit, data, address } = DATABASE;
+const SIZE_KIB = 8192;
+
+/** Redis acknowledges a write only after it has synced its log, and often rewrites that log. */
+const SETTINGS = `dir ${data}
+  logfile /var/log/redis/redis-server.log
+  pidfile /run/redis/redis-server.pid
+  daemonize yes
+  protected-mode no
+  appendonly yes
+  appendfsync always
+  auto-aof-rewrite-min-size 16kb`;
+
+/** Packs the installed package again, so that the test needs no mirror. */
+const REPACK = `mkdir -p package/DEBIAN
+  dpkg-query --listfiles ${unit} | grep -v ^/usr/share | while read -r file; do
+    [ -d "$file" ] || cp -P --parents "$file" package
+  done
+  dpkg-query --status ${unit} | grep -Ev '^(Status|Conffiles| )' >package/DEBIAN/control
+  for name in conffiles preinst postinst prerm postrm; do
+    cp /var/lib/dpkg/info/${unit}.$name package/DEBIAN/$name
+  done
+  dpkg-deb --build package ${unit}.deb`;
+
+/** The file that holds a server's replica. */
+export function diskOf({ disk }: Machine): string {
+  return `${disk}/${volume}.img`;
+}
+
+/** A group that mounts a file system, starts a systemd unit and adds an address. */
+export const database: Feature = {
+  async configure(site) {
+    await sh(site.directory, REPACK);
+    site.clients.push(new DatabaseClient(group, address));
+    let table = toml.volumeTable(site, volume, 7040).replace(/\d+KiB/, `${SIZE_KIB}KiB`);
+    for (const server of site.servers) {
+      const [{ host, disk }, file] = [server, `/usr/lib/systemd/system/${unit}.service`];
+      host.device = { volume, bytes: 1024 * SIZE_KIB, deadtime: site.settings.deadtime };
+      host.write(file, Deno.readTextFileSync(file));
+      host.write("/etc/redis/redis.conf", SETTINGS);
+      host.edit(`rm -rf ${data}/* /var/log/redis/*`);
+      table = table.replace(`"${diskOf(server)}"`, `$&, meta_disk = "${disk}/${volume}.meta"`);
+    }
+    const timing = `monitor_interval = "2s", restart_window = "30s", ` +
+      `stop_timeout = ${site.deadtimes(2)}`;
+    return `${table}
+      [groups.${group}]
+      resources = ["volume:${volume}",
+        { kind = "mount", path = "${data}", device = "${device}", type = "ext4", ${timing} },
+        { kind = "systemd", unit = "${unit}", ${timing} }, "ip:${address}/24"]`;
+  },
+  async prepare({ servers: [first, second] }) {
+    const owner = "root_owner=$(id -u redis):$(id -g redis)";
+    await sh("/", `mkfs.ext4 -qE ${owner},lazy_itable_init=0 ${diskOf(first!)} ${SIZE_KIB}k`);
+    await must(first!.node.command("volume", "create", volume, "--keep-data"));
+    await must(second!.node.command("volume", "create", volume));
+  },
+};
