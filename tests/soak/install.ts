@@ -17,12 +17,11 @@ export async function install(site: Site): Promise<void> {
   await Deno.mkdir(`${site.directory}/traces`);
   await withOwnFiles(site.cluster);
   await installSystems(site);
+  await Promise.all(site.servers.map((server) => server.mountDisk()));
   const tables = [];
   for (const feature of FEATURES) tables.push(await feature.configure?.(site) ?? "");
   distribute(site, `${tables.join("\n").replace(/^ +/gm, "")}\n`);
   for (const machine of site.machines) installCommands(site, machine);
-  // A machine sees only the disks that were mounted before it booted.
-  await Promise.all(site.servers.map((server) => server.mountDisk()));
   await Promise.all(site.machines.map((machine) => machine.powerOn(false)));
   await Promise.all(site.servers.map(async ({ node }) => {
     for (const name of site.volumes) await must(node.command("volume", "create", name));

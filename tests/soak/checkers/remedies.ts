@@ -4,6 +4,7 @@ import { sleep } from "../../../src/os/process/timers.ts";
 import type { Problem, Step } from "../../../src/status/health_types.ts";
 import type { Outcome } from "../../e2e/network.ts";
 import { type Administrator, repair } from "../../e2e/situations/repair.ts";
+import { DATABASE } from "../features/database.ts";
 import type { Machine } from "../machine.ts";
 import type { Site } from "../site.ts";
 import type { CheckerFactory } from "../types.ts";
@@ -26,6 +27,8 @@ const MANUAL_WORK: readonly (readonly [RegExp, Work])[] = [
 ];
 
 async function replaceDisk(machine: Machine, _site: Site, volume: string): Promise<boolean> {
+  // No action damages this disk, so a replacement would hide that the right disk was refused.
+  if (volume === DATABASE.volume) return false;
   // Replace only a disk that is still failed. The agent may have reopened it during the previous
   // step.
   const replica = (await machine.ask())?.volumes.find(({ name }) => name === volume);

@@ -2,7 +2,6 @@
 import { must } from "../../e2e/network.ts";
 import { sh } from "../../shell.ts";
 import { DatabaseClient } from "../clients.ts";
-import type { Machine } from "../machine.ts";
 import type { Feature } from "../types.ts";
 import * as toml from "./toml.ts";
 
@@ -11,6 +10,8 @@ export const DATABASE = {
   group: "db",
   volume: "records",
   device: "/dev/records",
+  /** The disk of each replica. A file would be too easy to recognize, by its inode. */
+  disk: "vdb",
   unit: "redis-server",
   data: "/var/lib/redis",
   address: "10.88.0.15",
@@ -40,11 +41,6 @@ const REPACK = `mkdir -p package/DEBIAN
   done
   dpkg-deb --build package ${unit}.deb`;
 
-/** The file that holds a server's replica. */
-export function diskOf({ disk }: Machine): string {
-  return `${disk}/${volume}.img`;
-}
-
 /** A group that mounts a file system, starts a systemd unit and adds an address. */
 export const database: Feature = {
   async configure(site) {
@@ -57,7 +53,11 @@ export const database: Feature = {
       host.write(file, Deno.readTextFileSync(file));
       host.write("/etc/redis/redis.conf", SETTINGS);
       host.edit(`rm -rf ${data}/* /var/log/redis/*`);
-      table = table.replace(`"${diskOf(server)}"`, `$&, meta_disk = "${disk}/${volume}.meta"`);
+      await sh(disk, `head -c ${SIZE_KIB}K /dev/zero >${DATABASE.disk}`);
+      table = table.replace(
+        `disk = "${disk}/${volume}.img"`,
+        `disk = "/dev/${DATABASE.disk}", meta_disk = "${disk}/${volume}.meta"`,
+      );
     }
     const timing = `monitor_interval = "2s", restart_window = "30s", ` +
       `stop_timeout = ${site.deadtimes(2)}`;
@@ -69,7 +69,8 @@ export const database: Feature = {
   },
   async prepare({ servers: [first, second] }) {
     const owner = "root_owner=$(id -u redis):$(id -g redis)";
-    await sh("/", `mkfs.ext4 -qE ${owner},lazy_itable_init=0 ${diskOf(first!)} ${SIZE_KIB}k`);
+    const format = `mkfs.ext4 -qE ${owner},nodiscard,lazy_itable_init=0 /dev/${DATABASE.disk}`;
+    await must([...first!.host.enter, "sh", "-c", format]);
     await must(first!.node.command("volume", "create", volume, "--keep-data"));
     await must(second!.node.command("volume", "create", volume));
   },

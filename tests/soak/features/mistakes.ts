@@ -6,16 +6,17 @@ import { sh } from "../../shell.ts";
 import type { Machine } from "../machine.ts";
 import type { Action, Feature, Turn, Undo } from "../types.ts";
 import { becomes } from "../waiting.ts";
-import { DATABASE, diskOf } from "./database.ts";
+import { DATABASE } from "./database.ts";
 import { reversible } from "./groups.ts";
 import * as toml from "./toml.ts";
 
-const { group, unit, data, device } = DATABASE;
+const { group, unit, data, device, volume } = DATABASE;
+const FOREIGN_DISK = "vdc";
 const GATE = `/etc/systemd/system/${unit}.service.d/bascule-gate.conf`;
 
 /** A disk with a file system that does not belong to the cluster. */
 export function foreignDiskOf({ disk }: Machine): string {
-  return `${disk}/archive.ext4`;
+  return `${disk}/${FOREIGN_DISK}`;
 }
 
 function type({ site, server }: Turn, line: string): Promise<unknown> {
@@ -56,25 +57,29 @@ function whileDown(
         await stop(server);
         const result = work();
         await server.powerOn().then(() => server.start());
-        // Otherwise a brief mistake would be corrected before the agent has opened the disk.
-        await becomes(turn.site.limits.delay, async () => !server.pid || await server.ask());
         return result;
       };
       const undo = await restart(() => change(turn));
+      // Otherwise a brief mistake would be corrected before the agent has used the disk.
+      await becomes(4 * turn.site.settings.deadtime, async () => {
+        const replica = (await server.ask())?.volumes.find(({ name }) => name === volume);
+        return replica?.failure !== undefined || replica?.connection === "Connected";
+      });
       return () => restart(undo);
     },
   };
 }
 
 function mistypePath({ site, server }: Turn): Undo {
+  const key = `replicas.${server.name} = { disk = "/dev/`;
   const edit = (from: string, to: string) =>
-    toml.distribute(site, toml.configuration(site).replace(from, to));
-  edit(diskOf(server), foreignDiskOf(server));
-  return () => edit(foreignDiskOf(server), diskOf(server));
+    toml.distribute(site, toml.configuration(site).replace(key + from, key + to));
+  edit(DATABASE.disk, FOREIGN_DISK);
+  return () => edit(FOREIGN_DISK, DATABASE.disk);
 }
 
 function swapNames({ server }: Turn): Undo {
-  const [own, foreign] = [diskOf(server), foreignDiskOf(server)];
+  const [own, foreign] = [`${server.disk}/${DATABASE.disk}`, foreignDiskOf(server)];
   const swap = () => {
     Deno.renameSync(own, `${own}~`);
     Deno.renameSync(foreign, own);
@@ -86,10 +91,11 @@ function swapNames({ server }: Turn): Undo {
 
 /** Mistakes with the database's service, file system and disk, on the active or the passive node. */
 export const mistakes: Feature = {
-  async prepare({ servers, directory }) {
+  async configure({ servers, directory }) {
     await sh(directory, "mkdir archive; head -c 2M /dev/urandom >archive/letters");
     await sh(directory, "mkfs.ext4 -qL archive -d archive archive.ext4 8M");
     for (const server of servers) await sh(directory, `cp archive.ext4 ${foreignDiskOf(server)}`);
+    return "";
   },
   actions: {
     "unit-start": oneOf(`systemctl start ${unit}`, `systemctl restart ${unit}`),

@@ -1,8 +1,9 @@
 #!/bin/sh
 # power.sh [VOLUME BYTES DEADTIME]: keeps a machine on until standard input ends, which also happens
-# if the test is killed. The machine has the volume as /dev/VOLUME. host.ts sets the environment.
+# if the test is killed. The machine has the volume as /dev/VOLUME, and its files disk/vd? as
+# /dev/vd?. host.ts sets the environment.
 set -eu
-here=${0%/*} driver='' loop=''
+here=${0%/*} driver='' loops=''
 
 power_off() {
   set +e
@@ -12,13 +13,23 @@ power_off() {
   [ -z "$driver" ] || kill -9 "$driver"
   echo 1 >"$CGROUP/cgroup.kill"
   wait
-  # Only now may another program get this device, because the machine had a node for it.
-  [ -z "$loop" ] || losetup --detach "$loop"
+  # Only now may another program get these devices, because the machine had nodes for them.
+  for loop in $loops; do losetup --detach "$loop"; done
 }
 trap power_off EXIT
 trap exit HUP INT TERM
 
+# attach FILE NAME: gives the machine a file as the block device /dev/NAME.
+attach() {
+  loop=$(losetup --find --show "$1")
+  loops="$loops $loop"
+  cp -a "$loop" "$STATE/root/dev/$2"
+}
+
 mount -t tmpfs -o mode=755 dev "$STATE/root/dev"
+for disk in "$SITE/$NAME"/disk/vd?; do
+  [ ! -e "$disk" ] || attach "$disk" "${disk##*/}"
+done
 if [ $# -gt 0 ]; then
   rm -f "$STATE/device.loop"
   : >"$STATE/device"
@@ -26,10 +37,8 @@ if [ $# -gt 0 ]; then
     "$STATE/device" "$SITE/$NAME/run/$1.sock" "$@" &
   driver=$!
   until [ -s "$STATE/device" ]; do kill -0 "$driver" && sleep 0.05 || exit 1; done
-  loop=$(losetup --find --show "$STATE/device")
+  attach "$STATE/device" "$1"
   ln -s "$loop" "$STATE/device.loop"
-  cp -a "$loop" "$STATE/root/dev"
-  ln -s "$loop" "$STATE/root/dev/$1"
 fi
 
 sh -ec 'echo $$ >"$CGROUP/cgroup.procs"; exec "$@"' sh ip netns exec "$NETWORK" \
