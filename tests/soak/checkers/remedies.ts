@@ -5,6 +5,7 @@ import type { Problem, Step } from "../../../src/status/health_types.ts";
 import type { Outcome } from "../../e2e/network.ts";
 import { type Administrator, repair } from "../../e2e/situations/repair.ts";
 import { DATABASE } from "../features/database.ts";
+import { restorePaths } from "../features/toml.ts";
 import type { Machine } from "../machine.ts";
 import type { Site } from "../site.ts";
 import type { CheckerFactory } from "../types.ts";
@@ -22,6 +23,8 @@ const MANUAL_WORK: readonly (readonly [RegExp, Work])[] = [
   [/power on/i, (machine) => machine.powerOn().then(() => true)],
   [/^Replace the disk/, replaceDisk],
   [/snapshot delete data NAME/, deleteSnapshots],
+  // The checker of commits decides whether hidden files have cost a write.
+  [/^To see the files/, () => true],
   // These steps need no action, because the test has already undone its faults.
   [/^(Check|Fix|Free|Remove the cause|Reconnect|Repair)/, () => true],
 ];
@@ -55,6 +58,7 @@ async function work(site: Site, { subject }: Problem, { node, text }: Step): Pro
 /** After a split brain, the off-site copy may hold the discarded side. The refusal names the remedy. */
 async function runAndFollow(site: Site, machine: Machine, command: string): Promise<Outcome> {
   const outcome = await site.run(machine, command);
+  if (command.startsWith("scp ")) site.machines.forEach(restorePaths);
   const isOtherHistory = outcome.stderr.includes("not in the history of this volume");
   if (site.settings.mode !== "survivor" || !isOtherHistory) return outcome;
   await site.run(machine, `bascule offsite reset data ${site.directory}/offsite --yes`);

@@ -80,6 +80,12 @@ export function configuration({ machines: [first] }: Site): string {
   return text.replace(pathsOf(first!), "");
 }
 
+/** Corrects the table `paths` in a file that was copied from another node. */
+export function restorePaths(machine: Machine): void {
+  const text = Deno.readTextFileSync(`${machine.directory}/etc/bascule.toml`);
+  if (!text.includes(pathsOf(machine))) write(machine, text.replace(/^\[paths]\n.*\n.*\n/m, ""));
+}
+
 /** Returns the lock that an action holds while it edits the configuration. */
 export function editorOn({ name }: Machine): string {
   return `editor on ${name}`;
