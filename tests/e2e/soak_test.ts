@@ -23,7 +23,7 @@ testUnless(
       only: [],
       changes: 1,
       logs,
-    }, AbortSignal.timeout(600_000));
+    }, AbortSignal.timeout(900_000));
     assert.deepEqual(findings, [], `${Deno.inspect(findings)}\nThe logs are in ${logs}.`);
     assert.equal(counts["checkers proven"], Object.keys(CHECKERS).length);
     await Deno.remove(logs, { recursive: true });

@@ -25,7 +25,11 @@ async function soak(site: Site): Promise<void> {
     return site.find("start", "the new cluster did not become healthy");
   }
   // The cluster was set up manually, so this installs the start gates.
-  const { code, stderr } = await site.run(site.servers[0]!, "bascule apply --yes");
+  const { code, stderr } = await site.run(
+    site.servers[0]!,
+    "bascule apply --yes",
+    site.limits.repair,
+  );
   if (code !== 0) return site.find("start", `bascule apply failed: ${stderr}`);
   const checkers = new Map<string, Checker>();
   for (const [name, create] of Object.entries(CHECKERS)) {

@@ -147,7 +147,7 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/e2e/snapshot_resync_test.ts": 18,
   "tests/e2e/snapshot_rollback_test.ts": 8,
   "tests/e2e/snapshot_test.ts": 18,
-  "tests/e2e/soak_test.ts": 90,
+  "tests/e2e/soak_test.ts": 140,
   "tests/e2e/stall_test.ts": 8,
   "tests/e2e/start_test.ts": 15,
   "tests/e2e/status_port_test.ts": 10,
