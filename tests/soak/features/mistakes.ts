@@ -10,9 +10,12 @@ import { DATABASE } from "./database.ts";
 import { reversible } from "./groups.ts";
 import * as toml from "./toml.ts";
 
-const { group, unit, data, device, volume } = DATABASE;
+const { group, unit, data, device, volume, address } = DATABASE;
 const FOREIGN_DISK = "vdc";
 const GATE = `/etc/systemd/system/${unit}.service.d/bascule-gate.conf`;
+/** Succeeds if the node has the address without the data. No agent can stop a daemon in time then. */
+const IS_EXPOSED = `ip -o address | grep -qF ' ${address}/' && ` +
+  `[ "$(mountpoint -d ${data})" != "$(mountpoint -x ${device})" ]`;
 
 /** A disk with a file system that does not belong to the cluster. */
 export function foreignDiskOf({ disk }: Machine): string {
@@ -114,7 +117,8 @@ export const mistakes: Feature = {
     },
     "daemon-start": temporary(
       "daemon",
-      `setpriv --reuid redis --regid redis --clear-groups redis-server /etc/redis/redis.conf ` +
+      `${IS_EXPOSED} && echo skipped || ` +
+        `setpriv --reuid redis --regid redis --clear-groups redis-server /etc/redis/redis.conf ` +
         "--pidfile /tmp/manual.pid",
       "start-stop-daemon --stop --retry 3 --user redis --pidfile /tmp/manual.pid --remove-pidfile",
     ),
