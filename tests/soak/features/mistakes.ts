@@ -12,7 +12,7 @@ import * as toml from "./toml.ts";
 
 const { group, unit, data, device, volume, address } = DATABASE;
 const FOREIGN_DISK = "vdc";
-const GATE = `/etc/systemd/system/${unit}.service.d/bascule-gate.conf`;
+const GATE = `/etc/systemd/system/${unit}.service.d/zz-bascule-gate.conf`;
 /** Succeeds if the node has the address without the data. No agent can stop a daemon in time then. */
 const IS_EXPOSED = `ip -o address | grep -qF ' ${address}/' && ` +
   `[ "$(mountpoint -d ${data})" != "$(mountpoint -x ${device})" ]`;
