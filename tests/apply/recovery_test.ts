@@ -99,5 +99,13 @@ siteTest(
     await sh("bascule backup accept data --yes; bascule backup expire data --yes");
     await admin.sh("node2", "bascule backup run data; bascule backup run data");
     assert.equal(await ids(), "1 2 4\n");
+
+    // A machine without a replica can compare only the name of the cluster.
+    await admin.edit("s|ssh://root@10.88.0.9||", "witness");
+    await admin.sh("witness", "bascule backup prune data --keep 2 --yes");
+    await admin.edit('s/^name = "web"/name = "staging"/', "witness");
+    const staging = await admin.site.run("witness", "bascule backup prune data --keep 1 --yes");
+    assert.match(staging.stderr, /another cluster than staging/);
+    assert.equal(await ids(), "2 4\n");
   },
 );

@@ -22,7 +22,7 @@ import { confirm } from "../operate/manual_override.ts";
 import { timeOf } from "../snapshot/inventory.ts";
 import { listBackups } from "./list.ts";
 import { NoIdentityError } from "./memory.ts";
-import { requireOwn } from "./ownership.ts";
+import { NoReplicaError, requireOwn, requireOwnName } from "./ownership.ts";
 import {
   backupId,
   informAgent,
@@ -146,6 +146,7 @@ async function ownHistory(
   try {
     return (await requireOwn(options, repository)).history;
   } catch (error) {
+    if (error instanceof NoReplicaError) return void await requireOwnName(options, repository);
     if (!(error instanceof NoIdentityError)) throw error;
     throw new CommandError(
       `nothing was changed, because the owner of the repository cannot be checked: ` +

@@ -14,6 +14,7 @@ import { confirm, yesOption } from "../operate/manual_override.ts";
 import { type Subject, subjectOf, timeOf } from "../snapshot/inventory.ts";
 import { type Knowledge, NoIdentityError, requireRecorded, revise } from "./memory.ts";
 import { type PlaceOptions, placeOptions, settingsOf, withRepository } from "./place.ts";
+import { openConfig } from "../base/options.ts";
 
 /** Lists at least the backups from this id on. */
 type Lister = Pick<Repository, "list">;
@@ -84,13 +85,25 @@ export const acceptCommand = defineCommand(
   },
 );
 
+/** This machine has only the configuration file, as the witness or a workstation does. */
+export class NoReplicaError extends NoIdentityError {}
+
+/** Throws if the newest backup was made by a cluster with another name than the configured one. */
+export async function requireOwnName(options: PlaceOptions, repository: Lister): Promise<void> {
+  const [{ name }, backups] = [openConfig(options).cluster, await repository.list()];
+  if ((backups.findLast(({ head }) => head)?.head!.cluster ?? name) === name) return;
+  throw new BackupError(
+    `the backups belong to another cluster than ${name}, so nothing was changed. ${
+      newestText(backups)
+    }`,
+  );
+}
+
 function dataNodeOf(options: PlaceOptions): Subject {
   try {
     return subjectOf(options);
   } catch (error) {
-    throw error instanceof CommandError
-      ? new NoIdentityError(error.message, error.exitCode)
-      : error;
+    throw error instanceof CommandError ? new NoReplicaError(error.message, error.exitCode) : error;
   }
 }
 
