@@ -13,7 +13,7 @@ import type { Copied, SnapshotLabel } from "../wire/snapshot_frames.ts";
 import { type CopyKind, isCopyKind } from "./names.ts";
 
 /** The generations that are remembered for each kind of copy. Failed attempts count too. */
-const MAX_COPIED = 16;
+export const MAX_COPIED = 16;
 
 /** Completes the label of a snapshot that is being taken. */
 export function stamped(label: SnapshotLabel, history: DataHistory): SnapshotLabel {

@@ -237,6 +237,9 @@ export function encodeSuperblock(superblock: Superblock, sequence: number): Uint
   const additions = new TextEncoder().encode(JSON.stringify(added));
   const bytes = content.length + additions.length;
   if (bytes > META_PAGE_BYTES - HEADER_BYTES) {
+    // The reason contains a path, whose characters may need several bytes each.
+    const changed = superblock.changed?.slice(0, -1);
+    if (changed) return encodeSuperblock({ ...superblock, changed }, sequence);
     throw new Error(`a superblock of ${bytes} bytes does not fit ${META_PAGE_BYTES}`);
   }
   const page = new Uint8Array(META_PAGE_BYTES);

@@ -7,7 +7,7 @@ import type { VolumeContext } from "../context.ts";
 
 const FIRST: Audit = { period: 0, checked: 0, differs: false, doubts: [] };
 /** Beyond this number, the oldest ranges are merged. */
-const MAX_SUSPECT_RANGES = 8;
+export const MAX_SUSPECT_RANGES = 8;
 
 /** Returns the audit of the next period. */
 export function nextPeriod(audit = FIRST, change: Partial<Audit> = {}): Audit {

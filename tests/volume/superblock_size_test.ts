@@ -1,0 +1,86 @@
+/** A superblock that does not fit its page would stop the volume at every start. */
+import assert from "node:assert/strict";
+import { MAX_COPIED } from "../../src/snapshot/provenance.ts";
+import { VOLUME_BYTES_MAX } from "../../src/volume/disk/layout.ts";
+import {
+  CHANGE_REASON_MAX,
+  decodeSuperblock,
+  encodeSuperblock,
+  type Superblock,
+} from "../../src/volume/disk/superblock.ts";
+import { MAX_SUSPECT_RANGES } from "../../src/volume/history/differences.ts";
+import { HISTORY_LENGTH } from "../../src/volume/history/generations.ts";
+import { MAX_SIGHTINGS, type Sighting } from "../../src/wire/copy_memory.ts";
+
+const [id, digest, name, bootId] = ["f".repeat(16), "f".repeat(8), "n".repeat(64), "b".repeat(36)];
+/** A counter that has grown once a minute for 190 years, and a time in milliseconds. */
+const [slow, fast] = [99_999_999, 9_999_999_999_999];
+const [size, blocks] = [VOLUME_BYTES_MAX, 2 ** 32];
+const ids = (length: number): string[] => Array(length).fill(id);
+const missing = { place: digest, problem: "missing" } as const;
+const memory = (sighting: Sighting) => ({
+  version: slow,
+  accepted: slow,
+  seen: Array(MAX_SIGHTINGS).fill(sighting),
+});
+
+/** The type requires every new field to be added here. */
+const LARGEST: Required<Superblock> = {
+  replicaId: id,
+  volume: name,
+  size,
+  alExtents: 65_536,
+  maxPeers: 1,
+  epoch: fast,
+  lineage: id,
+  generations: { current: id, bitmap: id, history: ids(HISTORY_LENGTH) },
+  pending: id,
+  upToDate: ids(2),
+  inconsistent: false,
+  unclean: false,
+  sole: { epoch: fast, bootId },
+  clean: false,
+  storage: id,
+  blank: "unknown",
+  bootId,
+  logFrom: fast,
+  peers: ids(1),
+  lastWrite: fast,
+  primarySince: fast,
+  discard: false,
+  mark: fast,
+  untracked: false,
+  verify: { block: blocks, differing: blocks, repair: false, unread: blocks },
+  verified: { at: fast, differing: blocks, repaired: false, unread: blocks },
+  growing: size,
+  vacated: { offset: size, bytes: blocks },
+  node: "n".repeat(253),
+  unwrittenSince: id,
+  changed: "盘".repeat(CHANGE_REASON_MAX),
+  watch: id,
+  bound: true,
+  store: id,
+  rollback: name,
+  continuity: `${id}-${fast}`,
+  audit: {
+    period: slow,
+    checked: slow,
+    differs: false,
+    doubts: Array(MAX_SUSPECT_RANGES).fill({ from: slow, to: slow }),
+  },
+  overwritten: slow,
+  copied: {
+    backup: ids(MAX_COPIED),
+    offsite: ids(MAX_COPIED),
+    memory: {
+      backup: memory({ ...missing, node: digest, id: slow, snapshot: digest, origin: digest }),
+      offsite: memory(missing),
+    },
+  },
+};
+
+Deno.test("the largest superblock fits its page, and loses only the end of an explanation", () => {
+  const { superblock } = decodeSuperblock(encodeSuperblock(LARGEST, 1));
+  assert.match(superblock!.changed!, /^盘+$/);
+  assert.deepEqual({ ...superblock, changed: LARGEST.changed }, LARGEST);
+});
