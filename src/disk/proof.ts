@@ -86,17 +86,22 @@ function bySamples(
   if (isUnreadable && relation !== "same") return notDescribed(location);
   // Zeroes can disprove a disk, but any blank disk has them.
   const telling = results.filter(({ sum, length }) => sum !== sumOfZeroes(length));
+  const pending = binding.since === sequence ? binding.finding : undefined;
   if (results.some(({ matches }) => !matches)) {
+    // A thin pool without zeroing changes unwritten blocks when it allocates their neighbours.
+    if (
+      relation === "same" && !pending && telling.length > 0 &&
+      telling.every(({ matches }) => matches)
+    ) {
+      return { is: "plausible", why: `blocks of ${disk} that were empty now hold data` };
+    }
     // Some hypervisors derive the serial number from the slot, so a new disk may inherit it.
     return relation === "same" && (superblock.epoch === 0 || resembles(telling))
       ? { is: "changed", why: `the content of ${disk} is not what the agent last wrote` }
       : notDescribed(location);
   }
   if (relation === "renamed" && telling.length === 0) return notDescribed(location);
-  if (binding.finding && binding.since === sequence) {
-    const { changed: why, isPlausible } = binding.finding;
-    return { is: isPlausible ? "plausible" : "changed", why };
-  }
+  if (pending) return { is: pending.isPlausible ? "plausible" : "changed", why: pending.changed };
   const isRecognized = relation === "unknown" && (telling.length > 0 || superblock.clean);
   return relation === "same" || isRecognized || !stateFile.isReplicated
     ? PROVEN

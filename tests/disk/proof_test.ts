@@ -43,13 +43,15 @@ function nodeIn(dir: string, { meta = `${dir}/meta`, disk = "disk", hasPeer = tr
     replica.close();
     return replica.verdict;
   };
+  const adopt = () => createReplica(volume, "a", { keepData: true, force: false });
   return {
+    adopt,
     examined,
     lock,
     run,
     create: async () => {
       await sh(dir, `mkdir -p state run; yes ${disk} | head -c 4M >${disk}`);
-      createReplica(volume, "a", { keepData: true, force: false });
+      adopt();
       run();
     },
     holds: async () =>
@@ -126,6 +128,15 @@ testWhere("true", "the same disk is repaired after a change, but not after reuse
   assert.match(node.run().changed!, /not what the agent last wrote/);
   await sh(dir, "yes other | head -c 4M >disk");
   assert.throws(node.run, WrongDisk);
+});
+
+testWhere("true", "a thin disk may serve although unwritten blocks have changed", async (dir) => {
+  const node = nodeIn(dir);
+  await sh(dir, "mkdir state run; yes | head -c 1M >disk; truncate -s 4M disk");
+  node.adopt();
+  node.run({ clean: false });
+  await sh(dir, "rm run/*; echo remains | dd of=disk bs=1M seek=2 conv=notrunc");
+  assert.equal(node.run().isPlausible, true);
 });
 
 testWhere("true", "the writes of an older version do not disprove a disk", async (dir) => {
