@@ -1,5 +1,7 @@
 /** Tests the rotation of the cluster key while the cluster is running. */
 import assert from "node:assert/strict";
+import { requireOwnState } from "../../src/agent/state/state_owner.ts";
+import { loadKeys } from "../../src/config/secrets/key_file.ts";
 import { withCluster } from "./cluster.ts";
 import { blocks, Ledger } from "./ledger.ts";
 import { e2eTest } from "./network.ts";
@@ -39,6 +41,8 @@ e2eTest(
       await client.close();
       await load;
       await cluster.waitInSync(alpha);
+      // Breaks when a cluster that is renamed after a rotation refuses its own state directories.
+      requireOwnState(alpha.state, "renamed", loadKeys(cluster.key));
       // Late heartbeats are not counted, because they occur on a busy machine regardless of the
       // keys.
       for (

@@ -6,10 +6,11 @@
 import { createHmac } from "node:crypto";
 import { existsSync } from "node:fs";
 import type { ClusterKeys } from "../../config/secrets/key_file.ts";
-import { writeFileAtomically } from "../../os/disk/durable_file.ts";
+import { replaceFileInBackground, writeFileAtomically } from "../../os/disk/durable_file.ts";
 import { list, object, text } from "../../wire/shape.ts";
 import { AgentError } from "../agent_error.ts";
 
+const NAME = "owner.json";
 const ownerShape = object({ cluster: text(1, 255), keys: list(text(1, 64)) }, "drop");
 type Owner = ReturnType<typeof ownerShape>;
 
@@ -28,7 +29,7 @@ export function requireOwnState(directory: string, cluster: string, keys: Cluste
 
 /** Records the owner. The caller must hold the lock of the directory. */
 export function claimState(directory: string, cluster: string, keys: ClusterKeys): void {
-  const content = JSON.stringify({ cluster, keys: fingerprints(keys) });
+  const content = contentOf(cluster, keys);
   if (content === JSON.stringify(readOwner(directory))) return;
   try {
     writeFileAtomically(pathOf(directory), new TextEncoder().encode(content));
@@ -37,8 +38,23 @@ export function claimState(directory: string, cluster: string, keys: ClusterKeys
   }
 }
 
+/** Returns a function that records rotated keys, without making the heartbeats wait for the disk. */
+export function keyRecorder(directory: string, cluster: string): (keys: ClusterKeys) => void {
+  let last = Promise.resolve();
+  return (keys) => {
+    const bytes = new TextEncoder().encode(contentOf(cluster, keys));
+    // After a failure, the name still proves the owner, and the next start records the keys.
+    last = last.then(() => replaceFileInBackground(directory, NAME, bytes))
+      .then((file) => file.close(), () => {});
+  };
+}
+
+function contentOf(cluster: string, keys: ClusterKeys): string {
+  return JSON.stringify({ cluster, keys: fingerprints(keys) });
+}
+
 function pathOf(directory: string): string {
-  return `${directory}/owner.json`;
+  return `${directory}/${NAME}`;
 }
 
 function fingerprints({ keys }: ClusterKeys): string[] {
