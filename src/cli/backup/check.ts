@@ -26,14 +26,17 @@ export const checkCommand = defineCommand(
     } catch (error) {
       throw wrongKey(error as Error);
     }
-    // The key must be testable before a cluster exists.
+    // The key must be testable before a cluster exists. An agent must repeat its check soon.
     const unlessUnknown = (error: Error) => {
-      if (!(error instanceof NoIdentityError)) throw error;
-      printError(`warning: the owner of the repository was not checked: ${error.message}`);
+      if (loaded || !(error instanceof NoIdentityError)) throw error;
+      printError(
+        `warning: missing or foreign backups may not have been detected: ${error.message}`,
+      );
     };
     const ifAbsent = () => requireUnused(options).catch(unlessUnknown);
     await withRepository({ ...options, ifAbsent }, "list", async (repository) => {
       const known = await requireOwn(options, repository).catch(unlessUnknown);
+      if (known?.unasked) unlessUnknown(known.unasked);
       // The failure makes the agent repeat the check soon.
       if (loaded && known?.unrecorded) throw new CommandError(known.unrecorded);
     }).catch((error) => {

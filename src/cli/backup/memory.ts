@@ -20,6 +20,8 @@ export class NoIdentityError extends CommandError {}
 export interface Knowledge extends Expectation {
   readonly history: History & { readonly remembers?: boolean };
   readonly memory: CopyMemory | undefined;
+  /** Why the agent could not be asked for the memory. */
+  readonly unasked: NoIdentityError | undefined;
 }
 
 /** Without an agent, only the record of this node's last copy is known. */
@@ -28,9 +30,11 @@ export async function recall(subject: Subject, kind: CopyKind): Promise<Knowledg
   const { to } = volume[kind]!;
   const record = await new BackupRecordFile(paths.state, kind, volume.name).read();
   const recorded = record.to === to ? record.newest?.lineage.split("+")[0] : undefined;
+  let unasked: NoIdentityError | undefined;
   const store = await storeOf(subject).catch((error) => {
     if (!(error instanceof CommandError)) throw error;
-    if (recorded === undefined) throw new NoIdentityError(error.message, error.exitCode);
+    unasked = new NoIdentityError(error.message, error.exitCode);
+    if (recorded === undefined) throw unasked;
     return undefined;
   });
   const lineage = store ? store.lineage : recorded;
@@ -42,10 +46,12 @@ export async function recall(subject: Subject, kind: CopyKind): Promise<Knowledg
     lineage,
     place,
     memory,
+    unasked,
     history: store ?? { lineage },
     seen: seenAt(memory, place),
     isShared: !to.startsWith("/"),
-    hasRecord: recorded !== undefined && (record.accepted ?? 0) === (memory?.accepted ?? 0),
+    hasRecord: recorded !== undefined &&
+      (!store || (record.accepted ?? 0) === (memory?.accepted ?? 0)),
   };
 }
 
@@ -69,11 +75,12 @@ export async function revise(
     } catch (error) {
       if (!(error instanceof CommandError)) throw error;
       await sleep(RETRY_MS);
-      const { memory: before } = known;
-      known = await recall(subject, kind);
-      if (attempt === ATTEMPTS || known.memory?.version === before?.version) {
+      // If the agent has stopped answering, a second verdict would lack the memory.
+      const next = await recall(subject, kind).catch(() => null);
+      if (attempt === ATTEMPTS || !next?.memory || next.memory.version === known.memory?.version) {
         return withoutVolume(subject.volume.name, error.message);
       }
+      known = next;
     }
   }
 }
