@@ -29,9 +29,10 @@ export async function save(
   bytes: Uint8Array,
   source = sourceOf(bytes),
   lineage = "one",
+  cluster = "web",
 ) {
   const [last, before] = [(await repository.list()).at(-1), repository.sentBytes];
-  const head = { cluster: "web", lineage, snapshot: labelOf(bytes), increments: 0 };
+  const head = { cluster, lineage, snapshot: labelOf(bytes), increments: 0 };
   await backUp(
     repository,
     source,

@@ -159,3 +159,12 @@ test("a backup and the following expiry together read an older manifest only twi
     2,
   ]);
 });
+
+test("a clone under another name does not expire the backups of its original", async (root) => {
+  await using repository = await open(root);
+  for (const cluster of ["web", "web", "staging", "staging"]) {
+    await save(repository, new Uint8Array(4096), undefined, "one", cluster);
+  }
+  await expireBackups(repository, { keep: 1 });
+  assert.deepEqual((await repository.list()).map(({ id }) => id), [1, 2, 4]);
+});

@@ -10,7 +10,6 @@ import { lastOwn } from "../../backup/series.ts";
 import { judgeWithSets } from "../../backup/sets.ts";
 import { againstExpiry } from "../../status/expiry.ts";
 import type { StatusDocument } from "../../status/types.ts";
-import type { History } from "../../wire/copy_origin.ts";
 import { askAgent } from "../base/ask_agent.ts";
 import { openConfig } from "../base/options.ts";
 import { groupOption } from "../snapshot/group.ts";
@@ -21,8 +20,8 @@ import { formatTable, printError, printLine } from "../base/output.ts";
 import { confirm } from "../operate/manual_override.ts";
 import { timeOf } from "../snapshot/inventory.ts";
 import { listBackups } from "./list.ts";
-import { NoIdentityError } from "./memory.ts";
 import { NoReplicaError, requireOwn, requireOwnName } from "./ownership.ts";
+import { type Knowledge, NoIdentityError } from "./memory.ts";
 import {
   backupId,
   informAgent,
@@ -73,8 +72,11 @@ export const expiryCommands: readonly Command[] = [
       if (keep === undefined) throw new CommandError("--from requires --keep COUNT", EXIT.usage);
       const retention = { keep, keepDaily, keepWeekly, keepMonthly };
       if (set !== undefined && !options.dryRun) await refuseUntrustedRules(options);
-      return await deleteByHand(options, async (repository, history) => {
-        const series = history && (lastOwn(await repository.list(), history)?.head.lineage ?? null);
+      return await deleteByHand(options, async (repository, known) => {
+        const series = known && {
+          cluster: known.cluster,
+          lineage: lastOwn(await repository.list(), known.history)?.head.lineage,
+        };
         return await judgeHistory(repository, retention, false, series);
       });
     },
@@ -120,7 +122,7 @@ export async function expireBackups(
   repository: Repository,
   retention: Retention,
   isCompleteSet = false,
-  series?: string,
+  series?: Series,
 ): Promise<void> {
   if (repository.features?.appendOnly) return;
   await deleteBackups(
@@ -141,10 +143,10 @@ async function refuseUntrustedRules(options: PlaceOptions): Promise<void> {
 async function ownHistory(
   options: PlaceOptions,
   repository: Repository,
-): Promise<History | undefined> {
+): Promise<Knowledge | undefined> {
   if (options.from !== undefined) return undefined;
   try {
-    return (await requireOwn(options, repository)).history;
+    return await requireOwn(options, repository);
   } catch (error) {
     if (error instanceof NoReplicaError) return void await requireOwnName(options, repository);
     if (!(error instanceof NoIdentityError)) throw error;
@@ -155,27 +157,33 @@ async function ownHistory(
   }
 }
 
+/** A clone of the disks continues the same series, so only the cluster's name tells it apart. */
+interface Series {
+  readonly cluster: string;
+  readonly lineage: string | undefined;
+}
+
 /** Only the backups of one series can expire. The default is the series of the newest backup. */
 async function judgeHistory(
   repository: Repository,
   retention: Retention,
   isCompleteSet: boolean,
-  series?: string | null,
+  series?: Series,
 ): Promise<Verdict[]> {
   const [backups, damaged] = [await repository.list(), await repository.damaged()];
-  const newest = backups.findLast(({ head }) => head !== null)?.head;
+  const own = series ?? backups.findLast(({ head }) => head !== null)?.head;
   return judgeWithSets(
     backups,
     damaged,
     retention,
-    ({ lineage }) => lineage === (series === undefined ? newest?.lineage : series),
+    ({ cluster, lineage }) => cluster === own?.cluster && lineage === own.lineage,
     isCompleteSet,
   );
 }
 
 async function deleteByHand(
   options: PlaceOptions & { readonly dryRun: boolean; readonly yes: boolean },
-  judge: (repository: Repository, history?: History) => Promise<Verdict[]>,
+  judge: (repository: Repository, known?: Knowledge) => Promise<Verdict[]>,
 ): Promise<number> {
   // Close the repository before asking for confirmation, because the receiver ends an idle session.
   let verdicts: Verdict[] = [];

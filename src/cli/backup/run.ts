@@ -119,7 +119,8 @@ async function prepare(
   const backups = await repository.list();
   const last = backups.findLast(({ head }) => head !== null);
   const history = await historyOf(subject, last?.head);
-  const { accepted } = (await requireOwn(options, repository)).memory ?? {};
+  const { memory: { accepted } = {}, unasked } = await requireOwn(options, repository);
+  if (unasked) throw unasked;
   const { id, head } = lastOwn(backups, history) ?? {};
   if (head) await record.update(newestCopy(settings.to, head, accepted));
   const mayWait = ifDue && !isWanted;
@@ -158,7 +159,9 @@ async function prepare(
       warnIfUnrecorded((await requireOwn(options, repository)).unrecorded);
     },
     async finish(isSet) {
-      if (await mayExpire(subject)) await expireBackups(repository, settings, isSet, lineage);
+      if (await mayExpire(subject)) {
+        await expireBackups(repository, settings, isSet, { cluster, lineage });
+      }
       await record.update({ succeededAt: Date.now(), damaged: await repository.damaged() });
     },
   };
