@@ -42,7 +42,7 @@ import { Reception, type ReceptionPorts } from "./links/reception.ts";
 import { recoverState } from "./state/recovery.ts";
 import { SeenVotesFile } from "./state/seen_votes_file.ts";
 import { selfFence, SelfFences } from "./fencing/self_fences.ts";
-import { keyRecorder } from "./state/state_owner.ts";
+import { recordingKeys } from "./state/state_owner.ts";
 import { StateWatch } from "./state/state_watch.ts";
 import { statusDocument } from "./status_document.ts";
 import { volumeEvents } from "./volumes/volume_ports.ts";
@@ -130,11 +130,7 @@ export class Agent {
       this.#groups = new Groups(config, node.name, this.#groupsPorts(), this.#watchdog.inherited);
       const state = recoverState(init, this.#seenVotes, this.#groups.left);
       this.#shell = new ClusterShell(state, this.#ports(), boottimeMs);
-      const recordKeys = keyRecorder(config.paths.state, config.cluster.name);
-      const changed = () => {
-        this.#volumes.rekey();
-        recordKeys(this.#keys.keysFor(node.name));
-      };
+      const changed = recordingKeys(config, () => this.#volumes.rekey());
       this.#keys = new KeyRing(config.cluster, keys, { changed, ...reporter });
       const keysFor = (peer: string) => this.#keys.keysFor(peer);
       const running = effectiveSettings(state);

@@ -35,7 +35,7 @@ export interface KeyRingPorts {
   /** The name of this node. */
   readonly node: string;
   /** Called when the set of keys, or the key used to sign frames for a node, has changed. */
-  changed(): void;
+  changed(file: ClusterKeys): void;
   /** Writes an event to the process log and the event log. */
   note(level: LogEvent["level"], rule: Rule, text: string): void;
 }
@@ -282,7 +282,7 @@ export class KeyRing {
       );
     }
     const isChanged = !isSame(before, this.#all) || tolerated !== [...this.#tolerated].join();
-    if (other.length > 0 || isChanged) this.#ports.changed();
+    if (other.length > 0 || isChanged) this.#ports.changed(this.#file);
   }
 }
 

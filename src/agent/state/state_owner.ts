@@ -6,6 +6,7 @@
 import { createHmac } from "node:crypto";
 import { existsSync } from "node:fs";
 import type { ClusterKeys } from "../../config/secrets/key_file.ts";
+import type { Config } from "../../config/types.ts";
 import { replaceFileInBackground, writeFileAtomically } from "../../os/disk/durable_file.ts";
 import { list, object, text } from "../../wire/shape.ts";
 import { AgentError } from "../agent_error.ts";
@@ -38,13 +39,17 @@ export function claimState(directory: string, cluster: string, keys: ClusterKeys
   }
 }
 
-/** Returns a function that records rotated keys, without making the heartbeats wait for the disk. */
-export function keyRecorder(directory: string, cluster: string): (keys: ClusterKeys) => void {
+/** Extends a handler of key changes to record the keys. The heartbeats do not wait for the disk. */
+export function recordingKeys(
+  { paths, cluster }: Config,
+  handler: () => void,
+): (keys: ClusterKeys) => void {
   let last = Promise.resolve();
   return (keys) => {
-    const bytes = new TextEncoder().encode(contentOf(cluster, keys));
+    handler();
+    const bytes = new TextEncoder().encode(contentOf(cluster.name, keys));
     // After a failure, the name still proves the owner, and the next start records the keys.
-    last = last.then(() => replaceFileInBackground(directory, NAME, bytes))
+    last = last.then(() => replaceFileInBackground(paths.state, NAME, bytes))
       .then((file) => file.close(), () => {});
   };
 }
