@@ -46,12 +46,14 @@ export async function listBackups(
 
 /** Names the backups that are not in the series of the newest one. */
 export function remarkOnHistories(backups: readonly Listed[]): void {
-  const lineage = backups.findLast(({ head }) => head !== null)?.head?.lineage;
-  const earlier = backups.filter(({ head }) => head !== null && head.lineage !== lineage);
+  const { cluster, lineage } = backups.findLast(({ head }) => head !== null)?.head ?? {};
+  const earlier = backups.filter(({ head }) =>
+    head !== null && (head.cluster !== cluster || head.lineage !== lineage)
+  );
   if (earlier.length === 0) return;
   printLine(
     "These backups do not expire, because they belong to another history (a volume that was " +
-      "created again, a forced promotion or a split brain): " +
+      "created again, another cluster, a forced promotion or a split brain): " +
       earlier.map(({ id }) => id).join(", "),
   );
 }
