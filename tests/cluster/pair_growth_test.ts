@@ -229,3 +229,40 @@ Deno.test("both nodes use majority after the quorum was forced while they waited
   assert.deepEqual(SERVERS.map((name) => world.view(name).quorum.mode), ["majority", "majority"]);
   awaitMajority(world);
 });
+
+/** a has forced the quorum with a file of three nodes. b has rejoined with the file of the pair. */
+function rejoiningWitness(): World {
+  const world = started(makeConfig({ ...MODES.fencing, volume: false }));
+  const three = makeConfig({ volume: false, hash: "three" });
+  for (const node of SERVERS) world.crash(node);
+  world.copy(three, ["a"]);
+  world.addNode("w", three);
+  world.node("w").speaks = SUPPORTED_PROTOCOLS;
+  world.start("a");
+  world.run(11 * DEADTIME);
+  assert.equal(execute(world, "a", { type: "forceQuorum" }), null);
+  execute(world, "a", { type: "push", hash: three.hash });
+  world.start("b");
+  world.run(5 * DEADTIME);
+  world.start("w");
+  return world;
+}
+
+Deno.test("a cut at any step of a witness's admission after a forced quorum chooses one record", () => {
+  // Breaks when a and w choose the new voters without b, which then fences a and decides alone.
+  const votes = ({ nodes }: World) => [...nodes.values()].flatMap((it) => it.voterLog).length;
+  for (let step = 1; step <= 6; step++) {
+    for (const node of ["a", "b", "w"]) {
+      const world = rejoiningWitness();
+      const before = votes(world);
+      const others = [...world.nodes.keys()].filter((name) => name !== node);
+      world.watch = () => votes(world) >= before + step && world.cut(node, others);
+      world.run(10 * DEADTIME);
+      world.watch = null;
+      world.cuts.clear();
+      world.copy(world.node("a").file, ["b"]);
+      awaitMajority(world, `after ${node} was cut off at vote ${step}`);
+      world.until("the group runs", () => world.owner() !== null, 10 * DEADTIME);
+    }
+  }
+});

@@ -59,7 +59,7 @@ import {
   slowestVote,
 } from "./retry.ts";
 import { strategyFor } from "./strategy.ts";
-import { withoutFormer } from "./voter_swap.ts";
+import { isPremature, withoutFormer } from "./voter_swap.ts";
 
 /** Whether the register must be read before anything can be decided from it. */
 export function needsRead(register: ReadonlyRegister): boolean {
@@ -147,6 +147,7 @@ export function handlePromise(state: ClusterState, from: string, message: Promis
   if (!found || found.attempt.phase !== "prepare") return;
   const { register, attempt } = found;
   if (!voteOf(attempt.electorate.voters, from, message.voterId)) return;
+  if (isPremature(state, from, message)) return;
   attempt.promises.set(from, message.accepted ?? null);
   attempt.refused.delete(from);
   evaluatePromises(state, register, attempt);

@@ -16,8 +16,8 @@
  * the new voters and completes nothing else.
  */
 import { compareBallots } from "../../protocol/ballot.ts";
-import type { ClusterRecord, Proposal, Voter } from "../../protocol/messages.ts";
-import { isClusterRecord } from "../state/cluster_state.ts";
+import type { ClusterRecord, PromiseMessage, Proposal, Voter } from "../../protocol/messages.ts";
+import { isClusterRecord, knownCluster, type ReadonlyState } from "../state/cluster_state.ts";
 import type { DeepReadonly } from "../state/deep_readonly.ts";
 import type {
   AcceptedValue,
@@ -25,6 +25,7 @@ import type {
   Electorate,
   ReadonlyRegister,
 } from "../state/register_state.ts";
+import { acceptedCluster } from "./own_voter.ts";
 import { isAcceptedBy, majorityIn } from "./quorum.ts";
 
 /**
@@ -41,6 +42,17 @@ export function formerVoters(attempt: DeepReadonly<Attempt>): readonly Voter[] |
     if (proves && found?.proposal.value.version === version) return null;
   }
   return former;
+}
+
+/**
+ * Whether a new voter has promised before it holds the record that lists it, as a voter of a past era
+ * does. With that promise, the record could be completed although the former voters chose another.
+ */
+export function isPremature(state: ReadonlyState, from: string, promise: PromiseMessage): boolean {
+  if (promise.register !== "cluster" || promise.accepted !== undefined) return false;
+  const { former, votersVersion } = acceptedCluster(state.acceptor) ?? {};
+  return former !== undefined && former.every(({ node }) => node !== from) &&
+    knownCluster(state)?.votersVersion !== votersVersion;
 }
 
 /**

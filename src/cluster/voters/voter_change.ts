@@ -52,7 +52,7 @@ export function changeOfVoters(
   return mayAccept() ? { ...change, mayAccept } : null;
 }
 
-/** Whether the step adds a third voter to two nodes that may be using a two-node mode. */
+/** Whether the step adds a third voter that a push has introduced, and not one that rejoins. */
 function growsPair({ voters, dropped }: ClusterRecord, { comes, goes }: Step): boolean {
   return voters.length === 2 && comes !== undefined && goes === undefined &&
     !dropped?.includes(comes.node);
@@ -162,7 +162,9 @@ function recordAfter(record: ClusterRecord, { comes, goes }: Step): ClusterRecor
   const voters = comes !== undefined && comes.node === goes?.node
     ? record.voters.map((voter) => voter === goes ? comes : voter)
     : [...record.voters.filter((voter) => voter !== goes), ...comes ? [comes] : []];
-  const former = growsPair(record, { comes, goes }) ? record.voters : formerOf(record, voters);
+  // Either of two voters may have a file in which it can decide alone, even after a forced quorum.
+  const isThird = record.voters.length === 2 && voters.length === 3;
+  const former = isThird ? record.voters : formerOf(record, voters);
   const outside = dropped.filter((node) => node !== comes?.node);
   return {
     ...rest,
