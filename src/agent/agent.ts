@@ -367,7 +367,7 @@ export class Agent {
         this.#groups.setMaintenance(on);
         this.#watchdog.recheck();
       },
-      enforceLeases: (on) => void this.#groups.enforceLeases(on),
+      enforceLeases: (on, isFinal) => void this.#groups.enforceLeases(on, isFinal),
       config: (config) => this.#follow(config),
       prepare: (effect) => {
         if (effect.type === "trim") this.#groups.trim(effect.group, effect.next);

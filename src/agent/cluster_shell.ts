@@ -98,7 +98,7 @@ export interface ClusterPorts {
   /** Turns maintenance mode on or off. */
   maintenance(on: boolean): void;
   /** While this is on, no resource outlives its lease. Answered by a `leasesEnforced` event. */
-  enforceLeases(on: boolean): void;
+  enforceLeases(on: boolean, isFinal?: boolean): void;
   /** Applies a new configuration. */
   config(config: Config): void;
   /** Opens replicas or stops resources for a configuration that is about to be applied. */
@@ -330,7 +330,7 @@ export class ClusterShell {
       case "maintenance":
         return ports.maintenance(effect.on);
       case "enforceLeases":
-        return ports.enforceLeases(effect.on);
+        return ports.enforceLeases(effect.on, effect.isFinal);
       case "config":
         return ports.config(effect.config);
       case "openAhead":

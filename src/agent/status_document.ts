@@ -14,6 +14,7 @@ import {
   powerOf,
   type ReadonlyState,
   searchingNodes,
+  unsearchedGroups,
   view,
 } from "../cluster/queries.ts";
 import { formatDifferences } from "../config/changes/change_text.ts";
@@ -95,6 +96,7 @@ export function statusDocument(
     }),
     frames: seen.frames,
     maintenance: seen.maintenance,
+    ...(seen.maintenance && { unsearched: [...unsearchedGroups(state).keys()] }),
     protocol: { inForce: seen.protocol.inForce, ...seen.protocol.speaks },
     config: {
       running: seen.config.running,

@@ -78,6 +78,7 @@ import {
   takeOutcome,
   tickRegister,
 } from "./register/proposer.ts";
+import { handleRemnants } from "./register/remnants.ts";
 import { restoreReservations } from "./register/reservations.ts";
 import { readRank } from "./register/retry.ts";
 import { createHold, handleHoldKept } from "./register/windows.ts";
@@ -186,8 +187,7 @@ export function createCluster(init: ClusterInit): ClusterState {
     pushed: config,
     file: null,
     transition: new TransitionState(),
-    ran: init.files?.ran ?? [],
-    oldFile: [],
+    ...recallFiles(init),
     unready: {},
     reach: {},
     network: createNetwork(),
@@ -199,6 +199,11 @@ export function createCluster(init: ClusterInit): ClusterState {
     inbox: [],
     effects: firstEffects(init, maintenance),
   };
+}
+
+function recallFiles({ files }: ClusterInit) {
+  const { ran = [], remnants = [] } = files ?? {};
+  return { ran, remnants, oldFile: [], sharedNames: new Set<string>() };
 }
 
 function checkCanJoin(
@@ -321,8 +326,7 @@ function handleEvent(state: ClusterState, event: ClusterEvent): void {
       return handleVoteTime(state, event.took);
     case "unfit":
       state.unfit = event.reason;
-      requestHeartbeat(state);
-      return;
+      return requestHeartbeat(state);
     case "unready":
       state.unready = event.groups;
       return;
@@ -333,7 +337,9 @@ function handleEvent(state: ClusterState, event: ClusterEvent): void {
     case "swept":
       return handleSwept(state, event.group);
     case "leasesEnforced":
-      return handleEnforced(state);
+      return handleEnforced(state, event.hasStrays === true);
+    case "remnants":
+      return handleRemnants(state, event.config, event.groups);
     case "handoverPrepared":
       return handlePrepared(state, event.group);
     case "searched":

@@ -10,6 +10,7 @@ import { driveLeaving } from "./groups/stop_order.ts";
 import { drivePower } from "./groups/stopping/battery_shutdown.ts";
 import { driveCommands } from "./operator/commands.ts";
 import { hasQuorum } from "./register/quorum.ts";
+import { expireRemnants } from "./register/reservations.ts";
 import { driveHoldFile } from "./register/windows.ts";
 import type { Scope } from "./scope.ts";
 import { driveShutdown } from "./shutdown.ts";
@@ -47,6 +48,7 @@ export function drive(state: ClusterState, scope: Scope): void {
 function driveNode(state: ClusterState): void {
   drivePair(state);
   driveVoters(state);
+  expireRemnants(state);
   followPush(state);
   driveTiming(state);
   driveMissedPush(state);

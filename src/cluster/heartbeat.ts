@@ -28,6 +28,7 @@ import { statedClaims } from "./register/claims.ts";
 import { ownEra } from "./register/era.ts";
 import { recordReportedVersion } from "./register/known.ts";
 import { ownVotersVersion } from "./register/own_voter.ts";
+import { hearRemnants } from "./register/remnants.ts";
 import { statedReservations } from "./register/reservations.ts";
 import { readRank } from "./register/retry.ts";
 import { logSplitBrain } from "./register/partition_merge.ts";
@@ -161,6 +162,7 @@ export function handleHeartbeat(
   recordSeenReplicas(state, heartbeat);
   hearShutdown(state, heartbeat);
   hearNetwork(state, peer);
+  hearRemnants(state, peer.node, heartbeat);
   if ((heartbeat.era ?? 0) !== ownEra(state)) return;
   logSplitBrain(state, peer, heartbeat);
   noteUnfit(state, peer, heartbeat);

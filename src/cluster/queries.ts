@@ -11,6 +11,7 @@ export type { RunHistory } from "./groups/failures/withdrawal.ts";
 export { ownerLostSince } from "./groups/lease/owner_loss.ts";
 export { gatherFacts, isStartingOnPeer, lineageOf, runsAt } from "./groups/placement/facts.ts";
 export { holderOf, nodeReports } from "./groups/placement/group_location.ts";
+export { unsearchedGroups } from "./operator/maintenance.ts";
 export { factsOf, riskOf } from "./ownership/candidates.ts";
 export { whyLessConnected } from "./ownership/lost_network.ts";
 export { hasJustStarted } from "./register/silent_voters.ts";

@@ -16,6 +16,7 @@ import { MAX_FLUSH_MS } from "./groups/stopping/handover.ts";
 import { totalStopTime } from "./groups/stopping/stop_time.ts";
 import { mayBeSole } from "./ownership/record_volumes.ts";
 import { countVotes } from "./register/quorum.ts";
+import { stoppingRemnants } from "./register/remnants.ts";
 import {
   type ClusterState,
   emit,
@@ -43,7 +44,8 @@ export function driveShutdown(state: ClusterState): void {
     phase !== "idle" || leftoverEpoch !== null || arrival !== null
   );
   // The peer takes the vote that is handed over as proof that no resource runs on this node.
-  const hasLeftovers = isUnleased(state);
+  const hasLeftovers = isUnleased(state) || groups.some(({ search }) => search?.isDone === false) ||
+    stoppingRemnants(state).some(({ node }) => node === state.self.node);
   if (busy.length === 0 && !hasLeftovers && !takesInFlight(state)) {
     shutdown.idleAt ??= now;
     const isSettled = handOver(state) && !isStillInSyncSet(state);

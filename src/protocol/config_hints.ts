@@ -17,16 +17,23 @@ export type Layout = Readonly<Record<string, readonly string[]>>;
 export interface Reservation {
   readonly group: string;
   readonly node: string;
-  /** Hash of the file in which the group has these resources. */
+  /** Hash of the file in which the group has these resources. It is empty for remnants. */
   readonly config: string;
   readonly resources: readonly string[];
+  /** Marks remnants, see `register/remnants.ts`. They are `stuck` if their stop has failed. */
+  readonly remnant?: "stopping" | "stuck";
 }
+
+/** The remnants of one group on the local node. */
+export type Remnants = Required<Pick<Reservation, "group" | "resources" | "remnant">>;
 
 /** What a node remembers about its configuration files across restarts of the agent. */
 export interface FileMemory {
   /** Hashes of the files that it has run, the newest last. */
   readonly ran: readonly string[];
   readonly reservations: readonly Reservation[];
+  /** The remnants that other nodes have reported last. */
+  readonly remnants?: readonly Reservation[];
   /** The effective quorum mode. See `voters/pair_growth.ts`. */
   readonly quorum?: QuorumMode;
 }
@@ -62,7 +69,7 @@ export interface ConfigHints {
    * one.
    */
   readonly layout?: Layout;
-  /** This voter's reservations that conflict with the file of a node that it hears. */
+  /** The known remnants, and this voter's reservations that conflict with a node that it hears. */
   readonly reservations?: readonly Reservation[];
   /**
    * The prerequisites that are missing on the sender, by group. They are displayed, but do not

@@ -6,7 +6,7 @@
  * `persist` is durable.
  */
 import type { Config, GroupConfig } from "../config/types.ts";
-import type { FileMemory } from "./config_hints.ts";
+import type { FileMemory, Remnants } from "./config_hints.ts";
 import type {
   Frame,
   GroupRecord,
@@ -136,8 +136,10 @@ export type ClusterEvent =
   | { readonly type: "handoverPrepared"; readonly group: string }
   /** The answer to a `search` effect. */
   | { readonly type: "searched"; readonly group: string }
-  /** Answers an `enforceLeases` effect that has `on`. */
-  | { readonly type: "leasesEnforced" }
+  /** Answers an `enforceLeases` effect that has `on`. With `hasStrays`, a stop has failed. */
+  | { readonly type: "leasesEnforced"; readonly hasStrays?: boolean }
+  /** All local remnants, after each change and each `config` effect. `config` is its hash. */
+  | { readonly type: "remnants"; readonly config: string; readonly groups: readonly Remnants[] }
   /** The agent has crashed `deaths` times in a row, each time soon after the group was running. */
   | { readonly type: "crashLoop"; readonly group: string; readonly deaths: number }
   | MigrationEvent
@@ -264,8 +266,11 @@ export type ClusterEffect =
    * stop.
    */
   | { readonly type: "maintenance"; readonly on: boolean }
-  /** While this is on, no resource outlives its lease, even in maintenance mode. */
-  | { readonly type: "enforceLeases"; readonly on: boolean }
+  /**
+   * While this is on, no resource outlives its lease, even in maintenance mode. With `isFinal`, the
+   * agent is about to exit, and also stops all stray copies.
+   */
+  | { readonly type: "enforceLeases"; readonly on: boolean; readonly isFinal?: boolean }
   /** Switch to this configuration. None of its changes requires a restart. */
   | { readonly type: "config"; readonly config: Config }
   /** Open the new replicas of a configuration that is about to be applied. Null closes them again. */

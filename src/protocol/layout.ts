@@ -17,6 +17,11 @@ export function layoutOf(config: Config): Layout {
   return layout;
 }
 
+/** The digests of all resources except volumes, which the records of their groups protect. */
+export function serviceDigests(resources: readonly ResourceConfig[]): string[] {
+  return resources.filter(({ kind }) => !providesVolume(kind)).flatMap(digestsOf);
+}
+
 /**
  * A link-local address also gets a digest without its interface, because a configuration that uses
  * the address only once identifies it that way.
@@ -38,7 +43,7 @@ export function digestOf(resource: ResourceConfig): string {
  * Returns the string that identifies a resource across configurations. It omits the prefix length
  * of an address and the resource kind of a service.
  */
-function identityOf({ kind, id }: ResourceConfig): string {
+export function identityOf({ kind, id }: ResourceConfig): string {
   const name = id.slice(id.indexOf(":") + 1);
   if (kind === "ip" || kind === "external") return `ip:${name.split("/")[0]}`;
   return kind === "mount" || providesVolume(kind) ? id : `service:${name}`;

@@ -84,6 +84,8 @@ export interface StatusDocument {
   readonly frames?: Readonly<Record<string, number>>;
   /** Whether the cluster is in maintenance mode, in which no group is started, stopped or moved. */
   readonly maintenance?: boolean;
+  /** The other nodes that must search for stray copies when maintenance mode ends. */
+  readonly unsearched?: readonly string[];
   /**
    * The cluster protocol version in use, and the range of versions that the reporting agent
    * supports.

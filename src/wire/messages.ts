@@ -150,7 +150,13 @@ const claim = object({
 }, "drop");
 /** The shape of a reservation, in a heartbeat and in the state directory. */
 export const reservation: Shape<Reservation> = object(
-  { group: name, node: name, config: id, resources: list(id) },
+  {
+    group: name,
+    node: name,
+    config: id,
+    resources: list(id),
+    remnant: optional(oneOf("stopping", "stuck")),
+  },
   "drop",
 );
 

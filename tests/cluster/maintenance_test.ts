@@ -4,7 +4,7 @@ import type { ClusterEvent } from "../../src/protocol/events.ts";
 import type { OperatorCommand } from "../../src/protocol/operator_command.ts";
 import { DEADTIME, KEEPALIVE, makeConfig, type Shape } from "./configs.ts";
 import type { Wire } from "./devices.ts";
-import { execute, started } from "./operator.ts";
+import { execute, started, stopAgent, submit } from "./operator.ts";
 import { World } from "./world.ts";
 
 const ON = { type: "maintenance", on: true } as const;
@@ -98,9 +98,52 @@ Deno.test("maintenance off succeeds when the owner's agent is back", () => {
   world.until("the group runs", () => world.owner() !== null, 5 * DEADTIME);
 });
 
-Deno.test("an unreachable node that owns nothing delays neither maintenance off nor the start", () => {
+Deno.test("maintenance off needs force if a passive node was lost before it could search", () => {
+  // Breaks when a starts the service while a copy that an administrator has started runs on b.
+  for (const pause of [5, 5 * DEADTIME]) {
+    const world = inMaintenance();
+    world.crash("b");
+    world.run(pause);
+    assert.match(ask(world, "a", OFF) ?? "", /b is unreachable and may still be running web/);
+    assert.equal(ask(world, "a", { ...OFF, force: true }), null);
+  }
+});
+
+Deno.test("maintenance off needs force if an agent has exited and left a stray copy", () => {
+  const world = inMaintenance();
+  const agent = world.node("b").agent!;
+  const dispatch = agent.dispatch.bind(agent);
+  agent.dispatch = (it) => dispatch(it.type === "leasesEnforced" ? { ...it, hasStrays: true } : it);
+  stopAgent(world, "b");
+  assert.match(ask(world, "a", OFF) ?? "", /b is unreachable and may still be running web/);
+});
+
+Deno.test("maintenance off ignores a witness, and a node that was lost before maintenance", () => {
+  const [withoutWitness, withoutB] = [inMaintenance(), settled()];
+  withoutWitness.crash("w");
+  withoutB.crash("b");
+  assert.equal(ask(withoutWitness, "a", OFF), null);
+  assert.equal(ask(inMaintenance(withoutB), "a", OFF), null);
+});
+
+Deno.test("an agent that is stopped at any step of maintenance off searches before it exits", () => {
+  for (let time = 0; time < 3 * KEEPALIVE; time += 15) {
+    const world = inMaintenance(started(makeConfig({ volume: false })));
+    const [state, search] = [world.node("b").state!, slowSearch(world, "b")];
+    let hasSearched = false;
+    world.watch = () =>
+      hasSearched ||= state.enforcement?.isFinal === true && state.enforcement.isDone;
+    submit(world, "a", OFF);
+    world.run(time);
+    world.event("b", { type: "shutdown" });
+    world.run(DEADTIME);
+    assert.ok(hasSearched || world.node("b").agent && search.answers.length > 0, `at ${time} ms`);
+  }
+});
+
+Deno.test("a passive node that has shut down delays neither maintenance off nor the start", () => {
   const world = downInMaintenance(settled({ volume: false }));
-  world.crash("b");
+  stopAgent(world, "b");
   world.run(2 * DEADTIME);
   assert.equal(ask(world, "w", OFF), null);
   world.until("a serves", () => world.owner() === "a", DEADTIME);
@@ -190,7 +233,7 @@ Deno.test("a node that dies during its search delays the start by one deadtime",
 Deno.test("a node that has not read the end of maintenance is awaited for three deadtimes", () => {
   const world = downInMaintenance(settled({ volume: false }));
   world.cuts.add("a>b").add("w>b");
-  assert.equal(ask(world, "a", OFF), null);
+  assert.equal(ask(world, "a", { ...OFF, force: true }), null);
   staysDown(world, 2 * DEADTIME);
   world.until("a serves", () => world.owner() === "a", 2 * DEADTIME);
 });

@@ -86,3 +86,62 @@ e2eTest(
       await cluster.waitForOwner(beta);
     }),
 );
+
+/** The agent on `node` crashes in maintenance mode, and returns with an edited configuration. */
+async function crashesWithEdit(
+  cluster: Cluster,
+  node: Node,
+  edit: [string, string],
+): Promise<void> {
+  await say(node, "maintenance", "on");
+  await node.kill();
+  cluster.reconfigure(edit);
+  node.start();
+  await cluster.until("the agent is back", async () => (await node.status())?.quorum.have === true);
+  await say(node, "config", "push");
+  assert.equal(await services(cluster, node), 1);
+  Deno.writeTextFileSync(`${cluster.network.directory}/actions`, "");
+  await say(node, "maintenance", "off");
+}
+
+e2eTest(
+  "an agent stops the services that its configuration no longer has, and stray copies at its exit",
+  [],
+  () =>
+    withScript(LOGGING_SCRIPT, async (cluster) => {
+      const { alpha, beta, network } = cluster;
+      const actions = () => Deno.readTextFileSync(`${network.directory}/actions`);
+      const group =
+        `[groups.app]\nnodes = ["alpha"]\nresources = ["ip:10.88.0.11/24", { kind = "lsb"`;
+      cluster.reconfigure([`  , { kind = "lsb"`, `]\n${group}`]);
+      await cluster.start();
+      await cluster.until("alpha runs it", async () => await services(cluster, alpha) === 1);
+
+      // Breaks when an agent looks only for the cells of the groups that it may run.
+      await crashesWithEdit(cluster, alpha, [`nodes = ["alpha"]`, `nodes = ["beta"]`]);
+      await cluster.until("beta runs it", async () => await services(cluster, beta) === 1);
+      assert.match(actions(), /^stop alpha\n/);
+      assert.equal(await services(cluster, alpha), 0);
+
+      // Breaks when the sweep covers only the resources that the group has now.
+      const text = Deno.readTextFileSync(cluster.configuration);
+      await crashesWithEdit(cluster, beta, [/, { kind = "lsb".*/.exec(text)![0], ""]);
+      await cluster.until("beta stops it", async () => await services(cluster, beta) === 0);
+      assert.match(actions(), /^stop beta\n/);
+
+      const both = `nodes = ["alpha", "beta"]\nprefer = ["beta"]`;
+      Deno.writeTextFileSync(cluster.configuration, text.replace(`nodes = ["beta"]`, both));
+      await say(beta, "config", "push");
+      await cluster.until("beta runs it again", async () => await services(cluster, beta) === 1);
+      await say(alpha, "maintenance", "on");
+      await byHand(cluster, alpha, "start");
+      await alpha.stop();
+      assert.equal(await services(cluster, alpha), 0);
+      await cluster.until("alpha is offline", async () =>
+        (await beta.status())!.nodes[0]!.state === "offline");
+      assert.match(
+        await say(beta, "maintenance", "off"),
+        /alpha is unreachable and cannot be searched/,
+      );
+    }),
+);

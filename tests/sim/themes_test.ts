@@ -15,6 +15,7 @@ const REACHES: Readonly<Record<Theme, readonly Rule[]>> = {
   era: ["era", "split-brain"],
   pair: ["fence", "solo-over"],
   push: ["config", "first-take"],
+  remnants: ["config"],
   ties: ["operator-stop"],
   placement: ["failback", "connectivity"],
   log: ["resync-done"],

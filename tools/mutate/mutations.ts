@@ -12,6 +12,7 @@ import { OUTAGE_MUTATIONS } from "./outage_mutations.ts";
 import { OWN_MUTATIONS } from "./own_mutations.ts";
 import { PLACEMENT_MUTATIONS } from "./placement_mutations.ts";
 import { REGISTER_MUTATIONS } from "./register_mutations.ts";
+import { REMNANT_MUTATIONS } from "./remnant_mutations.ts";
 import { RESTART_MUTATIONS } from "./restart_mutations.ts";
 import { RESYNC_MUTATIONS } from "./resync_mutations.ts";
 import { REUNION_MUTATIONS } from "./reunion_mutations.ts";
@@ -38,5 +39,6 @@ export const MUTATIONS: readonly Mutation[] = [
   ...ATTACHMENT_MUTATIONS,
   ...VOTER_MUTATIONS,
   ...MAINTENANCE_MUTATIONS,
+  ...REMNANT_MUTATIONS,
   ...REUNION_MUTATIONS,
 ].sort((one, other) => one.number - other.number);

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { GroupRecord, LogEvent } from "../../protocol/messages.ts";
+import type { GroupRecord } from "../../protocol/messages.ts";
 import { stopTimeOf } from "../../config/constraints/resource_times.ts";
 import type { Config, GroupConfig, ResourceConfig } from "../../config/types.ts";
 import { boottimeMs } from "../../os/clock.ts";
@@ -21,6 +21,9 @@ import type { GroupContext } from "../../resource/runner/group_ports.ts";
 import { RunningResources } from "../../resource/runner/running_resources.ts";
 import type { GroupsPorts } from "./groups_ports.ts";
 import { guardOf } from "./guard_of_group.ts";
+import { emptyGroup, FormerResources } from "./former_resources.ts";
+import { RemnantLedger } from "./remnant_ledger.ts";
+import { reportsOf } from "./runner_reports.ts";
 import { Leftovers } from "./leftovers.ts";
 import { deviceVolumes, volumeControl } from "./volume_control.ts";
 import { backingDisksOf } from "../../resource/host/prerequisites.ts";
@@ -36,6 +39,9 @@ export interface RunningGroup {
 
 interface Managed extends RunningGroup {
   readonly leftovers: Leftovers;
+  readonly former: FormerResources;
+  /** The resources that the runner has now. */
+  inRunner: readonly ResourceConfig[];
   readonly migration: Migrations;
   /** The group's record in the epoch of its latest start. */
   started: GroupRecord | null;
@@ -49,7 +55,7 @@ interface Managed extends RunningGroup {
   stopped?: () => void;
 }
 
-/** Manages every group for which this node is a candidate. */
+/** Manages every group for which this node is a candidate, or of which it may still run resources. */
 export class Groups {
   readonly #ports: GroupsPorts;
   readonly #node: string;
@@ -58,6 +64,9 @@ export class Groups {
   /** Shared with all resources, which therefore see the volumes of the running configuration. */
   readonly #storage: { volumes: Config["volumes"]; readonly paths: Config["paths"] };
   readonly #managed = new Map<string, Managed>();
+  readonly #ledger: RemnantLedger;
+  /** The last known number of cleanups of every group in the cluster. */
+  readonly #cleanups = new Map<string, number>();
   readonly #restarts = new RestartCounts();
   /** Whether the cluster is in maintenance mode. */
   #inMaintenance = false;
@@ -83,8 +92,14 @@ export class Groups {
     this.addresses = new ServedAddresses(config.paths.state, configured);
     this.#textHash = config.textHash;
     this.#paths = config.paths;
+    this.#ledger = new RemnantLedger(config.paths.runtime, config.hash, ports.event);
     for (const group of config.groups) {
       if (group.candidates.includes(node)) this.#manage(group, died);
+    }
+    for (const name of this.#ledger.leftGroups) {
+      const { former, config: own } = this.#managed.get(name) ??
+        this.#manage(emptyGroup(name), died);
+      former.add(this.#ledger.leftOf(name, { resources: own.resources, textHash: this.#textHash }));
     }
   }
 
@@ -110,26 +125,35 @@ export class Groups {
   }
 
   /** Applies a new configuration. The groups that may no longer run here must have been stopped. */
-  follow({ cluster, volumes, groups, textHash }: Config): void {
+  follow({ cluster, volumes, groups, hash, textHash }: Config): void {
     this.#textHash = textHash;
     this.#deadtime = cluster.deadtime;
     this.#storage.volumes = volumes;
     const own = groups.filter(({ candidates }) => candidates.includes(this.#node));
-    for (const [name, { runner, guard, leftovers }] of this.#managed) {
-      guard?.useDeadtime(cluster.deadtime);
-      runner.useContext(this.#contextOf(name));
+    const ids = new Set(groups.flatMap(({ resources }) => resources.map(({ id }) => id)));
+    this.#ledger.follow(hash, () => {
+      for (const [name, managed] of this.#managed) {
+        const { runner, guard, leftovers } = managed;
+        guard?.useDeadtime(cluster.deadtime);
+        runner.useContext(this.#contextOf(name));
+        leftovers.keepDefinition(({ id }) => ids.has(id));
+        managed.config = own.find((each) => each.name === name) ?? emptyGroup(name);
+        managed.trimmed = [];
+        if (leftovers.epoch === null) runner.follow(managed.config);
+        void leftovers.stopRemoved();
+      }
+      return this.#managed.values();
+    });
+    for (const [name, { config, runner, leftovers }] of this.#managed) {
       // A resource that survived its stop keeps its runner, which tries again.
-      if (own.some((each) => each.name === name) || !runner.isIdle || leftovers.mayRun) continue;
+      if (own.includes(config) || !runner.isIdle || !leftovers.isSettled) continue;
       leftovers.close();
       runner.close();
       this.#restarts.clear(name);
       this.#managed.delete(name);
     }
-    for (const group of own) {
-      const managed = this.#managed.get(group.name);
-      if (managed === undefined) void this.#manage(group, false).leftovers.begin(Promise.resolve());
-      else Object.assign(managed, { config: group, trimmed: [] });
-      if (managed?.leftovers.epoch === null) managed.runner.follow(group);
+    for (const group of own.filter(({ name }) => !this.#managed.has(name))) {
+      void this.#manage(group, false).leftovers.begin(Promise.resolve());
     }
   }
 
@@ -150,8 +174,12 @@ export class Groups {
     const managed = this.#expect(group);
     managed.started = record;
     const adopts = managed.leftovers.adopt();
+    const handedOver = adopts || managed.runner.isIdle ? managed.inRunner : [];
     managed.runner.start(record, { part, adopts });
-    if (adopts) managed.runner.follow(managed.config);
+    if (part === undefined) managed.former.forget(handedOver);
+    if (!adopts) return;
+    managed.runner.follow(managed.config);
+    void managed.leftovers.stopRemoved();
   }
 
   /** Does work ahead of the outage of a failover or switchover, and reports its end to the core. */
@@ -176,15 +204,18 @@ export class Groups {
    * Handles a newer known-chosen record. This is called before any `start` that the record causes.
    */
   record(group: string, record: GroupRecord): void {
-    const managed = this.#managed.get(group);
-    if (!managed) return;
-    const cleanups = managed.known?.cleanups ?? 0;
-    managed.known = record;
-    if (managed.started?.epoch === record.epoch) managed.started = record;
-    if ((record.cleanups ?? 0) <= cleanups) return;
+    const [managed, cleanups] = [this.#managed.get(group), this.cleanups(group)];
+    if (managed) managed.known = record;
+    if (managed?.started?.epoch === record.epoch) managed.started = record;
+    this.#cleanups.set(group, record.cleanups ?? 0);
+    if (this.cleanups(group) <= cleanups) return;
     this.#restarts.clear(group);
-    managed.runner.retryStop();
-    void managed.leftovers.sweepAgain();
+    for (const [name, { runner, leftovers }] of this.#managed) {
+      // The group of a remnant may no longer exist, so the cleanup of any group applies to it.
+      if (name !== group && !this.#ledger.has(name)) continue;
+      runner.retryStop();
+      void leftovers.sweepAgain();
+    }
   }
 
   /**
@@ -202,6 +233,7 @@ export class Groups {
    * this before starting any group.
    */
   async sweep(known = Promise.resolve()): Promise<void> {
+    this.#ledger.begin(this.#managed.values());
     if (this.#managed.size === 0) return await known.then(() => this.#sweepWithoutGroups());
     await Promise.all([...this.#managed.values()].map(({ leftovers }) => leftovers.begin(known)));
   }
@@ -279,16 +311,15 @@ export class Groups {
   }
 
   /** While this is on, no resource outlives its lease. Answered by a `leasesEnforced` event. */
-  async enforceLeases(on: boolean): Promise<void> {
+  async enforceLeases(on: boolean, isFinal = false): Promise<void> {
     const groups = [...this.#managed.values()];
     for (const { guard } of groups) guard?.setMaintenance(this.#inMaintenance && !on);
     if (!on) return;
-    await Promise.all(
-      groups.map((each) =>
-        each.leftovers.stopSurvivors(() => each.known?.owner?.node === this.#node)
-      ),
-    );
-    this.#ports.event({ type: "leasesEnforced" });
+    const failures = await Promise.all(groups.map(async (each) => {
+      await each.leftovers.stopSurvivors(() => each.known?.owner?.node === this.#node);
+      return isFinal && !each.migration.isReceiving && await each.leftovers.searchAtExit();
+    }));
+    this.#ports.event({ type: "leasesEnforced", hasStrays: failures.includes(true) });
   }
 
   /** Whether this node may be running a resource that another node could start in a failover. */
@@ -309,15 +340,15 @@ export class Groups {
    * record.
    */
   cleanups(group: string): number {
-    return this.#managed.get(group)?.known?.cleanups ?? 0;
+    return this.#cleanups.get(group) ?? 0;
   }
 
   /**
    * The states of a group's resources on this node, or null if this node is not a candidate for it.
    */
   resources(group: string): ResourceStatus[] | null {
-    const { runner, trimmed = [] } = this.#managed.get(group) ?? {};
-    if (runner === undefined) return null;
+    const { runner, config, trimmed = [] } = this.#managed.get(group) ?? {};
+    if (runner === undefined || config!.candidates.length === 0 && isStopped(runner)) return null;
     const listed = runner.resources().map((resource) => this.#restarts.describe(group, resource));
     const absent = trimmed.filter(({ id }) => listed.every((each) => each.id !== id));
     return [...listed, ...absent.map(({ id, kind }) => ({ id, kind, state: "stopped" as const }))];
@@ -363,36 +394,42 @@ export class Groups {
       resources: (this.#managed.get(group)?.config ?? config).resources,
       textHash: this.#textHash,
     });
-    const found = guard?.inheritance ?? null;
+    const found = config.candidates.length > 0 && guard?.inheritance || null;
     const ran = found && list.read(configured());
     const inheritance = ran && keepsVolumes(ran, config.resources) ? found : null;
     const first = inheritance === null ? config : { ...config, resources: ran! };
     const context = this.#contextOf(group);
     const migration = new Migrations({ ...context, event: this.#ports.event }, this.#paths.state);
-    const runner = new GroupRunner(first, { ...context, guard, migration }, {
-      ...this.#callbacks(group),
-      work: (work) => this.#ports.work?.(group, work),
-      steady: (epoch, resources) =>
-        guard?.setAdoptableEpoch(epoch > 0 && list.write(resources, configured()) ? epoch : 0),
+    const runner: GroupRunner = new GroupRunner(first, { ...context, guard, migration }, {
+      ...reportsOf(group, this.#ports, () => managed, () => this.#inMaintenance),
+      note: (said) => this.#ports.note(this.#restarts.count(said)),
+      steady: (epoch, resources) => {
+        managed.inRunner = resources;
+        this.#ledger.update(managed);
+        // A start that a crash interrupts leaves resources behind too.
+        const isListed = (epoch > 0 || !isStopped(runner)) && list.write(resources, configured());
+        guard?.setAdoptableEpoch(isListed ? epoch : 0);
+      },
     });
-    if (this.#inMaintenance) runner.setMaintenance(true);
-    const others = () => [...this.#managed.keys()].filter((name) => name !== group);
+    const others = () =>
+      [...this.#managed].flatMap(([name, it]) => name === group ? [] : it.config);
+    const former = new FormerResources(() => managed.config, others, () => this.#contextOf(group));
     const leftovers = new Leftovers({
-      ...{ group, node: this.#node, runner, guard, inheritance, died },
+      ...{ group, node: this.#node, runner, guard, inheritance, died, former },
+      inRunner: () => managed.inRunner,
+      formerChanged: () => this.#ledger.update(managed),
       instance: this.#instance,
       inMaintenance: () => this.#inMaintenance,
-      sweepDevices: () =>
-        this.#ports.sweepDevices(
-          others().flatMap((name) => deviceVolumes(this.#expect(name).config)),
-        ),
+      sweepDevices: () => this.#ports.sweepDevices(others().flatMap(deviceVolumes)),
       givenUp: () => runner.follow(managed.config),
       event: this.#ports.event,
       note: (level, rule, text) =>
         this.#ports.note({ level, rule, group, node: this.#node, text, known: {} }),
     });
-    const unknown = { started: null, known: null, leaseUntil: 0 };
-    const managed: Managed = { config, runner, guard, leftovers, migration, ...unknown };
+    const initial = { started: null, known: null, leaseUntil: 0, inRunner: first.resources };
+    const managed: Managed = { config, runner, guard, leftovers, former, migration, ...initial };
     this.#managed.set(group, managed);
+    if (this.#inMaintenance) runner.setMaintenance(true);
     return managed;
   }
 
@@ -426,43 +463,6 @@ export class Groups {
       runsElsewhere: () => this.#ports.runsElsewhere?.(group) ?? false,
       vacate,
     };
-  }
-
-  #callbacks(group: string) {
-    const { event, note } = this.#ports;
-    return {
-      started: (epoch: number) => event({ type: "started", group, epoch }),
-      startFailed: (epoch: number, reason: string) =>
-        event({ type: "startFailed", group, epoch, reason }),
-      stopped: (epoch: number, clean: boolean) => {
-        // Check the stray copies again. The stop may have ended them too; otherwise they are
-        // reported.
-        void this.#expect(group).leftovers.sweepAgain();
-        const tell = () => {
-          event({ type: "stopped", group, epoch, clean });
-          this.#managed.get(group)?.stopped?.();
-        };
-        const left = this.#unstoppableResources(group);
-        if (left === "") tell();
-        // Keep the lease until the reset, so that no other node takes the group earlier.
-        else void this.#ports.selfFence(group, left).then(tell);
-      },
-      failed: (reason: string) => event({ type: "failed", group, reason }),
-      failureResolved: () => event({ type: "prerequisiteRestored", group }),
-      note: (said: LogEvent) => note(this.#restarts.count(said)),
-    };
-  }
-
-  /**
-   * Lists the resources that could not be stopped if they require a self-fence. Otherwise returns
-   * "".
-   */
-  #unstoppableResources(group: string): string {
-    const { config, runner } = this.#expect(group);
-    // No reset is needed in maintenance mode, because no other node starts the group.
-    if (config.onStopFailure !== "self-fence" || this.#inMaintenance) return "";
-    return runner.resources().filter(({ state }) => state === "unclean").map(({ id }) => id)
-      .join(", ");
   }
 
   #expect(group: string): Managed {

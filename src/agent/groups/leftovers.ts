@@ -10,7 +10,9 @@ import { CRASH_LOOP } from "../../resource/guard/crash_loop.ts";
 import type { GroupGuard } from "../../resource/guard/group_guard.ts";
 import type { Inheritance } from "../../resource/guard/left_cells.ts";
 import { StopRetry } from "../../resource/runner/stop_retry.ts";
-import type { Swept } from "../../resource/sweep.ts";
+import { allSwept, type Swept } from "../../resource/sweep.ts";
+import type { FormerResources } from "./former_resources.ts";
+import type { ResourceConfig } from "../../config/types.ts";
 
 /** The group whose leftovers are handled, and the callbacks to the agent. */
 export interface LeftoversInit {
@@ -18,6 +20,11 @@ export interface LeftoversInit {
   readonly node: string;
   readonly runner: GroupRunner;
   readonly guard: GroupGuard | undefined;
+  readonly former: FormerResources;
+  /** Returns the resources of the runner. */
+  readonly inRunner: () => readonly ResourceConfig[];
+  /** Called when former resources have been stopped, or could not be. */
+  readonly formerChanged: () => void;
   /** Describes the running resources that can be adopted, or is null if there are none. */
   readonly inheritance: Inheritance | null;
   /** The agent's state directory. */
@@ -49,7 +56,9 @@ export class Leftovers {
   /** Resources that the last sweep could not stop, each with the reason. */
   #strays: readonly string[] = [];
   /** The newest sweep, while it is in progress. */
-  #sweeping: Promise<unknown> | null = null;
+  #sweeping: Promise<Swept> | null = null;
+  /** The stop of removed resources beside a running group, while it is in progress. */
+  #stoppingRemoved: Promise<void> | null = null;
   #timer: ReturnType<typeof setTimeout> | undefined;
   readonly #retry = new StopRetry();
 
@@ -75,7 +84,12 @@ export class Leftovers {
   }
 
   get #hasStrays(): boolean {
-    return this.#strays.length > 0;
+    return this.#strays.length > 0 || this.#init.former.isStuck;
+  }
+
+  /** Whether nothing remains to be stopped, so that the group may be forgotten. */
+  get isSettled(): boolean {
+    return !this.mayRun && !this.isUnmonitored && this.#init.former.removed.length === 0;
   }
 
   /** Whether resources may be running that the group's runner does not manage. */
@@ -120,6 +134,32 @@ export class Leftovers {
     return true;
   }
 
+  /**
+   * Called before the runner gets a new definition. Keeps the previous one for possible stray
+   * copies, which the next search would no longer cover.
+   *
+   * @param isManaged whether any group of the new configuration has the resource
+   */
+  keepDefinition(isManaged: (resource: ResourceConfig) => boolean): void {
+    const { former, runner, inRunner, inMaintenance } = this.#init;
+    const isUnsearched = this.#sweeping !== null || inMaintenance() && runner.isIdle;
+    if (isUnsearched || this.strays.length > 0) former.add(inRunner().filter(isManaged));
+  }
+
+  /** Stops the resources that the group no longer has, even while the group runs on this node. */
+  async stopRemoved(isHeld = this.#init.inMaintenance): Promise<void> {
+    const { former, formerChanged, instance } = this.#init;
+    if (former.removed.length === 0) return;
+    while (this.#sweeping !== null) await this.#sweeping;
+    if (isHeld() || this.#inheritance !== null) return;
+    await (this.#stoppingRemoved ??= former.stopRemoved(instance).then((swept) => {
+      this.#stoppingRemoved = null;
+      this.#report(swept);
+      formerChanged();
+      this.#sweepLater();
+    }));
+  }
+
   /** Abandons the adoption, and stops the resources that were waiting for it. */
   abandonAdoption(reason: string): void {
     const { group, node, event, givenUp, note } = this.#init;
@@ -132,13 +172,15 @@ export class Leftovers {
       `The resources of ${group} that the previous agent process left on ${node} cannot be ` +
         `adopted and will be stopped: ${reason}`,
     );
-    void this.#sweepAll().then(() => event({ type: "swept", group }));
     givenUp();
+    void this.#sweepAll().then(() => event({ type: "swept", group }));
   }
 
   /** Runs the postponed sweep when maintenance mode ends. */
   endMaintenance(): void {
     if (this.#unswept) void this.#sweepAll();
+    else if (!this.#init.runner.isIdle) void this.stopRemoved();
+    else if (this.#init.former.differ) void this.search();
   }
 
   /**
@@ -151,6 +193,13 @@ export class Leftovers {
     if (this.isUnmonitored || this.#unswept && isActiveNode()) await this.#sweepAll(() => false);
   }
 
+  /** Stops all stray copies before the agent exits in maintenance mode. Returns whether that failed. */
+  async searchAtExit(): Promise<boolean> {
+    if (!this.#init.runner.isIdle) await this.stopRemoved(() => false);
+    else await (this.#unswept ? this.#sweepAll(() => false) : this.search());
+    return this.strays.length > 0 || this.#init.former.isStuck;
+  }
+
   /**
    * Tries again to stop the stray copies, except in maintenance mode or while the group runs on
    * this node.
@@ -158,6 +207,7 @@ export class Leftovers {
   async sweepAgain(): Promise<void> {
     const { inMaintenance: isHeld, runner } = this.#init;
     if (this.#hasStrays && !isHeld() && runner.isIdle) await this.#sweep();
+    else await this.stopRemoved();
   }
 
   /**
@@ -198,8 +248,11 @@ export class Leftovers {
   }
 
   async #sweep(devices?: Promise<void>, begins?: Promise<boolean>): Promise<void> {
+    this.#report(await this.#stopAll(devices, begins));
+  }
+
+  #report({ removed, failed }: Swept): void {
     const { node, note } = this.#init;
-    const { removed, failed } = await this.#stopAll(devices, begins);
     for (const text of removed) note("info", "leftover-swept", `Cleanup on ${node}: ${text}`);
     for (const text of failed) {
       note(
@@ -211,12 +264,28 @@ export class Leftovers {
   }
 
   async #stopAll(devices?: Promise<void>, begins?: Promise<boolean>): Promise<Swept> {
-    const { runner, instance } = this.#init;
-    const sweeping = this.#sweeping = runner.sweep(instance, devices, begins);
+    const { runner, instance, former, inRunner, formerChanged } = this.#init;
+    const resources = inRunner();
+    const earlier = former.differ ? this.#stopFormer(devices, begins) : undefined;
+    const next = earlier?.then(() => begins ?? true) ?? begins;
+    const sweeping = this.#sweeping = runner.sweep(instance, devices, next).then(async (swept) => {
+      if (swept.failed.length === 0 && await begins !== false) former.forget(resources);
+      return allSwept([...await earlier ?? [], swept]);
+    });
     const swept = await sweeping;
     if (this.#sweeping === sweeping) this.#sweeping = null;
     this.#strays = swept.failed;
+    formerChanged();
     return swept;
+  }
+
+  /** This comes first, so that the resources can stop cleanly before their guard kills them. */
+  async #stopFormer(devices?: Promise<void>, begins?: Promise<boolean>): Promise<Swept[]> {
+    const { former, guard, instance } = this.#init;
+    if (await begins === false) return [];
+    await this.#stoppingRemoved;
+    const stop = () => former.stopAll(instance, devices);
+    return [await (guard?.sweep(stop) ?? stop())];
   }
 
   #sweepLater(): void {

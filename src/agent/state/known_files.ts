@@ -17,6 +17,7 @@ const DELAY_MS = 10;
 const shape = object({
   ran: list(name),
   reservations: list(reservation),
+  remnants: optional(list(reservation)),
   quorum: optional(oneOf(...QUORUM_MODES)),
 }, "drop");
 

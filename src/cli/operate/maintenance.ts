@@ -20,7 +20,7 @@ const BEGUN = [
 ];
 const ENDED = [
   "maintenance is off: automatic failover and recovery are enabled again",
-  'Each node first stops stray copies of groups that it does not run, and reports them in "bascule events".',
+  'Each reachable node first stops stray copies of groups that it does not run, and reports them in "bascule events".',
 ];
 
 export const maintenanceCommand = defineCommand(
@@ -31,7 +31,8 @@ export const maintenanceCommand = defineCommand(
       `In maintenance mode, the cluster does not start, stop or move groups, and nothing fails
       over. Monitoring and fencing continue, and a group is still suspended if its node loses the lease.
       If you stop an agent in maintenance mode, its groups stop too, and stay down until maintenance mode
-      ends. Maintenance mode cannot be ended while the active node of a group is unreachable, except
+      ends. The agent also stops the services of the cluster that you have started manually on its node.
+      Maintenance mode cannot be ended while a node that may be running a group is unreachable, except
       with --force.`,
   },
   object({
@@ -40,7 +41,7 @@ export const maintenanceCommand = defineCommand(
     }),
     force: option("--force", {
       description:
-        message`With off: end maintenance mode even if the active node of a group is unreachable. If the group is still running on that node, it will run twice.`,
+        message`With off: end maintenance mode even if a node that may be running a group is unreachable. If the group is still running on that node, it will run twice.`,
     }),
   }),
   runMaintenance,
@@ -64,5 +65,16 @@ export async function runMaintenance(
   const command = { type: "maintenance", on, ...(force && { force }) } as const;
   await askAgent(directory, "POST", "/v1/command", command);
   for (const line of on ? BEGUN : ENDED) printLine(line);
+  if (!on) warnOfUnsearched(await askAgent(directory, "GET", "/v1/status") as StatusDocument);
   return EXIT.done;
+}
+
+/** No agent can know of a service that was started on a node after that node's agent had ended. */
+function warnOfUnsearched({ nodes }: StatusDocument): void {
+  for (const { name } of nodes.filter(({ state, witness }) => state === "offline" && !witness)) {
+    printLine(
+      `WARNING: ${name} is unreachable and cannot be searched for stray copies. A service that was ` +
+        `started manually on ${name} may run twice. Stop such services, or start the agent on ${name}.`,
+    );
+  }
 }

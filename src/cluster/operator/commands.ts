@@ -4,6 +4,7 @@
  * record.
  */
 import { startTimeOf, stopTimeOf } from "../../config/constraints/resource_times.ts";
+import { layoutOf } from "../../protocol/layout.ts";
 import { migrationOf } from "../../protocol/migration.ts";
 import type { OperatorCommand } from "../../protocol/operator_command.ts";
 import { requestText } from "../../protocol/wording.ts";
@@ -106,7 +107,10 @@ function movedBy(
 ): ReadonlyGroup[] {
   if (command.type === "push" && file !== null) {
     const affected = affectedGroups(pushed, file.config);
-    return [...affected.keys()].map((name) => groups.get(name)!);
+    const [before, after] = [layoutOf(pushed), layoutOf(file.config)];
+    return [...groups.values()].filter(({ config: { name } }) =>
+      affected.has(name) || before[name]!.some((each) => !after[name]!.includes(each))
+    );
   }
   const endsMaintenance = command.type === "maintenance" && !command.on && !command.force;
   if (command.type === "standby" || endsMaintenance) return [...groups.values()];

@@ -1,9 +1,11 @@
 /** Checks whether maintenance mode may end. */
 import { isInstance } from "../../config/constraints/instances.ts";
+import { providesVolume } from "../../config/constraints/kind_traits.ts";
 import type { GroupRecord } from "../../protocol/messages.ts";
 import { isUnleased } from "../groups/lease/lease_enforcement.ts";
 import { acceptedCluster } from "../register/own_voter.ts";
 import { needsRead } from "../register/proposer.ts";
+import { remnantsOn } from "../register/remnants.ts";
 import {
   type ClusterState,
   knownCluster,
@@ -20,7 +22,7 @@ import { expectsFence } from "../voters/fencing.ts";
 /**
  * In maintenance mode a group outlives its agent, and an owner may never learn that the mode has
  * ended. Every owner must therefore confirm first that it enforces its leases again. Returns null
- * when all of them have.
+ * when all of them have, and every other node that may have a stray copy is able to search for it.
  */
 export function confirmEndWithOwners(
   state: ClusterState,
@@ -35,13 +37,15 @@ export function confirmEndWithOwners(
   if ([...state.groups.values()].some(isUnread) && now - at < 2 * timing.deadtime) return "waiting";
   const owned = groupsByOwner(state);
   const owners = [...peers.values()].filter(({ node }) => owned.has(node));
-  const silent = owners.filter((peer) => !isMutuallyReachable(peer, timing));
+  const suspects = new Map([...unsearchedGroups(state), ...owned]);
+  const asked = [...peers.values()].filter(({ node }) => suspects.has(node));
+  const silent = asked.filter((peer) => !isMutuallyReachable(peer, timing));
   if (silent.length > 0) {
     if (now - state.startedAt < timing.deadtime || expectsFence(state)) return "waiting";
-    return refusal(state, pending, unreachableText(state, silent, owned));
+    return refusal(state, pending, unreachableText(state, silent, suspects));
   }
   // The request stops services, so it is not made if the command is about to be refused.
-  if (owners.some(({ answeredAt }) => answeredAt <= at)) return "waiting";
+  if (asked.some(({ answeredAt }) => answeredAt <= at)) return "waiting";
   if (!pending.endsMaintenance) requestHeartbeat(state);
   pending.endsMaintenance = true;
   const awaited = owners.filter((peer) => !hasConfirmed(state, peer)).map(({ node }) => node);
@@ -86,6 +90,29 @@ function unreachableText(
     `start a second copy on another node. Start the agent on ${nodes}, or restore the network, ` +
     'and run "bascule maintenance off" again. If you have verified that the services are not ' +
     `running on ${nodes}, run "bascule maintenance off --force"`;
+}
+
+/**
+ * The groups that an administrator may have started on each peer, unless the peer's agent ended before
+ * maintenance mode began or has searched its machine at its shutdown.
+ */
+export function unsearchedGroups(state: ReadonlyState): Map<string, string[]> {
+  const found = new Map<string, string[]>();
+  const version = knownCluster(state)?.version ?? Infinity;
+  for (const { node, heartbeat } of state.membership.peers.values()) {
+    // A running agent also omits `unleased` while it enforces its leases for a request.
+    const knowsMode = (heartbeat?.known["cluster"]?.version ?? 0) >= version;
+    if (heartbeat && !heartbeat.unleased && (heartbeat.phase === "stopping" || !knowsMode)) {
+      continue;
+    }
+    const possible = state.config.groups.filter(({ name, candidates, resources }) =>
+      candidates.includes(node) && !isInstance(name) &&
+      resources.some(({ kind }) => !providesVolume(kind))
+    ).map(({ name }) => name);
+    const names = new Set([...possible, ...remnantsOn(state, node).map(({ group }) => group)]);
+    if (names.size > 0) found.set(node, [...names]);
+  }
+  return found;
 }
 
 function groupsByOwner(state: ReadonlyState): Map<string, string[]> {

@@ -1,4 +1,5 @@
 /** `config push`, which records the hash of a configuration. See `voters/config_push.ts`. */
+import { awaitedStop, stoppingRemnants } from "../register/remnants.ts";
 import { type ClusterState, knownCluster } from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
 import { isRunByAll, lacksFile, pushRefusal, pushWaitsFor } from "../voters/config_push.ts";
@@ -63,6 +64,9 @@ export function push(state: ClusterState, pending: PendingCommand, hash: string)
   const busy = state.membership.peers.values().find((it) => isAlive(it) && it.heartbeat?.applying);
   explainWait(pending, busy ? `${busy.node} to apply it` : null);
   if (busy) return "waiting";
+  const [remnants] = stoppingRemnants(state);
+  explainWait(pending, remnants ? awaitedStop(state, remnants) : null);
+  if (remnants) return "waiting";
   // Give the other agents time to poll their files, but do not wait for those that need a restart.
   return isRunByAll(state) || state.now - pending.at >= COPY_TIMEOUT_MS
     ? { done: true }

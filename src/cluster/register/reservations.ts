@@ -6,6 +6,7 @@
  * reserves the resources that the group has in its owner's file. Voters report conflicting
  * reservations in their heartbeats, and a node gains no lease for a group while it knows of a
  * conflict. Two majorities share a voter, which informs at least the later of two owners.
+ * Resources that have left a file stay reserved until they have stopped (`remnants.ts`).
  */
 import { isInstance } from "../../config/constraints/instances.ts";
 import type { ConfigHints, Layout, Reservation } from "../../protocol/config_hints.ts";
@@ -20,7 +21,8 @@ import {
   rememberFiles,
 } from "../state/cluster_state.ts";
 import { isAlive } from "../state/peer_state.ts";
-import { acceptedCluster } from "./own_voter.ts";
+import { acceptedCluster, acceptedGroup } from "./own_voter.ts";
+import { isReported, remnantsOn, replaceRemnants } from "./remnants.ts";
 
 /** A node's configuration, as far as reservations are concerned. */
 export interface NodeFile {
@@ -68,7 +70,10 @@ function ofOtherFiles(
 /** For each list of reservations, the positions of those that name each resource. */
 const POSITIONS = new WeakMap<readonly Reservation[], Map<string, { at: number }[]>>();
 
-/** The reservations of other nodes that share a resource with a group of a file, in their order. */
+/**
+ * The reservations that share a resource with a group of a file, in their order. Of those of the
+ * file's own node, only remnants count.
+ */
 function conflictsIn<T extends Reservation>(
   list: readonly T[],
   file: NodeFile,
@@ -84,9 +89,8 @@ function conflictsIn<T extends Reservation>(
   for (const resource of file.layout[group]!) {
     for (const { at } of positions.get(resource) ?? []) {
       const each = list[at]!;
-      if (each.node !== file.node && sharedResource(each, file, group) !== undefined) {
-        found.push(at);
-      }
+      if (each.node === file.node && !each.remnant) continue;
+      if (sharedResource(each, file, group) !== undefined) found.push(at);
     }
   }
   return found.sort((a, b) => a - b).map((at) => list[at]!);
@@ -127,6 +131,25 @@ function isActive(state: ReadonlyState, reservation: KeptReservation): boolean {
   return now < acceptor.restartedUntil || mayServeAlone(state, reservation, record);
 }
 
+/** The remnants of an unreachable node end with their group's lease, like its other resources. */
+function mayRemain(state: ReadonlyState, remnants: Reservation): boolean {
+  const { acceptor, now } = state;
+  const { group, node } = remnants;
+  if (isReported(state, remnants)) return true;
+  if (!state.membership.peers.has(node)) return false;
+  const windowEnd = Math.max(acceptor.restartedUntil, acceptor.windows.get(group)?.get(node) ?? 0);
+  if (state.maintenance || now < windowEnd) return true;
+  const record = acceptedGroup(acceptor, groupRegister(group));
+  return record?.owner?.node === node && mayServeAlone(state, remnants, record);
+}
+
+/** Forgets the remnants that have ended, which a restart or maintenance mode would revive. */
+export function expireRemnants(state: ClusterState): void {
+  for (const ended of state.remnants.filter((each) => !mayRemain(state, each))) {
+    replaceRemnants(state, ended.node, remnantsOn(state, ended.node).filter((it) => it !== ended));
+  }
+}
+
 /** Under the `sole` mark a node needs no grants, so its reservation lasts while it is unreachable. */
 function mayServeAlone(
   state: ReadonlyState,
@@ -161,16 +184,16 @@ export function sharedResource(
   return ours!.find((each) => reservation.resources.includes(each) && !theirs!.includes(each));
 }
 
-/** A reservation of another node that keeps a node from running a group by its file; null: none. */
+/** A reservation that keeps a node from running a group by its file; null: none. */
 export function conflictingReservation(
   state: ReadonlyState,
   file: NodeFile | null,
   group: string,
 ): Reservation | null {
   if (file === null) return null;
-  const own = conflictsIn(ofOtherFiles(state, file), file, group).find((each) =>
-    isActive(state, each)
-  );
+  const own =
+    conflictsIn(ofOtherFiles(state, file), file, group).find((each) => isActive(state, each)) ??
+      conflictsIn(state.remnants, file, group)[0];
   if (own !== undefined) return own;
   for (const peer of state.membership.peers.values()) {
     const stated = isAlive(peer) ? peer.heartbeat?.reservations : undefined;
@@ -180,22 +203,44 @@ export function conflictingReservation(
   return null;
 }
 
-/** Whether this node, or a peer that it hears, knows of a node that runs another file. */
+/** Whether a grant has given another node one of these remnants, as part of a different group. */
+function isRival(granted: Reservation, { node, group, resources }: Reservation): boolean {
+  return !granted.remnant && granted.node !== node && granted.group !== group &&
+    !(isInstance(group) && isInstance(granted.group)) &&
+    granted.resources.some((each) => resources.includes(each));
+}
+
+/**
+ * A reservation that another node has gained for a local remnant of the group, or null. That can
+ * happen while the group has no lease, and a new lease would thaw the remnant.
+ */
+export function rivalOfRemnants(state: ReadonlyState, group: string): Reservation | null {
+  if (state.remnants.length === 0) return null;
+  const own = remnantsOn(state, state.self.node).filter((each) => each.group === group);
+  const contests = (granted: Reservation) => own.some((each) => isRival(granted, each));
+  return state.acceptor.reservations.find((each) => contests(each) && isActive(state, each)) ??
+    state.membership.peers.values().filter(isAlive)
+      .flatMap(({ heartbeat }) => heartbeat?.reservations ?? []).find(contests) ??
+    null;
+}
+
+/** Whether this node, or a peer that it hears, knows of a node that runs another file or has remnants. */
 export function filesDiffer({ config, membership }: ReadonlyState): boolean {
   return [...membership.peers.values()].some((peer) =>
     isAlive(peer) && peer.heartbeat !== null &&
-    (peer.heartbeat.configHash !== config.hash || peer.heartbeat.layout !== undefined)
+    (peer.heartbeat.configHash !== config.hash || peer.heartbeat.layout !== undefined ||
+      peer.heartbeat.reservations?.some(({ remnant }) => remnant))
   );
 }
 
 /**
  * Returns the heartbeat's layout and reservations. Both are omitted while all nodes run the same
- * configuration.
+ * configuration and have no remnants.
  */
 export function statedReservations(
   state: ReadonlyState,
 ): Pick<ConfigHints, "layout" | "reservations"> {
-  const { config, membership, self, acceptor } = state;
+  const { config, membership, self, acceptor, remnants } = state;
   const heard = [...membership.peers.values()].filter((peer) => isAlive(peer) && peer.heartbeat);
   const files = [self, ...heard].flatMap(({ node }) => fileOf(state, node) ?? []);
   const conflicts = new Set(files.flatMap((file) => {
@@ -203,9 +248,11 @@ export function statedReservations(
     if (others.length === 0) return [];
     return Object.keys(file.layout).flatMap((group) => conflictsIn(others, file, group));
   }));
-  const reservations = acceptor.reservations.filter((reservation) =>
-    conflicts.has(reservation) && isActive(state, reservation)
+  const granted = acceptor.reservations.filter((reservation) =>
+    (conflicts.has(reservation) || remnants.some((each) => isRival(reservation, each))) &&
+    isActive(state, reservation)
   ).map(({ until: _until, ...reservation }) => reservation);
+  const reservations = [...remnants, ...granted];
   const differs = heard.some(({ heartbeat }) => heartbeat!.configHash !== config.hash);
   return {
     ...(differs && { layout: layoutOf(config) }),

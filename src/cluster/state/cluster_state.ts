@@ -3,7 +3,7 @@ import { constraintsOf, relatedGroups } from "../../config/constraints/constrain
 import { attachedVolumes } from "../../config/constraints/shared.ts";
 import type { Config } from "../../config/types.ts";
 import type { Rule } from "../../journal/rules.ts";
-import type { FileMemory } from "../../protocol/config_hints.ts";
+import type { FileMemory, Reservation } from "../../protocol/config_hints.ts";
 import type { ClusterEffect } from "../../protocol/events.ts";
 import type {
   AgentPhase,
@@ -191,6 +191,10 @@ export interface ClusterState {
     readonly version: number;
     readonly requestedAt: number;
     readonly isDone: boolean;
+    /** The agent is about to exit, so it also searches for stray copies. */
+    readonly isFinal: boolean;
+    /** A resource could not be stopped. */
+    readonly hasStrays?: boolean;
   } | null;
   /**
    * The running configuration exactly as in its file. `config` additionally lists the nodes that
@@ -200,6 +204,13 @@ export interface ClusterState {
   /** The content of the configuration file, if it differs from the running configuration. */
   file: { readonly config: Config; readonly live: boolean } | null;
   readonly transition: TransitionState;
+  /** The last report of each node, see `register/remnants.ts`. */
+  remnants: readonly Reservation[];
+  /**
+   * The group and digest of each removed resource whose name another group had too. Such a name does
+   * not identify a resource.
+   */
+  readonly sharedNames: Set<string>;
   /** The last epoch and ballot number of removed groups, which must not be used again. */
   readonly removed: Map<string, { readonly epoch: number; readonly maxN: number }>;
   /** Hashes of the files that this node has run, the newest last, see `groups/conditions/missed_push.ts`. */
@@ -267,7 +278,9 @@ export function rememberFiles(state: ClusterState): void {
     reservation
   );
   const { ran, config: { cluster: { quorum } } } = state;
-  emit(state, { type: "rememberFiles", memory: { ran, reservations, quorum } });
+  const remnants = state.remnants.filter(({ node }) => node !== state.self.node);
+  const memory = { ran, reservations, quorum, ...(remnants.length > 0 && { remnants }) };
+  emit(state, { type: "rememberFiles", memory });
 }
 
 /** Emits an entry for the event log. */

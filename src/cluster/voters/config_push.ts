@@ -12,6 +12,12 @@ import { changeMembers, forgetReplicas } from "../liveness.ts";
 import { ownEra } from "../register/era.ts";
 import { otherVoter } from "../register/pair_quorum.ts";
 import {
+  awaitedStop,
+  isReported,
+  presumeRemnants,
+  stoppingRemnants,
+} from "../register/remnants.ts";
+import {
   type ClusterState,
   configureGroups,
   emit,
@@ -86,10 +92,12 @@ function sameName(name: string): (node: NodeConfig) => boolean {
  */
 function applyConfig(state: ClusterState, config: Config, leaving: readonly NodeConfig[]): void {
   const layouts = new Map(state.groups.values().map((group) => [group, layoutOf(group)]));
+  const previous = state.config;
   setRunning(state, config, leaving);
   changeMembers(state, state.config.nodes);
   for (const { name } of leaving) forgetReplicas(state, name);
   configureGroups(state, config);
+  presumeRemnants(state, previous);
   endTransition(state);
   repeatSharing(state);
   const changed = [...state.groups.values()].filter((it) => layouts.get(it) !== layoutOf(it));
@@ -198,14 +206,17 @@ function removalRefusal(state: ReadonlyState, peer: ReadonlyPeer): string | null
 }
 
 /**
- * Describes what an unfinished push is waiting for. Returns null if it is complete, or if this node
- * neither runs nor prepares the pushed configuration.
+ * Describes what an unfinished push is waiting for. Apart from the stop of remnants, this is known
+ * only to a node that runs or prepares the pushed configuration.
  */
 export function pushUnderWay(state: ReadonlyState): string | null {
   const record = knownCluster(state);
-  return record === null || record.config !== state.pushed.hash
+  const waitsFor = record === null || record.config !== state.pushed.hash
     ? state.transition.waitsFor
     : pushWaitsFor(state, record);
+  const remnants = state.remnants.find((it) => it.remnant === "stuck" && isReported(state, it)) ??
+    stoppingRemnants(state)[0];
+  return waitsFor ?? (remnants ? awaitedStop(state, remnants) : null);
 }
 
 /**

@@ -35,6 +35,19 @@ export function leftCells(runtimeDir: string, group: string): Cell[] {
   );
 }
 
+/** The groups that were started in this boot and not stopped cleanly, whatever the configuration is. */
+export function groupsWithCells(runtimeDir: string): Set<string> {
+  const groups = new Set(
+    namesIn(runtimeDir).flatMap((name) => /^guard\.(.+)@/.exec(name)?.[1] ?? []),
+  );
+  for (const group of groups) {
+    const cells = leftCells(runtimeDir, group);
+    if (cells.every((cell) => cell.get("end") === DISMISSED)) groups.delete(group);
+    for (const cell of cells) cell.close();
+  }
+  return groups;
+}
+
 /** Nothing was started under a spare guard, so it is dismissed without a report. */
 function unlessSpare(cell: Cell): Cell[] {
   if (cell.get("epoch") !== SPARE) return [cell];

@@ -4,6 +4,7 @@
  */
 import { firstChanged } from "../../config/changes/resource_changes.ts";
 import type { ResourceConfig } from "../../config/types.ts";
+import { tryRemove } from "../../os/best_effort.ts";
 import { replaceVolatileFile } from "../../os/disk/durable_file.ts";
 
 /** A group's resources in the running configuration. */
@@ -20,8 +21,13 @@ export class RunningResources {
   readonly #path: string;
   #written: Configured | null = null;
 
-  constructor(runtimeDir: string, group: string) {
-    this.#path = `${runtimeDir}/resources.${group}`;
+  constructor(runtimeDir: string, group: string, prefix = "resources") {
+    this.#path = `${runtimeDir}/${prefix}.${group}`;
+  }
+
+  remove(): void {
+    this.#written = null;
+    tryRemove(this.#path);
   }
 
   /**

@@ -125,6 +125,7 @@ function edited(layout: Layout, random: SeededRandom, edits: readonly Edit[]): L
 export function planEdits(world: World, later: ScheduleFault): void {
   const { seed, edits, deadtime, duration, layout, spare, mode, theme } = world.options;
   const random = SeededRandom.named(seed, "edits");
+  if (theme === "remnants") return planTwoPushes(world, random, later);
   const choices = () =>
     theme === "instances"
       ? PLACEMENT_EDITS
@@ -143,6 +144,26 @@ export function planEdits(world: World, later: ScheduleFault): void {
     const at = duration - left * EDIT_TIME * deadtime + random.between(0, deadtime);
     planRollout(world, random, current, next, (delay, fault) => later(at + delay, fault));
     [before, current] = [current, next];
+  }
+}
+
+/** Removes a process from the first group, and adds it to the second while it may still be stopping. */
+function planTwoPushes(
+  { config, options }: World,
+  random: SeededRandom,
+  later: ScheduleFault,
+): void {
+  const { groups, spare } = parseLayout(options.layout);
+  const [from, to] = groups as [LaidGroup, LaidGroup];
+  const rest = changed(groups, from, { resources: from.resources.filter((it) => it !== "job1") });
+  const nodes = config.nodes.map(({ name }) => name);
+  let at = options.duration - random.between(4, EDIT_TIME) * options.deadtime;
+  for (const groups of [rest, adding(rest, to, "job1")]) {
+    const [layout, node] = [formatLayout({ groups, spare }), random.pick(nodes)];
+    later(at, { fault: "edit", nodes, layout });
+    at += options.keepalive;
+    later(at, { fault: "command", node, command: { type: "push", hash: layout } });
+    at += random.between(0.3, 2) * options.deadtime;
   }
 }
 

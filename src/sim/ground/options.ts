@@ -113,6 +113,8 @@ export interface Options {
   readonly replicas: number;
   /** The maximum additional start time of a process, in deadtimes. */
   readonly slowStart: number;
+  /** The maximum additional time for the clean stop of a process, in deadtimes. */
+  readonly slowStop: number;
   /** The failback delay in deadtimes. A value above 0 overrides `failback`. */
   readonly failbackAfter: number;
   /** The groups' `failure_timeout`, in deadtimes. */
@@ -183,6 +185,7 @@ export const DEFAULT_OPTIONS: Options = {
   edits: 0,
   replicas: 2,
   slowStart: 0,
+  slowStop: 0,
   failbackAfter: 0,
   failureTimeout: 60,
   ping: 0,

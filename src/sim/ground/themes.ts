@@ -21,6 +21,7 @@ export const THEMES = [
   "shared",
   "snapshots",
   "cables",
+  "remnants",
 ] as const;
 
 /** The subject of a world. */
@@ -84,6 +85,13 @@ const SKETCHES: Readonly<Record<Theme, (random: SeededRandom) => Sketch>> = {
     edits: random.pick([1, 2, 2]),
     always: random.is(0.4) ? ["reinstallWitness"] : [],
     sometimes: ["kill", "isolate", "pairCut", "move"],
+  }),
+  remnants: (random) => ({
+    layout: `${random.pick([WEB, NO_VOLUME])};app@${random.pick(["n1", "n2", "n2"])}=ip2`,
+    ...(random.is(0.2) ? FENCING : { runners: random.pick([2, 2, 3]) }),
+    edits: 1,
+    slowStop: 6,
+    sometimes: [...OUTAGES, "move", "maintenance", "replicationCut", "slowVotes"],
   }),
   ties: (random) => ({
     layout: `${random.pick([WEB, NO_VOLUME, NO_VOLUME])};app@n1=job2,ip2`,

@@ -20,6 +20,7 @@ import type { Config } from "../../config/types.ts";
 import type { AgentHost, ShowRegisters } from "./agent_host.ts";
 import { withoutHolds } from "./first_release.ts";
 import { GroupShell } from "./group_shell.ts";
+import { RemnantReports } from "./remnant_reports.ts";
 import { VolumeShell } from "./volume_shell.ts";
 import { AttachmentShell } from "./attachment_shell.ts";
 import { attachedVolumes } from "../../config/constraints/shared.ts";
@@ -37,6 +38,7 @@ export class Agent {
   readonly volumes = new Map<string, VolumeShell>();
   /** By the name of the volume. */
   readonly attachments = new Map<string, AttachmentShell>();
+  readonly remnants: RemnantReports = new RemnantReports(this);
   /** The replicas of removed volumes, until they are closed. */
   readonly #closing = new Map<string, VolumeShell>();
   #config: Config;
@@ -127,7 +129,7 @@ export class Agent {
     for (const name of this.groups.keys()) {
       if (own.every((each) => each.name !== name)) this.groups.delete(name);
     }
-    this.#addGroups(config);
+    this.remnants.follow(config.hash, () => this.#addGroups(config));
   }
 
   #addGroups({ groups, volumes }: Config): void {
@@ -360,11 +362,8 @@ export class Agent {
     const { world } = machine;
     world.consensus.sent(effect.frame.body);
     if (effect.frame.body.type === "PREPARE") world.onPrepare(machine.name);
-    world.network.send(
-      machine,
-      effect.to,
-      machine.isReleased ? withoutHolds(effect.frame) : effect.frame,
-    );
+    const frame = machine.isReleased ? withoutHolds(effect.frame) : effect.frame;
+    world.network.send(machine, effect.to, frame);
   }
 
   #lease(

@@ -5,6 +5,8 @@
 import { stopTimeOf } from "../../config/constraints/resource_times.ts";
 import { ownVolumes } from "../../config/constraints/volume_sets.ts";
 import type { ClusterEvent } from "../../protocol/events.ts";
+import type { Remnants } from "../../protocol/config_hints.ts";
+import { serviceDigests } from "../../protocol/layout.ts";
 import type { GroupRecord } from "../../protocol/messages.ts";
 import { firstChanged, keptResources } from "../../config/changes/resource_changes.ts";
 import type { GroupConfig } from "../../config/types.ts";
@@ -20,6 +22,7 @@ import {
 import { Guest } from "./guests.ts";
 import type { Environment } from "../ground/environment.ts";
 import type { Guards } from "./guards.ts";
+import type { RemnantReports } from "./remnant_reports.ts";
 import type { Core } from "./host.ts";
 import type { Abort, Result, SimulatedResource } from "./simulated_resource.ts";
 import { Service, type ServiceHost } from "./service.ts";
@@ -61,6 +64,7 @@ export interface GroupAgent extends Core {
   readonly attachments: ReadonlyMap<string, AttachmentShell>;
   /** Returns the lineage of a group's data for a promotion, or null if it is unknown. */
   lineageOf(record: GroupRecord): string | null;
+  readonly remnants: RemnantReports;
 }
 
 /** The simulated resources of one group on one machine. */
@@ -165,6 +169,18 @@ export class GroupShell {
     const from = changed ?? config.resources.length;
     this.#next = { config, parts: this.#partsFrom(config, from) };
     this.#feed({ type: "replace", from, resources: this.#forRunner(config) });
+  }
+
+  /** The resources that the configuration no longer has, and that have not stopped yet. */
+  get remnants(): Remnants[] {
+    if (this.#next === null) return [];
+    const states = this.#runner.states();
+    const removed = this.#config.resources.filter(({ id }, index) =>
+      states[index] !== "stopped" && this.#whole.resources.every((each) => each.id !== id)
+    );
+    const remnant = states.includes("unclean") ? "stuck" : "stopping";
+    const resources = serviceDigests(removed);
+    return resources.length === 0 ? [] : [{ group: this.#config.name, resources, remnant }];
   }
 
   /** The ids of the addresses that answer and of the processes that run. */
@@ -301,6 +317,7 @@ export class GroupShell {
     }
     this.#taking = false;
     this.#setTimer();
+    this.#agent.remnants.update();
   }
 
   #setTimer(): void {

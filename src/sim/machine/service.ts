@@ -85,8 +85,9 @@ export class Service implements SimulatedResource {
     const fails = action !== "forcedStop" && random.is(ailment.fails);
     if (action === "start") this.#suspended = false;
     if (!hangs) {
-      const { slowStart, deadtime } = world.options;
-      const slow = action === "start" && !this.#isAddress ? slowStart * deadtime : 0;
+      const { slowStart, slowStop, deadtime } = world.options;
+      const deadtimes = action === "start" ? slowStart : action === "stop" ? slowStop : 0;
+      const slow = this.#isAddress ? 0 : deadtimes * deadtime;
       this.#later(random.between(1, 30 + slow), () => {
         if (over) return;
         if (lies) return end({});

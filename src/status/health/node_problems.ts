@@ -52,9 +52,9 @@ function maintenance({ document, offline }: Survey): Problem {
   // group.
   const lost = offline.filter(({ name }) =>
     quorum.solo !== node &&
-    groups.some(({ state, owner, instanceOf }) =>
+    (document.unsearched?.includes(name) || groups.some(({ state, owner, instanceOf }) =>
       state === "unknown" && owner === name && instanceOf === undefined
-    )
+    ))
   );
   const names = listed(lost.map(({ name }) => name));
   const obstacle = `. ${names} is unreachable and may still be running a group, so ` +

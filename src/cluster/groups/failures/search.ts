@@ -11,6 +11,7 @@
  */
 import { stopTimeOf } from "../../../config/constraints/resource_times.ts";
 import type { GroupHints } from "../../../protocol/group_hints.ts";
+import { stoppingRemnants } from "../../register/remnants.ts";
 import {
   type ClusterState,
   emit,
@@ -86,11 +87,15 @@ export function statedSearches({ groups }: ReadonlyState): Pick<GroupHints, "sea
 export function searchingNodes(state: ReadonlyState, group: ReadonlyGroup): string[] {
   const { search } = group;
   if (search === null) return [];
-  return group.config.candidates.filter((node) => {
+  const { name, candidates } = group.config;
+  // A former candidate does not search, but stops its copy of the group as remnants.
+  const former = stoppingRemnants(state)
+    .filter((each) => each.group === name && !candidates.includes(each.node));
+  return candidates.filter((node) => {
     if (node === state.self.node) return !search.isDone;
     const peer = state.membership.peers.get(node);
     return peer !== undefined && isAlive(peer) && maySearch(state, group, search, peer);
-  });
+  }).concat(former.map(({ node }) => node));
 }
 
 function maySearch(

@@ -4,7 +4,13 @@
 import type { Config } from "../../../config/types.ts";
 import type { Reservation } from "../../../protocol/config_hints.ts";
 import { digestOf, layoutOf } from "../../../protocol/layout.ts";
-import { conflictingReservation, fileOf, sharedResource } from "../../register/reservations.ts";
+import { awaitedStop } from "../../register/remnants.ts";
+import {
+  conflictingReservation,
+  fileOf,
+  rivalOfRemnants,
+  sharedResource,
+} from "../../register/reservations.ts";
 import type { ReadonlyState } from "../../state/cluster_state.ts";
 import type { ReadonlyGroup } from "../../state/group_state.ts";
 import { decidesApart } from "../../state/quorum_policy.ts";
@@ -20,24 +26,31 @@ export function conflictAt(state: ReadonlyState, node: string, group: string): s
   const digest = sharedResource(reservation, file!, group);
   const resource = state.config.groups.flatMap(({ resources }) => resources)
     .find((each) => digestOf(each) === digest)?.id ?? "one of its resources";
+  if (reservation.remnant) {
+    return `would run ${resource} a second time, and waits for ${awaitedStop(state, reservation)}`;
+  }
   return `would run ${resource} a second time, because ${reservation.node} has a different ` +
     `configuration file and may be running it in group ${reservation.group} (copy the same file to ` +
     `both nodes and restart their agents)`;
 }
 
+/** A group that has only been taken has nothing frozen that a lease could thaw. */
+function obstacleToLease(state: ReadonlyState, group: ReadonlyGroup): Reservation | null {
+  const { name } = group.config;
+  return conflictingReservation(state, fileOf(state, state.self.node), name) ??
+    (group.phase === "taken" ? null : rivalOfRemnants(state, name));
+}
+
 /**
  * Whether a conflict denies this node a lease. A valid lease is kept, because the other node then
  * gains none. Both nodes can hold one only in `survivor` mode, where the node whose name sorts
- * later yields.
+ * later yields, except to remnants.
  */
 export function isHeldBack(state: ReadonlyState, group: ReadonlyGroup): boolean {
   const isLeased = group.lease.until > state.now;
   if (isLeased && !decidesApart(state.config)) return false;
-  const reservation = conflictingReservation(
-    state,
-    fileOf(state, state.self.node),
-    group.config.name,
-  );
+  const reservation = obstacleToLease(state, group);
+  if (isLeased && reservation?.remnant) return false;
   return reservation !== null && (!isLeased || reservation.node < state.self.node);
 }
 
@@ -48,11 +61,7 @@ export function isHeldBack(state: ReadonlyState, group: ReadonlyGroup): boolean 
  */
 export function mustGiveWay(state: ReadonlyState, group: ReadonlyGroup): boolean {
   if (group.lease.frozenSince === null || state.maintenance) return false;
-  const reservation = conflictingReservation(
-    state,
-    fileOf(state, state.self.node),
-    group.config.name,
-  );
+  const reservation = obstacleToLease(state, group);
   if (reservation === null) return false;
   const deadtimes = (group.phase === "taken" ? 0 : 3) +
     (reservation.node < state.self.node ? 0 : 1);

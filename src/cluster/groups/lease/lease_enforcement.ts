@@ -3,6 +3,8 @@
  * have stopped. A node therefore enforces its leases again before maintenance mode ends and before
  * its agent exits: its guards get their deadlines back, and the resources that a previous agent
  * process left are stopped. Until then, the node reports `unleased` in its heartbeats.
+ *
+ * An agent that exits cannot search for stray copies when maintenance mode ends, so it does so now.
  */
 import type { GroupHints } from "../../../protocol/group_hints.ts";
 import {
@@ -23,12 +25,13 @@ export function driveEnforcement(state: ClusterState): void {
   const { enforcement, maintenance, now, timing } = state;
   const version = knownCluster(state)?.version ?? 0;
   if (maintenance && (state.shutdown !== null || isRequested(state, version))) {
-    if (enforcement === null) {
+    const isFinal = state.shutdown !== null;
+    if (enforcement === null || isFinal && enforcement.isDone && !enforcement.isFinal) {
       // An adoption ends within a lease, and keeps the services running.
       if (state.shutdown === null && [...state.groups.values()].some(isAdoptable)) return;
-      emit(state, { type: "enforceLeases", on: true });
-    }
-    state.enforcement = { version, requestedAt: now, isDone: enforcement?.isDone ?? false };
+      emit(state, { type: "enforceLeases", on: true, isFinal });
+      state.enforcement = { version, requestedAt: now, isDone: false, isFinal };
+    } else state.enforcement = { ...enforcement, version, requestedAt: now };
     return;
   }
   if (!enforcement?.isDone) return;
@@ -51,8 +54,8 @@ function requestsEnd({ commands }: ReadonlyState): boolean {
 }
 
 /** No resource on this node can outlive its lease any longer. */
-export function handleEnforced(state: ClusterState): void {
-  state.enforcement &&= { ...state.enforcement, isDone: true };
+export function handleEnforced(state: ClusterState, hasStrays: boolean): void {
+  state.enforcement &&= { ...state.enforcement, isDone: true, hasStrays };
   requestHeartbeat(state);
 }
 
@@ -64,8 +67,9 @@ export function isUnleased({ maintenance, enforcement }: ReadonlyState): boolean
 /** The keys `unleased` and `endsMaintenance` of the next heartbeat. */
 export function statedEnforcement(state: ReadonlyState): GroupHints {
   const record = knownCluster(state);
+  const leavesStrays = state.enforcement?.isFinal && state.enforcement.hasStrays;
   return {
-    ...(isUnleased(state) && { unleased: true }),
+    ...((isUnleased(state) || leavesStrays) && { unleased: true }),
     ...(record !== null && requestsEnd(state) && { endsMaintenance: record.version }),
   };
 }

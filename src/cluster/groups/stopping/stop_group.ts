@@ -58,7 +58,9 @@ export function depose(state: ClusterState, group: Group, record: GroupRecord): 
 export function yieldToConflict(state: ClusterState, group: Group): void {
   const { name } = group.config;
   const { node } = state.self;
-  const text = `${node} cannot keep group ${name}: it ${conflictAt(state, node, name)}`;
+  const conflict = conflictAt(state, node, name) ??
+    "would resume a removed resource that another node is now running";
+  const text = `${node} cannot keep group ${name}: it ${conflict}`;
   logEvent(state, "error", "config-differs", text, { epoch: group.epoch }, { group: name });
   if (group.phase === "taken" && group.leftoverEpoch === null) beginStop(state, group, text);
   else endByForce(state, group);

@@ -16,6 +16,7 @@ import {
 import { usersOf } from "../../../config/constraints/shared.ts";
 import type { Config } from "../../../config/types.ts";
 import { needsRead } from "../../register/proposer.ts";
+import { awaitedStop } from "../../register/remnants.ts";
 import {
   type ClusterState,
   emit,
@@ -123,6 +124,7 @@ function isUnsettled(state: ReadonlyState, group: ReadonlyGroup): boolean {
 
 function reservedResource(state: ReadonlyState, target: Config): string | null {
   const reservation = reservationAgainst(state, target);
+  if (reservation?.remnant) return awaitedStop(state, reservation);
   return reservation && `${reservation.node} to apply it, because a resource is still part of ` +
       `group ${reservation.group} on that node`;
 }
