@@ -29,6 +29,7 @@ import { deviceVolumes, volumeControl } from "./volume_control.ts";
 import { backingDisksOf } from "../../resource/host/prerequisites.ts";
 import { inTurn } from "../../os/process/turns.ts";
 import type { MovePreparation } from "../../protocol/events.ts";
+import { StrayWatch } from "./stray_watch.ts";
 
 /** A group together with its runner and guard on this node. */
 export interface RunningGroup {
@@ -68,6 +69,7 @@ export class Groups {
   /** The last known number of cleanups of every group in the cluster. */
   readonly #cleanups = new Map<string, number>();
   readonly #restarts = new RestartCounts();
+  readonly #strayWatch: StrayWatch;
   /** Whether the cluster is in maintenance mode. */
   #inMaintenance = false;
   #textHash: string | undefined;
@@ -90,6 +92,7 @@ export class Groups {
       resources.flatMap((each) => each.kind === "ip" ? [each.address] : [])
     );
     this.addresses = new ServedAddresses(config.paths.state, configured);
+    this.#strayWatch = new StrayWatch(config, node, this.#managed, ports.note);
     this.#textHash = config.textHash;
     this.#paths = config.paths;
     this.#ledger = new RemnantLedger(config.paths.runtime, config.hash, ports.event);
@@ -129,6 +132,7 @@ export class Groups {
     this.#textHash = textHash;
     this.#deadtime = cluster.deadtime;
     this.#storage.volumes = volumes;
+    this.#strayWatch.follow(groups);
     const own = groups.filter(({ candidates }) => candidates.includes(this.#node));
     const ids = new Set(groups.flatMap(({ resources }) => resources.map(({ id }) => id)));
     this.#ledger.follow(hash, () => {
@@ -205,11 +209,13 @@ export class Groups {
    */
   record(group: string, record: GroupRecord): void {
     const [managed, cleanups] = [this.#managed.get(group), this.cleanups(group)];
+    const isFirst = !managed?.known;
     if (managed) managed.known = record;
     if (managed?.started?.epoch === record.epoch) managed.started = record;
     this.#cleanups.set(group, record.cleanups ?? 0);
     if (this.cleanups(group) <= cleanups) return;
     this.#restarts.clear(group);
+    if (!isFirst) managed?.runner.strays.acknowledgeHiddenFiles();
     for (const [name, { runner, leftovers }] of this.#managed) {
       // The group of a remnant may no longer exist, so the cleanup of any group applies to it.
       if (name !== group && !this.#ledger.has(name)) continue;
@@ -305,6 +311,7 @@ export class Groups {
   /** Turns maintenance mode on or off. While it is on, running resources are left alone. */
   setMaintenance(on: boolean): void {
     this.#inMaintenance = on;
+    this.#strayWatch.setMaintenance(on);
     this.#sweepWithoutGroups();
     if (!on) this.#managed.forEach(({ leftovers }) => leftovers.endMaintenance());
     for (const { runner } of this.#managed.values()) runner.setMaintenance(on);
@@ -354,9 +361,15 @@ export class Groups {
     return [...listed, ...absent.map(({ id, kind }) => ({ id, kind, state: "stopped" as const }))];
   }
 
-  /** Stray copies of a group's resources that could not be stopped, each with the reason. */
+  /** Stray copies of a group's resources that were found or could not be stopped. */
   strays(group: string): readonly string[] {
-    return this.#managed.get(group)?.leftovers.strays ?? [];
+    const { leftovers, runner } = this.#managed.get(group) ?? {};
+    return [...leftovers?.strays ?? [], ...runner?.strays.found ?? []];
+  }
+
+  /** The new local files that the group's mounts have hidden since the last cleanup. */
+  hiddenFiles(group: string): readonly string[] {
+    return this.#managed.get(group)?.runner.strays.hiddenFiles ?? [];
   }
 
   /** Whether resources that could not be adopted are being left alone until maintenance mode ends. */
@@ -366,6 +379,7 @@ export class Groups {
 
   /** Cancels all timers, without stopping any resource. */
   close(): void {
+    this.#strayWatch.close();
     for (const { leftovers } of this.#managed.values()) leftovers.close();
     for (const { runner } of this.#managed.values()) runner.close();
   }

@@ -16,14 +16,14 @@ import { isRunning } from "../../os/process/process.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import { pause, withTimeout } from "../../os/process/timers.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
-import { findEngine } from "../kinds/container_engine.ts";
+import { findEngine, providesEngine } from "../kinds/container_engine.ts";
 import { guardContainers, prepareScopes, releaseScopes } from "../kinds/container_scopes.ts";
 import { announceStarts, withdrawStarts } from "../kinds/pending_starts.ts";
 import type { Earlier } from "../preflight.ts";
 import { ExitWatch } from "../process/exit_watch.ts";
 import { MissingPrerequisite } from "../process/prerequisite_watch.ts";
 import { call, type Container, describePolicy, listContainers, removePolicies } from "./engine.ts";
-import { checkObjects, checkPassive, providesEngine } from "./needs.ts";
+import { checkObjects, checkPassive } from "./needs.ts";
 import { type Attempts, describe, nextStep } from "./order.ts";
 import { createContainers, inside, type Loaded, loadProject } from "./program.ts";
 import { type Started, StartRecord } from "./record.ts";
@@ -117,6 +117,12 @@ export class ComposeKind implements ResourceKind {
     return this.#record.value === null
       ? { state: "stopped" }
       : { state: "failed", reason: "the previous agent process did not stop it" };
+  }
+
+  async stray(signal: AbortSignal): Promise<Health> {
+    if (providesEngine(this.#context.before ?? [])) return { state: "stopped" };
+    const containers = await listContainers(this.#config, signal);
+    return { state: containers.some(({ process }) => process) ? "running" : "stopped" };
   }
 
   /** Reads the project, and checks that this node can start it. */

@@ -18,6 +18,7 @@ import {
   healthCheckTime,
   inspect,
   localPid,
+  providesEngine,
   sparingHelpers,
   whyUnfit,
 } from "./container_engine.ts";
@@ -149,6 +150,13 @@ export class ContainerKind implements ResourceKind {
       if (isAbsence(error)) return { state: "stopped" };
       throw error;
     }
+  }
+
+  async stray(signal: AbortSignal): Promise<Health> {
+    // A request to the engine's socket would start the engine without its storage.
+    if (providesEngine(this.#context.before ?? [])) return { state: "stopped" };
+    const state = await this.#inspect(signal);
+    return { state: isDown(state) ? "stopped" : "running" };
   }
 
   #release(): void {

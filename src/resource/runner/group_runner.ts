@@ -5,8 +5,8 @@ import { errorMessage } from "../../base/errors.ts";
 import { providesVolume, runsPrograms } from "../../config/constraints/kind_traits.ts";
 import type { GroupRecord, LogEvent } from "../../protocol/messages.ts";
 import type { GroupConfig } from "../../config/types.ts";
-import type { ResourceContext, ResourceKind } from "../kind.ts";
-import { createResource, forRunner } from "./resource.ts";
+import type { Member, ResourceKind } from "../kind.ts";
+import { contextOf, createResource, forRunner } from "./resource.ts";
 import { Runner } from "./runner.ts";
 import {
   type ResourceStatus,
@@ -23,16 +23,12 @@ import { flushInRounds } from "./early_flush.ts";
 import { StopRetry } from "./stop_retry.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import { PrerequisiteWatch } from "../process/prerequisite_watch.ts";
-import { resumeReading } from "../process/output/outlet.ts";
 import { withElapsed } from "../../base/phrases.ts";
+import { StartChecks } from "../strays/start_checks.ts";
+import { StraySearch } from "../strays/stray_search.ts";
 
 /** The states in which a resource has been started, and no start or stop is in progress. */
 const UP = ["running", "suspended", "failed"];
-
-interface Running {
-  readonly resource: number;
-  readonly controller: AbortController;
-}
 
 /** Runs the resources of one group. No call blocks, and callbacks may be invoked synchronously. */
 export class GroupRunner {
@@ -49,7 +45,7 @@ export class GroupRunner {
   /** Whether the resources of the previous agent process are being adopted. */
   #adopts = false;
   readonly #runner: Runner;
-  readonly #running = new Map<number, Running>();
+  readonly #running = new Map<number, AbortController>();
   readonly #prerequisites = new PrerequisiteWatch();
   readonly #queue: RunnerEvent[] = [];
   #handling = false;
@@ -72,6 +68,15 @@ export class GroupRunner {
   #retrying = false;
   readonly #retry = new StopRetry();
   #flushing: AbortController | undefined;
+  /** Whether only the volumes were started last. */
+  #isPartial = false;
+  readonly strays: StraySearch = new StraySearch(() => this.#members);
+  readonly #checks: StartChecks = new StartChecks({
+    members: () => this.#members,
+    isSuspended: () => this.#runner.isSuspended,
+    died: (resource, reason) => this.#feed({ type: "died", resource, reason }),
+    stopped: (index, text) => this.#note("warning", "stray-stopped", text, index),
+  });
 
   /** @param create creates the resources; tests pass fakes */
   constructor(
@@ -95,6 +100,9 @@ export class GroupRunner {
    */
   start(record: GroupRecord, options: StartOptions = {}): void {
     this.#wanted = true;
+    this.#isPartial = options.part !== undefined;
+    this.strays.cancel();
+    this.#checks.reset();
     // A node that only resynchronizes its volumes is still waiting for what the group lacked.
     if (options.part === undefined) this.#prerequisites.forget();
     this.#startEpoch = record.epoch;
@@ -176,11 +184,12 @@ export class GroupRunner {
     begins = Promise.resolve(true),
   ): Promise<Swept> {
     const { resources } = this.#config;
-    const all = resources.map((config, index) => ({ config, kind: this.#resources[index]! }));
+    const all = this.#members;
+    this.strays.cancel();
     const sweep = (): Promise<Swept[]> =>
       Promise.all([
         sweepLeftovers(resources, instance, { ...this.#context, group: this.#config.name }),
-        devices.then(() => stopStrays(all, instance)),
+        devices.then(() => stopStrays(all, instance)).then((it) => this.strays.afterSweep(it)),
       ]);
     const { guard } = this.#context;
     guard?.forbidAdoption();
@@ -275,14 +284,19 @@ export class GroupRunner {
   /** Cancels the timers and the operations in progress, without stopping any resource. */
   close(): void {
     this.#closed = true;
+    this.strays.cancel();
     this.#context.guard?.dismissSpare();
     this.#prerequisites.forget();
     clearTimeout(this.#timer);
     this.#retry.cancel();
     this.#flushing?.abort();
-    for (const { controller } of this.#running.values()) {
+    for (const controller of this.#running.values()) {
       controller.abort("the agent is shutting down");
     }
+  }
+
+  get #members(): Member[] {
+    return this.#config.resources.map((config, at) => ({ config, kind: this.#resources[at]! }));
   }
 
   #feed(event: RunnerEvent): void {
@@ -317,10 +331,8 @@ export class GroupRunner {
   }
 
   #feedHold(): void {
-    this.#feed({
-      type: "hold",
-      on: this.#inMaintenance || this.#deferred || this.#sweeping !== null,
-    });
+    const on = this.#inMaintenance || this.#deferred || this.#sweeping !== null;
+    this.#feed({ type: "hold", on });
   }
 
   #setTimer(): void {
@@ -335,7 +347,7 @@ export class GroupRunner {
       case "run":
         return void this.#run(effect);
       case "abort":
-        return this.#running.get(effect.operation)?.controller.abort(effect.reason);
+        return this.#running.get(effect.operation)?.abort(effect.reason);
       case "suspend":
       case "resume":
         return this.#pass(effect.type, effect.resource);
@@ -369,11 +381,14 @@ export class GroupRunner {
 
   async #run({ operation, resource, action, left }: RunnerEffect & { type: "run" }): Promise<void> {
     const controller = new AbortController();
-    this.#running.set(operation, { resource, controller });
+    this.#running.set(operation, controller);
     const config = this.#config.resources[resource]!;
     if (action !== "monitor") {
       this.#callbacks.work?.({ action: action === "start" ? action : "stop", id: config.id });
     }
+    const extend = (milliseconds: number) =>
+      this.#feed({ type: "stalled", operation, milliseconds });
+    const isChecked = action === "start" && !left && !this.#isPartial;
     const performer: Performer = {
       resource: this.#resources[resource]!,
       config,
@@ -381,9 +396,11 @@ export class GroupRunner {
       prerequisites: this.#prerequisites,
       onlyAdopts: left === true && !providesVolume(config.kind),
       excuse: () => this.#feed({ type: "lost", resources: [resource] }),
-      extend: (milliseconds) => this.#feed({ type: "stalled", operation, milliseconds }),
+      checks: isChecked ? this.#checks.before(resource, controller.signal, extend) : null,
+      extend,
     };
     const result = await perform(performer, action, controller.signal);
+    if (isChecked) this.#checks.withdrawPermits();
     this.#running.delete(operation);
     this.#feed({ type: "finished", operation, ...result });
   }
@@ -432,35 +449,20 @@ export class GroupRunner {
   }
 
   #createFrom(config: GroupConfig, from: number): ResourceKind[] {
-    return config.resources.slice(from).map((resource, nth) => {
-      const context = this.#contextOf(config, from + nth);
-      resumeReading(context, resource.id);
-      return this.#create(resource, context);
-    });
-  }
-
-  #contextOf({ resources }: GroupConfig, index: number): ResourceContext {
-    const { id } = resources[index]!;
-    return {
-      ...this.#context,
-      group: this.#config.name,
-      before: resources.slice(0, index),
-      mounts: resources.flatMap((one) => one.kind === "mount" ? [one.path] : []),
-      log: (level, text) => this.#context.log(level, text, id),
-      epoch: () => this.#startEpoch,
-      settling: () => this.#callbacks.work?.({ action: "settle", id }),
-      died: (reason) => this.#feed({ type: "died", resource: index, reason }),
-    };
+    return config.resources.slice(from).map((resource, nth) =>
+      this.#create(resource, {
+        ...contextOf(this.#context, config, from + nth),
+        note: (rule, text) => this.#note("warning", rule, text, from + nth),
+        epoch: () => this.#startEpoch,
+        settling: () => this.#callbacks.work?.({ action: "settle", id: resource.id }),
+        died: (reason) => this.#feed({ type: "died", resource: from + nth, reason }),
+      })
+    );
   }
 
   #note(level: LogEvent["level"], rule: Rule, text: string, index: number): void {
-    this.#callbacks.note({
-      level,
-      rule,
-      group: this.#config.name,
-      node: this.#context.node,
-      text,
-      known: { resource: this.#config.resources[index]!.id },
-    });
+    const [{ name: group, resources }, { node }] = [this.#config, this.#context];
+    const known = { resource: resources[index]?.id ?? "" };
+    this.#callbacks.note({ level, rule, group, node, text, known });
   }
 }

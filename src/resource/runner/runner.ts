@@ -96,6 +96,11 @@ export class Runner {
     return at;
   }
 
+  /** Whether the group has lost its lease. */
+  get isSuspended(): boolean {
+    return this.#suspended;
+  }
+
   /** State of each resource, in order. */
   states(): ResourceState[] {
     return this.#slots.map((slot) => stateOf(slot, this.#suspended));
@@ -272,12 +277,7 @@ export class Runner {
     }
   }
 
-  #startEnded(
-    now: number,
-    resource: number,
-    operation: Operation,
-    why: string | undefined,
-  ): void {
+  #startEnded(now: number, resource: number, operation: Operation, why?: string): void {
     const slot = this.#slots[resource]!;
     if (why === undefined) {
       counts.beginCounting(slot);

@@ -54,7 +54,10 @@ export interface UnitState {
   /** The units that start this unit on demand, such as a socket unit. */
   readonly TriggeredBy: string;
   readonly After: string;
+  readonly FragmentPath: string;
   readonly DropInPaths: string;
+  readonly RootDirectory: string;
+  readonly RootImage: string;
   readonly Slice: string;
   /** Empty while the unit has no processes. */
   readonly ControlGroup: string;
@@ -88,7 +91,10 @@ const NOTHING: UnitState = {
   Triggers: "",
   TriggeredBy: "",
   After: "",
+  FragmentPath: "",
   DropInPaths: "",
+  RootDirectory: "",
+  RootImage: "",
   Slice: "",
   ControlGroup: "",
 };
