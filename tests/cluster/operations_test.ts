@@ -60,7 +60,9 @@ Deno.test("in maintenance mode, a restarted sole owner without a quorum does not
   assert.deepEqual(world.serving(), []);
   world.start("w");
   world.run(3 * DEADTIME);
-  maintenance(world, false, 2);
+  // The restarted agents cannot know that b was lost before maintenance mode began.
+  const command = { type: "maintenance", on: false, force: true } as const;
+  world.event("a", { type: "command", id: 2, command });
   world.until("a serves", () => world.owner() === "a", 4 * DEADTIME);
 });
 

@@ -123,7 +123,7 @@ Deno.test("a rollback during the stop restarts the service in its group", () => 
 });
 
 Deno.test("the remnants of an unreachable sole owner stay reserved through restarts of the voters", () => {
-  const move = new Move({ stopTime: 20 * DEADTIME });
+  const move = new Move({ pinned: { app: "b" }, stopTime: 20 * DEADTIME });
   const { world } = move;
   move.remove();
   stopAgent(world, "b");

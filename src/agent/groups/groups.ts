@@ -20,14 +20,13 @@ import { keepsVolumes, keptResources } from "../../config/changes/resource_chang
 import type { GroupContext } from "../../resource/runner/group_ports.ts";
 import { RunningResources } from "../../resource/runner/running_resources.ts";
 import type { GroupsPorts } from "./groups_ports.ts";
-import { guardOf } from "./guard_of_group.ts";
+import { guardOf, prepareGuard } from "./guard_of_group.ts";
 import { emptyGroup, FormerResources } from "./former_resources.ts";
 import { RemnantLedger } from "./remnant_ledger.ts";
 import { reportsOf } from "./runner_reports.ts";
 import { Leftovers } from "./leftovers.ts";
 import { deviceVolumes, volumeControl } from "./volume_control.ts";
 import { backingDisksOf } from "../../resource/host/prerequisites.ts";
-import { inTurn } from "../../os/process/turns.ts";
 import type { MovePreparation } from "../../protocol/events.ts";
 import { StrayWatch } from "./stray_watch.ts";
 
@@ -189,18 +188,18 @@ export class Groups {
   /** Does work ahead of the outage of a failover or switchover, and reports its end to the core. */
   async prepareMove(effect: MovePreparation): Promise<void> {
     const managed = this.#expect(effect.group);
-    const { runner, leftovers } = managed;
+    const { config, runner, guard, leftovers } = managed;
     if (effect.type === "flush") {
       await runner.flush();
       this.#ports.event({ ...effect, type: "flushed" });
     } else if (effect.type === "prepareHandover") {
       // The start of the guard would distort the response times that the address probes measure.
-      await prepareGuard(managed);
+      await prepareGuard(config, runner, guard);
       await runner.prepareHandover();
       this.#ports.event({ ...effect, type: "handoverPrepared" });
     } else if (leftovers.epoch === null) {
       runner.warmUp();
-      await prepareGuard(managed);
+      await prepareGuard(config, runner, guard);
     }
   }
 
@@ -484,11 +483,6 @@ export class Groups {
     if (!managed) throw new Error(`${this.#node} is not a candidate for group ${group}`);
     return managed;
   }
-}
-
-function prepareGuard({ config, runner, guard }: RunningGroup): Promise<void> {
-  const needsCgroup = config.resources.some(({ kind }) => kind === "process");
-  return inTurn(() => runner.isIdle ? guard?.prepare(needsCgroup) : undefined);
 }
 
 function isStopped(runner: GroupRunner): boolean {

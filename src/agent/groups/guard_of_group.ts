@@ -3,6 +3,8 @@ import { runsPrograms } from "../../config/constraints/kind_traits.ts";
 import type { GroupConfig } from "../../config/types.ts";
 import { GroupGuard, type GuardOptions } from "../../resource/guard/group_guard.ts";
 import { launcherProgram } from "../../resource/process/launcher.ts";
+import { inTurn } from "../../os/process/turns.ts";
+import type { GroupRunner } from "../../resource/runner/group_runner.ts";
 
 /** The guard of a group; undefined if the agent runs without the launcher, which contains the guard. */
 export function guardOf(
@@ -17,4 +19,14 @@ export function guardOf(
     options.note({ level: "info", rule: "guard-absent", text, known: {} });
   }
   return undefined;
+}
+
+/** Starts the guard ahead of a likely start of the group. */
+export function prepareGuard(
+  config: GroupConfig,
+  runner: GroupRunner,
+  guard?: GroupGuard,
+): Promise<void> {
+  const needsCgroup = config.resources.some(({ kind }) => kind === "process");
+  return inTurn(() => runner.isIdle ? guard?.prepare(needsCgroup) : undefined);
 }
