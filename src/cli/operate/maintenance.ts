@@ -71,7 +71,7 @@ export async function runMaintenance(
 
 /** No agent can know of a service that was started on a node after that node's agent had ended. */
 function warnOfUnsearched({ nodes }: StatusDocument): void {
-  for (const { name } of nodes.filter(({ state, witness }) => state === "offline" && !witness)) {
+  for (const { name } of nodes.filter((it) => it.state === "offline" && it.role === "data")) {
     printLine(
       `WARNING: ${name} is unreachable and cannot be searched for stray copies. A service that was ` +
         `started manually on ${name} may run twice. Stop such services, or start the agent on ${name}.`,
