@@ -91,7 +91,7 @@ export class NoReplicaError extends NoIdentityError {}
 /** Throws if the newest backup was made by a cluster with another name than the configured one. */
 export async function requireOwnName(options: PlaceOptions, repository: Lister): Promise<void> {
   const [{ name }, backups] = [openConfig(options).cluster, await repository.list()];
-  if ((backups.findLast(({ head }) => head)?.head!.cluster ?? name) === name) return;
+  if ((backups.findLast(({ head }) => head)?.head?.cluster ?? name) === name) return;
   throw new BackupError(
     `the backups belong to another cluster than ${name}, so nothing was changed. ${
       newestText(backups)
