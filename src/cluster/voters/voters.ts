@@ -92,9 +92,19 @@ function repeatOwnList(state: ClusterState): void {
  */
 function mayBeWithheld(state: ReadonlyState, record: ClusterRecord): boolean {
   if (isGrownPair(record)) {
+    if (needsMajority(state.config) && isHeldByFormer(state, record)) return false;
     return !state.fencing.lent && knownCluster(state)?.votersVersion !== record.votersVersion;
   }
   return record.former !== undefined || !needsMajority(state.config);
+}
+
+/** Whether the other former voter reports this list too, even if it can no longer answer. */
+function isHeldByFormer({ self, membership }: ReadonlyState, record: ClusterRecord): boolean {
+  return record.former!.filter(({ node }) => node !== self.node).every(({ node }) => {
+    const peer = membership.peers.get(node);
+    const { votersVersion, era } = peer && isAlive(peer) && peer.heartbeat || {};
+    return votersVersion === record.votersVersion && era === record.era;
+  });
 }
 
 /**
