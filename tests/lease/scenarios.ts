@@ -323,9 +323,9 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
       ip link set lan up; ip link set other up
       ip address add 10.1.0.1/24 dev lan; ip address add fd00::1/64 dev lan nodad
       ip address add 10.2.0.2/24 dev lo; ip address add fd00::5/64 dev lan nodad`);
-    // The real IPv6addr waits for seconds, so this one only reports that its address is running.
+    // The real IPv6addr waits for seconds, so this one only pretends to add its address.
     await Deno.mkdir("/run/scripts");
-    script("/run/scripts/IPv6addr", "echo running");
+    script("/run/scripts/IPv6addr", "[ $2 != start ] || touch $0.up; [ -e $0.up ] && echo running");
     const agent = await startAgent([
       resource(
         `{ kind = "ocf", agent = "heartbeat:IPaddr2", parameters = { ip = "10.2.0.2", ${'nic = "lan", cidr_netmask = 24, iflabel = "vip", arp_count = 1'} } }`,
