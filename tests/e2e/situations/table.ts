@@ -191,6 +191,9 @@ export const SITUATIONS: readonly Situation[] = [{
 }, {
   name: "the service fails on both nodes",
   cluster: { resources: [SERVICE] },
+  // The stop on beta drops alpha's replica unless that has reconnected in an eighth of the timeout.
+  configure: (cluster) =>
+    cluster.reconfigure(["[volumes.data]", '[volumes.data]\ntimeout = "40s"']),
   async start(cluster) {
     for (const node of [cluster.alpha, cluster.beta]) await installService(cluster, node);
     await cluster.start();
