@@ -61,7 +61,7 @@ fi
 %postun
 # The start gates stay if a manually installed executable takes the place of the package.
 if [ "$1" = 0 ] && [ ! -e /usr/local/bin/bascule ]; then
-  find /etc/systemd/system -maxdepth 2 -name zz-bascule-gate.conf -delete || :
+  rm -f /etc/systemd/system/*.d/zz-bascule-gate.conf
 fi
 if [ -d /run/systemd/system ]; then
   systemctl daemon-reload || :
