@@ -9,7 +9,7 @@ import os, select, signal, socket, sys
 directory, port = sys.argv[1], int(sys.argv[2])
 node, group = os.environ["BASCULE_NODE"], os.environ["BASCULE_GROUP"]
 # The test is outside the PID namespace of this machine.
-pid = os.readlink("/run/outer/self")
+pid = os.readlink("/run/outer/self") if os.path.isdir("/run/outer") else os.getpid()
 body = f"{node} {os.environ.get('REVISION')}"
 with open(f"{directory}/starts", "a") as starts:
     print(pid, group, os.environ.get("BASCULE_RESOURCE"), file=starts)
