@@ -17,8 +17,8 @@ export interface DropIn {
   readonly before: string | null;
   /** The mounts without which not even an administrator may restart the unit. */
   readonly mounts?: readonly NeededMount[];
-  /** Whether the unit's commands run in a root directory that may have no shell. */
-  readonly isChrooted?: boolean;
+  /** Whether the unit can run /bin/sh. systemd skips every start if a condition cannot be run. */
+  readonly hasShell?: boolean;
 }
 
 /** A mount point, and the file system that must be visible there if that is known. */
@@ -40,7 +40,7 @@ export function startBlockPath(unit: string): string {
 }
 
 /** The content of a drop-in. */
-export function dropInText({ unit, isMonitored, before, mounts = [], isChrooted }: DropIn): string {
+export function dropInText({ unit, isMonitored, before, mounts = [], hasShell }: DropIn): string {
   const block = startBlockPath("%n");
   const service = [
     "[Service]",
@@ -50,7 +50,7 @@ export function dropInText({ unit, isMonitored, before, mounts = [], isChrooted 
     ...isMonitored
       ? ["Restart=no", "RestartForceExitStatus="]
       : [`ExecCondition=+/usr/bin/test ! -e ${block}`],
-    ...isChrooted ? [] : mounts.flatMap(fileSystemCondition),
+    ...hasShell ? mounts.flatMap(fileSystemCondition) : [],
   ];
   return [
     "# Written by bascule when it started this unit, and removed when it stops the unit.",

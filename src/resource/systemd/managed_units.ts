@@ -1,5 +1,6 @@
 /** The units of one resource: the unit that it names, and the parts of that unit. */
 
+import { existsSync } from "node:fs";
 import type { ResourceBase } from "../../config/types.ts";
 import { identityOf, isRunning, type ProcessIdentity } from "../../os/process/process.ts";
 import { pause, withTimeout } from "../../os/process/timers.ts";
@@ -176,9 +177,9 @@ export class ManagedUnits {
       this.#context.guard?.addUnit(id, state);
       // The cluster would not notice the failure of a part, so systemd still restarts it.
       const isMonitored = state === main && monitorInterval > 0;
-      const isChrooted = state.RootDirectory + state.RootImage !== "";
+      const hasShell = state.RootDirectory + state.RootImage === "" && existsSync("/bin/sh");
       const [mounts, before] = [this.#mounts, this.#targetFor(state)];
-      return { state, dropIn: { unit, isMonitored, mounts, isChrooted, before } };
+      return { state, dropIn: { unit, isMonitored, mounts, hasShell, before } };
     });
     await installDropIns(units, signal).catch((error) => this.#warn(error, signal));
   }
