@@ -14,6 +14,20 @@ const NAME = "two servers and a witness run and fail over on real kernels";
 /** User-mode Linux needs less than half the time of emulation. */
 const EMULATED = missingLabPrerequisites(false) !== "" || !supportsUserMode();
 
+/**
+ * Beside other tests, an emulated guest gets a fraction of a core. Heartbeats at real-time priority
+ * would take all of it, and one turn of the agent's event loop can last many seconds.
+ */
+const PATIENT = {
+  ...PLAIN,
+  lowLoad: true,
+  deadtime: 30,
+  files: {
+    ...PLAIN.files,
+    "/etc/systemd/system/bascule.service.d/emulated.conf": "[Service]\nWatchdogSec=5min\n",
+  },
+};
+
 const SCENES: Readonly<Record<string, (lab: Lab) => Promise<void>>> = {
   async "the systemd unit runs the agents, and the cluster becomes healthy"(lab) {
     // Breaks when the unit file does not match the agent, or the executable needs something that a
@@ -61,7 +75,7 @@ const SCENES: Readonly<Record<string, (lab: Lab) => Promise<void>>> = {
 };
 
 async function play(context: Deno.TestContext): Promise<void> {
-  const lab = await Lab.create(PLAIN, EMULATED);
+  const lab = await Lab.create(EMULATED ? PATIENT : PLAIN, EMULATED);
   try {
     for (const [name, scene] of Object.entries(SCENES)) {
       const settled = () => lab.settle().then(() => scene(lab));

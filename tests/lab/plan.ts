@@ -27,6 +27,8 @@ export interface Plan {
   readonly processors?: number;
   /** Gives each server an additional disk, /dev/vdd, of the same size as the volume's disk. */
   readonly spareDisk?: boolean;
+  /** Whether minimal guests use the settings of installed ones, which need less processor time. */
+  readonly lowLoad?: boolean;
   /** The cluster's deadtime in seconds. */
   readonly deadtime: number;
   /** The volume's timeouts, in TOML. The default is a long replication timeout. */
@@ -95,7 +97,7 @@ export function configuration(plan: Plan): string {
 [cluster]
 name = "lab"
 key_file = "/etc/bascule/key"
-${installed ? LOW_LOAD_SETTINGS : 'keepalive = "1s"'}
+${installed || plan.lowLoad ? LOW_LOAD_SETTINGS : 'keepalive = "1s"'}
 deadtime = "${deadtime}s"
 quorum = "majority"
 [nodes.node1]
