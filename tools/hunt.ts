@@ -10,7 +10,7 @@
 
 import { runBatch } from "../src/cli/simulate/simulate_batch.ts";
 import { printError, printLine } from "../src/cli/base/output.ts";
-import { CHAPTERS } from "../src/journal/rules.ts";
+import { CHAPTERS } from "../src/explanations/rules.ts";
 import { type Theme, THEMES } from "../src/sim/ground/themes.ts";
 import { filesUnder, textOf } from "./source_tree.ts";
 

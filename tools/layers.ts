@@ -6,29 +6,30 @@
 /** The folders of `src` from the lowest to the highest, each with the folders that it may import. */
 const IMPORTS = {
   base: "",
-  journal: "",
+  explanations: "",
   os: "",
-  config: "journal os",
-  protocol: "journal config",
-  cluster: "journal config protocol",
+  config: "explanations os",
+  protocol: "explanations config",
+  cluster: "explanations config protocol",
   wire: "config protocol",
   nbd: "wire",
   nbd_client: "os nbd",
-  volume: "journal config protocol wire",
+  volume: "explanations config protocol wire",
   snapshot: "wire volume",
   attachment: "config protocol wire volume",
-  resource: "journal os config protocol nbd_client",
+  resource: "explanations os config protocol nbd_client",
   disk: "os config protocol wire volume snapshot resource",
-  dataplane: "journal os config protocol wire nbd volume snapshot attachment disk",
-  status: "journal os config protocol cluster wire volume snapshot attachment resource",
+  dataplane: "explanations os config protocol wire nbd volume snapshot attachment disk",
+  status: "explanations os config protocol cluster wire volume snapshot attachment resource",
   api: "os protocol wire volume status",
   import: "config",
-  agent: "journal os config protocol cluster wire nbd volume snapshot attachment resource disk " +
+  agent:
+    "explanations os config protocol cluster wire nbd volume snapshot attachment resource disk " +
     "dataplane status api",
   backup: "os wire nbd resource disk",
-  sim: "journal config protocol cluster wire volume snapshot attachment resource",
+  sim: "explanations config protocol cluster wire volume snapshot attachment resource",
   demo: "os config nbd_client resource disk status api agent",
-  cli: "journal os config protocol wire nbd nbd_client volume snapshot resource disk " +
+  cli: "explanations os config protocol wire nbd nbd_client volume snapshot resource disk " +
     "status api import agent backup sim demo",
 };
 
@@ -40,7 +41,7 @@ export const LAYERS: ReadonlyMap<string, readonly string[]> = new Map(
 /** The folders whose code must depend only on its inputs. */
 export const PURE_FOLDERS: readonly string[] = [
   "base",
-  "journal",
+  "explanations",
   "config/constraints",
   "protocol",
   "cluster",

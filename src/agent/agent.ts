@@ -51,7 +51,7 @@ import { Volumes } from "./volumes/volumes.ts";
 import type { VoterStore } from "./state/voter_store.ts";
 import { WatchdogKeeper, watchdogOf } from "./fencing/watchdog.ts";
 import { WatchdogMark } from "./fencing/watchdog_mark.ts";
-import type { Rule } from "../journal/rules.ts";
+import type { Rule } from "../explanations/rules.ts";
 import { Requests, serveRequests } from "./requests.ts";
 import { storeHold } from "./state/hold_file.ts";
 import { Hooks } from "./notify/hooks.ts";

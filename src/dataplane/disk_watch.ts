@@ -3,7 +3,7 @@ import { ioCounters } from "../disk/block_device.ts";
 import { UNRESPONSIVE_MS } from "../volume/hung_disk.ts";
 import { StallTimer } from "../volume/stall_timer.ts";
 import type { DiskIo } from "./disk_io.ts";
-import type { Rule } from "../journal/rules.ts";
+import type { Rule } from "../explanations/rules.ts";
 
 /**
  * Checks run once a second. A gap of more milliseconds than this is a pause of the process, and is

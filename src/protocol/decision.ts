@@ -1,6 +1,6 @@
 /** A node's decision about a group and its reason, as `status` shows them. */
 
-import type { Rule } from "../journal/rules.ts";
+import type { Rule } from "../explanations/rules.ts";
 /** The action that the local node should take for a group now. */
 export interface Decision {
   readonly action: "none" | "take" | "release" | "wait";

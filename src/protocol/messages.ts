@@ -12,7 +12,7 @@ import type { StatedPower } from "./power.ts";
 import type { MigrationHints } from "./migration.ts";
 import type { StatedShutdown } from "./shutdown_plan.ts";
 import type { StatedTiming } from "./timing.ts";
-import type { Rule } from "../journal/rules.ts";
+import type { Rule } from "../explanations/rules.ts";
 import type { StatedNetwork } from "./client_network.ts";
 import type { EndpointReports } from "./endpoint_reports.ts";
 

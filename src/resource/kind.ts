@@ -5,7 +5,7 @@ import type { Config, ResourceConfig } from "../config/types.ts";
 import type { ResourceGuard } from "./resource_guard.ts";
 import type { AddressRecord } from "./service_address.ts";
 import type { Caveat } from "./caveat.ts";
-import type { Rule } from "../journal/rules.ts";
+import type { Rule } from "../explanations/rules.ts";
 
 /** The operations that the agent offers to resources for one volume. */
 export interface VolumeControl {

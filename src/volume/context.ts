@@ -18,7 +18,7 @@ import { Disconnection } from "./disconnect_reason.ts";
 import { Callbacks } from "./tags.ts";
 import { TaskQueue } from "./task_queue.ts";
 import type { ReplicaCommand, VolumeInit, VolumeIo, VolumeTuning } from "./types.ts";
-import type { Rule } from "../journal/rules.ts";
+import type { Rule } from "../explanations/rules.ts";
 
 /** The errno for a request to a replica that is not Primary. */
 export const ESHUTDOWN = 108;

@@ -10,7 +10,7 @@ import type { Geometry } from "./disk/layout.ts";
 import type { SuperblockWriter } from "./disk/writer.ts";
 import { splitText } from "./split_brain_messages.ts";
 import type { SplitBrain, VolumeInit } from "./types.ts";
-import type { Rule } from "../journal/rules.ts";
+import type { Rule } from "../explanations/rules.ts";
 
 /** The part of `VolumeContext` that this module uses. */
 interface LocalReplica {

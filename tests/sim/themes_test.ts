@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import type { Rule } from "../../src/journal/rules.ts";
+import type { Rule } from "../../src/explanations/rules.ts";
 import { drawThemed, type Theme, THEMES } from "../../src/sim/ground/themes.ts";
 import { simulate } from "../../src/sim/simulation.ts";
 import { parseWorld, worldLines } from "../../src/sim/world_file.ts";

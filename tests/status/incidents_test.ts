@@ -1,7 +1,7 @@
 /** How the events of all nodes are grouped into incidents. */
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { RULES } from "../../src/journal/rules.ts";
+import { RULES } from "../../src/explanations/rules.ts";
 import { incidentsOf } from "../../src/status/timeline/incidents.ts";
 import type { MergedEvent } from "../../src/status/timeline/types.ts";
 

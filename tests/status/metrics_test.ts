@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { CODES } from "../../src/journal/problem_codes.ts";
+import { CODES } from "../../src/explanations/problem_codes.ts";
 import type { Problem } from "../../src/status/health_types.ts";
 import { METRICS, metricsText } from "../../src/status/metrics/text.ts";
 import type { IoStatus, LatencyStatus } from "../../src/status/io_status.ts";

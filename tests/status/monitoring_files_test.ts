@@ -1,6 +1,6 @@
 /** Checks the Prometheus alerting rules and the Grafana dashboard in `config/`. */
 import assert from "node:assert/strict";
-import { CODES } from "../../src/journal/problem_codes.ts";
+import { CODES } from "../../src/explanations/problem_codes.ts";
 import { METRICS } from "../../src/status/metrics/text.ts";
 import { filesUnder, ROOT, textOf } from "../../tools/source_tree.ts";
 import { testWith } from "../needs.ts";

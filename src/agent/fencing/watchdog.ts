@@ -21,7 +21,7 @@ import { OsError } from "../../os/libc.ts";
 import { armWatchdog, type Watchdog } from "../../os/device/watchdog.ts";
 import type { WatchdogStatus } from "../../status/types.ts";
 import type { WatchdogMark } from "./watchdog_mark.ts";
-import type { Rule } from "../../journal/rules.ts";
+import type { Rule } from "../../explanations/rules.ts";
 
 /**
  * How many times the watchdog is fed per timeout. After a crash, nearly the whole timeout remains

@@ -20,7 +20,7 @@ import { every } from "../../os/process/periodic.ts";
 import type { RemovedKey } from "../../status/types.ts";
 import { removedKeyText } from "../../status/removed_keys.ts";
 import { FRAME_NONCE_BYTES, type OpenedFrame, openFrame, sealFrame } from "../../wire/frame.ts";
-import type { Rule } from "../../journal/rules.ts";
+import type { Rule } from "../../explanations/rules.ts";
 
 /** The interval at which the key file is polled, in milliseconds. */
 const INTERVAL = 1_000;

@@ -6,7 +6,7 @@
 
 import { errorMessage, hasErrorCode } from "../../base/errors.ts";
 import { PHRASE } from "../../base/phrases.ts";
-import type { Rule } from "../../journal/rules.ts";
+import type { Rule } from "../../explanations/rules.ts";
 /** Milliseconds between two checks. */
 const INTERVAL = 3000;
 /** The data of the test write, which is as large as one page of the event log. */

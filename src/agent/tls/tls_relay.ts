@@ -19,7 +19,7 @@ import {
   type TlsRelayMessage,
   type TlsRelayOrder,
 } from "./tls_relay_messages.ts";
-import type { Rule } from "../../journal/rules.ts";
+import type { Rule } from "../../explanations/rules.ts";
 
 /** Logs an event of the TLS relay. */
 export type RelayNote = (level: LogEvent["level"], rule: Rule, text: string) => void;

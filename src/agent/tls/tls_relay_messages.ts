@@ -4,7 +4,7 @@
  */
 import type { LogEvent } from "../../protocol/messages.ts";
 import type { TlsConfig } from "../../config/types.ts";
-import type { Rule } from "../../journal/rules.ts";
+import type { Rule } from "../../explanations/rules.ts";
 
 /** The Worker's name, from which the main module recognizes that it must run the TLS relay. */
 export const TLS_RELAY = "bascule tls";

@@ -10,7 +10,7 @@ import { EventRateLimiter } from "../../status/event_rate_limit.ts";
 import { TlsCredentials } from "./tls_credentials.ts";
 import { RelayConnection, type RelayHost } from "./tls_relay_connection.ts";
 import type { TlsRelayInit, TlsRelayMessage, TlsRelayOrder } from "./tls_relay_messages.ts";
-import type { Rule } from "../../journal/rules.ts";
+import type { Rule } from "../../explanations/rules.ts";
 
 /** Milliseconds for which a client may keep reading after the server has ended its connection. */
 const LINGER_TIMEOUT_MS = 10_000;

@@ -14,7 +14,7 @@ import type { NbdExport } from "../../nbd/mod.ts";
 import { formatIp, ipBytes } from "../../base/ip.ts";
 import { closeQuietly, OsError } from "../../os/libc.ts";
 import { duplicate, listenTcp, listenUnix } from "../../os/net/sockets.ts";
-import type { Rule } from "../../journal/rules.ts";
+import type { Rule } from "../../explanations/rules.ts";
 
 /** Milliseconds between attempts to open a listening socket. */
 const RETRY = 2000;

@@ -24,7 +24,7 @@ import { endConnection, hasHungUp, setSendBuffer, socketPair } from "../../os/ne
 import { mountTable } from "../../resource/mount/mount_table.ts";
 import { DeviceOwner, indexOf } from "../../disk/device_owner.ts";
 import { loadNbdModule } from "../../disk/nbd_module.ts";
-import type { Rule } from "../../journal/rules.ts";
+import type { Rule } from "../../explanations/rules.ts";
 import type { DeviceServer, KernelDeviceSettings } from "./device_settings.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 

@@ -8,7 +8,7 @@ import { string, type ValueParser } from "@optique/core/valueparser";
 import { DEFAULT_CONFIG_FILE } from "../../config/file.ts";
 import { loadConfig } from "../../config/load.ts";
 import type { Config } from "../../config/types.ts";
-import { RULES } from "../../journal/rules.ts";
+import { RULES } from "../../explanations/rules.ts";
 import { writtenName } from "../../config/constraints/instances.ts";
 
 export const groupName = nameOf(

@@ -1,7 +1,7 @@
 /** `bascule explain --rule`: explains a rule of the event log. It does not need a running agent. */
 import { didYouMean } from "../../config/syntax/suggest.ts";
-import { URGENCIES } from "../../journal/page.ts";
-import { RULES } from "../../journal/rules.ts";
+import { URGENCIES } from "../../explanations/page.ts";
+import { RULES } from "../../explanations/rules.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { printLine } from "../base/output.ts";
 

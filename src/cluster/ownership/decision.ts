@@ -1,6 +1,6 @@
 /** Constructors for a node's decision about a group and its reason. */
 import type { Decision, Reason } from "../../protocol/decision.ts";
-import type { Rule } from "../../journal/rules.ts";
+import type { Rule } from "../../explanations/rules.ts";
 
 /** The decision to leave the group as it is. */
 export function none(rule: Rule, text: string, known: Reason["known"] = {}): Decision {

@@ -2,7 +2,7 @@
 import { constraintsOf, relatedGroups } from "../../config/constraints/constraints.ts";
 import { attachedVolumes } from "../../config/constraints/shared.ts";
 import type { Config } from "../../config/types.ts";
-import type { Rule } from "../../journal/rules.ts";
+import type { Rule } from "../../explanations/rules.ts";
 import type { FileMemory, Reservation } from "../../protocol/config_hints.ts";
 import type { ClusterEffect } from "../../protocol/events.ts";
 import type {

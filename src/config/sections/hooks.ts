@@ -1,5 +1,5 @@
 /** Reads `[hooks.NAME]`: commands that run after a group's transitions and on problems. */
-import { CODES } from "../../journal/problem_codes.ts";
+import { CODES } from "../../explanations/problem_codes.ts";
 import { GROUP_EVENTS, type HookConfig, PROBLEM_EVENTS } from "../hook_types.ts";
 import type { Problems } from "../syntax/problem.ts";
 import {

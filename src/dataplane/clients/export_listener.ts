@@ -14,7 +14,7 @@ import {
   setSendBuffer,
   tuneTcp,
 } from "../../os/net/sockets.ts";
-import type { Rule } from "../../journal/rules.ts";
+import type { Rule } from "../../explanations/rules.ts";
 
 /** The code of the listener's only kind of operation. */
 const ACCEPT = 0;

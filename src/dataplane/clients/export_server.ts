@@ -32,7 +32,7 @@ import {
   SlotState,
   timeoutError,
 } from "./requests.ts";
-import type { Rule } from "../../journal/rules.ts";
+import type { Rule } from "../../explanations/rules.ts";
 import { exportEntry, type ExportSettings } from "./export_settings.ts";
 
 /** While the disk is slow but making progress, `freeze_limit` is multiplied by this factor. */

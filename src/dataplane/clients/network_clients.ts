@@ -12,7 +12,7 @@ import { type ConnectionEnds, connectionEnds } from "../../os/net/sockets.ts";
 import { isEndAcknowledged, receiveIdleMs } from "../../os/net/tcp_info.ts";
 import { OrphanedClients } from "./orphaned_clients.ts";
 import type { NbdConnection } from "./nbd_connection.ts";
-import type { Rule } from "../../journal/rules.ts";
+import type { Rule } from "../../explanations/rules.ts";
 
 /** A connection that has not closed gracefully within this many milliseconds is reset. */
 const CLOSE_TIMEOUT_MS = 1000;

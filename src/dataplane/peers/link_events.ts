@@ -1,7 +1,7 @@
 /** The events that the replication links report to their owner and to the data plane. */
 import type { ControlMessage } from "../../wire/link_frames.ts";
 import type { DataHeader } from "../../wire/replication.ts";
-import type { Rule } from "../../journal/rules.ts";
+import type { Rule } from "../../explanations/rules.ts";
 import type { Engine } from "../../os/io/engine.ts";
 import type { Operations } from "../memory/operations.ts";
 import type { BufferPool } from "../memory/buffers.ts";

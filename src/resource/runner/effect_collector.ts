@@ -8,7 +8,7 @@ import {
   type RunnerEffect,
   type Slot,
 } from "./runner_types.ts";
-import type { Rule } from "../../journal/rules.ts";
+import type { Rule } from "../../explanations/rules.ts";
 
 /** The milliseconds for which a large guest may free its memory, however short its `stop_timeout` is. */
 const GUEST_EXIT_TIME = 120_000;

@@ -15,7 +15,7 @@ import {
   startOf,
 } from "./runner_types.ts";
 import { allSwept, stopStrays, sweepLeftovers, type Swept } from "../sweep.ts";
-import type { Rule } from "../../journal/rules.ts";
+import type { Rule } from "../../explanations/rules.ts";
 import { firstChanged } from "../../config/changes/resource_changes.ts";
 import type { GroupCallbacks, GroupContext, StartOptions } from "./group_ports.ts";
 import { perform, type Performer } from "./perform.ts";

@@ -1,7 +1,7 @@
 /** The events and effects of a group's runner, and the states of a resource. */
 
 import type { GroupConfig, ResourceBase, ResourceConfig } from "../../config/types.ts";
-import type { Rule } from "../../journal/rules.ts";
+import type { Rule } from "../../explanations/rules.ts";
 import type { Caveat } from "../caveat.ts";
 
 /** Milliseconds for an aborted operation to finish before the runner stops waiting for it. */

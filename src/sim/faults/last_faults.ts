@@ -4,7 +4,7 @@
  * that operation. None of these faults is repaired until `checks/lasting.ts` has finished.
  */
 import type { OperatorCommand } from "../../protocol/operator_command.ts";
-import type { Rule } from "../../journal/rules.ts";
+import type { Rule } from "../../explanations/rules.ts";
 import { ownerOf } from "../checks/health.ts";
 import { SeededRandom } from "../ground/seeded_random.ts";
 import { EIO } from "../hardware/disk.ts";

@@ -1,5 +1,5 @@
 /** The problems of a volume's scheduled backups and of its off-site copy. */
-import type { Code } from "../../journal/problem_codes.ts";
+import type { Code } from "../../explanations/problem_codes.ts";
 import type { Problem, Remedy } from "../health_types.ts";
 import type { VolumeStatus } from "../types.ts";
 import { confirmed, manual, problem, remedy, run } from "./problem.ts";

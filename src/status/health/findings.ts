@@ -8,7 +8,7 @@ import { parseChange, withoutChangedValues } from "../../config/changes/change_t
 import type { Finding } from "../../protocol/config_hints.ts";
 import { count, formatBytes } from "../../base/format.ts";
 import type { GroupStatus, LinkStatus, StatusDocument, VolumeStatus } from "../types.ts";
-import type { Code } from "../../journal/problem_codes.ts";
+import type { Code } from "../../explanations/problem_codes.ts";
 import { REPEATED } from "./crashes.ts";
 import { restartKind } from "../../config/changes/restart_kind.ts";
 

@@ -6,7 +6,7 @@
  * @module
  */
 import type { GroupStatus, StatusDocument } from "../types.ts";
-import { CODES } from "../../journal/problem_codes.ts";
+import { CODES } from "../../explanations/problem_codes.ts";
 import { configProblems } from "./config_problems.ts";
 import { fenceProblems } from "./fence_problems.ts";
 import { forecastOf, isConstraint } from "./forecast.ts";

@@ -1,5 +1,5 @@
 /** Generates the reference of problem codes, `docs/reference/problems.md`. */
-import { CODES } from "../../journal/problem_codes.ts";
+import { CODES } from "../../explanations/problem_codes.ts";
 import { limitText } from "./time_limits.ts";
 
 const OPENING = `# Problem reference

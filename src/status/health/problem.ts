@@ -1,6 +1,6 @@
 /** Builds problems and their remedies. */
 import { shellLine } from "../../base/quote.ts";
-import { type Code, CODES } from "../../journal/problem_codes.ts";
+import { type Code, CODES } from "../../explanations/problem_codes.ts";
 import type { Problem, Remedy, Severity, Step, Subject } from "../health_types.ts";
 
 /** The parts of a problem that its code does not determine. */

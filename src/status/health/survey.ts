@@ -1,7 +1,7 @@
 /** Answers the questions about a status document that several kinds of problems have in common. */
 import type { WRONG_DISK } from "./findings.ts";
 import type { GroupStatus, NodeStatus, StatusDocument, VolumeStatus } from "../types.ts";
-import type { Code } from "../../journal/problem_codes.ts";
+import type { Code } from "../../explanations/problem_codes.ts";
 import { isPrimaryGroup, primaryGroupName } from "../../config/constraints/shared.ts";
 import { findingsOf, MAX_SENT } from "./findings.ts";
 import { describeFaults, disconnections } from "../../protocol/client_network.ts";

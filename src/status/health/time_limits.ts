@@ -1,7 +1,7 @@
 /**
  * Records when each problem began, and turns a planned problem into an alarm if it lasts too long.
  */
-import { type Code, CODES, LIMITS } from "../../journal/problem_codes.ts";
+import { type Code, CODES, LIMITS } from "../../explanations/problem_codes.ts";
 import { count } from "../../base/format.ts";
 import type { ClusterHealth, Problem, Remedy } from "../health_types.ts";
 import type { StatusDocument } from "../types.ts";

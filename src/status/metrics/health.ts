@@ -1,5 +1,5 @@
 /** The metrics that report the model of health: the verdict, the problems and the forecast. */
-import { CODES } from "../../journal/problem_codes.ts";
+import { CODES } from "../../explanations/problem_codes.ts";
 import { reportedHealth } from "../health/health.ts";
 import type { Problem, Readiness } from "../health_types.ts";
 import { AGENT, gauge, type Metrics, type Scope, stateSet } from "./metric.ts";

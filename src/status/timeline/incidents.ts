@@ -3,7 +3,7 @@
  * nodes, but a reader wants to see one entry that says what happened.
  */
 import { loggerOf } from "./merge.ts";
-import type { Rule } from "../../journal/rules.ts";
+import type { Rule } from "../../explanations/rules.ts";
 import type { MergedEvent } from "./types.ts";
 
 /** An event after this much silence begins a new incident, in milliseconds. */

@@ -3,7 +3,7 @@ import type { MergedLog } from "../timeline/types.ts";
 import type { StatusDocument } from "../types.ts";
 import type { LogEvent } from "../../protocol/messages.ts";
 import type { StatusConfig } from "../../config/types.ts";
-import type { Rule } from "../../journal/rules.ts";
+import type { Rule } from "../../explanations/rules.ts";
 import type { NodeReport } from "./node_report.ts";
 
 /** The Worker's name, which tells the main module to run the status port. */

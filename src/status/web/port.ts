@@ -21,7 +21,7 @@ import {
   STATUS_PORT,
   type ToStatusPort,
 } from "./messages.ts";
-import type { Rule } from "../../journal/rules.ts";
+import type { Rule } from "../../explanations/rules.ts";
 
 /** How long the Worker may take to shut down before it is terminated. */
 const CLOSE_TIMEOUT_MS = 2000;

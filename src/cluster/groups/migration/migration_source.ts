@@ -8,7 +8,7 @@
  * all exceed their time limit. Each migration also occupies one of libvirt's few worker threads.
  */
 import { formatSeconds } from "../../../base/format.ts";
-import type { Rule } from "../../../journal/rules.ts";
+import type { Rule } from "../../../explanations/rules.ts";
 import type { Decision } from "../../../protocol/decision.ts";
 import type { GroupRecord } from "../../../protocol/messages.ts";
 import { type MigrationEvent, migrationOf } from "../../../protocol/migration.ts";

@@ -3,7 +3,7 @@
  * successor in heartbeats, waits until that node has prepared its start, and then flushes the cached
  * data. Each step has a time limit, and no guarantee depends on any of them.
  */
-import type { Rule } from "../../../journal/rules.ts";
+import type { Rule } from "../../../explanations/rules.ts";
 import type { Decision } from "../../../protocol/decision.ts";
 import { migrationOf } from "../../../protocol/migration.ts";
 import { rankReceivers } from "../../ownership/candidates.ts";

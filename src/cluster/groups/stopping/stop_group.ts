@@ -1,5 +1,5 @@
 /** Stops a group on this node, either cleanly with a release or by force. */
-import type { Rule } from "../../../journal/rules.ts";
+import type { Rule } from "../../../explanations/rules.ts";
 import type { GroupRecord } from "../../../protocol/messages.ts";
 import { activeNodeText, UNCLEAN_STOP } from "../../../protocol/wording.ts";
 import { type ClusterState, emit, logEvent, requestHeartbeat } from "../../state/cluster_state.ts";

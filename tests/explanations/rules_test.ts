@@ -1,8 +1,8 @@
 /** The event reference matches the rules. `BASCULE_REWRITE=1` regenerates the page. */
 
 import assert from "node:assert/strict";
-import { messagesPage } from "../../src/journal/page.ts";
-import { RULES } from "../../src/journal/rules.ts";
+import { messagesPage } from "../../src/explanations/page.ts";
+import { RULES } from "../../src/explanations/rules.ts";
 import { filesUnder, textOf } from "../../tools/source_tree.ts";
 
 const PAGE = new URL("../../docs/reference/events.md", import.meta.url);
