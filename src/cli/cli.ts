@@ -8,7 +8,7 @@
  */
 import { parseSync } from "@optique/core/parser";
 import { errorMessage } from "../base/errors.ts";
-import { CommandError, EXIT } from "./base/exit.ts";
+import { CommandError, EXIT } from "../base/exit.ts";
 import { grammarOf, type Work } from "./base/grammar.ts";
 import { printError } from "./base/output.ts";
 import { loadCommands } from "./commands.ts";

@@ -10,7 +10,7 @@ import { message } from "@optique/core/message";
 import { multiple, optional } from "@optique/core/modifiers";
 import { flag, option } from "@optique/core/primitives";
 import { choice, integer, string } from "@optique/core/valueparser";
-import { selfCommand } from "../agent/self.ts";
+import { selfCommand } from "../os/process/self.ts";
 import { errorMessage } from "../base/errors.ts";
 import { runLoadClient } from "../demo/load_client.ts";
 import { runMountDemo, whyNoMount } from "../demo/mount_demo.ts";
@@ -18,7 +18,7 @@ import { enterPrivateNamespaces, insidePrivateNamespaces } from "../demo/namespa
 import { SERVICE_PORT } from "../demo/network.ts";
 import { runFailoverDemo } from "../demo/failover_demo.ts";
 import { defineCommand } from "./base/command.ts";
-import { CommandError, EXIT } from "./base/exit.ts";
+import { CommandError, EXIT } from "../base/exit.ts";
 import { printLine } from "./base/output.ts";
 
 export interface DemoOptions {

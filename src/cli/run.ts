@@ -16,7 +16,7 @@ import { formatProblem } from "../config/syntax/problem.ts";
 import { permissionProblems } from "../config/secrets/trust.ts";
 import type { Config } from "../config/types.ts";
 import { defineCommand } from "./base/command.ts";
-import { CommandError, EXIT } from "./base/exit.ts";
+import { CommandError, EXIT } from "../base/exit.ts";
 import { type GlobalOptions, localNode, openConfig } from "./base/options.ts";
 import { printError, printLine } from "./base/output.ts";
 import { dryRunSuccessLine } from "../agent/restart/program.ts";

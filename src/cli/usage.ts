@@ -1,7 +1,7 @@
 /** Help, shell completion and usage errors, which need the grammar of all commands. */
 import { runParserSync } from "@optique/core/facade";
 import { formatMessage, type Message, message } from "@optique/core/message";
-import { EXIT, PLUGIN_EXIT } from "./base/exit.ts";
+import { EXIT, PLUGIN_EXIT } from "../base/exit.ts";
 import { grammarOf, type Work } from "./base/grammar.ts";
 import { globalOptions } from "./base/options.ts";
 import { printError, printLine } from "./base/output.ts";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { selfCommand } from "../agent/self.ts";
+import { selfCommand } from "../os/process/self.ts";
 import { errorMessage } from "../base/errors.ts";
 import { writeAllSync } from "../os/write_all.ts";
 import type { Files } from "./configuration.ts";

@@ -6,7 +6,7 @@
  * @module
  */
 import { createKeyFile } from "../config/secrets/key_file.ts";
-import { selfCommand } from "../agent/self.ts";
+import { selfCommand } from "../os/process/self.ts";
 import { request } from "../api/client.ts";
 import { sleep } from "../os/process/timers.ts";
 import type { StatusDocument } from "../status/types.ts";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { selfCommand } from "../agent/self.ts";
+import { selfCommand } from "../os/process/self.ts";
 import type { LoadReport } from "./load_client.ts";
 import type { DemoNetwork } from "./network.ts";
 

@@ -4,10 +4,10 @@
  *
  * @module
  */
-import { whyNoNbdModule } from "../disk/nbd_module.ts";
+import { whyNoNbdModule } from "../resource/host/nbd_module.ts";
 import { createKeyFile } from "../config/secrets/key_file.ts";
 import { pause } from "../os/process/timers.ts";
-import { mountTable } from "../resource/mount/mount_table.ts";
+import { mountTable } from "../os/disk/mount_table.ts";
 import { request } from "../api/client.ts";
 import type { StatusDocument } from "../status/types.ts";
 import { Agents } from "./agents.ts";

@@ -1,5 +1,5 @@
 /** Reads the attributes of block devices from sysfs. */
-import { isWithin, parseMountTable } from "../resource/mount/mount_table.ts";
+import { isWithin, parseMountTable } from "../os/disk/mount_table.ts";
 
 /** The sysfs `queue` directory of a device. For a partition, this is the directory of its disk. */
 export function queueDirectory(device: number): string | undefined {

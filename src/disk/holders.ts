@@ -1,7 +1,7 @@
 /** Uses the kernel's tables to find other users of a backing disk on this machine. */
 import { PHRASE } from "../base/phrases.ts";
 import { namesIn } from "../os/best_effort.ts";
-import { deviceOf, parseMountTable } from "../resource/mount/mount_table.ts";
+import { deviceOf, parseMountTable } from "../os/disk/mount_table.ts";
 import { readAttribute, sysfsDirectory } from "./block_device.ts";
 
 /** One user of a disk. */

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { Restored } from "../../src/cli/apply/executor.ts";
 import { describeInterruptions } from "../../src/cli/apply/steps.ts";
-import { CommandError } from "../../src/cli/base/exit.ts";
+import { CommandError } from "../../src/base/exit.ts";
 import { Host, Killed, Model } from "./model.ts";
 
 const volume = (name: string, port: number) =>

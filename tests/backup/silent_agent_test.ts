@@ -1,7 +1,7 @@
 /** `bascule backup check` when the agent, which holds the cluster's memory, stops answering. */
 import assert from "node:assert/strict";
 import { BackupRecordFile, BY_AGENT, newestCopy } from "../../src/agent/snapshots/backup_record.ts";
-import { selfCommand } from "../../src/agent/self.ts";
+import { selfCommand } from "../../src/os/process/self.ts";
 import { SOCKET } from "../../src/api/client.ts";
 import { BackupReceiver } from "../../src/backup/receiver.ts";
 import { Repository } from "../../src/backup/repository.ts";

@@ -1,7 +1,7 @@
 /** Tests a volume as a kernel block device. This needs the nbd module. */
 import assert from "node:assert/strict";
 import { KernelDevice } from "../../src/agent/volumes/kernel_device.ts";
-import { whyNoNbdModule } from "../../src/disk/nbd_module.ts";
+import { whyNoNbdModule } from "../../src/resource/host/nbd_module.ts";
 import { endConnection } from "../../src/os/net/sockets.ts";
 import { MIB, randomBytes, type Replica, withRig } from "./fixtures.ts";
 

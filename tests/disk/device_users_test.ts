@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { pause } from "../../src/os/process/timers.ts";
 import { must } from "../e2e/network.ts";
 import { deviceTest } from "../resource/loop_device.ts";
-import { whenUnused } from "../../src/disk/device_users.ts";
+import { whenUnused } from "../../src/resource/mount/device_users.ts";
 
 function neverComplain(text: string): void {
   assert.fail(text);

@@ -5,13 +5,13 @@
 import assert from "node:assert/strict";
 import { afterShutdown } from "../../src/agent/after_shutdown.ts";
 import type { MountResource } from "../../src/config/types.ts";
-import { whyNoNbdModule } from "../../src/disk/nbd_module.ts";
+import { whyNoNbdModule } from "../../src/resource/host/nbd_module.ts";
 import { FuseFile } from "../../src/os/device/fuse_file.ts";
 import { isClaimed } from "../../src/os/disk/claimed.ts";
 import { BindMountKind } from "../../src/resource/mount/bind_mount.ts";
 import { whileFrozen } from "../../src/resource/mount/freeze.ts";
 import { MountKind } from "../../src/resource/mount/mount.ts";
-import { mountTable } from "../../src/resource/mount/mount_table.ts";
+import { mountTable } from "../../src/os/disk/mount_table.ts";
 import { eventually, lives, never, testContext, TIMES } from "../resource/fixtures.ts";
 import { beside } from "../resource/mount_neighbours.ts";
 import { sh } from "../shell.ts";

@@ -4,7 +4,7 @@ import type { MountResource } from "../../src/config/types.ts";
 import { isClaimed } from "../../src/os/disk/claimed.ts";
 import { findingsOf } from "../../src/resource/host/findings.ts";
 import type { ResourceKind } from "../../src/resource/kind.ts";
-import { mountTable } from "../../src/resource/mount/mount_table.ts";
+import { mountTable } from "../../src/os/disk/mount_table.ts";
 import { createResource } from "../../src/resource/runner/resource.ts";
 import { stopStrays } from "../../src/resource/sweep.ts";
 import { must, run } from "../e2e/network.ts";

@@ -3,11 +3,7 @@ import type { MountResource } from "../../src/config/types.ts";
 import { isClaimed } from "../../src/os/disk/claimed.ts";
 import { findingsOf } from "../../src/resource/host/findings.ts";
 import { MountKind } from "../../src/resource/mount/mount.ts";
-import {
-  foreignMounts,
-  mountTable,
-  parseMountTable,
-} from "../../src/resource/mount/mount_table.ts";
+import { foreignMounts, mountTable, parseMountTable } from "../../src/os/disk/mount_table.ts";
 import { stopStrays } from "../../src/resource/sweep.ts";
 import { must } from "../e2e/network.ts";
 import { eventually, lives, never, testContext, TIMES } from "./fixtures.ts";

@@ -6,7 +6,7 @@ import type { VolumeControl, VolumeDevice } from "../../src/resource/kind.ts";
 import { MountKind } from "../../src/resource/mount/mount.ts";
 import { MountHealth } from "../../src/resource/mount/mount_health.ts";
 import { holdMount } from "../../src/resource/mount/mount_hold.ts";
-import { mountTable } from "../../src/resource/mount/mount_table.ts";
+import { mountTable } from "../../src/os/disk/mount_table.ts";
 import { must } from "../e2e/network.ts";
 import { eventually, lives, never, testContext, TIMES } from "./fixtures.ts";
 import { deviceTest, type LoopDevice } from "./loop_device.ts";

@@ -36,7 +36,7 @@ testWhere("which npm", "the npm package runs inside another project", async (dir
   await Deno.rename(`${dir}/${root}/main.ts`, `${dir}/${root}/program.ts`);
   await Deno.writeTextFile(
     `${dir}/${root}/main.ts`,
-    `import { selfCommand } from "./src/agent/self.ts";
+    `import { selfCommand } from "./src/os/process/self.ts";
     if (Deno.args[0] !== "again") await import("./program.ts");
     const [program, ...args] = [...selfCommand(), ...Deno.args.slice(1)];
     Deno.exit((await new Deno.Command(program, { args }).spawn().status).code);`,

@@ -7,7 +7,7 @@ import type { DocEntry, DocPage } from "@optique/core/doc";
 import { formatMessage, type Message } from "@optique/core/message";
 import { getDocPageSync } from "@optique/core/parser";
 import { formatUsage, formatUsageTerm } from "@optique/core/usage";
-import { EXIT } from "../../src/cli/base/exit.ts";
+import { EXIT } from "../../src/base/exit.ts";
 import { globalOptions } from "../../src/cli/base/options.ts";
 import { loadCommands } from "../../src/cli/commands.ts";
 

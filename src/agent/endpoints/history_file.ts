@@ -4,7 +4,7 @@ import { stated } from "../../status/endpoints/history.ts";
 import type { EndpointObserver } from "../../status/endpoints/observer.ts";
 import { statedSpan } from "../../wire/network_shapes.ts";
 import { count, flag, list, map, name, object, text } from "../../wire/shape.ts";
-import { LazyFile } from "../state/lazy_file.ts";
+import { LazyFile } from "../../os/disk/lazy_file.ts";
 
 const FILE = "endpoints.json";
 

@@ -31,7 +31,7 @@ import {
 import type { HealthWatch } from "../health/health_watch.ts";
 import type { KeyRing } from "../links/key_ring.ts";
 import type { Links } from "../links/links.ts";
-import { LazyFile } from "../state/lazy_file.ts";
+import { LazyFile } from "../../os/disk/lazy_file.ts";
 import { INTERVAL, Session, type SessionHost } from "./session.ts";
 
 /** A copy is stored after this much silence, so that the write does not compete with a failover. */

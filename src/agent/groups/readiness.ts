@@ -11,7 +11,7 @@ import { tlsProblem, unknownOwners } from "../volumes/export_access.ts";
 import type { VolumeStatus } from "../../status/types.ts";
 import { takenPort, type VolumePorts } from "./volume_control.ts";
 import type { GroupsPorts } from "./groups_ports.ts";
-import { whyNoNbdModuleAsync } from "../../disk/nbd_module.ts";
+import { whyNoNbdModuleAsync } from "../../resource/host/nbd_module.ts";
 import { providersOf } from "../../resource/preflight.ts";
 
 /**

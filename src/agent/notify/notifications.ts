@@ -14,7 +14,7 @@ import { readGossip, readStored, writeStored } from "../../status/notify/shapes.
 import type { Entry, Settings } from "../../status/notify/types.ts";
 import { alertsPost } from "../../status/notify/webhooks.ts";
 import type { StatusDocument } from "../../status/types.ts";
-import { LazyFile } from "../state/lazy_file.ts";
+import { LazyFile } from "../../os/disk/lazy_file.ts";
 import { type Channel, channelsOf, deliver } from "./channels.ts";
 import { post } from "./http.ts";
 import { RecentEvents } from "./recent_events.ts";

@@ -1,7 +1,7 @@
 /** Keeps the ages of a volume's snapshots for the next agent and for the commands that it runs. */
 import { bootId, boottimeMs } from "../../os/clock.ts";
 import { Ages, type Birth, type Moment } from "../../snapshot/ages.ts";
-import { LazyFile } from "../state/lazy_file.ts";
+import { LazyFile } from "../../os/disk/lazy_file.ts";
 
 /** Reads both clocks. */
 export function present(): Moment {

@@ -7,7 +7,7 @@ import { locateProgram } from "../../resource/process/program.ts";
 import { runCommand } from "../../resource/process/child.ts";
 import type { CopyKind } from "../../snapshot/names.ts";
 import { formatDuration } from "../../base/format.ts";
-import { selfCommand } from "../self.ts";
+import { selfCommand } from "../../os/process/self.ts";
 import { BY_AGENT, VERIFYING } from "./backup_record.ts";
 
 /** A verification shows no progress, and may take this many milliseconds. */

@@ -9,7 +9,7 @@ import { aboutVolume, withoutVolume } from "../../base/phrases.ts";
 import type { LogEvent } from "../../protocol/messages.ts";
 import type { Config, SnapshotSettings } from "../../config/types.ts";
 import { thawLeftover, whileAllFrozen } from "../../resource/mount/freeze.ts";
-import { blockDeviceNumber, deviceOf, mountTable } from "../../resource/mount/mount_table.ts";
+import { blockDeviceNumber, deviceOf, mountTable } from "../../os/disk/mount_table.ts";
 import { runCommand } from "../../resource/process/child.ts";
 import { BEFORE_RESYNC, isCopyKind, nameProblem } from "../../snapshot/names.ts";
 import { expired, isDue, SCHEDULED } from "../../snapshot/schedule.ts";

@@ -7,7 +7,7 @@ import { QUORUM_MODES } from "../../config/types.ts";
 import type { FileMemory } from "../../protocol/config_hints.ts";
 import { reservation } from "../../wire/messages.ts";
 import { list, name, object, oneOf, optional, ShapeError } from "../../wire/shape.ts";
-import { LazyFile } from "./lazy_file.ts";
+import { LazyFile } from "../../os/disk/lazy_file.ts";
 
 const FILE = "known-files.json";
 /** Earlier releases wrote the hash of the configuration that ran into the first line of this file. */

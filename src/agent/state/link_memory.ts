@@ -1,7 +1,7 @@
 /** What an agent has learned about reaching its peers, and needs before it hears them again. */
 import { formatEndpoint, type HostPort } from "../../base/ip.ts";
 import { parseEndpoint } from "../../config/values/address.ts";
-import { LazyFile } from "./lazy_file.ts";
+import { LazyFile } from "../../os/disk/lazy_file.ts";
 
 /** Name of the file in the state directory. */
 const FILE = "links";

@@ -7,7 +7,7 @@
  */
 import type { SeenVotes } from "../../protocol/messages.ts";
 import { count, map, object, optional, ShapeError, text } from "../../wire/shape.ts";
-import { LazyFile } from "./lazy_file.ts";
+import { LazyFile } from "../../os/disk/lazy_file.ts";
 
 const FILE = "seen-votes.json";
 /** Every vote changes the file. One write covers all votes of a switchover, after its outage. */

@@ -4,7 +4,7 @@
  * therefore removes the recorded addresses, and no others.
  */
 import type { AddressRecord } from "../../resource/service_address.ts";
-import { LazyFile } from "./lazy_file.ts";
+import { LazyFile } from "../../os/disk/lazy_file.ts";
 
 /** Name of the file in the state directory. */
 const FILE = "addresses";

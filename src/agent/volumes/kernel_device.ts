@@ -9,7 +9,7 @@
  */
 import { errorMessage } from "../../base/errors.ts";
 import { readAttribute } from "../../disk/block_device.ts";
-import { BUSY_TIMEOUT_MS, openedBy, whenUnused } from "../../disk/device_users.ts";
+import { BUSY_TIMEOUT_MS, openedBy, whenUnused } from "../../resource/mount/device_users.ts";
 import { pause, waitAtMost } from "../../os/process/timers.ts";
 import type { LogEvent } from "../../protocol/messages.ts";
 import { HeaderStyle, type NbdExport, transmissionFlags } from "../../nbd/mod.ts";
@@ -21,9 +21,9 @@ import {
   type NbdDevice,
 } from "../../os/device/nbd_device.ts";
 import { endConnection, hasHungUp, setSendBuffer, socketPair } from "../../os/net/sockets.ts";
-import { mountTable } from "../../resource/mount/mount_table.ts";
+import { mountTable } from "../../os/disk/mount_table.ts";
 import { DeviceOwner, indexOf } from "../../disk/device_owner.ts";
-import { loadNbdModule } from "../../disk/nbd_module.ts";
+import { loadNbdModule } from "../../resource/host/nbd_module.ts";
 import type { Rule } from "../../explanations/rules.ts";
 import type { DeviceServer, KernelDeviceSettings } from "./device_settings.ts";
 import { runningMs } from "../../os/process/running_time.ts";

@@ -3,7 +3,7 @@ import { errorMessage } from "../../base/errors.ts";
 import { ownVolumes } from "../../config/constraints/volume_sets.ts";
 import type { GroupRecord } from "../../protocol/messages.ts";
 import { isAlive, knownGroup, type ReadonlyState } from "../../cluster/queries.ts";
-import { whenUnused } from "../../disk/device_users.ts";
+import { whenUnused } from "../../resource/mount/device_users.ts";
 import type { Volumes } from "./volumes.ts";
 import { writtenName } from "../../config/constraints/instances.ts";
 import { usersOf } from "../../config/constraints/shared.ts";

@@ -8,9 +8,9 @@ import { connectNbd, disconnectNbd } from "../../os/device/nbd_device.ts";
 import { check, closeQuietly, libc, OsError } from "../../os/libc.ts";
 import { encodeUnixSockaddr, setNonblocking, unixSocket } from "../../os/net/sockets.ts";
 import { concat, encode, uint32 } from "../../wire/link_messages.ts";
-import { whenUnused } from "../../disk/device_users.ts";
+import { whenUnused } from "../../resource/mount/device_users.ts";
 import { DeviceOwner, indexOf } from "../../disk/device_owner.ts";
-import { loadNbdModule } from "../../disk/nbd_module.ts";
+import { loadNbdModule } from "../../resource/host/nbd_module.ts";
 
 const GREETING_BYTES = 18;
 const FIXED_NEWSTYLE_WITHOUT_ZEROES = 3;

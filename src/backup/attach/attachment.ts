@@ -1,7 +1,7 @@
 /** The files, the device and the background process of one attached backup. */
-import { whenUnused } from "../../disk/device_users.ts";
+import { whenUnused } from "../../resource/mount/device_users.ts";
 import { DeviceOwner } from "../../disk/device_owner.ts";
-import { whyNoNbdModule } from "../../disk/nbd_module.ts";
+import { whyNoNbdModule } from "../../resource/host/nbd_module.ts";
 import { pause } from "../../os/process/timers.ts";
 import { serveNbd } from "./nbd_server.ts";
 import type { BackupView } from "./view.ts";
@@ -15,7 +15,7 @@ import {
 } from "../../os/process/process.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import { exemptFromWriteback, spawnOrdinary } from "../../os/process/scheduling.ts";
-import { mountTable } from "../../resource/mount/mount_table.ts";
+import { mountTable } from "../../os/disk/mount_table.ts";
 
 /** Milliseconds that the process has to close its repository. */
 const CLOSE_TIMEOUT_MS = 10_000;

@@ -1,8 +1,8 @@
 /** The connection to the session on one node: a child process locally, and ssh otherwise. */
-import { selfCommand } from "../../agent/self.ts";
-import { CommandError, EXIT } from "../base/exit.ts";
+import { selfCommand } from "../../os/process/self.ts";
+import { CommandError, EXIT } from "../../base/exit.ts";
 import { resolved } from "../base/own_addresses.ts";
-import { lastErrorLine, SSH_FAILED, type SshOptions, startOn } from "../base/ssh.ts";
+import { lastErrorLine, SSH_FAILED, type SshOptions, startOn } from "../../os/process/ssh.ts";
 import { messagesIn, nextWithin } from "../copy/messages.ts";
 import { isStandalone } from "./host/programs.ts";
 import { type Greeting, MARK, type Reply, type Request } from "./requests.ts";

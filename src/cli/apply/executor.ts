@@ -7,7 +7,7 @@
  */
 import { parseConfig } from "../../config/parse.ts";
 import type { StatusDocument } from "../../status/types.ts";
-import { CommandError } from "../base/exit.ts";
+import { CommandError } from "../../base/exit.ts";
 import type { Pending, Survey, Target } from "./facts.ts";
 import { isUsed } from "./plan/agents.ts";
 import { makePlan } from "./plan/plan.ts";

@@ -2,7 +2,7 @@
 import { resolve } from "node:path";
 import type { Config } from "../../config/types.ts";
 import type { StatusDocument } from "../../status/types.ts";
-import { CommandError } from "../base/exit.ts";
+import { CommandError } from "../../base/exit.ts";
 import { addressesOf, boundAddressesOf } from "../base/own_addresses.ts";
 import { type CopyOptions, onAll, pack } from "../copy/copy.ts";
 import type { FileTransfer } from "../copy/messages.ts";

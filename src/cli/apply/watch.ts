@@ -4,7 +4,7 @@ import { reportedHealth } from "../../status/health/health.ts";
 import { isStoppedByOperator } from "../../status/health/survey.ts";
 import type { Problem } from "../../status/health_types.ts";
 import type { StatusDocument } from "../../status/types.ts";
-import { CommandError } from "../base/exit.ts";
+import { CommandError } from "../../base/exit.ts";
 import type { Survey, Target } from "./facts.ts";
 import { IN_MAINTENANCE } from "./plan/refusals.ts";
 import type { Ports } from "./ports.ts";

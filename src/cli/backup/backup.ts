@@ -12,7 +12,7 @@ import { BackupReceiver } from "../../backup/receiver.ts";
 import type { Repository } from "../../backup/repository.ts";
 import { count } from "../../base/format.ts";
 import { type Command, defineCommand } from "../base/command.ts";
-import { CommandError } from "../base/exit.ts";
+import { CommandError } from "../../base/exit.ts";
 import { printLine } from "../base/output.ts";
 import { groupOption } from "../snapshot/group.ts";
 import { listSets, partnersOf } from "./sets.ts";

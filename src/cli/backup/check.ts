@@ -4,7 +4,7 @@ import { message } from "@optique/core/message";
 import { BY_AGENT, EXIT_WRONG_KEY } from "../../agent/snapshots/backup_record.ts";
 import { KeyError } from "../../backup/patch.ts";
 import { defineCommand } from "../base/command.ts";
-import { CommandError, EXIT } from "../base/exit.ts";
+import { CommandError, EXIT } from "../../base/exit.ts";
 import { printError, printLine } from "../base/output.ts";
 import { readKey } from "../check/backup_secrets.ts";
 import { NoIdentityError } from "./memory.ts";

@@ -15,7 +15,7 @@ import { openConfig } from "../base/options.ts";
 import { groupOption } from "../snapshot/group.ts";
 import { selectBackups } from "./sets.ts";
 import { type Command, defineCommand } from "../base/command.ts";
-import { CommandError, EXIT } from "../base/exit.ts";
+import { CommandError, EXIT } from "../../base/exit.ts";
 import { formatTable, printError, printLine } from "../base/output.ts";
 import { confirm } from "../operate/manual_override.ts";
 import { timeOf } from "../snapshot/inventory.ts";

@@ -5,7 +5,7 @@ import { BackupError } from "../../backup/patch.ts";
 import type { Repository } from "../../backup/repository.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { askAgent } from "../base/ask_agent.ts";
-import { CommandError } from "../base/exit.ts";
+import { CommandError } from "../../base/exit.ts";
 import { printError } from "../base/output.ts";
 import { storeOf, type Subject, subjectOf } from "../snapshot/inventory.ts";
 import type { PlaceOptions } from "./place.ts";

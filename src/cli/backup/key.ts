@@ -7,8 +7,8 @@ import { BackupKey } from "../../backup/encryption.ts";
 import { writeNewFile } from "../../os/disk/durable_file.ts";
 import { encode } from "../../wire/link_messages.ts";
 import { type Command, defineCommand } from "../base/command.ts";
-import { CommandError, EXIT } from "../base/exit.ts";
-import { reasonOf } from "../base/file_errors.ts";
+import { CommandError, EXIT } from "../../base/exit.ts";
+import { reasonOf } from "../../os/disk/file_errors.ts";
 import { printLine } from "../base/output.ts";
 import { readKey } from "../check/backup_secrets.ts";
 

@@ -6,7 +6,7 @@ import { sleep } from "../../os/process/timers.ts";
 import type { CopyKind } from "../../snapshot/names.ts";
 import { type CopyMemory, placeOf, seenAt } from "../../wire/copy_memory.ts";
 import type { History } from "../../wire/copy_origin.ts";
-import { CommandError } from "../base/exit.ts";
+import { CommandError } from "../../base/exit.ts";
 import { printError } from "../base/output.ts";
 import { storeOf, type Subject, tell } from "../snapshot/inventory.ts";
 

@@ -27,7 +27,7 @@ import { scheduledSet } from "../../config/constraints/volume_sets.ts";
 import { formatDuration } from "../../base/format.ts";
 import type { SnapshotLabel } from "../../wire/snapshot_frames.ts";
 import { type Command, defineCommand } from "../base/command.ts";
-import { CommandError, EXIT } from "../base/exit.ts";
+import { CommandError, EXIT } from "../../base/exit.ts";
 import { volumeName } from "../base/names.ts";
 import { openConfig } from "../base/options.ts";
 import { printError, printLine } from "../base/output.ts";

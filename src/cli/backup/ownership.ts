@@ -8,7 +8,7 @@ import type { Repository } from "../../backup/repository.ts";
 import { count } from "../../base/format.ts";
 import { type Sighting, withAcceptance, withSighting } from "../../wire/copy_memory.ts";
 import { defineCommand } from "../base/command.ts";
-import { CommandError, EXIT } from "../base/exit.ts";
+import { CommandError, EXIT } from "../../base/exit.ts";
 import { printLine } from "../base/output.ts";
 import { confirm, yesOption } from "../operate/manual_override.ts";
 import { type Subject, subjectOf, timeOf } from "../snapshot/inventory.ts";

@@ -30,10 +30,10 @@ import {
 } from "../../config/sections/backup.ts";
 import type { BackupSettings, Destination, RepositoryPlace } from "../../config/backup_types.ts";
 import { formatBytes } from "../../base/format.ts";
-import { CommandError, EXIT } from "../base/exit.ts";
+import { CommandError, EXIT } from "../../base/exit.ts";
 import { type GlobalOptions, openConfig } from "../base/options.ts";
 import { printError } from "../base/output.ts";
-import { startOn } from "../base/ssh.ts";
+import { startOn } from "../../os/process/ssh.ts";
 import { findVolume } from "../volume/volume.ts";
 import { volumeName } from "../base/names.ts";
 import { readCredentials, readKey } from "../check/backup_secrets.ts";

@@ -7,7 +7,7 @@ import { damagedRanges, restorable, restore } from "../../backup/transfer.ts";
 import { syncDirectoryInBackground } from "../../os/disk/durable_file.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { askAgent } from "../base/ask_agent.ts";
-import { CommandError, EXIT } from "../base/exit.ts";
+import { CommandError, EXIT } from "../../base/exit.ts";
 import { printError, printLine } from "../base/output.ts";
 import { confirm } from "../operate/manual_override.ts";
 import { servedHere, type Subject, subjectOf, tell, timeOf } from "../snapshot/inventory.ts";

@@ -13,7 +13,7 @@ import {
 } from "../../volume/disk/layout.ts";
 import { newestSuperblock } from "../../volume/disk/superblock.ts";
 import { readAttribute } from "../../disk/block_device.ts";
-import { CommandError } from "../base/exit.ts";
+import { CommandError } from "../../base/exit.ts";
 import { findLocalNode, type GlobalOptions } from "../base/options.ts";
 import { printError } from "../base/output.ts";
 import { confirm } from "../operate/manual_override.ts";

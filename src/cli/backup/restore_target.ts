@@ -5,7 +5,7 @@ import { NbdConnection } from "../../nbd_client/nbd_connection.ts";
 import { writeAt } from "../../os/disk/durable_file.ts";
 import { writeAll } from "../../os/write_all.ts";
 import { RESTORE_MARK } from "../../snapshot/names.ts";
-import { CommandError } from "../base/exit.ts";
+import { CommandError } from "../../base/exit.ts";
 import { servedHere, storeOf, type Subject, tell } from "../snapshot/inventory.ts";
 
 /**

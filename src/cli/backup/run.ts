@@ -15,7 +15,7 @@ import type { Listed } from "../../backup/folder.ts";
 import type { BackupHead } from "../../backup/manifest.ts";
 import { lastCompleteSet } from "../../backup/sets.ts";
 import { scheduledSet } from "../../config/constraints/volume_sets.ts";
-import { CommandError, EXIT } from "../base/exit.ts";
+import { CommandError, EXIT } from "../../base/exit.ts";
 import { groupOf, namesOf, selectMembers } from "../snapshot/group.ts";
 import { printError, printLine } from "../base/output.ts";
 import { subjectOf, timeOf } from "../snapshot/inventory.ts";

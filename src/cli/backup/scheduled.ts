@@ -7,7 +7,7 @@ import { errorMessage } from "../../base/errors.ts";
 import { againstExpiry } from "../../status/expiry.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { askAgent } from "../base/ask_agent.ts";
-import { EXIT } from "../base/exit.ts";
+import { EXIT } from "../../base/exit.ts";
 import { type GlobalOptions, openConfig } from "../base/options.ts";
 import { printError, printLine } from "../base/output.ts";
 import type { Subject } from "../snapshot/inventory.ts";

@@ -5,7 +5,7 @@ import type { Listed } from "../../backup/folder.ts";
 import type { BackupHead } from "../../backup/manifest.ts";
 import { volumeShape } from "../../backup/session.ts";
 import { matching } from "../../backup/sets.ts";
-import { CommandError, EXIT } from "../base/exit.ts";
+import { CommandError, EXIT } from "../../base/exit.ts";
 import { groupVolumes } from "../../config/constraints/volume_sets.ts";
 import { openConfig } from "../base/options.ts";
 import { formatTable, printError, printLine } from "../base/output.ts";

@@ -27,7 +27,7 @@ import { copySet } from "../../config/constraints/volume_sets.ts";
 import type { History } from "../../wire/copy_origin.ts";
 import { formatDuration } from "../../base/format.ts";
 import { defineCommand } from "../base/command.ts";
-import { CommandError, EXIT } from "../base/exit.ts";
+import { CommandError, EXIT } from "../../base/exit.ts";
 import { openConfig } from "../base/options.ts";
 import { printError, printLine } from "../base/output.ts";
 import { groupOption } from "../snapshot/group.ts";

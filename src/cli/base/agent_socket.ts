@@ -1,6 +1,6 @@
 /** Talks to the agent in a known runtime directory. `ask_agent.ts` finds that directory. */
 import { AgentRefused, AgentUnreachable, request, SOCKET } from "../../api/client.ts";
-import { CommandError, EXIT } from "./exit.ts";
+import { CommandError, EXIT } from "../../base/exit.ts";
 
 /** Whether the agent's socket exists in a runtime directory. */
 export function hasSocket(directory: string): boolean {

@@ -6,7 +6,7 @@
 import { directoryDespiteErrors } from "../../config/file.ts";
 import { loadConfig } from "../../config/load.ts";
 import { hasSocket } from "./agent_socket.ts";
-import { CommandError } from "./exit.ts";
+import { CommandError } from "../../base/exit.ts";
 import { type GlobalOptions, openConfig } from "./options.ts";
 
 export { askAgent, hasSocket } from "./agent_socket.ts";

@@ -7,7 +7,7 @@ import { path } from "@optique/run/valueparser";
 import { loadConfig } from "../../config/load.ts";
 import { formatProblem } from "../../config/syntax/problem.ts";
 import type { Config, NodeConfig } from "../../config/types.ts";
-import { CommandError, EXIT } from "./exit.ts";
+import { CommandError, EXIT } from "../../base/exit.ts";
 import { type GlobalOptions, globalOptionsOf, type GlobalsParser } from "./global_options.ts";
 import { nodeName } from "./names.ts";
 

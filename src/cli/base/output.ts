@@ -6,7 +6,7 @@
  */
 
 import { errorMessage, hasErrorCode } from "../../base/errors.ts";
-import { CommandError } from "./exit.ts";
+import { CommandError } from "../../base/exit.ts";
 
 /** An output stream, such as `Deno.stdout` or `Deno.stderr`. */
 export interface Sink {

@@ -4,7 +4,7 @@ import { BackupError } from "../../backup/patch.ts";
 import { parseCredentials, type S3Credentials } from "../../backup/storage/s3_credentials.ts";
 import { errorMessage } from "../../base/errors.ts";
 import type { VolumeConfig } from "../../config/types.ts";
-import { reasonOf } from "../base/file_errors.ts";
+import { reasonOf } from "../../os/disk/file_errors.ts";
 
 /** Throws unless the file holds a key. */
 export function readKey(file: string): BackupKey {

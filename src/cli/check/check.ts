@@ -15,13 +15,13 @@ import { formatProblem } from "../../config/syntax/problem.ts";
 import { checkTlsFiles } from "../../config/secrets/tls_files.ts";
 import { permissionProblems } from "../../config/secrets/trust.ts";
 import type { Config } from "../../config/types.ts";
-import { whyNoNbdModule } from "../../disk/nbd_module.ts";
+import { whyNoNbdModule } from "../../resource/host/nbd_module.ts";
 import { count } from "../../base/format.ts";
 import { hostFindings } from "./check_host.ts";
 import { restrictionsOf } from "./system_programs.ts";
 import { platformWarnings } from "./platform/platform.ts";
 import { defineCommand } from "../base/command.ts";
-import { EXIT } from "../base/exit.ts";
+import { EXIT } from "../../base/exit.ts";
 import { findLocalNode, type GlobalOptions, localNode } from "../base/options.ts";
 import { printError, printLine } from "../base/output.ts";
 

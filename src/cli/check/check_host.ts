@@ -3,7 +3,7 @@ import { serialDeviceProblem } from "../../agent/links/serial_link.ts";
 import { targetOf } from "../../agent/notify/http.ts";
 import { takenExport, takenPorts } from "../../agent/network/taken_ports.ts";
 import { unknownOwners } from "../../agent/volumes/export_access.ts";
-import { whyNoNbdModule } from "../../disk/nbd_module.ts";
+import { whyNoNbdModule } from "../../resource/host/nbd_module.ts";
 import { NO_DEVICE } from "../../agent/fencing/watchdog.ts";
 import { errorMessage } from "../../base/errors.ts";
 import {

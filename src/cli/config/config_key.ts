@@ -16,7 +16,7 @@ import { DEFAULT_CONFIG_FILE } from "../../config/file.ts";
 import { loadConfig } from "../../config/load.ts";
 import { DEFAULT_KEY_FILE } from "../../config/values/default_paths.ts";
 import { defineCommand } from "../base/command.ts";
-import { CommandError, EXIT } from "../base/exit.ts";
+import { CommandError, EXIT } from "../../base/exit.ts";
 import { type GlobalOptions, openConfig } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
 

@@ -18,12 +18,12 @@ import { restartSequence } from "../../status/health/config_problems.ts";
 import { askAgent, hasSocket, runtimeDirectory } from "../base/ask_agent.ts";
 import { defineCommand } from "../base/command.ts";
 import { type ChangedGroup, type CopyOptions, copyToNodes } from "../copy/copy.ts";
-import { CommandError, EXIT } from "../base/exit.ts";
+import { CommandError, EXIT } from "../../base/exit.ts";
 import { nodeName } from "../base/names.ts";
 import { checkNewMounts } from "./new_mounts.ts";
 import { openConfig } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
-import { sshOptions } from "../base/ssh.ts";
+import { sshOptions } from "../../os/process/ssh.ts";
 
 const CANNOT_RESTART =
   "the configuration was not applied, because a service would be stopped and could not start again";

@@ -21,12 +21,12 @@ import { onAll } from "../copy/copy.ts";
 import type { FileTransfer } from "../copy/messages.ts";
 import { RemoteNode } from "../copy/remote_node.ts";
 import { lockFolderOf, Replacement } from "../copy/replacement.ts";
-import { CommandError, EXIT } from "../base/exit.ts";
+import { CommandError, EXIT } from "../../base/exit.ts";
 import { checkKey } from "../init/this_machine.ts";
-import { reasonOf } from "../base/file_errors.ts";
+import { reasonOf } from "../../os/disk/file_errors.ts";
 import { type GlobalOptions, openConfig } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
-import { type SshOptions, sshOptions } from "../base/ssh.ts";
+import { type SshOptions, sshOptions } from "../../os/process/ssh.ts";
 
 /** How long the agents may take to reload the key file. The time for their heartbeats is added. */
 const RELOAD_TIMEOUT_MS = 30_000;

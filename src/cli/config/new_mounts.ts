@@ -7,7 +7,7 @@ import { Buffer } from "node:buffer";
 import { readAt, signaturesOf } from "../../disk/disk_content.ts";
 import type { Config, VolumeConfig } from "../../config/types.ts";
 import type { ConfigStatus, StatusDocument } from "../../status/types.ts";
-import { CommandError } from "../base/exit.ts";
+import { CommandError } from "../../base/exit.ts";
 
 /** Every file system has nonzero data within this many bytes of the start of its device. */
 const BEGINNING = 1 << 20;

@@ -12,12 +12,12 @@
 import { resolve } from "node:path";
 import { permissionProblems } from "../../config/secrets/trust.ts";
 import type { Config, NodeConfig } from "../../config/types.ts";
-import { CommandError, EXIT } from "../base/exit.ts";
+import { CommandError, EXIT } from "../../base/exit.ts";
 import { checkKey, identifyLocalNode } from "../init/this_machine.ts";
-import { reasonOf } from "../base/file_errors.ts";
+import { reasonOf } from "../../os/disk/file_errors.ts";
 import type { GlobalOptions } from "../base/options.ts";
 import { printError, printLine } from "../base/output.ts";
-import type { SshOptions } from "../base/ssh.ts";
+import type { SshOptions } from "../../os/process/ssh.ts";
 import { namedFiles, readForTransfer } from "./named_files.ts";
 import type { FileTransfer } from "./messages.ts";
 import { RemoteNode } from "./remote_node.ts";

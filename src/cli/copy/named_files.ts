@@ -8,8 +8,8 @@ import {
   type NamedFile,
   referencedFiles,
 } from "../../resource/host/named_files.ts";
-import { CommandError } from "../base/exit.ts";
-import { reasonOf, statIfExists } from "../base/file_errors.ts";
+import { CommandError } from "../../base/exit.ts";
+import { reasonOf, statIfExists } from "../../os/disk/file_errors.ts";
 import type { FileTransfer } from "./messages.ts";
 
 /**

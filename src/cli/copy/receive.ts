@@ -14,8 +14,8 @@ import { missingPrerequisite } from "../../resource/host/prerequisites.ts";
 import { refuseOtherKey } from "../check/backup_secrets.ts";
 import { hostFindings } from "../check/check_host.ts";
 import type { Command } from "../base/command.ts";
-import { CommandError, EXIT } from "../base/exit.ts";
-import { reasonOf, statIfExists } from "../base/file_errors.ts";
+import { CommandError, EXIT } from "../../base/exit.ts";
+import { reasonOf, statIfExists } from "../../os/disk/file_errors.ts";
 import { printLine } from "../base/output.ts";
 import { hasOneOf } from "../base/own_addresses.ts";
 import {

@@ -1,8 +1,8 @@
 /** The ssh connection to one node for the duration of a copy. */
 import type { NodeConfig } from "../../config/types.ts";
-import { CommandError, EXIT } from "../base/exit.ts";
+import { CommandError, EXIT } from "../../base/exit.ts";
 import { addressesOf, boundAddressesOf, resolved } from "../base/own_addresses.ts";
-import { lastErrorLine, SSH_FAILED, type SshOptions, startOn } from "../base/ssh.ts";
+import { lastErrorLine, SSH_FAILED, type SshOptions, startOn } from "../../os/process/ssh.ts";
 import { type CopyRequest, encodeMessage, messagesIn, nextWithin, type Reply } from "./messages.ts";
 
 /** How long to wait for a reply, and for ssh to exit. */

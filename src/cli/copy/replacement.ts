@@ -2,8 +2,8 @@
 import { Buffer } from "node:buffer";
 import { basename, dirname, join } from "node:path";
 import { syncFolderOf, writeNewFile } from "../../os/disk/durable_file.ts";
-import { CommandError } from "../base/exit.ts";
-import { reasonOf, statIfExists } from "../base/file_errors.ts";
+import { CommandError } from "../../base/exit.ts";
+import { reasonOf, statIfExists } from "../../os/disk/file_errors.ts";
 import type { FileTransfer } from "./messages.ts";
 
 interface Entry {

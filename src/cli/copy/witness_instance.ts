@@ -1,7 +1,7 @@
 /** Finds the files of a witness that runs as an instance of config/bascule-witness@.service. */
 import { checkKeyFile, parseKeys } from "../../config/secrets/key_file.ts";
 import { namesIn } from "../../os/best_effort.ts";
-import { CommandError } from "../base/exit.ts";
+import { CommandError } from "../../base/exit.ts";
 import { WITNESS_INSTANCES } from "../base/witness_instances.ts";
 import type { FileTransfer } from "./messages.ts";
 

@@ -4,8 +4,8 @@ import { parseIp } from "../../config/values/address.ts";
 import { includesOf } from "../../import/import.ts";
 import type { HostFacts } from "../../import/result/draft.ts";
 import type { SourceFile } from "../../import/tree/item.ts";
-import { CommandError, EXIT } from "../base/exit.ts";
-import { reasonOf } from "../base/file_errors.ts";
+import { CommandError, EXIT } from "../../base/exit.ts";
+import { reasonOf } from "../../os/disk/file_errors.ts";
 
 /** A configuration has a few kilobytes, so a much larger file is a mistake. */
 const MAX_BYTES = 16 << 20;

@@ -14,10 +14,10 @@ import { integer, type NonEmptyString, string } from "@optique/core/valueparser"
 import { parseConfig } from "../../config/parse.ts";
 import { formatProblem } from "../../config/syntax/problem.ts";
 import { defineCommand } from "../base/command.ts";
-import { CommandError, EXIT } from "../base/exit.ts";
+import { CommandError, EXIT } from "../../base/exit.ts";
 import type { GlobalOptions } from "../base/options.ts";
 import { printError, printLine } from "../base/output.ts";
-import { type SshOptions, sshOptions } from "../base/ssh.ts";
+import { type SshOptions, sshOptions } from "../../os/process/ssh.ts";
 import {
   answerErrors,
   type Answers,

@@ -1,7 +1,7 @@
 /** The commands to run after `init`. The indented lines can be pasted into a shell. */
 import { DEFAULT_CONFIG_FILE } from "../../config/file.ts";
 import type { Config, NodeConfig, VolumeConfig } from "../../config/types.ts";
-import { statIfExists } from "../base/file_errors.ts";
+import { statIfExists } from "../../os/disk/file_errors.ts";
 import { nodeOfHost } from "../base/options.ts";
 import { addressesOf } from "../base/own_addresses.ts";
 import { shellLine } from "../../base/quote.ts";

@@ -3,7 +3,7 @@ import { contentOf } from "../../disk/disk_content.ts";
 import { parseIp } from "../../config/values/address.ts";
 import { formatSize } from "../../config/syntax/units.ts";
 import { metadataSize } from "../../volume/disk/layout.ts";
-import { statIfExists } from "../base/file_errors.ts";
+import { statIfExists } from "../../os/disk/file_errors.ts";
 import { hasOneOf } from "../base/own_addresses.ts";
 import { type Answers, machineOf } from "./answers.ts";
 

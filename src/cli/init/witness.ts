@@ -3,8 +3,8 @@ import { parseKeys } from "../../config/secrets/key_file.ts";
 import { parseConfig } from "../../config/parse.ts";
 import { formatProblem, type Problem } from "../../config/syntax/problem.ts";
 import type { Config, NodeConfig } from "../../config/types.ts";
-import { CommandError, EXIT } from "../base/exit.ts";
-import { statIfExists } from "../base/file_errors.ts";
+import { CommandError, EXIT } from "../../base/exit.ts";
+import { statIfExists } from "../../os/disk/file_errors.ts";
 import { type GlobalOptions, openConfig } from "../base/options.ts";
 import { askLine, printLine } from "../base/output.ts";
 import { boundAddressesOf, ownAddresses } from "../base/own_addresses.ts";
@@ -16,7 +16,7 @@ import {
   SSH_FAILED,
   type SshOptions,
   startOn,
-} from "../base/ssh.ts";
+} from "../../os/process/ssh.ts";
 import { nodeTable } from "./answers.ts";
 import { witnessSteps } from "./next_steps.ts";
 import {

@@ -21,7 +21,7 @@ import { type JournalEntry, parseJournal, readJournal } from "../../status/journ
 import { formatLine } from "../../status/logging.ts";
 import { askAgent, runtimeDirectory } from "../base/ask_agent.ts";
 import { defineCommand } from "../base/command.ts";
-import { CommandError, EXIT } from "../base/exit.ts";
+import { CommandError, EXIT } from "../../base/exit.ts";
 import { groupName } from "../base/names.ts";
 import { type GlobalOptions, openConfig } from "../base/options.ts";
 import { printError, printLine } from "../base/output.ts";

@@ -19,7 +19,7 @@ import { askAgent, runtimeDirectory } from "../base/ask_agent.ts";
 import { defineCommand } from "../base/command.ts";
 import { heldEvents } from "./all_events.ts";
 import { newestEntries } from "./events.ts";
-import { CommandError, EXIT } from "../base/exit.ts";
+import { CommandError, EXIT } from "../../base/exit.ts";
 import { runExplainRule } from "./explain_rule.ts";
 import { groupName, ruleName } from "../base/names.ts";
 import type { GlobalOptions } from "../base/options.ts";

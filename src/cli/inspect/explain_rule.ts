@@ -2,7 +2,7 @@
 import { didYouMean } from "../../config/syntax/suggest.ts";
 import { URGENCIES } from "../../explanations/page.ts";
 import { RULES } from "../../explanations/rules.ts";
-import { CommandError, EXIT } from "../base/exit.ts";
+import { CommandError, EXIT } from "../../base/exit.ts";
 import { printLine } from "../base/output.ts";
 
 /** Prints the explanation of a rule. Throws a {@link CommandError} if the rule is unknown. */

@@ -11,7 +11,7 @@ import { headline, reportedHealth } from "../../status/health/health.ts";
 import type { Verdict } from "../../status/health_types.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { defineCommand } from "../base/command.ts";
-import { CommandError, EXIT, PLUGIN_EXIT } from "../base/exit.ts";
+import { CommandError, EXIT, PLUGIN_EXIT } from "../../base/exit.ts";
 import type { GlobalOptions } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
 import { askStatus, findRuntimeDirectory } from "./local_status.ts";

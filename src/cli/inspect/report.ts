@@ -6,7 +6,7 @@
  */
 import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
-import { selfCommand } from "../../agent/self.ts";
+import { selfCommand } from "../../os/process/self.ts";
 import { errorMessage } from "../../base/errors.ts";
 import { redactIfChange } from "../../config/changes/change_text.ts";
 import { loadConfig } from "../../config/load.ts";
@@ -16,7 +16,7 @@ import { isBusyBox } from "../../resource/process/busybox.ts";
 import { runCommand } from "../../resource/process/child.ts";
 import { ScriptArguments } from "../../status/script_arguments.ts";
 import { defineCommand } from "../base/command.ts";
-import { EXIT } from "../base/exit.ts";
+import { EXIT } from "../../base/exit.ts";
 import type { GlobalOptions } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
 

@@ -9,7 +9,7 @@ import { option } from "@optique/core/primitives";
 import meta from "../../../deno.json" with { type: "json" };
 import { BUNDLED } from "../../os/bundled_libc.ts";
 import { defineCommand } from "../base/command.ts";
-import { EXIT } from "../base/exit.ts";
+import { EXIT } from "../../base/exit.ts";
 import { printLine } from "../base/output.ts";
 
 /** The version of this program. */

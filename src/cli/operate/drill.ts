@@ -28,7 +28,7 @@ import {
 } from "./drill_checks.ts";
 import { awaitOutage, certainDowntime, unexplainedDowntime } from "./drill_phases.ts";
 import { AgentWatch, ClientWatch, endpointProbe, type Probe, probeOf } from "./drill_watch.ts";
-import { CommandError, EXIT } from "../base/exit.ts";
+import { CommandError, EXIT } from "../../base/exit.ts";
 import { groupName } from "../base/names.ts";
 import type { GlobalOptions } from "../base/options.ts";
 import { formatTable, printError, printLine } from "../base/output.ts";

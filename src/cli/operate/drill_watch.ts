@@ -6,7 +6,7 @@
  */
 import { sleep } from "../../os/process/timers.ts";
 import type { StatusDocument } from "../../status/types.ts";
-import { CommandError, EXIT } from "../base/exit.ts";
+import { CommandError, EXIT } from "../../base/exit.ts";
 import { requestEndpoint } from "../../agent/endpoints/request.ts";
 import type { EndpointConfig } from "../../config/endpoint_types.ts";
 

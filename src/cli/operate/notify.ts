@@ -11,7 +11,7 @@ import { string } from "@optique/core/valueparser";
 import { type Channel, channelsOf } from "../../agent/notify/channels.ts";
 import { sanitizeLogLine } from "../../status/logging.ts";
 import { defineCommand } from "../base/command.ts";
-import { CommandError, EXIT } from "../base/exit.ts";
+import { CommandError, EXIT } from "../../base/exit.ts";
 import { type GlobalOptions, localNode, openConfig } from "../base/options.ts";
 import { printError, printLine } from "../base/output.ts";
 import { sendTest } from "../../agent/notify/test_message.ts";

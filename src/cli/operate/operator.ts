@@ -13,7 +13,7 @@ import type { GroupStatus, StatusDocument } from "../../status/types.ts";
 import { askAgent, hasAgentButInvalidConfig, runtimeDirectory } from "../base/ask_agent.ts";
 import { awaitMove } from "./long_move.ts";
 import { defineCommand } from "../base/command.ts";
-import { CommandError, EXIT } from "../base/exit.ts";
+import { CommandError, EXIT } from "../../base/exit.ts";
 import { groupName, nodeName } from "../base/names.ts";
 import { type GlobalOptions, localNode, nodeNamed, openConfig } from "../base/options.ts";
 import { printLine } from "../base/output.ts";

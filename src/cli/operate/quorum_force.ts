@@ -6,7 +6,7 @@ import type { StatusDocument } from "../../status/types.ts";
 import { askAgent, runtimeDirectory } from "../base/ask_agent.ts";
 import { confirm, yesOption } from "./manual_override.ts";
 import { defineCommand } from "../base/command.ts";
-import { EXIT } from "../base/exit.ts";
+import { EXIT } from "../../base/exit.ts";
 import { type GlobalOptions, openConfig } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
 import { isInstance } from "../../config/constraints/instances.ts";

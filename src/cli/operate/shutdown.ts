@@ -10,7 +10,7 @@ import { pause } from "../../os/process/timers.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { askAgent, hasSocket, runtimeDirectory } from "../base/ask_agent.ts";
 import { defineCommand } from "../base/command.ts";
-import { CommandError, EXIT } from "../base/exit.ts";
+import { CommandError, EXIT } from "../../base/exit.ts";
 import type { GlobalOptions } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
 import { confirm, yesOption } from "./manual_override.ts";

@@ -18,7 +18,7 @@ import { describeOptions } from "../../sim/ground/options.ts";
 import { drawWorld, type Theme, THEMES } from "../../sim/ground/themes.ts";
 import type { Outcome } from "../../sim/simulation.ts";
 import { defineCommand } from "../base/command.ts";
-import { CommandError, EXIT } from "../base/exit.ts";
+import { CommandError, EXIT } from "../../base/exit.ts";
 import type { GlobalOptions } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
 import { type Batch, reportBatch, runBatch } from "./simulate_batch.ts";

@@ -1,9 +1,9 @@
 /** Simulates many worlds in parallel, in subprocesses of this program. */
-import { selfCommand } from "../../agent/self.ts";
+import { selfCommand } from "../../os/process/self.ts";
 import type { FaultName } from "../../sim/ground/fault_kinds.ts";
 import { drawWorld, type Theme } from "../../sim/ground/themes.ts";
 import { type Outcome, simulate } from "../../sim/simulation.ts";
-import { CommandError, EXIT } from "../base/exit.ts";
+import { CommandError, EXIT } from "../../base/exit.ts";
 
 /** Specifies which worlds to simulate, and how to run them. */
 export interface Batch {

@@ -5,7 +5,7 @@ import { shrink } from "../../sim/shrink.ts";
 import { simulate } from "../../sim/simulation.ts";
 import { parseWorld, type SavedWorld, WorldFileError, worldLines } from "../../sim/world_file.ts";
 import { count, formatSeconds } from "../../base/format.ts";
-import { CommandError, EXIT } from "../base/exit.ts";
+import { CommandError, EXIT } from "../../base/exit.ts";
 import { printLine } from "../base/output.ts";
 
 const HOUR = 3_600_000;

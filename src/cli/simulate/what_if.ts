@@ -16,7 +16,7 @@ import {
 } from "../../sim/faults/fault_options.ts";
 import { type Entry, MAX_BLOCKS, type Outage, whatIf } from "../../sim/what_if.ts";
 import { formatFacts, formatSeconds } from "../../base/format.ts";
-import { CommandError, EXIT } from "../base/exit.ts";
+import { CommandError, EXIT } from "../../base/exit.ts";
 import { type GlobalOptions, openConfig } from "../base/options.ts";
 import { formatTable, printLine } from "../base/output.ts";
 

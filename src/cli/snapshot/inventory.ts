@@ -6,7 +6,7 @@ import type { StatusDocument } from "../../status/types.ts";
 import type { SnapshotsReport } from "../../volume/layer_types.ts";
 import type { SnapshotLabel, StoreReport } from "../../wire/snapshot_frames.ts";
 import { askAgent } from "../base/ask_agent.ts";
-import { CommandError, EXIT } from "../base/exit.ts";
+import { CommandError, EXIT } from "../../base/exit.ts";
 import { type GlobalOptions, localNode, openConfig } from "../base/options.ts";
 import { findVolume } from "../volume/volume.ts";
 import { locateVolume, type VolumeLocation } from "../volume/volume_device.ts";

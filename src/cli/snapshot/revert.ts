@@ -10,7 +10,7 @@ import { DiskError } from "../../disk/disk.ts";
 import { revertReplica } from "../../disk/revert.ts";
 import { request } from "../../api/client.ts";
 import { defineCommand } from "../base/command.ts";
-import { CommandError, EXIT } from "../base/exit.ts";
+import { CommandError, EXIT } from "../../base/exit.ts";
 import { volumeName } from "../base/names.ts";
 import { printError, printLine } from "../base/output.ts";
 import { confirm } from "../operate/manual_override.ts";

@@ -12,7 +12,7 @@ import { timeName } from "../../agent/snapshots/snapshots.ts";
 import { SnapshotDevice } from "../../agent/volumes/snapshot_device.ts";
 import { formatBytes } from "../../base/format.ts";
 import { type Command, defineCommand } from "../base/command.ts";
-import { CommandError, EXIT } from "../base/exit.ts";
+import { CommandError, EXIT } from "../../base/exit.ts";
 import { volumeName } from "../base/names.ts";
 import { formatTable, printError, printLine } from "../base/output.ts";
 import {

@@ -1,7 +1,7 @@
 /** Runs the programs of a rolling update on each node: directly on the local node, otherwise over ssh. */
 import type { Config } from "../../config/types.ts";
 import { forEachLine } from "../../resource/process/output/lines.ts";
-import { CommandError } from "../base/exit.ts";
+import { CommandError } from "../../base/exit.ts";
 import { printLine } from "../base/output.ts";
 import {
   lastErrorLine,
@@ -10,7 +10,7 @@ import {
   SSH_FAILED,
   type SshOptions,
   startOn,
-} from "../base/ssh.ts";
+} from "../../os/process/ssh.ts";
 import { RemoteNode } from "../copy/remote_node.ts";
 
 /** Provides shell access to the nodes of a cluster. */

@@ -1,7 +1,7 @@
 /** Stores how far a rolling update has come, so that it can continue after a failure or a reboot. */
 import { writeFileAtomically } from "../../os/disk/durable_file.ts";
-import { CommandError } from "../base/exit.ts";
-import { reasonOf, statIfExists } from "../base/file_errors.ts";
+import { CommandError } from "../../base/exit.ts";
+import { reasonOf, statIfExists } from "../../os/disk/file_errors.ts";
 
 /** The steps for one node, in order. */
 export const STEPS = ["standby", "run", "reboot", "rejoin"] as const;

@@ -6,7 +6,7 @@
  */
 import type { Problem } from "../../status/health_types.ts";
 import type { StatusDocument } from "../../status/types.ts";
-import { CommandError } from "../base/exit.ts";
+import { CommandError } from "../../base/exit.ts";
 import { areTransient, obstacles, remainingNodes, strandedGroup } from "./plan.ts";
 import type { Current, Progress } from "./progress_file.ts";
 

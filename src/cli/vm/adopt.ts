@@ -22,7 +22,7 @@ import { guestDirectory } from "../../resource/vm/firmware/archive.ts";
 import { ifMissing, putFile } from "../../resource/vm/firmware/files.ts";
 import { withOrigin } from "../../resource/vm/marks.ts";
 import { defineCommand } from "../base/command.ts";
-import { CommandError, EXIT } from "../base/exit.ts";
+import { CommandError, EXIT } from "../../base/exit.ts";
 import type { GlobalOptions } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
 import { confirm, yesOption } from "../operate/manual_override.ts";

@@ -23,7 +23,7 @@ import { askAgent, hasAgentButInvalidConfig, runtimeDirectory } from "../base/as
 import { confirm } from "../operate/manual_override.ts";
 import { defineCommand } from "../base/command.ts";
 import { exposureOf } from "../check/disk_exposure.ts";
-import { CommandError, EXIT } from "../base/exit.ts";
+import { CommandError, EXIT } from "../../base/exit.ts";
 import { volumeName } from "../base/names.ts";
 import { type GlobalOptions, localNode, openConfig } from "../base/options.ts";
 import { formatTable, printError, printLine } from "../base/output.ts";

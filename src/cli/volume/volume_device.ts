@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { whenUnused } from "../../disk/device_users.ts";
+import { whenUnused } from "../../resource/mount/device_users.ts";
 import { mountOf } from "../../config/groups/mounts.ts";
 import { primaryGroupName } from "../../config/constraints/shared.ts";
 import type { Config, MountResource } from "../../config/types.ts";
@@ -14,7 +14,7 @@ import { holdMount, type MountHold } from "../../resource/mount/mount_hold.ts";
 import type { GroupStatus, StatusDocument } from "../../status/types.ts";
 import { isStoppedByOperator } from "../../status/health/survey.ts";
 import { askAgent, hasSocket } from "../base/ask_agent.ts";
-import { CommandError, EXIT } from "../base/exit.ts";
+import { CommandError, EXIT } from "../../base/exit.ts";
 import { printError } from "../base/output.ts";
 import { findVolume } from "./volume.ts";
 import { withUsersStopped } from "./volume_users.ts";

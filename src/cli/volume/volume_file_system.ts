@@ -24,11 +24,11 @@ import {
   probedType,
   toolsOf,
 } from "../../resource/mount/file_systems.ts";
-import { mountTable } from "../../resource/mount/mount_table.ts";
+import { mountTable } from "../../os/disk/mount_table.ts";
 import { configureO2cb, provideToolLocks, stopHeartbeats } from "../../resource/mount/o2cb.ts";
 import { confirm } from "../operate/manual_override.ts";
 import { defineCommand } from "../base/command.ts";
-import { CommandError, EXIT } from "../base/exit.ts";
+import { CommandError, EXIT } from "../../base/exit.ts";
 import { volumeName } from "../base/names.ts";
 import { type GlobalOptions, openConfig } from "../base/options.ts";
 import { printLine } from "../base/output.ts";

@@ -14,7 +14,7 @@ import type { VolumeOperation } from "../../volume/types.ts";
 import { askAgent, runtimeDirectory } from "../base/ask_agent.ts";
 import { confirm } from "../operate/manual_override.ts";
 import { defineCommand } from "../base/command.ts";
-import { CommandError, EXIT } from "../base/exit.ts";
+import { CommandError, EXIT } from "../../base/exit.ts";
 import { volumeName } from "../base/names.ts";
 import { type GlobalOptions, localNode, openConfig } from "../base/options.ts";
 import { printLine } from "../base/output.ts";

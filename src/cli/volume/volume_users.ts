@@ -6,7 +6,7 @@ import { pause } from "../../os/process/timers.ts";
 import { isStoppedByOperator } from "../../status/health/survey.ts";
 import type { GroupStatus, StatusDocument } from "../../status/types.ts";
 import { askAgent } from "../base/ask_agent.ts";
-import { CommandError } from "../base/exit.ts";
+import { CommandError } from "../../base/exit.ts";
 import { printError } from "../base/output.ts";
 
 /** The polling interval and the timeout, in milliseconds. */

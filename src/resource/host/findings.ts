@@ -26,7 +26,7 @@ import {
 } from "../mount/mount_needs.ts";
 import { checkLibvirt, hasLocalFile, readDefinition, type Storage } from "../vm/definition.ts";
 import { flawsOf } from "../vm/flaws.ts";
-import { isWithin } from "../mount/mount_table.ts";
+import { isWithin } from "../../os/disk/mount_table.ts";
 import { ocfs2Findings } from "../mount/ocfs2_mount.ts";
 import { agentPath, OcfKind } from "../kinds/ocf.ts";
 import {

@@ -5,7 +5,7 @@
 import { basename, isAbsolute, resolve } from "node:path";
 import { type Config, devicesOf, type ResourceConfig } from "../../config/types.ts";
 import { findHeartbeatScript } from "../kinds/heartbeat.ts";
-import { isWithin } from "../mount/mount_table.ts";
+import { isWithin } from "../../os/disk/mount_table.ts";
 import { agentPath } from "../kinds/ocf.ts";
 import { runsHook } from "../../config/hook_types.ts";
 import { checksOn } from "../../config/constraints/check_results.ts";

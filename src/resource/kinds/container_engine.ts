@@ -3,7 +3,7 @@
 import type { ContainerResource } from "../../config/types.ts";
 import { type ChildOptions, type CommandResult, runCommand } from "../process/child.ts";
 import { findProgram } from "../process/program.ts";
-import { isWithin } from "../mount/mount_table.ts";
+import { isWithin } from "../../os/disk/mount_table.ts";
 import type { Earlier } from "../preflight.ts";
 
 /** States in which no process of a container runs. */

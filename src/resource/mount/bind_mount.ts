@@ -10,7 +10,7 @@ import { runCommand } from "../process/child.ts";
 import { bindCommands } from "./commands.ts";
 import { type FileUser, nameUsers } from "./file_users.ts";
 import { checkBindPath, whyNotBindable, whyOccupied } from "./mount_needs.ts";
-import { isWithin, type Mount, mountTable, withSubmounts } from "./mount_table.ts";
+import { isWithin, type Mount, mountTable, withSubmounts } from "../../os/disk/mount_table.ts";
 import { usersOfMounts } from "./mount_users.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import type { Earlier } from "../preflight.ts";

@@ -1,6 +1,6 @@
 /** The commands of mounts that differ between util-linux and BusyBox. */
 import { fallbackFor, isBusyBox } from "../process/busybox.ts";
-import type { ForeignMount } from "./mount_table.ts";
+import type { ForeignMount } from "../../os/disk/mount_table.ts";
 
 /** The command that removes a mount from another mount namespace. */
 export async function foreignUnmount({ pid, path }: ForeignMount): Promise<string[]> {

@@ -7,7 +7,7 @@ import { errorMessage } from "../../base/errors.ts";
 import { identityOf, parentOf, type ProcessIdentity } from "../../os/process/process.ts";
 import { socketDevices } from "../../os/net/unix_diag.ts";
 import { fallbackFor } from "../process/busybox.ts";
-import { isWithin, majorAndMinor } from "./mount_table.ts";
+import { isWithin, majorAndMinor } from "../../os/disk/mount_table.ts";
 import { runUntilBlocked } from "./until_blocked.ts";
 
 /** A process, and the name of its program. */

@@ -7,7 +7,7 @@ import { dirname } from "node:path";
 import { readFromProcess } from "../../os/process/process.ts";
 import { hasDropIn } from "../process/unit_mark.ts";
 import { type FileUser, type OpenLink, openLinks, othersAmong } from "./file_users.ts";
-import { isWithin, type Mount, mountTable } from "./mount_table.ts";
+import { isWithin, type Mount, mountTable } from "../../os/disk/mount_table.ts";
 
 /** The state of a socket that waits for clients, in each table of /proc/net. */
 const WAITING = { tcp: "0A", tcp6: "0A", udp: "07", udp6: "07" } as const;

@@ -23,7 +23,7 @@ import {
   mountTable,
   systemMountPoint,
   withSubmounts,
-} from "./mount_table.ts";
+} from "../../os/disk/mount_table.ts";
 import { usersOfMounts } from "./mount_users.ts";
 import { Mounting } from "./mounting.ts";
 import { boundedQuery } from "../process/bounded_query.ts";

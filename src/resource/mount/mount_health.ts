@@ -5,7 +5,7 @@
 import { hasErrorCode } from "../../base/errors.ts";
 import type { MountResource } from "../../config/types.ts";
 import { Child } from "../process/child.ts";
-import type { Mount } from "./mount_table.ts";
+import type { Mount } from "../../os/disk/mount_table.ts";
 import { boundedQuery } from "../process/bounded_query.ts";
 import type { Health } from "../kind.ts";
 

@@ -8,7 +8,7 @@ import { survivorsOf } from "../process/marked.ts";
 import { type FileUser, nameUsers } from "./file_users.ts";
 import { HiddenFiles } from "./hidden_files.ts";
 import { coveredWriters, localWriters, unmanaged } from "./local_writers.ts";
-import { isWithin, mountTable } from "./mount_table.ts";
+import { isWithin, mountTable } from "../../os/disk/mount_table.ts";
 import { mountPointOf } from "../../config/constraints/kind_traits.ts";
 import type { ResourceConfig } from "../../config/types.ts";
 

@@ -11,7 +11,7 @@ import {
   whyKindsDiffer,
   whyOccupied,
 } from "./mount_needs.ts";
-import { mountTable } from "./mount_table.ts";
+import { mountTable } from "../../os/disk/mount_table.ts";
 
 /** The preflight of a mount of a device. */
 export async function preflightMount(

@@ -9,7 +9,7 @@ import {
   mountTable,
   ownNamespace,
   withSubmounts,
-} from "./mount_table.ts";
+} from "../../os/disk/mount_table.ts";
 
 /**
  * Finds the processes that use the mounts matching `meant`, in this and all other namespaces.

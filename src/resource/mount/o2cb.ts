@@ -6,7 +6,7 @@ import { HIGHEST_O2CB_NUMBER, O2CB_INTERVAL, type O2cbConfig } from "../../confi
 import { runCommand } from "../process/child.ts";
 import { MissingPrerequisite } from "../process/prerequisite_watch.ts";
 import { locateProgram } from "../process/program.ts";
-import { mountTable } from "./mount_table.ts";
+import { mountTable } from "../../os/disk/mount_table.ts";
 
 const CONFIGFS = "/sys/kernel/config";
 const NAME = "bascule";

@@ -2,7 +2,7 @@
 
 import type { MountResource } from "../../config/types.ts";
 import type { ResourceContext } from "../kind.ts";
-import { deviceNumber } from "./mount_table.ts";
+import { deviceNumber } from "../../os/disk/mount_table.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 
 /** A disk counts as stalled after this many milliseconds without progress. */

@@ -18,7 +18,7 @@ import type { Health, Member, ResourceKind } from "../kind.ts";
 import { POLL_MS } from "../process/process_group.ts";
 import { gatedUnitOf, setPermit } from "../systemd/start_gate.ts";
 import { limited, probe } from "./probe.ts";
-import { mountTable } from "../mount/mount_table.ts";
+import { mountTable } from "../../os/disk/mount_table.ts";
 
 /** The checks have timeouts of their own, so they suspend that of the start for this long at most. */
 const LONGEST_MS = 86_400_000;

@@ -12,7 +12,7 @@ import { type NeededMount, removeStartBlock } from "./drop_in.ts";
 import { RefusedStarts } from "./refused_starts.ts";
 import { installDropIns, uninstallDropIns } from "./reload.ts";
 import { isShuttingDown, prepareShutdownOrder, type ShutdownOrder } from "./shutdown_order.ts";
-import { mountTable } from "../mount/mount_table.ts";
+import { mountTable } from "../../os/disk/mount_table.ts";
 import { mountPointOf } from "../../config/constraints/kind_traits.ts";
 
 /** Shares of `monitor_timeout`: until systemd itself is tested, and for that test. */

@@ -3,7 +3,7 @@ import type { XmlElement } from "@rgrove/parse-xml";
 import { createHash } from "node:crypto";
 import { errorMessage } from "../../base/errors.ts";
 import type { Config, ResourceConfig, VmResource } from "../../config/types.ts";
-import { isWithin } from "../mount/mount_table.ts";
+import { isWithin } from "../../os/disk/mount_table.ts";
 import { virsh } from "./domain.ts";
 import { emulatedTpm } from "./firmware_paths.ts";
 import { edited, parseRoot, select } from "./xml.ts";

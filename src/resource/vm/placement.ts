@@ -1,7 +1,7 @@
 /** Determines whether a file of a guest exists only on this host. */
 import { statfs } from "node:fs/promises";
 import { dirname } from "node:path";
-import { isWithin } from "../mount/mount_table.ts";
+import { isWithin } from "../../os/disk/mount_table.ts";
 
 /** The `f_type` of statfs(2) for file systems that several hosts mount. GlusterFS uses FUSE. */
 const SHARED = {

@@ -10,7 +10,7 @@ import { isRunning, type ProcessIdentity } from "../../os/process/process.ts";
 import { pause, withTimeout } from "../../os/process/timers.ts";
 import type { Caveat } from "../caveat.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
-import { isWithin } from "../mount/mount_table.ts";
+import { isWithin } from "../../os/disk/mount_table.ts";
 import { ExitWatch } from "../process/exit_watch.ts";
 import { boundedQuery } from "../process/bounded_query.ts";
 import { MissingPrerequisite } from "../process/prerequisite_watch.ts";

@@ -2,7 +2,7 @@
 import { DEFAULT_CONFIG_FILE, readText } from "../../../config/file.ts";
 import type { Config } from "../../../config/types.ts";
 import { hasSystemd } from "../../../resource/systemd/systemctl.ts";
-import { statIfExists } from "../../base/file_errors.ts";
+import { statIfExists } from "../../../os/disk/file_errors.ts";
 import { nodeOfHost } from "../../base/options.ts";
 import type { HostFacts } from "../facts.ts";
 import { isStandalone, runProgram, syncFileSystem } from "./programs.ts";

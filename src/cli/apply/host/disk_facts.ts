@@ -22,7 +22,7 @@ import { type Examined, examineReplica, lacksDataDisk } from "../../../disk/wron
 import { ownerOf } from "../../../disk/store_file.ts";
 import { metadataSize } from "../../../volume/disk/layout.ts";
 import type { Superblock } from "../../../volume/disk/superblock.ts";
-import { statIfExists } from "../../base/file_errors.ts";
+import { statIfExists } from "../../../os/disk/file_errors.ts";
 import { offsiteImageAt } from "../../volume/offsite_image.ts";
 import type { DiskFacts, ReplicaFacts } from "../facts.ts";
 import { whyUnformattable } from "./file_system.ts";

@@ -9,7 +9,7 @@ import { createReplica, makeIfMissing } from "../../../disk/volume_create.ts";
 import { examineReplica } from "../../../disk/wrong_disk.ts";
 import { syncFolderOf } from "../../../os/disk/durable_file.ts";
 import { writeAllSync } from "../../../os/write_all.ts";
-import { CommandError } from "../../base/exit.ts";
+import { CommandError } from "../../../base/exit.ts";
 import { offsiteImageAt } from "../../volume/offsite_image.ts";
 import type { DiskAction } from "../steps.ts";
 import { digestOf, type FormatMark, inspectReplica } from "./disk_facts.ts";

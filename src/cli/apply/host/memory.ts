@@ -2,7 +2,7 @@
 import { Buffer } from "node:buffer";
 import type { Config } from "../../../config/types.ts";
 import { syncDirectory, writeFileAtomically } from "../../../os/disk/durable_file.ts";
-import { statIfExists } from "../../base/file_errors.ts";
+import { statIfExists } from "../../../os/disk/file_errors.ts";
 import type { Target } from "../facts.ts";
 
 /**

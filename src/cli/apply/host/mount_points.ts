@@ -2,9 +2,9 @@
 import { relative } from "node:path";
 import { isBind } from "../../../config/groups/bind_mounts.ts";
 import type { Config, MountResource } from "../../../config/types.ts";
-import { isWithin, mountTable } from "../../../resource/mount/mount_table.ts";
+import { isWithin, mountTable } from "../../../os/disk/mount_table.ts";
 import { providersOf } from "../../../resource/preflight.ts";
-import { statIfExists } from "../../base/file_errors.ts";
+import { statIfExists } from "../../../os/disk/file_errors.ts";
 import type { HostFacts } from "../facts.ts";
 
 interface Point {

@@ -1,7 +1,7 @@
 /** Runs the system's programs for a step. */
-import { selfCommand } from "../../../agent/self.ts";
+import { selfCommand } from "../../../os/process/self.ts";
 import { shellLine } from "../../../base/quote.ts";
-import { CommandError } from "../../base/exit.ts";
+import { CommandError } from "../../../base/exit.ts";
 
 /** Runs a program without input. Throws a {@link CommandError} with its messages if it fails. */
 export async function runProgram(...command: string[]): Promise<void> {

@@ -11,7 +11,7 @@ import {
   unitsIn,
   type UnitState,
 } from "../../../resource/systemd/systemctl.ts";
-import { statIfExists } from "../../base/file_errors.ts";
+import { statIfExists } from "../../../os/disk/file_errors.ts";
 import { PROGRAM } from "../requests.ts";
 import { runProgram, syncFileSystem } from "./programs.ts";
 import { resourcesOn, stateOfUnit } from "./services.ts";

@@ -1,8 +1,8 @@
 /** Loads the kernel module that provides the devices /dev/nbdN. */
-import { errorMessage } from "../base/errors.ts";
-import { runCommand } from "../resource/process/child.ts";
-import { findProgram } from "../resource/process/program.ts";
-import { runningTimeout } from "../os/process/running_time.ts";
+import { errorMessage } from "../../base/errors.ts";
+import { runCommand } from "../process/child.ts";
+import { findProgram } from "../process/program.ts";
+import { runningTimeout } from "../../os/process/running_time.ts";
 
 const FIX =
   "Install the package with the nbd module for this kernel, or a kernel that includes it. " +

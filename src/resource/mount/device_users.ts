@@ -1,10 +1,10 @@
 /** Finds the users of a block device, and waits until it is unused. */
-import { isClaimed } from "../os/disk/claimed.ts";
-import { pause } from "../os/process/timers.ts";
-import { nameUsers, usersOf } from "../resource/mount/file_users.ts";
-import { foreignMounts, type Mount, mountTable } from "../resource/mount/mount_table.ts";
-import { readAttribute } from "./block_device.ts";
-import { runningMs } from "../os/process/running_time.ts";
+import { isClaimed } from "../../os/disk/claimed.ts";
+import { pause } from "../../os/process/timers.ts";
+import { nameUsers, usersOf } from "./file_users.ts";
+import { foreignMounts, type Mount, mountTable } from "../../os/disk/mount_table.ts";
+import { readAttribute } from "../../disk/block_device.ts";
+import { runningMs } from "../../os/process/running_time.ts";
 
 /**
  * How long to wait, in milliseconds, for an unmounted file system that is still writing back its

@@ -3,7 +3,7 @@ import { message } from "@optique/core/message";
 import { optional } from "@optique/core/modifiers";
 import { option } from "@optique/core/primitives";
 import { path } from "@optique/run/valueparser";
-import { CommandError } from "./exit.ts";
+import { CommandError } from "../../base/exit.ts";
 import { shellLine } from "../../base/quote.ts";
 
 /** The exit code that indicates a failure of ssh itself, as opposed to the remote command. */

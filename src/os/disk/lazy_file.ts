@@ -1,7 +1,7 @@
 /** A small file in the state directory that is written in the background. */
 import { basename, dirname } from "node:path";
-import { replaceFileInBackground } from "../../os/disk/durable_file.ts";
-import { pause, waitAtMost } from "../../os/process/timers.ts";
+import { replaceFileInBackground } from "./durable_file.ts";
+import { pause, waitAtMost } from "../process/timers.ts";
 
 /**
  * Milliseconds to wait for a pending write, so that a hung disk cannot keep the agent from exiting.
