@@ -13,7 +13,7 @@ const LOADERS: Readonly<Record<string, () => Promise<Command>>> = {
   "apply": async () => (await import("./apply/apply.ts")).applyCommand,
   "run": async () => (await import("./run.ts")).runCommand,
   "restart": async () => (await import("./operate/restart.ts")).restartCommand,
-  "check": async () => (await import("./check/check.ts")).checkCommand,
+  "check": async () => (await import("./inspect/check.ts")).checkCommand,
   "status": async () => (await import("./inspect/status.ts")).statusCommand,
   "health": async () => (await import("./inspect/health.ts")).healthCommand,
   "explain": async () => (await import("./inspect/explain.ts")).explainCommand,
@@ -27,7 +27,7 @@ const LOADERS: Readonly<Record<string, () => Promise<Command>>> = {
   "stop": async () => (await import("./operate/operator.ts")).stopCommand,
   "start": async () => (await import("./operate/operator.ts")).startCommand,
   "drill": async () => (await import("./operate/drill.ts")).drillCommand,
-  "update": async () => (await import("./update/update.ts")).updateCommand,
+  "update": async () => (await import("./operate/update.ts")).updateCommand,
   "shutdown": async () => (await import("./operate/shutdown.ts")).shutdownCommand,
   "cleanup": async () => (await import("./operate/operator.ts")).cleanupCommand,
   "fence": async () => (await import("./operate/fence.ts")).fenceCommand,
@@ -46,8 +46,8 @@ const LOADERS: Readonly<Record<string, () => Promise<Command>>> = {
       (await import("./config/config_key.ts")).configKeyCommand,
       (await import("./config/config_rotate_key.ts")).configRotateKeyCommand,
       (await import("./config/config_push.ts")).configPushCommand,
-      (await import("./copy/receive.ts")).configReceiveCommand,
-      (await import("./apply/host/session.ts")).configSessionCommand,
+      (await import("../admin/remote/receive.ts")).configReceiveCommand,
+      (await import("../admin/apply/host/session.ts")).configSessionCommand,
     ]),
   "volume": async () =>
     commandFamily("volume", message`Create, inspect and repair replicated volumes.`, [
@@ -75,7 +75,7 @@ const LOADERS: Readonly<Record<string, () => Promise<Command>>> = {
     ]),
   "offsite": async () =>
     commandFamily("offsite", message`Keep a copy of a volume at another site.`, [
-      ...(await import("./backup/offsite.ts")).offsiteCommands,
+      ...(await import("../backup/jobs/offsite.ts")).offsiteCommands,
     ]),
   "vm": async () =>
     commandFamily("vm", message`Bring virtual machines under the control of the cluster.`, [

@@ -1,12 +1,12 @@
 /** Tests how the agent supervises its backup commands. A script takes the place of the command. */
 import assert from "node:assert/strict";
-import { cancelBackups, type CancelParts } from "../../src/agent/snapshots/backup_cancel.ts";
-import { EXIT_BUSY, EXIT_WRONG_KEY } from "../../src/agent/snapshots/backup_record.ts";
-import { BackupSchedule, type ScheduleParts } from "../../src/agent/snapshots/backup_schedule.ts";
-import { runCopy } from "../../src/agent/snapshots/copy_command.ts";
-import { RepositoryWatch } from "../../src/agent/snapshots/repository_watch.ts";
-import { RestoreRecordFile } from "../../src/agent/snapshots/restore_record.ts";
-import { RestoreSchedule } from "../../src/agent/snapshots/restore_schedule.ts";
+import { cancelBackups, type CancelParts } from "../../src/backup/schedule/backup_cancel.ts";
+import { EXIT_BUSY, EXIT_WRONG_KEY } from "../../src/backup/schedule/backup_record.ts";
+import { BackupSchedule, type ScheduleParts } from "../../src/backup/schedule/backup_schedule.ts";
+import { runCopy } from "../../src/backup/schedule/copy_command.ts";
+import { RepositoryWatch } from "../../src/backup/schedule/repository_watch.ts";
+import { RestoreRecordFile } from "../../src/backup/schedule/restore_record.ts";
+import { RestoreSchedule } from "../../src/backup/schedule/restore_schedule.ts";
 import type { RestoreTestSettings } from "../../src/config/backup_types.ts";
 import { readTextOrEmpty } from "../../src/os/best_effort.ts";
 import { pause } from "../../src/os/process/timers.ts";

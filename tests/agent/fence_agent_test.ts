@@ -2,7 +2,11 @@
 import assert from "node:assert/strict";
 import { probeDevice, runAgent } from "../../src/agent/fencing/fence_agent.ts";
 import { fenceNode, restorePower } from "../../src/agent/fencing/fence_methods.ts";
-import { agentProblems, exposedFiles, methodProblems } from "../../src/cli/check/fence_agents.ts";
+import {
+  agentProblems,
+  exposedFiles,
+  methodProblems,
+} from "../../src/admin/host_checks/fence_agents.ts";
 import type { FenceAgent, FenceMethod } from "../../src/config/types.ts";
 import { makeConfig } from "../cluster/configs.ts";
 import { testWith } from "../needs.ts";

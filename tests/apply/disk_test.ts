@@ -1,9 +1,9 @@
 /** The steps that write to disks, with real files and the real mkfs. */
 import assert from "node:assert/strict";
-import { digestOf, inspectReplica } from "../../src/cli/apply/host/disk_facts.ts";
-import { prepareDisk } from "../../src/cli/apply/host/disk_work.ts";
-import { remember } from "../../src/cli/apply/host/memory.ts";
-import type { DiskAction } from "../../src/cli/apply/steps.ts";
+import { digestOf, inspectReplica } from "../../src/admin/apply/host/disk_facts.ts";
+import { prepareDisk } from "../../src/admin/apply/host/disk_work.ts";
+import { remember } from "../../src/admin/apply/host/memory.ts";
+import type { DiskAction } from "../../src/admin/apply/steps.ts";
 import { configOf } from "../config/sample.ts";
 import { sh, testWhere } from "../shell.ts";
 

@@ -1,6 +1,6 @@
 /** The configuration that is restored after an edit with irreversible parts. */
 import assert from "node:assert/strict";
-import { fallbackFor } from "../../src/cli/apply/plan/fallback.ts";
+import { fallbackFor } from "../../src/admin/apply/plan/fallback.ts";
 import { configOf } from "../config/sample.ts";
 
 const links = (name: string) => `links = ["udp://192.0.2.${name.charCodeAt(0)}:6940"]`;

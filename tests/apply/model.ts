@@ -1,11 +1,11 @@
 /** A model of three hosts that asserts the safety of every order, and can fail at any request. */
 import assert from "node:assert/strict";
 import { resolve } from "node:path";
-import { execute, prepare } from "../../src/cli/apply/executor.ts";
-import type { DiskFacts, HostFacts, Pending, Survey, Target } from "../../src/cli/apply/facts.ts";
-import type { Nodes, Ports } from "../../src/cli/apply/ports.ts";
-import type { Order } from "../../src/cli/apply/requests.ts";
-import type { Plan } from "../../src/cli/apply/steps.ts";
+import { execute, prepare } from "../../src/admin/apply/executor.ts";
+import type { DiskFacts, HostFacts, Pending, Survey, Target } from "../../src/admin/apply/facts.ts";
+import type { Nodes, Ports } from "../../src/admin/apply/ports.ts";
+import type { Order } from "../../src/admin/apply/requests.ts";
+import type { Plan } from "../../src/admin/apply/steps.ts";
 import { formatDifferences } from "../../src/config/changes/change_text.ts";
 import { diffConfigs } from "../../src/config/changes/diff.ts";
 import type { Config, VolumeConfig } from "../../src/config/types.ts";

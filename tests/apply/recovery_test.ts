@@ -2,10 +2,10 @@
 import assert from "node:assert/strict";
 import { NoLocationError } from "../../src/backup/patch.ts";
 import { Bucket } from "../../src/backup/storage/bucket.ts";
-import type { HostFacts } from "../../src/cli/apply/facts.ts";
-import { findCopies } from "../../src/cli/apply/host/copies.ts";
-import { againstEmpty } from "../../src/cli/apply/plan/copies.ts";
-import type { Situation } from "../../src/cli/apply/plan/situation.ts";
+import type { HostFacts } from "../../src/admin/apply/facts.ts";
+import { findCopies } from "../../src/admin/apply/host/copies.ts";
+import { againstEmpty } from "../../src/admin/apply/plan/copies.ts";
+import type { Situation } from "../../src/admin/apply/plan/situation.ts";
 import { BackupKey } from "../../src/backup/encryption.ts";
 import { EMPTY, writeState } from "../../src/backup/offsite/state.ts";
 import type { Config, VolumeConfig } from "../../src/config/types.ts";

@@ -1,7 +1,7 @@
 /** Machines with systemd and sshd, on which tests run `bascule apply` as an administrator would. */
 import assert from "node:assert/strict";
 import { shellQuote } from "../../src/base/quote.ts";
-import type { Step } from "../../src/cli/apply/steps.ts";
+import type { Step } from "../../src/admin/apply/steps.ts";
 import { withMachines } from "../guides/namespaces.ts";
 import { mustRun, type Site } from "../guides/runner.ts";
 import { testUnless } from "../needs.ts";

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { cancelLocally, type CancelParts } from "../../src/agent/snapshots/backup_cancel.ts";
+import { cancelLocally, type CancelParts } from "../../src/backup/schedule/backup_cancel.ts";
 import { identityOf } from "../../src/os/process/process.ts";
 import { test } from "./images.ts";
 

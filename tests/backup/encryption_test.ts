@@ -9,7 +9,7 @@ import { Repository } from "../../src/backup/repository.ts";
 import { localTransport } from "../../src/backup/session.ts";
 import { parseCredentials } from "../../src/backup/storage/s3_credentials.ts";
 import { damagedRanges } from "../../src/backup/transfer.ts";
-import { expireBackups } from "../../src/cli/backup/expiry.ts";
+import { expireBackups } from "../../src/backup/jobs/expiry.ts";
 import stored from "./encrypted_repository.json" with { type: "json" };
 import { changed, randomImage, sourceOf, test } from "./images.ts";
 import { expectBackup, idsOf, open, save } from "./repositories.ts";

@@ -1,6 +1,6 @@
 /** Particular histories that the model test does not reach, including those of older versions. */
 import assert from "node:assert/strict";
-import { ofHistory } from "../../src/agent/snapshots/restore_record.ts";
+import { ofHistory } from "../../src/backup/schedule/restore_record.ts";
 import { newestSet, ownBackups } from "../../src/backup/attach/trial_choice.ts";
 import { NoBackupError } from "../../src/backup/patch.ts";
 import { lastOwn, placeInSeries, suspectIds } from "../../src/backup/series.ts";

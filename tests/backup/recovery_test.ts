@@ -4,7 +4,7 @@ import { randomBytes } from "node:crypto";
 import { runTrial } from "../../src/backup/attach/trial.ts";
 import { BackupView } from "../../src/backup/attach/view.ts";
 import { RANGE_BYTES, sumOf } from "../../src/backup/patch.ts";
-import { readKey } from "../../src/cli/check/backup_secrets.ts";
+import { readKey } from "../../src/backup/secrets.ts";
 import { formatReplica } from "../dataplane/fixtures.ts";
 import { basculeExecutable } from "../executable.ts";
 import { testWith } from "../needs.ts";

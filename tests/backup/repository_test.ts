@@ -8,11 +8,11 @@ import { Repository } from "../../src/backup/repository.ts";
 import { localTransport, receive } from "../../src/backup/session.ts";
 import { encodeMessage } from "../../src/backup/stream.ts";
 import { restorable } from "../../src/backup/transfer.ts";
-import { salvageToFile } from "../../src/cli/backup/restore.ts";
+import { salvageToFile } from "../../src/backup/jobs/restore.ts";
 import { NOTHING } from "../../src/wire/link_messages.ts";
 import { changed, cutAfter, randomImage, sourceOf, test } from "./images.ts";
 import { expectBackup, open, save } from "./repositories.ts";
-import { expireBackups } from "../../src/cli/backup/expiry.ts";
+import { expireBackups } from "../../src/backup/jobs/expiry.ts";
 
 const transport = (root: string) => localTransport(new BackupReceiver(root));
 

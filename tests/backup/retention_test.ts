@@ -8,7 +8,7 @@ import { Repository } from "../../src/backup/repository.ts";
 import { localTransport } from "../../src/backup/session.ts";
 import { Directory } from "../../src/backup/storage/directory.ts";
 import { DeniedError } from "../../src/backup/storage/storage.ts";
-import { expireBackups } from "../../src/cli/backup/expiry.ts";
+import { expireBackups } from "../../src/backup/jobs/expiry.ts";
 import { must } from "../e2e/network.ts";
 import { labelOf, test } from "./images.ts";
 import { expectBackup, idsOf, open, save } from "./repositories.ts";

@@ -1,12 +1,12 @@
 /** `bascule backup check` when the agent, which holds the cluster's memory, stops answering. */
 import assert from "node:assert/strict";
-import { BackupRecordFile, BY_AGENT, newestCopy } from "../../src/agent/snapshots/backup_record.ts";
+import { BackupRecordFile, BY_AGENT, newestCopy } from "../../src/backup/schedule/backup_record.ts";
 import { selfCommand } from "../../src/os/process/self.ts";
 import { SOCKET } from "../../src/api/client.ts";
 import { BackupReceiver } from "../../src/backup/receiver.ts";
 import { Repository } from "../../src/backup/repository.ts";
 import { localTransport } from "../../src/backup/session.ts";
-import { requireOwn } from "../../src/cli/backup/ownership.ts";
+import { requireOwn } from "../../src/backup/jobs/ownership.ts";
 import { digestOf, placeOf } from "../../src/wire/copy_memory.ts";
 import { configOf } from "../config/sample.ts";
 import { sh, testWhere } from "../shell.ts";

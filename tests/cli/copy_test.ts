@@ -1,14 +1,14 @@
 import assert from "node:assert/strict";
-import { namedFiles } from "../../src/cli/copy/named_files.ts";
-import { withOwnPaths } from "../../src/cli/copy/own_paths.ts";
-import { lockFolderOf } from "../../src/cli/copy/replacement.ts";
+import { namedFiles } from "../../src/admin/remote/named_files.ts";
+import { withOwnPaths } from "../../src/admin/remote/own_paths.ts";
+import { lockFolderOf } from "../../src/admin/remote/replacement.ts";
 import { shellLine } from "../../src/base/quote.ts";
 import { serveApi } from "../../src/api/api.ts";
 import { Journal } from "../../src/status/journal.ts";
 import { configOf } from "../config/sample.ts";
 import { DOCUMENT, RUNNING } from "../status/fixtures.ts";
 import { type Machines, withMachines } from "./machines.ts";
-import { Machines as UpdatedMachines } from "../../src/cli/update/machines.ts";
+import { Machines as UpdatedMachines } from "../../src/admin/update/machines.ts";
 
 const textFor = (home: string) => `
 cluster = { name = "web", key_file = "${home}/etc/key", keepalive = "1s", deadtime = "5s", quorum = "majority" }

@@ -1,7 +1,7 @@
 /** Tests which disks count as a replica, and what the commands do with the others. */
 import assert from "node:assert/strict";
-import { inspectReplica } from "../../src/cli/apply/host/disk_facts.ts";
-import { prepareDisk } from "../../src/cli/apply/host/disk_work.ts";
+import { inspectReplica } from "../../src/admin/apply/host/disk_facts.ts";
+import { prepareDisk } from "../../src/admin/apply/host/disk_work.ts";
 import { WrongDisk } from "../../src/disk/disk.ts";
 import { relationOf } from "../../src/disk/identity.ts";
 import { openReplicaDisk } from "../../src/disk/replica_disk.ts";

@@ -4,7 +4,7 @@ import { readReplica } from "../../src/disk/volume_inspect.ts";
 import { OffsiteCopy } from "../../src/backup/offsite/copy.ts";
 import { runCli } from "../../src/cli/cli.ts";
 import { loadCommands } from "../../src/cli/commands.ts";
-import { offsiteImageAt } from "../../src/cli/volume/offsite_image.ts";
+import { offsiteImageAt } from "../../src/backup/offsite/adoption.ts";
 import { parseConfig } from "../../src/config/parse.ts";
 import type { VolumeConfig } from "../../src/config/types.ts";
 import { readMetadata } from "../../src/volume/disk/format.ts";

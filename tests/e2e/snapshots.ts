@@ -1,7 +1,7 @@
 /** Helps tests use the snapshots of a cluster of real agents. */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
-import type { Inventory } from "../../src/cli/snapshot/inventory.ts";
+import type { Inventory } from "../../src/api/snapshots.ts";
 import type { Cluster } from "./cluster.ts";
 import { uri } from "./mounts.ts";
 import { must } from "./network.ts";

@@ -1,7 +1,10 @@
 /** The checks of `check --host` for settings that the test machine cannot have. */
 import assert from "node:assert/strict";
-import { blockedPorts } from "../../src/cli/check/platform/firewalld.ts";
-import { containerWarnings, platformWarnings } from "../../src/cli/check/platform/platform.ts";
+import { blockedPorts } from "../../src/admin/host_checks/platform/firewalld.ts";
+import {
+  containerWarnings,
+  platformWarnings,
+} from "../../src/admin/host_checks/platform/platform.ts";
 import { parseConfig } from "../../src/config/parse.ts";
 
 function configWith(deadtime = "1s", type = "ext4") {

@@ -1,6 +1,6 @@
 /** The agent's calls of other programs, with BusyBox's versions of them. */
 import assert from "node:assert/strict";
-import { identifiersIn, refersTo } from "../../src/cli/check/fstab.ts";
+import { identifiersIn, refersTo } from "../../src/admin/host_checks/fstab.ts";
 import { probedType } from "../../src/resource/mount/file_systems.ts";
 import { must } from "../e2e/network.ts";
 import { deviceTest } from "../resource/loop_device.ts";

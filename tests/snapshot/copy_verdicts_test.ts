@@ -1,8 +1,8 @@
 /** Tests how `health` and the commands report on the newest copies of a volume. */
 import assert from "node:assert/strict";
-import { type CopyFacts, CopyVerdicts } from "../../src/agent/snapshots/copy_verdicts.ts";
-import { serviceName } from "../../src/cli/snapshot/group.ts";
-import type { Subject } from "../../src/cli/snapshot/inventory.ts";
+import { type CopyFacts, CopyVerdicts } from "../../src/backup/schedule/copy_verdicts.ts";
+import { serviceName } from "../../src/api/snapshot_sets.ts";
+import type { Subject } from "../../src/api/snapshots.ts";
 import type { CopyProblem } from "../../src/status/backup_status.ts";
 import { labelOfCopy } from "../../src/wire/copy_origin.ts";
 import { Replicas } from "../backup/model/replicas.ts";

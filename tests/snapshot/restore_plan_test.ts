@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { RestorePlan } from "../../src/agent/snapshots/restore_plan.ts";
-import type { RestoreRecord } from "../../src/agent/snapshots/restore_record.ts";
+import { RestorePlan } from "../../src/backup/schedule/restore_plan.ts";
+import type { RestoreRecord } from "../../src/backup/schedule/restore_record.ts";
 import { commands, ids, volume } from "../status/changes.ts";
 
 const MINUTE = 60_000;

@@ -1,7 +1,7 @@
 /** The schedules of snapshots and copies under wrong clocks, unpushed files and failing nodes. */
 import assert from "node:assert/strict";
-import { dutyOf } from "../../src/agent/snapshots/copy_duty.ts";
-import { intervalAfter, pauseAfter } from "../../src/agent/snapshots/copy_times.ts";
+import { dutyOf } from "../../src/backup/schedule/copy_duty.ts";
+import { intervalAfter, pauseAfter } from "../../src/backup/schedule/copy_times.ts";
 import { Ages, type Birth } from "../../src/snapshot/ages.ts";
 import { expired, isDue } from "../../src/snapshot/schedule.ts";
 import { againstExpiry } from "../../src/status/expiry.ts";

@@ -1,5 +1,5 @@
 /** Observes which resources are interrupted, without asking the cluster. */
-import type { Interruption } from "../../src/cli/apply/steps.ts";
+import type { Interruption } from "../../src/admin/apply/steps.ts";
 import { VIRTUAL_ADDRESS } from "../e2e/cluster.ts";
 import { connect, type Place } from "./clients.ts";
 import { namesIn, textOf } from "./files.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { healthOf } from "../../src/status/health/health.ts";
 import { ratingOf } from "../../src/config/constraints/check_results.ts";
-import { obstacles } from "../../src/cli/update/plan.ts";
+import { obstacles } from "../../src/admin/update/plan.ts";
 import { roleOf } from "../../src/status/hooks/roles.ts";
 import { first, group, ids, node } from "./changes.ts";
 import { HEALTHY } from "./fixtures.ts";

@@ -24,12 +24,21 @@ import {
   type SnapshotVolumes,
 } from "./group_cut.ts";
 import type { VolumeMessage } from "../../volume/types.ts";
-import { CANCEL_NAME, cancelBackups, cancelLocally, type CancelParts } from "./backup_cancel.ts";
-import { BackupSchedule, type ScheduleParts, type Timing } from "./backup_schedule.ts";
-import { CopyWatch } from "./copy_watch.ts";
-import { RepositoryWatch } from "./repository_watch.ts";
-import { RestoreSchedule } from "./restore_schedule.ts";
-import { ScheduleContext } from "./schedule_context.ts";
+import {
+  CANCEL_NAME,
+  cancelBackups,
+  cancelLocally,
+  type CancelParts,
+} from "../../backup/schedule/backup_cancel.ts";
+import {
+  BackupSchedule,
+  type ScheduleParts,
+  type Timing,
+} from "../../backup/schedule/backup_schedule.ts";
+import { CopyWatch } from "../../backup/schedule/copy_watch.ts";
+import { RepositoryWatch } from "../../backup/schedule/repository_watch.ts";
+import { RestoreSchedule } from "../../backup/schedule/restore_schedule.ts";
+import { ScheduleContext } from "../../backup/schedule/schedule_context.ts";
 import { runningTimeout } from "../../os/process/running_time.ts";
 import type { BackupSettings, OffsiteSettings } from "../../config/backup_types.ts";
 

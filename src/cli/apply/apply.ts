@@ -22,18 +22,18 @@ import { nodeName, volumeName } from "../base/names.ts";
 import { localNode, openConfig } from "../base/options.ts";
 import { printError, printLine, writeText } from "../base/output.ts";
 import { sshOptions } from "../../os/process/ssh.ts";
-import { checkAmong, type CopyOptions } from "../copy/copy.ts";
+import { checkAmong, type CopyOptions } from "../../admin/remote/copy.ts";
 import { identifyLocalNode } from "../init/this_machine.ts";
 import { confirm, yesOption } from "../operate/manual_override.ts";
-import { durationOf } from "../update/update.ts";
+import { durationOf } from "../operate/update.ts";
 import { findVolume } from "../volume/volume.ts";
-import { execute, type Job, prepare, recheck, Restored } from "./executor.ts";
-import { Fleet } from "./fleet.ts";
-import type { Choices } from "./plan/situation.ts";
+import { execute, type Job, prepare, recheck, Restored } from "../../admin/apply/executor.ts";
+import { Fleet } from "../../admin/apply/fleet.ts";
+import type { Choices } from "../../admin/apply/plan/situation.ts";
 import { planLines } from "./plan_text.ts";
-import type { Ports } from "./ports.ts";
-import { describeStep, type Plan } from "./steps.ts";
-import { TimedOut, Watch } from "./watch.ts";
+import type { Ports } from "../../admin/apply/ports.ts";
+import { describeStep, type Plan } from "../../admin/apply/steps.ts";
+import { TimedOut, Watch } from "../../admin/apply/watch.ts";
 
 const POLL_MS = 300;
 

@@ -1,5 +1,5 @@
 /** Formats a plan for the administrator. */
-import { describeInterruptions, describeStep, type Plan } from "./steps.ts";
+import { describeInterruptions, describeStep, type Plan } from "../../admin/apply/steps.ts";
 
 /** The differences, the steps with their interruptions, and the notes. */
 export function planLines({ differences, steps, notes }: Plan): string[] {

@@ -14,8 +14,13 @@ import { loadConfig } from "../../config/load.ts";
 import { type Command, defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { printError, printLine } from "../base/output.ts";
-import { warnIfSuspect } from "./history.ts";
-import { backupId, type PlaceOptions, placeOptions, withRepository } from "./place.ts";
+import { warnIfSuspect } from "../../backup/jobs/history.ts";
+import {
+  backupId,
+  type PlaceOptions,
+  placeOptions,
+  withRepository,
+} from "../../backup/jobs/place.ts";
 
 /**
  * The environment variable that marks the background process of `attach`. Its value is the form in

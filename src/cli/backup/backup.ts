@@ -14,8 +14,8 @@ import { count } from "../../base/format.ts";
 import { type Command, defineCommand } from "../base/command.ts";
 import { CommandError } from "../../base/exit.ts";
 import { printLine } from "../base/output.ts";
-import { groupOption } from "../snapshot/group.ts";
-import { listSets, partnersOf } from "./sets.ts";
+import { groupOption } from "../../api/snapshot_sets.ts";
+import { listSets, partnersOf } from "../../backup/jobs/sets.ts";
 import {
   backupId,
   informAgent,
@@ -23,17 +23,17 @@ import {
   placeOptions,
   serve,
   withRepository,
-} from "./place.ts";
+} from "../../backup/jobs/place.ts";
 import { attachCommands } from "./attach.ts";
-import { runRestore } from "./restore.ts";
-import { testCommand } from "./trial.ts";
-import { runBackup } from "./run.ts";
-import { supervised } from "./scheduled.ts";
-import { expiryCommands } from "./expiry.ts";
+import { runRestore } from "../../backup/jobs/restore.ts";
+import { testCommand } from "../../backup/jobs/trial.ts";
+import { runBackup } from "../../backup/jobs/run.ts";
+import { supervised } from "../../backup/jobs/scheduled.ts";
+import { expiryCommands } from "../../backup/jobs/expiry.ts";
 import { listBackups } from "./list.ts";
 import { keyCommand } from "./key.ts";
-import { checkCommand } from "./check.ts";
-import { acceptCommand } from "./ownership.ts";
+import { checkCommand } from "../../backup/jobs/check.ts";
+import { acceptCommand } from "../../backup/jobs/ownership.ts";
 import { cancelCommand } from "./cancel.ts";
 
 export const backupCommands: readonly Command[] = [

@@ -2,13 +2,13 @@
 import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
 import { argument } from "@optique/core/primitives";
-import { pauseAfter } from "../../agent/snapshots/copy_times.ts";
+import { pauseAfter } from "../../backup/schedule/copy_times.ts";
 import { formatDuration } from "../../base/format.ts";
 import { type Command, defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { volumeName } from "../base/names.ts";
 import { printLine } from "../base/output.ts";
-import { storeOf, subjectOf, tell } from "../snapshot/inventory.ts";
+import { storeOf, subjectOf, tell } from "../../api/snapshots.ts";
 
 export const cancelCommand: Command = defineCommand(
   "cancel",

@@ -10,7 +10,7 @@ import { type Command, defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { reasonOf } from "../../os/disk/file_errors.ts";
 import { printLine } from "../base/output.ts";
-import { readKey } from "../check/backup_secrets.ts";
+import { readKey } from "../../backup/secrets.ts";
 
 export const keyCommand: Command = defineCommand(
   "key",

@@ -3,9 +3,9 @@ import type { Listed } from "../../backup/folder.ts";
 import type { Repository } from "../../backup/repository.ts";
 import { formatBytes } from "../../base/format.ts";
 import { formatTable, printLine } from "../base/output.ts";
-import { consistency, timeOf } from "../snapshot/inventory.ts";
-import { suspectsIn, suspectsText } from "./history.ts";
-import type { PlaceOptions } from "./place.ts";
+import { consistency, timeOf } from "../../api/snapshots.ts";
+import { suspectsIn, suspectsText } from "../../backup/jobs/history.ts";
+import type { PlaceOptions } from "../../backup/jobs/place.ts";
 
 /** Prints a table or JSON. */
 export async function listBackups(

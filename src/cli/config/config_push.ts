@@ -17,7 +17,7 @@ import type { ConfigStatus, StatusDocument } from "../../status/types.ts";
 import { restartSequence } from "../../status/health/config_problems.ts";
 import { askAgent, hasSocket, runtimeDirectory } from "../base/ask_agent.ts";
 import { defineCommand } from "../base/command.ts";
-import { type ChangedGroup, type CopyOptions, copyToNodes } from "../copy/copy.ts";
+import { type ChangedGroup, type CopyOptions, copyToNodes } from "../../admin/remote/copy.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { nodeName } from "../base/names.ts";
 import { checkNewMounts } from "./new_mounts.ts";

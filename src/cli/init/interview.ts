@@ -1,7 +1,7 @@
 /** The questions of `init`. After an invalid answer, only that question is asked again. */
 import { CommandError } from "../../base/exit.ts";
 import { printError, writeText } from "../base/output.ts";
-import { ownAddresses } from "../base/own_addresses.ts";
+import { ownAddresses } from "../../admin/own_addresses.ts";
 import { answerErrors, type Answers, DEFAULT_NAME } from "./answers.ts";
 import { sizeThatFits } from "./own_disk.ts";
 import { gatewayOf } from "./gateway.ts";

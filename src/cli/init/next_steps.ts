@@ -3,7 +3,7 @@ import { DEFAULT_CONFIG_FILE } from "../../config/file.ts";
 import type { Config, NodeConfig, VolumeConfig } from "../../config/types.ts";
 import { statIfExists } from "../../os/disk/file_errors.ts";
 import { nodeOfHost } from "../base/options.ts";
-import { addressesOf } from "../base/own_addresses.ts";
+import { addressesOf } from "../../admin/own_addresses.ts";
 import { shellLine } from "../../base/quote.ts";
 import { inspectLocalDisk } from "./own_disk.ts";
 

@@ -4,7 +4,7 @@ import { parseIp } from "../../config/values/address.ts";
 import { formatSize } from "../../config/syntax/units.ts";
 import { metadataSize } from "../../volume/disk/layout.ts";
 import { statIfExists } from "../../os/disk/file_errors.ts";
-import { hasOneOf } from "../base/own_addresses.ts";
+import { hasOneOf } from "../../admin/own_addresses.ts";
 import { type Answers, machineOf } from "./answers.ts";
 
 const MIB = 1 << 20;

@@ -5,12 +5,12 @@ import { createKeyFile, loadKeys } from "../../config/secrets/key_file.ts";
 import { secretsOf } from "../../agent/fencing/fence_agent.ts";
 import { type Config, devicesOf, type NodeConfig } from "../../config/types.ts";
 import { createFolderOf, writeNewFile } from "../../os/disk/durable_file.ts";
-import { hostFindings } from "../check/check_host.ts";
+import { hostFindings } from "../../admin/host_checks/check_host.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { reasonOf, statIfExists } from "../../os/disk/file_errors.ts";
 import { findLocalNode, type GlobalOptions, localNode } from "../base/options.ts";
 import { printError, printLine } from "../base/output.ts";
-import { addressesOf, boundAddressesOf, hasOneOf } from "../base/own_addresses.ts";
+import { addressesOf, boundAddressesOf, hasOneOf } from "../../admin/own_addresses.ts";
 import { inspectLocalDisk } from "./own_disk.ts";
 
 /**

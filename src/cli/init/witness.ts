@@ -7,7 +7,7 @@ import { CommandError, EXIT } from "../../base/exit.ts";
 import { statIfExists } from "../../os/disk/file_errors.ts";
 import { type GlobalOptions, openConfig } from "../base/options.ts";
 import { askLine, printLine } from "../base/output.ts";
-import { boundAddressesOf, ownAddresses } from "../base/own_addresses.ts";
+import { boundAddressesOf, ownAddresses } from "../../admin/own_addresses.ts";
 import { shellLine } from "../../base/quote.ts";
 import {
   lastErrorLine,

@@ -14,7 +14,7 @@ import { CommandError, EXIT } from "../../base/exit.ts";
 import { volumeName } from "../base/names.ts";
 import { printError, printLine } from "../base/output.ts";
 import { confirm } from "../operate/manual_override.ts";
-import { type Subject, subjectOf, timeOf } from "./inventory.ts";
+import { type Subject, subjectOf, timeOf } from "../../api/snapshots.ts";
 
 export const revertCommand = defineCommand(
   "revert",

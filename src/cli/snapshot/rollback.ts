@@ -16,7 +16,13 @@ import { CommandError, EXIT } from "../../base/exit.ts";
 import { volumeName } from "../base/names.ts";
 import { printError, printLine } from "../base/output.ts";
 import { confirm } from "../operate/manual_override.ts";
-import { groupOption, namesOf, selectMembers, serviceName, volumesText } from "./group.ts";
+import {
+  groupOption,
+  namesOf,
+  selectMembers,
+  serviceName,
+  volumesText,
+} from "../../api/snapshot_sets.ts";
 import {
   localSnapshot,
   servedHere,
@@ -25,7 +31,7 @@ import {
   subjectOf,
   tell,
   timeOf,
-} from "./inventory.ts";
+} from "../../api/snapshots.ts";
 
 /** Milliseconds between two requests for the status, and between two lines of progress. */
 const POLL = 200;

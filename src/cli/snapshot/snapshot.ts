@@ -23,7 +23,7 @@ import {
   subjectOf,
   tell,
   timeOf,
-} from "./inventory.ts";
+} from "../../api/snapshots.ts";
 import {
   groupOf,
   groupOption,
@@ -31,7 +31,7 @@ import {
   selectMembers,
   takeTogether,
   volumesText,
-} from "./group.ts";
+} from "../../api/snapshot_sets.ts";
 
 const volume = argument(volumeName, {
   description: message`The name of a volume in the configuration file.`,

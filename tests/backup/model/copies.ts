@@ -13,7 +13,7 @@ import type { Retention } from "../../../src/backup/retention.ts";
 import { lastOwn, placeInSeries, suspectIds } from "../../../src/backup/series.ts";
 import { localTransport } from "../../../src/backup/session.ts";
 import { backUp, restorable, restore } from "../../../src/backup/transfer.ts";
-import { expireBackups } from "../../../src/cli/backup/expiry.ts";
+import { expireBackups } from "../../../src/backup/jobs/expiry.ts";
 import { labelOfCopy, standsIn } from "../../../src/wire/copy_origin.ts";
 import type { SnapshotLabel } from "../../../src/wire/snapshot_frames.ts";
 import { sourceOf } from "../images.ts";

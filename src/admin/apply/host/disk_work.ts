@@ -1,0 +1,68 @@
+/** Carries out the steps that write to a disk. Each one inspects the disk again first. */
+import type { Config, VolumeConfig } from "../../../config/types.ts";
+import { bind } from "../../../disk/binding.ts";
+import { setFileSize } from "../../../disk/disk.ts";
+import { BLANK_CHECK_BYTES } from "../../../disk/disk_content.ts";
+import { requestReplacement } from "../../../disk/replacement.ts";
+import { createStore } from "../../../disk/store_file.ts";
+import { createReplica, makeIfMissing } from "../../../disk/volume_create.ts";
+import { examineReplica } from "../../../disk/wrong_disk.ts";
+import { syncFolderOf } from "../../../os/disk/durable_file.ts";
+import { writeAllSync } from "../../../os/write_all.ts";
+import { CommandError } from "../../../base/exit.ts";
+import { offsiteImageAt } from "../../../backup/offsite/adoption.ts";
+import type { DiskAction } from "../steps.ts";
+import { digestOf, type FormatMark, inspectReplica } from "./disk_facts.ts";
+import { makeFileSystem } from "./file_system.ts";
+import { makeStateDirectory, remember } from "./memory.ts";
+
+/** What a disk must hold, or how its replica must have been used, for each step. */
+const REQUIRED: Readonly<Record<DiskAction, readonly string[]>> = {
+  "create-replica": ["nothing"],
+  "format": ["nothing", "untouched"],
+  "unformat": ["formatted"],
+  "adopt": ["data", "formatted"],
+};
+
+/** Creates a store or a replica on the local node. */
+export async function prepareDisk(
+  config: Config,
+  volume: VolumeConfig,
+  node: string,
+  action: "create-store" | DiskAction,
+): Promise<void> {
+  const replica = volume.replicas.find((each) => each.node === node)!;
+  makeStateDirectory(config);
+  if (action === "create-store") return void createStore(volume, replica.store!, false);
+  const { disk } = await inspectReplica(config, volume, replica);
+  if (!REQUIRED[action].includes(disk.holds === "replica" ? disk.use : disk.holds)) {
+    throw new CommandError(`${replica.disk} has changed since the plan was made, and was not used`);
+  }
+  const former = action === "create-replica" ? examineReplica(config, volume, node) : null;
+  if (former !== null) return requestReplacement(former, former.superblock, false);
+  if (action === "format") await format(config, volume, replica.disk);
+  // Force only overwrites what this command has itself written to a blank disk.
+  const force = action !== "create-replica" && disk.holds !== "data";
+  const keepData = action === "format" || action === "adopt";
+  createReplica(volume, node, { keepData, force, offsiteImageAt });
+  if (action === "unformat") eraseBeginning(volume, replica.disk);
+  if (action === "unformat" && replica.metaDisk !== "internal") bind(replica);
+  if (!keepData) remember(config, `format-${volume.name}`, null);
+}
+
+async function format(config: Config, volume: VolumeConfig, disk: string): Promise<void> {
+  const mark = (value: FormatMark) => remember(config, `format-${volume.name}`, value);
+  mark({ disk, digest: null });
+  makeIfMissing(disk, []);
+  const { isFile, size } = Deno.statSync(disk);
+  if (isFile && size < volume.size) setFileSize(disk, volume.size);
+  if (isFile) syncFolderOf(disk);
+  await makeFileSystem(config, volume, disk);
+  mark({ disk, digest: digestOf(disk, volume) });
+}
+
+function eraseBeginning({ size }: VolumeConfig, disk: string): void {
+  using file = Deno.openSync(disk, { write: true });
+  writeAllSync(file, new Uint8Array(Math.min(size, BLANK_CHECK_BYTES)));
+  file.syncSync();
+}

@@ -1,0 +1,48 @@
+/**
+ * Creates the file system of a new volume directly on a backing disk, before the replica exists.
+ * The volume's group therefore keeps running meanwhile, and never finds the volume unformatted.
+ */
+import { usersOf } from "../../../config/constraints/shared.ts";
+import { mountOf } from "../../../config/groups/mounts.ts";
+import type { Config, VolumeConfig } from "../../../config/types.ts";
+import { FILE_SYSTEMS, toolsOf } from "../../../resource/mount/file_systems.ts";
+import { missingPrograms } from "../../../resource/process/program_needs.ts";
+import { SPARE_SLOTS } from "../../../cli/volume/volume_file_system.ts";
+import { mountPointsWithin } from "./mount_points.ts";
+import { runProgram } from "./programs.ts";
+
+const typeOf = ({ groups }: Config, volume: string) => mountOf(groups, volume)?.type ?? "ext4";
+
+/** Why this node cannot create the volume's file system, or null if it can. */
+export async function whyUnformattable(config: Config, volume: string): Promise<string | null> {
+  const type = typeOf(config, volume);
+  const tools = toolsOf(FILE_SYSTEMS.find((each) => each === type));
+  if (tools === undefined) return `${type} cannot be created. Create it yourself, and use --adopt`;
+  if ((await missingPrograms([tools.make], [])).length === 0) return null;
+  return `${tools.make[0]} was not found. Install ${tools.package}`;
+}
+
+/** Creates a file system of the volume's size, which leaves room for the metadata after it. */
+export async function makeFileSystem(
+  config: Config,
+  { name, size }: VolumeConfig,
+  disk: string,
+): Promise<void> {
+  const type = typeOf(config, name) as typeof FILE_SYSTEMS[number];
+  const blocks = `${size / 4096}`;
+  const place = {
+    ext4: [disk, blocks],
+    xfs: ["-K", "-d", `size=${size}`, disk],
+    btrfs: ["-b", `${size}`, disk],
+    ocfs2: ["-N", `${usersOf(config.groups, name).length + SPARE_SLOTS}`, disk, blocks],
+  }[type];
+  await runProgram(...toolsOf(type)!.make, ...place);
+  const inner = type === "ocfs2" ? [] : mountPointsWithin(config, name);
+  if (inner.length > 0) {
+    // The private namespace hides the mount, and removes it even if the script is killed.
+    const script = 'mount -t "$0" "$1" /tmp; shift; (cd /tmp; mkdir -p -- "$@"); umount /tmp';
+    await runProgram("unshare", "-m", "sh", "-ec", script, type, disk, ...inner);
+  }
+  using file = Deno.openSync(disk);
+  file.syncSync();
+}

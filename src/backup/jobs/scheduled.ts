@@ -1,0 +1,82 @@
+/** The part of `backup run` and `offsite run` that cooperates with the agent's schedule. */
+import { openAges, present } from "../schedule/age_file.ts";
+import { BY_AGENT } from "../schedule/backup_record.ts";
+import { registerRun } from "../schedule/backup_runs.ts";
+import { intervalAfter } from "../schedule/copy_times.ts";
+import { errorMessage } from "../../base/errors.ts";
+import { againstExpiry } from "../../status/expiry.ts";
+import type { StatusDocument } from "../../status/types.ts";
+import { askAgent } from "../../cli/base/ask_agent.ts";
+import { EXIT } from "../../base/exit.ts";
+import { type GlobalOptions, openConfig } from "../../cli/base/options.ts";
+import { printError, printLine } from "../../cli/base/output.ts";
+import type { Subject } from "../../api/snapshots.ts";
+
+/** The interval for polling the agent, in milliseconds, and the limit on unanswered polls. */
+const WATCH = { interval: 5000, rounds: 6 } as const;
+
+/** Runs a command that makes a copy. The agent's own runs use its configuration, not the file. */
+export async function supervised<Options extends GlobalOptions & { readonly volume: string }>(
+  options: Options,
+  work: (options: Options) => Promise<number>,
+): Promise<number> {
+  const loaded = Deno.env.has(BY_AGENT)
+    ? await new Response(Deno.stdin.readable).json()
+    : openConfig(options);
+  using cleanup = new DisposableStack();
+  cleanup.defer(watchAgent(loaded.paths.runtime, options.volume));
+  return await work({ ...options, loaded });
+}
+
+/** Lets `backup cancel` for any of these volumes end this process. */
+export function allowCancel(
+  { config, volume: { name } }: Subject,
+  volumes: readonly string[],
+): void {
+  try {
+    registerRun(config.paths.runtime, volumes, () => {
+      printError(`volume ${name}: the backup was cancelled`);
+      Deno.exit(EXIT.failed);
+    });
+  } catch (error) {
+    // A missing runtime directory means that no agent is running. The backup reports that later.
+    if (error instanceof Deno.errors.NotFound) return;
+    printError(
+      `warning: "bascule backup cancel" cannot end this backup: ${errorMessage(error)}`,
+    );
+  }
+}
+
+/**
+ * Exits the process if the agent stops responding, so that the destination's lock is released for
+ * the other node. Returns a function that stops watching.
+ */
+function watchAgent(runtime: string, volume: string): () => void {
+  let silentRounds = 0;
+  const timer = setInterval(() => {
+    if (silentRounds++ === WATCH.rounds) {
+      printError(`volume ${volume}: the copy was abandoned, because the agent does not respond`);
+      Deno.exit(EXIT.failed);
+    }
+    askAgent(runtime, "GET", "/v1/status").then(() => silentRounds = 0, () => {});
+  }, WATCH.interval);
+  return () => clearInterval(timer);
+}
+
+/** Whether the copy made from this snapshot is recent enough that no new copy is due. */
+export function isRecent(
+  { config, volume }: Subject,
+  { at }: { readonly at: number },
+  settings: { readonly every?: number; readonly at?: string },
+): boolean {
+  const age = openAges(config.paths.state, volume.name, "read").of(at, present());
+  return age < intervalAfter(at, settings);
+}
+
+/** Whether this run may delete expired backups. If not, it prints the reason. */
+export async function mayExpire({ config, volume }: Subject): Promise<boolean> {
+  const status = await askAgent(config.paths.runtime, "GET", "/v1/status") as StatusDocument;
+  const why = againstExpiry(status, config.hash);
+  if (why !== null) printLine(`volume ${volume.name}: no backups were deleted, because ${why}`);
+  return why === null;
+}
