@@ -7,7 +7,7 @@ import { attachedVolumes } from "../config/constraints/shared.ts";
 import { pause } from "../os/process/timers.ts";
 import type { CopyKind } from "../snapshot/names.ts";
 import type { StatusDocument } from "../status/types.ts";
-import { askAgent } from "../cli/base/ask_agent.ts";
+import { askAgent } from "./runtime_directory.ts";
 import { printError } from "../cli/base/output.ts";
 import { storeOf, type Subject, tell } from "./snapshots.ts";
 

@@ -5,11 +5,11 @@ import type { SnapshotCommand } from "../status/snapshot_command.ts";
 import type { StatusDocument } from "../status/types.ts";
 import type { SnapshotsReport } from "../volume/layer_types.ts";
 import type { SnapshotLabel, StoreReport } from "../wire/snapshot_frames.ts";
-import { askAgent } from "../cli/base/ask_agent.ts";
+import { askAgent } from "./runtime_directory.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { type GlobalOptions, localNode, openConfig } from "../cli/base/options.ts";
 import { findVolume } from "../cli/volume/volume.ts";
-import { locateVolume, type VolumeLocation } from "../cli/volume/volume_device.ts";
+import { locateVolume, type VolumeLocation } from "../admin/volume/device.ts";
 
 /** A volume that has a snapshot store on the local node. */
 export interface Subject {

@@ -8,7 +8,7 @@ import type { OperatorCommand } from "../../src/protocol/operator_command.ts";
 import { serveApi, type StatusApi } from "../../src/api/api.ts";
 import { Journal } from "../../src/status/journal.ts";
 import type { StatusDocument } from "../../src/status/types.ts";
-import { unexplainedDowntime } from "../../src/cli/operate/drill_phases.ts";
+import { unexplainedDowntime } from "../../src/admin/drill/phases.ts";
 import type { Outage } from "../../src/status/phases/types.ts";
 import { bascule, command } from "./program.ts";
 import type { Span } from "../../src/protocol/outage_timing.ts";

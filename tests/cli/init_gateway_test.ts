@@ -1,7 +1,7 @@
 /** The gateway that `init` offers as a ping target. */
 import assert from "node:assert/strict";
 import { answerErrors, configurationOf } from "../../src/cli/init/answers.ts";
-import { gatewayOf } from "../../src/cli/init/gateway.ts";
+import { gatewayOf } from "../../src/admin/host_checks/gateway.ts";
 
 const ANY = "0".repeat(32);
 const TABLES = {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { parseSync } from "@optique/core/parser";
-import { runtimeDirectory } from "../../src/cli/base/ask_agent.ts";
+import { runtimeDirectory } from "../../src/api/runtime_directory.ts";
 import { globalOptionsOf } from "../../src/cli/base/global_options.ts";
 import { globalOptions } from "../../src/cli/base/options.ts";
 import { findRuntimeDirectory } from "../../src/cli/inspect/local_status.ts";
@@ -37,7 +37,7 @@ Deno.test("health and status load no heavy modules", async () => {
   }
   assert.ok(code.includes("// src/api/client.ts"));
   const heavy =
-    /\/\/ src\/(config\/parse|journal\/rules|api\/api|os\/(?!write_all)|(agent|dataplane|disk)\/).*|toml-eslint/;
+    /\/\/ src\/(config\/parse|explanations\/rules|api\/api|os\/(?!write_all)|(agent|dataplane|disk)\/).*|toml-eslint/;
   assert.equal(heavy.exec(code)?.[0], undefined);
   assert.equal(/^var \w+ = new Intl\..*/m.exec(code)?.[0], undefined);
   assert.ok(code.length < 750_000, `${code.length} bytes of code are loaded`);

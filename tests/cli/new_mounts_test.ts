@@ -1,7 +1,7 @@
 /** A running group gains a volume with a mount: `config push` and `volume format`, with a stand-in agent. */
 import assert from "node:assert/strict";
 import type { AgentCommand } from "../../src/api/commands.ts";
-import { whyVolumeBusy } from "../../src/cli/volume/volume_device.ts";
+import { whyVolumeBusy } from "../../src/admin/volume/device.ts";
 import { mountOf } from "../../src/config/groups/mounts.ts";
 import { serveApi } from "../../src/api/api.ts";
 import { Journal } from "../../src/status/journal.ts";

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { restartOutcomes } from "../../src/cli/operate/restart_events.ts";
+import { restartOutcomes } from "../../src/admin/restart/events.ts";
 
 function outcomes(running: string[], ...lines: string[]) {
   const events = lines.map((text) => {

@@ -1,6 +1,6 @@
 /** How `volume format` and `volume fsck` restart the group of a shared volume, with a stand-in agent. */
 import assert from "node:assert/strict";
-import { withUsersStopped } from "../../src/cli/volume/volume_users.ts";
+import { withUsersStopped } from "../../src/admin/volume/users.ts";
 import { serveApi } from "../../src/api/api.ts";
 import { Journal } from "../../src/status/journal.ts";
 import type { StatusDocument } from "../../src/status/types.ts";

@@ -14,7 +14,7 @@ Deno.test("the event reference matches the rules", () => {
 
 Deno.test("every explained rule is used in the sources", () => {
   // The compiler already rejects rules that are not explained.
-  const sources = filesUnder().filter((path) => /^src\/(?!journal\/).*\.ts$/.test(path));
+  const sources = filesUnder().filter((path) => /^src\/(?!explanations\/).*\.ts$/.test(path));
   const code = sources.map(textOf).join("");
   const unused = [...RULES.keys()].filter((rule) =>
     !code.includes(`"${rule}"`) && !/^(suspend|resume)-failed$/.test(rule)

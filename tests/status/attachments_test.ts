@@ -1,11 +1,7 @@
 /** The health, the dashboard, the metrics and the drill of a shared volume. */
 import assert from "node:assert/strict";
 import type { AttachmentStatus } from "../../src/attachment/types.ts";
-import {
-  drillBlockers,
-  pendingAfterMove,
-  restartedUsers,
-} from "../../src/cli/operate/drill_checks.ts";
+import { drillBlockers, pendingAfterMove, restartedUsers } from "../../src/admin/drill/checks.ts";
 import { healthOf } from "../../src/status/health/health.ts";
 import { metricsText } from "../../src/status/metrics/text.ts";
 import type { GroupStatus, StatusDocument } from "../../src/status/types.ts";

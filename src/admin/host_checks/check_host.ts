@@ -14,7 +14,7 @@ import {
 } from "../../config/types.ts";
 import { findingsOf, missingAddresses, unitFindings } from "../../resource/host/findings.ts";
 import { scriptsIn, scriptsOf } from "../../resource/host/named_files.ts";
-import { hasSocket } from "../../cli/base/ask_agent.ts";
+import { hasSocket } from "../../api/runtime_directory.ts";
 import { exposureOf } from "./disk_exposure.ts";
 import { agentProblems, exposedFiles, methodProblems } from "./fence_agents.ts";
 import { runsHook } from "../../config/hook_types.ts";

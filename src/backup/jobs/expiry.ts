@@ -10,7 +10,7 @@ import { lastOwn } from "../series.ts";
 import { judgeWithSets } from "../sets.ts";
 import { againstExpiry } from "../../status/expiry.ts";
 import type { StatusDocument } from "../../status/types.ts";
-import { askAgent } from "../../cli/base/ask_agent.ts";
+import { askAgent } from "../../api/runtime_directory.ts";
 import { openConfig } from "../../cli/base/options.ts";
 import { groupOption } from "../../api/snapshot_sets.ts";
 import { selectBackups } from "./sets.ts";

@@ -4,7 +4,7 @@ import { suspectIds } from "../series.ts";
 import { BackupError } from "../patch.ts";
 import type { Repository } from "../repository.ts";
 import type { StatusDocument } from "../../status/types.ts";
-import { askAgent } from "../../cli/base/ask_agent.ts";
+import { askAgent } from "../../api/runtime_directory.ts";
 import { CommandError } from "../../base/exit.ts";
 import { printError } from "../../cli/base/output.ts";
 import { storeOf, type Subject, subjectOf } from "../../api/snapshots.ts";

@@ -6,7 +6,7 @@ import type { Repository } from "../repository.ts";
 import { damagedRanges, restorable, restore } from "../transfer.ts";
 import { syncDirectoryInBackground } from "../../os/disk/durable_file.ts";
 import type { StatusDocument } from "../../status/types.ts";
-import { askAgent } from "../../cli/base/ask_agent.ts";
+import { askAgent } from "../../api/runtime_directory.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { printError, printLine } from "../../cli/base/output.ts";
 import { confirm } from "../../cli/operate/manual_override.ts";

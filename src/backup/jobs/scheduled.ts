@@ -6,7 +6,7 @@ import { intervalAfter } from "../schedule/copy_times.ts";
 import { errorMessage } from "../../base/errors.ts";
 import { againstExpiry } from "../../status/expiry.ts";
 import type { StatusDocument } from "../../status/types.ts";
-import { askAgent } from "../../cli/base/ask_agent.ts";
+import { askAgent } from "../../api/runtime_directory.ts";
 import { EXIT } from "../../base/exit.ts";
 import { type GlobalOptions, openConfig } from "../../cli/base/options.ts";
 import { printError, printLine } from "../../cli/base/output.ts";

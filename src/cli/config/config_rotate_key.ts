@@ -15,7 +15,7 @@ import { message } from "@optique/core/message";
 import { keyFileTexts } from "../../config/secrets/key_file.ts";
 import { pause } from "../../os/process/timers.ts";
 import type { StatusDocument } from "../../status/types.ts";
-import { askAgent, runtimeDirectory } from "../base/ask_agent.ts";
+import { askAgent, runtimeDirectory } from "../../api/runtime_directory.ts";
 import { defineCommand } from "../base/command.ts";
 import { onAll } from "../../admin/remote/copy.ts";
 import type { FileTransfer } from "../../admin/remote/messages.ts";

@@ -28,7 +28,7 @@ import {
 import { fenceAgentOption } from "./fence_option.ts";
 import { interview } from "./interview.ts";
 import { nextSteps } from "./next_steps.ts";
-import { sizeThatFits } from "./own_disk.ts";
+import { sizeThatFits } from "../../admin/host_checks/own_disk.ts";
 import {
   checkCanCreate,
   identifyLocalNode,
@@ -36,7 +36,7 @@ import {
   writeFiles,
 } from "./this_machine.ts";
 import { becomeWitness } from "./witness.ts";
-import { gatewayOf } from "./gateway.ts";
+import { gatewayOf } from "../../admin/host_checks/gateway.ts";
 import { DEFAULT_PORT } from "../../config/sections/udp_link.ts";
 
 const text = (name: `--${NonEmptyString}`, metavar: NonEmptyString, description: Message) =>

@@ -7,7 +7,7 @@ import { caveatsOf, loggerOf, mergeLogs, sourceOf } from "../../status/timeline/
 import { asLogged, NodeLog } from "../../status/timeline/node_log.ts";
 import { readCopies } from "../../status/timeline/stored_copies.ts";
 import type { MergedEvent, MergedLog } from "../../status/timeline/types.ts";
-import { askAgent, runtimeDirectory } from "../base/ask_agent.ts";
+import { askAgent, runtimeDirectory } from "../../api/runtime_directory.ts";
 import { CommandError } from "../../base/exit.ts";
 import { type GlobalOptions, openConfig } from "../base/options.ts";
 import { printError } from "../base/output.ts";

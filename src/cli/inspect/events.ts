@@ -19,7 +19,7 @@ import { AgentUnreachable } from "../../api/client.ts";
 import { PAGE } from "../../status/journal.ts";
 import { type JournalEntry, parseJournal, readJournal } from "../../status/journal_entries.ts";
 import { formatLine } from "../../status/logging.ts";
-import { askAgent, runtimeDirectory } from "../base/ask_agent.ts";
+import { askAgent, runtimeDirectory } from "../../api/runtime_directory.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { groupName } from "../base/names.ts";

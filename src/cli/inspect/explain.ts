@@ -15,7 +15,7 @@ import { lastOutage } from "../../status/phases/outages.ts";
 import type { Outage } from "../../status/phases/types.ts";
 import { pathText, phaseLines, totalText } from "../../status/phases/wording.ts";
 import type { GroupStatus, StatusDocument } from "../../status/types.ts";
-import { askAgent, runtimeDirectory } from "../base/ask_agent.ts";
+import { askAgent, runtimeDirectory } from "../../api/runtime_directory.ts";
 import { defineCommand } from "../base/command.ts";
 import { heldEvents } from "./all_events.ts";
 import { newestEntries } from "./events.ts";

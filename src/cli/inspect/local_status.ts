@@ -13,7 +13,7 @@ export async function findRuntimeDirectory(options: GlobalOptions): Promise<stri
   const text = isRegularFile(options.config) ? readText(options.config) : undefined;
   const directory = text === undefined ? undefined : evidentRuntime(text);
   if (directory !== undefined && hasSocket(directory)) return directory;
-  return (await import("../base/ask_agent.ts")).runtimeDirectory(options);
+  return (await import("../../api/runtime_directory.ts")).runtimeDirectory(options);
 }
 
 /** A pipe can be read only once, so it is left to the parser. */

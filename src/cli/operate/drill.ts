@@ -15,19 +15,25 @@ import { count, formatSeconds } from "../../base/format.ts";
 import type { Outage } from "../../status/phases/types.ts";
 import { pathText, phaseLines, slowestText, totalText } from "../../status/phases/wording.ts";
 import type { GroupStatus, StatusDocument } from "../../status/types.ts";
-import { askAgent, runtimeDirectory } from "../base/ask_agent.ts";
+import { askAgent, runtimeDirectory } from "../../api/runtime_directory.ts";
 import { confirm, yesOption } from "./manual_override.ts";
 import { defineCommand } from "../base/command.ts";
-import { awaitMove, isStillRunning } from "./long_move.ts";
+import { awaitMove, isStillRunning } from "../../api/long_move.ts";
 import {
   drillBlockers,
   pendingAfterMove,
   restartedUsers,
   type Route,
   routeOf,
-} from "./drill_checks.ts";
-import { awaitOutage, certainDowntime, unexplainedDowntime } from "./drill_phases.ts";
-import { AgentWatch, ClientWatch, endpointProbe, type Probe, probeOf } from "./drill_watch.ts";
+} from "../../admin/drill/checks.ts";
+import { awaitOutage, certainDowntime, unexplainedDowntime } from "../../admin/drill/phases.ts";
+import {
+  AgentWatch,
+  ClientWatch,
+  endpointProbe,
+  type Probe,
+  probeOf,
+} from "../../admin/drill/watch.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { groupName } from "../base/names.ts";
 import type { GlobalOptions } from "../base/options.ts";

@@ -12,7 +12,7 @@ import { fenceNode, restorePower } from "../../agent/fencing/fence_methods.ts";
 import { type Config, devicesOf, type NodeConfig } from "../../config/types.ts";
 import { reportedHealth } from "../../status/health/health.ts";
 import type { StatusDocument } from "../../status/types.ts";
-import { askAgent } from "../base/ask_agent.ts";
+import { askAgent } from "../../api/runtime_directory.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { nodeName } from "../base/names.ts";

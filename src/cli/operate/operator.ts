@@ -10,8 +10,12 @@ import { optional } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
 import type { OperatorCommand } from "../../protocol/operator_command.ts";
 import type { GroupStatus, StatusDocument } from "../../status/types.ts";
-import { askAgent, hasAgentButInvalidConfig, runtimeDirectory } from "../base/ask_agent.ts";
-import { awaitMove } from "./long_move.ts";
+import {
+  askAgent,
+  hasAgentButInvalidConfig,
+  runtimeDirectory,
+} from "../../api/runtime_directory.ts";
+import { awaitMove } from "../../api/long_move.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { groupName, nodeName } from "../base/names.ts";

@@ -3,7 +3,7 @@ import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
 import type { GroupConfig } from "../../config/types.ts";
 import type { StatusDocument } from "../../status/types.ts";
-import { askAgent, runtimeDirectory } from "../base/ask_agent.ts";
+import { askAgent, runtimeDirectory } from "../../api/runtime_directory.ts";
 import { confirm, yesOption } from "./manual_override.ts";
 import { defineCommand } from "../base/command.ts";
 import { EXIT } from "../../base/exit.ts";

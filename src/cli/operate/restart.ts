@@ -14,13 +14,13 @@ import { AgentRefused, request } from "../../api/client.ts";
 import { pause } from "../../os/process/timers.ts";
 import type { JournalEntry } from "../../status/journal_entries.ts";
 import type { StatusDocument } from "../../status/types.ts";
-import { askAgent, runtimeDirectory } from "../base/ask_agent.ts";
+import { askAgent, runtimeDirectory } from "../../api/runtime_directory.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { groupName } from "../base/names.ts";
 import type { GlobalOptions } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
-import { describeAdopted, restartOutcomes } from "./restart_events.ts";
+import { describeAdopted, restartOutcomes } from "../../admin/restart/events.ts";
 
 /** How long to wait for the restarted agent and its groups. */
 const RESTART_TIMEOUT_MS = 60_000;

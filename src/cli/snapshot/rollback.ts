@@ -10,7 +10,7 @@ import { string } from "@optique/core/valueparser";
 import { formatBytes } from "../../base/format.ts";
 import { pause } from "../../os/process/timers.ts";
 import type { StatusDocument } from "../../status/types.ts";
-import { askAgent } from "../base/ask_agent.ts";
+import { askAgent } from "../../api/runtime_directory.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { volumeName } from "../base/names.ts";

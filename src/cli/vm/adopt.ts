@@ -27,7 +27,7 @@ import type { GlobalOptions } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
 import { confirm, yesOption } from "../operate/manual_override.ts";
 import { type Adoption, nextSteps, planLines } from "./adoption_text.ts";
-import { inspectDomain, undefine } from "./persistent_domain.ts";
+import { inspectDomain, undefine } from "../../admin/persistent_domain.ts";
 
 /** How long libvirt may take for each phase, in milliseconds. */
 const TIMEOUT_MS = 120_000;

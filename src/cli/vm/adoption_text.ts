@@ -4,7 +4,7 @@ import { defaultXml } from "../../config/groups/vm_resource.ts";
 import { sourceText } from "../../resource/vm/disks.ts";
 import { contentText } from "../../resource/vm/firmware_paths.ts";
 import { flawsOfDriver } from "../../resource/vm/flaws.ts";
-import type { Original } from "./persistent_domain.ts";
+import type { Original } from "../../admin/persistent_domain.ts";
 
 /** The conversion of one domain. */
 export interface Adoption {

@@ -19,7 +19,11 @@ import { AgentUnreachable, request } from "../../api/client.ts";
 import { reportedHealth } from "../../status/health/health.ts";
 import { progressLines } from "../../status/progress.ts";
 import type { StatusDocument, VolumeStatus } from "../../status/types.ts";
-import { askAgent, hasAgentButInvalidConfig, runtimeDirectory } from "../base/ask_agent.ts";
+import {
+  askAgent,
+  hasAgentButInvalidConfig,
+  runtimeDirectory,
+} from "../../api/runtime_directory.ts";
 import { confirm } from "../operate/manual_override.ts";
 import { defineCommand } from "../base/command.ts";
 import { exposureOf } from "../../admin/host_checks/disk_exposure.ts";

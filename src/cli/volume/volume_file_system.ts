@@ -33,7 +33,7 @@ import { volumeName } from "../base/names.ts";
 import { type GlobalOptions, openConfig } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
 import { findVolume } from "./volume.ts";
-import { locateVolume, withUnmountedDevice } from "./volume_device.ts";
+import { locateVolume, withUnmountedDevice } from "../../admin/volume/device.ts";
 
 /** How long to wait for the kernel's device to report the volume's new size. */
 const GROWTH_TIMEOUT_MS = 60_000;

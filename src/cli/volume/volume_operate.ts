@@ -11,7 +11,7 @@ import { argument, option } from "@optique/core/primitives";
 import { acceptDisk, examineReplica } from "../../disk/wrong_disk.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import type { VolumeOperation } from "../../volume/types.ts";
-import { askAgent, runtimeDirectory } from "../base/ask_agent.ts";
+import { askAgent, runtimeDirectory } from "../../api/runtime_directory.ts";
 import { confirm } from "../operate/manual_override.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";

@@ -11,7 +11,7 @@ import { argument, option } from "@optique/core/primitives";
 import { formatSize } from "../../config/syntax/units.ts";
 import { sleep } from "../../os/process/timers.ts";
 import type { ConfigStatus, StatusDocument } from "../../status/types.ts";
-import { askAgent, runtimeDirectory } from "../base/ask_agent.ts";
+import { askAgent, runtimeDirectory } from "../../api/runtime_directory.ts";
 import { defineCommand } from "../base/command.ts";
 import { differenceLines } from "../config/config_push.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";

@@ -12,7 +12,7 @@ import { parseConfig } from "../../../config/parse.ts";
 import { DEFAULT_PATHS } from "../../../config/values/default_paths.ts";
 import { writeFileAtomically } from "../../../os/disk/durable_file.ts";
 import { toolsOf } from "../../../resource/mount/file_systems.ts";
-import { askAgent } from "../../../cli/base/ask_agent.ts";
+import { askAgent } from "../../../api/runtime_directory.ts";
 import type { Command } from "../../../cli/base/command.ts";
 import { CommandError, EXIT } from "../../../base/exit.ts";
 import { statIfExists } from "../../../os/disk/file_errors.ts";

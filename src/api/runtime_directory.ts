@@ -3,13 +3,13 @@
  *
  * @module
  */
-import { directoryDespiteErrors } from "../../config/file.ts";
-import { loadConfig } from "../../config/load.ts";
-import { hasSocket } from "./agent_socket.ts";
-import { CommandError } from "../../base/exit.ts";
-import { type GlobalOptions, openConfig } from "./options.ts";
+import { directoryDespiteErrors } from "../config/file.ts";
+import { loadConfig } from "../config/load.ts";
+import { hasSocket } from "../cli/base/agent_socket.ts";
+import { CommandError } from "../base/exit.ts";
+import { type GlobalOptions, openConfig } from "../cli/base/options.ts";
 
-export { askAgent, hasSocket } from "./agent_socket.ts";
+export { askAgent, hasSocket } from "../cli/base/agent_socket.ts";
 
 /** Returns the directory of the agent's socket, from `--runtime-dir` or from the configuration. */
 export function runtimeDirectory(options: GlobalOptions): string {

@@ -1,9 +1,9 @@
 /** Reads and removes a domain that is defined in libvirt, without losing any of its state. */
-import { type Disk, disksOf, located } from "../../resource/vm/disks.ts";
-import { virsh } from "../../resource/vm/domain.ts";
-import { ifMissing, putFile } from "../../resource/vm/firmware/files.ts";
-import { type StateFile, stateFilesOf } from "../../resource/vm/firmware_paths.ts";
-import { parseRoot, select } from "../../resource/vm/xml.ts";
+import { type Disk, disksOf, located } from "../resource/vm/disks.ts";
+import { virsh } from "../resource/vm/domain.ts";
+import { ifMissing, putFile } from "../resource/vm/firmware/files.ts";
+import { type StateFile, stateFilesOf } from "../resource/vm/firmware_paths.ts";
+import { parseRoot, select } from "../resource/vm/xml.ts";
 
 /** A domain as it was before its adoption. */
 export interface Original {

@@ -3,7 +3,7 @@ import { formatSeconds } from "../../base/format.ts";
 import { sleep } from "../../os/process/timers.ts";
 import { lastOutage } from "../../status/phases/outages.ts";
 import type { Outage } from "../../status/phases/types.ts";
-import { heldEvents } from "../inspect/all_events.ts";
+import { heldEvents } from "../../cli/inspect/all_events.ts";
 
 /** How long to wait for the measurements of the other nodes, which follow a heartbeat. */
 const TIMEOUT_MS = 5000;

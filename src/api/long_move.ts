@@ -1,9 +1,9 @@
 /** Waits for a `move` or `standby` whose live migrations outlast one request to the agent. */
-import type { OperatorCommand } from "../../protocol/operator_command.ts";
-import { AgentRefused } from "../../api/client.ts";
-import type { StatusDocument } from "../../status/types.ts";
-import { askAgent } from "../base/ask_agent.ts";
-import { printLine } from "../base/output.ts";
+import type { OperatorCommand } from "../protocol/operator_command.ts";
+import { AgentRefused } from "./client.ts";
+import type { StatusDocument } from "../status/types.ts";
+import { askAgent } from "./runtime_directory.ts";
+import { printLine } from "../cli/base/output.ts";
 
 /** Whether the agent has answered that a command is still in progress. */
 export function isStillRunning({ cause }: Error): boolean {

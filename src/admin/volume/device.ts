@@ -13,11 +13,11 @@ import { pause } from "../../os/process/timers.ts";
 import { holdMount, type MountHold } from "../../resource/mount/mount_hold.ts";
 import type { GroupStatus, StatusDocument } from "../../status/types.ts";
 import { isStoppedByOperator } from "../../status/health/survey.ts";
-import { askAgent, hasSocket } from "../base/ask_agent.ts";
+import { askAgent, hasSocket } from "../../api/runtime_directory.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
-import { printError } from "../base/output.ts";
-import { findVolume } from "./volume.ts";
-import { withUsersStopped } from "./volume_users.ts";
+import { printError } from "../../cli/base/output.ts";
+import { findVolume } from "../../cli/volume/volume.ts";
+import { withUsersStopped } from "./users.ts";
 import { upToDateNames } from "../../status/health/survey.ts";
 
 /** The polling interval, the delay before a wait is reported, and the timeout, in milliseconds. */

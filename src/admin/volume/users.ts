@@ -5,9 +5,9 @@ import type { Config } from "../../config/types.ts";
 import { pause } from "../../os/process/timers.ts";
 import { isStoppedByOperator } from "../../status/health/survey.ts";
 import type { GroupStatus, StatusDocument } from "../../status/types.ts";
-import { askAgent } from "../base/ask_agent.ts";
+import { askAgent } from "../../api/runtime_directory.ts";
 import { CommandError } from "../../base/exit.ts";
-import { printError } from "../base/output.ts";
+import { printError } from "../../cli/base/output.ts";
 
 /** The polling interval and the timeout, in milliseconds. */
 const INTERVAL = 500;
