@@ -28,7 +28,7 @@ import {
 import { fenceAgentOption } from "./fence_option.ts";
 import { interview } from "./interview.ts";
 import { nextSteps } from "./next_steps.ts";
-import { sizeThatFits } from "../../admin/host_checks/own_disk.ts";
+import { sizeThatFits } from "./own_disk.ts";
 import {
   checkCanCreate,
   identifyLocalNode,

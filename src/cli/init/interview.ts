@@ -3,7 +3,7 @@ import { CommandError } from "../../base/exit.ts";
 import { printError, writeText } from "../base/output.ts";
 import { ownAddresses } from "../../admin/own_addresses.ts";
 import { answerErrors, type Answers, DEFAULT_NAME } from "./answers.ts";
-import { sizeThatFits } from "../../admin/host_checks/own_disk.ts";
+import { sizeThatFits } from "./own_disk.ts";
 import { gatewayOf } from "../../admin/host_checks/gateway.ts";
 
 /** The maximum length of a line of terminal input. See termios(3). */

@@ -5,7 +5,7 @@ import { statIfExists } from "../../os/disk/file_errors.ts";
 import { nodeOfHost } from "../base/options.ts";
 import { addressesOf } from "../../admin/own_addresses.ts";
 import { shellLine } from "../../base/quote.ts";
-import { inspectLocalDisk } from "../../admin/host_checks/own_disk.ts";
+import { inspectLocalDisk } from "./own_disk.ts";
 
 const UNIT_FOLDERS = ["/etc/systemd/system", "/lib/systemd/system"];
 

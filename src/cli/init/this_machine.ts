@@ -11,7 +11,7 @@ import { reasonOf, statIfExists } from "../../os/disk/file_errors.ts";
 import { findLocalNode, type GlobalOptions, localNode } from "../base/options.ts";
 import { printError, printLine } from "../base/output.ts";
 import { addressesOf, boundAddressesOf, hasOneOf } from "../../admin/own_addresses.ts";
-import { inspectLocalDisk } from "../../admin/host_checks/own_disk.ts";
+import { inspectLocalDisk } from "./own_disk.ts";
 
 /**
  * Identifies the local node by `--node`, otherwise by the host name, and finally by an IP address.

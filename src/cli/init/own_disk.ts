@@ -4,8 +4,8 @@ import { parseIp } from "../../config/values/address.ts";
 import { formatSize } from "../../config/syntax/units.ts";
 import { metadataSize } from "../../volume/disk/layout.ts";
 import { statIfExists } from "../../os/disk/file_errors.ts";
-import { hasOneOf } from "../own_addresses.ts";
-import { type Answers, machineOf } from "../../cli/init/answers.ts";
+import { hasOneOf } from "../../admin/own_addresses.ts";
+import { type Answers, machineOf } from "./answers.ts";
 
 const MIB = 1 << 20;
 
