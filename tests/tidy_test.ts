@@ -125,6 +125,13 @@ Deno.test("imports between top-level folders follow the defined layers", () => {
   assertNone(problems, "an import violates the layers; move the code or pass the value in");
 });
 
+Deno.test("only the command line imports the option parser", () => {
+  const found = IMPORTS.filter(({ from, to }) =>
+    to.startsWith("@optique/") && layerOf(from) !== "cli"
+  );
+  assertNone(found.map(({ from }) => from), "define the options in src/cli, and pass their values");
+});
+
 Deno.test("every import that the layers permit is used", () => {
   const used = new Set(IMPORTS.map(({ from, to }) => `${layerOf(from)} → ${layerOf(to)}`));
   const permitted = [...LAYERS].flatMap(([from, all]) => all.map((to) => `${from} → ${to}`));
@@ -185,7 +192,7 @@ Deno.test("no subfolder imports from a higher sublayer of its folder", () => {
   const problems = Object.entries(SUBLAYERS).flatMap(([part, levels]) => {
     const levelOf = (path: string) => {
       const at = levels.indexOf(path.slice(part.length + 1).split("/")[0]!);
-      return at < 0 ? levels.length : at;
+      return at < 0 ? [...levels, "*"].indexOf("*") : at;
     };
     return IMPORTS.filter(({ from, to }) =>
       from.startsWith(`${part}/`) && to.startsWith(`${part}/`) && levelOf(to) > levelOf(from)
@@ -220,7 +227,7 @@ Deno.test("foreign functions are called in src/os only", () => {
 
 Deno.test("the agent starts no process or Worker that inherits its real-time priority", () => {
   // Only commands use nbd_module.ts to run modprobe directly.
-  const exempt = /^src\/(cli|demo)\/|\/(scheduling|nbd_module)\.ts$/;
+  const exempt = /^src\/(admin|cli|demo)\/|\/(scheduling|nbd_module)\.ts$/;
   const found = FILES.filter((path) =>
     /^src\/.*\.ts$/.test(path) && !exempt.test(path) &&
     /new (Deno\.Command|Worker)\b|Deno\.spawn/.test(codeOf(textOf(path)))

@@ -17,20 +17,20 @@ const IMPORTS = {
   volume: "explanations config protocol wire",
   snapshot: "wire volume",
   attachment: "config protocol wire volume",
-  resource: "explanations os config protocol nbd_client",
-  disk: "os config protocol wire volume snapshot resource",
+  disk: "os config protocol wire volume snapshot",
+  resource: "explanations os config protocol nbd_client disk",
   dataplane: "explanations os config protocol wire nbd volume snapshot attachment disk",
   status: "explanations os config protocol cluster wire volume snapshot attachment resource",
-  api: "os protocol wire volume status",
+  api: "os config protocol wire volume snapshot status",
   import: "config",
-  agent:
-    "explanations os config protocol cluster wire nbd volume snapshot attachment resource disk " +
-    "dataplane status api",
-  backup: "os wire nbd resource disk",
+  backup: "os config protocol wire nbd nbd_client volume snapshot disk resource status api",
+  agent: "explanations os config protocol cluster wire nbd volume snapshot attachment disk " +
+    "resource dataplane status api backup",
+  admin: "os config protocol volume disk resource status api backup agent",
   sim: "explanations config protocol cluster wire volume snapshot attachment resource",
-  demo: "os config nbd_client resource disk status api agent",
-  cli: "explanations os config protocol wire nbd nbd_client volume snapshot resource disk " +
-    "status api import agent backup sim demo",
+  demo: "os config nbd_client resource status api",
+  cli: "explanations os config protocol wire volume disk resource status api import backup " +
+    "agent admin sim demo",
 };
 
 /** The folders that each folder of `src` may import, in addition to `base`. */
@@ -64,7 +64,8 @@ export function layerOf(path: string): string {
 
 /**
  * The order within some folders, from the lowest to the highest. Each entry may import only the
- * entries before it. Files that are not listed are above all listed ones.
+ * entries before it. Files that are not listed take the place of "*", or are otherwise above all
+ * listed ones.
  */
 export const SUBLAYERS: Readonly<Record<string, readonly string[]>> = {
   "src": [...LAYERS.keys()],
@@ -100,13 +101,25 @@ export const SUBLAYERS: Readonly<Record<string, readonly string[]>> = {
   ],
   "src/agent": [
     "tls",
-    "self.ts",
     "agent_error.ts",
     "state",
     "links",
     "snapshots",
     "volumes",
   ],
+  "src/admin": [
+    "own_addresses.ts",
+    "witness_instances.ts",
+    "config_differences.ts",
+    "host_checks",
+    "remote",
+    "restart",
+    "volume",
+    "drill",
+    "update",
+    "apply",
+  ],
+  "src/backup": ["*", "offsite", "attach", "schedule", "jobs"],
   "src/dataplane": ["memory", "control", "peers", "clients", "attachments"],
   "src/sim": ["ground", "hardware", "machine", "checks", "world.ts", "faults"],
 };

@@ -1,8 +1,9 @@
 /** Identifies the local node by its IP addresses, for when the host name does not identify it. */
 import { lookup } from "node:dns/promises";
-import type { NodeConfig } from "../config/types.ts";
+import type { Config, NodeConfig } from "../config/types.ts";
 import { missingAddresses } from "../resource/host/findings.ts";
 import { boundAddressOf, publicEndOf } from "../config/constraints/link_addresses.ts";
+import { type ConfigSelection, findLocalNode, localNode } from "../config/selection.ts";
 
 /** The addresses and host names at which other machines reach a node's links. */
 export function addressesOf({ links }: NodeConfig): string[] {
@@ -37,4 +38,17 @@ export function ownAddresses(): string[] {
   return [...Map.groupBy(IPv4 ?? IPv6, ({ name }) => name).values()].map(([first]) =>
     first!.address
   );
+}
+
+/**
+ * Identifies the local node by `--node`, otherwise by the host name, and finally by an IP address.
+ */
+export function identifyLocalNode(
+  config: Config,
+  options: ConfigSelection,
+): NodeConfig | undefined {
+  if (options.node !== undefined) return localNode(config, options);
+  return findLocalNode(config, options) ??
+    config.nodes.find((node) => hasOneOf(addressesOf(node))) ??
+    config.nodes.find((node) => hasOneOf(boundAddressesOf(node)));
 }

@@ -1,5 +1,7 @@
 /** Sends requests to the local agent over its unix socket. */
+import { CommandError, EXIT } from "../base/exit.ts";
 import { writeAll } from "../os/write_all.ts";
+import type { StatusDocument } from "../status/types.ts";
 
 /** The name of the API socket in the runtime directory. */
 export const SOCKET = "agent.sock";
@@ -124,4 +126,39 @@ function whyUnreachable(socket: string, error: unknown, waited: number | null): 
       '"bascule run"';
   }
   return `the agent at ${socket} did not respond: ${text}`;
+}
+
+/** Whether the agent's socket exists in a runtime directory. */
+export function hasSocket(directory: string): boolean {
+  try {
+    return Deno.statSync(`${directory}/${SOCKET}`).isSocket === true;
+  } catch {
+    return false;
+  }
+}
+
+/**
+ * Like {@link request}, for commands.
+ *
+ * @throws {CommandError} if the agent is unreachable or refuses the request
+ */
+export async function askAgent(
+  runtimeDir: string,
+  method: "GET" | "POST",
+  path: string,
+  body?: unknown,
+): Promise<unknown> {
+  try {
+    return await request(runtimeDir, method, path, body);
+  } catch (error) {
+    if (error instanceof AgentUnreachable || error instanceof AgentRefused) {
+      throw new CommandError(error.message, EXIT.failed, { cause: error });
+    }
+    throw error;
+  }
+}
+
+/** Asks the agent for its status. */
+export async function askStatus(runtimeDir: string): Promise<StatusDocument> {
+  return await askAgent(runtimeDir, "GET", "/v1/status") as StatusDocument;
 }

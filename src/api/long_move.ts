@@ -1,9 +1,8 @@
 /** Waits for a `move` or `standby` whose live migrations outlast one request to the agent. */
+import type { Terminal } from "../base/terminal.ts";
 import type { OperatorCommand } from "../protocol/operator_command.ts";
-import { AgentRefused } from "./client.ts";
+import { AgentRefused, askAgent } from "./client.ts";
 import type { StatusDocument } from "../status/types.ts";
-import { askAgent } from "./runtime_directory.ts";
-import { printLine } from "../cli/base/output.ts";
 
 /** Whether the agent has answered that a command is still in progress. */
 export function isStillRunning({ cause }: Error): boolean {
@@ -14,6 +13,7 @@ export function isStillRunning({ cause }: Error): boolean {
 export async function awaitMove(
   runtime: string,
   command: Extract<OperatorCommand, { type: "move" | "standby" }>,
+  terminal: Terminal,
 ): Promise<void> {
   try {
     await askAgent(runtime, "POST", "/v1/command", command);
@@ -27,7 +27,9 @@ export async function awaitMove(
     const [group] = migrating;
     if (group === undefined) throw error;
     const to = String(group.why!.known.to);
-    printLine(`Waiting for the migration of ${migrating.map(({ name }) => name).join(", ")}`);
-    await awaitMove(runtime, command.type === "move" ? { to, ...command } : command);
+    terminal.printLine(
+      `Waiting for the migration of ${migrating.map(({ name }) => name).join(", ")}`,
+    );
+    await awaitMove(runtime, command.type === "move" ? { to, ...command } : command, terminal);
   }
 }

@@ -1,18 +1,12 @@
-/**
- * Sends the requests of commands to the agent on the local node.
- *
- * @module
- */
+/** Finds the directory of the local agent's socket. */
 import { directoryDespiteErrors } from "../config/file.ts";
 import { loadConfig } from "../config/load.ts";
-import { hasSocket } from "../cli/base/agent_socket.ts";
 import { CommandError } from "../base/exit.ts";
-import { type GlobalOptions, openConfig } from "../cli/base/options.ts";
-
-export { askAgent, hasSocket } from "../cli/base/agent_socket.ts";
+import { type ConfigSelection, openConfig } from "../config/selection.ts";
+import { hasSocket } from "./client.ts";
 
 /** Returns the directory of the agent's socket, from `--runtime-dir` or from the configuration. */
-export function runtimeDirectory(options: GlobalOptions): string {
+export function runtimeDirectory(options: ConfigSelection): string {
   if (options.paths.runtime !== undefined) return options.paths.runtime;
   try {
     return openConfig(options).paths.runtime;
@@ -27,7 +21,7 @@ export function runtimeDirectory(options: GlobalOptions): string {
 }
 
 /** Whether the configuration file is invalid, but there is an agent that can be queried instead. */
-export function hasAgentButInvalidConfig(options: GlobalOptions): boolean {
+export function hasAgentButInvalidConfig(options: ConfigSelection): boolean {
   return loadConfig(options.config, options.paths).config === undefined &&
     hasSocket(runtimeDirectory(options));
 }

@@ -1,22 +1,16 @@
 /** Applies a command to all volumes of a group. */
-import { message } from "@optique/core/message";
-import { option } from "@optique/core/primitives";
+import type { Interactive } from "../base/terminal.ts";
 import { groupVolumes, servicesOf } from "../config/constraints/volume_sets.ts";
 import { writtenName } from "../config/constraints/instances.ts";
 import { attachedVolumes } from "../config/constraints/shared.ts";
 import { pause } from "../os/process/timers.ts";
 import type { CopyKind } from "../snapshot/names.ts";
 import type { StatusDocument } from "../status/types.ts";
-import { askAgent } from "./runtime_directory.ts";
-import { printError } from "../cli/base/output.ts";
+import { askAgent } from "./client.ts";
 import { storeOf, type Subject, tell } from "./snapshots.ts";
 
 /** How often to poll for a new snapshot, and the milliseconds between two attempts. */
 const [CHECKS, INTERVAL] = [30, 100];
-
-export const groupOption = option("--group", {
-  description: message`Include the other volumes of the volume's group.`,
-});
 
 /** The group that an administrator stops and starts in order to overwrite this volume. */
 export function serviceName({ config, volume }: Subject): string {
@@ -45,7 +39,7 @@ export function groupOf(subject: Subject, table: "snapshots" | CopyKind): Subjec
 export function selectMembers(
   subject: Subject,
   table: "snapshots" | "backup",
-  wholeGroup: boolean,
+  { group: wholeGroup, terminal }: Interactive & { readonly group: boolean },
 ): Subject[] {
   const { config, volume: { name } } = subject;
   const possible = groupOf(subject, table);
@@ -56,7 +50,7 @@ export function selectMembers(
   ]);
   const omitted = [...new Set(used).difference(new Set(namesOf(members)))];
   if (omitted.length === 0) return members;
-  printError(
+  terminal.printError(
     `warning: this leaves out ${volumesText(omitted)} of group ${serviceName(subject)}, so data ` +
       "that spans the volumes may not match. " +
       (possible.length > members.length ? "To avoid that, add --group" : 'See "bascule check"'),

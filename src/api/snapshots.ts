@@ -5,11 +5,10 @@ import type { SnapshotCommand } from "../status/snapshot_command.ts";
 import type { StatusDocument } from "../status/types.ts";
 import type { SnapshotsReport } from "../volume/layer_types.ts";
 import type { SnapshotLabel, StoreReport } from "../wire/snapshot_frames.ts";
-import { askAgent } from "./runtime_directory.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
-import { type GlobalOptions, localNode, openConfig } from "../cli/base/options.ts";
-import { findVolume } from "../cli/volume/volume.ts";
-import { locateVolume, type VolumeLocation } from "../admin/volume/device.ts";
+import { type ConfigSelection, findVolume, localNode, openConfig } from "../config/selection.ts";
+import { askAgent } from "./client.ts";
+import { locateVolume, type VolumeLocation } from "./volume_location.ts";
 
 /** A volume that has a snapshot store on the local node. */
 export interface Subject {
@@ -32,7 +31,7 @@ export interface Inventory {
 }
 
 /** Throws a {@linkcode CommandError} unless the volume has a store on the local node. */
-export function subjectOf(options: GlobalOptions & { readonly volume: string }): Subject {
+export function subjectOf(options: ConfigSelection & { readonly volume: string }): Subject {
   const config = openConfig(options);
   const node = localNode(config, options).name;
   const volume = findVolume(config, options.volume);

@@ -46,8 +46,8 @@ const LOADERS: Readonly<Record<string, () => Promise<Command>>> = {
       (await import("./config/config_key.ts")).configKeyCommand,
       (await import("./config/config_rotate_key.ts")).configRotateKeyCommand,
       (await import("./config/config_push.ts")).configPushCommand,
-      (await import("../admin/remote/receive.ts")).configReceiveCommand,
-      (await import("../admin/apply/host/session.ts")).configSessionCommand,
+      (await import("./config/remote_ends.ts")).configReceiveCommand,
+      (await import("./config/remote_ends.ts")).configSessionCommand,
     ]),
   "volume": async () =>
     commandFamily("volume", message`Create, inspect and repair replicated volumes.`, [
@@ -75,7 +75,7 @@ const LOADERS: Readonly<Record<string, () => Promise<Command>>> = {
     ]),
   "offsite": async () =>
     commandFamily("offsite", message`Keep a copy of a volume at another site.`, [
-      ...(await import("../backup/jobs/offsite.ts")).offsiteCommands,
+      ...(await import("./backup/offsite.ts")).offsiteCommands,
     ]),
   "vm": async () =>
     commandFamily("vm", message`Bring virtual machines under the control of the cluster.`, [

@@ -17,9 +17,10 @@ import { permissionProblems } from "../config/secrets/trust.ts";
 import type { Config } from "../config/types.ts";
 import { defineCommand } from "./base/command.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
-import { type GlobalOptions, localNode, openConfig } from "./base/options.ts";
+import type { GlobalOptions } from "./base/options.ts";
 import { printError, printLine } from "./base/output.ts";
 import { dryRunSuccessLine } from "../agent/restart/program.ts";
+import { localNode, openConfig } from "../config/selection.ts";
 import { SUPPORTED_PROTOCOLS } from "../protocol/versions.ts";
 
 export const runCommand = defineCommand(

@@ -10,6 +10,7 @@ import { localTransport } from "../../src/backup/session.ts";
 import { parseCredentials } from "../../src/backup/storage/s3_credentials.ts";
 import { damagedRanges } from "../../src/backup/transfer.ts";
 import { expireBackups } from "../../src/backup/jobs/expiry.ts";
+import { TERMINAL } from "../../src/cli/base/terminal.ts";
 import stored from "./encrypted_repository.json" with { type: "json" };
 import { changed, randomImage, sourceOf, test } from "./images.ts";
 import { expectBackup, idsOf, open, save } from "./repositories.ts";
@@ -69,7 +70,7 @@ test("a server verifies and expires encrypted backups without the key", async (r
   }
   await using server = await open(root, "repair");
   assert.deepEqual((await server.verify()).damaged, [1]);
-  await expireBackups(server, { keep: 1 });
+  await expireBackups(server, { keep: 1 }, TERMINAL);
   assert.deepEqual(await server.verify(), { backups: 1, objects: 1, damaged: [] });
   await using reader = await open(root, "read", KEY);
   await expectBackup(reader, 2, bytes);
@@ -98,7 +99,7 @@ test("an append-only receiver accepts backups, and refuses all that could destro
   // The two ranges are identical, so the same object is uploaded twice concurrently.
   const bytes = new Uint8Array(2 * RANGE_BYTES).fill(3);
   for (const each of [bytes, randomBytes(8192)]) await save(repository, each);
-  await expireBackups(repository, { keep: 1 });
+  await expireBackups(repository, { keep: 1 }, TERMINAL);
   // Breaks when the receiver refuses the PRUNE with which version 0.2.0 ends every backup.
   await repository.call("PRUNE", { keep: 1, lineage: (await repository.manifest(1)).head.lineage });
   await repository.pin(2, true);

@@ -13,6 +13,7 @@ import { NOTHING } from "../../src/wire/link_messages.ts";
 import { changed, cutAfter, randomImage, sourceOf, test } from "./images.ts";
 import { expectBackup, open, save } from "./repositories.ts";
 import { expireBackups } from "../../src/backup/jobs/expiry.ts";
+import { TERMINAL } from "../../src/cli/base/terminal.ts";
 
 const transport = (root: string) => localTransport(new BackupReceiver(root));
 
@@ -37,7 +38,7 @@ test("a backup sends only changes, follows the volume's size, and outlives its b
   assert.equal(await save(repository, third), 16);
   await expectBackup(repository, 1, first);
   await save(repository, first.subarray(0, 8192));
-  await expireBackups(repository, { keep: 2 });
+  await expireBackups(repository, { keep: 2 }, TERMINAL);
   assert.deepEqual(await repository.verify(), { backups: 2, objects: 6, damaged: [] });
   await expectBackup(repository, 3, third);
   await expectBackup(repository, 4, first.subarray(0, 8192));
@@ -52,7 +53,7 @@ test("the receiver merges the patches of a range, so that their number stays bou
     const older = bytes;
     bytes = changed(older, id * 4096).fill(0, (id + 20) * 4096, (id + 21) * 4096);
     assert.equal(await save(repository, bytes, sourceOf(bytes, older)), 1);
-    await expireBackups(repository, { keep: 1 });
+    await expireBackups(repository, { keep: 1 }, TERMINAL);
     await expectBackup(repository, id, bytes);
     counts.push((await repository.manifest(id)).get(0).length);
   }
@@ -108,7 +109,7 @@ test("damaged backups do not displace the last intact one", async (root) => {
   await Deno.truncate(`${root}/data/backups/3`, 100);
   await assert.rejects(restorable(repository, 3), /manifest of backup 3 is damaged/);
   assert.deepEqual((await repository.verify()).damaged, [2, 3]);
-  await expireBackups(repository, { keep: 1 });
+  await expireBackups(repository, { keep: 1 }, TERMINAL);
   await expectBackup(repository, 1, images[0]!);
 });
 
@@ -118,7 +119,7 @@ test("the backups of an empty new volume do not displace those of the lost one",
   const [lost, empty] = [randomBytes(8192), new Uint8Array(8192)];
   await save(repository, lost);
   for (const _ of [2, 3]) await save(repository, empty, sourceOf(empty), "two");
-  await expireBackups(repository, { keep: 1 });
+  await expireBackups(repository, { keep: 1 }, TERMINAL);
   assert.deepEqual(await ids(), [1, 3]);
   await expectBackup(repository, 1, lost);
   await repository.delete([1]);
@@ -141,7 +142,7 @@ test("the intact ranges of a damaged backup can be salvaged", async (root) => {
   await save(repository, bytes);
   await damage(repository, root, 1, 0);
   await assert.rejects(
-    salvageToFile(repository, await repository.manifest(1), `${root}/image`),
+    salvageToFile(repository, await repository.manifest(1), `${root}/image`, TERMINAL),
     /INCOMPLETE.*\n0 to 8388607$/,
   );
   assert.equal(sumOf(await Deno.readFile(`${root}/image`)), sumOf(bytes.fill(0, 0, RANGE_BYTES)));
@@ -152,7 +153,7 @@ test("a restore to a file replaces what an interrupted restore has left", async 
   const bytes = randomBytes(16384).fill(0, 4096, 8192);
   await save(repository, bytes);
   await Deno.writeFile(`${root}/image.bascule-partial`, randomBytes(32768));
-  await salvageToFile(repository, await repository.manifest(1), `${root}/image`);
+  await salvageToFile(repository, await repository.manifest(1), `${root}/image`, TERMINAL);
   assert.equal(sumOf(await Deno.readFile(`${root}/image`)), sumOf(bytes));
 });
 

@@ -9,6 +9,7 @@ import { localTransport } from "../../src/backup/session.ts";
 import { Directory } from "../../src/backup/storage/directory.ts";
 import { DeniedError } from "../../src/backup/storage/storage.ts";
 import { expireBackups } from "../../src/backup/jobs/expiry.ts";
+import { TERMINAL } from "../../src/cli/base/terminal.ts";
 import { must } from "../e2e/network.ts";
 import { labelOf, test } from "./images.ts";
 import { expectBackup, idsOf, open, save } from "./repositories.ts";
@@ -110,7 +111,7 @@ test("damage is found on a read-only medium, and is deleted with its last backup
   assert.deepEqual(files(), before);
   await save(repository, randomBytes(8192));
   assert.ok(files().includes(`${before[0]}.damaged`));
-  await expireBackups(repository, { keep: 1 });
+  await expireBackups(repository, { keep: 1 }, TERMINAL);
   assert.equal(files().length, 1);
 });
 
@@ -129,7 +130,7 @@ test("backups with forged dates do not displace the earlier days of an append-on
     }
   }
   await using server = await open(root, "repair");
-  await expireBackups(server, { keep: 2 });
+  await expireBackups(server, { keep: 2 }, TERMINAL);
   const ids = await idsOf(server);
   assert.deepEqual(ids.slice(0, 3), [1, 2, 3]);
   // One more backup remains if midnight has passed.
@@ -152,7 +153,7 @@ test("a backup and the following expiry together read an older manifest only twi
   }
   await using repository = await open((volume) => new Counting(root, volume));
   await save(repository, randomBytes(8192));
-  await expireBackups(repository, { keep: 3 });
+  await expireBackups(repository, { keep: 3 }, TERMINAL);
   assert.deepEqual([await idsOf(repository), await repository.damaged(), reads], [
     [2, 3, 4],
     [],
@@ -165,6 +166,6 @@ test("a clone under another name does not expire the backups of its original", a
   for (const cluster of ["web", "web", "staging", "staging"]) {
     await save(repository, new Uint8Array(4096), undefined, "one", cluster);
   }
-  await expireBackups(repository, { keep: 1 });
+  await expireBackups(repository, { keep: 1 }, TERMINAL);
   assert.deepEqual((await repository.list()).map(({ id }) => id), [1, 2, 4]);
 });

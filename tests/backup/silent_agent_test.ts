@@ -7,6 +7,7 @@ import { BackupReceiver } from "../../src/backup/receiver.ts";
 import { Repository } from "../../src/backup/repository.ts";
 import { localTransport } from "../../src/backup/session.ts";
 import { requireOwn } from "../../src/backup/jobs/ownership.ts";
+import { TERMINAL } from "../../src/cli/base/terminal.ts";
 import { digestOf, placeOf } from "../../src/wire/copy_memory.ts";
 import { configOf } from "../config/sample.ts";
 import { sh, testWhere } from "../shell.ts";
@@ -29,7 +30,14 @@ function nodeIn(dir: string) {
   Deno.writeTextFileSync(`${dir}/config`, text);
   Deno.writeTextFileSync(`${dir}/loaded`, JSON.stringify(loaded));
   Deno.mkdirSync(`${dir}/vault`);
-  const options = { config: `${dir}/config`, node: "a", paths: {}, volume: "data", loaded };
+  const options = {
+    config: `${dir}/config`,
+    node: "a",
+    paths: {},
+    volume: "data",
+    loaded,
+    terminal: TERMINAL,
+  };
   const record = new BackupRecordFile(dir, "backup", "data");
   return {
     record: (accepted = 0) => record.update(newestCopy(`${dir}/vault`, head, accepted)),

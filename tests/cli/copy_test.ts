@@ -9,6 +9,7 @@ import { configOf } from "../config/sample.ts";
 import { DOCUMENT, RUNNING } from "../status/fixtures.ts";
 import { type Machines, withMachines } from "./machines.ts";
 import { Machines as UpdatedMachines } from "../../src/admin/update/machines.ts";
+import { TERMINAL } from "../../src/cli/base/terminal.ts";
 
 const textFor = (home: string) => `
 cluster = { name = "web", key_file = "${home}/etc/key", keepalive = "1s", deadtime = "5s", quorum = "majority" }
@@ -229,7 +230,7 @@ withMachines(
     'bascule) echo "sudo: bascule: command not found" >&2; exit 1;;' \\
     '/usr/local/bin/bascule) shift; exec bascule "$@";; esac; exec "$@"' >bin/sudo
     chmod +x bin/sudo`);
-    const ssh = { sshConfig: `${machines.dir}/ssh_config`, sudo: true };
+    const ssh = { sshConfig: `${machines.dir}/ssh_config`, sudo: true, terminal: TERMINAL };
     assert.equal(
       await new UpdatedMachines(configOf(textFor("/h")), "a", ssh).bootId("b"),
       Deno.readTextFileSync("/proc/sys/kernel/random/boot_id").trim(),

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
-import { changeLine, differenceLines, outcomeLines } from "../../src/cli/config/config_push.ts";
+import { differenceLines } from "../../src/admin/config_differences.ts";
+import { changeLine, outcomeLines } from "../../src/cli/config/config_push.ts";
 import { explainGroup } from "../../src/cli/inspect/explain.ts";
 import { statusLines } from "../../src/cli/inspect/status_table.ts";
 import { parseChange } from "../../src/config/changes/change_text.ts";

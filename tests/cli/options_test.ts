@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
-import { findLocalNode, type GlobalOptions, nodeOfHost } from "../../src/cli/base/options.ts";
+import type { GlobalOptions } from "../../src/cli/base/options.ts";
+import { findLocalNode, nodeOfHost } from "../../src/config/selection.ts";
 import { makeConfig } from "../cluster/configs.ts";
 
 Deno.test("the host name identifies a node regardless of case and domain", () => {

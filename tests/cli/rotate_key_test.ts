@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { waitForKeys, whyNoRotation } from "../../src/cli/config/config_rotate_key.ts";
+import { waitForKeys, whyNoRotation } from "../../src/admin/key_rotation.ts";
 import { keyFileTexts, parseKeys } from "../../src/config/secrets/key_file.ts";
 import type { StatusDocument } from "../../src/status/types.ts";
 import { DOCUMENT, withDirectory } from "../status/fixtures.ts";

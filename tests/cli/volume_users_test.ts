@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { withUsersStopped } from "../../src/admin/volume/users.ts";
 import { serveApi } from "../../src/api/api.ts";
+import { TERMINAL } from "../../src/cli/base/terminal.ts";
 import { Journal } from "../../src/status/journal.ts";
 import type { StatusDocument } from "../../src/status/types.ts";
 import { configOf, edited } from "../config/sample.ts";
@@ -31,7 +32,7 @@ withDirectory("the command fails if an instance on an online node does not start
     journal,
   });
   const config = { ...CONFIG, paths: { ...CONFIG.paths, runtime: dir } };
-  const run = (work = () => Promise.resolve()) => withUsersStopped(config, "data", work);
+  const run = (work = () => Promise.resolve()) => withUsersStopped(config, "data", TERMINAL, work);
   try {
     await run();
     failing = "files@a";

@@ -90,8 +90,7 @@ export class Fleet implements Nodes, AsyncDisposable {
 
   /** The files are read once, so that an edit during the run cannot become a part of it. */
   #pack(target: Target): (node: string) => FileTransfer[] {
-    const { except } = this.#options;
-    const packed = pack(target.config, except, target.config === this.#config);
+    const packed = pack(target.config, this.#options, target.config === this.#config);
     const base64 = new TextEncoder().encode(target.text).toBase64();
     const parcelsFor = (node: string) =>
       packed(node).map((each) => each.kind === "configuration" ? { ...each, base64 } : each);

@@ -1,9 +1,9 @@
 /** Obtains the phases of a move that a drill has just made. */
+import { heldEvents } from "../../api/merged_events.ts";
 import { formatSeconds } from "../../base/format.ts";
 import { sleep } from "../../os/process/timers.ts";
 import { lastOutage } from "../../status/phases/outages.ts";
 import type { Outage } from "../../status/phases/types.ts";
-import { heldEvents } from "../../cli/inspect/all_events.ts";
 
 /** How long to wait for the measurements of the other nodes, which follow a heartbeat. */
 const TIMEOUT_MS = 5000;

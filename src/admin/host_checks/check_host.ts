@@ -14,7 +14,6 @@ import {
 } from "../../config/types.ts";
 import { findingsOf, missingAddresses, unitFindings } from "../../resource/host/findings.ts";
 import { scriptsIn, scriptsOf } from "../../resource/host/named_files.ts";
-import { hasSocket } from "../../api/runtime_directory.ts";
 import { exposureOf } from "./disk_exposure.ts";
 import { agentProblems, exposedFiles, methodProblems } from "./fence_agents.ts";
 import { runsHook } from "../../config/hook_types.ts";
@@ -22,7 +21,7 @@ import { checksOn } from "../../config/constraints/check_results.ts";
 import { findAccount } from "../../resource/process/account.ts";
 import { missingCheckPrerequisite } from "../../resource/host/check_needs.ts";
 import { volumesServedOn } from "../../config/constraints/shared.ts";
-import { request } from "../../api/client.ts";
+import { hasSocket, request } from "../../api/client.ts";
 import { isPortTaken } from "../../status/health/causes.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { systemProgramFindings } from "./system_programs.ts";

@@ -13,18 +13,18 @@ import { resolve } from "node:path";
 import { permissionProblems } from "../../config/secrets/trust.ts";
 import type { Config, NodeConfig } from "../../config/types.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
-import { checkKey, identifyLocalNode } from "../../cli/init/this_machine.ts";
+import type { Interactive, Terminal } from "../../base/terminal.ts";
 import { reasonOf } from "../../os/disk/file_errors.ts";
-import type { GlobalOptions } from "../../cli/base/options.ts";
-import { printError, printLine } from "../../cli/base/output.ts";
+import type { ConfigSelection } from "../../config/selection.ts";
 import type { SshOptions } from "../../os/process/ssh.ts";
-import { namedFiles, readForTransfer } from "./named_files.ts";
+import { identifyLocalNode } from "../own_addresses.ts";
+import { checkKey, namedFiles, readForTransfer } from "./named_files.ts";
 import type { FileTransfer } from "./messages.ts";
 import { RemoteNode } from "./remote_node.ts";
 import { lockFolderOf } from "./replacement.ts";
 
 /** The nodes and files to skip, and the ssh settings. */
-export interface CopyOptions extends GlobalOptions, SshOptions {
+export interface CopyOptions extends ConfigSelection, SshOptions, Interactive {
   readonly without: readonly string[];
   readonly except: readonly string[];
   readonly dryRun: boolean;
@@ -47,8 +47,9 @@ export async function copyToNodes(
   options: CopyOptions,
   changed: readonly ChangedGroup[] = [],
 ): Promise<string[]> {
+  const { terminal } = options;
   const nodes = receivers(config, options);
-  const transfersFor = pack(config, options.except);
+  const transfersFor = pack(config, options);
   const lock = lockFolderOf(config.file);
   const remotes: RemoteNode[] = [];
   const untouched = () => "No files were changed on any node";
@@ -72,13 +73,17 @@ export async function copyToNodes(
     if (!options.dryRun) await replaceOnAll(remotes);
     for (const [index, paths] of differing.entries()) {
       const news = `${options.dryRun ? "would receive" : "received"} ${paths.join(", ")}`;
-      printLine(`${remotes[index]!.name}: ${paths.length === 0 ? "already up to date" : news}`);
+      terminal.printLine(
+        `${remotes[index]!.name}: ${paths.length === 0 ? "already up to date" : news}`,
+      );
     }
     for (const name of options.without) {
-      printLine(`${name}: skipped. Run "bascule config push --copy" again when ${name} is back`);
+      terminal.printLine(
+        `${name}: skipped. Run "bascule config push --copy" again when ${name} is back`,
+      );
     }
     if (options.dryRun) return [];
-    await Promise.all(remotes.map(reportMissingPrerequisites));
+    await Promise.all(remotes.map((remote) => reportMissingPrerequisites(remote, terminal)));
     return await missingOnActiveNodes(remotes, changed);
   } finally {
     await Promise.all(remotes.map((remote) => remote.close()));
@@ -102,9 +107,9 @@ async function replaceOnAll(remotes: readonly RemoteNode[]): Promise<void> {
   );
 }
 
-async function reportMissingPrerequisites(remote: RemoteNode): Promise<void> {
+async function reportMissingPrerequisites(remote: RemoteNode, terminal: Terminal): Promise<void> {
   const lacks = await remote.ask({ type: "inspect" }).catch((error) => [reasonOf(error)]);
-  for (const text of lacks) printError(`warning: ${remote.name}: ${text}`);
+  for (const text of lacks) terminal.printError(`warning: ${remote.name}: ${text}`);
 }
 
 async function missingOnActiveNodes(
@@ -151,7 +156,7 @@ function receivers(config: Config, options: CopyOptions): NodeConfig[] {
  */
 export function pack(
   config: Config,
-  except: readonly string[],
+  { except, terminal }: CopyOptions,
   isStrict = true,
 ): (node: string) => FileTransfer[] {
   checkKey(config.cluster.keyFile);
@@ -171,7 +176,7 @@ export function pack(
     if (file.kind === "configuration") {
       throw new CommandError(`${text}. Specify the configuration file with --config`, EXIT.usage);
     }
-    printError(`warning: ${text}. Install it on each node yourself`);
+    terminal.printError(`warning: ${text}. Install it on each node yourself`);
     return [];
   });
   return (node) => packed.filter(({ nodes }) => nodes.includes(node)).map(({ parcel }) => parcel);

@@ -8,7 +8,8 @@ import {
   type NamedFile,
   referencedFiles,
 } from "../../resource/host/named_files.ts";
-import { CommandError } from "../../base/exit.ts";
+import { CommandError, EXIT } from "../../base/exit.ts";
+import { loadKeys } from "../../config/secrets/key_file.ts";
 import { reasonOf, statIfExists } from "../../os/disk/file_errors.ts";
 import type { FileTransfer } from "./messages.ts";
 
@@ -71,5 +72,14 @@ function outputOf(program: string, ...args: string[]): string | undefined {
   } catch (error) {
     if (error instanceof Deno.errors.NotFound) return undefined;
     throw error;
+  }
+}
+
+/** Throws a {@link CommandError} unless the key file is valid. */
+export function checkKey(path: string): void {
+  try {
+    loadKeys(path);
+  } catch (error) {
+    throw new CommandError(reasonOf(error), EXIT.usage);
   }
 }

@@ -2,7 +2,6 @@
  * `bascule config receive`: the receiving end of a copy. It is started by ssh and hidden in the
  * help.
  */
-import { command, constant } from "@optique/core/primitives";
 import { errorMessage } from "../../base/errors.ts";
 import { checkKeyFile, loadKeys, parseKeys } from "../../config/secrets/key_file.ts";
 import { loadConfig } from "../../config/load.ts";
@@ -13,10 +12,9 @@ import type { Config, TlsConfig } from "../../config/types.ts";
 import { missingPrerequisite } from "../../resource/host/prerequisites.ts";
 import { refuseOtherKey } from "../../backup/secrets.ts";
 import { hostFindings } from "../host_checks/check_host.ts";
-import type { Command } from "../../cli/base/command.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
+import type { Terminal } from "../../base/terminal.ts";
 import { reasonOf, statIfExists } from "../../os/disk/file_errors.ts";
-import { printLine } from "../../cli/base/output.ts";
 import { hasOneOf } from "../own_addresses.ts";
 import {
   type CopyRequest,
@@ -37,12 +35,8 @@ import { providersOf } from "../../resource/preflight.ts";
  */
 const IDLE_TIMEOUT_MS = 300_000;
 
-export const configReceiveCommand: Command = command("receive", constant({ action: runReceive }), {
-  hidden: true,
-});
-
 /** Exit code 0 means that either all files or none were replaced. Errors are sent as replies. */
-async function runReceive(): Promise<number> {
+export async function runReceive(terminal: Terminal): Promise<number> {
   const requests = messagesIn<CopyRequest>(Deno.stdin.readable);
   const receiver = new Receiver();
   for (const signal of ["SIGHUP", "SIGTERM"] as const) {
@@ -53,10 +47,10 @@ async function runReceive(): Promise<number> {
   }
   try {
     for (let request; (request = await nextWithin(IDLE_TIMEOUT_MS, requests)) !== undefined;) {
-      printLine(encodeMessage({ lines: await receiver.handle(request) }));
+      terminal.printLine(encodeMessage({ lines: await receiver.handle(request) }));
     }
   } catch (error) {
-    printLine(encodeMessage({ refused: errorMessage(error) }));
+    terminal.printLine(encodeMessage({ refused: errorMessage(error) }));
   } finally {
     receiver.close();
   }

@@ -2,7 +2,7 @@
 import type { Config } from "../../config/types.ts";
 import { forEachLine } from "../../resource/process/output/lines.ts";
 import { CommandError } from "../../base/exit.ts";
-import { printLine } from "../../cli/base/output.ts";
+import type { Interactive } from "../../base/terminal.ts";
 import {
   lastErrorLine,
   markedPart,
@@ -17,13 +17,13 @@ import { RemoteNode } from "../remote/remote_node.ts";
 export class Machines {
   readonly #config: Config;
   readonly #self: string;
-  readonly #ssh: SshOptions;
+  readonly #options: SshOptions & Interactive;
   readonly #hosts = new Map<string, string>();
 
-  constructor(config: Config, self: string, ssh: SshOptions) {
+  constructor(config: Config, self: string, options: SshOptions & Interactive) {
     this.#config = config;
     this.#self = self;
-    this.#ssh = ssh;
+    this.#options = options;
   }
 
   /**
@@ -37,7 +37,7 @@ export class Machines {
     if (configured === undefined) {
       throw new CommandError(`${node} is not in the configuration file`);
     }
-    const remote = await RemoteNode.connect(configured, this.#ssh).catch((error) => {
+    const remote = await RemoteNode.connect(configured, this.#options).catch((error) => {
       throw error instanceof CommandError ? new CommandError(`${node}: ${error.message}`) : error;
     });
     await remote.close();
@@ -47,7 +47,7 @@ export class Machines {
   /** Runs a shell command, shows its output, and resolves to its exit code. */
   async run(node: string, command: string): Promise<number> {
     const child = await this.#start(node, ["sh", "-c", command]);
-    const show = (line: string) => printLine(`${node}| ${line}`);
+    const show = (line: string) => this.#options.terminal.printLine(`${node}| ${line}`);
     await Promise.all([forEachLine(child.stdout, show), forEachLine(child.stderr, show)]);
     return (await child.status).code;
   }
@@ -77,7 +77,7 @@ export class Machines {
     const piped = { stdin: "piped", stdout: "piped", stderr: "piped" } as const;
     const child = node === this.#self
       ? new Deno.Command("env", { args: [...command], ...piped }).spawn()
-      : startOn(this.#hosts.get(node)!, command, this.#ssh);
+      : startOn(this.#hosts.get(node)!, command, this.#options);
     // A program that asks a question gets no answer, instead of waiting for one forever.
     await child.stdin.close();
     return child;

@@ -5,20 +5,20 @@
  *
  * @module
  */
+import { askAgent, hasSocket } from "../../api/client.ts";
+import { locateVolume, type VolumeLocation } from "../../api/volume_location.ts";
 import { whenUnused } from "../../resource/mount/device_users.ts";
 import { mountOf } from "../../config/groups/mounts.ts";
 import { primaryGroupName } from "../../config/constraints/shared.ts";
 import type { Config, MountResource } from "../../config/types.ts";
 import { pause } from "../../os/process/timers.ts";
 import { holdMount, type MountHold } from "../../resource/mount/mount_hold.ts";
-import type { GroupStatus, StatusDocument } from "../../status/types.ts";
+import type { GroupStatus } from "../../status/types.ts";
 import { isStoppedByOperator } from "../../status/health/survey.ts";
-import { askAgent, hasSocket } from "../../api/runtime_directory.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
-import { printError } from "../../cli/base/output.ts";
-import { findVolume } from "../../cli/volume/volume.ts";
+import type { Terminal } from "../../base/terminal.ts";
+import { findVolume } from "../../config/selection.ts";
 import { withUsersStopped } from "./users.ts";
-import { upToDateNames } from "../../status/health/survey.ts";
 
 /** The polling interval, the delay before a wait is reported, and the timeout, in milliseconds. */
 const INTERVAL = 250;
@@ -31,43 +31,8 @@ const FAILS_WITHIN = 15_000;
 /** If the group still fails after this many cleanups, the cause is not its mount. */
 const MAX_CLEANUPS = 2;
 
-/** Where a volume is currently served, as the local agent sees it. */
-export interface VolumeLocation {
-  readonly node: string;
-  readonly group: GroupStatus;
-  /** The volume's block device on the local node, if it has one. */
-  readonly device: string | undefined;
-  /** Nodes whose replicas have the newest data. */
-  readonly upToDate: readonly string[];
-}
-
 /** The operation that a command performs on the volume's device. */
 export type Work = (device: string, stillOurs: () => Promise<void>) => Promise<void>;
-
-/**
- * Asks the local agent for the status of a volume's group, the volume's device, and the nodes whose
- * replicas are up to date.
- */
-export async function locateVolume(config: Config, name: string): Promise<VolumeLocation> {
-  const status = await askAgent(config.paths.runtime, "GET", "/v1/status") as StatusDocument;
-  const of = config.groups.find(({ resources }) =>
-    resources.some((each) => each.kind === "volume" && each.volume === name)
-  );
-  const group = status.groups.find((each) => each.name === of?.name);
-  const volume = status.volumes.find((each) => each.name === name);
-  if (group === undefined || volume === undefined) {
-    throw new CommandError(
-      `volume ${name} is not part of any group in the running configuration. Add ` +
-        `"volume:${name}" to the resources of a group, then run "bascule config push"`,
-    );
-  }
-  return {
-    node: status.node,
-    group,
-    device: volume.device,
-    upToDate: upToDateNames(volume, status),
-  };
-}
 
 /**
  * Runs `work` on the device of a volume while its mount is held back, and then lets the group
@@ -79,6 +44,7 @@ export async function locateVolume(config: Config, name: string): Promise<Volume
 export async function withUnmountedDevice(
   config: Config,
   name: string,
+  terminal: Terminal,
   work: Work,
 ): Promise<void> {
   await checkDeviceAccess(config, name);
@@ -89,18 +55,19 @@ export async function withUnmountedDevice(
   if (hold === null) {
     throw new CommandError(`another command is using volume ${name}. Wait for it to finish`);
   }
-  const act = () => workOnDevice(config, name, hold, work);
-  await (shared ? withUsersStopped(config, name, act) : act());
+  const act = () => workOnDevice(config, name, hold, terminal, work);
+  await (shared ? withUsersStopped(config, name, terminal, act) : act());
 }
 
 async function workOnDevice(
   config: Config,
   name: string,
   hold: MountHold,
+  terminal: Terminal,
   work: Work,
 ): Promise<void> {
-  const { device, group } = await awaitDevice(config, name, hold);
-  await whenUnused(device, printError).catch((error) => {
+  const { device, group } = await awaitDevice(config, name, hold, terminal);
+  await whenUnused(device, terminal.printError).catch((error) => {
     throw new CommandError(`nothing was done to volume ${name}: ${error.message}`);
   });
   await work(device, async () => {
@@ -147,6 +114,7 @@ async function awaitDevice(
   config: Config,
   name: string,
   hold: MountHold,
+  terminal: Terminal,
 ): Promise<{ device: string; group: GroupStatus }> {
   const configured = mountOf(config.groups, name);
   const began = performance.now();
@@ -183,7 +151,7 @@ async function awaitDevice(
       );
     }
     if (waited > REPORT_DELAY_MS && reason !== lastReported) {
-      printError(`waiting for volume ${name}: ${lastReported = reason}`);
+      terminal.printError(`waiting for volume ${name}: ${lastReported = reason}`);
     }
   }
 }

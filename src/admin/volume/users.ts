@@ -1,13 +1,13 @@
 /** Keeps the group that uses a shared volume stopped while a command works on the volume's device. */
+import { askAgent } from "../../api/client.ts";
 import { writtenName } from "../../config/constraints/instances.ts";
 import { primaryGroupName, usersOf } from "../../config/constraints/shared.ts";
 import type { Config } from "../../config/types.ts";
 import { pause } from "../../os/process/timers.ts";
 import { isStoppedByOperator } from "../../status/health/survey.ts";
 import type { GroupStatus, StatusDocument } from "../../status/types.ts";
-import { askAgent } from "../../api/runtime_directory.ts";
 import { CommandError } from "../../base/exit.ts";
-import { printError } from "../../cli/base/output.ts";
+import type { Terminal } from "../../base/terminal.ts";
 
 /** The polling interval and the timeout, in milliseconds. */
 const INTERVAL = 500;
@@ -24,15 +24,16 @@ const FAILS_WITHIN = 15_000;
 export async function withUsersStopped(
   config: Config,
   volume: string,
+  terminal: Terminal,
   work: () => Promise<void>,
 ): Promise<void> {
-  const { users, status } = await whenNotRunning(config, volume);
+  const { users, status } = await whenNotRunning(config, volume, terminal);
   const sendCommand = (type: string, group: string) =>
     askAgent(config.paths.runtime, "POST", "/v1/command", { type, group });
   const group = writtenName(users[0]?.name ?? primaryGroupName(volume));
   const wanted = users.filter((each) => !isStoppedByOperator(each));
   if (wanted.length > 0) {
-    printError(
+    terminal.printError(
       `stopping group ${group}. If you interrupt this command, run "bascule start ${group}"`,
     );
   }
@@ -45,7 +46,7 @@ export async function withUsersStopped(
     await Promise.all(
       wanted.map((each) =>
         sendCommand("start", each.name).catch((error) => {
-          printError(error.message);
+          terminal.printError(error.message);
           hasStarted &&= isAbsent(status, each);
         })
       ),
@@ -73,6 +74,7 @@ function hasFailed({ failed = {} }: GroupStatus): boolean {
 async function whenNotRunning(
   { groups, paths }: Config,
   volume: string,
+  terminal: Terminal,
 ): Promise<{ users: GroupStatus[]; status: StatusDocument }> {
   const names = usersOf(groups, volume).map(({ name }) => name);
   const began = performance.now();
@@ -106,7 +108,7 @@ async function whenNotRunning(
       );
     }
     if (reason !== lastReported) {
-      printError(`waiting for volume ${volume}: ${lastReported = reason}`);
+      terminal.printError(`waiting for volume ${volume}: ${lastReported = reason}`);
     }
   }
 }

@@ -1,12 +1,11 @@
 /** Asks the local agent about the history of a volume's data, and names the suspect backups. */
+import { askAgent } from "../../api/client.ts";
 import { belongs, type Copy, type History } from "../../wire/copy_origin.ts";
 import { suspectIds } from "../series.ts";
 import { BackupError } from "../patch.ts";
 import type { Repository } from "../repository.ts";
 import type { StatusDocument } from "../../status/types.ts";
-import { askAgent } from "../../api/runtime_directory.ts";
 import { CommandError } from "../../base/exit.ts";
-import { printError } from "../../cli/base/output.ts";
 import { storeOf, type Subject, subjectOf } from "../../api/snapshots.ts";
 import type { PlaceOptions } from "./place.ts";
 
@@ -59,5 +58,7 @@ export async function warnIfSuspect(
 ): Promise<void> {
   const ids = await suspectsIn(repository, options);
   if (!ids.includes(options.id)) return;
-  printError(`warning: check the data of backup ${options.id} before use. ${suspectsText(ids)}`);
+  options.terminal.printError(
+    `warning: check the data of backup ${options.id} before use. ${suspectsText(ids)}`,
+  );
 }

@@ -7,8 +7,8 @@ import type { CopyKind } from "../../snapshot/names.ts";
 import { type CopyMemory, placeOf, seenAt } from "../../wire/copy_memory.ts";
 import type { History } from "../../wire/copy_origin.ts";
 import { CommandError } from "../../base/exit.ts";
-import { printError } from "../../cli/base/output.ts";
 import { storeOf, type Subject, tell } from "../../api/snapshots.ts";
+import type { Terminal } from "../../base/terminal.ts";
 
 /** How often a change is tried, and the milliseconds in which a competing one reaches the status. */
 const [ATTEMPTS, RETRY_MS] = [5, 200];
@@ -86,8 +86,10 @@ export async function revise(
 }
 
 /** A copy is valid without the memory, which the next check or update completes. */
-export function warnIfUnrecorded(why: string | null): void {
-  if (why !== null) printError(`warning: the cluster has not recorded the new copy yet: ${why}`);
+export function warnIfUnrecorded(why: string | null, terminal: Terminal): void {
+  if (why !== null) {
+    terminal.printError(`warning: the cluster has not recorded the new copy yet: ${why}`);
+  }
 }
 
 /** Fails an acceptance that the agents have not stored. */

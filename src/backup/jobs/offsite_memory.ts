@@ -3,6 +3,7 @@ import type { OffsiteSender } from "../offsite/update.ts";
 import { BackupError, NoLocationError } from "../patch.ts";
 import { withAcceptance, withSighting } from "../../wire/copy_memory.ts";
 import type { Subject } from "../../api/snapshots.ts";
+import type { Terminal } from "../../base/terminal.ts";
 import { type Knowledge, requireRecorded, revise, warnIfUnrecorded } from "./memory.ts";
 
 /** Throws if the cluster has made a copy that no longer exists, and records that for the agents. */
@@ -27,9 +28,10 @@ export async function requirePresent(subject: Subject, sender: OffsiteSender): P
 }
 
 /** Records that the configured destination has a complete copy. */
-export async function rememberCopy(subject: Subject): Promise<void> {
+export async function rememberCopy(subject: Subject, terminal: Terminal): Promise<void> {
   warnIfUnrecorded(
     await revise(subject, "offsite", ({ memory, place }) => withSighting(memory, { place })),
+    terminal,
   );
 }
 

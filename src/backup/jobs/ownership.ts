@@ -1,20 +1,15 @@
-/** Keeps commands from using a repository that is not the cluster's, and `bascule backup accept`. */
-import { object } from "@optique/core/constructs";
-import { message } from "@optique/core/message";
+/** Keeps commands from using a repository that is not the cluster's. */
 import type { Listed } from "../folder.ts";
 import { firstRelevantId, judgeRepository, sightingOf } from "../ownership.ts";
 import { BackupError, NoBackupError, NoLocationError } from "../patch.ts";
 import type { Repository } from "../repository.ts";
 import { count } from "../../base/format.ts";
 import { type Sighting, withAcceptance, withSighting } from "../../wire/copy_memory.ts";
-import { defineCommand } from "../../cli/base/command.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
-import { printLine } from "../../cli/base/output.ts";
-import { confirm, yesOption } from "../../cli/operate/manual_override.ts";
 import { type Subject, subjectOf, timeOf } from "../../api/snapshots.ts";
 import { type Knowledge, NoIdentityError, requireRecorded, revise } from "./memory.ts";
-import { type PlaceOptions, placeOptions, settingsOf, withRepository } from "./place.ts";
-import { openConfig } from "../../cli/base/options.ts";
+import { type PlaceOptions, settingsOf, withRepository } from "./place.ts";
+import { openConfig } from "../../config/selection.ts";
 
 /** Lists at least the backups from this id on. */
 type Lister = Pick<Repository, "list">;
@@ -62,28 +57,30 @@ export async function requireUnused(options: PlaceOptions): Promise<void> {
   await requireOwn(options, { list });
 }
 
-export const acceptCommand = defineCommand(
-  "accept",
-  message`Use the configured repository as it is, although backups are missing or another cluster has made them.`,
-  object({ volume: placeOptions.volume, yes: yesOption }),
-  async (options) => {
-    const [subject, { to }, { volume, yes }] = [subjectOf(options), settingsOf(options), options];
-    const backups = await backupsAt(options);
-    const newest = backups.findLast(({ head }) => head) ?? backups.at(-1);
-    const amount = count(backups.length, "backup");
-    printLine(`volume ${volume}: ${to} has ${amount}${newest ? `. ${newestText(backups)}` : ""}`);
-    confirm(
-      "Stop reporting any missing backups, and take the repository over from any other cluster, " +
-        "whose backups will then fail?",
-      yes === true,
-    );
-    const accept = (known: Knowledge) =>
-      withAcceptance(known.memory, known.place, newest ? [sightingOf(newest, known)] : []);
-    requireRecorded(await revise(subject, "backup", accept));
-    printLine(`volume ${volume}: cluster ${subject.config.cluster.name} now uses ${to}`);
-    return EXIT.done;
-  },
-);
+/** Makes the configured repository the cluster's own, after confirmation. */
+export async function acceptRepository(
+  options: PlaceOptions & { readonly yes: boolean | undefined },
+): Promise<number> {
+  const [subject, { to }, { volume, yes }] = [subjectOf(options), settingsOf(options), options];
+  const backups = await backupsAt(options);
+  const newest = backups.findLast(({ head }) => head) ?? backups.at(-1);
+  const amount = count(backups.length, "backup");
+  options.terminal.printLine(
+    `volume ${volume}: ${to} has ${amount}${newest ? `. ${newestText(backups)}` : ""}`,
+  );
+  options.terminal.confirm(
+    "Stop reporting any missing backups, and take the repository over from any other cluster, " +
+      "whose backups will then fail?",
+    yes === true,
+  );
+  const accept = (known: Knowledge) =>
+    withAcceptance(known.memory, known.place, newest ? [sightingOf(newest, known)] : []);
+  requireRecorded(await revise(subject, "backup", accept));
+  options.terminal.printLine(
+    `volume ${volume}: cluster ${subject.config.cluster.name} now uses ${to}`,
+  );
+  return EXIT.done;
+}
 
 /** This machine has only the configuration file, as the witness or a workstation does. */
 export class NoReplicaError extends NoIdentityError {}

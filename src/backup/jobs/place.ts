@@ -1,9 +1,4 @@
 /** Opens the repository of a backup command, and reports its progress and its failures. */
-import { message } from "@optique/core/message";
-import { optional } from "@optique/core/modifiers";
-import { argument, option } from "@optique/core/primitives";
-import { integer, string } from "@optique/core/valueparser";
-import { path } from "@optique/run/valueparser";
 import { type BackupRecord, BackupRecordFile, EXIT_BUSY } from "../schedule/backup_record.ts";
 import type { Access } from "../folder.ts";
 import type { Progress } from "../image.ts";
@@ -27,37 +22,16 @@ import {
 import type { BackupSettings, Destination, RepositoryPlace } from "../../config/backup_types.ts";
 import { formatBytes } from "../../base/format.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
-import { type GlobalOptions, openConfig } from "../../cli/base/options.ts";
-import { printError } from "../../cli/base/output.ts";
+import type { Interactive, Terminal } from "../../base/terminal.ts";
 import { startOn } from "../../os/process/ssh.ts";
-import { findVolume } from "../../cli/volume/volume.ts";
-import { volumeName } from "../../cli/base/names.ts";
+import { type ConfigSelection, findVolume, openConfig } from "../../config/selection.ts";
 import { readCredentials, readKey } from "../secrets.ts";
 
 /** Milliseconds between two lines of progress. */
 const PROGRESS = 5000;
 
-/** The arguments that select a repository. */
-export const placeOptions = {
-  volume: argument(volumeName, { description: message`The name of the volume.` }),
-  from: optional(option("--from", string({ metavar: "LOCATION" }), {
-    description: message`Use this repository instead of the one in the configuration file.`,
-  })),
-  keyFile: optional(option("--key-file", path({ metavar: "FILE" }), {
-    description: message`The key of an encrypted repository.`,
-  })),
-  credentialsFile: optional(option("--credentials-file", path({ metavar: "FILE" }), {
-    description: message`The credentials for a repository on S3.`,
-  })),
-};
-
-/** The argument that selects a backup. */
-export const backupId = argument(integer({ metavar: "ID", min: 1 }), {
-  description: message`The number of the backup.`,
-});
-
 /** With `from`, a command needs no configuration file. */
-export type PlaceOptions = GlobalOptions & {
+export type PlaceOptions = ConfigSelection & Interactive & {
   readonly volume: string;
   readonly from?: string | undefined;
   readonly keyFile?: string | undefined;
@@ -194,12 +168,12 @@ export async function serve(receiver: Receiver): Promise<number> {
 }
 
 /** Returns a function that prints the progress every few seconds. */
-export function progressOf(totalBytes: number): Progress {
+export function progressOf(totalBytes: number, terminal: Terminal): Progress {
   let shownAt = performance.now();
   return (doneBytes) => {
     if (performance.now() - shownAt < PROGRESS) return;
     shownAt = performance.now();
-    printError(`${formatBytes(doneBytes)} of ${formatBytes(totalBytes)}`);
+    terminal.printError(`${formatBytes(doneBytes)} of ${formatBytes(totalBytes)}`);
   };
 }
 

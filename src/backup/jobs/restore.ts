@@ -1,15 +1,13 @@
 /** Restores a backup to a new file, to a block device, or into the volume of a stopped group. */
 import { dirname, resolve } from "node:path";
+import { askAgent } from "../../api/client.ts";
 import type { Manifest } from "../manifest.ts";
 import { RANGE_BYTES } from "../patch.ts";
 import type { Repository } from "../repository.ts";
 import { damagedRanges, restorable, restore } from "../transfer.ts";
 import { syncDirectoryInBackground } from "../../os/disk/durable_file.ts";
 import type { StatusDocument } from "../../status/types.ts";
-import { askAgent } from "../../api/runtime_directory.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
-import { printError, printLine } from "../../cli/base/output.ts";
-import { confirm } from "../../cli/operate/manual_override.ts";
 import { servedHere, type Subject, subjectOf, tell, timeOf } from "../../api/snapshots.ts";
 import { warnIfSuspect } from "./history.ts";
 import {
@@ -21,6 +19,7 @@ import {
 } from "./place.ts";
 import { selectBackups } from "./sets.ts";
 import { serviceName } from "../../api/snapshot_sets.ts";
+import type { Terminal } from "../../base/terminal.ts";
 import { claimDevice, deviceAt } from "./restore_device.ts";
 import { markVolume, openFile, openMarkedVolume, type Target } from "./restore_target.ts";
 
@@ -91,25 +90,27 @@ async function writeBackup(
   manifest: Manifest,
   options: RestoreOptions,
 ): Promise<void> {
-  const { volume, id, to, salvage } = options;
+  const { volume, id, to, salvage, terminal } = options;
   const write = overwrites(options) ? restoreToDevice : restoreToFile;
-  if (to === undefined) await restoreToVolume(repository, manifest, subjectOf(options), id);
-  else if (salvage) await salvageToFile(repository, manifest, to, write);
-  else await write(repository, manifest, to);
-  printLine(`volume ${volume}: restored backup ${id}${to === undefined ? "" : ` to ${to}`}`);
+  if (to === undefined) await restoreToVolume(repository, manifest, subjectOf(options), options);
+  else if (salvage) await salvageToFile(repository, manifest, to, terminal, write);
+  else await write(repository, manifest, to, terminal);
+  terminal.printLine(
+    `volume ${volume}: restored backup ${id}${to === undefined ? "" : ` to ${to}`}`,
+  );
 }
 
 /** Existing data is overwritten only if the restore can be completed. */
 async function refuseDamage(
   repository: Repository,
   manifest: Manifest,
-  { volume, id, to = `volume ${volume}` }: RestoreOptions,
+  { volume, id, to = `volume ${volume}`, terminal }: RestoreOptions,
 ): Promise<void> {
-  printError(`Checking backup ${id} before ${to} is overwritten`);
+  terminal.printError(`Checking backup ${id} before ${to} is overwritten`);
   const damaged = await damagedRanges(
     repository,
     manifest,
-    progressOf(manifest.head.snapshot.size),
+    progressOf(manifest.head.snapshot.size, terminal),
   );
   if (damaged.length === 0) return;
   throw new CommandError(
@@ -122,8 +123,9 @@ async function restoreToDevice(
   repository: Repository,
   manifest: Manifest,
   path: string,
+  terminal: Terminal,
 ): Promise<void> {
-  await fill(repository, manifest, await openFile(path));
+  await fill(repository, manifest, await openFile(path), terminal);
 }
 
 /** The file gets its name only when it is complete. A repetition continues with the partial file. */
@@ -131,6 +133,7 @@ async function restoreToFile(
   repository: Repository,
   manifest: Manifest,
   path: string,
+  terminal: Terminal,
 ): Promise<void> {
   // Refuse to create a file in /dev, where a mistyped device name would fill the memory.
   if (/^\/dev\/(?!shm\/)/.test(resolve(path))) {
@@ -141,7 +144,7 @@ async function restoreToFile(
   using file = await Deno.open(partial, { write: true, create: true, mode: 0o600 });
   const isBlank = (await file.stat()).size === 0;
   await file.truncate(manifest.head.snapshot.size);
-  await fill(repository, manifest, { ...await openFile(partial), isBlank });
+  await fill(repository, manifest, { ...await openFile(partial), isBlank }, terminal);
   await Deno.rename(partial, path);
   await syncDirectoryInBackground(dirname(path));
 }
@@ -156,12 +159,13 @@ export async function salvageToFile(
   repository: Repository,
   manifest: Manifest,
   path: string,
+  terminal: Terminal,
   write = restoreToFile,
 ): Promise<void> {
   const { size } = manifest.head.snapshot;
-  const damaged = await damagedRanges(repository, manifest, progressOf(size));
+  const damaged = await damagedRanges(repository, manifest, progressOf(size, terminal));
   for (const offset of damaged) manifest.set(offset, []);
-  await write(repository, manifest, path);
+  await write(repository, manifest, path, terminal);
   if (damaged.length === 0) return;
   throw new CommandError([
     `${path} is INCOMPLETE. These bytes are damaged in the backup, and were replaced with zeroes:`,
@@ -173,7 +177,7 @@ export async function salvageToFile(
 async function approveRestore(
   manifest: Manifest,
   subject: Subject,
-  { id, yes }: { readonly id: number; readonly yes: boolean },
+  { id, yes, terminal }: RestoreOptions,
 ): Promise<void> {
   const { config, volume: { name } } = subject;
   const { snapshot } = manifest.head;
@@ -186,7 +190,7 @@ async function approveRestore(
     const group = serviceName(subject);
     throw new CommandError(`group ${group} is not stopped. Run "bascule stop ${group}" first`);
   }
-  confirm(`OVERWRITE volume ${name} with backup ${id} of ${timeOf(snapshot)}?`, yes);
+  terminal.confirm(`OVERWRITE volume ${name} with backup ${id} of ${timeOf(snapshot)}?`, yes);
 }
 
 /** Writes the backup to a volume that is marked as being restored, and then removes the mark. */
@@ -194,15 +198,20 @@ async function restoreToVolume(
   repository: Repository,
   manifest: Manifest,
   subject: Subject,
-  id: number,
+  { id, terminal }: RestoreOptions,
 ): Promise<void> {
-  await fill(repository, manifest, await openMarkedVolume(subject, id));
+  await fill(repository, manifest, await openMarkedVolume(subject, id), terminal);
   await tell(subject, "abandon", String(id));
 }
 
-async function fill(repository: Repository, manifest: Manifest, target: Target): Promise<void> {
+async function fill(
+  repository: Repository,
+  manifest: Manifest,
+  target: Target,
+  terminal: Terminal,
+): Promise<void> {
   try {
-    await restore(repository, manifest, target, progressOf(manifest.head.snapshot.size));
+    await restore(repository, manifest, target, progressOf(manifest.head.snapshot.size, terminal));
     await target.flush();
   } finally {
     await target.close();

@@ -14,10 +14,9 @@ import {
 import { newestSuperblock } from "../../volume/disk/superblock.ts";
 import { readAttribute } from "../../disk/block_device.ts";
 import { CommandError } from "../../base/exit.ts";
-import { findLocalNode, type GlobalOptions } from "../../cli/base/options.ts";
-import { printError } from "../../cli/base/output.ts";
-import { confirm } from "../../cli/operate/manual_override.ts";
 import { basename } from "node:path";
+import type { Interactive, Terminal } from "../../base/terminal.ts";
+import { type ConfigSelection, findLocalNode } from "../../config/selection.ts";
 import { exists } from "../image.ts";
 
 /** The number of the block device at this path, or null if there is none. */
@@ -37,9 +36,10 @@ export function deviceAt(path: string): number | null {
 export async function claimDevice(
   path: string,
   bytes: number,
-  options: GlobalOptions & { readonly id: number; readonly yes: boolean },
+  options: ConfigSelection & Interactive & { readonly id: number; readonly yes: boolean },
 ): Promise<Disposable> {
-  await refuseUsers(path);
+  const { terminal } = options;
+  await refuseUsers(path, terminal);
   using held = new DisposableStack();
   try {
     const disk = held.adopt(lockDisk(path, { direct: false }), ({ fd }) => releaseDisk(fd));
@@ -56,7 +56,10 @@ export async function claimDevice(
     }
     // A device without a known signature may still hold data, so the question is always asked.
     const content = contentOf(disk) ?? "no recognized content";
-    confirm(`${path} holds ${content}. OVERWRITE it with backup ${options.id}?`, options.yes);
+    terminal.confirm(
+      `${path} holds ${content}. OVERWRITE it with backup ${options.id}?`,
+      options.yes,
+    );
     return held.move();
   } catch (error) {
     throw error instanceof DiskError ? new CommandError(error.message) : error;
@@ -64,13 +67,13 @@ export async function claimDevice(
 }
 
 /** Finds the users that an exclusive open does not notice, such as a virtual machine. */
-async function refuseUsers(path: string): Promise<void> {
+async function refuseUsers(path: string, terminal: Terminal): Promise<void> {
   const device = Deno.realPathSync(path);
   if (readAttribute(`/sys/block/${basename(device)}`, "backend")?.startsWith("bascule:")) {
     throw new CommandError(`${path} is provided by bascule. To restore a volume, omit --to`);
   }
   for (let attempts = 10;; attempts--) {
-    const users = await usersOf([{ path: device }], printError);
+    const users = await usersOf([{ path: device }], terminal.printError);
     if (users.length === 0) return;
     if (attempts === 0) throw new CommandError(`${path} is in use: ${nameUsers(users)}`);
     // Retry, because udev opens a device briefly after each change.
@@ -82,7 +85,7 @@ async function refuseUsers(path: string): Promise<void> {
 function volumeOn(
   { path, size }: Disk,
   bytes: number,
-  options: GlobalOptions,
+  options: ConfigSelection,
 ): [volume: string | undefined, metadata: string] {
   const { config } = loadConfig(options.config, options.paths);
   const places: (readonly [string, number])[] = [
@@ -99,7 +102,7 @@ function volumeOn(
   return [volumeAtEnd(path, size) ?? store?.header.volume, path];
 }
 
-function metadataPlaces(path: string, config: Config, options: GlobalOptions) {
+function metadataPlaces(path: string, config: Config, options: ConfigSelection) {
   const local = findLocalNode(config, options)?.name;
   return config.volumes.flatMap(({ size, replicas }) =>
     replicas.filter(({ node, disk }) =>

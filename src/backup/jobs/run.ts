@@ -12,7 +12,6 @@ import { lastCompleteSet } from "../sets.ts";
 import { scheduledSet } from "../../config/constraints/volume_sets.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { groupOf, namesOf, selectMembers } from "../../api/snapshot_sets.ts";
-import { printError, printLine } from "../../cli/base/output.ts";
 import { subjectOf, timeOf } from "../../api/snapshots.ts";
 import { historyOf, suspectsText } from "./history.ts";
 import {
@@ -51,8 +50,8 @@ export async function runBackup(options: RunOptions): Promise<number> {
   settingsOf(options);
   const names = ifDue && !group
     ? scheduledSet(subject.config, volume, "backup")
-    : namesOf(selectMembers(subject, "backup", group));
-  allowCancel(subject, names);
+    : namesOf(selectMembers(subject, "backup", options));
+  allowCancel(subject, names, options.terminal);
   let hasBegun = false;
   try {
     await backUpAll(options, names, () => hasBegun = true);
@@ -84,7 +83,7 @@ function backUpAll(options: RunOptions, names: string[], onBegin = () => {}): Pr
     }
     const volumes = namesOf(groupOf(jobs[0]!.subject, "backup"));
     let isComplete = false;
-    await withNewSnapshots("backup", jobs, async (sources, isSet) => {
+    await withNewSnapshots("backup", jobs, options.terminal, async (sources, isSet) => {
       onBegin();
       for (const [index, job] of jobs.entries()) {
         const group = isSet
@@ -121,13 +120,15 @@ async function prepare(
   const mayWait = ifDue && !isWanted;
   if (mayWait && head && standsIn(head, history) && isRecent(subject, head.snapshot, settings)) {
     await record.update({ damaged: await repository.damaged() });
-    printLine(`volume ${volume}: backup ${id} of ${timeOf(head.snapshot)} is recent enough`);
+    options.terminal.printLine(
+      `volume ${volume}: backup ${id} of ${timeOf(head.snapshot)} is recent enough`,
+    );
     return null;
   }
   // The verification comes first, so that the new backup does not refer to damaged objects.
   const { verifiedAt = 0 } = await record.read();
   if (ifDue && Math.abs(Date.now() - verifiedAt) >= (settings.verify ?? Infinity)) {
-    printError(aboutVolume(volume, VERIFYING));
+    options.terminal.printError(aboutVolume(volume, VERIFYING));
     await record.update({ damaged: (await repository.verify()).damaged, verifiedAt: Date.now() });
   }
   // A new series is compared with the last backup, so that they share their common data.
@@ -147,15 +148,18 @@ async function prepare(
       const { label: snapshot, readChanges } = source;
       const increments = readChanges === null ? 0 : next;
       const head = { cluster, ...place, snapshot, increments, ...(group && { group }) };
-      const id = await backUp(repository, source, head, previous, progressOf(snapshot.size));
+      const progress = progressOf(snapshot.size, options.terminal);
+      const id = await backUp(repository, source, head, previous, progress);
       const amounts = source.summary(repository.sentBytes);
-      printLine(`volume ${volume}: created backup ${id} on ${node}; ${amounts}${remark}`);
+      options.terminal.printLine(
+        `volume ${volume}: created backup ${id} on ${node}; ${amounts}${remark}`,
+      );
       await record.update(newestCopy(settings.to, { lineage, snapshot }, accepted));
-      warnIfUnrecorded((await requireOwn(options, repository)).unrecorded);
+      warnIfUnrecorded((await requireOwn(options, repository)).unrecorded, options.terminal);
     },
     async finish(isSet) {
-      if (await mayExpire(subject)) {
-        await expireBackups(repository, settings, isSet, { cluster, lineage });
+      if (await mayExpire(subject, options.terminal)) {
+        await expireBackups(repository, settings, options.terminal, isSet, { cluster, lineage });
       }
       await record.update({ succeededAt: Date.now(), damaged: await repository.damaged() });
     },

@@ -1,4 +1,5 @@
 /** The part of `backup run` and `offsite run` that cooperates with the agent's schedule. */
+import { askAgent } from "../../api/client.ts";
 import { openAges, present } from "../schedule/age_file.ts";
 import { BY_AGENT } from "../schedule/backup_record.ts";
 import { registerRun } from "../schedule/backup_runs.ts";
@@ -6,17 +7,17 @@ import { intervalAfter } from "../schedule/copy_times.ts";
 import { errorMessage } from "../../base/errors.ts";
 import { againstExpiry } from "../../status/expiry.ts";
 import type { StatusDocument } from "../../status/types.ts";
-import { askAgent } from "../../api/runtime_directory.ts";
 import { EXIT } from "../../base/exit.ts";
-import { type GlobalOptions, openConfig } from "../../cli/base/options.ts";
-import { printError, printLine } from "../../cli/base/output.ts";
 import type { Subject } from "../../api/snapshots.ts";
+import type { Terminal } from "../../base/terminal.ts";
+import { openConfig } from "../../config/selection.ts";
+import type { PlaceOptions } from "./place.ts";
 
 /** The interval for polling the agent, in milliseconds, and the limit on unanswered polls. */
 const WATCH = { interval: 5000, rounds: 6 } as const;
 
 /** Runs a command that makes a copy. The agent's own runs use its configuration, not the file. */
-export async function supervised<Options extends GlobalOptions & { readonly volume: string }>(
+export async function supervised<Options extends PlaceOptions>(
   options: Options,
   work: (options: Options) => Promise<number>,
 ): Promise<number> {
@@ -24,7 +25,7 @@ export async function supervised<Options extends GlobalOptions & { readonly volu
     ? await new Response(Deno.stdin.readable).json()
     : openConfig(options);
   using cleanup = new DisposableStack();
-  cleanup.defer(watchAgent(loaded.paths.runtime, options.volume));
+  cleanup.defer(watchAgent(loaded.paths.runtime, options));
   return await work({ ...options, loaded });
 }
 
@@ -32,16 +33,17 @@ export async function supervised<Options extends GlobalOptions & { readonly volu
 export function allowCancel(
   { config, volume: { name } }: Subject,
   volumes: readonly string[],
+  terminal: Terminal,
 ): void {
   try {
     registerRun(config.paths.runtime, volumes, () => {
-      printError(`volume ${name}: the backup was cancelled`);
+      terminal.printError(`volume ${name}: the backup was cancelled`);
       Deno.exit(EXIT.failed);
     });
   } catch (error) {
     // A missing runtime directory means that no agent is running. The backup reports that later.
     if (error instanceof Deno.errors.NotFound) return;
-    printError(
+    terminal.printError(
       `warning: "bascule backup cancel" cannot end this backup: ${errorMessage(error)}`,
     );
   }
@@ -51,11 +53,13 @@ export function allowCancel(
  * Exits the process if the agent stops responding, so that the destination's lock is released for
  * the other node. Returns a function that stops watching.
  */
-function watchAgent(runtime: string, volume: string): () => void {
+function watchAgent(runtime: string, { volume, terminal }: PlaceOptions): () => void {
   let silentRounds = 0;
   const timer = setInterval(() => {
     if (silentRounds++ === WATCH.rounds) {
-      printError(`volume ${volume}: the copy was abandoned, because the agent does not respond`);
+      terminal.printError(
+        `volume ${volume}: the copy was abandoned, because the agent does not respond`,
+      );
       Deno.exit(EXIT.failed);
     }
     askAgent(runtime, "GET", "/v1/status").then(() => silentRounds = 0, () => {});
@@ -74,9 +78,11 @@ export function isRecent(
 }
 
 /** Whether this run may delete expired backups. If not, it prints the reason. */
-export async function mayExpire({ config, volume }: Subject): Promise<boolean> {
+export async function mayExpire({ config, volume }: Subject, terminal: Terminal): Promise<boolean> {
   const status = await askAgent(config.paths.runtime, "GET", "/v1/status") as StatusDocument;
   const why = againstExpiry(status, config.hash);
-  if (why !== null) printLine(`volume ${volume.name}: no backups were deleted, because ${why}`);
+  if (why !== null) {
+    terminal.printLine(`volume ${volume.name}: no backups were deleted, because ${why}`);
+  }
   return why === null;
 }

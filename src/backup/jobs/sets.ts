@@ -5,13 +5,10 @@ import type { Listed } from "../folder.ts";
 import type { BackupHead } from "../manifest.ts";
 import { volumeShape } from "../session.ts";
 import { matching } from "../sets.ts";
-import { CommandError, EXIT } from "../../base/exit.ts";
+import { CommandError } from "../../base/exit.ts";
 import { groupVolumes } from "../../config/constraints/volume_sets.ts";
-import { openConfig } from "../../cli/base/options.ts";
-import { formatTable, printError, printLine } from "../../cli/base/output.ts";
 import { volumesText } from "../../api/snapshot_sets.ts";
-import { timeOf } from "../../api/snapshots.ts";
-import { remarkOnHistories } from "../../cli/backup/list.ts";
+import { openConfig } from "../../config/selection.ts";
 import { type PlaceOptions, withRepository } from "./place.ts";
 
 interface Listing {
@@ -32,7 +29,7 @@ export async function selectBackups<
   const others = head ? partnersOf(options, [head]) : [];
   if (!head || others.length === 0 && !group) return [options];
   if (!group) {
-    printError(
+    options.terminal.printError(
       `warning: use this backup only with ${volumesText(others)} of the same moment. ${advice}`,
     );
     return [options];
@@ -54,41 +51,6 @@ export async function selectBackups<
   return selected;
 }
 
-/** Prints each backup of a volume beside the backups of the same moment. */
-export async function listSets(
-  options: PlaceOptions & { readonly json: boolean },
-): Promise<number> {
-  const own = await listingOf(options, true);
-  const heads = own.backups.flatMap(({ head }) => head ?? []);
-  const listings = new Map([[options.volume, own]]);
-  for (const volume of partnersOf(options, heads)) {
-    const listing = await listingOf({ ...options, volume }, true).catch(({ message }) => {
-      printError(`warning: ${message}`);
-      return { backups: [], damaged: [] };
-    });
-    listings.set(volume, listing);
-  }
-  const sets = heads.map((head) => {
-    const backups = [...listings].map(([volume, { backups, damaged }]) => {
-      const id = matching(backups, head)?.id ?? null;
-      return { volume, id, damaged: id !== null && damaged.includes(id) };
-    });
-    const complete = backups.every(({ volume, id, damaged }) =>
-      id !== null && !damaged || head.group?.volumes.includes(volume) === false
-    );
-    return { snapshot: head.snapshot, backups, complete };
-  });
-  const rows = sets.map(({ snapshot, backups, complete }) => [
-    timeOf(snapshot),
-    ...backups.map(({ id, damaged }) => `${id ?? "-"}${damaged ? " (DAMAGED)" : ""}`),
-    complete ? "complete" : "INCOMPLETE",
-  ]);
-  const table = formatTable(["CREATED", ...listings.keys(), "SET"], rows);
-  printLine(options.json ? JSON.stringify(sets, null, 2) : table.join("\n"));
-  if (!options.json) remarkOnHistories(own.backups);
-  return EXIT.done;
-}
-
 /**
  * Returns the other volumes of the group, as the backups record them. For a backup without that
  * record, they are taken from the configuration.
@@ -103,7 +65,8 @@ export function partnersOf(options: PlaceOptions, heads: readonly BackupHead[]):
     .map((name) => volumeShape(name, "volume")).filter((name) => name !== options.volume);
 }
 
-async function listingOf(options: PlaceOptions, withDamage: boolean): Promise<Listing> {
+/** Lists the backups of one volume. */
+export async function listingOf(options: PlaceOptions, withDamage: boolean): Promise<Listing> {
   let listing!: Listing;
   await withRepository(options, "list", async (repository) => {
     listing = {

@@ -9,9 +9,9 @@ import type { NbdExtent } from "../../nbd/mod.ts";
 import { CHANGED_CONTEXT, type CopyKind } from "../../snapshot/names.ts";
 import { formatBytes } from "../../base/format.ts";
 import { labelShape, type SnapshotLabel } from "../../wire/snapshot_frames.ts";
-import { printError, printLine } from "../../cli/base/output.ts";
 import { namesOf, takeTogether, volumesText } from "../../api/snapshot_sets.ts";
 import { inventoryOf, localSnapshot, type Subject, tell } from "../../api/snapshots.ts";
+import type { Terminal } from "../../base/terminal.ts";
 
 /** The size of the range that one request for changed blocks covers. */
 const WINDOW_BYTES = 16 * RANGE_BYTES;
@@ -84,6 +84,7 @@ export interface CopyPlan {
 export async function withNewSnapshots(
   kind: CopyKind,
   plans: readonly CopyPlan[],
+  terminal: Terminal,
   copy: (sources: SnapshotSource[], isSet: boolean) => Promise<void>,
 ): Promise<void> {
   const deleteOthers = async ({ subject, base }: CopyPlan) => {
@@ -95,10 +96,10 @@ export async function withNewSnapshots(
   for (const plan of plans) {
     await deleteOthers(plan);
     cleanup.defer(() =>
-      deleteOthers(plan).catch(({ message }) => printError(`warning: ${message}`))
+      deleteOthers(plan).catch(({ message }) => terminal.printError(`warning: ${message}`))
     );
   }
-  const { name, isSet } = await takeSnapshots(kind, plans.map(({ subject }) => subject));
+  const { name, isSet } = await takeSnapshots(kind, plans.map(({ subject }) => subject), terminal);
   const sources: SnapshotSource[] = [];
   for (const { subject, subject: { config, volume }, base, full } of plans) {
     const label = labelOfCopy(labelShape(await localSnapshot(subject, name), "snapshot"));
@@ -117,10 +118,10 @@ export async function withNewSnapshots(
  * Takes snapshots of all members at the same moment. If an agent is too old for that, it warns and
  * takes them one after another.
  */
-async function takeSnapshots(kind: CopyKind, members: readonly Subject[]) {
+async function takeSnapshots(kind: CopyKind, members: readonly Subject[], terminal: Terminal) {
   const name = `${kind}-${randomBytes(4).toString("hex")}`;
   if (await takeTogether(members, kind, name)) return { name, isSet: members.length > 1 };
-  printLine(
+  terminal.printLine(
     `warning: the copies of ${volumesText(namesOf(members))} are of different moments until all ` +
       "agents have been upgraded",
   );

@@ -1,9 +1,4 @@
-/** The command `bascule backup test`. */
-import { object } from "@optique/core/constructs";
-import { message } from "@optique/core/message";
-import { optional } from "@optique/core/modifiers";
-import { option } from "@optique/core/primitives";
-import { string } from "@optique/core/valueparser";
+/** Tests whether a backup can be restored. */
 import { BY_AGENT, EXIT_BUSY } from "../schedule/backup_record.ts";
 import { ofHistory, RestoreRecordFile } from "../schedule/restore_record.ts";
 import { obstacleTo } from "../attach/attachment.ts";
@@ -21,19 +16,14 @@ import { TEST_TIMEOUT } from "../../config/sections/restore_trial.ts";
 import { copySet } from "../../config/constraints/volume_sets.ts";
 import type { History } from "../../wire/copy_origin.ts";
 import { formatDuration } from "../../base/format.ts";
-import { defineCommand } from "../../cli/base/command.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
-import { openConfig } from "../../cli/base/options.ts";
-import { printError, printLine } from "../../cli/base/output.ts";
-import { groupOption } from "../../api/snapshot_sets.ts";
 import { storeOf, subjectOf } from "../../api/snapshots.ts";
+import { openConfig } from "../../config/selection.ts";
 import { partnersOf } from "./sets.ts";
 import { warnIfSuspect } from "./history.ts";
 import {
-  backupId,
   concerning,
   type PlaceOptions,
-  placeOptions,
   progressOf,
   settingsOf,
   withRepositories,
@@ -49,25 +39,14 @@ type Options = PlaceOptions & {
 /** The restore test could not be run. This does not mean that the backup is damaged. */
 class Untestable extends CommandError {}
 
-export const testCommand = defineCommand(
-  "test",
-  message`Read a whole backup, by default the newest one, and check its file system or run the configured command on it.`,
-  object({
-    ...placeOptions,
-    id: optional(backupId),
-    group: groupOption,
-    command: optional(option("--command", string({ metavar: "COMMAND" }), {
-      description: message`Run this shell command as the check.`,
-    })),
-  }),
-  async (options) => {
-    const loaded = Deno.env.has(BY_AGENT) && await new Response(Deno.stdin.readable).json();
-    // Clear the variable, so that the user's test command does not inherit it if it runs bascule.
-    Deno.env.delete(BY_AGENT);
-    await testAndRecord({ ...options, ...(loaded && { loaded }) });
-    return EXIT.done;
-  },
-);
+/** Runs a restore test, and records its result for the agent. */
+export async function testBackup(options: Options): Promise<number> {
+  const loaded = Deno.env.has(BY_AGENT) && await new Response(Deno.stdin.readable).json();
+  // Clear the variable, so that the user's test command does not inherit it if it runs bascule.
+  Deno.env.delete(BY_AGENT);
+  await testAndRecord({ ...options, ...(loaded && { loaded }) });
+  return EXIT.done;
+}
 
 async function testAndRecord(options: Options): Promise<void> {
   const { volume, from, id, command, keyFile, credentialsFile } = options;
@@ -87,7 +66,7 @@ async function testAndRecord(options: Options): Promise<void> {
     }
     throw error;
   });
-  printLine(`volume ${volume}: backup ${passed.id} passed the restore test`);
+  options.terminal.printLine(`volume ${volume}: backup ${passed.id} passed the restore test`);
   await file?.passed(passed.id, passed.head!).catch((error) => {
     throw new CommandError(`the result could not be recorded: ${error.message}`);
   });
@@ -104,7 +83,9 @@ async function localHistory(options: Options): Promise<History | null> {
   }
   const why = `no local agent knows the history of volume ${options.volume}`;
   if (options.loaded) throw new CommandError(why, EXIT_BUSY);
-  printError(`warning: ${why}, so the newest backup may hold other data. No result is recorded`);
+  options.terminal.printError(
+    `warning: ${why}, so the newest backup may hold other data. No result is recorded`,
+  );
   return null;
 }
 
@@ -199,12 +180,14 @@ async function check(
       );
     }
     // Verify all data first, because a file system check reads little more than metadata.
-    if ((await damagedRanges(repository, manifest, progressOf(view.size))).length > 0) {
+    const progress = progressOf(view.size, place.terminal);
+    if ((await damagedRanges(repository, manifest, progress)).length > 0) {
       return `some data of volume ${volume} is missing or damaged. Run "bascule backup verify ${volume}"`;
     }
     images.push({ volume, view, fileSystem });
   }
   const { place, backup } = backups[0]!;
   const environment = { BASCULE_VOLUME: place.volume, BASCULE_BACKUP: String(backup.id) };
-  return await runTrial(images, { command, environment, onLine: printError, signal });
+  const onLine = place.terminal.printError;
+  return await runTrial(images, { command, environment, onLine, signal });
 }

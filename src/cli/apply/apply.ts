@@ -1,8 +1,6 @@
 /**
  * `bascule apply`: brings all nodes to the state that the configuration file describes.
- *
- * `fleet.ts` opens a session on each node, whose code is in `host/`. `plan/` turns the facts of the
- * nodes into steps, and `executor.ts` carries them out.
+ * The work is done in `src/admin/apply`.
  *
  * @module
  */
@@ -14,26 +12,21 @@ import { string } from "@optique/core/valueparser";
 import { path } from "@optique/run/valueparser";
 import type { Config } from "../../config/types.ts";
 import { pause } from "../../os/process/timers.ts";
-import { reportedHealth } from "../../status/health/health.ts";
-import type { Problem } from "../../status/health_types.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { nodeName, volumeName } from "../base/names.ts";
-import { localNode, openConfig } from "../base/options.ts";
 import { printError, printLine, writeText } from "../base/output.ts";
-import { sshOptions } from "../../os/process/ssh.ts";
 import { checkAmong, type CopyOptions } from "../../admin/remote/copy.ts";
-import { identifyLocalNode } from "../init/this_machine.ts";
-import { confirm, yesOption } from "../operate/manual_override.ts";
-import { durationOf } from "../operate/update.ts";
-import { findVolume } from "../volume/volume.ts";
-import { execute, type Job, prepare, recheck, Restored } from "../../admin/apply/executor.ts";
+import { execute, prepare, recheck, Restored } from "../../admin/apply/executor.ts";
 import { Fleet } from "../../admin/apply/fleet.ts";
 import type { Choices } from "../../admin/apply/plan/situation.ts";
 import { planLines } from "./plan_text.ts";
-import type { Ports } from "../../admin/apply/ports.ts";
 import { describeStep, type Plan } from "../../admin/apply/steps.ts";
-import { TimedOut, Watch } from "../../admin/apply/watch.ts";
+import { awaitHealth, conclude, currentProblems } from "../../admin/apply/verdict.ts";
+import { identifyLocalNode } from "../../admin/own_addresses.ts";
+import { findVolume, localNode, openConfig } from "../../config/selection.ts";
+import { durationOf, sshOptions, yesOption } from "../base/options.ts";
+import { confirm } from "../base/terminal.ts";
 
 const POLL_MS = 300;
 
@@ -188,34 +181,4 @@ async function askToContinue(): Promise<void> {
   const line = new Uint8Array(256);
   const answer = new TextDecoder().decode(line.subarray(0, await Deno.stdin.read(line) ?? 0));
   if (answer.trim() !== "yes") throw new CommandError("nothing was changed");
-}
-
-async function currentProblems({ nodes }: Ports, node: string): Promise<Problem[]> {
-  const status = await nodes.status(node);
-  if (status === null) throw new CommandError(`the agent on ${node} does not answer`);
-  return reportedHealth(status).problems.filter(({ severity }) => severity !== "info");
-}
-
-async function awaitHealth(ports: Ports, { survey, plan, choices }: Job): Promise<number> {
-  const repaired = plan.steps.flatMap((step) =>
-    "volume" in step ? [step.volume] : step.action.endsWith("-agent") ? [step.node] : []
-  );
-  try {
-    const watch = new Watch(ports, survey);
-    const { groups, problems } = plan.pending;
-    return conclude(ports, await watch.health([...repaired, ...groups], problems));
-  } catch (error) {
-    if (!(error instanceof TimedOut)) throw error;
-    const isDown = (await currentProblems(ports, choices.self)).some(({ stops }) => stops?.length);
-    const text = `the cluster is not healthy: ${error.message}\nRun "bascule status"`;
-    throw new CommandError(text, isDown ? EXIT.down : EXIT.degraded);
-  }
-}
-
-/** Prints the verdict. A problem that the run has not caused fails it only if a group is down. */
-function conclude({ say }: Ports, problems: readonly Problem[]): number {
-  const isDown = problems.some(({ stops }) => stops?.length);
-  const summary = problems.map(({ summary }) => summary).join(" ");
-  say(problems.length === 0 ? "OK: no problems" : `${isDown ? "DOWN" : "DEGRADED"}: ${summary}`);
-  return isDown ? EXIT.down : EXIT.done;
 }

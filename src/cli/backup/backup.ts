@@ -14,27 +14,19 @@ import { count } from "../../base/format.ts";
 import { type Command, defineCommand } from "../base/command.ts";
 import { CommandError } from "../../base/exit.ts";
 import { printLine } from "../base/output.ts";
-import { groupOption } from "../../api/snapshot_sets.ts";
-import { listSets, partnersOf } from "../../backup/jobs/sets.ts";
-import {
-  backupId,
-  informAgent,
-  type PlaceOptions,
-  placeOptions,
-  serve,
-  withRepository,
-} from "../../backup/jobs/place.ts";
+import { partnersOf } from "../../backup/jobs/sets.ts";
+import { informAgent, type PlaceOptions, serve, withRepository } from "../../backup/jobs/place.ts";
 import { attachCommands } from "./attach.ts";
 import { runRestore } from "../../backup/jobs/restore.ts";
-import { testCommand } from "../../backup/jobs/trial.ts";
 import { runBackup } from "../../backup/jobs/run.ts";
 import { supervised } from "../../backup/jobs/scheduled.ts";
-import { expiryCommands } from "../../backup/jobs/expiry.ts";
-import { listBackups } from "./list.ts";
+import { listBackups, listSets } from "./list.ts";
 import { keyCommand } from "./key.ts";
-import { checkCommand } from "../../backup/jobs/check.ts";
-import { acceptCommand } from "../../backup/jobs/ownership.ts";
+import { groupOption } from "../base/options.ts";
 import { cancelCommand } from "./cancel.ts";
+import { acceptCommand, checkCommand, testCommand } from "./checks.ts";
+import { expiryCommands } from "./expiry.ts";
+import { backupId, placeOptions } from "./options.ts";
 
 export const backupCommands: readonly Command[] = [
   defineCommand(

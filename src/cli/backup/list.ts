@@ -2,10 +2,13 @@
 import type { Listed } from "../../backup/folder.ts";
 import type { Repository } from "../../backup/repository.ts";
 import { formatBytes } from "../../base/format.ts";
-import { formatTable, printLine } from "../base/output.ts";
+import { formatTable, printError, printLine } from "../base/output.ts";
 import { consistency, timeOf } from "../../api/snapshots.ts";
 import { suspectsIn, suspectsText } from "../../backup/jobs/history.ts";
 import type { PlaceOptions } from "../../backup/jobs/place.ts";
+import { listingOf, partnersOf } from "../../backup/jobs/sets.ts";
+import { matching } from "../../backup/sets.ts";
+import { EXIT } from "../../base/exit.ts";
 
 /** Prints a table or JSON. */
 export async function listBackups(
@@ -45,7 +48,7 @@ export async function listBackups(
 }
 
 /** Names the backups that are not in the series of the newest one. */
-export function remarkOnHistories(backups: readonly Listed[]): void {
+function remarkOnHistories(backups: readonly Listed[]): void {
   const { cluster, lineage } = backups.findLast(({ head }) => head !== null)?.head ?? {};
   const earlier = backups.filter(({ head }) =>
     head !== null && (head.cluster !== cluster || head.lineage !== lineage)
@@ -56,4 +59,39 @@ export function remarkOnHistories(backups: readonly Listed[]): void {
       "created again, another cluster, a forced promotion or a split brain): " +
       earlier.map(({ id }) => id).join(", "),
   );
+}
+
+/** Prints each backup of a volume beside the backups of the same moment. */
+export async function listSets(
+  options: PlaceOptions & { readonly json: boolean },
+): Promise<number> {
+  const own = await listingOf(options, true);
+  const heads = own.backups.flatMap(({ head }) => head ?? []);
+  const listings = new Map([[options.volume, own]]);
+  for (const volume of partnersOf(options, heads)) {
+    const listing = await listingOf({ ...options, volume }, true).catch(({ message }) => {
+      printError(`warning: ${message}`);
+      return { backups: [], damaged: [] };
+    });
+    listings.set(volume, listing);
+  }
+  const sets = heads.map((head) => {
+    const backups = [...listings].map(([volume, { backups, damaged }]) => {
+      const id = matching(backups, head)?.id ?? null;
+      return { volume, id, damaged: id !== null && damaged.includes(id) };
+    });
+    const complete = backups.every(({ volume, id, damaged }) =>
+      id !== null && !damaged || head.group?.volumes.includes(volume) === false
+    );
+    return { snapshot: head.snapshot, backups, complete };
+  });
+  const rows = sets.map(({ snapshot, backups, complete }) => [
+    timeOf(snapshot),
+    ...backups.map(({ id, damaged }) => `${id ?? "-"}${damaged ? " (DAMAGED)" : ""}`),
+    complete ? "complete" : "INCOMPLETE",
+  ]);
+  const table = formatTable(["CREATED", ...listings.keys(), "SET"], rows);
+  printLine(options.json ? JSON.stringify(sets, null, 2) : table.join("\n"));
+  if (!options.json) remarkOnHistories(own.backups);
+  return EXIT.done;
 }

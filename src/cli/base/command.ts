@@ -3,8 +3,8 @@
  *
  * Each command consists of a parser for its own options and a function `run…(options)` that does
  * the work and resolves to an exit code. {@link defineCommand} combines the two, and passes the
- * global options to the function together with the command's own. To add a command to the program,
- * list it in `src/cli/commands.ts`.
+ * global options and the terminal to the function together with the command's own options. To add a
+ * command to the program, list it in `src/cli/commands.ts`.
  *
  * @module
  */
@@ -13,7 +13,9 @@ import { type Message, text } from "@optique/core/message";
 import { map } from "@optique/core/modifiers";
 import type { Parser } from "@optique/core/parser";
 import { command } from "@optique/core/primitives";
+import type { Interactive } from "../../base/terminal.ts";
 import type { GlobalOptions } from "./options.ts";
+import { TERMINAL } from "./terminal.ts";
 
 /** Runs a parsed command, and resolves to the exit code. */
 export type Action = (globals: GlobalOptions) => Promise<number>;
@@ -34,10 +36,10 @@ export function defineCommand<Options extends object>(
   name: string,
   help: Message | Help,
   options: Parser<"sync", Options, unknown>,
-  run: (options: Options & GlobalOptions) => Promise<number>,
+  run: (options: Options & GlobalOptions & Interactive) => Promise<number>,
 ): Command {
   const action = map(options, (own) => ({
-    action: ((globals) => run({ ...own, ...globals })) satisfies Action,
+    action: ((globals) => run({ ...own, ...globals, terminal: TERMINAL })) satisfies Action,
   }));
   if (!("brief" in help)) return command(name, action, { brief: help });
   const description = [text(help.description.replace(/\s+/g, " "))];

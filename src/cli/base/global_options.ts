@@ -6,19 +6,10 @@ import { option } from "@optique/core/primitives";
 import type { Parser } from "@optique/core/parser";
 import { string, type ValueParser } from "@optique/core/valueparser";
 import { DEFAULT_CONFIG_FILE } from "../../config/file.ts";
-import type { Config, PathsConfig } from "../../config/types.ts";
+import type { ConfigSelection } from "../../config/selection.ts";
 
 /** The options that every command accepts. */
-export interface GlobalOptions {
-  /** The path of the configuration file, from `-c` or `--config`. */
-  readonly config: string;
-  /** The value of `--node`. If it is undefined, the host name identifies the local node. */
-  readonly node: string | undefined;
-  /** The values of `--state-dir` and `--runtime-dir` as absolute paths. They override `[paths]`. */
-  readonly paths: Partial<PathsConfig>;
-  /** A configuration that is used instead of reading the file. */
-  readonly loaded?: Config;
-}
+export type GlobalOptions = ConfigSelection;
 
 /** Parses the global options, before or after the command. The directories may still be relative. */
 export type GlobalsParser = Parser<"sync", GlobalOptions, unknown>;

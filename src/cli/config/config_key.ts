@@ -17,7 +17,8 @@ import { loadConfig } from "../../config/load.ts";
 import { DEFAULT_KEY_FILE } from "../../config/values/default_paths.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
-import { type GlobalOptions, openConfig } from "../base/options.ts";
+import { openConfig } from "../../config/selection.ts";
+import type { GlobalOptions } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
 
 export const configKeyCommand = defineCommand(

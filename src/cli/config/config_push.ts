@@ -9,21 +9,23 @@ import { message } from "@optique/core/message";
 import { multiple } from "@optique/core/modifiers";
 import { option } from "@optique/core/primitives";
 import { path } from "@optique/run/valueparser";
+import { differenceLines } from "../../admin/config_differences.ts";
 import type { ChangeSubject, GroupChange } from "../../config/changes/change.ts";
 import { parseChange } from "../../config/changes/change_text.ts";
 import { restartKind } from "../../config/changes/restart_kind.ts";
 import type { Config } from "../../config/types.ts";
 import type { ConfigStatus, StatusDocument } from "../../status/types.ts";
 import { restartSequence } from "../../status/health/config_problems.ts";
-import { askAgent, hasSocket, runtimeDirectory } from "../../api/runtime_directory.ts";
+import { runtimeDirectory } from "../../api/runtime_directory.ts";
 import { defineCommand } from "../base/command.ts";
 import { type ChangedGroup, type CopyOptions, copyToNodes } from "../../admin/remote/copy.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { nodeName } from "../base/names.ts";
 import { checkNewMounts } from "../../admin/host_checks/new_mounts.ts";
-import { openConfig } from "../base/options.ts";
+import { askAgent, hasSocket } from "../../api/client.ts";
+import { openConfig } from "../../config/selection.ts";
+import { sshOptions } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
-import { sshOptions } from "../../os/process/ssh.ts";
 
 const CANNOT_RESTART =
   "the configuration was not applied, because a service would be stopped and could not start again";
@@ -165,20 +167,6 @@ export function creationLines({ volumes }: Config, status: StatusDocument): stri
     if (!snapshots || known.store || known.disk === "Diskless") return [];
     return `Volume ${name} gets snapshots. Run "bascule volume create ${name} --store" ${where}`;
   });
-}
-
-/** Lists the differences between the running configuration and the file. */
-export function differenceLines(config: ConfigStatus): string[] {
-  const { live, restart, refused } = config;
-  if (live.length + restart.length + refused.length === 0) {
-    return ["The configuration file matches the running configuration"];
-  }
-  return [
-    "The configuration file differs from the running configuration:",
-    ...live.map((line) => `  ${line}`),
-    ...restart.map((line) => `  ${line} (requires an agent restart)`),
-    ...refused.map((line) => `  ${line} (cannot be pushed)`),
-  ];
 }
 
 /** Describes what the push will do to the resources of a group, and on which node. */

@@ -15,9 +15,9 @@ import { parseConfig } from "../../config/parse.ts";
 import { formatProblem } from "../../config/syntax/problem.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
-import type { GlobalOptions } from "../base/options.ts";
+import { type GlobalOptions, sshOptions } from "../base/options.ts";
 import { printError, printLine } from "../base/output.ts";
-import { type SshOptions, sshOptions } from "../../os/process/ssh.ts";
+import type { SshOptions } from "../../os/process/ssh.ts";
 import {
   answerErrors,
   type Answers,
@@ -29,14 +29,10 @@ import { fenceAgentOption } from "./fence_option.ts";
 import { interview } from "./interview.ts";
 import { nextSteps } from "./next_steps.ts";
 import { sizeThatFits } from "./own_disk.ts";
-import {
-  checkCanCreate,
-  identifyLocalNode,
-  reportMissingPrerequisites,
-  writeFiles,
-} from "./this_machine.ts";
+import { checkCanCreate, reportMissingPrerequisites, writeFiles } from "./this_machine.ts";
 import { becomeWitness } from "./witness.ts";
 import { gatewayOf } from "../../admin/host_checks/gateway.ts";
+import { identifyLocalNode } from "../../admin/own_addresses.ts";
 import { DEFAULT_PORT } from "../../config/sections/udp_link.ts";
 
 const text = (name: `--${NonEmptyString}`, metavar: NonEmptyString, description: Message) =>

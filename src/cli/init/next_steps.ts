@@ -2,9 +2,9 @@
 import { DEFAULT_CONFIG_FILE } from "../../config/file.ts";
 import type { Config, NodeConfig, VolumeConfig } from "../../config/types.ts";
 import { statIfExists } from "../../os/disk/file_errors.ts";
-import { nodeOfHost } from "../base/options.ts";
 import { addressesOf } from "../../admin/own_addresses.ts";
 import { shellLine } from "../../base/quote.ts";
+import { nodeOfHost } from "../../config/selection.ts";
 import { inspectLocalDisk } from "./own_disk.ts";
 
 const UNIT_FOLDERS = ["/etc/systemd/system", "/lib/systemd/system"];

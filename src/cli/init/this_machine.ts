@@ -1,27 +1,16 @@
-/** The local steps of `init`: identify the node, write its files, and check its prerequisites. */
+/** The local steps of `init`: write the files of the node, and check its prerequisites. */
 import { dirname } from "node:path";
 import { checkSize, DiskError } from "../../disk/disk.ts";
-import { createKeyFile, loadKeys } from "../../config/secrets/key_file.ts";
+import { createKeyFile } from "../../config/secrets/key_file.ts";
 import { secretsOf } from "../../agent/fencing/fence_agent.ts";
 import { type Config, devicesOf, type NodeConfig } from "../../config/types.ts";
 import { createFolderOf, writeNewFile } from "../../os/disk/durable_file.ts";
 import { hostFindings } from "../../admin/host_checks/check_host.ts";
-import { CommandError, EXIT } from "../../base/exit.ts";
+import { CommandError } from "../../base/exit.ts";
 import { reasonOf, statIfExists } from "../../os/disk/file_errors.ts";
-import { findLocalNode, type GlobalOptions, localNode } from "../base/options.ts";
 import { printError, printLine } from "../base/output.ts";
-import { addressesOf, boundAddressesOf, hasOneOf } from "../../admin/own_addresses.ts";
+import { checkKey } from "../../admin/remote/named_files.ts";
 import { inspectLocalDisk } from "./own_disk.ts";
-
-/**
- * Identifies the local node by `--node`, otherwise by the host name, and finally by an IP address.
- */
-export function identifyLocalNode(config: Config, options: GlobalOptions): NodeConfig | undefined {
-  if (options.node !== undefined) return localNode(config, options);
-  return findLocalNode(config, options) ??
-    config.nodes.find((node) => hasOneOf(addressesOf(node))) ??
-    config.nodes.find((node) => hasOneOf(boundAddressesOf(node)));
-}
 
 /**
  * Throws a {@link CommandError} if the configuration file exists or cannot be created. Callers
@@ -39,15 +28,6 @@ export function checkCanCreate(file: string): void {
     Deno.removeSync(Deno.makeTempFileSync({ dir }));
   } catch (error) {
     throw notWritten(file, error);
-  }
-}
-
-/** Throws a {@link CommandError} unless the key file is valid. */
-export function checkKey(path: string): void {
-  try {
-    loadKeys(path);
-  } catch (error) {
-    throw new CommandError(reasonOf(error), EXIT.usage);
   }
 }
 

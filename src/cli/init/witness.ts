@@ -5,9 +5,10 @@ import { formatProblem, type Problem } from "../../config/syntax/problem.ts";
 import type { Config, NodeConfig } from "../../config/types.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { statIfExists } from "../../os/disk/file_errors.ts";
-import { type GlobalOptions, openConfig } from "../base/options.ts";
+import type { GlobalOptions } from "../base/options.ts";
 import { askLine, printLine } from "../base/output.ts";
-import { boundAddressesOf, ownAddresses } from "../../admin/own_addresses.ts";
+import { boundAddressesOf, identifyLocalNode, ownAddresses } from "../../admin/own_addresses.ts";
+import { checkKey } from "../../admin/remote/named_files.ts";
 import { shellLine } from "../../base/quote.ts";
 import {
   lastErrorLine,
@@ -19,14 +20,9 @@ import {
 } from "../../os/process/ssh.ts";
 import { nodeTable } from "./answers.ts";
 import { witnessSteps } from "./next_steps.ts";
-import {
-  checkCanCreate,
-  checkKey,
-  identifyLocalNode,
-  reportMissingPrerequisites,
-  writeFiles,
-} from "./this_machine.ts";
+import { checkCanCreate, reportMissingPrerequisites, writeFiles } from "./this_machine.ts";
 import { DEFAULT_PORT } from "../../config/sections/udp_link.ts";
+import { openConfig } from "../../config/selection.ts";
 
 type Options = GlobalOptions & SshOptions & { readonly from: string | undefined };
 

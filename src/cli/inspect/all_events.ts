@@ -1,5 +1,6 @@
 /** Obtains the events of all nodes for `bascule events --all`. */
-import { AgentRefused, AgentUnreachable } from "../../api/client.ts";
+import { AgentRefused, AgentUnreachable, askAgent } from "../../api/client.ts";
+import { ROUTE } from "../../api/merged_events.ts";
 import { sleep } from "../../os/process/timers.ts";
 import { type JournalEntry, readJournal } from "../../status/journal_entries.ts";
 import { formatTime, sanitizeLogLine } from "../../status/logging.ts";
@@ -7,12 +8,12 @@ import { caveatsOf, loggerOf, mergeLogs, sourceOf } from "../../status/timeline/
 import { asLogged, NodeLog } from "../../status/timeline/node_log.ts";
 import { readCopies } from "../../status/timeline/stored_copies.ts";
 import type { MergedEvent, MergedLog } from "../../status/timeline/types.ts";
-import { askAgent, runtimeDirectory } from "../../api/runtime_directory.ts";
+import { runtimeDirectory } from "../../api/runtime_directory.ts";
 import { CommandError } from "../../base/exit.ts";
-import { type GlobalOptions, openConfig } from "../base/options.ts";
+import { openConfig } from "../../config/selection.ts";
+import type { GlobalOptions } from "../base/options.ts";
 import { printError } from "../base/output.ts";
 
-const ROUTE = "/v1/events/all";
 /** The number of events that are remembered as printed. It exceeds what an agent holds. */
 const REMEMBERED = 50_000;
 
@@ -40,16 +41,6 @@ export async function readAllEvents(
     if (stored === null) throw error;
     printError(`${error.message}\nShowing the events stored in ${state}:`);
     return stored;
-  }
-}
-
-/** Returns the events of all nodes, or null if the agent is unreachable or too old to have them. */
-export async function heldEvents(directory: string): Promise<readonly MergedEvent[] | null> {
-  try {
-    return (await askAgent(directory, "GET", ROUTE) as MergedLog).events;
-  } catch (error) {
-    if (error instanceof CommandError) return null;
-    throw error;
   }
 }
 

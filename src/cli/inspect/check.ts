@@ -22,7 +22,8 @@ import { restrictionsOf } from "../../admin/host_checks/system_programs.ts";
 import { platformWarnings } from "../../admin/host_checks/platform/platform.ts";
 import { defineCommand } from "../base/command.ts";
 import { EXIT } from "../../base/exit.ts";
-import { findLocalNode, type GlobalOptions, localNode } from "../base/options.ts";
+import { findLocalNode, localNode } from "../../config/selection.ts";
+import type { GlobalOptions } from "../base/options.ts";
 import { printError, printLine } from "../base/output.ts";
 
 export const checkCommand = defineCommand(

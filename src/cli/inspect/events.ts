@@ -15,18 +15,19 @@ import { errorMessage } from "../../base/errors.ts";
 import { sleep } from "../../os/process/timers.ts";
 import { eventText } from "../../status/event_text.ts";
 import { formatFacts } from "../../base/format.ts";
-import { AgentUnreachable } from "../../api/client.ts";
+import { AgentUnreachable, askAgent } from "../../api/client.ts";
 import { PAGE } from "../../status/journal.ts";
 import { type JournalEntry, parseJournal, readJournal } from "../../status/journal_entries.ts";
 import { formatLine } from "../../status/logging.ts";
-import { askAgent, runtimeDirectory } from "../../api/runtime_directory.ts";
+import { runtimeDirectory } from "../../api/runtime_directory.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { groupName } from "../base/names.ts";
-import { type GlobalOptions, openConfig } from "../base/options.ts";
+import type { GlobalOptions } from "../base/options.ts";
 import { printError, printLine } from "../base/output.ts";
 import { caveatLines, followAllEvents, readAllEvents } from "./all_events.ts";
 import { writtenName } from "../../config/constraints/instances.ts";
+import { openConfig } from "../../config/selection.ts";
 
 /** The polling interval of `--follow`, in milliseconds. */
 const FOLLOW_INTERVAL = 500;

@@ -7,6 +7,7 @@
 import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
 import { option } from "@optique/core/primitives";
+import { askStatus } from "../../api/client.ts";
 import { headline, reportedHealth } from "../../status/health/health.ts";
 import type { Verdict } from "../../status/health_types.ts";
 import type { StatusDocument } from "../../status/types.ts";
@@ -14,7 +15,7 @@ import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT, PLUGIN_EXIT } from "../../base/exit.ts";
 import type { GlobalOptions } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
-import { askStatus, findRuntimeDirectory } from "./local_status.ts";
+import { findRuntimeDirectory } from "./local_status.ts";
 import { forecastLines, problemLines, verdictLine } from "./problem_lines.ts";
 
 const EXIT_CODES: Readonly<Record<Verdict, number>> = {

@@ -1,7 +1,6 @@
-/** Fetches the status for `health` and `status`, which monitoring runs every few seconds. */
+/** Finds the agent for `health` and `status`, which monitoring runs every few seconds. */
+import { hasSocket } from "../../api/client.ts";
 import { evidentRuntime, readText } from "../../config/file.ts";
-import type { StatusDocument } from "../../status/types.ts";
-import { askAgent, hasSocket } from "../base/agent_socket.ts";
 import type { GlobalOptions } from "../base/global_options.ts";
 
 /**
@@ -23,9 +22,4 @@ function isRegularFile(path: string): boolean {
   } catch {
     return false;
   }
-}
-
-/** Asks the agent for its status. */
-export async function askStatus(runtimeDir: string): Promise<StatusDocument> {
-  return await askAgent(runtimeDir, "GET", "/v1/status") as StatusDocument;
 }

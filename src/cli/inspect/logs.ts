@@ -22,9 +22,10 @@ import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { groupName } from "../base/names.ts";
 import { reasonOf, statIfExists } from "../../os/disk/file_errors.ts";
-import { type GlobalOptions, localNode, openConfig } from "../base/options.ts";
+import type { GlobalOptions } from "../base/options.ts";
 import { printError, printLine } from "../base/output.ts";
 import { groupNamedOn, groupsNamed } from "../../config/constraints/instances.ts";
+import { localNode, openConfig } from "../../config/selection.ts";
 
 /** The polling interval of `--follow`, in milliseconds. */
 const FOLLOW_INTERVAL = 200;

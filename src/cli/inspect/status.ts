@@ -7,11 +7,12 @@ import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
 import { optional } from "@optique/core/modifiers";
 import { option } from "@optique/core/primitives";
+import { askStatus } from "../../api/client.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import type { GlobalOptions } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
-import { askStatus, findRuntimeDirectory } from "./local_status.ts";
+import { findRuntimeDirectory } from "./local_status.ts";
 import { statusLines } from "./status_table.ts";
 
 /** The refresh interval of `--watch`, in milliseconds. */

@@ -9,17 +9,18 @@ import { optional } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
 import { deviceName, probeDevice } from "../../agent/fencing/fence_agent.ts";
 import { fenceNode, restorePower } from "../../agent/fencing/fence_methods.ts";
+import { askAgent } from "../../api/client.ts";
 import { type Config, devicesOf, type NodeConfig } from "../../config/types.ts";
 import { reportedHealth } from "../../status/health/health.ts";
 import type { StatusDocument } from "../../status/types.ts";
-import { askAgent } from "../../api/runtime_directory.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
+import { localNode, openConfig } from "../../config/selection.ts";
 import { nodeName } from "../base/names.ts";
-import { type GlobalOptions, localNode, openConfig } from "../base/options.ts";
+import { type GlobalOptions, yesOption } from "../base/options.ts";
 import { printError, printLine } from "../base/output.ts";
-import { confirm, yesOption } from "./manual_override.ts";
 import { whyUnusable } from "../../config/values/fence_traits.ts";
+import { confirm } from "../base/terminal.ts";
 
 interface FenceOptions extends GlobalOptions {
   readonly target: string | undefined;

@@ -8,19 +8,17 @@ import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
 import { optional } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
+import { askAgent } from "../../api/client.ts";
 import type { Config, GroupConfig } from "../../config/types.ts";
 import type { GroupStatus, StatusDocument } from "../../status/types.ts";
-import { askAgent, runtimeDirectory } from "../../api/runtime_directory.ts";
+import { runtimeDirectory } from "../../api/runtime_directory.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
+import { localNode, openConfig } from "../../config/selection.ts";
 import { nodeName, volumeName } from "../base/names.ts";
-import { type GlobalOptions, localNode, openConfig } from "../base/options.ts";
-import { askLine, printLine } from "../base/output.ts";
-
-/** The option `--yes` of a command that asks for confirmation. */
-export const yesOption = optional(
-  option("--yes", { description: message`Do not ask for confirmation.` }),
-);
+import { type GlobalOptions, yesOption } from "../base/options.ts";
+import { printLine } from "../base/output.ts";
+import { confirm } from "../base/terminal.ts";
 
 export const confirmOffCommand = defineCommand(
   "confirm-off",
@@ -209,18 +207,4 @@ function ownerText(group: GroupStatus | undefined, node: string): string {
     : `the last known active node is ${owner}`;
   return `${recorded} (epoch ${epoch}). ` +
     (state === "unknown" ? `${owner} is unreachable and ${warning}` : `The group is ${state}`);
-}
-
-/**
- * Asks for confirmation, and throws unless it is given. Without a terminal, `--yes` is required.
- */
-export function confirm(question: string, yes: boolean): void {
-  if (yes) return;
-  if (!Deno.stdin.isTerminal()) {
-    throw new CommandError(
-      "nothing was changed, because there is no terminal to ask for confirmation. Add --yes",
-      EXIT.usage,
-    );
-  }
-  if (askLine(`${question} Type yes: `) !== "yes") throw new CommandError("nothing was changed");
 }

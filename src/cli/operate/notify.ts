@@ -12,10 +12,11 @@ import { type Channel, channelsOf } from "../../agent/notify/channels.ts";
 import { sanitizeLogLine } from "../../status/logging.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
-import { type GlobalOptions, localNode, openConfig } from "../base/options.ts";
+import type { GlobalOptions } from "../base/options.ts";
 import { printError, printLine } from "../base/output.ts";
 import { sendTest } from "../../agent/notify/test_message.ts";
 import { AgentRefused, request } from "../../api/client.ts";
+import { localNode, openConfig } from "../../config/selection.ts";
 import type { Config } from "../../config/types.ts";
 import type { ConfigStatus } from "../../status/types.ts";
 

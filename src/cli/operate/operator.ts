@@ -8,21 +8,20 @@ import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
 import { optional } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
+import { askAgent } from "../../api/client.ts";
 import type { OperatorCommand } from "../../protocol/operator_command.ts";
 import type { GroupStatus, StatusDocument } from "../../status/types.ts";
-import {
-  askAgent,
-  hasAgentButInvalidConfig,
-  runtimeDirectory,
-} from "../../api/runtime_directory.ts";
+import { hasAgentButInvalidConfig, runtimeDirectory } from "../../api/runtime_directory.ts";
 import { awaitMove } from "../../api/long_move.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { groupName, nodeName } from "../base/names.ts";
-import { type GlobalOptions, localNode, nodeNamed, openConfig } from "../base/options.ts";
+import type { GlobalOptions } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
 import { groupsNamed, isInstance } from "../../config/constraints/instances.ts";
 import { primaryGroupName } from "../../config/constraints/shared.ts";
+import { localNode, nodeNamed, openConfig } from "../../config/selection.ts";
+import { TERMINAL } from "../base/terminal.ts";
 
 const nodeArgument = optional(argument(nodeName, {
   description: message`The node. Default: the local node.`,
@@ -111,7 +110,7 @@ export async function runStandby(
 ): Promise<number> {
   const node = options.target ?? await ownName(options);
   const before = on ? await groups(options) : [];
-  await awaitMove(runtimeDirectory(options), { type: "standby", node, on });
+  await awaitMove(runtimeDirectory(options), { type: "standby", node, on }, TERMINAL);
   printLine(
     on ? `${node} is in standby mode` : `${node} has left standby mode and can run groups again`,
   );
@@ -140,7 +139,7 @@ export async function runMove(
 ): Promise<number> {
   const { group, to, cold } = options;
   const how = { ...(to !== undefined && { to }), ...(cold && { cold }) };
-  await awaitMove(runtimeDirectory(options), { type: "move", group, ...how });
+  await awaitMove(runtimeDirectory(options), { type: "move", group, ...how }, TERMINAL);
   const owner = to ?? (await groups(options)).find(({ name }) => name === group)?.owner;
   printLine(owner ? `${group} has moved to ${owner}` : `${group} has moved`);
   return EXIT.done;

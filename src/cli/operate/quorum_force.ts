@@ -1,15 +1,17 @@
 /** `bascule quorum force`: continue after the majority of the voters is permanently lost. */
 import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
+import { askAgent } from "../../api/client.ts";
 import type { GroupConfig } from "../../config/types.ts";
 import type { StatusDocument } from "../../status/types.ts";
-import { askAgent, runtimeDirectory } from "../../api/runtime_directory.ts";
-import { confirm, yesOption } from "./manual_override.ts";
+import { runtimeDirectory } from "../../api/runtime_directory.ts";
 import { defineCommand } from "../base/command.ts";
 import { EXIT } from "../../base/exit.ts";
-import { type GlobalOptions, openConfig } from "../base/options.ts";
+import { type GlobalOptions, yesOption } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
 import { isInstance } from "../../config/constraints/instances.ts";
+import { openConfig } from "../../config/selection.ts";
+import { confirm } from "../base/terminal.ts";
 
 export const quorumForceCommand = defineCommand(
   "force",

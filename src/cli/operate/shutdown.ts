@@ -6,14 +6,15 @@
 import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
 import { option } from "@optique/core/primitives";
+import { askAgent, hasSocket } from "../../api/client.ts";
 import { pause } from "../../os/process/timers.ts";
 import type { StatusDocument } from "../../status/types.ts";
-import { askAgent, hasSocket, runtimeDirectory } from "../../api/runtime_directory.ts";
+import { runtimeDirectory } from "../../api/runtime_directory.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
-import type { GlobalOptions } from "../base/options.ts";
+import { type GlobalOptions, yesOption } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
-import { confirm, yesOption } from "./manual_override.ts";
+import { confirm } from "../base/terminal.ts";
 import { laggingReplicas, shutdownSteps } from "./shutdown_steps.ts";
 
 /** The interval at which the agent is polled, in milliseconds. */

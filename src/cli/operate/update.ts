@@ -9,27 +9,22 @@ import { message } from "@optique/core/message";
 import { optional } from "@optique/core/modifiers";
 import { option } from "@optique/core/primitives";
 import { string } from "@optique/core/valueparser";
-import { parseDuration } from "../../config/syntax/units.ts";
-import { pause } from "../../os/process/timers.ts";
-import { awaitMove, isStillRunning } from "../../api/long_move.ts";
-import { reportedHealth } from "../../status/health/health.ts";
+import { checkReady, portsOf } from "../../admin/update/cluster.ts";
 import type { StatusDocument } from "../../status/types.ts";
-import { askAgent } from "../../api/runtime_directory.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
-import { type GlobalOptions, localNode, openConfig } from "../base/options.ts";
+import { durationOf, type GlobalOptions, sshOptions, yesOption } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
-import { type SshOptions, sshOptions } from "../../os/process/ssh.ts";
-import { confirm, yesOption } from "./manual_override.ts";
+import type { SshOptions } from "../../os/process/ssh.ts";
 import { Machines } from "../../admin/update/machines.ts";
-import { areTransient, obstacles, remainingNodes } from "../../admin/update/plan.ts";
+import { remainingNodes } from "../../admin/update/plan.ts";
 import { type Progress, ProgressFile } from "../../admin/update/progress_file.ts";
-import { NodeNeeded, Rollout, type RolloutPorts } from "../../admin/update/rollout.ts";
+import { NodeNeeded, Rollout } from "../../admin/update/rollout.ts";
+import type { Interactive } from "../../base/terminal.ts";
+import { localNode, openConfig } from "../../config/selection.ts";
+import { confirm } from "../base/terminal.ts";
 
-/** The interval at which the cluster or a rebooting node is polled, in milliseconds. */
-const POLL = 500;
-
-interface UpdateOptions extends GlobalOptions, SshOptions {
+interface UpdateOptions extends GlobalOptions, SshOptions, Interactive {
   readonly run: string;
   readonly reboot: boolean;
   readonly timeout: string | undefined;
@@ -82,8 +77,8 @@ export async function runUpdate(options: UpdateOptions): Promise<number> {
   const earlier = options.startOver ? null : file.read();
   const progress = earlier ?? { began: new Date().toISOString(), done: [], current: null };
   const machines = new Machines(config, self, options);
-  const ports = portsOf(config.paths.runtime, machines, options.run, file);
-  if (earlier === null) await prepare(config.paths.runtime, machines);
+  const ports = portsOf(config.paths.runtime, machines, options, file);
+  if (earlier === null) await checkReady(config.paths.runtime, machines);
   else printLine(`Continuing the update that began at ${earlier.began}.`);
   describe(await ports.status(), progress, options);
   if (options.dryRun) return EXIT.done;
@@ -100,32 +95,6 @@ export async function runUpdate(options: UpdateOptions): Promise<number> {
   file.remove();
   printLine("Every node has been updated, and the cluster is fully redundant.");
   return EXIT.done;
-}
-
-/** Parses the value of an option as milliseconds, or throws a usage error. */
-export function durationOf(option: string, text: string): number {
-  const duration = parseDuration(text);
-  if ("error" in duration) throw new CommandError(`${option}: ${duration.error}`, EXIT.usage);
-  return duration.value;
-}
-
-/** Refuses to begin unless the cluster is healthy and ssh reaches every node. */
-async function prepare(runtime: string, machines: Machines): Promise<void> {
-  const status = await askAgent(runtime, "GET", "/v1/status") as StatusDocument;
-  const problems = obstacles(status, null);
-  const lines = areTransient(problems) ? [] : problems.map(({ summary }) => summary);
-  // A healthy cluster may still be configured so that a group has no other node.
-  for (const { group, stoppedBy } of problems.length > 0 ? [] : reportedHealth(status).failover) {
-    const { node } = stoppedBy.find(({ kind }) => kind === "node") ?? {};
-    if (node === undefined) continue;
-    lines.push(`Group ${group} cannot run without ${node}. Run "bascule stop ${group}" first.`);
-  }
-  if (lines.length > 0) {
-    throw new CommandError(
-      ["Cannot start the update, so nothing was changed:", ...lines].join("\n  "),
-    );
-  }
-  for (const { name } of status.nodes) await machines.reach(name);
 }
 
 function describe(status: StatusDocument | null, progress: Progress, options: UpdateOptions): void {
@@ -155,31 +124,4 @@ function stopped(error: CommandError, progress: Progress | null, again: string):
   return new CommandError(
     `${error.message}.\nThe update has stopped${state}. Fix the cause, then ${again}`,
   );
-}
-
-function portsOf(
-  runtime: string,
-  machines: Machines,
-  command: string,
-  file: ProgressFile,
-): RolloutPorts {
-  return {
-    status: () =>
-      askAgent(runtime, "GET", "/v1/status").catch(() => null) as Promise<StatusDocument | null>,
-    async standby(node, on) {
-      await awaitMove(runtime, { type: "standby", node, on }).catch(
-        (error) => {
-          // A long switchover continues after the answer, and the next step waits for it.
-          if (!isStillRunning(error)) throw error;
-        },
-      );
-    },
-    run: (node) => machines.run(node, command),
-    bootId: (node) => machines.bootId(node),
-    reboot: (node) => machines.reboot(node),
-    save: (progress) => file.write(progress),
-    say: printLine,
-    pause: () => pause(POLL),
-    now: () => performance.now(),
-  };
 }

@@ -17,7 +17,8 @@ import {
 import { type Entry, MAX_BLOCKS, type Outage, whatIf } from "../../sim/what_if.ts";
 import { formatFacts, formatSeconds } from "../../base/format.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
-import { type GlobalOptions, openConfig } from "../base/options.ts";
+import { openConfig } from "../../config/selection.ts";
+import type { GlobalOptions } from "../base/options.ts";
 import { formatTable, printLine } from "../base/output.ts";
 
 /** The values of the what-if options, by the kind of event. */

@@ -13,8 +13,8 @@ import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { volumeName } from "../base/names.ts";
 import { printError, printLine } from "../base/output.ts";
-import { confirm } from "../operate/manual_override.ts";
 import { type Subject, subjectOf, timeOf } from "../../api/snapshots.ts";
+import { confirm } from "../base/terminal.ts";
 
 export const revertCommand = defineCommand(
   "revert",

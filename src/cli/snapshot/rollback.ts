@@ -7,22 +7,15 @@ import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
 import { argument, option } from "@optique/core/primitives";
 import { string } from "@optique/core/valueparser";
+import { askAgent } from "../../api/client.ts";
 import { formatBytes } from "../../base/format.ts";
 import { pause } from "../../os/process/timers.ts";
 import type { StatusDocument } from "../../status/types.ts";
-import { askAgent } from "../../api/runtime_directory.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { volumeName } from "../base/names.ts";
 import { printError, printLine } from "../base/output.ts";
-import { confirm } from "../operate/manual_override.ts";
-import {
-  groupOption,
-  namesOf,
-  selectMembers,
-  serviceName,
-  volumesText,
-} from "../../api/snapshot_sets.ts";
+import { namesOf, selectMembers, serviceName, volumesText } from "../../api/snapshot_sets.ts";
 import {
   localSnapshot,
   servedHere,
@@ -32,6 +25,8 @@ import {
   tell,
   timeOf,
 } from "../../api/snapshots.ts";
+import { groupOption } from "../base/options.ts";
+import { confirm } from "../base/terminal.ts";
 
 /** Milliseconds between two requests for the status, and between two lines of progress. */
 const POLL = 200;
@@ -59,7 +54,7 @@ export const rollbackCommand = defineCommand(
   async (options) => {
     const subject = subjectOf(options);
     await servedHere(subject);
-    const members = selectMembers(subject, "snapshots", options.group);
+    const members = selectMembers(subject, "snapshots", options);
     await (options.abandon ? abandon : rollBack)(members, options);
     const result = options.abandon
       ? "abandoned the rollback"

@@ -26,12 +26,12 @@ import {
 } from "../../api/snapshots.ts";
 import {
   groupOf,
-  groupOption,
   namesOf,
   selectMembers,
   takeTogether,
   volumesText,
 } from "../../api/snapshot_sets.ts";
+import { groupOption } from "../base/options.ts";
 
 const volume = argument(volumeName, {
   description: message`The name of a volume in the configuration file.`,
@@ -46,8 +46,7 @@ export const snapshotCommands: readonly Command[] = [
     "create",
     message`Take a snapshot on all replicas that are in sync. Its default name is the time in UTC.`,
     object({ volume, name: optional(name), group: groupOption }),
-    (options) =>
-      create(selectMembers(subjectOf(options), "snapshots", options.group), options.name),
+    (options) => create(selectMembers(subjectOf(options), "snapshots", options), options.name),
   ),
   defineCommand(
     "list",

@@ -23,11 +23,11 @@ import { ifMissing, putFile } from "../../resource/vm/firmware/files.ts";
 import { withOrigin } from "../../resource/vm/marks.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
-import type { GlobalOptions } from "../base/options.ts";
+import { type GlobalOptions, yesOption } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
-import { confirm, yesOption } from "../operate/manual_override.ts";
 import { type Adoption, nextSteps, planLines } from "./adoption_text.ts";
 import { inspectDomain, undefine } from "../../admin/persistent_domain.ts";
+import { confirm } from "../base/terminal.ts";
 
 /** How long libvirt may take for each phase, in milliseconds. */
 const TIMEOUT_MS = 120_000;

@@ -15,28 +15,25 @@ import { type CreatedReplica, createReplica } from "../../disk/volume_create.ts"
 import { readReplica, type ReplicaOnDisk } from "../../disk/volume_inspect.ts";
 import type { Config, VolumeConfig } from "../../config/types.ts";
 import { count, formatBytes } from "../../base/format.ts";
-import { AgentUnreachable, request } from "../../api/client.ts";
+import { AgentUnreachable, askAgent, request } from "../../api/client.ts";
 import { reportedHealth } from "../../status/health/health.ts";
 import { progressLines } from "../../status/progress.ts";
 import type { StatusDocument, VolumeStatus } from "../../status/types.ts";
-import {
-  askAgent,
-  hasAgentButInvalidConfig,
-  runtimeDirectory,
-} from "../../api/runtime_directory.ts";
-import { confirm } from "../operate/manual_override.ts";
+import { hasAgentButInvalidConfig, runtimeDirectory } from "../../api/runtime_directory.ts";
 import { defineCommand } from "../base/command.ts";
 import { exposureOf } from "../../admin/host_checks/disk_exposure.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { volumeName } from "../base/names.ts";
-import { type GlobalOptions, localNode, openConfig } from "../base/options.ts";
+import type { GlobalOptions } from "../base/options.ts";
 import { formatTable, printError, printLine } from "../base/output.ts";
 import { offsiteImageAt } from "../../backup/offsite/adoption.ts";
+import { findVolume, localNode, openConfig } from "../../config/selection.ts";
 import { splitLines } from "./split_brain_lines.ts";
 import { problemLines } from "../inspect/problem_lines.ts";
 import { formatMicroseconds, roleOf } from "../inspect/status_table.ts";
 import { attachmentLines } from "./attachment_lines.ts";
 import { upToDateNames } from "../../status/health/survey.ts";
+import { confirm } from "../base/terminal.ts";
 
 export const volumeCreateCommand = defineCommand(
   "create",
@@ -205,18 +202,6 @@ export async function runVolumeStatus(
     const node = localNode(config, options).name;
     return offline(wanted, node, config.paths.state, options.json === true);
   }
-}
-
-/** Finds a volume by name. Throws a usage error that lists the valid names if there is none. */
-export function findVolume(config: Config, name: string): VolumeConfig {
-  const volume = config.volumes.find((candidate) => candidate.name === name);
-  if (volume !== undefined) return volume;
-  const names = config.volumes.map((candidate) => candidate.name).join(", ");
-  throw new CommandError(
-    `${config.file}: there is no volume ${name}. ` +
-      (names === "" ? "No volumes are configured" : `The configured volumes are: ${names}`),
-    EXIT.usage,
-  );
 }
 
 /** Runs `work`, and reports a problem with a disk as an error of the command. */

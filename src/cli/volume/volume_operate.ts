@@ -8,18 +8,20 @@ import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
 import { optional } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
+import { askAgent } from "../../api/client.ts";
 import { acceptDisk, examineReplica } from "../../disk/wrong_disk.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import type { VolumeOperation } from "../../volume/types.ts";
-import { askAgent, runtimeDirectory } from "../../api/runtime_directory.ts";
-import { confirm } from "../operate/manual_override.ts";
+import { runtimeDirectory } from "../../api/runtime_directory.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
+import { findVolume, localNode, openConfig } from "../../config/selection.ts";
 import { volumeName } from "../base/names.ts";
-import { type GlobalOptions, localNode, openConfig } from "../base/options.ts";
+import type { GlobalOptions } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
+import { confirm } from "../base/terminal.ts";
 import { splitLines } from "./split_brain_lines.ts";
-import { attempt, findVolume } from "./volume.ts";
+import { attempt } from "./volume.ts";
 
 const volume = argument(volumeName, {
   description: message`The name of a volume in the configuration file.`,

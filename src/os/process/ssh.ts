@@ -1,10 +1,7 @@
 /** Runs commands on other machines, with the user's own ssh client, keys and known hosts. */
-import { message } from "@optique/core/message";
-import { optional } from "@optique/core/modifiers";
-import { option } from "@optique/core/primitives";
-import { path } from "@optique/run/valueparser";
 import { CommandError } from "../../base/exit.ts";
 import { shellLine } from "../../base/quote.ts";
+import { spawnOrdinary } from "./scheduling.ts";
 
 /** The exit code that indicates a failure of ssh itself, as opposed to the remote command. */
 export const SSH_FAILED = 255;
@@ -15,20 +12,11 @@ const SETTINGS = ["BatchMode=yes", "ConnectTimeout=10", "ServerAliveInterval=10"
 const BEGIN = "bascule: the file begins";
 const END = "bascule: the file ends";
 
+/** How to log in to another machine. */
 export interface SshOptions {
   readonly sshConfig: string | undefined;
   readonly sudo: boolean;
 }
-
-/** The options shared by all commands that log in to other machines. */
-export const sshOptions = {
-  sshConfig: optional(option("--ssh-config", path({ metavar: "FILE", mustExist: true }), {
-    description: message`The ssh configuration file to use instead of ~/.ssh/config.`,
-  })),
-  sudo: option("--sudo", {
-    description: message`Use sudo on the remote node, if ssh does not log in as root.`,
-  }),
-};
 
 /** Starts `command` on a host, with all three streams piped. */
 export function startOn(
@@ -45,8 +33,7 @@ export function startOn(
     shellLine(...(sudo ? ["sudo", "-n"] : []), ...command),
   ];
   try {
-    return new Deno.Command("ssh", { args, stdin: "piped", stdout: "piped", stderr: "piped" })
-      .spawn();
+    return spawnOrdinary("ssh", { args, stdin: "piped", stdout: "piped", stderr: "piped" });
   } catch (error) {
     if (!(error instanceof Deno.errors.NotFound)) throw error;
     throw new CommandError('ssh is not installed. On Debian, run "apt install openssh-client"');

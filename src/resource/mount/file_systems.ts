@@ -115,3 +115,6 @@ export function checkProgress(line: string): string | null {
   if (pass === undefined) return null;
   return `pass ${pass} of 5, ${Math.floor(100 * Number(done) / Math.max(1, Number(all)))} %`;
 }
+
+/** OCFS2 gets journals for this many more nodes than its group has. */
+export const SPARE_SLOTS = 2;

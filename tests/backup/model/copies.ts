@@ -14,6 +14,7 @@ import { lastOwn, placeInSeries, suspectIds } from "../../../src/backup/series.t
 import { localTransport } from "../../../src/backup/session.ts";
 import { backUp, restorable, restore } from "../../../src/backup/transfer.ts";
 import { expireBackups } from "../../../src/backup/jobs/expiry.ts";
+import { TERMINAL } from "../../../src/cli/base/terminal.ts";
 import { labelOfCopy, standsIn } from "../../../src/wire/copy_origin.ts";
 import type { SnapshotLabel } from "../../../src/wire/snapshot_frames.ts";
 import { sourceOf } from "../images.ts";
@@ -68,7 +69,7 @@ export class Copies {
       this.#backups.set(id, this.#present);
       assert.ok(this.#truth.isDamaged || await this.#isRight(repository, id), "wrong new backup");
     });
-    await expireBackups(repository, retention);
+    await expireBackups(repository, retention, TERMINAL);
     const kept = await idsOf(repository);
     for (const { id } of backups.filter(({ id }) => !kept.includes(id))) {
       assert.ok(this.#isPast(this.#backups.get(id)!), `another history expired backup ${id}`);

@@ -1,9 +1,9 @@
 /** Inspects, starts and stops the agent's service under systemd or OpenRC. */
 import { DEFAULT_CONFIG_FILE, readText } from "../../../config/file.ts";
+import { nodeOfHost } from "../../../config/selection.ts";
 import type { Config } from "../../../config/types.ts";
 import { hasSystemd } from "../../../resource/systemd/systemctl.ts";
 import { statIfExists } from "../../../os/disk/file_errors.ts";
-import { nodeOfHost } from "../../../cli/base/options.ts";
 import type { HostFacts } from "../facts.ts";
 import { isStandalone, runProgram, syncFileSystem } from "./programs.ts";
 import { stateOfUnit } from "./services.ts";

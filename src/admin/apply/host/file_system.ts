@@ -5,9 +5,8 @@
 import { usersOf } from "../../../config/constraints/shared.ts";
 import { mountOf } from "../../../config/groups/mounts.ts";
 import type { Config, VolumeConfig } from "../../../config/types.ts";
-import { FILE_SYSTEMS, toolsOf } from "../../../resource/mount/file_systems.ts";
+import { FILE_SYSTEMS, SPARE_SLOTS, toolsOf } from "../../../resource/mount/file_systems.ts";
 import { missingPrograms } from "../../../resource/process/program_needs.ts";
-import { SPARE_SLOTS } from "../../../cli/volume/volume_file_system.ts";
 import { mountPointsWithin } from "./mount_points.ts";
 import { runProgram } from "./programs.ts";
 

@@ -4,7 +4,7 @@
  * lock.
  */
 import { dirname, resolve } from "node:path";
-import { command, constant } from "@optique/core/primitives";
+import { askAgent } from "../../../api/client.ts";
 import { errorMessage } from "../../../base/errors.ts";
 import { directoryDespiteErrors } from "../../../config/file.ts";
 import { mountOf } from "../../../config/groups/mounts.ts";
@@ -12,17 +12,13 @@ import { parseConfig } from "../../../config/parse.ts";
 import { DEFAULT_PATHS } from "../../../config/values/default_paths.ts";
 import { writeFileAtomically } from "../../../os/disk/durable_file.ts";
 import { toolsOf } from "../../../resource/mount/file_systems.ts";
-import { askAgent } from "../../../api/runtime_directory.ts";
-import type { Command } from "../../../cli/base/command.ts";
 import { CommandError, EXIT } from "../../../base/exit.ts";
+import type { Terminal } from "../../../base/terminal.ts";
 import { statIfExists } from "../../../os/disk/file_errors.ts";
-import { printLine } from "../../../cli/base/output.ts";
 import { messagesIn, nextWithin } from "../../remote/messages.ts";
 import { checkIdentity, stageFiles } from "../../remote/receive.ts";
 import { lockFolderOf, Replacement } from "../../remote/replacement.ts";
-import { runRestart } from "../../../cli/operate/restart.ts";
-import { findVolume } from "../../../cli/volume/volume.ts";
-import { runVolumeResize } from "../../../cli/volume/volume_resize.ts";
+import { findVolume } from "../../../config/selection.ts";
 import type { HostFacts, Target } from "../facts.ts";
 import { type Greeting, MARK, type Order, PROGRAM, type Reply, type Request } from "../requests.ts";
 import { controlAgent } from "./agent_service.ts";
@@ -35,25 +31,24 @@ import { takeOver } from "./services.ts";
 import { agentStatus, surveyHost } from "./survey.ts";
 import { installGates } from "./start_gates.ts";
 import { removeGates } from "../../../resource/systemd/start_gate.ts";
+import { runRestart } from "../../restart/restart.ts";
+import { runVolumeResize } from "../../volume/resize.ts";
 
 /** A sender that has not even sent a ping for this long is considered dead. */
 const IDLE_TIMEOUT_MS = 120_000;
 
-export const configSessionCommand: Command = command("session", constant({ action: runSession }), {
-  hidden: true,
-});
-
-async function runSession(): Promise<number> {
+/** Answers the requests on standard input until the sender ends the session. */
+export async function runSession(terminal: Terminal): Promise<number> {
   Deno.umask(0o022);
   const requests = messagesIn<Request>(Deno.stdin.readable, MARK);
-  const reply = (message: Reply) => printLine(MARK + JSON.stringify(message));
+  const reply = (message: Reply) => terminal.printLine(MARK + JSON.stringify(message));
   let session: Session | undefined;
   reply({});
   try {
     for (let request; (request = await nextWithin(IDLE_TIMEOUT_MS, requests)) !== undefined;) {
       if (request.action === "ping") continue;
       try {
-        if (request.action === "greet") session = new Session(request);
+        if (request.action === "greet") session = new Session(request, terminal);
         reply({ value: await session!.handle(request) });
       } catch (error) {
         reply({ refused: errorMessage(error) });
@@ -69,18 +64,20 @@ type SurveyRequest = Extract<Request, { action: "survey" }>;
 
 class Session {
   readonly #greeting: Greeting;
+  readonly #terminal: Terminal;
   readonly #files = new Replacement();
   #hasProgram: boolean;
   #lock: Deno.FsFile | undefined;
   #target: Target & SurveyRequest | undefined;
 
-  constructor(greeting: Greeting) {
+  constructor(greeting: Greeting, terminal: Terminal) {
     if (greeting.origin !== "local") checkIdentity(greeting.name, greeting.addresses);
     if (Deno.uid() !== 0) {
       const fix = greeting.origin === "local" ? "Run the command as root" : "Add --sudo";
       throw new CommandError(`root privileges are required. ${fix}`);
     }
     this.#greeting = greeting;
+    this.#terminal = terminal;
     this.#hasProgram = greeting.origin !== "uploaded";
   }
 
@@ -139,7 +136,7 @@ class Session {
   #obey(order: Order): unknown {
     const { name: node, file, paths, origin } = this.#greeting;
     const { config, text } = this.#target!;
-    const options = { config: file, node, paths, loaded: config };
+    const options = { config: file, node, paths, loaded: config, terminal: this.#terminal };
     switch (order.action) {
       case "install-program":
         installProgram();

@@ -1,9 +1,8 @@
 /** Collects the facts about the local node. */
-import { SOCKET } from "../../../api/client.ts";
+import { askAgent, SOCKET } from "../../../api/client.ts";
 import { readText } from "../../../config/file.ts";
 import type { Config } from "../../../config/types.ts";
 import type { ConfigStatus, StatusDocument } from "../../../status/types.ts";
-import { askAgent } from "../../../api/runtime_directory.ts";
 import { CommandError } from "../../../base/exit.ts";
 import { statIfExists } from "../../../os/disk/file_errors.ts";
 import { hostFindings } from "../../host_checks/check_host.ts";

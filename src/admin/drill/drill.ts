@@ -1,0 +1,312 @@
+/** Moves a group along the route of a drill, and measures each move. */
+import { askAgent } from "../../api/client.ts";
+import { awaitMove, isStillRunning } from "../../api/long_move.ts";
+import { CommandError, EXIT } from "../../base/exit.ts";
+import type { Terminal } from "../../base/terminal.ts";
+import { groupsNamed } from "../../config/constraints/instances.ts";
+import { isPrimaryGroup } from "../../config/constraints/shared.ts";
+import { sleep } from "../../os/process/timers.ts";
+import type { OperatorCommand } from "../../protocol/operator_command.ts";
+import { primaryGroups } from "../../status/health/survey.ts";
+import type { Outage } from "../../status/phases/types.ts";
+import type { GroupStatus, StatusDocument } from "../../status/types.ts";
+import { drillBlockers, pendingAfterMove, restartedUsers, type Route, routeOf } from "./checks.ts";
+import { awaitOutage, certainDowntime } from "./phases.ts";
+import { AgentWatch, ClientWatch, type Probe } from "./watch.ts";
+
+/** How long the group may take to become healthy after the move command has returned. */
+const SETTLE_TIMEOUT_MS = 120_000;
+/** How long to wait for an unreachable agent, which may be restarted automatically. */
+const AGENT_RESTART_TIMEOUT_MS = 15_000;
+/** How long the report of a failed move is held back, so that it can include the phases. */
+const RETURN_TIMEOUT_MS = 10_000;
+const POLL_INTERVAL_MS = 100;
+/** A probe that never fails and measures less downtime than this has not noticed the move. */
+const MIN_DOWNTIME_MS = 50;
+
+/** One row of the result table. */
+export interface Move {
+  readonly from: string;
+  readonly to: string;
+  /** The downtime as the agent reports it. */
+  readonly groupDowntimeMs: number;
+  readonly clientDowntimeMs: number | null;
+  readonly outage: Outage | null;
+}
+
+/** The drill of one group. It can be interrupted at any time. */
+export class Drill {
+  readonly #directory: string;
+  readonly #name: string;
+  readonly #probe: Probe | undefined;
+  readonly #terminal: Terminal;
+  readonly #moves: Move[] = [];
+  #interrupted = false;
+  /**
+   * The target of the drill's last move. Any other target in the cluster state was set by another
+   * administrator.
+   */
+  #lastTarget: string | null = null;
+  /**
+   * Set if the probe never failed during a move, which means that it reaches a different service.
+   */
+  #probesWrongService = false;
+
+  constructor(directory: string, name: string, probe: Probe | undefined, terminal: Terminal) {
+    this.#directory = directory;
+    this.#name = name;
+    this.#probe = probe;
+    this.#terminal = terminal;
+  }
+
+  /** Fetches the current status of the group. */
+  async group(): Promise<GroupStatus> {
+    const document = await this.#status();
+    const { groups } = document;
+    const [group] = groupsNamed(groups, this.#name);
+    if (group?.instanceOf !== undefined) {
+      const text = `group ${group.instanceOf} has everywhere = true, so a drill cannot move it`;
+      const [primary] = primaryGroups(document, group);
+      const hint = primary
+        ? `. To move the Primary of its volume, run "bascule drill ${primary.name}"`
+        : "";
+      throw new CommandError(text + hint, EXIT.usage);
+    }
+    if (group !== undefined) return group;
+    const names = groups.map(({ name }) => name).join(", ");
+    throw new CommandError(
+      `there is no group ${this.#name}. Configured groups: ${names || "none"}`,
+      EXIT.usage,
+    );
+  }
+
+  /** Returns the route of the drill. Throws if the cluster is not healthy enough for it. */
+  async prepare(): Promise<Route> {
+    const group = await this.group();
+    const found = drillBlockers(await this.#status(), group);
+    if (this.#probe !== undefined && !await this.#probe()) {
+      found.push(
+        "the probe gets no response. Check that it uses the group's address, and that this machine can reach it",
+      );
+    }
+    if (found.length === 0) return routeOf(group);
+    const lines = found.map((line) => `  ${line}`);
+    throw new CommandError(
+      [`Cannot start the drill, so ${this.#name} was not moved:`, ...lines].join("\n"),
+    );
+  }
+
+  /** Performs the moves, passes them to `report`, and returns the exit code. */
+  async run(
+    { home, stops }: Route,
+    movedBefore: string | null,
+    report: (moves: readonly Move[]) => void,
+  ): Promise<number> {
+    const interrupt = () => this.#interrupt();
+    // SIGHUP arrives when the terminal or its connection is closed.
+    const signals = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
+    for (const signal of signals) Deno.addSignalListener(signal, interrupt);
+    let problem: string | null = null;
+    try {
+      let from = home;
+      for (const to of stops) {
+        problem = await this.#move(from, to).catch(textOf);
+        if (problem !== null || this.#interrupted) break;
+        from = to;
+      }
+      report(this.#moves);
+      if (problem !== null) this.#terminal.printError(problem);
+      if (this.#probesWrongService) {
+        this.#terminal.printError(
+          `The probe never failed while ${this.#name} was moving, so it is reaching a different ` +
+            "service. Use an address that belongs to the group",
+        );
+      }
+      const isHome = await this.#cleanUp(home, movedBefore);
+      const succeeded = this.#moves.length === stops.length && problem === null && isHome &&
+        !this.#probesWrongService;
+      if (succeeded) {
+        this.#terminal.printLine(`The drill succeeded. ${this.#name} is running on ${home} again`);
+      }
+      return succeeded ? EXIT.done : EXIT.failed;
+    } finally {
+      for (const signal of signals) Deno.removeSignalListener(signal, interrupt);
+    }
+  }
+
+  /** Performs and measures one move. Returns a description of the failure, or null. */
+  async #move(from: string, to: string): Promise<string | null> {
+    this.#terminal.printLine(`${from} → ${to} …`);
+    const before = await this.#status();
+    const agents = new AgentWatch(this.#name, { from, to }, () => this.#status());
+    const client = this.#probe && new ClientWatch(this.#probe);
+    let problem: string | null = null;
+    this.#lastTarget = to;
+    try {
+      await awaitMove(this.#directory, { type: "move", group: this.#name, to }, this.#terminal);
+    } catch (error) {
+      // A slow stop or start continues after the request has timed out. The next step waits for it.
+      if (!isStillRunning(error as Error)) problem = `the move to ${to} failed: ${textOf(error)}`;
+    }
+    problem ??= await this.#settle(to);
+    const polledMs = await agents.stop();
+    const clientDowntimeMs = await client?.stop() ?? null;
+    const outage = await this.#outageSince(before);
+    // The status shows a group as running while it stops on another node, so polling misses that.
+    const groupDowntimeMs = outage?.totalMs ?? polledMs;
+    this.#moves.push({ from, to, groupDowntimeMs, clientDowntimeMs, outage });
+    // The clients of a shared volume may not notice the move at all.
+    if (problem === null && isPrimaryGroup(this.#name)) {
+      const [user] = restartedUsers(before, await this.#status(), this.#name);
+      return user ? `${user} was interrupted by the move. Run "bascule explain ${user}"` : null;
+    }
+    // A live migration may cause no visible downtime, so skip the check for a wrong probe.
+    const { resources = [] } = before.groups.find(({ name }) => name === this.#name) ?? {};
+    if (resources.some(({ kind }) => kind === "vm")) return problem;
+    if (
+      problem === null && clientDowntimeMs !== null && clientDowntimeMs < MIN_DOWNTIME_MS &&
+      client?.missed === 0
+    ) {
+      if (outage !== null && certainDowntime(outage) < 2 * MIN_DOWNTIME_MS) {
+        this.#terminal.printLine(
+          "The move was too short to confirm that the probe reaches this group.",
+        );
+      } else this.#probesWrongService = true;
+    }
+    return problem;
+  }
+
+  /**
+   * Waits until the group is running or has failed, or until the timeout, and returns its status.
+   */
+  async #waitUntilStable(timeout = SETTLE_TIMEOUT_MS): Promise<GroupStatus> {
+    const deadline = performance.now() + timeout;
+    let heard = performance.now();
+    for (;;) {
+      try {
+        const group = await this.group();
+        heard = performance.now();
+        const isOver = group.state === "running" || group.state === "failed";
+        if (isOver || heard > deadline) return group;
+      } catch (error) {
+        if (performance.now() - heard > AGENT_RESTART_TIMEOUT_MS || this.#interrupted) throw error;
+      }
+      await sleep(POLL_INTERVAL_MS);
+    }
+  }
+
+  /** Waits until all resources of the group run on the node, and its replicas are up to date. */
+  async #settle(node: string): Promise<string | null> {
+    const deadline = performance.now() + SETTLE_TIMEOUT_MS;
+    let isMarked = false;
+    for (;;) {
+      let left: string[];
+      try {
+        const document = await this.#status();
+        left = pendingAfterMove(document, this.#name, node);
+        const { owner = null, movedTo } = document.groups.find(({ name }) => name === this.#name) ??
+          {};
+        if (isMarked && movedTo !== node && owner !== null && owner !== node) {
+          return `${this.#name} moved to ${owner} unexpectedly. Run "bascule explain ${this.#name}"`;
+        }
+        isMarked ||= movedTo === node;
+      } catch (error) {
+        left = [textOf(error)];
+      }
+      if (left.length === 0 && this.#probe !== undefined && !await this.#probe()) {
+        left = ["the probe gets no response"];
+      }
+      // After an interrupt, stop waiting. The cleanup reports where the group is.
+      if (left.length === 0 || this.#interrupted) return null;
+      if (performance.now() > deadline) {
+        const waited = `${SETTLE_TIMEOUT_MS / 1000} s after the move`;
+        return `${this.#name} is still not healthy on ${node} ${waited}: ${left.join("; ")}`;
+      }
+      await sleep(POLL_INTERVAL_MS);
+    }
+  }
+
+  /** Returns the phases of the move that followed the status `before`, if the group has moved. */
+  async #outageSince(before: StatusDocument): Promise<Outage | null> {
+    const left = before.groups.find(({ name }) => name === this.#name)?.epoch;
+    // After a failed start, the outage lasts until another node is running the group.
+    const { state, epoch } = await this.#waitUntilStable(RETURN_TIMEOUT_MS).catch(() => null) ?? {};
+    if (state !== "running" || epoch === undefined || epoch === left) return null;
+    return await awaitOutage(
+      this.#directory,
+      { group: this.#name, epoch },
+      () => this.#interrupted,
+    );
+  }
+
+  /**
+   * Clears the move target that the drill has set, and reports where the group is. Returns whether
+   * it runs on its original node.
+   */
+  async #cleanUp(home: string, movedBefore: string | null): Promise<boolean> {
+    const back = `bascule move ${this.#name} ${home}`;
+    const unmove = `bascule unmove ${this.#name}`;
+    try {
+      const { owner, state, movedTo = null, failures = {} } = await this.#waitUntilStable();
+      const isHome = owner === home && state === "running";
+      if (movedTo !== null && movedTo !== this.#lastTarget) {
+        this.#terminal.printError(
+          `Another administrator moved ${this.#name} to ${movedTo} during the drill. That move stays in effect`,
+        );
+        return false;
+      }
+      // Keep the move target if an administrator had set the same one before the drill.
+      if (!isHome || movedBefore !== home) {
+        await this.#sendCommand({ type: "unmove", group: this.#name });
+      }
+      if (!isHome) {
+        this.#terminal.printError(
+          `${this.#name} is ${state}${
+            owner === null ? "" : ` on ${owner}`
+          }. To move it back, run ` +
+            `"${movedBefore === home ? back : `${back} && ${unmove}`}"`,
+        );
+      }
+      for (const node of Object.keys(failures)) {
+        this.#terminal.printError(
+          `${this.#name} failed on ${node}. Fix the cause, then run "bascule cleanup ${this.#name}"`,
+        );
+      }
+      return isHome;
+    } catch (error) {
+      this.#terminal.printError(
+        `${textOf(error)}. Check "bascule status", then run "${back} && ${unmove}"`,
+      );
+      return false;
+    }
+  }
+
+  #interrupt(): void {
+    if (this.#interrupted) {
+      this.#terminal.printError(
+        `Drill aborted. Check "bascule status", then run "bascule unmove ${this.#name}"`,
+      );
+      Deno.exit(EXIT.failed);
+    }
+    this.#interrupted = true;
+    this.#terminal.printError(
+      "Interrupted. Waiting for the current move to finish. Interrupt again to exit immediately",
+    );
+  }
+
+  async #status(): Promise<StatusDocument> {
+    return await askAgent(this.#directory, "GET", "/v1/status") as StatusDocument;
+  }
+
+  async #sendCommand(command: OperatorCommand): Promise<void> {
+    await askAgent(this.#directory, "POST", "/v1/command", command);
+  }
+}
+
+/**
+ * Returns the message of a failed request to the agent. Any other error is a bug, and is rethrown.
+ */
+function textOf(error: unknown): string {
+  if (error instanceof CommandError) return error.message;
+  throw error;
+}

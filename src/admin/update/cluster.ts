@@ -1,0 +1,62 @@
+/** Connects a rolling update to the running cluster. */
+import { askAgent } from "../../api/client.ts";
+import { awaitMove, isStillRunning } from "../../api/long_move.ts";
+import { CommandError } from "../../base/exit.ts";
+import type { Interactive } from "../../base/terminal.ts";
+import { pause } from "../../os/process/timers.ts";
+import { reportedHealth } from "../../status/health/health.ts";
+import type { StatusDocument } from "../../status/types.ts";
+import type { Machines } from "./machines.ts";
+import { areTransient, obstacles } from "./plan.ts";
+import type { ProgressFile } from "./progress_file.ts";
+import type { RolloutPorts } from "./rollout.ts";
+
+/** The interval at which the cluster or a rebooting node is polled, in milliseconds. */
+const POLL = 500;
+
+/** Refuses to begin unless the cluster is healthy and ssh reaches every node. */
+export async function checkReady(runtime: string, machines: Machines): Promise<void> {
+  const status = await askAgent(runtime, "GET", "/v1/status") as StatusDocument;
+  const problems = obstacles(status, null);
+  const lines = areTransient(problems) ? [] : problems.map(({ summary }) => summary);
+  // A healthy cluster may still be configured so that a group has no other node.
+  for (const { group, stoppedBy } of problems.length > 0 ? [] : reportedHealth(status).failover) {
+    const { node } = stoppedBy.find(({ kind }) => kind === "node") ?? {};
+    if (node === undefined) continue;
+    lines.push(`Group ${group} cannot run without ${node}. Run "bascule stop ${group}" first.`);
+  }
+  if (lines.length > 0) {
+    throw new CommandError(
+      ["Cannot start the update, so nothing was changed:", ...lines].join("\n  "),
+    );
+  }
+  for (const { name } of status.nodes) await machines.reach(name);
+}
+
+/** The ports through which a rollout acts on the real nodes. */
+export function portsOf(
+  runtime: string,
+  machines: Machines,
+  { run: command, terminal }: Interactive & { readonly run: string },
+  file: ProgressFile,
+): RolloutPorts {
+  return {
+    status: () =>
+      askAgent(runtime, "GET", "/v1/status").catch(() => null) as Promise<StatusDocument | null>,
+    async standby(node, on) {
+      await awaitMove(runtime, { type: "standby", node, on }, terminal).catch(
+        (error) => {
+          // A long switchover continues after the answer, and the next step waits for it.
+          if (!isStillRunning(error)) throw error;
+        },
+      );
+    },
+    run: (node) => machines.run(node, command),
+    bootId: (node) => machines.bootId(node),
+    reboot: (node) => machines.reboot(node),
+    save: (progress) => file.write(progress),
+    say: terminal.printLine,
+    pause: () => pause(POLL),
+    now: () => performance.now(),
+  };
+}
