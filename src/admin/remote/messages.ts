@@ -1,12 +1,7 @@
-/**
- * The protocol between the sender and a receiver of a copy: one line of JSON per request or reply.
- */
+/** The protocol between the sender and a receiver of a copy. */
 
-/**
- * The prefix of every message, which includes the protocol version. Any text before it is output of
- * the login shell.
- */
-const MARK = "bascule-copy-1 ";
+/** The prefix of every message, which includes the protocol version. */
+export const MARK = "bascule-copy-1 ";
 
 /** A file that is sent to a node, with its content and permissions. */
 export interface FileTransfer {
@@ -42,38 +37,3 @@ export type CopyRequest =
 
 /** The output of a successful request, or the reason why it was refused. */
 export type Reply = { readonly lines: readonly string[] } | { readonly refused: string };
-
-/** Encodes a message as one line, without the trailing newline. */
-export function encodeMessage(message: CopyRequest | Reply): string {
-  return MARK + JSON.stringify(message);
-}
-
-/** Yields each complete message in a stream. */
-export async function* messagesIn<Message>(
-  stream: ReadableStream<Uint8Array>,
-  mark: string = MARK,
-): AsyncGenerator<Message, undefined> {
-  const decoder = new TextDecoder();
-  let rest = "";
-  for await (const bytes of stream) {
-    const lines = (rest + decoder.decode(bytes, { stream: true })).split("\n");
-    rest = lines.pop()!;
-    for (const line of lines) {
-      if (line.includes(mark)) yield JSON.parse(line.slice(line.indexOf(mark) + mark.length));
-    }
-  }
-}
-
-/** Returns the next message, or undefined if the stream ends or the timeout expires. */
-export async function nextWithin<Message>(
-  timeoutMs: number,
-  messages: AsyncGenerator<Message, undefined>,
-): Promise<Message | undefined> {
-  const silence = Promise.withResolvers<undefined>();
-  const timer = setTimeout(() => silence.resolve(undefined), timeoutMs);
-  try {
-    return (await Promise.race([messages.next(), silence.promise]))?.value;
-  } finally {
-    clearTimeout(timer);
-  }
-}

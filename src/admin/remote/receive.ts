@@ -16,18 +16,13 @@ import { CommandError, EXIT } from "../../base/exit.ts";
 import type { Terminal } from "../../base/terminal.ts";
 import { reasonOf, statIfExists } from "../../os/disk/file_errors.ts";
 import { hasOneOf } from "../own_addresses.ts";
-import {
-  type CopyRequest,
-  encodeMessage,
-  type FileTransfer,
-  messagesIn,
-  nextWithin,
-} from "./messages.ts";
+import { type CopyRequest, type FileTransfer, MARK, type Reply } from "./messages.ts";
 import { withOwnPaths } from "./own_paths.ts";
 import { lockFolderOf, Replacement } from "./replacement.ts";
 import { WITNESS_INSTANCES } from "../witness_instances.ts";
 import { toInstance } from "./witness_instance.ts";
 import { providersOf } from "../../resource/preflight.ts";
+import { encodeMessage, messagesIn, nextWithin } from "./channel.ts";
 
 /**
  * A sender that is silent for this long is considered dead. This exceeds the time for which the
@@ -37,7 +32,8 @@ const IDLE_TIMEOUT_MS = 300_000;
 
 /** Exit code 0 means that either all files or none were replaced. Errors are sent as replies. */
 export async function runReceive(terminal: Terminal): Promise<number> {
-  const requests = messagesIn<CopyRequest>(Deno.stdin.readable);
+  const requests = messagesIn<CopyRequest>(Deno.stdin.readable, MARK);
+  const reply = (message: Reply) => terminal.printLine(encodeMessage(MARK, message));
   const receiver = new Receiver();
   for (const signal of ["SIGHUP", "SIGTERM"] as const) {
     Deno.addSignalListener(signal, () => {
@@ -47,10 +43,10 @@ export async function runReceive(terminal: Terminal): Promise<number> {
   }
   try {
     for (let request; (request = await nextWithin(IDLE_TIMEOUT_MS, requests)) !== undefined;) {
-      terminal.printLine(encodeMessage({ lines: await receiver.handle(request) }));
+      reply({ lines: await receiver.handle(request) });
     }
   } catch (error) {
-    terminal.printLine(encodeMessage({ refused: errorMessage(error) }));
+    reply({ refused: errorMessage(error) });
   } finally {
     receiver.close();
   }

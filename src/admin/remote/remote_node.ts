@@ -3,16 +3,15 @@ import type { NodeConfig } from "../../config/types.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { addressesOf, boundAddressesOf, resolved } from "../own_addresses.ts";
 import { lastErrorLine, SSH_FAILED, type SshOptions, startOn } from "../../os/process/ssh.ts";
-import { type CopyRequest, encodeMessage, messagesIn, nextWithin, type Reply } from "./messages.ts";
+import { Channel, Disconnected, logIn, NO_SUCH_COMMAND, type Protocol } from "./channel.ts";
+import { type CopyRequest, MARK, type Reply } from "./messages.ts";
 
-/** How long to wait for a reply, and for ssh to exit. */
-const TIMEOUT_MS = { reply: 60_000, end: 15_000 };
-const NO_SUCH_COMMAND = 127;
-/** Where the manual installs the executable. The `secure_path` of sudo on RHEL omits it. */
+const PROTOCOL: Protocol = { mark: MARK, replyTimeoutMs: 60_000, explainEnd };
+/**
+ * Where the manual installs the executable. The `secure_path` of sudo on RHEL omits it. A shell
+ * cannot search for the program, because sudo may permit only `bascule config receive`.
+ */
 const INSTALLED = "/usr/local/bin/bascule";
-
-/** A failure of ssh itself, as opposed to a failure of the remote command. */
-class SshFailed extends CommandError {}
 
 /** The login has worked, but sudo has not run the program. */
 class SudoFailed extends CommandError {}
@@ -22,10 +21,7 @@ class SudoFailed extends CommandError {}
  * name, which the caller adds.
  */
 export class RemoteNode {
-  readonly #child: Deno.ChildProcess;
-  readonly #requests: WritableStreamDefaultWriter<Uint8Array>;
-  readonly #replies: AsyncGenerator<Reply, undefined>;
-  readonly #stderr: Promise<string>;
+  readonly #channel: Channel<CopyRequest, Reply>;
 
   private constructor(
     readonly name: string,
@@ -33,17 +29,13 @@ export class RemoteNode {
     program: string,
     options: SshOptions,
   ) {
-    this.#child = startOn(host, [program, "config", "receive"], options);
-    this.#requests = this.#child.stdin.getWriter();
-    this.#replies = messagesIn<Reply>(this.#child.stdout);
-    this.#stderr = new Response(this.#child.stderr).text();
+    this.#channel = new Channel(startOn(host, [program, "config", "receive"], options), PROTOCOL);
   }
 
-  /** Logs in to the node, trying first its name and then each of its addresses. */
+  /** Logs in, and makes sure that the machine is this node. */
   static async connect(node: NodeConfig, options: SshOptions, otherFix = ""): Promise<RemoteNode> {
     const addresses = addressesOf(node);
     const own = await resolved([...addresses, ...boundAddressesOf(node)]);
-    const reasons: string[] = [];
     const greet = async (host: string, program: string) => {
       const remote = new RemoteNode(node.name, host, program, options);
       try {
@@ -54,32 +46,21 @@ export class RemoteNode {
         throw error;
       }
     };
-    for (const host of [node.name, ...addresses]) {
-      try {
-        return await greet(host, "bascule").catch((error) => {
+    return await logIn(
+      { name: node.name, addresses },
+      otherFix,
+      (host) =>
+        greet(host, "bascule").catch((error) => {
           if (!(error instanceof SudoFailed)) throw error;
           return greet(host, INSTALLED);
-        });
-      } catch (error) {
-        if (!(error instanceof SshFailed)) throw error;
-        reasons.push(`\n  ${host}: ${error.message}`);
-      }
-    }
-    throw new CommandError(
-      `cannot log in with ssh. To install your ssh key, run "ssh-copy-id ${
-        addresses[0] ?? node.name
-      }"` +
-        otherFix + reasons.join(""),
+        }),
     );
   }
 
   /** Sends a request, and returns the lines of the reply. */
   async ask(request: CopyRequest): Promise<readonly string[]> {
-    // If the write fails or hangs, the missing reply reports it.
-    this.#requests.write(new TextEncoder().encode(`${encodeMessage(request)}\n`)).catch(() => {});
-    const reply = await nextWithin(TIMEOUT_MS.reply, this.#replies);
-    if (reply === undefined) throw await this.#whySilent();
-    if ("refused" in reply) throw new CommandError(reply.refused);
+    this.#channel.send(request);
+    const reply = await this.#channel.receive();
     if (reply.lines === undefined) {
       throw new CommandError("the installed bascule is too old for this command. Upgrade it");
     }
@@ -91,33 +72,28 @@ export class RemoteNode {
    * certain that the node has done so.
    */
   async close(): Promise<boolean> {
-    this.#requests.close().catch(() => {});
-    const timer = setTimeout(() => this.#child.kill("SIGKILL"), TIMEOUT_MS.end);
-    const { success } = await this.#child.status;
-    clearTimeout(timer);
-    // This is not awaited, because a process that the login left behind may keep the stream open.
-    this.#replies.return(undefined).catch(() => {});
-    return success;
+    return (await this.#channel.close()).success;
   }
+}
 
-  async #whySilent(): Promise<CommandError> {
-    await this.close();
-    const { code, signal } = await this.#child.status;
-    if (signal !== null || code === EXIT.done) {
-      return new CommandError(
-        "the node does not respond. Check whether its disk hangs, then try again",
-      );
-    }
-    if (code === NO_SUCH_COMMAND) {
-      return new CommandError("bascule was not found on that node. Install it");
-    }
-    if (code === EXIT.usage) {
-      return new CommandError(
-        'the installed bascule is too old to receive files. Upgrade it, or copy the files with "scp -p"',
-      );
-    }
-    const stderr = await this.#stderr;
-    if (code === SSH_FAILED) return new SshFailed(lastErrorLine(stderr));
-    return new (stderr.includes("sudo: ") ? SudoFailed : CommandError)(lastErrorLine(stderr));
+async function explainEnd(
+  { code, signal }: Deno.CommandStatus,
+  messages: Promise<string>,
+): Promise<CommandError> {
+  if (signal !== null || code === EXIT.done) {
+    return new CommandError(
+      "the node does not respond. Check whether its disk hangs, then try again",
+    );
   }
+  if (code === NO_SUCH_COMMAND) {
+    return new CommandError("bascule was not found on that node. Install it");
+  }
+  if (code === EXIT.usage) {
+    return new CommandError(
+      'the installed bascule is too old to receive files. Upgrade it, or copy the files with "scp -p"',
+    );
+  }
+  const stderr = await messages;
+  if (code === SSH_FAILED) return new Disconnected(lastErrorLine(stderr), code);
+  return new (stderr.includes("sudo: ") ? SudoFailed : CommandError)(lastErrorLine(stderr));
 }

@@ -15,7 +15,6 @@ import { toolsOf } from "../../../resource/mount/file_systems.ts";
 import { CommandError, EXIT } from "../../../base/exit.ts";
 import type { Terminal } from "../../../base/terminal.ts";
 import { statIfExists } from "../../../os/disk/file_errors.ts";
-import { messagesIn, nextWithin } from "../../remote/messages.ts";
 import { checkIdentity, stageFiles } from "../../remote/receive.ts";
 import { lockFolderOf, Replacement } from "../../remote/replacement.ts";
 import { findVolume } from "../../../config/selection.ts";
@@ -31,6 +30,7 @@ import { takeOver } from "./services.ts";
 import { agentStatus, surveyHost } from "./survey.ts";
 import { installGates } from "./start_gates.ts";
 import { removeGates } from "../../../resource/systemd/start_gate.ts";
+import { encodeMessage, messagesIn, nextWithin } from "../../remote/channel.ts";
 import { runRestart } from "../../restart/restart.ts";
 import { runVolumeResize } from "../../volume/resize.ts";
 
@@ -41,7 +41,7 @@ const IDLE_TIMEOUT_MS = 120_000;
 export async function runSession(terminal: Terminal): Promise<number> {
   Deno.umask(0o022);
   const requests = messagesIn<Request>(Deno.stdin.readable, MARK);
-  const reply = (message: Reply) => terminal.printLine(MARK + JSON.stringify(message));
+  const reply = (message: Reply) => terminal.printLine(encodeMessage(MARK, message));
   let session: Session | undefined;
   reply({});
   try {
