@@ -9,15 +9,15 @@
  * @module
  */
 import { resolve } from "node:path";
-import { askAgent } from "../api/client.ts";
+import { askStatus } from "../api/client.ts";
 import { runtimeDirectory } from "../api/runtime_directory.ts";
+import { waitFor } from "../api/wait.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import type { Interactive } from "../base/terminal.ts";
 import { keyFileTexts } from "../config/secrets/key_file.ts";
 import { type ConfigSelection, openConfig } from "../config/selection.ts";
 import { reasonOf } from "../os/disk/file_errors.ts";
 import type { SshOptions } from "../os/process/ssh.ts";
-import { pause } from "../os/process/timers.ts";
 import type { StatusDocument } from "../status/types.ts";
 import { onAll } from "./remote/copy.ts";
 import type { FileTransfer } from "./remote/messages.ts";
@@ -39,7 +39,7 @@ export async function runRotateKey(
   const config = openConfig(options);
   const path = resolve(config.cluster.keyFile);
   const directory = runtimeDirectory(options);
-  const status = async () => await askAgent(directory, "GET", "/v1/status") as StatusDocument;
+  const status = () => askStatus(directory);
   const before = await status();
   const refusal = whyNoRotation(before, config.nodes.map(({ name }) => name));
   if (refusal !== null) throw new CommandError(`${refusal}\n${UNTOUCHED}`);
@@ -144,7 +144,7 @@ export async function waitForKeys(
   passes: (held: readonly number[]) => boolean,
   complaint: string,
 ): Promise<void> {
-  for (const end = performance.now() + timeoutMs;; await pause(POLL_INTERVAL_MS)) {
+  await waitFor(POLL_INTERVAL_MS, async (waited) => {
     const complaints = await status().then(
       ({ nodes, keys = {} }) =>
         nodes.filter(({ name }) => !Object.hasOwn(keys, name) || !passes(keys[name]!))
@@ -152,7 +152,8 @@ export async function waitForKeys(
       // Keep polling after an error, because the local agent may be restarting.
       (error) => [reasonOf(error)],
     );
-    if (complaints.length === 0) return;
-    if (performance.now() > end) throw new CommandError([...complaints, AGAIN].join("\n"));
-  }
+    if (complaints.length === 0) return true;
+    if (waited > timeoutMs) throw new CommandError([...complaints, AGAIN].join("\n"));
+    return undefined;
+  });
 }

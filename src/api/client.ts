@@ -162,3 +162,8 @@ export async function askAgent(
 export async function askStatus(runtimeDir: string): Promise<StatusDocument> {
   return await askAgent(runtimeDir, "GET", "/v1/status") as StatusDocument;
 }
+
+/** Like {@link askStatus}, but returns null if the agent does not answer. */
+export function statusIfRunning(runtimeDir: string): Promise<StatusDocument | null> {
+  return askStatus(runtimeDir).catch(() => null);
+}

@@ -1,8 +1,7 @@
 /** Waits for a `move` or `standby` whose live migrations outlast one request to the agent. */
 import type { Terminal } from "../base/terminal.ts";
 import type { OperatorCommand } from "../protocol/operator_command.ts";
-import { AgentRefused, askAgent } from "./client.ts";
-import type { StatusDocument } from "../status/types.ts";
+import { AgentRefused, askAgent, askStatus } from "./client.ts";
 
 /** Whether the agent has answered that a command is still in progress. */
 export function isStillRunning({ cause }: Error): boolean {
@@ -19,7 +18,7 @@ export async function awaitMove(
     await askAgent(runtime, "POST", "/v1/command", command);
   } catch (error) {
     if (!isStillRunning(error as Error)) throw error;
-    const { groups } = await askAgent(runtime, "GET", "/v1/status") as StatusDocument;
+    const { groups } = await askStatus(runtime);
     const migrating = groups.filter(({ name, owner, why }) =>
       why?.rule === "migrating" &&
       (command.type === "move" ? name === command.group : owner === command.node)

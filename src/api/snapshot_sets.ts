@@ -5,8 +5,7 @@ import { writtenName } from "../config/constraints/instances.ts";
 import { attachedVolumes } from "../config/constraints/shared.ts";
 import { pause } from "../os/process/timers.ts";
 import type { CopyKind } from "../snapshot/names.ts";
-import type { StatusDocument } from "../status/types.ts";
-import { askAgent } from "./client.ts";
+import { askStatus } from "./client.ts";
 import { storeOf, type Subject, tell } from "./snapshots.ts";
 
 /** How often to poll for a new snapshot, and the milliseconds between two attempts. */
@@ -66,7 +65,7 @@ export async function takeTogether(
 ): Promise<boolean> {
   const first = members[0]!;
   if (members.length === 1) return await tell(first, what, name).then(() => true);
-  const status = await askAgent(first.config.paths.runtime, "GET", "/v1/status") as StatusDocument;
+  const status = await askStatus(first.config.paths.runtime);
   const { role, store } = status.volumes.find((each) => each.name === first.volume.name) ?? {};
   const involved = role === "Primary" ? [store] : [store, store?.peer];
   if (involved.some((each) => each !== undefined && !each.sets)) return false;

@@ -2,12 +2,11 @@
 import type { Config, VolumeConfig } from "../config/types.ts";
 import { nameProblem } from "../snapshot/names.ts";
 import type { SnapshotCommand } from "../status/snapshot_command.ts";
-import type { StatusDocument } from "../status/types.ts";
 import type { SnapshotsReport } from "../volume/layer_types.ts";
 import type { SnapshotLabel, StoreReport } from "../wire/snapshot_frames.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { type ConfigSelection, findVolume, localNode, openConfig } from "../config/selection.ts";
-import { askAgent } from "./client.ts";
+import { askAgent, askStatus } from "./client.ts";
 import { locateVolume, type VolumeLocation } from "./volume_location.ts";
 
 /** A volume that has a snapshot store on the local node. */
@@ -50,7 +49,7 @@ export function subjectOf(options: ConfigSelection & { readonly volume: string }
 
 /** Fetches the state of the volume's snapshot store from the local agent. */
 export async function storeOf({ config, node, volume }: Subject): Promise<SnapshotsReport> {
-  const status = await askAgent(config.paths.runtime, "GET", "/v1/status") as StatusDocument;
+  const status = await askStatus(config.paths.runtime);
   const { store, failure } = status.volumes.find(({ name }) => name === volume.name) ?? {};
   if (store === undefined) {
     throw new CommandError(

@@ -2,8 +2,8 @@
 import { CommandError } from "../base/exit.ts";
 import type { Config } from "../config/types.ts";
 import { upToDateNames } from "../status/health/survey.ts";
-import type { GroupStatus, StatusDocument } from "../status/types.ts";
-import { askAgent } from "./client.ts";
+import type { GroupStatus } from "../status/types.ts";
+import { askStatus } from "./client.ts";
 
 /** Where a volume is currently served, as the local agent sees it. */
 export interface VolumeLocation {
@@ -20,7 +20,7 @@ export interface VolumeLocation {
  * replicas are up to date.
  */
 export async function locateVolume(config: Config, name: string): Promise<VolumeLocation> {
-  const status = await askAgent(config.paths.runtime, "GET", "/v1/status") as StatusDocument;
+  const status = await askStatus(config.paths.runtime);
   const of = config.groups.find(({ resources }) =>
     resources.some((each) => each.kind === "volume" && each.volume === name)
   );

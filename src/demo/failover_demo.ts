@@ -7,7 +7,7 @@
  */
 import { createKeyFile } from "../config/secrets/key_file.ts";
 import { selfCommand } from "../os/process/self.ts";
-import { request } from "../api/client.ts";
+import { request, statusIfRunning } from "../api/client.ts";
 import { sleep } from "../os/process/timers.ts";
 import type { StatusDocument } from "../status/types.ts";
 import { Agents } from "./agents.ts";
@@ -185,12 +185,8 @@ class FailoverDemo {
     });
   }
 
-  async #status(node: NodeName): Promise<StatusDocument | null> {
-    try {
-      return await request(this.#files.runtime(node), "GET", "/v1/status") as StatusDocument;
-    } catch {
-      return null;
-    }
+  #status(node: NodeName): Promise<StatusDocument | null> {
+    return statusIfRunning(this.#files.runtime(node));
   }
 
   /** Waits until the group runs on any node, or on `wanted` if that is given. */

@@ -8,7 +8,7 @@ import { whyNoNbdModule } from "../resource/host/nbd_module.ts";
 import { createKeyFile } from "../config/secrets/key_file.ts";
 import { pause } from "../os/process/timers.ts";
 import { mountTable } from "../os/disk/mount_table.ts";
-import { request } from "../api/client.ts";
+import { statusIfRunning } from "../api/client.ts";
 import type { StatusDocument } from "../status/types.ts";
 import { Agents } from "./agents.ts";
 import { Files, GROUP, mountConfiguration, VOLUME } from "./configuration.ts";
@@ -54,8 +54,8 @@ async function play(agents: Agents, files: Files, timeline: Timeline): Promise<v
   const until = async (node: NodeName, is: (status: StatusDocument) => boolean) => {
     for (const end = performance.now() + TIMEOUT_MS; performance.now() < end; await pause(200)) {
       agents.check();
-      const status = await request(files.runtime(node), "GET", "/v1/status").catch(() => null);
-      if (status !== null && is(status as StatusDocument)) return;
+      const status = await statusIfRunning(files.runtime(node));
+      if (status !== null && is(status)) return;
     }
     throw new Error(`timed out after ${TIMEOUT_MS / 1000} s waiting for ${node}`);
   };

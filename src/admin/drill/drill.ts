@@ -1,11 +1,11 @@
 /** Moves a group along the route of a drill, and measures each move. */
-import { askAgent } from "../../api/client.ts";
+import { askAgent, askStatus } from "../../api/client.ts";
 import { awaitMove, isStillRunning } from "../../api/long_move.ts";
+import { waitFor } from "../../api/wait.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import type { Terminal } from "../../base/terminal.ts";
 import { groupsNamed } from "../../config/constraints/instances.ts";
 import { isPrimaryGroup } from "../../config/constraints/shared.ts";
-import { sleep } from "../../os/process/timers.ts";
 import type { OperatorCommand } from "../../protocol/operator_command.ts";
 import { primaryGroups } from "../../status/health/survey.ts";
 import type { Outage } from "../../status/phases/types.ts";
@@ -180,26 +180,24 @@ export class Drill {
    * Waits until the group is running or has failed, or until the timeout, and returns its status.
    */
   async #waitUntilStable(timeout = SETTLE_TIMEOUT_MS): Promise<GroupStatus> {
-    const deadline = performance.now() + timeout;
     let heard = performance.now();
-    for (;;) {
+    return await waitFor(POLL_INTERVAL_MS, async (waitedMs) => {
       try {
         const group = await this.group();
         heard = performance.now();
         const isOver = group.state === "running" || group.state === "failed";
-        if (isOver || heard > deadline) return group;
+        if (isOver || waitedMs > timeout) return group;
       } catch (error) {
         if (performance.now() - heard > AGENT_RESTART_TIMEOUT_MS || this.#interrupted) throw error;
       }
-      await sleep(POLL_INTERVAL_MS);
-    }
+      return undefined;
+    });
   }
 
   /** Waits until all resources of the group run on the node, and its replicas are up to date. */
   async #settle(node: string): Promise<string | null> {
-    const deadline = performance.now() + SETTLE_TIMEOUT_MS;
     let isMarked = false;
-    for (;;) {
+    return await waitFor(POLL_INTERVAL_MS, async (waitedMs) => {
       let left: string[];
       try {
         const document = await this.#status();
@@ -218,12 +216,12 @@ export class Drill {
       }
       // After an interrupt, stop waiting. The cleanup reports where the group is.
       if (left.length === 0 || this.#interrupted) return null;
-      if (performance.now() > deadline) {
+      if (waitedMs > SETTLE_TIMEOUT_MS) {
         const waited = `${SETTLE_TIMEOUT_MS / 1000} s after the move`;
         return `${this.#name} is still not healthy on ${node} ${waited}: ${left.join("; ")}`;
       }
-      await sleep(POLL_INTERVAL_MS);
-    }
+      return undefined;
+    });
   }
 
   /** Returns the phases of the move that followed the status `before`, if the group has moved. */
@@ -295,7 +293,7 @@ export class Drill {
   }
 
   async #status(): Promise<StatusDocument> {
-    return await askAgent(this.#directory, "GET", "/v1/status") as StatusDocument;
+    return await askStatus(this.#directory);
   }
 
   async #sendCommand(command: OperatorCommand): Promise<void> {

@@ -1,7 +1,7 @@
 /** Obtains the phases of a move that a drill has just made. */
 import { heldEvents } from "../../api/merged_events.ts";
+import { waitFor } from "../../api/wait.ts";
 import { formatSeconds } from "../../base/format.ts";
-import { sleep } from "../../os/process/timers.ts";
 import { lastOutage } from "../../status/phases/outages.ts";
 import type { Outage } from "../../status/phases/types.ts";
 
@@ -21,8 +21,7 @@ export async function awaitOutage(
   { group, epoch }: Pick<Outage, "group" | "epoch">,
   isInterrupted: () => boolean,
 ): Promise<Outage | null> {
-  const deadline = performance.now() + TIMEOUT_MS;
-  for (;;) {
+  return await waitFor(POLL_INTERVAL_MS, async (waited) => {
     const events = await heldEvents(directory);
     if (events === null) return null;
     const last = lastOutage(events, group);
@@ -34,9 +33,8 @@ export async function awaitOutage(
         it.rule === "switchover"
       );
     if (outage?.unreported.every(isOlder)) return outage;
-    if (isInterrupted() || performance.now() > deadline) return outage;
-    await sleep(POLL_INTERVAL_MS);
-  }
+    return isInterrupted() || waited > TIMEOUT_MS ? outage : undefined;
+  });
 }
 
 /** The length of an outage in milliseconds, without the phases in which the group may have served. */

@@ -21,9 +21,8 @@ import { checksOn } from "../../config/constraints/check_results.ts";
 import { findAccount } from "../../resource/process/account.ts";
 import { missingCheckPrerequisite } from "../../resource/host/check_needs.ts";
 import { volumesServedOn } from "../../config/constraints/shared.ts";
-import { hasSocket, request } from "../../api/client.ts";
+import { hasSocket, statusIfRunning } from "../../api/client.ts";
 import { isPortTaken } from "../../status/health/causes.ts";
-import type { StatusDocument } from "../../status/types.ts";
 import { systemProgramFindings } from "./system_programs.ts";
 import { secretFindings } from "../../backup/secrets.ts";
 import { platformFindings } from "./platform/platform.ts";
@@ -88,8 +87,7 @@ export async function hostFindings(
  * except for the export ports of its Secondaries.
  */
 async function takenBesideAgent({ paths, volumes }: Config): Promise<string[]> {
-  const answer = await request(paths.runtime, "GET", "/v1/status").catch(() => null);
-  const states = (answer as StatusDocument | null)?.volumes ?? [];
+  const states = (await statusIfRunning(paths.runtime))?.volumes ?? [];
   const mayListen = (volume: string) =>
     states.find(({ name }) => name === volume)?.role !== "Secondary";
   const found = await Promise.all(

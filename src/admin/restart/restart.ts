@@ -1,11 +1,11 @@
 /** Restarts the local agent or one of its groups, and reports the outcome. */
-import { AgentRefused, askAgent, request } from "../../api/client.ts";
+import { AgentRefused, askAgent, askStatus, statusIfRunning } from "../../api/client.ts";
 import { runtimeDirectory } from "../../api/runtime_directory.ts";
+import { waitFor } from "../../api/wait.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import type { Interactive, Terminal } from "../../base/terminal.ts";
 import { groupNamedOn, groupsNamed } from "../../config/constraints/instances.ts";
 import type { ConfigSelection } from "../../config/selection.ts";
-import { pause } from "../../os/process/timers.ts";
 import type { JournalEntry } from "../../status/journal_entries.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { describeAdopted, restartOutcomes } from "./events.ts";
@@ -27,7 +27,7 @@ export async function runRestart(
   const { group, resource, disconnect, terminal } = options;
   const directory = runtimeDirectory(options);
   const { last } = await eventsAfter(directory, 10 ** 14);
-  const before = await askAgent(directory, "GET", "/v1/status") as StatusDocument;
+  const before = await askStatus(directory);
   await askAgent(directory, "POST", "/v1/command", { type: "restart", group, resource, disconnect })
     .catch(
       explainOldAgent,
@@ -103,29 +103,26 @@ async function waitForRestart(
     .filter(({ owner, state }) => owner === before.node && state === "running")
     .map(({ name }) => name);
   const events: JournalEntry[] = [];
-  for (
-    const end = performance.now() + RESTART_TIMEOUT_MS;
-    performance.now() < end;
-    await pause(POLL_INTERVAL_MS)
-  ) {
-    const now = await request(directory, "GET", "/v1/status").catch(() => null) as
-      | StatusDocument
-      | null;
-    if (now === null || now.incarnation === before.incarnation) continue;
+  return await waitFor(POLL_INTERVAL_MS, async (waited) => {
+    if (waited >= RESTART_TIMEOUT_MS) {
+      throw new CommandError(
+        `the agent on ${before.node} and its groups have not recovered after ${
+          RESTART_TIMEOUT_MS / 1000
+        } s. ` +
+          `Check the agent's log on ${before.node}, and run "bascule status" on another node`,
+      );
+    }
+    const now = await statusIfRunning(directory);
+    if (now === null || now.incarnation === before.incarnation) return undefined;
     const runs = (name: string) =>
       now.groups.every((it) => it.name !== name || it.state === "running");
-    if (before.quorum.have && !now.quorum.have) continue;
+    if (before.quorum.have && !now.quorum.have) return undefined;
     // Read the events only once the groups run, because the reader thread would slow their
     // adoption.
-    if (!running.every(runs)) continue;
+    if (!running.every(runs)) return undefined;
     events.push(...await allEventsAfter(directory, events.at(-1)?.id ?? lastEvent));
     const outcomes = restartOutcomes(running, events);
     if (outcomes.keys().every(runs)) return { outcomes, after: now };
-  }
-  throw new CommandError(
-    `the agent on ${before.node} and its groups have not recovered after ${
-      RESTART_TIMEOUT_MS / 1000
-    } s. ` +
-      `Check the agent's log on ${before.node}, and run "bascule status" on another node`,
-  );
+    return undefined;
+  });
 }

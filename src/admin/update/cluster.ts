@@ -1,11 +1,10 @@
 /** Connects a rolling update to the running cluster. */
-import { askAgent } from "../../api/client.ts";
+import { askStatus, statusIfRunning } from "../../api/client.ts";
 import { awaitMove, isStillRunning } from "../../api/long_move.ts";
 import { CommandError } from "../../base/exit.ts";
 import type { Interactive } from "../../base/terminal.ts";
 import { pause } from "../../os/process/timers.ts";
 import { reportedHealth } from "../../status/health/health.ts";
-import type { StatusDocument } from "../../status/types.ts";
 import type { Machines } from "./machines.ts";
 import { areTransient, obstacles } from "./plan.ts";
 import type { ProgressFile } from "./progress_file.ts";
@@ -16,7 +15,7 @@ const POLL = 500;
 
 /** Refuses to begin unless the cluster is healthy and ssh reaches every node. */
 export async function checkReady(runtime: string, machines: Machines): Promise<void> {
-  const status = await askAgent(runtime, "GET", "/v1/status") as StatusDocument;
+  const status = await askStatus(runtime);
   const problems = obstacles(status, null);
   const lines = areTransient(problems) ? [] : problems.map(({ summary }) => summary);
   // A healthy cluster may still be configured so that a group has no other node.
@@ -41,8 +40,7 @@ export function portsOf(
   file: ProgressFile,
 ): RolloutPorts {
   return {
-    status: () =>
-      askAgent(runtime, "GET", "/v1/status").catch(() => null) as Promise<StatusDocument | null>,
+    status: () => statusIfRunning(runtime),
     async standby(node, on) {
       await awaitMove(runtime, { type: "standby", node, on }, terminal).catch(
         (error) => {

@@ -7,11 +7,11 @@
  */
 import { askAgent, hasSocket } from "../../api/client.ts";
 import { locateVolume, type VolumeLocation } from "../../api/volume_location.ts";
+import { waitFor } from "../../api/wait.ts";
 import { whenUnused } from "../../resource/mount/device_users.ts";
 import { mountOf } from "../../config/groups/mounts.ts";
 import { primaryGroupName } from "../../config/constraints/shared.ts";
 import type { Config, MountResource } from "../../config/types.ts";
-import { pause } from "../../os/process/timers.ts";
 import { holdMount, type MountHold } from "../../resource/mount/mount_hold.ts";
 import type { GroupStatus } from "../../status/types.ts";
 import { isStoppedByOperator } from "../../status/health/survey.ts";
@@ -117,8 +117,8 @@ async function awaitDevice(
   terminal: Terminal,
 ): Promise<{ device: string; group: GroupStatus }> {
   const configured = mountOf(config.groups, name);
-  const began = performance.now();
-  for (let cleanups = 0, lastReported = "", idle = began;; await pause(INTERVAL)) {
+  let [cleanups, idle, lastReported] = [0, 0, ""];
+  return await waitFor(INTERVAL, async (waited) => {
     const { node, group, device, upToDate } = await locateVolume(config, name);
     // Do not use a shared volume while its Primary's group runs, because other nodes could attach
     // it.
@@ -130,8 +130,8 @@ async function awaitDevice(
       if (device !== undefined) return { device, group };
     }
     if (device !== undefined && (mount ? hold.isStartWaiting() : runs)) return { device, group };
-    if (!runs || group.failed?.[group.owner ?? ""] !== undefined) idle = performance.now();
-    else if (group.owner === node || performance.now() - idle > FAILS_WITHIN) {
+    if (!runs || group.failed?.[group.owner ?? ""] !== undefined) idle = waited;
+    else if (group.owner === node || waited - idle > FAILS_WITHIN) {
       throw new CommandError(whyVolumeBusy(name, { node, group }, mount));
     }
     const failure = group.failed?.[node];
@@ -143,7 +143,6 @@ async function awaitDevice(
       ? `the replica on ${node} is not up to date yet. To avoid waiting, run this command on ` +
         `${upToDate.join(" or ")}`
       : group.reason ?? group.state;
-    const waited = performance.now() - began;
     if (waited > TIMEOUT_MS) {
       throw new CommandError(
         `volume ${name} did not become available on ` +
@@ -153,7 +152,8 @@ async function awaitDevice(
     if (waited > REPORT_DELAY_MS && reason !== lastReported) {
       terminal.printError(`waiting for volume ${name}: ${lastReported = reason}`);
     }
-  }
+    return undefined;
+  });
 }
 
 /**

@@ -4,6 +4,7 @@
  */
 import { Buffer } from "node:buffer";
 import { locateVolume } from "../../api/volume_location.ts";
+import { waitFor } from "../../api/wait.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import type { Interactive, Terminal } from "../../base/terminal.ts";
 import { usersOf } from "../../config/constraints/shared.ts";
@@ -14,7 +15,6 @@ import type { Config } from "../../config/types.ts";
 import { readAttribute } from "../../disk/block_device.ts";
 import { BLANK_CHECK_BYTES, readAt, signaturesOf } from "../../disk/disk_content.ts";
 import { mountTable } from "../../os/disk/mount_table.ts";
-import { pause } from "../../os/process/timers.ts";
 import {
   FILE_SYSTEMS,
   maxSuccessCodeOf,
@@ -143,17 +143,14 @@ export async function planGrowth(
   }
   return async () => {
     const { size } = findVolume(config, name);
-    for (
-      const end = performance.now() + GROWTH_TIMEOUT_MS;
-      sizeOf(device) < size;
-      await pause(100)
-    ) {
-      if (performance.now() < end) continue;
+    await waitFor(100, (waited) => {
+      if (sizeOf(device) >= size) return true;
+      if (waited < GROWTH_TIMEOUT_MS) return undefined;
       throw new CommandError(
         `${device} did not grow within ${GROWTH_TIMEOUT_MS / 1000} s. Check ` +
           '"bascule events", then run the command again',
       );
-    }
+    });
     await using _locks = await clusterLocks(config, name, device);
     await runTool(tools.grow(device, mount.path), tools.package);
     terminal.printLine(

@@ -1,12 +1,12 @@
 /** Grows a volume to its configured size while the volume stays in use. */
-import { askAgent } from "../../api/client.ts";
+import { askAgent, askStatus } from "../../api/client.ts";
 import { runtimeDirectory } from "../../api/runtime_directory.ts";
+import { waitFor } from "../../api/wait.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import type { Interactive } from "../../base/terminal.ts";
 import { type ConfigSelection, findVolume, openConfig } from "../../config/selection.ts";
 import { formatSize } from "../../config/syntax/units.ts";
-import { sleep } from "../../os/process/timers.ts";
-import type { ConfigStatus, StatusDocument } from "../../status/types.ts";
+import type { ConfigStatus } from "../../status/types.ts";
 import { differenceLines } from "../config_differences.ts";
 import { planGrowth } from "./file_system.ts";
 
@@ -41,8 +41,9 @@ export async function runVolumeResize(
   }
   const command = { type: "volume", volume: name, what: "resize" };
   await askAgent(directory, "POST", "/v1/command", command);
-  for (let waited = 0, blockedMs = 0; waited < TIMEOUT_MS; waited += INTERVAL) {
-    const { volumes } = await askAgent(directory, "GET", "/v1/status") as StatusDocument;
+  let blockedMs = 0;
+  return await waitFor(INTERVAL, async (waited) => {
+    const { volumes } = await askStatus(directory);
     const found = volumes.find((volume) => volume.name === name);
     // The status of a replica that is not open shows the configured size.
     const isClosed = found?.disk === "Diskless" && found.role !== "Primary";
@@ -61,11 +62,11 @@ export async function runVolumeResize(
       : found.growth.problem;
     blockedMs = problem === null ? 0 : blockedMs + INTERVAL;
     if (blockedMs > PROBLEM_GRACE_MS) throw new CommandError(`volume ${name}: ${problem}`);
-    await sleep(INTERVAL);
-  }
-  throw new CommandError(
-    `volume ${name}: the resize has not finished after ${TIMEOUT_MS / 1000} s and continues in ` +
-      `the background. Run "bascule volume status ${name}" on the active node to see its ` +
-      "progress and the reason for any delay",
-  );
+    if (waited < TIMEOUT_MS) return undefined;
+    throw new CommandError(
+      `volume ${name}: the resize has not finished after ${TIMEOUT_MS / 1000} s and continues in ` +
+        `the background. Run "bascule volume status ${name}" on the active node to see its ` +
+        "progress and the reason for any delay",
+    );
+  });
 }

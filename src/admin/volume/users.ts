@@ -1,9 +1,9 @@
 /** Keeps the group that uses a shared volume stopped while a command works on the volume's device. */
-import { askAgent } from "../../api/client.ts";
+import { askAgent, askStatus } from "../../api/client.ts";
+import { waitFor } from "../../api/wait.ts";
 import { writtenName } from "../../config/constraints/instances.ts";
 import { primaryGroupName, usersOf } from "../../config/constraints/shared.ts";
 import type { Config } from "../../config/types.ts";
-import { pause } from "../../os/process/timers.ts";
 import { isStoppedByOperator } from "../../status/health/survey.ts";
 import type { GroupStatus, StatusDocument } from "../../status/types.ts";
 import { CommandError } from "../../base/exit.ts";
@@ -77,15 +77,15 @@ async function whenNotRunning(
   terminal: Terminal,
 ): Promise<{ users: GroupStatus[]; status: StatusDocument }> {
   const names = usersOf(groups, volume).map(({ name }) => name);
-  const began = performance.now();
-  for (let idle = began, lastReported = "";; await pause(INTERVAL)) {
-    const status = await askAgent(paths.runtime, "GET", "/v1/status") as StatusDocument;
+  let [idle, lastReported] = [0, ""];
+  return await waitFor(INTERVAL, async (waited) => {
+    const status = await askStatus(paths.runtime);
     const users = status.groups.filter(({ name }) => names.includes(name));
     const running = users.find(({ state, owner, failed }) =>
       state === "running" && !failed?.[owner ?? ""]
     );
-    if (running === undefined) idle = performance.now();
-    else if (running.owner === status.node || performance.now() - idle > FAILS_WITHIN) {
+    if (running === undefined) idle = waited;
+    else if (running.owner === status.node || waited - idle > FAILS_WITHIN) {
       throw new CommandError(
         `nothing was done to volume ${volume}, because ${running.name} is running. Run ` +
           `"bascule stop ${writtenName(running.name)}" first`,
@@ -102,7 +102,7 @@ async function whenNotRunning(
     const reason = `${pending.name} is ${pending.state}${
       pending.reason ? ` (${pending.reason})` : ""
     }`;
-    if (performance.now() - began > TIMEOUT_MS) {
+    if (waited > TIMEOUT_MS) {
       throw new CommandError(
         `volume ${volume} did not become available within ${TIMEOUT_MS / 1000} s: ${reason}`,
       );
@@ -110,5 +110,6 @@ async function whenNotRunning(
     if (reason !== lastReported) {
       terminal.printError(`waiting for volume ${volume}: ${lastReported = reason}`);
     }
-  }
+    return undefined;
+  });
 }

@@ -1,11 +1,10 @@
 /** Deletes expired backups, after each backup or on request, and pins backups. */
-import { askAgent } from "../../api/client.ts";
+import { statusIfRunning } from "../../api/client.ts";
 import type { Repository } from "../repository.ts";
 import { expiredIds, type Retention, type Verdict } from "../retention.ts";
 import { lastOwn } from "../series.ts";
 import { judgeWithSets } from "../sets.ts";
 import { againstExpiry } from "../../status/expiry.ts";
-import type { StatusDocument } from "../../status/types.ts";
 import { selectBackups } from "./sets.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import type { Terminal } from "../../base/terminal.ts";
@@ -76,8 +75,8 @@ export async function deleteApproved(
 /** Without a local agent, only the administrator's confirmation guards against a mistake. */
 export async function refuseUntrustedRules(options: PlaceOptions): Promise<void> {
   const { paths, hash } = openConfig(options);
-  const status = await askAgent(paths.runtime, "GET", "/v1/status").catch(() => null);
-  const why = status && againstExpiry(status as StatusDocument, hash);
+  const status = await statusIfRunning(paths.runtime);
+  const why = status && againstExpiry(status, hash);
   if (why) throw new CommandError(`no backups were deleted, because ${why}`);
 }
 

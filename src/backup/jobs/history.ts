@@ -1,10 +1,9 @@
 /** Asks the local agent about the history of a volume's data, and names the suspect backups. */
-import { askAgent } from "../../api/client.ts";
+import { askStatus } from "../../api/client.ts";
 import { belongs, type Copy, type History } from "../../wire/copy_origin.ts";
 import { suspectIds } from "../series.ts";
 import { BackupError } from "../patch.ts";
 import type { Repository } from "../repository.ts";
-import type { StatusDocument } from "../../status/types.ts";
 import { CommandError } from "../../base/exit.ts";
 import { storeOf, type Subject, subjectOf } from "../../api/snapshots.ts";
 import type { PlaceOptions } from "./place.ts";
@@ -18,7 +17,7 @@ export async function historyOf(
   newest?: Copy | null,
 ): Promise<History & { readonly lineage: string }> {
   const { config, node, volume: { name } } = subject;
-  const status = await askAgent(config.paths.runtime, "GET", "/v1/status") as StatusDocument;
+  const status = await askStatus(config.paths.runtime);
   const { role, disk, peers, store = await storeOf(subject) } =
     status.volumes.find((each) => each.name === name) ?? {};
   const { lineage } = store;

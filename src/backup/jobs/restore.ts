@@ -1,12 +1,11 @@
 /** Restores a backup to a new file, to a block device, or into the volume of a stopped group. */
 import { dirname, resolve } from "node:path";
-import { askAgent } from "../../api/client.ts";
+import { askStatus } from "../../api/client.ts";
 import type { Manifest } from "../manifest.ts";
 import { RANGE_BYTES } from "../patch.ts";
 import type { Repository } from "../repository.ts";
 import { damagedRanges, restorable, restore } from "../transfer.ts";
 import { syncDirectoryInBackground } from "../../os/disk/durable_file.ts";
-import type { StatusDocument } from "../../status/types.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { servedHere, type Subject, subjectOf, tell, timeOf } from "../../api/snapshots.ts";
 import { warnIfSuspect } from "./history.ts";
@@ -182,7 +181,7 @@ async function approveRestore(
   const { config, volume: { name } } = subject;
   const { snapshot } = manifest.head;
   const before = await servedHere(subject);
-  const status = await askAgent(config.paths.runtime, "GET", "/v1/status") as StatusDocument;
+  const status = await askStatus(config.paths.runtime);
   if (snapshot.size > (status.volumes.find((each) => each.name === name)?.size ?? 0)) {
     throw new CommandError(`backup ${id} has ${snapshot.size} bytes. Enlarge volume ${name} first`);
   }

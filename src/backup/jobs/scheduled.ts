@@ -1,12 +1,11 @@
 /** The part of `backup run` and `offsite run` that cooperates with the agent's schedule. */
-import { askAgent } from "../../api/client.ts";
+import { askStatus } from "../../api/client.ts";
 import { openAges, present } from "../schedule/age_file.ts";
 import { BY_AGENT } from "../schedule/backup_record.ts";
 import { registerRun } from "../schedule/backup_runs.ts";
 import { intervalAfter } from "../schedule/copy_times.ts";
 import { errorMessage } from "../../base/errors.ts";
 import { againstExpiry } from "../../status/expiry.ts";
-import type { StatusDocument } from "../../status/types.ts";
 import { EXIT } from "../../base/exit.ts";
 import type { Subject } from "../../api/snapshots.ts";
 import type { Terminal } from "../../base/terminal.ts";
@@ -62,7 +61,7 @@ function watchAgent(runtime: string, { volume, terminal }: PlaceOptions): () => 
       );
       Deno.exit(EXIT.failed);
     }
-    askAgent(runtime, "GET", "/v1/status").then(() => silentRounds = 0, () => {});
+    askStatus(runtime).then(() => silentRounds = 0, () => {});
   }, WATCH.interval);
   return () => clearInterval(timer);
 }
@@ -79,7 +78,7 @@ export function isRecent(
 
 /** Whether this run may delete expired backups. If not, it prints the reason. */
 export async function mayExpire({ config, volume }: Subject, terminal: Terminal): Promise<boolean> {
-  const status = await askAgent(config.paths.runtime, "GET", "/v1/status") as StatusDocument;
+  const status = await askStatus(config.paths.runtime);
   const why = againstExpiry(status, config.hash);
   if (why !== null) {
     terminal.printLine(`volume ${volume.name}: no backups were deleted, because ${why}`);

@@ -22,7 +22,7 @@ import { type ChangedGroup, type CopyOptions, copyToNodes } from "../../admin/re
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { nodeName } from "../base/names.ts";
 import { checkNewMounts } from "../../admin/host_checks/new_mounts.ts";
-import { askAgent, hasSocket } from "../../api/client.ts";
+import { askAgent, askStatus, hasSocket } from "../../api/client.ts";
 import { openConfig } from "../../config/selection.ts";
 import { sshOptions } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
@@ -89,7 +89,7 @@ export async function runConfigPush(
   const before = await askAgent(directory, "GET", "/v1/config") as ConfigStatus;
   if (before.problem !== null) throw new CommandError(before.problem, EXIT.usage);
   for (const line of differenceLines(before)) printLine(line);
-  const status = await askAgent(directory, "GET", "/v1/status") as StatusDocument;
+  const status = await askStatus(directory);
   if (before.groups !== undefined && before.refused.length === 0) {
     printLine(
       before.restart.length === 0
@@ -118,7 +118,7 @@ export async function runConfigPush(
       ? new CommandError(`${error.message}\n${COPIED}`)
       : error;
   });
-  const after = await askAgent(directory, "GET", "/v1/status") as StatusDocument;
+  const after = await askStatus(directory);
   // An agent that needs a restart, for example because it is older, applies all changes only then.
   const changes = [...before.restart, ...before.live].map(parseChange);
   for (const line of outcomeLines(after, hash, changes)) printLine(line);

@@ -8,7 +8,7 @@ import { message } from "@optique/core/message";
 import { optional, withDefault } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
 import { integer } from "@optique/core/valueparser";
-import { askAgent } from "../../api/client.ts";
+import { askStatus } from "../../api/client.ts";
 import { heldEvents } from "../../api/merged_events.ts";
 import { formatFacts } from "../../base/format.ts";
 import { PAGE } from "../../status/journal.ts";
@@ -69,7 +69,7 @@ export async function runExplain(
 ): Promise<number> {
   if (options.rule !== undefined) return runExplainRule(options.rule, options.json === true);
   const directory = runtimeDirectory(options);
-  const document = await askAgent(directory, "GET", "/v1/status") as StatusDocument;
+  const document = await askStatus(directory);
   const groups = options.group === undefined
     ? document.groups
     : groupsNamed(document.groups, options.group);

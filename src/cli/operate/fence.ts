@@ -9,7 +9,7 @@ import { optional } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
 import { deviceName, probeDevice } from "../../agent/fencing/fence_agent.ts";
 import { fenceNode, restorePower } from "../../agent/fencing/fence_methods.ts";
-import { askAgent } from "../../api/client.ts";
+import { askAgent, statusIfRunning } from "../../api/client.ts";
 import { type Config, devicesOf, type NodeConfig } from "../../config/types.ts";
 import { reportedHealth } from "../../status/health/health.ts";
 import type { StatusDocument } from "../../status/types.ts";
@@ -57,9 +57,7 @@ export async function runFence(options: FenceOptions): Promise<number> {
   const self = localNode(config, options).name;
   const nodes = selectNodes(config, self, options);
   const directory = config.paths.runtime;
-  const status = await askAgent(directory, "GET", "/v1/status").catch(() => null) as
-    | StatusDocument
-    | null;
+  const status = await statusIfRunning(directory);
   if (check) return await checkDevices(nodes, self, status);
   const node = nodes[0]!.name;
   const groups = status?.groups.filter(({ owner }) => owner === node).map(({ name }) => name) ?? [];

@@ -7,7 +7,7 @@ import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
 import { argument, option } from "@optique/core/primitives";
 import { choice } from "@optique/core/valueparser";
-import { askAgent } from "../../api/client.ts";
+import { askAgent, askStatus } from "../../api/client.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { runtimeDirectory } from "../../api/runtime_directory.ts";
 import { defineCommand } from "../base/command.ts";
@@ -57,7 +57,7 @@ export async function runMaintenance(
   }
   const directory = runtimeDirectory(options);
   if (options.what === "status") {
-    const document = await askAgent(directory, "GET", "/v1/status") as StatusDocument;
+    const document = await askStatus(directory);
     printLine(`maintenance is ${document.maintenance ? "on" : "off"}`);
     return EXIT.done;
   }
@@ -66,7 +66,7 @@ export async function runMaintenance(
   const command = { type: "maintenance", on, ...(force && { force }) } as const;
   await askAgent(directory, "POST", "/v1/command", command);
   for (const line of on ? BEGUN : ENDED) printLine(line);
-  if (!on) warnOfUnsearched(await askAgent(directory, "GET", "/v1/status") as StatusDocument);
+  if (!on) warnOfUnsearched(await askStatus(directory));
   return EXIT.done;
 }
 

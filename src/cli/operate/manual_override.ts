@@ -8,7 +8,7 @@ import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
 import { optional } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
-import { askAgent } from "../../api/client.ts";
+import { askAgent, askStatus } from "../../api/client.ts";
 import type { Config, GroupConfig } from "../../config/types.ts";
 import type { GroupStatus, StatusDocument } from "../../status/types.ts";
 import { runtimeDirectory } from "../../api/runtime_directory.ts";
@@ -94,7 +94,7 @@ export async function runPromote(
   const node = localNode(config, options).name;
   const group = groupOf(config, options.volume);
   const directory = runtimeDirectory(options);
-  const status = await askAgent(directory, "GET", "/v1/status") as StatusDocument;
+  const status = await askStatus(directory);
   refuseChangedDisk(status, group, node);
   for (const line of promotionRisk(status, group, node)) printLine(line);
   if (options.force !== true) {

@@ -8,9 +8,9 @@ import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
 import { optional } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
-import { askAgent } from "../../api/client.ts";
+import { askAgent, askStatus } from "../../api/client.ts";
 import type { OperatorCommand } from "../../protocol/operator_command.ts";
-import type { GroupStatus, StatusDocument } from "../../status/types.ts";
+import type { GroupStatus } from "../../status/types.ts";
 import { hasAgentButInvalidConfig, runtimeDirectory } from "../../api/runtime_directory.ts";
 import { awaitMove } from "../../api/long_move.ts";
 import { defineCommand } from "../base/command.ts";
@@ -206,13 +206,13 @@ async function runStart(options: GlobalOptions & { readonly group: string }): Pr
 /** Returns the name of the local node. If the configuration file is invalid, the agent is asked. */
 async function ownName(options: GlobalOptions): Promise<string> {
   if (!hasAgentButInvalidConfig(options)) return localNode(openConfig(options), options).name;
-  const status = await askAgent(runtimeDirectory(options), "GET", "/v1/status") as StatusDocument;
+  const status = await askStatus(runtimeDirectory(options));
   const { node = status.node } = options;
   return nodeNamed(status.nodes, node)?.name ?? node;
 }
 
 async function groups(options: GlobalOptions): Promise<readonly GroupStatus[]> {
-  const status = await askAgent(runtimeDirectory(options), "GET", "/v1/status") as StatusDocument;
+  const status = await askStatus(runtimeDirectory(options));
   return status.groups;
 }
 

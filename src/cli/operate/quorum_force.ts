@@ -1,7 +1,7 @@
 /** `bascule quorum force`: continue after the majority of the voters is permanently lost. */
 import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
-import { askAgent } from "../../api/client.ts";
+import { askAgent, askStatus } from "../../api/client.ts";
 import type { GroupConfig } from "../../config/types.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { runtimeDirectory } from "../../api/runtime_directory.ts";
@@ -26,7 +26,7 @@ export async function runQuorumForce(
 ): Promise<number> {
   const { groups } = openConfig(options);
   const directory = runtimeDirectory(options);
-  const status = await askAgent(directory, "GET", "/v1/status") as StatusDocument;
+  const status = await askStatus(directory);
   for (const line of forcedQuorumRisk(status, groups)) printLine(line);
   confirm(`Are the unreachable nodes powered off?`, options.yes === true);
   await askAgent(directory, "POST", "/v1/command", { type: "forceQuorum" });

@@ -6,10 +6,11 @@
 import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
 import { option } from "@optique/core/primitives";
-import { askAgent, hasSocket } from "../../api/client.ts";
+import { askAgent, askStatus, hasSocket, statusIfRunning } from "../../api/client.ts";
 import { pause } from "../../os/process/timers.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { runtimeDirectory } from "../../api/runtime_directory.ts";
+import { waitFor } from "../../api/wait.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { type GlobalOptions, yesOption } from "../base/options.ts";
@@ -67,7 +68,7 @@ export async function runShutdown(options: ShutdownOptions): Promise<number> {
   }
   const action = poweroff ? "poweroff" : reboot ? "reboot" : "stop";
   const directory = runtimeDirectory(options);
-  const status = await statusOf(directory);
+  const status = await askStatus(directory);
   for (const line of shutdownSteps(status, all, action, !options.noWait)) printLine(line);
   if (options.dryRun) return EXIT.done;
   confirm(`Shut down ${all ? `cluster ${status.cluster}` : status.node}?`, options.yes === true);
@@ -85,29 +86,25 @@ export async function runShutdown(options: ShutdownOptions): Promise<number> {
   return EXIT.done;
 }
 
-function statusOf(directory: string): Promise<StatusDocument> {
-  return askAgent(directory, "GET", "/v1/status") as Promise<StatusDocument>;
-}
-
 async function isSameAgent(directory: string, { incarnation }: StatusDocument): Promise<boolean> {
-  return (await statusOf(directory).catch(() => null))?.incarnation === incarnation;
+  return (await statusIfRunning(directory))?.incarnation === incarnation;
 }
 
 /** Waits for running resyncs before the groups stop, so that the wait adds no downtime. */
 async function awaitResync(directory: string): Promise<void> {
-  let [progress, progressAt] = ["", performance.now()];
-  for (;; await pause(POLL)) {
-    const status = await statusOf(directory);
+  let [progress, progressAt] = ["", 0];
+  await waitFor(POLL, async (waited) => {
+    const status = await askStatus(directory);
     const [lag] = laggingReplicas(status);
-    if (lag === undefined) return;
+    if (lag === undefined) return true;
     const peers = status.volumes.flatMap((volume) => volume.peers);
     // A witness sees the state of a disk, but not the progress of its resync.
     const isUnseen = status.volumes.some(({ role, peers }) =>
       role === "Unknown" && peers.some(({ disk }) => disk === "Inconsistent")
     );
     const now = peers.map(({ resync }) => resync?.doneBytes).join();
-    if (isUnseen || now !== progress) [progress, progressAt] = [now, performance.now()];
-    if (performance.now() - progressAt < STALL_LIMIT) continue;
+    if (isUnseen || now !== progress) [progress, progressAt] = [now, waited];
+    if (waited - progressAt < STALL_LIMIT) return undefined;
     throw new CommandError(
       `nothing was shut down, because the resync of volume ${lag.volume} to ${lag.node} has made no ` +
         `progress for ${
@@ -115,5 +112,5 @@ async function awaitResync(directory: string): Promise<void> {
         } s. Run "bascule status" on ${lag.node} for the reason, ` +
         "or repeat the command with --no-wait",
     );
-  }
+  });
 }

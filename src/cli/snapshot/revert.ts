@@ -8,7 +8,7 @@ import { message } from "@optique/core/message";
 import { argument, option } from "@optique/core/primitives";
 import { DiskError } from "../../disk/disk.ts";
 import { revertReplica } from "../../disk/revert.ts";
-import { request } from "../../api/client.ts";
+import { statusIfRunning } from "../../api/client.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { volumeName } from "../base/names.ts";
@@ -30,7 +30,7 @@ export const revertCommand = defineCommand(
 
 async function revert({ config, node, volume }: Subject, yes: boolean): Promise<number> {
   const { name } = volume;
-  if (await request(config.paths.runtime, "GET", "/v1/status").catch(() => null) !== null) {
+  if (await statusIfRunning(config.paths.runtime) !== null) {
     throw new CommandError(`the agent on ${node} is running. Run "systemctl stop bascule" first`);
   }
   try {

@@ -7,10 +7,8 @@ import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
 import { argument, option } from "@optique/core/primitives";
 import { string } from "@optique/core/valueparser";
-import { askAgent } from "../../api/client.ts";
+import { askStatus } from "../../api/client.ts";
 import { formatBytes } from "../../base/format.ts";
-import { pause } from "../../os/process/timers.ts";
-import type { StatusDocument } from "../../status/types.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { volumeName } from "../base/names.ts";
@@ -25,6 +23,7 @@ import {
   tell,
   timeOf,
 } from "../../api/snapshots.ts";
+import { waitFor } from "../../api/wait.ts";
 import { groupOption } from "../base/options.ts";
 import { confirm } from "../base/terminal.ts";
 
@@ -97,18 +96,20 @@ async function abandon(members: readonly Subject[], { name, yes }: Choice): Prom
 }
 
 async function follow({ config, volume: { name } }: Subject): Promise<void> {
-  for (let waited = POLL;; waited += POLL) {
-    const status = await askAgent(config.paths.runtime, "GET", "/v1/status") as StatusDocument;
+  let shownAt = 0;
+  await waitFor(POLL, async (waited) => {
+    const status = await askStatus(config.paths.runtime);
     const { store } = status.volumes.find((each) => each.name === name) ?? {};
     if (store?.rollingBack === undefined) {
-      if (store && store.rollback === undefined && store.rollbackFailure === undefined) return;
+      if (store && store.rollback === undefined && store.rollbackFailure === undefined) return true;
       const why = store?.rollbackFailure ?? "it was interrupted";
       throw new CommandError(`the rollback of volume ${name} is unfinished: ${why}. Run it again`);
     }
     const { doneBytes, totalBytes } = store.rollingBack;
-    if (waited % PROGRESS === 0) {
+    if (waited - shownAt >= PROGRESS) {
+      shownAt = waited;
       printError(`${formatBytes(doneBytes)} of ${formatBytes(totalBytes)}`);
     }
-    await pause(POLL);
-  }
+    return undefined;
+  });
 }

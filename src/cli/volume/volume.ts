@@ -15,7 +15,7 @@ import { type CreatedReplica, createReplica } from "../../disk/volume_create.ts"
 import { readReplica, type ReplicaOnDisk } from "../../disk/volume_inspect.ts";
 import type { Config, VolumeConfig } from "../../config/types.ts";
 import { count, formatBytes } from "../../base/format.ts";
-import { AgentUnreachable, askAgent, request } from "../../api/client.ts";
+import { AgentUnreachable, askStatus } from "../../api/client.ts";
 import { reportedHealth } from "../../status/health/health.ts";
 import { progressLines } from "../../status/progress.ts";
 import type { StatusDocument, VolumeStatus } from "../../status/types.ts";
@@ -179,7 +179,7 @@ export async function runVolumeStatus(
   },
 ): Promise<number> {
   if (hasAgentButInvalidConfig(options)) {
-    const status = await askAgent(runtimeDirectory(options), "GET", "/v1/status") as StatusDocument;
+    const status = await askStatus(runtimeDirectory(options));
     const known = status.volumes.filter(({ name }) => name === (options.volume ?? name));
     if (known.length > 0) {
       printVolumes(known, status, options.json === true);
@@ -192,12 +192,12 @@ export async function runVolumeStatus(
     : [findVolume(config, options.volume)];
   const names = new Set(wanted.map((volume) => volume.name));
   try {
-    const status = await request(config.paths.runtime, "GET", "/v1/status") as StatusDocument;
+    const status = await askStatus(config.paths.runtime);
     const volumes = status.volumes.filter((volume) => names.has(volume.name));
     printVolumes(volumes, status, options.json === true);
     return EXIT.done;
   } catch (error) {
-    if (!(error instanceof AgentUnreachable)) throw error;
+    if (!(error instanceof CommandError && error.cause instanceof AgentUnreachable)) throw error;
     printError(`${error.message}. Reading the state from the disks of this node instead:`);
     const node = localNode(config, options).name;
     return offline(wanted, node, config.paths.state, options.json === true);

@@ -8,9 +8,8 @@ import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
 import { optional } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
-import { askAgent } from "../../api/client.ts";
+import { askAgent, askStatus } from "../../api/client.ts";
 import { acceptDisk, examineReplica } from "../../disk/wrong_disk.ts";
-import type { StatusDocument } from "../../status/types.ts";
 import type { VolumeOperation } from "../../volume/types.ts";
 import { runtimeDirectory } from "../../api/runtime_directory.ts";
 import { defineCommand } from "../base/command.ts";
@@ -94,7 +93,7 @@ export async function runDiscard(
   const config = openConfig(options);
   const node = localNode(config, options).name;
   const { name } = findVolume(config, options.volume);
-  const status = await askAgent(runtimeDirectory(options), "GET", "/v1/status") as StatusDocument;
+  const status = await askStatus(runtimeDirectory(options));
   const found = status.volumes.find((one) => one.name === name);
   const peer = found?.peers[0]?.node ?? "the other node";
   // The agent refuses the command on a Primary, and explains why.
@@ -119,7 +118,7 @@ export async function runAccept(
   const config = openConfig(options);
   const volume = findVolume(config, options.volume);
   const { name } = volume;
-  const status = await askAgent(runtimeDirectory(options), "GET", "/v1/status") as StatusDocument;
+  const status = await askStatus(runtimeDirectory(options));
   const { node } = status;
   const { changed, wrongDisk } = status.volumes.find((one) => one.name === name) ?? {};
   const examined = wrongDisk ? attempt(volume, () => examineReplica(config, volume, node)) : null;

@@ -1,5 +1,5 @@
 /** Collects the facts about the local node. */
-import { askAgent, SOCKET } from "../../../api/client.ts";
+import { askAgent, askStatus, SOCKET } from "../../../api/client.ts";
 import { readText } from "../../../config/file.ts";
 import type { Config } from "../../../config/types.ts";
 import type { ConfigStatus, StatusDocument } from "../../../status/types.ts";
@@ -25,7 +25,7 @@ export async function agentStatus(runtime: string): Promise<StatusDocument | nul
   }
   // This request makes the agent read its file now, instead of within a second.
   const config = await askAgent(runtime, "GET", "/v1/config") as ConfigStatus;
-  return { ...await askAgent(runtime, "GET", "/v1/status") as StatusDocument, config };
+  return { ...await askStatus(runtime), config };
 }
 
 /** `files` are the paths that a copy would change. */
