@@ -46,8 +46,8 @@ async function sender(machines: Machines) {
 
 const ALL_FILES = "(find b w; find b w -type f -exec md5sum {} +) | sort";
 
-Deno.test("push --copy skips system programs, files on a volume and plain arguments", () => {
-  const named = namedFiles({ ...configOf(textFor("/h")), file: "/h/file" });
+Deno.test("push --copy skips system programs, files on a volume and plain arguments", async () => {
+  const named = await namedFiles({ ...configOf(textFor("/h")), file: "/h/file" });
   assert.deepEqual(named.map(({ path, nodes }) => `${path} ${nodes}`), [
     "/h/bin/serve a,b",
     "/h/etc/psk a,b",
@@ -56,12 +56,12 @@ Deno.test("push --copy skips system programs, files on a volume and plain argume
   ]);
 });
 
-Deno.test("push --copy sends the scripts that run before and after a snapshot", () => {
+Deno.test("push --copy sends the scripts that run before and after a snapshot", async () => {
   const withStores = textFor("/h").replaceAll('"/disk"', '"/disk", store = "/store"');
   const text = `${withStores}[volumes.data.snapshots]
 before.command = ["/h/bin/lock"]
 after.command = ["/h/bin/unlock"]`;
-  const named = namedFiles({ ...configOf(text), file: "/h/file" });
+  const named = await namedFiles({ ...configOf(text), file: "/h/file" });
   assert.deepEqual(
     named.filter(({ path }) => path.endsWith("lock")).map(({ path, nodes }) => `${path} ${nodes}`),
     ["/h/bin/lock a,b", "/h/bin/unlock a,b"],

@@ -50,7 +50,7 @@ export class Fleet implements Nodes, AsyncDisposable {
   }
 
   async survey(target: Target): Promise<Survey> {
-    const parcelsFor = this.#parcels.get(target) ?? this.#pack(target);
+    const parcelsFor = this.#parcels.get(target) ?? await this.#pack(target);
     const { hash } = target.config;
     const hosts = await onAll(
       this.#members,
@@ -90,8 +90,8 @@ export class Fleet implements Nodes, AsyncDisposable {
   }
 
   /** The files are read once, so that an edit during the run cannot become a part of it. */
-  #pack(target: Target): (node: string) => FileTransfer[] {
-    const packed = pack(target.config, this.#options, target.config === this.#config);
+  async #pack(target: Target): Promise<(node: string) => FileTransfer[]> {
+    const packed = await pack(target.config, this.#options, target.config === this.#config);
     const base64 = new TextEncoder().encode(target.text).toBase64();
     const parcelsFor = (node: string) =>
       packed(node).map((each) => each.kind === "configuration" ? { ...each, base64 } : each);

@@ -3,6 +3,7 @@ import { basename } from "node:path";
 import { sysfsDirectory } from "../../disk/block_device.ts";
 import { holdersOf, inUseText, withPartitions } from "../../disk/holders.ts";
 import type { VolumeConfig } from "../../config/types.ts";
+import { runToEnd } from "../../os/process/run_program.ts";
 import { type Identifiers, identifiersIn, parseFstab, refersTo } from "./fstab.ts";
 
 const FSTAB = "/etc/fstab";
@@ -114,17 +115,7 @@ function hasText(path: string, text: string): boolean {
 }
 
 /** Returns null if the program is not installed, fails, or times out. */
-async function outputOf(program: string, ...args: string[]): Promise<string | null> {
-  const patience = new AbortController();
-  const timer = setTimeout(() => patience.abort(), TIMEOUT_MS);
-  try {
-    const command = new Deno.Command(program, { args, stderr: "null", signal: patience.signal });
-    const { success, stdout } = await command.output();
-    return success ? new TextDecoder().decode(stdout) : null;
-  } catch (error) {
-    if (error instanceof Deno.errors.NotFound) return null;
-    throw error;
-  } finally {
-    clearTimeout(timer);
-  }
+async function outputOf(...command: string[]): Promise<string | null> {
+  const { outcome, stdout } = await runToEnd(command, TIMEOUT_MS);
+  return outcome === "succeeded" ? stdout : null;
 }

@@ -49,7 +49,7 @@ export async function copyToNodes(
 ): Promise<string[]> {
   const { terminal } = options;
   const nodes = receivers(config, options);
-  const transfersFor = pack(config, options);
+  const transfersFor = await pack(config, options);
   const lock = lockFolderOf(config.file);
   const remotes: RemoteNode[] = [];
   const untouched = () => "No files were changed on any node";
@@ -154,31 +154,34 @@ function receivers(config: Config, options: CopyOptions): NodeConfig[] {
  * Reads each file only once, so that all nodes receive the same content. Unless `isStrict`, `except`
  * may list files that the configuration does not refer to.
  */
-export function pack(
+export async function pack(
   config: Config,
   { except, terminal }: CopyOptions,
   isStrict = true,
-): (node: string) => FileTransfer[] {
+): Promise<(node: string) => FileTransfer[]> {
   checkKey(config.cluster.keyFile);
-  const named = namedFiles(config);
+  const named = await namedFiles(config);
   const excepted = except.map((path) => resolve(path));
   checkAmong(
     "--except",
     isStrict ? excepted : [],
     named.filter(({ kind }) => kind !== "configuration").map(({ path }) => path),
   );
-  const packed = named.filter(({ path }) => !excepted.includes(path)).flatMap((file) => {
+  const packed: { parcel: FileTransfer; nodes: readonly string[] }[] = [];
+  for (const file of named.filter(({ path }) => !excepted.includes(path))) {
     const [doubt] = permissionProblems({ "a file that is to be copied": file.path });
     if (doubt?.severity === "error") throw new CommandError(doubt.text, EXIT.usage);
-    const parcel = readForTransfer(file);
-    if (typeof parcel !== "string") return [{ parcel, nodes: file.nodes }];
+    const parcel = await readForTransfer(file);
+    if (typeof parcel !== "string") {
+      packed.push({ parcel, nodes: file.nodes });
+      continue;
+    }
     const text = `${file.path} was not copied: ${parcel}`;
     if (file.kind === "configuration") {
       throw new CommandError(`${text}. Specify the configuration file with --config`, EXIT.usage);
     }
     terminal.printError(`warning: ${text}. Install it on each node yourself`);
-    return [];
-  });
+  }
   return (node) => packed.filter(({ nodes }) => nodes.includes(node)).map(({ parcel }) => parcel);
 }
 

@@ -9,18 +9,27 @@ import {
   referencedFiles,
 } from "../../resource/host/named_files.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
+import { shellLine } from "../../base/quote.ts";
 import { loadKeys } from "../../config/secrets/key_file.ts";
 import { reasonOf, statIfExists } from "../../os/disk/file_errors.ts";
+import { runToEnd } from "../../os/process/run_program.ts";
 import type { FileTransfer } from "./messages.ts";
+
+/** How long `stat` or the package manager may take. */
+const TIMEOUT_MS = 60_000;
 
 /**
  * Lists the files to copy, without duplicates. The configuration comes last, so that an agent that
  * sees it also finds all files that it refers to.
  */
-export function namedFiles(config: Config): NamedFile[] {
+export async function namedFiles(config: Config): Promise<NamedFile[]> {
   const nodes = config.nodes.map(({ name }) => name);
+  const own: NamedFile[] = [];
+  for (const file of referencedFiles(config)) {
+    if (!await belongsToPackage(file.path, config)) own.push(file);
+  }
   return [
-    ...referencedFiles(config).filter(({ path }) => !belongsToPackage(path, config)),
+    ...own,
     { path: resolve(config.cluster.keyFile), kind: "key", nodes },
     { path: resolve(config.file), kind: "configuration", nodes },
   ];
@@ -30,7 +39,7 @@ export function namedFiles(config: Config): NamedFile[] {
  * Reads a file for transfer, or returns the reason why it is skipped. Throws a {@link CommandError}
  * if the file cannot be read.
  */
-export function readForTransfer({ path, kind }: NamedFile): FileTransfer | string {
+export async function readForTransfer({ path, kind }: NamedFile): Promise<FileTransfer | string> {
   try {
     const { isFile, size, mode } = Deno.statSync(path);
     if (!isFile) return "it is not a regular file";
@@ -38,7 +47,7 @@ export function readForTransfer({ path, kind }: NamedFile): FileTransfer | strin
       return "it is a binary file, which may be specific to this architecture";
     }
     if (size > MAX_BYTES) return `it is larger than ${MAX_BYTES >> 20} MiB`;
-    const owner = kind === "script" ? outputOf("stat", "-Lc", "%U:%G", path) : undefined;
+    const owner = kind === "script" ? await outputOf("stat", "-Lc", "%U:%G", path) : undefined;
     return {
       path,
       kind,
@@ -48,6 +57,7 @@ export function readForTransfer({ path, kind }: NamedFile): FileTransfer | strin
       ...(owner !== undefined && { owner }),
     };
   } catch (error) {
+    if (error instanceof CommandError) throw error;
     if (error instanceof Deno.errors.NotFound) return "it does not exist on this machine";
     throw new CommandError(
       `${path}: cannot be read: ${
@@ -57,22 +67,23 @@ export function readForTransfer({ path, kind }: NamedFile): FileTransfer | strin
   }
 }
 
-function belongsToPackage(named: string, config: Config): boolean {
+async function belongsToPackage(named: string, config: Config): Promise<boolean> {
   const path = statIfExists(named) === undefined ? named : Deno.realPathSync(named);
   return isSystemOrVolumeFile(path, config) ||
-    (outputOf("dpkg-query", "-S", path.replace(/[*?[\\]/g, "\\$&")) ??
-        outputOf("rpm", "-qf", path)) !== undefined;
+    (await outputOf("dpkg-query", "-S", path.replace(/[*?[\\]/g, "\\$&")) ??
+        await outputOf("rpm", "-qf", path)) !== undefined;
 }
 
 /** Returns the output of a program, or undefined if it fails or is not installed. */
-function outputOf(program: string, ...args: string[]): string | undefined {
-  try {
-    const { success, stdout } = new Deno.Command(program, { args, stdin: "null" }).outputSync();
-    return success ? new TextDecoder().decode(stdout).trim() : undefined;
-  } catch (error) {
-    if (error instanceof Deno.errors.NotFound) return undefined;
-    throw error;
+async function outputOf(...command: string[]): Promise<string | undefined> {
+  const { outcome, stdout } = await runToEnd(command, TIMEOUT_MS);
+  // Without the answer, the copy could overwrite the file of a package, or lose an owner.
+  if (outcome === "timed-out") {
+    throw new CommandError(
+      `"${shellLine(...command)}" did not finish within ${TIMEOUT_MS / 1000} s`,
+    );
   }
+  return outcome === "succeeded" ? stdout.trim() : undefined;
 }
 
 /** Throws a {@link CommandError} unless the key file is valid. */

@@ -1,4 +1,5 @@
 /** Asks programs that only some distributions have. */
+import { runToEnd } from "../../../os/process/run_program.ts";
 
 const TIMEOUT_MS = 20_000;
 
@@ -6,13 +7,7 @@ const TIMEOUT_MS = 20_000;
 export type Query = (program: string, ...args: string[]) => Promise<string>;
 
 /** Runs a program on this machine. */
-export const query: Query = async (program, ...args) => {
-  const signal = AbortSignal.timeout(TIMEOUT_MS);
-  try {
-    const options = { args, env: { LC_ALL: "C" }, stdin: "null", signal } as const;
-    const { success, stdout } = await new Deno.Command(program, options).output();
-    return success ? new TextDecoder().decode(stdout) : "";
-  } catch {
-    return "";
-  }
+export const query: Query = async (...command) => {
+  const result = await runToEnd(command, TIMEOUT_MS, { LC_ALL: "C" }).catch(() => null);
+  return result?.outcome === "succeeded" ? result.stdout : "";
 };
