@@ -1,4 +1,5 @@
 /** The file in which the `backup` or `offsite` commands leave their results for the local agent. */
+import { replaceVolatileFileInBackground } from "../../os/disk/durable_file.ts";
 import type { CopyKind } from "../../snapshot/names.ts";
 import { count, list, name, object, optional, text } from "../../wire/shape.ts";
 
@@ -61,7 +62,6 @@ export class BackupRecordFile {
   /** Changes some fields. The caller must hold the destination's lock. */
   async update(change: BackupRecord): Promise<void> {
     const record = { ...await this.read(), ...change };
-    await Deno.writeTextFile(`${this.#path}.new`, JSON.stringify(record));
-    await Deno.rename(`${this.#path}.new`, this.#path);
+    await replaceVolatileFileInBackground(this.#path, JSON.stringify(record));
   }
 }

@@ -1,4 +1,5 @@
 /** The file in which a restore test leaves its result for the local agent. */
+import { replaceVolatileFileInBackground } from "../../os/disk/durable_file.ts";
 import { belongs, type Copy, type History } from "../../wire/copy_origin.ts";
 import { count, name, object, optional, text } from "../../wire/shape.ts";
 
@@ -51,9 +52,6 @@ export class RestoreRecordFile {
   }
 
   async #write(record: RestoreRecord): Promise<void> {
-    // A manual test may end at the same time as a scheduled one.
-    const temporary = `${this.#path}.${Deno.pid}`;
-    await Deno.writeTextFile(temporary, JSON.stringify(record));
-    await Deno.rename(temporary, this.#path);
+    await replaceVolatileFileInBackground(this.#path, JSON.stringify(record));
   }
 }

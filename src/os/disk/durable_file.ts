@@ -121,8 +121,20 @@ export function writeFileAtomically(path: string, bytes: Uint8Array, owner?: Own
   }
 }
 
-/** Replaces a file atomically but does not flush it, which suits state that a reboot invalidates. */
+/** Replaces a file atomically but does not flush it, which suits state that a crash may lose. */
 export function replaceVolatileFile(path: string, text: string, options?: { mode: number }): void {
   Deno.writeTextFileSync(`${path}~`, text, options);
   Deno.renameSync(`${path}~`, path);
+}
+
+/** Like {@link replaceVolatileFile}, but on other threads. Several writers may call it at once. */
+export async function replaceVolatileFileInBackground(path: string, text: string): Promise<void> {
+  const temporary = `${path}.${crypto.randomUUID()}~`;
+  try {
+    await Deno.writeTextFile(temporary, text);
+    await Deno.rename(temporary, path);
+  } catch (error) {
+    await Deno.remove(temporary).catch(() => {});
+    throw error;
+  }
 }

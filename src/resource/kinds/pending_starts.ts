@@ -7,6 +7,7 @@
 import { rmSync } from "node:fs";
 import { resolve } from "node:path";
 import { errorMessage } from "../../base/errors.ts";
+import { replaceVolatileFile } from "../../os/disk/durable_file.ts";
 import { cgroupDirectory } from "../../os/process/cgroup.ts";
 import type { ResourceContext } from "../kind.ts";
 import { cgroupfsName, type Placed } from "./container_scopes.ts";
@@ -26,8 +27,7 @@ export function announceStarts(
   const directories = names.flatMap((name) => [cgroupDirectory(name) ?? [], DEVICES + name].flat());
   const path = pathOf(context, resource);
   try {
-    Deno.writeTextFileSync(`${path}~`, [`BASCULE_GUARD=${life}`, ...directories, ""].join("\0"));
-    Deno.renameSync(`${path}~`, path);
+    replaceVolatileFile(path, [`BASCULE_GUARD=${life}`, ...directories, ""].join("\0"));
     context.guard?.addPendingStarts(path);
   } catch (error) {
     // A full disk must not keep the service down.
