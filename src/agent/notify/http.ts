@@ -5,6 +5,7 @@
 import type { WebhookChannel } from "../../config/notify_types.ts";
 import { whyNoUrl } from "../../config/sections/notify.ts";
 import { readSecretFile } from "../../os/disk/secret_file.ts";
+import { type HttpRoute, singleUseClient, whyRequestFailed } from "../../os/net/http_request.ts";
 import { sanitizeLogLine } from "../../status/logging.ts";
 import type { Post } from "../../status/notify/webhooks.ts";
 
@@ -22,12 +23,10 @@ const TLS_ADVICE: readonly (readonly [RegExp, string])[] = [
 ];
 
 /** The destination of a webhook, with the content of its files. */
-export interface Target {
+export interface Target extends HttpRoute {
   /** Without user information. */
   readonly url: URL;
   readonly authorization: string | null;
-  readonly certificates: string | null;
-  readonly proxy: { readonly url: string; readonly basicAuth?: Deno.BasicAuth } | null;
   /** The texts that must not appear in a message. */
   readonly secrets: readonly string[];
 }
@@ -84,7 +83,7 @@ export async function post(
     const request = compose(target.url);
     reason = request && await send(request, target, signal);
   } catch (error) {
-    reason = signal.aborted ? "no response arrived within the timeout" : reasonOf(error);
+    reason = signal.aborted ? "no response arrived within the timeout" : whyRequestFailed(error);
   }
   if (reason === null || target === undefined) return reason;
   const told = target.secrets.reduce((text, secret) => text.replaceAll(secret, "…"), reason);
@@ -93,26 +92,10 @@ export async function post(
   return [`${route}: ${sanitizeLogLine(told).slice(0, QUOTED).trim()}`, ...advice].join(". ");
 }
 
-/** The runtime reads `no_proxy` when it creates a client, and applies it even to an explicit proxy. */
-function clientFor({ certificates, proxy }: Target): Deno.HttpClient {
-  const caCerts = certificates === null ? [] : [certificates];
-  if (proxy === null) return Deno.createHttpClient({ caCerts });
-  const exemptions = Object.entries(Deno.env.toObject()).filter(([name]) =>
-    /^no_proxy$/i.test(name)
-  );
-  // Removing a variable would move the others while another thread may be reading them.
-  for (const [name] of exemptions) Deno.env.set(name, "");
-  try {
-    return Deno.createHttpClient({ caCerts, proxy });
-  } finally {
-    for (const [name, value] of exemptions) Deno.env.set(name, value);
-  }
-}
-
 async function send(request: Post, target: Target, signal: AbortSignal): Promise<string | null> {
   const { authorization } = target;
-  using client = clientFor(target);
-  const response = await fetch(request.url, {
+  using client = singleUseClient(target);
+  const response = await client.fetch(request.url, {
     method: "POST",
     headers: {
       "content-type": request.type,
@@ -120,9 +103,6 @@ async function send(request: Post, target: Target, signal: AbortSignal): Promise
       ...(authorization !== null && { authorization }),
     },
     body: request.body,
-    // A redirect could turn the request into a GET, or send the message to a different host.
-    redirect: "manual",
-    client,
     signal,
   });
   const reader = response.body?.getReader();
@@ -130,13 +110,6 @@ async function send(request: Post, target: Target, signal: AbortSignal): Promise
   await reader?.cancel().catch(() => {});
   if (response.ok) return null;
   return `HTTP status ${response.status} ${new TextDecoder().decode(first)}`;
-}
-
-/** The runtime's errors quote the whole URL, and keep the useful part in their cause. */
-function reasonOf(error: unknown): string {
-  if (!(error instanceof Error)) return String(error);
-  const message = error.cause instanceof Error ? error.cause.message : error.message;
-  return message.replace(/^error sending request.*?\): (client error \(\w+\): )?/, "");
 }
 
 /**

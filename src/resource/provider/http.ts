@@ -1,6 +1,6 @@
 /** Sends one request to the API of a provider. */
-import { errorMessage } from "../../base/errors.ts";
 import type { HttpProvider } from "../../config/provider_types.ts";
+import { singleUseClient, whyRequestFailed } from "../../os/net/http_request.ts";
 import { withTimeout } from "../../os/process/timers.ts";
 import type { Call } from "./api.ts";
 import { contentOf, quotable } from "./credentials.ts";
@@ -20,16 +20,13 @@ export async function send(
   request: Pick<RequestInit, "method" | "headers" | "body">,
   call: Call,
 ): Promise<Answer> {
-  // A pooled connection may have died silently, and the next request may be that of a failover.
-  using client = Deno.createHttpClient({ caCerts: caFile ? [await contentOf(caFile)] : [] });
+  const certificates = caFile ? await contentOf(caFile) : null;
+  using client = singleUseClient({ certificates, proxy: null });
   call.permit?.();
   return await withTimeout(timeout, async (signal) => {
     try {
-      // A redirect could send the credentials to a different host.
-      const { ok, status, headers, body } = await fetch(endpoint + path, {
+      const { ok, status, headers, body } = await client.fetch(endpoint + path, {
         ...request,
-        redirect: "manual",
-        client,
         signal,
       });
       const decoder = new TextDecoder();
@@ -40,10 +37,7 @@ export async function send(
       }
       return { ok, status, headers, text };
     } catch (error) {
-      const cause = signal.aborted
-        ? String(signal.reason)
-        : errorMessage((error as Error).cause ?? error);
-      const why = cause.replace(/^error sending request.*?\): (client error \(\w+\): )?/, "");
+      const why = signal.aborted ? String(signal.reason) : whyRequestFailed(error);
       throw new Error(`the request to ${new URL(endpoint).host} failed: ${quotable(why, [])}`);
     }
   }, call.signal);
