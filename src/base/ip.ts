@@ -70,14 +70,6 @@ export function formatIp(bytes: Uint8Array | readonly number[]): string {
   return `${hex(words.slice(0, start))}::${hex(words.slice(start + longest))}`;
 }
 
-/** Parses an address such as `02:00:5e:10:00:01`. Throws a RangeError if the text is invalid. */
-export function parseMac(text: string): Uint8Array<ArrayBuffer> {
-  if (!/^[0-9a-f]{2}(:[0-9a-f]{2}){5}$/i.test(text)) {
-    throw new RangeError(`"${text}" is not an Ethernet address`);
-  }
-  return Uint8Array.from(text.split(":"), (part) => parseInt(part, 16));
-}
-
 /** Formats six bytes as in `02:00:5e:10:00:01`. */
 export function formatMac(bytes: Uint8Array): string {
   return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join(":");

@@ -120,9 +120,6 @@ export const NBD_STATE = {
 /** Name of the one metadata context that the specification itself defines. */
 export const BASE_ALLOCATION = "base:allocation";
 
-/** Status flag of the `x-bascule:dirty` context. */
-export const STATE_DIRTY = 1 << 0;
-
 /**
  * The metadata context that reports which blocks may be missing on the other replica. The
  * specification reserves namespaces that begin with `x-` for such private contexts.

@@ -127,25 +127,6 @@ export function encodeDataChunk(
   return next + uint64(view, next, offset) - at;
 }
 
-/**
- * Encodes an OFFSET_HOLE chunk, which says that `length` (≥ 1) bytes at `offset` read as zeroes.
- */
-export function encodeHoleChunk(
-  view: DataView,
-  at: number,
-  to: NbdReplyTo,
-  offset: number,
-  length: number,
-  done: boolean,
-  style: ChunkStyle = HeaderStyle.Structured,
-): number {
-  assertWithin(to, offset, length);
-  const next = at + chunk(view, at, to, NBD_REPLY_TYPE.OFFSET_HOLE, 12, done, style);
-  uint64(view, next, offset);
-  view.setUint32(next + 8, length);
-  return next + 12 - at;
-}
-
 /** The maximum size of a BLOCK_STATUS chunk with this number of extents, in any header style. */
 export function blockStatusBytes(extents: number): number {
   return EXTENDED_CHUNK_BYTES + 8 + 16 * extents;
@@ -219,24 +200,6 @@ export function encodeErrorChunk(
   const next = at +
     chunk(view, at, to, NBD_REPLY_TYPE.ERROR, 6 + message.length, done, style);
   return next + errorFields(view, next, error, message) - at;
-}
-
-/** Encodes an ERROR_OFFSET chunk, which says at which offset of the export the request failed. */
-export function encodeErrorOffsetChunk(
-  view: DataView,
-  at: number,
-  to: NbdReplyTo,
-  error: NbdError,
-  offset: number,
-  message: Uint8Array = NO_MESSAGE,
-  done = true,
-  style: ChunkStyle = HeaderStyle.Structured,
-): number {
-  assertWithin(to, offset, 1);
-  let next = at +
-    chunk(view, at, to, NBD_REPLY_TYPE.ERROR_OFFSET, 14 + message.length, done, style);
-  next += errorFields(view, next, error, message);
-  return next + uint64(view, next, offset) - at;
 }
 
 function chunk(

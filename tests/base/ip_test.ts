@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import fc from "../property.ts";
-import { formatIp, formatMac, ipBytes, parseIpv4, parseIpv6, parseMac } from "../../src/base/ip.ts";
+import { formatIp, formatMac, ipBytes, parseIpv4, parseIpv6 } from "../../src/base/ip.ts";
 
 Deno.test("addresses are parsed strictly and formatted canonically", () => {
   for (
@@ -36,6 +36,5 @@ Deno.test("addresses are parsed strictly and formatted canonically", () => {
   fc.assert(fc.property(fc.uint8Array({ minLength: 16, maxLength: 16 }), (bytes) => {
     assert.deepEqual([...ipBytes(formatIp(bytes))], [...bytes]);
   }));
-  assert.equal(formatMac(parseMac("02:00:5E:10:00:ff")), "02:00:5e:10:00:ff");
-  assert.throws(() => parseMac("02:00:5e:10:00"), RangeError);
+  assert.equal(formatMac(Uint8Array.fromHex("02005e1000ff")), "02:00:5e:10:00:ff");
 });

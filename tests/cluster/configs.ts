@@ -1,6 +1,6 @@
 /** Builds configurations for tests of the cluster core, without the parser. */
 
-import { DEFAULT_RESYNC, DEFAULT_VERIFY } from "../../src/config/sections/resync.ts";
+import { DEFAULT_RESYNC } from "../../src/config/sections/resync.ts";
 import type {
   Config,
   Failback,
@@ -63,7 +63,7 @@ export function makeConfig(shape: Shape = {}): Config {
     onIoError: "detach",
     alExtents: "auto",
     resync: DEFAULT_RESYNC,
-    verify: DEFAULT_VERIFY,
+    verify: { every: null, repair: false },
     afterSplitBrain: "disconnect",
     replicas: replicaNodes.map((node) => ({
       node,

@@ -3,7 +3,7 @@ import { VolumeWorker } from "../../src/dataplane/control/handle.ts";
 import type { WorkerReady } from "../../src/dataplane/control/messages.ts";
 import type { SharedThreads } from "../../src/dataplane/control/shared_threads.ts";
 import type { LogEvent } from "../../src/protocol/messages.ts";
-import { DEFAULT_RESYNC, DEFAULT_VERIFY } from "../../src/config/sections/resync.ts";
+import { DEFAULT_RESYNC } from "../../src/config/sections/resync.ts";
 import type {
   Config,
   ExportConfig,
@@ -95,7 +95,7 @@ export class Replica {
       diskTimeout: options.diskTimeout ?? Infinity,
       alExtents: "auto",
       resync: DEFAULT_RESYNC,
-      verify: DEFAULT_VERIFY,
+      verify: { every: null, repair: false },
       afterSplitBrain: "disconnect",
       replicas: [
         { node: this.node, disk: this.disk, metaDisk: "internal", ...at(options.port ?? 0) },

@@ -6,7 +6,6 @@ import {
   type ChunkStyle,
   encodeBlockStatusChunk,
   encodeDataChunk,
-  encodeHoleChunk,
   encodeReadHeader,
   encodeReply,
   exportTable,
@@ -14,10 +13,12 @@ import {
   NBD_CMD,
   NBD_CMD_FLAG,
   NBD_ERROR,
+  NBD_REPLY_TYPE,
   NBD_STATE,
   type NbdError,
   type NbdExport,
   type NbdNegotiated,
+  type NbdReplyTo,
   NbdRequest,
   NbdSession,
   type NbdSink,
@@ -163,7 +164,7 @@ export class MemoryServer implements NbdSink {
       const done = at + count === length;
       const data = this.memory.slice(from, from + count);
       if (data.every((byte) => byte === 0)) {
-        this.#emit(48, (view) => encodeHoleChunk(view, 0, to, from, count, done, this.#chunks));
+        this.#emit(48, (view) => encodeHoleChunk(view, to, from, count, done, this.#chunks));
       } else {
         this.#emit(
           REPLY_HEADER_BYTES,
@@ -200,4 +201,19 @@ export class MemoryServer implements NbdSink {
 
 function copyOf(request: NbdRequest): NbdRequest {
   return Object.assign(new NbdRequest(), request);
+}
+
+/** The product sends no holes. Their chunk is that of four bytes of data, with another type. */
+function encodeHoleChunk(
+  view: DataView,
+  to: NbdReplyTo,
+  offset: number,
+  length: number,
+  done: boolean,
+  style: ChunkStyle,
+): number {
+  const end = encodeDataChunk(view, 0, { ...to, offset, length: 4 }, offset, 4, done, style);
+  view.setUint16(6, NBD_REPLY_TYPE.OFFSET_HOLE);
+  view.setUint32(end, length);
+  return end + 4;
 }

@@ -4,8 +4,6 @@ import {
   encodeBlockStatusChunk,
   encodeDataChunk,
   encodeErrorChunk,
-  encodeErrorOffsetChunk,
-  encodeHoleChunk,
   encodeNoneChunk,
   encodeReadHeader,
   encodeReply,
@@ -68,25 +66,11 @@ Deno.test("structured chunks are byte-exact", () => {
     "00000208 0000000100001200",
   );
   same(
-    (v, i) => encodeHoleChunk(v, i, READ, 0x100002000, 4096, true),
-    "668e33ef 0001 0002",
-    COOKIE,
-    "0000000c 0000000100002000 00001000",
-  );
-  same(
     (v, i) => encodeErrorChunk(v, i, READ, NBD_ERROR.EIO, text("bad disk")),
     "668e33ef 0001 8001",
     COOKIE,
     "0000000e 00000005 0008",
     text("bad disk"),
-  );
-  same(
-    (v, i) => encodeErrorOffsetChunk(v, i, READ, NBD_ERROR.EIO, 0x100001200, text("no"), false),
-    "668e33ef 0000 8002",
-    COOKIE,
-    "00000010 00000005 0002",
-    text("no"),
-    "0000000100001200",
   );
   const extents = Uint32Array.of(4096, 3, 0xfffff000, 0, 1, 1);
   same(
@@ -151,8 +135,6 @@ Deno.test("encoders refuse what the protocol forbids", () => {
     (v, i) => encodeDataChunk(v, i, READ, READ.offset - 1, 2, true),
     (v, i) => encodeDataChunk(v, i, READ, READ.offset, 0, true),
     (v, i) => encodeDataChunk(v, i, READ, READ.offset + 8191, 2, true),
-    (v, i) => encodeHoleChunk(v, i, READ, READ.offset, 8193, true),
-    (v, i) => encodeErrorOffsetChunk(v, i, READ, EIO, READ.offset + 8192),
     (v, i) => encodeErrorChunk(v, i, READ, OK),
     (v, i) => encodeErrorChunk(v, i, READ, EIO, new Uint8Array(4097)),
     (v, i) => encodeBlockStatusChunk(v, i, READ, 1, new Uint32Array(2), 0, true),

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { ipBytes, parseMac } from "../../src/base/ip.ts";
+import { ipBytes } from "../../src/base/ip.ts";
 import {
   arpAnnouncement,
   arpClaimant,
@@ -10,8 +10,8 @@ import {
   neighbourClaimant,
 } from "../../src/os/net/frames.ts";
 
-const MAC = parseMac("02:00:5e:10:00:01");
-const OTHER = parseMac("02:00:5e:10:00:02");
+const MAC = Uint8Array.fromHex("02005e100001");
+const OTHER = Uint8Array.fromHex("02005e100002");
 const IP4 = ipBytes("192.0.2.10");
 const IP6 = ipBytes("2001:db8::1234:5678");
 

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
-import { DEFAULT_RESYNC, DEFAULT_VERIFY } from "../../src/config/sections/resync.ts";
+import { DEFAULT_RESYNC } from "../../src/config/sections/resync.ts";
 import { DirtyBitmap } from "../../src/volume/disk/bitmap.ts";
 import { formatMetadata, readMetadata } from "../../src/volume/disk/format.ts";
 import { geometry, logTransactionOffset } from "../../src/volume/disk/layout.ts";
@@ -74,7 +74,7 @@ function open(disk: ByteDisk, size: number, peers: readonly string[]): Volume {
       soleBoot: false,
       timeout: 2000,
       resync: DEFAULT_RESYNC,
-      verify: DEFAULT_VERIFY,
+      verify: { every: null, repair: false },
       afterSplitBrain: "disconnect",
       wallClock: 0,
       onIoError: "detach",

@@ -2,7 +2,7 @@
  * Simulates two replicas in memory, with volatile disk caches, a replication link and clients. One
  * scheduler drives everything, so a run depends only on its seed.
  */
-import { DEFAULT_RESYNC, DEFAULT_VERIFY } from "../../src/config/sections/resync.ts";
+import { DEFAULT_RESYNC } from "../../src/config/sections/resync.ts";
 import { gatherValues, valueDigest, valueSums } from "../../src/sim/hardware/block_values.ts";
 import { SeededRandom } from "../../src/sim/ground/seeded_random.ts";
 import { formatMetadata } from "../../src/volume/disk/format.ts";
@@ -15,7 +15,7 @@ import {
   type VolumeMessage,
 } from "../../src/volume/types.ts";
 import { openVolume, type Volume } from "../../src/volume/volume.ts";
-import { type ControlMessage, FrameKind } from "../../src/wire/link_frames.ts";
+import type { ControlMessage, FrameKind } from "../../src/wire/link_frames.ts";
 import {
   carriesData,
   decodeControl,
@@ -108,7 +108,7 @@ export class World {
       soleBoot: this.options.soleBoot ?? false,
       timeout: this.options.timeout ?? 2000,
       resync: { ...DEFAULT_RESYNC, ...this.options.resync },
-      verify: this.options.verify ?? DEFAULT_VERIFY,
+      verify: this.options.verify ?? { every: null, repair: false },
       afterSplitBrain: this.options.afterSplitBrain ?? "disconnect",
       wallClock: this.now,
       onIoError: this.options.onIoError ?? "hand-over",

@@ -5,7 +5,7 @@
 import { existsSync } from "node:fs";
 import { pathToFileURL } from "node:url";
 import { createReplica } from "../../src/disk/volume_create.ts";
-import { DEFAULT_RESYNC, DEFAULT_VERIFY } from "../../src/config/sections/resync.ts";
+import { DEFAULT_RESYNC } from "../../src/config/sections/resync.ts";
 import type { Config, VolumeConfig } from "../../src/config/types.ts";
 import type { EngineName } from "../../src/os/io/engine.ts";
 import type { VolumeMessage, VolumeReport } from "../../src/volume/types.ts";
@@ -161,7 +161,7 @@ export function benchVolume(options: PlaneOptions): VolumeConfig {
     encrypt: options.encrypt === true,
     authenticate: options.authenticate === true,
     resync: DEFAULT_RESYNC,
-    verify: DEFAULT_VERIFY,
+    verify: { every: null, repair: false },
     afterSplitBrain: "disconnect",
     replicas: nodes.map((node) => ({
       node,

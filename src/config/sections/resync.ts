@@ -7,7 +7,7 @@
 import type { Problems } from "../syntax/problem.ts";
 import { choice, duration, fail, integer, type Reader, readTable, size } from "../syntax/schema.ts";
 import type { TomlTable } from "../syntax/toml.ts";
-import type { ResyncSettings, SplitBrainPolicy, VerifySettings } from "../types.ts";
+import type { ResyncSettings, SplitBrainPolicy } from "../types.ts";
 import { formatSize } from "../syntax/units.ts";
 
 /**
@@ -22,9 +22,6 @@ export const DEFAULT_RESYNC: ResyncSettings = {
   latencyFactor: 2,
   stall: 10_000,
 };
-
-/** By default, a volume is never verified automatically. */
-export const DEFAULT_VERIFY: VerifySettings = { every: null, repair: false };
 
 /** The valid values of `after_split_brain`. */
 export const SPLIT_BRAIN_POLICIES: readonly SplitBrainPolicy[] = [

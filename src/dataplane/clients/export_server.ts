@@ -61,7 +61,7 @@ export interface ExportHost extends NetworkHost {
    */
   allocation(offset: number, length: number, extents: Uint32Array, most: number): number;
   /**
-   * Maps the dirty blocks in a range as up to `most` pairs of a length and `STATE_DIRTY` or 0.
+   * Maps the dirty blocks in a range as up to `most` pairs of a length and 1 (dirty) or 0.
    * Returns the number of pairs.
    */
   dirty(offset: number, length: number, extents: Uint32Array, most: number): number;
