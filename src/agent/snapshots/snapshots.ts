@@ -41,15 +41,11 @@ import { RestoreSchedule } from "../../backup/schedule/restore_schedule.ts";
 import { ScheduleContext } from "../../backup/schedule/schedule_context.ts";
 import { runningTimeout } from "../../os/process/running_time.ts";
 import type { BackupSettings, OffsiteSettings } from "../../config/backup_types.ts";
+import { timeName } from "./time_name.ts";
 
 /** Milliseconds between two checks of a schedule, and until a lost snapshot is taken again. */
 const SCHEDULE_INTERVAL = 10_000;
 const RETRY = 300_000;
-
-/** The present time in UTC, as a part of a snapshot's name. */
-export function timeName(): string {
-  return new Date().toISOString().replace(/[-:]|\.\d+/g, "");
-}
 
 /** The periodic work for one table of a volume. */
 interface Tasks {

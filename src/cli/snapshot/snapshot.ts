@@ -8,7 +8,7 @@ import { message } from "@optique/core/message";
 import { optional } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
 import { string } from "@optique/core/valueparser";
-import { timeName } from "../../agent/snapshots/snapshots.ts";
+import { timeName } from "../../agent/snapshots/time_name.ts";
 import { SnapshotDevice } from "../../agent/volumes/snapshot_device.ts";
 import { formatBytes } from "../../base/format.ts";
 import { type Command, defineCommand } from "../base/command.ts";
