@@ -4,7 +4,6 @@ import { outputOf } from "../programs.ts";
 import { ROOT } from "../source_tree.ts";
 import { type Architecture, compilerFor, NATIVE, TARGETS } from "./architectures.ts";
 import { type Bundle, bundle } from "./bundle.ts";
-import { codeCacheOf } from "./code_cache.ts";
 import { compileLauncher, joinParts, type Parts } from "./executable_file.ts";
 import { librariesFor } from "./libraries.ts";
 
@@ -33,7 +32,6 @@ export async function buildExecutable(
   const parts = {
     ...await (runtimes[architecture] ??= runtimeFor(architecture)),
     program: bundledProgram,
-    codeCache: architecture === NATIVE ? await codeCacheOf(bundledProgram.chunks) : undefined,
     libraries: bundled ? await librariesFor(architecture) : undefined,
   };
   const { notice = "", sources = [] } = parts.libraries ?? {};

@@ -47,27 +47,13 @@ export function scriptOf(name: string, module: string): string {
 
 /**
  * Returns the module that loads the chunk `entry`, and other chunks when they are imported. `read` is
- * an expression for a function that returns the script of a chunk, given its specifier. `readCache`
- * is one for a function that returns its bytecode as `bytes` and `checksum`, or undefined.
- *
- * Only `node:vm` accepts bytecode, and loading it takes longer than parsing all chunks of `status`.
- * It is therefore used only after the program has loaded another module of Node.js, which shares most
- * of that cost.
+ * an expression for a function that returns the script of a chunk, given its specifier.
  */
-export function loaderOf(entry: string, read: string, readCache = "() => undefined"): string {
+export function loaderOf(entry: string, read: string): string {
   return `const read = ${read};
-const readCache = ${readCache};
 const loaded = new Map();
-let hasNode = false;
 async function evaluate(name) {
-  if (name.startsWith("node:")) return (hasNode = true, import(name));
-  const cache = hasNode ? readCache(name) : undefined;
-  if (cache === undefined) return (0, eval)(read(name))(load);
-  const [{ Script }, { crc32 }] = [await load("node:vm"), await load("node:zlib")];
-  // V8 does not verify bytecode, and would crash if it were damaged.
-  const cachedData = crc32(cache.bytes) === cache.checksum ? cache.bytes : undefined;
-  const filename = "bascule" + name.slice(1);
-  return new Script(read(name), { cachedData, filename }).runInThisContext()(load);
+  return name.startsWith("node:") ? import(name) : (0, eval)(read(name))(load);
 }
 function load(name) {
   if (!loaded.has(name)) loaded.set(name, evaluate(name));

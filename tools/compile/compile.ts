@@ -13,7 +13,6 @@
 import { errorMessage } from "../../src/base/errors.ts";
 import { NATIVE } from "./architectures.ts";
 import { bundle, selfContained } from "./bundle.ts";
-import { codeCacheOf } from "./code_cache.ts";
 import { currentInstallation, type DenoInstallation, findDenort } from "./denort.ts";
 import { compileLauncher, joinParts, writeExecutable } from "./executable_file.ts";
 import { librariesFor } from "./libraries.ts";
@@ -65,8 +64,7 @@ export async function compile(options: CompileOptions): Promise<"deno compile" |
     say(`${output} REQUIRES GLIBC ON THE HOST, because none was bundled: ${errorMessage(error)}`);
     return undefined;
   });
-  const codeCache = await codeCacheOf(program.chunks);
-  await writeExecutable(output, joinParts({ launcher, deno, program, codeCache, libraries }));
+  await writeExecutable(output, joinParts({ launcher, deno, program, libraries }));
   const contents = ["launcher", `deno ${Deno.version.deno}`, ...libraries?.sources ?? []];
   say(`${output}: ${contents.join(", ")} and program in one file`);
   return "launcher";

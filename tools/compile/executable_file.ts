@@ -6,10 +6,8 @@
  * @module
  */
 import { Buffer } from "node:buffer";
-import { crc32 } from "node:zlib";
 import type { Bundle } from "./bundle.ts";
 import { loaderOf } from "./chunks.ts";
-import { V8_FLAGS } from "./code_cache.ts";
 
 const OPTIONS_BYTES = 1024;
 const MAX_LIBRARIES = 8;
@@ -45,7 +43,8 @@ const DENO_OPTIONS = [
   "--no-remote",
   "--no-npm",
   "--no-code-cache",
-  `--v8-flags=${V8_FLAGS}`,
+  // V8 would otherwise discard the bytecode of a failover after a few minutes.
+  "--v8-flags=--no-flush-bytecode",
   "--ext=js",
 ];
 
@@ -94,8 +93,6 @@ const READ_PART = `function readPart([offset, size]) {
 }
 `;
 const READ_CHUNK = "(name) => new TextDecoder().decode(readPart(places[name]))";
-const READ_CACHE =
-  "(name) => caches[name] && { bytes: readPart(caches[name]), checksum: caches[name][2] }";
 
 const LAUNCHER_FLAGS = [
   "-static",
@@ -198,15 +195,13 @@ export interface Parts {
   /** The deno executable, an ELF file. */
   readonly deno: Uint8Array;
   readonly program: Bundle;
-  /** The bytecode of the chunks, which must have been made by `deno`. */
-  readonly codeCache?: ReadonlyMap<string, Uint8Array> | undefined;
   readonly libraries?: Libraries | undefined;
 }
 
 type Place = [offset: number, size: number];
 
 /** Joins the parts, in the order in which they are to be written. */
-export function joinParts({ launcher, deno, program, codeCache, libraries }: Parts): Uint8Array[] {
+export function joinParts({ launcher, deno, program, libraries }: Parts): Uint8Array[] {
   const parts = [launcher];
   let size = launcher.length;
   const add = (part: Uint8Array, alignment = 1): Place => {
@@ -225,13 +220,9 @@ export function joinParts({ launcher, deno, program, codeCache, libraries }: Par
   const places: Record<string, Place> = {};
   if (libraries) places.notice = add(Buffer.from(libraries.notice));
   for (const [name, script] of program.chunks) places[name] = add(Buffer.from(script));
-  const caches = Object.fromEntries(
-    [...codeCache ?? []].map(([name, code]) => [name, [...add(code), crc32(code)]]),
-  );
   const modulePlace = add(Buffer.from(
-    `${RESTORE_ENVIRONMENT}const places = ${JSON.stringify(places)};\n` +
-      `const caches = ${JSON.stringify(caches)};\n${READ_PART}` +
-      (libraries ? descriptionOf(libraries) : "") + loaderOf(program.entry, READ_CHUNK, READ_CACHE),
+    `${RESTORE_ENVIRONMENT}const places = ${JSON.stringify(places)};\n${READ_PART}` +
+      (libraries ? descriptionOf(libraries) : "") + loaderOf(program.entry, READ_CHUNK),
   ));
 
   add(integers(...denoPlace, ...modulePlace));
