@@ -391,7 +391,10 @@ test("help, version and completions go to standard output and exit 0", async () 
   assert.equal((await bascule("-h")).out, help.out);
   const version = await bascule("version");
   assert.deepEqual([version.code, version.err], [0, ""]);
-  assert.match(version.out, /^bascule \d+\.\d+\.\d+ \(Deno \S+, V8 \S+\)\n$/);
+  assert.match(
+    version.out,
+    /^bascule \d+\.\d+\.\d+ \(Deno \S+, V8 \S+\) commit ([0-9a-f]{12,}(-modified)?|unknown)\n$/,
+  );
   assert.match((await bascule("--version")).out, /^\d+\.\d+\.\d+\n$/);
   const completions = await bascule("completions", "bash");
   assert.equal(completions.code, 0);

@@ -5,6 +5,7 @@
  * @module
  */
 import { basename } from "node:path";
+import { commitOf } from "../../src/cli/inspect/commit.ts";
 import { loaderOf, scriptOf } from "./chunks.ts";
 
 /** The program as scripts. */
@@ -13,6 +14,8 @@ export interface Bundle {
   readonly entry: string;
   /** The script of each chunk, by specifier. */
   readonly chunks: ReadonlyMap<string, string>;
+  /** The commit of the sources, as `bascule version` shows it. */
+  readonly commit: string;
 }
 
 /**
@@ -39,7 +42,7 @@ export async function bundle(root: string, entry: string): Promise<Bundle> {
       const module = withLazySegmenter(await Deno.readTextFile(`${folder}/${name}`));
       chunks.set(`./${name}`, scriptOf(name, module));
     }
-    return { entry: `./${basename(entry, ".ts")}.js`, chunks };
+    return { entry: `./${basename(entry, ".ts")}.js`, chunks, commit: await commitOf(root) };
   } finally {
     await Deno.remove(folder, { recursive: true });
   }
@@ -56,8 +59,13 @@ function withLazySegmenter(module: string): string {
   );
 }
 
+/** The statements that start the program. `read` is an expression, as for {@linkcode loaderOf}. */
+export function startupOf({ entry, commit }: Bundle, read: string): string {
+  return `globalThis.builtFrom = ${JSON.stringify(commit)};\n${loaderOf(entry, read)}`;
+}
+
 /** The bundle as one ES module that contains all chunks, for `deno compile`. */
-export function selfContained({ entry, chunks }: Bundle): string {
-  return `const chunks = new Map(${JSON.stringify([...chunks])});\n` +
-    loaderOf(entry, "(name) => chunks.get(name)");
+export function selfContained(program: Bundle): string {
+  return `const chunks = new Map(${JSON.stringify([...program.chunks])});\n` +
+    startupOf(program, "(name) => chunks.get(name)");
 }

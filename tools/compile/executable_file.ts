@@ -6,8 +6,7 @@
  * @module
  */
 import { Buffer } from "node:buffer";
-import type { Bundle } from "./bundle.ts";
-import { loaderOf } from "./chunks.ts";
+import { type Bundle, startupOf } from "./bundle.ts";
 
 const OPTIONS_BYTES = 1024;
 const MAX_LIBRARIES = 8;
@@ -222,7 +221,7 @@ export function joinParts({ launcher, deno, program, libraries }: Parts): Uint8A
   for (const [name, script] of program.chunks) places[name] = add(Buffer.from(script));
   const modulePlace = add(Buffer.from(
     `${RESTORE_ENVIRONMENT}const places = ${JSON.stringify(places)};\n${READ_PART}` +
-      (libraries ? descriptionOf(libraries) : "") + loaderOf(program.entry, READ_CHUNK),
+      (libraries ? descriptionOf(libraries) : "") + startupOf(program, READ_CHUNK),
   ));
 
   add(integers(...denoPlace, ...modulePlace));

@@ -27,6 +27,7 @@ export const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   "fuse3": ["fusermount3"],
   "gcc": ["cc"],
   "gdisk": ["sgdisk"],
+  "git": ["git"],
   "groff-base": ["groff"],
   "gdb": ["gdb"],
   "haproxy": ["haproxy"],
