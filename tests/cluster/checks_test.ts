@@ -32,7 +32,7 @@ Deno.test("a required check moves a group, stops it if it fails everywhere, and 
   assert.equal(logged(world, "start"), 3);
 });
 
-Deno.test("weights and ping targets add up to one score, and equal scores move nothing", () => {
+Deno.test("check weights and ping targets add up to one score, and equal scores move no group", () => {
   const world = checked({ ping: [GATE] });
   fail(world, "b");
   fail(world, "a", "note");
@@ -60,7 +60,7 @@ Deno.test("a delayed failback counts from the recovery of the check", () => {
   }
 });
 
-Deno.test("a node without a result keeps its groups, but does not receive any", () => {
+Deno.test("a node without a check result keeps its groups, but receives no other group", () => {
   const world = settled(
     constrained({ web: { checks }, app: { togetherWith: ["web"] } }, { failback: "now" }),
   );
@@ -83,7 +83,7 @@ Deno.test("a new group waits for the first results of its preferred node", () =>
   assert.equal(places(world), "a");
 });
 
-Deno.test("a node that fails a required check still passes on the newest data", () => {
+Deno.test("a node that fails a required check still resyncs its newer data to its peer", () => {
   const world = checked();
   world.crash("b");
   world.run(15 * DEADTIME);
@@ -104,7 +104,7 @@ Deno.test("checks move nothing in maintenance mode", () => {
   assert.equal(places(world), "b");
 });
 
-Deno.test("a node whose file lacks the checks gets no points, but takes over", () => {
+Deno.test("a node whose configuration lacks the checks gets no score from them, but can take over", () => {
   const world = checked();
   world.crash("b");
   world.copy(edited(constrained({}), "without checks", () => ({})), ["b"]);
@@ -145,7 +145,7 @@ Deno.test("colocated groups that were moved to a node leave it once when its sco
   }
 });
 
-Deno.test("a group does not displace a rival or a more important partner for a better score", () => {
+Deno.test("a better score does not displace a never_with group or a colocated group of higher priority", () => {
   for (const [tie, expected] of [["neverWith", "a b"], ["togetherWith", "a a"]] as const) {
     const world = settled(constrained({ app: { checks, [tie]: ["web"] } }));
     fail(world, world.owner("app")!, "proxy");
@@ -157,7 +157,7 @@ Deno.test("a group does not displace a rival or a more important partner for a b
   }
 });
 
-Deno.test("a move is refused if the check of a more important partner would undo it", () => {
+Deno.test("a move is refused if the check of a colocated group of higher priority would undo it", () => {
   const world = settled(constrained({ web: { checks }, app: { togetherWith: ["web"] } }));
   const move = () => execute(world, "w", { type: "move", group: "app", to: "b" });
   fail(world, "b", "proxy");
@@ -177,7 +177,7 @@ Deno.test("the checks of a stopped group do not decide the fencing race", () => 
   assert.equal(places(world), "a -");
 });
 
-Deno.test("a group stays with its primary if a second one appears, and standby cannot strand it", () => {
+Deno.test("a second database primary does not move a group, and standby is refused on the only primary", () => {
   const world = settled(constrained({ web: { checks: [{ name: "link", expect: "one" }] } }));
   const standby = (node: string) => execute(world, "w", { type: "standby", node, on: true });
   fail(world, "a", "link");
@@ -189,7 +189,7 @@ Deno.test("a group stays with its primary if a second one appears, and standby c
   assert.equal(places(world), "a");
 });
 
-Deno.test("neither an earlier move nor a better score takes a group to a second primary", () => {
+Deno.test("neither an earlier move nor a better score moves a group to a second database primary", () => {
   const uses = [{ name: "link", expect: "one" }, { name: "proxy", weight: 10 }] as const;
   const world = settled(constrained({ web: { checks: uses } }));
   const move = (to: string) => execute(world, "w", { type: "move", group: "web", to });

@@ -49,7 +49,7 @@ function movesTo(world: World, node: string, limit = DEADTIME + 2000): void {
   world.until(`${node} serves`, () => world.owner() === node, limit);
 }
 
-Deno.test("a pulled cable moves the group in every quorum mode, and again at once", () => {
+Deno.test("a pulled client cable moves the group in every quorum mode, and a second one moves it again immediately", () => {
   for (const shape of Object.values(MODES)) {
     const { world, ports } = cluster(shape);
     ports.set("a", "unplugged");
@@ -64,7 +64,7 @@ Deno.test("a pulled cable moves the group in every quorum mode, and again at onc
   }
 });
 
-Deno.test("a node that alone is cut off stays without the group when the witness fails", () => {
+Deno.test("the group does not return to the only disconnected node when the witness fails", () => {
   const { world, ports } = cluster({ failback: "now" });
   ports.set("a", "blocked");
   movesTo(world, "b");
@@ -76,7 +76,7 @@ Deno.test("a node that alone is cut off stays without the group when the witness
   movesTo(world, "a", LONG);
 });
 
-Deno.test("a cut in one direction moves the group", () => {
+Deno.test("a one-way failure of the client network moves the group", () => {
   for (const cuts of [["a>b", "a>w"], ["b>a", "w>a"]]) {
     const { world } = cluster();
     for (const cut of cuts) world.cuts.add(`${cut}#${LINK}`);
@@ -84,7 +84,7 @@ Deno.test("a cut in one direction moves the group", () => {
   }
 });
 
-Deno.test("short flaps, and faults of the other nodes, move nothing", () => {
+Deno.test("short link flaps and network faults of other nodes do not move the group", () => {
   for (const port of ["unplugged", "blocked"] as const) {
     const { world, ports } = cluster({ failback: "now" });
     for (const [node, length] of [["a", 1400], ["a", 1400], ["b", LONG], ["w", LONG]] as const) {
@@ -139,7 +139,7 @@ Deno.test("a disconnected node takes over only if no better node can", () => {
   }
 });
 
-Deno.test("the only node that reaches the gateway is not the one that is cut off", () => {
+Deno.test("the only node that reaches the gateway is not considered disconnected", () => {
   const { world, ports } = cluster({ ping: [GATEWAY] });
   for (const node of "ab") {
     world.event(node, { type: "reach", targets: { [GATEWAY]: node === "a" } });
@@ -171,7 +171,7 @@ Deno.test("colocated groups follow the address of any of them, also after a manu
   }
 });
 
-Deno.test("only the more important of two rivals displaces the other", () => {
+Deno.test("of two never_with groups, only the one with the higher priority displaces the other", () => {
   for (const [node, expected] of [["a", "b a"], ["b", "a b"]] as const) {
     const { world, ports } = cluster({}, { batch: { neverWith: ["web"] } });
     ports.set(node, "unplugged");
@@ -195,7 +195,7 @@ Deno.test("maintenance mode and on_network_loss keep the group in place", () => 
   assert.equal(places(world), "b");
 });
 
-Deno.test("a candidate of an earlier version, which reports no faults, is not taken for better", () => {
+Deno.test("a node of an earlier version, which reports no network faults, is not considered better connected", () => {
   const world = started(constrained({}, { failback: "now" }), {
     wire: (frame, from) => {
       if (frame.body.type !== "HEARTBEAT" || from !== "b") return frame;
@@ -249,7 +249,7 @@ Deno.test("a group fails over if the lost cable also carries replication", () =>
   }
 });
 
-Deno.test("a group without replication also leaves with its partner, or after a failure", () => {
+Deno.test("a group that has lost replication also moves with a colocated group, or after a failure", () => {
   const pair = replicatingCluster(constrained({ app: { togetherWith: ["web"] } }));
   pair.ports.set("a", "unplugged");
   assert.equal(places(pair.world), "b b");

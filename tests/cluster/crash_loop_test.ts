@@ -59,7 +59,7 @@ for (const [mode, shape] of Object.entries(MODES)) {
   });
 }
 
-Deno.test("the group runs if another node is lost at any moment of a withdrawal", () => {
+Deno.test("the group runs if another node is lost while a node in a crash loop withdraws", () => {
   for (const lost of ["b", "w"]) {
     for (let delay = 0; delay <= 1.5 * DEADTIME; delay += DEADTIME / 4) {
       const world = serving({ volume: false });
@@ -72,7 +72,7 @@ Deno.test("the group runs if another node is lost at any moment of a withdrawal"
   }
 });
 
-Deno.test("clean restarts withdraw no node, nor do crashes of the node with the only data", () => {
+Deno.test("a node does not withdraw after clean restarts, or after crashes if it has the only current data", () => {
   const world = serving({});
   for (let run = 0; run < 7; run++) restartAgent(world, "b", 200);
   assert.equal(world.node("b").guards.runs?.crashes, 0);

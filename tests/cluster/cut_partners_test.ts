@@ -38,20 +38,20 @@ for (const cuts of [["a>b", "b>a"], ["a>b"], ["b>a"]]) {
     });
   }
 
-  Deno.test(`with ${cuts} cut, a failed partner does not displace the group with priority`, () => {
+  Deno.test(`with ${cuts} cut, a failed colocated group does not displace the group with priority`, () => {
     const world = partitioned({ app: TOGETHER });
     fail(world, "a", "app");
     assert.deepEqual([places(world), count(world, "start", "web")], ["a -", 1]);
   });
 
-  Deno.test(`with ${cuts} cut, a partner runs alone if no node can run the other group`, () => {
+  Deno.test(`with ${cuts} cut, a colocated group runs alone if no node can run the other group`, () => {
     const world = partitioned({ app: TOGETHER });
     fail(world, "a", "web");
     fail(world, "b", "web");
     assert.deepEqual([places(world), count(world, "start", "app")], ["- b", 2]);
   });
 
-  Deno.test(`with ${cuts} cut, a partner that cannot follow is not stopped`, () => {
+  Deno.test(`with ${cuts} cut, a colocated group that cannot follow is not stopped`, () => {
     const world = settled(constrained({ web: { togetherWith: ["app"] }, app: {} }));
     for (const cut of cuts) world.cuts.add(cut);
     world.run(15 * DEADTIME);
@@ -59,7 +59,7 @@ for (const cuts of [["a>b", "b>a"], ["a>b"], ["b>a"]]) {
     assert.deepEqual([places(world), count(world, "stop", "web")], ["a -", 0]);
   });
 
-  Deno.test(`with ${cuts} cut, a group that has no room does not separate its partners`, () => {
+  Deno.test(`with ${cuts} cut, a group that cannot be placed does not separate its colocated groups`, () => {
     const top = { candidates: ["b"], prefer: ["b"] };
     const world = partitioned({
       web: { neverWith: ["top"] },
@@ -71,7 +71,7 @@ for (const cuts of [["a>b", "b>a"], ["a>b"], ["b>a"]]) {
     assert.equal(places(world), "- a - b");
   });
 
-  Deno.test(`with ${cuts} cut, a partner follows to an agent that started during the cut`, () => {
+  Deno.test(`with ${cuts} cut, a colocated group follows to an agent that started during the cut`, () => {
     const world = partitioned({ app: TOGETHER });
     world.crash("b");
     world.start("b");
@@ -80,7 +80,7 @@ for (const cuts of [["a>b", "b>a"], ["a>b"], ["b>a"]]) {
     assert.equal(places(world), "b b");
   });
 
-  Deno.test(`with ${cuts} cut, a push does not leave partners on different nodes`, () => {
+  Deno.test(`with ${cuts} cut, a push does not leave colocated groups on different nodes`, () => {
     const world = partitioned({ app: TOGETHER });
     world.copy({ ...world.config, hash: "other" }, ["a", "b", "w"]);
     world.run(DEADTIME);
@@ -90,7 +90,7 @@ for (const cuts of [["a>b", "b>a"], ["a>b"], ["b>a"]]) {
     assert.equal(places(world), cuts.includes("a>b") ? "- a" : "b b");
   });
 
-  Deno.test(`with ${cuts} cut, a restart in place does not separate partners`, () => {
+  Deno.test(`with ${cuts} cut, a restart in place does not separate colocated groups`, () => {
     const world = partitioned({ app: TOGETHER });
     restartInPlace(world.node("a").agent!, () => world.node("a").startAfter(2.5 * DEADTIME));
     world.run(10 * DEADTIME);

@@ -56,7 +56,7 @@ for (const [name, edit] of Object.entries(EDITS)) {
   }
 }
 
-Deno.test("a sole owner that is cut off keeps its resources from nodes that have all been restarted", () => {
+Deno.test("restarted nodes do not start the resources of an unreachable sole owner", () => {
   // Breaks when reservations are forgotten at a restart, or end with a lease that the owner does not need.
   const world = watched(withJob("web"));
   stopAgent(world, "b");
@@ -70,7 +70,7 @@ Deno.test("a sole owner that is cut off keeps its resources from nodes that have
   assert.match(reason(world, "b", "app"), /b would run process:job a second time, because a has/);
 });
 
-Deno.test("a sole owner without a quorum does not start a resource that it has gained", () => {
+Deno.test("a sole owner without a quorum does not start a resource that was added to its group", () => {
   const world = watched(withJob("app"));
   for (const cut of ["a>b#0", "b>a#0"]) world.cuts.add(cut);
   world.client.start();
@@ -84,7 +84,7 @@ Deno.test("a sole owner without a quorum does not start a resource that it has g
   assert.deepEqual(holders(world, "process:job"), ["b"]);
 });
 
-Deno.test("a move to a node whose file would double a resource is refused", () => {
+Deno.test("a move is refused if the target's configuration would run a resource twice", () => {
   const world = watched(withJob("web"), CHECKED);
   rollOut(world, withJob("app"), ["b"]);
   assert.match(
@@ -94,7 +94,7 @@ Deno.test("a move to a node whose file would double a resource is refused", () =
   assert.deepEqual([world.owner("web"), world.owner("app")], ["a", "a"]);
 });
 
-Deno.test("of two nodes that start with different files at once, one runs both groups", () => {
+Deno.test("if two nodes start simultaneously with different configurations, one node runs both groups", () => {
   // Breaks when both gain a lease, or when both give way for ever.
   for (let seed = 1; seed <= 12; seed++) {
     const world = watched(withJob("web", { volume: false }), { seed, ...CHECKED });
@@ -108,7 +108,7 @@ Deno.test("of two nodes that start with different files at once, one runs both g
   }
 });
 
-Deno.test("a pushed file adds no resource that another node still runs in its old group", () => {
+Deno.test("a push starts no resource that another node still runs in its old group", () => {
   const world = watched(withJob("web"));
   for (const config of [withJob(null), withJob("app")]) {
     world.copy(config, ["a"], false);
@@ -121,7 +121,7 @@ Deno.test("a pushed file adds no resource that another node still runs in its ol
   assert.equal(world.view("b").config.running, withJob("app").hash);
 });
 
-Deno.test("survivors that ran one service in two groups end one of them when they reunite", () => {
+Deno.test("survivor: if two groups ran one service during a partition, one of them stops when it heals", () => {
   const config = makeConfig({ ...MODES.survivor, volume: false });
   const world = started(config);
   world.copy(renamed(config), ["b"], false);
@@ -134,7 +134,7 @@ Deno.test("survivors that ran one service in two groups end one of them when the
   assert.equal(holders(world, "process:web").length, 1);
 });
 
-Deno.test("a partition leaves one node of a pair running, however their files differ", () => {
+Deno.test("a partition leaves one of two nodes running, however their configurations differ", () => {
   const config = withJob(null, { ...MODES.fencing, volume: false });
   const [web] = config.groups;
   for (const change of [{ groups: [web!] }, { nodes: config.nodes.toReversed() }]) {
@@ -159,7 +159,7 @@ Deno.test("maintenance does not end while the owner of a since renamed group is 
   );
 });
 
-Deno.test("while the files differ, a taken group starts only after a grant in a heartbeat", () => {
+Deno.test("while configurations differ, a new owner starts its group only after a heartbeat grants the lease", () => {
   // Breaks when ACCEPTED counts as a grant, although it carries no conflicting reservations.
   let dropsGrants = false;
   const world = watched(withJob("web", { volume: false }), {

@@ -35,7 +35,7 @@ Deno.test("a slow or lossy witness delays neither the lease nor a switchover", (
   }
 });
 
-Deno.test("a witness whose round trip is just not reported as slow carries a failover", () => {
+Deno.test("a failover succeeds with a witness whose round trip is just below the warning threshold", () => {
   let trip = DEADTIME;
   while (deadtimeFor(trip, DEADTIME / 5) > DEADTIME) trip--;
   const world = withWitness([trip / 2, trip / 2], 0);

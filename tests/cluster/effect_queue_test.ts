@@ -116,7 +116,7 @@ Deno.test("a hung vote times out only on a node that owns a group", () => {
   assert.equal(queue.isTooLate, true);
 });
 
-Deno.test("a vote shares its sync across the effects of other groups, but not of its own", () => {
+Deno.test("votes share one disk sync unless an effect of their own group is queued between them", () => {
   // Breaks when many groups need a sync each, or a vote outlives a crash that the end of a lease does not.
   const { written, done, queue, take } = slowDisk();
   take(vote(1, "mail"), { ...RESUME, group: "mail" }, vote(2), LEASE, vote(3));
@@ -141,7 +141,7 @@ Deno.test("a stream of votes holds a heartbeat back for at most two syncs", () =
   assert.deepEqual([done, queue.isEmpty], [["send"], false]);
 });
 
-Deno.test("a lease waits only for what concerns its own group or the whole cluster", () => {
+Deno.test("a lease update waits only for the votes of its own group or of the whole cluster", () => {
   const { done, take } = slowDisk();
   take(vote(), { ...LEASE, group: "mail" });
   assert.deepEqual(done.splice(0), ["lease"]);
@@ -150,7 +150,7 @@ Deno.test("a lease waits only for what concerns its own group or the whole clust
   assert.deepEqual(done, []);
 });
 
-Deno.test("an owner keeps asking for the leases that do not rest on a waiting vote", () => {
+Deno.test("an owner keeps requesting the leases that do not depend on a pending vote", () => {
   const { state, clock, sent, take } = slowDisk();
   const first = step(state, 0, { type: "tick" }).find((effect) => effect.type === "send")!;
   const asking = (asks: Heartbeat["asks"]) => (
@@ -193,14 +193,14 @@ Deno.test("a substitute heartbeat reports no new grant under an outdated list of
   assert.deepEqual(told, [[0, false], [0, false], [0, false], [2, true]]);
 });
 
-Deno.test("a promise holds back messages, but no effect on its group", () => {
+Deno.test("a promise that is not durable yet delays messages, but no effect on its group", () => {
   const { state, done, take } = slowDisk();
   const heartbeat = step(state, 0, { type: "tick" }).find(({ type }) => type === "send")!;
   take(vote(1, "web", "promise"), heartbeat, RESUME);
   assert.deepEqual(done, ["resume"]);
 });
 
-Deno.test("a lease waits for the take of its epoch and for a new file, and for no other vote", () => {
+Deno.test("a lease waits only for the votes that begin its epoch or record a new configuration", () => {
   const { state, done, queue, take } = slowDisk();
   take(step(state, 0, { type: "tick" }).find(({ type }) => type === "send")!);
   const record = { version: 1, epoch: 1, owner: state.self, volumes: {} } as GroupRecord;

@@ -19,7 +19,7 @@ function stepsAt(queue: EventQueue, now: number): ClusterEvent[][] {
   return batch === null ? [] : [batch, ...stepsAt(queue, now)];
 }
 
-Deno.test("in a small cluster, every event has its own step immediately", () => {
+Deno.test("in a small cluster, every event is processed immediately in a separate step", () => {
   const queue = queueOf(7);
   for (const n of [1, 2]) queue.add(started(n), 0);
   assert.deepEqual(stepsAt(queue, 0), [[started(1)], [started(2)]]);
@@ -32,7 +32,7 @@ Deno.test("the events of many groups share a step, which later events do not pos
   assert.deepEqual([stepsAt(queue, 11), queue.dueAt], [[[started(1), started(9)]], Infinity]);
 });
 
-Deno.test("an event of the whole node does not wait, and no event hides another", () => {
+Deno.test("a node-wide event is processed immediately, and no event replaces another", () => {
   const queue = queueOf(80);
   for (const event of [started(1), started(2), started(1), TICK]) queue.add(event, 0);
   assert.deepEqual(stepsAt(queue, 0), [[started(1), started(2)], [started(1)], [TICK]]);

@@ -61,7 +61,7 @@ Deno.test("fencing: an owner fences its dead peer without delay, and resumes aft
   );
 });
 
-Deno.test("fencing: solo ends when the fenced node has returned and copied the records", () => {
+Deno.test("fencing: solo mode ends when the fenced node has returned and copied the records", () => {
   const world = settled();
   world.crash("a");
   world.until("b serves", () => world.owner() === "b", 6 * DEADTIME);
@@ -314,7 +314,7 @@ Deno.test("fencing: no command fences a peer that serves the only good replica",
   assert.deepEqual([world.owner(), noted(world, "b", "fence")], ["a", 0]);
 });
 
-Deno.test("fencing: a node that holds a group only for a resync fences to run it again", () => {
+Deno.test("fencing: a node that owns a group only for a resync fences its peer to start the group again", () => {
   // Breaks when the sole mark of that epoch counts as a group that is served.
   const world = settled({ failureTimeout: 8 * DEADTIME });
   for (const cut of ["a>b#0", "b>a#0"]) world.cuts.add(cut);

@@ -38,7 +38,7 @@ Deno.test("the group runs after any two edits of its name and its volume, and th
   }
 });
 
-Deno.test("no resource runs twice when the others get any edit while a sole owner is cut off", () => {
+Deno.test("no resource runs twice if the other nodes are reconfigured while a sole owner is unreachable", () => {
   for (const edit of Object.values(EDITS)) {
     const [before, after] = edit({});
     for (const restarted of [[], ["w"]]) {
@@ -57,7 +57,7 @@ Deno.test("no resource runs twice when the others get any edit while a sole owne
   }
 });
 
-Deno.test("no resource runs twice when stopped groups start at once under different files", () => {
+Deno.test("no resource runs twice when stopped groups start simultaneously under different configurations", () => {
   const files = [withJob("web", { volume: false }), withJob("app", { volume: false })] as const;
   for (const edited of [["a"], ["b"], ["b", "w"]]) {
     for (let seed = 1; seed <= 6; seed++) {

@@ -85,7 +85,7 @@ Deno.test("a quorum that is forced on a witness lets the remaining server run th
   world.until("b serves", () => world.owner() === "b", 12 * DEADTIME);
 });
 
-Deno.test("the quorum is not forced while it works, but just after it was lost", () => {
+Deno.test("forcing the quorum is refused while a quorum exists, and accepted just after its loss", () => {
   const world = withoutVolume();
   assert.match(ask(world, "b", FORCE)!, /^b has a quorum, so nothing was changed/);
   assert.equal(world.view("b").records.cluster!.era, undefined);
@@ -104,7 +104,7 @@ Deno.test("a forced quorum keeps a stopped group stopped", () => {
   assert.equal(world.owner(), "b");
 });
 
-Deno.test("a majority that was only cut off stops when it hears the forced era", () => {
+Deno.test("a partitioned majority stops serving when it learns of a forced quorum", () => {
   const world = withoutVolume();
   world.allowsSplitBrain = true;
   world.cut("b", ["a", "w"]);
@@ -162,7 +162,7 @@ Deno.test("a forced quorum does not interrupt the only up-to-date replica", () =
   assert.equal(world.view("a").groups[0]!.epoch, 1);
 });
 
-Deno.test("an era of two voters that loses one is forced again", () => {
+Deno.test("the quorum can be forced again after an era of two voters has lost one", () => {
   const world = withoutVolume();
   lose(world, "a", "w");
   assert.equal(ask(world, "b", FORCE), null);
@@ -174,7 +174,7 @@ Deno.test("an era of two voters that loses one is forced again", () => {
   world.until("b serves", () => world.owner() === "b", 2 * DEADTIME);
 });
 
-Deno.test("a promotion and a forced quorum that wait together begin one era", () => {
+Deno.test("a promotion and a forced quorum that are both pending begin a single era", () => {
   // Breaks when the second era takes the promotion back.
   const world = settled();
   lose(world, "a", "b", "w");
@@ -186,7 +186,7 @@ Deno.test("a promotion and a forced quorum that wait together begin one era", ()
   assert.equal(world.node("b").notes.filter(({ rule }) => rule === "era").length, 1);
 });
 
-Deno.test("a forced quorum does not continue a sole replica that a promotion has superseded", () => {
+Deno.test("a forced quorum does not serve a sole replica that a promotion has superseded", () => {
   const world = settled();
   for (const cut of ["a>b#0", "b>a#0"]) world.cuts.add(cut);
   world.until("a is the only member", () => members(world, "a") === 1, 14 * DEADTIME);
@@ -224,7 +224,7 @@ Deno.test("a peer that ran alone and was confirmed off does not run a second cop
   world.until("b takes over", () => world.owner() === "b", 20 * DEADTIME);
 });
 
-Deno.test("a node that loses its quorum during a take gives that as its reason", () => {
+Deno.test("a node that loses its quorum while it takes a group reports the lost quorum as the reason", () => {
   const world = withoutVolume();
   world.crash("a");
   world.run(DEADTIME / 2);
@@ -236,7 +236,7 @@ Deno.test("a node that loses its quorum during a take gives that as its reason",
   assert.match(reason(world, "b"), /^No quorum/);
 });
 
-Deno.test("a cleanup ends bans and searches although a new era has reset its count", () => {
+Deno.test("a cleanup lifts bans and searches for stray services although a new era has reset its counter", () => {
   const world = started(makeConfig({ groups: ["app"] }));
   const cleanup = { type: "cleanup", group: "app" } as const;
   assert.equal(ask(world, "b", cleanup), null);

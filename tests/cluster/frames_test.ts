@@ -155,7 +155,7 @@ Deno.test("the largest heartbeat that a valid configuration can produce fits int
   assert.deepEqual(JSON.parse(JSON.stringify(opened.body)), JSON.parse(JSON.stringify(body)));
 });
 
-Deno.test("a long frame that fits a datagram is compressed only for a node that can read that", () => {
+Deno.test("a long frame that fits a datagram is compressed only for a node that supports compression", () => {
   const { frame } = frames(settled(), "a", "b").findLast(({ frame }) =>
     frame.body.type === "HEARTBEAT"
   )!;

@@ -55,7 +55,7 @@ Deno.test("a group with an added volume waits until all replicas are available u
 });
 
 // Breaks when a power loss lets the replica that missed writes overwrite the one that has them.
-Deno.test("of two replicas of one generation, the one that went on alone holds a gained volume", () => {
+Deno.test("an added volume is served from the replica that continued alone if both have the same generation", () => {
   const unclean = { disk: "Consistent", unclean: true } as const;
   const alone = node("b", { ...unclean, aheadOf: ["e".repeat(16)] });
   assert.equal(says(node("a", { disk: "Outdated" }), node("b", unclean)), "wait b");

@@ -43,7 +43,7 @@ Deno.test("the instance of a lost node does not block a stop, maintenance or the
   assert.equal(places(world), "a a b");
 });
 
-Deno.test("a service runs twice only if the files of both nodes allow it", () => {
+Deno.test("a service runs on two nodes only if the configurations of both allow it", () => {
   const single = constrained({ proxy: {} }, { volume: false });
   for (const nodes of [["a"], ["b"], ["w", "a"], ["w", "b"]]) {
     for (const isCut of [false, true]) {
@@ -82,7 +82,7 @@ Deno.test("the active node wins the fencing race against a node that has only an
   }
 });
 
-Deno.test("a group leaves a node that its nodes no longer list, and does not fail over to it", () => {
+Deno.test("a group leaves a node that is removed from its node list, and does not fail over to that node", () => {
   const world = settled(constrained({}, { volume: false }));
   rollOut(world, constrained({ web: { candidates: ["b"] } }, { volume: false, hash: "b" }), [
     "w",

@@ -53,7 +53,7 @@ Deno.test("the architecture page draws exactly the transitions between a group's
   assert.deepEqual(new Set(drawn), new Set(actual));
 });
 
-Deno.test("a retake drops the old epoch's requests, but keeps a planned stop and a failure", () => {
+Deno.test("taking a group again drops the old epoch's requests, but keeps a planned stop and a failure", () => {
   const request = {
     kind: "grow",
     volume: "data",

@@ -17,7 +17,7 @@ const CHANGES = {
 } as const;
 
 for (const mode of QUORUM_MODES) {
-  Deno.test(`${mode}: a group gains, moves, loses and regains a volume within one epoch`, () => {
+  Deno.test(`${mode}: a volume is added to a group, moved, removed and added again within one epoch`, () => {
     const cluster = new LiveCluster(mode, ONE);
     const { world } = cluster;
     const services = () => world.node("a").agent!.groups.get("web")!.services;
@@ -32,7 +32,7 @@ for (const mode of QUORUM_MODES) {
     cluster.assertServes(TWO);
   });
 
-  Deno.test(`${mode}: a gain waits for a node that returns with the old file`, () => {
+  Deno.test(`${mode}: adding a volume waits for a node that returns with the old configuration`, () => {
     const cluster = new LiveCluster(mode, ONE);
     const { world } = cluster;
     stopAgent(world, "b");
@@ -46,7 +46,7 @@ for (const mode of QUORUM_MODES) {
     assert.equal(logged(world, "start"), 1);
   });
 
-  Deno.test(`${mode}: a replica that missed the loss of its volume does not become its source`, () => {
+  Deno.test(`${mode}: a replica that missed the removal of its volume does not become the resync source`, () => {
     const cluster = new LiveCluster(mode, TWO);
     const { world } = cluster;
     stopAgent(world, "b");
@@ -110,7 +110,7 @@ function interrupt(cluster: LiveCluster, fault: string, from: string, to: string
   cluster.assertServes(last, when);
 }
 
-Deno.test("a removed group stops when maintenance ends, and can return", () => {
+Deno.test("a removed group stops when maintenance ends, and can be added again", () => {
   const both = `${ONE};two=logs,job`;
   const cluster = new LiveCluster("majority", both);
   const { world } = cluster;
@@ -125,7 +125,7 @@ Deno.test("a removed group stops when maintenance ends, and can return", () => {
   assert.equal(logged(world, "start"), 3);
 });
 
-Deno.test("a stopped group gains a volume and stays stopped", () => {
+Deno.test("a stopped group stays stopped when a volume is added to it", () => {
   const cluster = new LiveCluster("majority", ONE);
   assert.equal(execute(cluster.world, "a", { type: "stop", group: "web" }), null);
   assert.equal(cluster.push(TWO), null);
@@ -134,7 +134,7 @@ Deno.test("a stopped group gains a volume and stays stopped", () => {
   cluster.assertServes(TWO);
 });
 
-Deno.test("a group whose node fails before a gained volume is in sync runs again as advised", () => {
+Deno.test("the suggested remedy restarts a group whose node failed before an added volume was in sync", () => {
   // Breaks when the advice is to promote the empty replica, which would discard the volume's data.
   const begin = () => {
     const cluster = new LiveCluster("majority", ONE);

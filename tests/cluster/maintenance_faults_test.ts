@@ -72,7 +72,7 @@ function checkFailurePoints(begin: () => World): void {
 
 for (const mode of ["majority", "fencing", "survivor"] as const) {
   for (const service of ["monitored", "unmonitored"]) {
-    Deno.test(`${mode}: an interrupted maintenance off leaves one copy (${service})`, () => {
+    Deno.test(`${mode}: the service runs once after an interrupted maintenance off (${service})`, () => {
       // Breaks when maintenance mode ends before the owner has put its services under the lease.
       for (const node of ["a", "b"]) {
         checkFailurePoints(() => {

@@ -98,7 +98,7 @@ Deno.test("maintenance off succeeds when the owner's agent is back", () => {
   world.until("the group runs", () => world.owner() !== null, 5 * DEADTIME);
 });
 
-Deno.test("maintenance off needs force if a passive node was lost before it could search", () => {
+Deno.test("maintenance off needs force if a passive node was lost before it searched for stray services", () => {
   // Breaks when a starts the service while a copy that an administrator has started runs on b.
   for (const pause of [5, 5 * DEADTIME]) {
     const world = inMaintenance();
@@ -126,7 +126,7 @@ Deno.test("maintenance off ignores a witness, and a node that was lost before ma
   assert.equal(ask(inMaintenance(withoutB), "a", OFF), null);
 });
 
-Deno.test("an agent that is stopped at any step of maintenance off searches before it exits", () => {
+Deno.test("an agent that is stopped at any step of maintenance off searches for stray services before it exits", () => {
   for (let time = 0; time < 3 * KEEPALIVE; time += 15) {
     const world = inMaintenance(started(makeConfig({ volume: false })));
     const [state, search] = [world.node("b").state!, slowSearch(world, "b")];
@@ -167,7 +167,7 @@ Deno.test("in a fencing pair, maintenance off fences an unreachable owner and su
   world.until("b serves", () => world.owner() === "b", 5 * DEADTIME);
 });
 
-Deno.test("a survivor, which decides alone without a fence, still needs force", () => {
+Deno.test("in survivor mode, maintenance off needs force because the lost peer is not fenced", () => {
   const world = inMaintenance(settled({ nodes: ["a", "b"], witnesses: [], quorum: "survivor" }));
   world.crash("a");
   world.run(6 * DEADTIME);
@@ -176,7 +176,7 @@ Deno.test("a survivor, which decides alone without a fence, still needs force", 
 });
 
 for (const node of ["a", "b"]) {
-  Deno.test(`after maintenance, a starts the group only when ${node} has finished its search`, () => {
+  Deno.test(`after maintenance, node a starts the group only when ${node} has searched for stray services`, () => {
     const world = downInMaintenance();
     const search = slowSearch(world, node);
     assert.equal(ask(world, "w", OFF), null);
@@ -187,7 +187,7 @@ for (const node of ["a", "b"]) {
   });
 }
 
-Deno.test("after a cleanup, a failed group starts only when the other node has searched", () => {
+Deno.test("after a cleanup, a failed group starts only when the other node has searched for stray services", () => {
   const world = settled();
   assert.equal(ask(world, "w", { type: "standby", node: "b", on: true }), null);
   world.event("a", { type: "failed", group: "web", reason: "it exited" });
@@ -199,7 +199,7 @@ Deno.test("after a cleanup, a failed group starts only when the other node has s
   world.until("a serves", () => world.owner() === "a", KEEPALIVE);
 });
 
-Deno.test("a cleanup in maintenance, or before an agent's start, begins no search", () => {
+Deno.test("a cleanup in maintenance mode, or before an agent's start, begins no search for stray services", () => {
   // Breaks when a cleanup stops a service that the operator is testing.
   const world = settled();
   assert.equal(ask(world, "a", CLEANUP), null);
@@ -212,7 +212,7 @@ Deno.test("a cleanup in maintenance, or before an agent's start, begins no searc
   assert.deepEqual(answers, []);
 });
 
-Deno.test("a search that never ends delays the start for a limited time, and is reported", () => {
+Deno.test("a hung search for stray services delays the start for a limited time, and is reported", () => {
   const world = downInMaintenance();
   slowSearch(world, "b");
   assert.equal(ask(world, "a", OFF), null);
@@ -221,7 +221,7 @@ Deno.test("a search that never ends delays the start for a limited time, and is 
   assert.ok(["a", "b"].some((node) => hasNoted(world, node, "search-overdue")));
 });
 
-Deno.test("a node that dies during its search delays the start by one deadtime", () => {
+Deno.test("a node that dies while it searches for stray services delays the start by one deadtime", () => {
   const world = downInMaintenance(settled({ volume: false }));
   slowSearch(world, "b");
   assert.equal(ask(world, "a", OFF), null);
@@ -230,7 +230,7 @@ Deno.test("a node that dies during its search delays the start by one deadtime",
   world.until("a serves", () => world.owner() === "a", DEADTIME + KEEPALIVE);
 });
 
-Deno.test("a node that has not read the end of maintenance is awaited for three deadtimes", () => {
+Deno.test("the start waits three deadtimes for a node that has not learned that maintenance has ended", () => {
   const world = downInMaintenance(settled({ volume: false }));
   world.cuts.add("a>b").add("w>b");
   assert.equal(ask(world, "a", { ...OFF, force: true }), null);
@@ -238,7 +238,7 @@ Deno.test("a node that has not read the end of maintenance is awaited for three 
   world.until("a serves", () => world.owner() === "a", 2 * DEADTIME);
 });
 
-Deno.test("an older agent, which states no search, does not delay the start", () => {
+Deno.test("an older agent, which reports no search for stray services, does not delay the start", () => {
   const world = downInMaintenance(settled({}, (frame, from) => {
     if (from !== "b" || frame.body.type !== "HEARTBEAT") return frame;
     const { searching: _, ...body } = frame.body;

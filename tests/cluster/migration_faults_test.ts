@@ -83,7 +83,7 @@ const CASES = [
 
 for (const [mode, command, failsAt] of CASES) {
   const outcome = failsAt === null ? "succeeds" : "fails after the copy";
-  Deno.test(`${mode}: a fault at each step of a ${command.type} whose migration ${outcome}`, () => {
+  Deno.test(`${mode}: the cluster recovers from a fault at any step of a ${command.type} whose migration ${outcome}`, () => {
     const begin = () => {
       const trial = withGuest(MODES[mode], {});
       trial.guest.failsAt = failsAt;
@@ -111,7 +111,7 @@ for (const [mode, command, failsAt] of CASES) {
   });
 }
 
-Deno.test("random faults and commands during migrations among three nodes, with packet loss", () => {
+Deno.test("three nodes recover from random faults, commands and packet loss during migrations", () => {
   const nodes = ["a", "b", "w"];
   const faults = nodes.flatMap((node, at) => Object.values(faultsOf(node, nodes.at(at - 1)!)));
   let migrations = 0;

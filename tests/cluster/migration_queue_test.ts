@@ -26,7 +26,7 @@ Deno.test("standby migrates 20 guests, one at a time", () => {
   assert.deepEqual(places(), Array(20).fill("b1"));
 });
 
-Deno.test("a standby that is repeated while it waits tries each guest once", () => {
+Deno.test("repeating a pending standby command tries to migrate each guest only once", () => {
   const { world, guests, places } = withGuests(3);
   for (const guest of guests.slice(0, 2)) guest.failsAt = "never-converges";
   const { commands } = world.node("w");

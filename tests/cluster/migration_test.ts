@@ -113,7 +113,7 @@ Deno.test("a guest on a node in standby mode survives the loss of the target", (
   }
 });
 
-Deno.test("a complete copy is not resumed if the source has continued and the target missed that", () => {
+Deno.test("the target does not resume a transferred guest if it missed that the source has resumed it", () => {
   let last: unknown;
   const wire: Wire = (frame, from, to) => {
     const { body } = frame;
@@ -129,7 +129,7 @@ Deno.test("a complete copy is not resumed if the source has continued and the ta
   assert.deepEqual([settle(world, guest), guest.boots], ["b", 2]);
 });
 
-Deno.test("a complete copy is not resumed after the guest has run in another epoch", () => {
+Deno.test("the target does not resume a transferred guest that has since run in another epoch", () => {
   const { world, guest } = withGuest();
   submit(world, "w", MOVE);
   world.watch = () => {

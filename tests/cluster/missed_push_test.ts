@@ -204,7 +204,7 @@ Deno.test("a missed push is detected on a node that was cut off before it read t
   assert.deepEqual(world.view("a").groups.map(({ oldFile }) => oldFile), [["b"], []]);
 });
 
-Deno.test("a node that started with a pushed file and was cut off at once has missed the next push", () => {
+Deno.test("a missed push is detected on a node that was cut off just after it started with the previous one", () => {
   // Breaks when the age of a file rests on what its own node has read.
   const world = settled();
   const middle = at("192.0.2.52");
@@ -226,7 +226,7 @@ Deno.test("a node that missed a push takes over once the pushed file is on its d
   takesOver(world);
 });
 
-Deno.test("a push that both servers have rolled back bars nothing, whatever the witness runs", () => {
+Deno.test("a push that both data nodes have rolled back prevents no failover, whatever the witness runs", () => {
   const world = settled();
   push(world, NEW, ["a", "b", "w"]);
   for (const node of ["b", "a"]) restart(world, node, OLD);

@@ -65,7 +65,7 @@ for (const [mode, shape] of Object.entries(MODES)) {
   }
 }
 
-Deno.test("majority: with four voters, the group runs whichever voters its owner is left with", () => {
+Deno.test("majority: with four voters, the group runs whichever voters its owner still reaches", () => {
   const config = makeConfig({ nodes: ["a", "b", "c", "w"], volume: false });
   const peers = ["b", "c", "w"];
   const ofOwner = setsOfCuts(config).filter((cuts) => cuts.every((cut) => cut.startsWith("a>")));
@@ -95,7 +95,7 @@ Deno.test("majority: an owner without a disk gives the group to a replica that i
   }
 });
 
-Deno.test("majority: a node that hears the owner serve cannot force a quorum", () => {
+Deno.test("majority: a node that receives heartbeats from a serving owner cannot force a quorum", () => {
   const world = started(makeConfig({ volume: false }));
   for (const cut of ["b>a", "b>w"]) world.cuts.add(cut);
   world.run(12 * DEADTIME);
@@ -133,7 +133,7 @@ const HANDICAPS: Readonly<Record<string, (world: World, node: string) => void>> 
 };
 
 for (const [name, harm] of Object.entries(HANDICAPS)) {
-  Deno.test(`fencing: a node that has lost ${name} never wins a partition, and still outlives its peer`, () => {
+  Deno.test(`fencing: a node that has lost ${name} never wins a partition, but continues if its peer dies`, () => {
     const base = makeConfig({ ...MODES.fencing, groups: ["app"], ping: [TARGET] });
     for (const [web, app] of [["a", "a"], ["a", "b"], ["b", "a"], ["b", "b"]] as const) {
       for (const [weak, strong] of [["a", "b"], ["b", "a"]] as const) {

@@ -152,7 +152,7 @@ for (const [name, interrupt] of Object.entries(INTERRUPTIONS)) {
   });
 }
 
-Deno.test("a reserved ballot serves for only one operation", () => {
+Deno.test("a reserved ballot is used for only one operation", () => {
   const world = cluster();
   execute(world, "a", MOVE);
   const ballot = () => world.node("b").state!.acceptor.accepted.get("group:web")!.ballot.n;
@@ -195,7 +195,7 @@ Deno.test("a flush ends after its time limit, a failure of the group or the loss
 });
 
 for (const [when, begin] of Object.entries({ before: () => {}, during: moveUntilFlush })) {
-  Deno.test(`a group that fails ${when} its partner's flush does not wait for that flush`, () => {
+  Deno.test(`a group that fails ${when} the flush of a colocated group does not wait for that flush`, () => {
     const world = settled(constrained({ web: {}, app: { togetherWith: ["web"] } }));
     blockFlushes(world);
     begin(world);
@@ -205,7 +205,7 @@ for (const [when, begin] of Object.entries({ before: () => {}, during: moveUntil
   });
 }
 
-Deno.test("a failover does not wait for the flush of a group that must make room", () => {
+Deno.test("a failover does not wait for the flush of a group that it displaces", () => {
   const app = { neverWith: ["web"], prefer: ["c"], candidates: ["a", "c"] };
   const world = settled(constrained({ web: {}, app }, { nodes: ["a", "b", "c"], witnesses: [] }));
   blockFlushes(world);
@@ -238,7 +238,7 @@ Deno.test("maintenance mode postpones a switchover whose groups are still servin
   }
 });
 
-Deno.test("a move that maintenance mode interrupts says how to cancel it", () => {
+Deno.test("a move that maintenance mode interrupts reports how to cancel it", () => {
   const world = cluster({ volume: true });
   blockFlushes(world);
   const id = moveUntilFlush(world);

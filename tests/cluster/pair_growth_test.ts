@@ -76,7 +76,7 @@ for (const mode of ["fencing", "survivor"] as const) {
     awaitMajority(world);
   });
 
-  Deno.test(`${mode}: the witness waits for a node that returns with the old file`, () => {
+  Deno.test(`${mode}: adding a witness waits for a node that returns with the old configuration`, () => {
     const world = pair();
     stopAgent(world, "b");
     world.run(2 * DEADTIME);
@@ -90,7 +90,7 @@ for (const mode of ["fencing", "survivor"] as const) {
     awaitMajority(world);
   });
 
-  Deno.test(`${mode}: a node whose old file is restored does not continue alone`, () => {
+  Deno.test(`${mode}: a node whose old configuration is restored does not continue alone`, () => {
     const world = started(makeConfig({ ...MODES[mode], volume: false, bootAlone: true }));
     push(world);
     awaitMajority(world);
@@ -103,7 +103,7 @@ for (const mode of ["fencing", "survivor"] as const) {
     assert.deepEqual([world.serving(), logged(world, "fence")], [["a"], 0]);
   });
 
-  Deno.test(`${mode}: pushing the old file cancels the wait for a witness`, () => {
+  Deno.test(`${mode}: pushing the old configuration cancels the wait for a witness`, () => {
     const world = pair();
     push(world);
     world.copy(world.config, SERVERS);
@@ -248,7 +248,7 @@ function rejoiningWitness(): World {
   return world;
 }
 
-Deno.test("a cut at any step of a witness's admission after a forced quorum chooses one record", () => {
+Deno.test("only one record is chosen if a partition interrupts a witness's admission after a forced quorum", () => {
   // Breaks when a and w choose the new voters without b, which then fences a and decides alone.
   const votes = ({ nodes }: World) => [...nodes.values()].flatMap((it) => it.voterLog).length;
   for (let step = 1; step <= 6; step++) {

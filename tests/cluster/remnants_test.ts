@@ -122,7 +122,7 @@ Deno.test("a rollback during the stop restarts the service in its group", () => 
   assert.deepEqual([move.places, move.world.view("b").config.waitsFor], ["web@a", null]);
 });
 
-Deno.test("the remnants of an unreachable sole owner stay reserved through restarts of the voters", () => {
+Deno.test("the removed services of an unreachable sole owner stay reserved through restarts of the voters", () => {
   const move = new Move({ pinned: { app: "b" }, stopTime: 20 * DEADTIME });
   const { world } = move;
   move.remove();

@@ -30,7 +30,7 @@ Deno.test("fencing: a removed group does not return on a replica that has missed
   world.until("a serves", () => world.owner() === "a", 10 * DEADTIME);
 });
 
-Deno.test("fencing: the record of a removed group does not keep a reinstalled node out", () => {
+Deno.test("fencing: the record of a removed group does not prevent a reinstalled node from joining", () => {
   const whole = makeConfig({ ...MODES.fencing, volume: false, groups: ["other"] });
   const world = started(whole);
   world.copy({ ...whole, hash: "without", groups: whole.groups.slice(0, 1) }, ["a", "b"], false);

@@ -59,7 +59,7 @@ Deno.test("a crashed owner is fenced once, and only its groups with requires_fen
   assert.equal(world.view("b").quorum.fence, undefined);
 });
 
-Deno.test("a fence that fails is retried, and confirm-off takes its place", () => {
+Deno.test("a failed fence is retried, and confirm-off can replace it", () => {
   const world = started(fenced());
   world.fenceDevice = () => FENCE_FAILS;
   assert.match(execute(world, "b", { type: "confirmOff", node: "a" })!, /still sending heartbeats/);

@@ -64,7 +64,7 @@ Deno.test("fencing: resources left by a crashed agent never run at the same time
   }
 });
 
-Deno.test("maintenance does not end while the owner is between two programs", () => {
+Deno.test("maintenance does not end while the owner's agent restarts in place", () => {
   const trial = new Trial("majority", "maintenance");
   const { world } = trial;
   trial.restartInPlace("a", 2 * DEADTIME);

@@ -98,7 +98,7 @@ Deno.test("resources are not adopted after a crash if the voters run the first r
   assert.equal(adoptions(world), 0);
 });
 
-Deno.test("the restarted agent's take does not shorten the hold", () => {
+Deno.test("taking the group after a restart in place does not shorten the extended lease", () => {
   const world = serving();
   leave(world);
   world.start("a");
@@ -107,7 +107,7 @@ Deno.test("the restarted agent's take does not shorten the hold", () => {
   assert.ok(refusalLasts(world.node("w").state!, "web", takes) > 2 * DEADTIME);
 });
 
-Deno.test("a voter that is shut down exits only after its hold has expired", () => {
+Deno.test("a voter that is shut down exits only after the lease that it extended has expired", () => {
   const world = serving();
   leave(world);
   world.event("w", { type: "shutdown" });
@@ -116,7 +116,7 @@ Deno.test("a voter that is shut down exits only after its hold has expired", () 
   );
 });
 
-Deno.test("a readmitted voter refuses takes for the length of a hold", () => {
+Deno.test("a readmitted voter refuses a new owner for the duration of an extended lease", () => {
   const world = serving();
   world.crash("w");
   world.node("w").loseVoter(null);

@@ -175,7 +175,7 @@ for (const [name, partition] of Object.entries(ONE_WRITER)) {
     });
   });
 
-  Deno.test(`reunion: ${name}: replication returns before the heartbeats`, () => {
+  Deno.test(`reunion: ${name}: no write is lost if replication returns before the heartbeats`, () => {
     // Breaks when the later epoch's Primary ends the role of the writer before the verdict.
     const pair = parted(partition);
     pair.wire = () => null;
@@ -185,7 +185,7 @@ for (const [name, partition] of Object.entries(ONE_WRITER)) {
     pair.assertWhole();
   });
 
-  Deno.test(`reunion: ${name}: frames are lost, delayed and duplicated`, () => {
+  Deno.test(`reunion: ${name}: no write is lost if frames are dropped, delayed and duplicated`, () => {
     for (let seed = 1; seed <= 10; seed++) {
       const pair = parted(partition, seed);
       Object.assign(pair.world, { loss: 0.5, duplication: 0.2, delay: [1, 120] });

@@ -84,7 +84,7 @@ class Census {
 }
 
 for (const quorum of ["majority", "fencing", "survivor"] as const) {
-  Deno.test(`${quorum}: no rule of one group scans all groups`, () => {
+  Deno.test(`${quorum}: evaluating the rules of one group does not iterate over all groups`, () => {
     const world = new World({ config: manyVolumes(quorum) });
     for (const node of [world.node("a"), world.node("b")]) {
       for (const volume of world.config.volumes.slice(1)) {

@@ -128,7 +128,7 @@ Deno.test("no group fails over when a node hears of the shutdown late or through
   }
 });
 
-Deno.test("a node that has already rebooted does not follow the plan a second time", () => {
+Deno.test("a node that has already rebooted does not shut down a second time", () => {
   const world = started(makeConfig());
   submit(world, "a", ALL);
   awaitEnd(world, ["b"]);
@@ -139,7 +139,7 @@ Deno.test("a node that has already rebooted does not follow the plan a second ti
   assert.equal(world.node("b").state!.shutdown, null);
 });
 
-Deno.test("the command names a node of an earlier version, which keeps running", () => {
+Deno.test("a cluster shutdown reports a node of an earlier version, which keeps running", () => {
   const world = started(makeConfig(), {
     wire: (frame, _, to) => {
       if (to !== "b" || frame.body.type !== "HEARTBEAT") return frame;

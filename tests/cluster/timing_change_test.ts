@@ -41,7 +41,7 @@ function restart(world: World, name: string, deadtime: number): void {
 for (const [from, to] of [[DEADTIME, LONG], [LONG, DEADTIME]] as const) {
   const subject = `a change of deadtime from ${from} to ${to} ms`;
 
-  Deno.test(`${subject} interrupts nothing, and determines the next failover`, () => {
+  Deno.test(`${subject} interrupts no group, and determines the duration of the next failover`, () => {
     for (const mode of ["majority", "fencing", "survivor"] as const) {
       const world = serving(from, mode);
       world.watch = () => assert.equal(world.owner(), "a", world.recentEvents());
@@ -120,7 +120,7 @@ Deno.test("no node applies a longer deadtime until every reachable voter has sto
   assert.equal(logged(world, "lease-lost"), 0);
 });
 
-Deno.test("an owner gains no lease from windows that are shorter than its deadtime", () => {
+Deno.test("an owner gets no lease from voters whose refusal windows are shorter than its deadtime", () => {
   const world = serving(DEADTIME);
   assert.equal(execute(world, "a", { type: "standby", node: "b", on: true }), null);
   for (const name of ["b", "w"]) blockHoldFile(world, name);

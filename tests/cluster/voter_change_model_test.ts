@@ -210,7 +210,7 @@ function toTwoOwnersInTwoSteps(removalWaits: boolean): string[] | null {
   return shortestWay(start, (state) => twoSteps(state, removalWaits), isWrong);
 }
 
-Deno.test("an addition and a removal make two owners only if the removal does not wait", () => {
+Deno.test("adding and removing voters produces two owners only if the removal does not wait", () => {
   assert.deepEqual(toTwoOwnersInTwoSteps(true), null);
   assert.notEqual(toTwoOwnersInTwoSteps(false), null);
 });
@@ -291,12 +291,12 @@ function toHiddenValue(rules: typeof REGISTER_RULES): string[] | null {
   return shortestWay(start, (state) => registerSteps(state, rules), isWrong);
 }
 
-Deno.test("no sequence of steps among up to seven voters hides a chosen value", () => {
+Deno.test("no sequence of changes among up to seven voters loses a chosen value", () => {
   assert.deepEqual(toHiddenValue(REGISTER_RULES), null);
 });
 
 for (const rule of Object.keys(REGISTER_RULES)) {
-  Deno.test(`a chosen value is hidden without the rule ${rule}`, () => {
+  Deno.test(`a chosen value can be lost without the rule ${rule}`, () => {
     assert.notEqual(toHiddenValue({ ...REGISTER_RULES, [rule]: false }), null);
   });
 }

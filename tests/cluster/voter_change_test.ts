@@ -19,7 +19,7 @@ import {
 import type { World } from "./world.ts";
 import { isSampled } from "../size.ts";
 
-Deno.test("a note that the voter was filled does not count for a log that lacks a register", () => {
+Deno.test("a voter whose log lacks a register does not count as having received all records", () => {
   const world = changedOnce();
   const w = world.node("w");
   world.crash("w");
@@ -154,7 +154,7 @@ function failAt({ begin }: Kind, step: number, victim: string): boolean {
 }
 
 for (const [name, kind] of Object.entries(KINDS)) {
-  Deno.test(`${name}, and one node fails permanently at each step`, () => {
+  Deno.test(`${name}, even if one node fails permanently at any step`, () => {
     const { steps, nodes } = stepsOf(kind);
     assert.ok(steps >= 5, `only ${steps} steps`);
     for (let step = 0; step <= steps; step++) {

@@ -114,7 +114,7 @@ for (const [name, edit] of Object.entries(CHANGES)) {
   });
 }
 
-Deno.test("a new voter misses the record that adds it, with any death and any restarts", () => {
+Deno.test("the cluster recovers if a new voter misses the record that adds it, whichever nodes die or restart", () => {
   for (const target of ["abv", "abwv"]) {
     for (const dead of ["", "a", "w"]) {
       for (const restarts of [false, true]) {

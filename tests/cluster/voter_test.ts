@@ -211,7 +211,7 @@ Deno.test("a refusal window protects the owner's node even if a later take is ac
   }
 });
 
-Deno.test("an accepted release ends the window", () => {
+Deno.test("an accepted release ends the refusal window", () => {
   const bench = owned();
   assert.equal(bench.ask("a", accept(20, "a", { ...record(2, 1, "a"), owner: null })), "ACCEPTED");
   assert.equal(bench.ask("b", prepare(21, "b", fromA)), "PROMISE");
