@@ -1,8 +1,10 @@
 /** A real cluster with a status port, whose nodes have the names that the manual uses. */
+import { errorMessage } from "../../src/base/errors.ts";
 import { createKeyFile } from "../../src/config/secrets/key_file.ts";
 import { must, Network } from "../e2e/network.ts";
 import { Node } from "../e2e/node.ts";
 import { basculeExecutable } from "../executable.ts";
+import { keepLogs } from "../failure_logs.ts";
 import { until as poll } from "../wait.ts";
 import { type Open, withBrowser } from "./browser.ts";
 
@@ -28,7 +30,8 @@ export interface Site {
 export async function withSite(body: (site: Site) => Promise<void>): Promise<void> {
   const executable = await basculeExecutable();
   const network = await Network.create(HOSTS);
-  const nodes = HOSTS.slice(0, 3).map(({ name }) => new Node(name, network, executable));
+  const states = await network.inMemory("memory");
+  const nodes = HOSTS.slice(0, 3).map(({ name }) => new Node(name, network, executable, states));
   const [node1, node2, witness] = nodes as [Node, Node, Node];
   try {
     createKeyFile(`${network.directory}/key`);
@@ -43,6 +46,9 @@ export async function withSite(body: (site: Site) => Promise<void>): Promise<voi
     const url = ({ name }: Node) => `http://${network.address(name, 0)}:6940/`;
     const client = network.on("client", []);
     await withBrowser((open) => body({ node1, node2, witness, open, url }), client);
+  } catch (cause) {
+    const kept = keepLogs(nodes.flatMap(({ logFiles }) => logFiles));
+    throw new Error(`${errorMessage(cause)}\n${kept}`, { cause });
   } finally {
     for (const node of nodes) await node.discard();
     await network.remove();

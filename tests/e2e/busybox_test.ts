@@ -76,7 +76,7 @@ e2eTest(
   "three BusyBox roots fail over a volume, a process and an address",
   [BUSYBOX],
   () =>
-    withCluster({ sizeMiB: 8, resources: [SERVER] }, async (cluster) => {
+    withCluster({ stateOnDisk: true, sizeMiB: 8, resources: [SERVER] }, async (cluster) => {
       const [{ alpha, beta, network }, ledger] = [cluster, new Ledger()];
       cluster.reconfigure(ENCRYPT);
       for (const node of cluster.nodes) await install(cluster, node);
@@ -100,7 +100,7 @@ e2eTest(
   "an upgrade in a BusyBox root keeps the service running",
   [BUSYBOX],
   () =>
-    withCluster({ sizeMiB: 8, resources: [SERVER] }, async (cluster) => {
+    withCluster({ stateOnDisk: true, sizeMiB: 8, resources: [SERVER] }, async (cluster) => {
       const { alpha } = cluster;
       // The lease must outlast a restart on a busy machine.
       cluster.reconfigure([`"${DEADTIME}ms"`, '"20s"']);
@@ -120,7 +120,7 @@ e2eTest(
   "agents in empty roots move a volume and an address",
   [],
   () =>
-    withCluster({ sizeMiB: 8 }, async (cluster) => {
+    withCluster({ stateOnDisk: true, sizeMiB: 8 }, async (cluster) => {
       for (const node of cluster.nodes) confine(cluster, node);
       await cluster.start();
       await say(cluster.alpha, "move", "web", "beta");
@@ -139,7 +139,7 @@ e2eTest(
   "check --host names what a minimal system lacks",
   [BUSYBOX],
   () =>
-    withCluster({ resources: ['"mount:/srv"', SERVER] }, async (cluster) => {
+    withCluster({ stateOnDisk: true, resources: ['"mount:/srv"', SERVER] }, async (cluster) => {
       const { alpha } = cluster;
       cluster.reconfigure(ENCRYPT, ['6941" }', '6941", store = "/store" }'], [
         "[groups.web]",

@@ -1,6 +1,6 @@
 /** Tests the export with third-party programs that copy and verify data. */
 import assert from "node:assert/strict";
-import { withCluster } from "./cluster.ts";
+import { LONG_DEADTIME, withCluster } from "./cluster.ts";
 import { uri } from "./mounts.ts";
 import { e2eTest, must } from "./network.ts";
 
@@ -8,7 +8,7 @@ e2eTest(
   "nbdcopy, qemu-img and fio read back what they wrote, and both replicas hold it",
   ["nbdcopy", "qemu-img", "qemu-io", "fio"],
   () =>
-    withCluster({ sizeMiB: 32 }, async (cluster) => {
+    withCluster({ deadtime: LONG_DEADTIME, sizeMiB: 32 }, async (cluster) => {
       // Breaks when the export does not behave as third-party clients expect, or their writes are
       // not replicated.
       const { alpha, network } = cluster;

@@ -13,7 +13,8 @@
  *   }));
  * ```
  *
- * When a test fails, its error includes the last lines of every agent's log.
+ * When a test fails, its error includes the last lines of every agent's log, and the path of the
+ * complete logs.
  *
  * @module
  */
@@ -22,6 +23,7 @@ import { errorMessage } from "../../src/base/errors.ts";
 import { createKeyFile } from "../../src/config/secrets/key_file.ts";
 import { sleep } from "../../src/os/process/timers.ts";
 import { basculeExecutable } from "../executable.ts";
+import { keepLogs } from "../failure_logs.ts";
 import { type HostPlan, must, Network } from "./network.ts";
 import { Node } from "./node.ts";
 
@@ -32,6 +34,8 @@ export const VIRTUAL_ADDRESS = "10.88.0.10";
  * dead.
  */
 export const DEADTIME = 2000;
+/** The deadtime of tests that need no failure detection, which load must not trigger either. */
+export const LONG_DEADTIME = 20_000;
 /** The timeout for any condition, in milliseconds. No test depends on the actual duration. */
 const PATIENCE = 60_000;
 const MIB = 1 << 20;
@@ -50,7 +54,9 @@ export const CLIENT_ADDRESS = "10.88.0.100";
 export interface ClusterOptions {
   /** The size of the volume `data`. The default is 64. */
   readonly sizeMiB?: number;
-  /** The interval of heartbeats in milliseconds. The default is a fifth of the deadtime. */
+  /** In milliseconds. The default is {@linkcode DEADTIME}. */
+  readonly deadtime?: number;
+  /** The interval of heartbeats in milliseconds. The default is 400. */
   readonly keepalive?: number;
   /** The replication protocol. The default is C. */
   readonly protocol?: "A" | "B" | "C";
@@ -67,6 +73,8 @@ export interface ClusterOptions {
   readonly pair?: "fencing" | "survivor";
   /** Whether to add a machine named `spare`, which is not yet in the configuration. */
   readonly spare?: boolean;
+  /** Whether each state directory is in its node's directory instead of on tmpfs. */
+  readonly stateOnDisk?: boolean;
 }
 
 /** Creates a cluster, runs `test` with it, and cleans up. */
@@ -78,13 +86,13 @@ export async function withCluster(
   const network = await Network.create(options.spare ? [...HOSTS, SPARE] : HOSTS);
   let cluster: Cluster | undefined;
   try {
-    cluster = new Cluster(network, executable, options);
+    const states = options.stateOnDisk ? undefined : await network.inMemory("memory");
+    cluster = new Cluster(network, executable, options, states);
     await test(cluster);
   } catch (error) {
     const words = cluster?.logTails() ?? "";
-    throw new Error(`${errorMessage(error)}\n${words}`, {
-      cause: error,
-    });
+    const kept = keepLogs(cluster?.nodes.flatMap(({ logFiles }) => logFiles) ?? []);
+    throw new Error(`${errorMessage(error)}\n${words}\n${kept}`, { cause: error });
   } finally {
     for (const node of cluster?.nodes ?? []) await node.discard();
     await network.remove();
@@ -103,12 +111,12 @@ export class Cluster {
   readonly #volumes: readonly string[];
   readonly #pair: "fencing" | "survivor" | undefined;
 
-  constructor(network: Network, executable: string, options: ClusterOptions) {
+  constructor(network: Network, executable: string, options: ClusterOptions, states?: string) {
     this.network = network;
-    this.alpha = new Node("alpha", network, executable);
-    this.beta = new Node("beta", network, executable);
-    this.witness = new Node("witness", network, executable);
-    this.spare = options.spare ? new Node("spare", network, executable) : null;
+    this.alpha = new Node("alpha", network, executable, states);
+    this.beta = new Node("beta", network, executable, states);
+    this.witness = new Node("witness", network, executable, states);
+    this.spare = options.spare ? new Node("spare", network, executable, states) : null;
     this.size = (options.sizeMiB ?? 64) * MIB;
     this.#volumes = ["data", ...(options.second === undefined ? [] : [options.second])];
     this.#pair = options.pair;
@@ -294,7 +302,7 @@ sleep 0.2
       `name = "e2e"`,
       `key_file = "${this.key}"`,
       `keepalive = "${options.keepalive ?? DEADTIME / 5}ms"`,
-      `deadtime = "${DEADTIME}ms"`,
+      `deadtime = "${options.deadtime ?? DEADTIME}ms"`,
       `quorum = "${options.pair ?? "majority"}"`,
       ...(options.pair === "fencing" ? [`fence_delay = "1s"`] : []),
       ...cluster,

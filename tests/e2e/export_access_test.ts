@@ -1,10 +1,11 @@
 /** Tests the permissions that give unprivileged local clients access to an export. */
 import assert from "node:assert/strict";
-import { withCluster } from "./cluster.ts";
+import { LONG_DEADTIME, withCluster } from "./cluster.ts";
 import { e2eTest } from "./network.ts";
 
 e2eTest("an export has its owner, group and mode when the group runs", [], () =>
   withCluster({
+    deadtime: LONG_DEADTIME,
     second: "logs",
     export: ({ directory }) =>
       `{ address = "unix:${directory}/nbd.sock", owner = "4711", group = "4712" }`,

@@ -35,6 +35,7 @@ for name in "$@"; do
   done
   ip netns del "$name"
 done
+findmnt -rn -o TARGET --source "$directory" | xargs -r umount --lazy
 for file in "$directory"/*/*; do
   timeout 10 losetup -j "$file" | cut -d: -f1 | xargs -r -n1 losetup -d
 done
@@ -134,6 +135,18 @@ export class Network {
       await network.remove();
       throw error;
     }
+  }
+
+  /**
+   * Creates a subdirectory on tmpfs, and returns its path. On the disk, the sync of a vote could wait
+   * for the writes of other tests for longer than the deadtime.
+   */
+  async inMemory(subdirectory: string): Promise<string> {
+    const path = `${this.directory}/${subdirectory}`;
+    await Deno.mkdir(path, { recursive: true });
+    // The guardian finds the mount by its source.
+    await must(["mount", "-t", "tmpfs", "-o", "mode=755", this.directory, path]);
+    return path;
   }
 
   /** Name of a host's network namespace. */

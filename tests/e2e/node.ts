@@ -17,6 +17,8 @@ const STOP_TIMEOUT_MS = 60_000;
 export class Node {
   readonly name: string;
   readonly directory: string;
+  /** The agent's state directory. */
+  readonly state: string;
   /** The path of the node's configuration file. By default, all nodes share one. */
   file: string;
   /** The prefix that makes a command run on this node. */
@@ -27,11 +29,13 @@ export class Node {
   #agent: Deno.ChildProcess | null = null;
   #paused = false;
 
-  constructor(name: string, network: Network, executable: string) {
+  /** @param states the parent of the state directory, if that is not in the node's own directory */
+  constructor(name: string, network: Network, executable: string, states?: string) {
     this.name = name;
     this.#network = network;
     this.executable = executable;
     this.directory = `${network.directory}/${name}`;
+    this.state = states === undefined ? `${this.directory}/state` : `${states}/${name}`;
     this.file = `${network.directory}/bascule.toml`;
     this.enter = network.on(name, []);
     if (Deno.env.get("BASCULE_TEST_ENGINE") === "epoll") this.forbidIoUring();
@@ -51,9 +55,9 @@ export class Node {
     return `${this.directory}/disk.img`;
   }
 
-  /** The agent's state directory. */
-  get state(): string {
-    return `${this.directory}/state`;
+  /** The paths of the agent's log and of its event log. */
+  get logFiles(): string[] {
+    return [`${this.directory}/agent.log`, `${this.state}/journal.jsonl`];
   }
 
   /** The Unix socket that exports the volume `data`. */

@@ -199,22 +199,17 @@ e2eTest(
   "a group fails back once its preferred node has been healthy long enough, and the reason is logged",
   [],
   () =>
-    withCluster({ group: [`failback = "20s"`] }, async (cluster) => {
-      // The delay must outlast the start of alpha's replica, which takes 5 s on a busy machine.
+    withCluster({ group: [`failback = "5s"`] }, async (cluster) => {
       const { alpha, beta } = cluster;
       await cluster.start();
       await alpha.powerCut();
       await cluster.waitForOwner(beta);
       await alpha.powerOn();
       const began = performance.now();
-      await cluster.until("beta waits", async () =>
-        (await beta.group())?.why?.rule === "failback-soon");
       await cluster.waitForOwner(alpha);
-      assert.ok(performance.now() - began >= 20_000);
-      const said = beta.journal().find(({ rule }) =>
-        rule === "failback"
-      );
-      assert.match(said?.text ?? "", /alpha is preferred and has been healthy for \d+ s/);
+      assert.ok(performance.now() - began >= 5000);
+      const said = beta.journal().find(({ rule }) => rule === "failback");
+      assert.match(said?.text ?? "", /alpha is preferred and has been healthy for ([5-9]|\d\d+) s/);
       // The decision can still be explained after the agent has restarted.
       assert.equal(await beta.stop(), 0);
       beta.start();

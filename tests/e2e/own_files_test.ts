@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { shellLine } from "../../src/base/quote.ts";
 import { sh } from "../shell.ts";
-import { type Cluster, withCluster } from "./cluster.ts";
+import { type Cluster, LONG_DEADTIME, withCluster } from "./cluster.ts";
 import { blocks, Ledger } from "./ledger.ts";
 import { e2eTest, must } from "./network.ts";
 import { withOwnFiles } from "./own_files.ts";
@@ -16,7 +16,7 @@ e2eTest(
   "resource logs are stored separately, scripts are compared, and the key is rotated under load",
   ["ssh", "sshd"],
   () =>
-    withCluster({ resources: [SERVICE] }, async (cluster) => {
+    withCluster({ deadtime: LONG_DEADTIME, resources: [SERVICE] }, async (cluster) => {
       const ssh = await withOwnFiles(cluster);
       await sh(
         cluster.network.directory,

@@ -8,6 +8,7 @@ import { existsSync } from "node:fs";
 import { errorMessage } from "../../src/base/errors.ts";
 import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { basculeExecutable } from "../executable.ts";
+import { keepLogs } from "../failure_logs.ts";
 import { releasedFile, RELEASES } from "../released/releases.ts";
 import { until as poll } from "../wait.ts";
 import { e2eTest, must, Network } from "./network.ts";
@@ -190,9 +191,8 @@ async function openReleased(release: string): Promise<void> {
     if (status !== null) await checkStatusKeys(a, b, JSON.parse(status));
   } catch (error) {
     const logs = nodes.map(({ name, log }) => `--- ${name}\n${log.slice(-3000)}`).join("\n");
-    throw new Error(`${errorMessage(error)}\n${logs}`, {
-      cause: error,
-    });
+    const kept = keepLogs(nodes.flatMap(({ logFiles }) => logFiles));
+    throw new Error(`${errorMessage(error)}\n${logs}\n${kept}`, { cause: error });
   } finally {
     for (const node of nodes) await node.discard();
     await network.remove();

@@ -1,6 +1,6 @@
 /** Scripts that hang must not hang the cluster. */
 import assert from "node:assert/strict";
-import { withCluster } from "./cluster.ts";
+import { LONG_DEADTIME, withCluster } from "./cluster.ts";
 import { e2eTest } from "./network.ts";
 import type { Node } from "./node.ts";
 
@@ -23,7 +23,7 @@ e2eTest(
   "a hung start script moves the group to the other node, and is reported if it hangs on both",
   [],
   () =>
-    withCluster({ resources: [RESOURCE] }, async (cluster) => {
+    withCluster({ deadtime: LONG_DEADTIME, resources: [RESOURCE] }, async (cluster) => {
       // Breaks when a timeout does not kill a script, or a failed group is retried forever or not
       // reported.
       const { alpha, beta, nodes } = cluster;
@@ -64,7 +64,7 @@ e2eTest(
   "a hung stop script is killed, and the group still moves",
   [],
   () =>
-    withCluster({ resources: [RESOURCE] }, async (cluster) => {
+    withCluster({ deadtime: LONG_DEADTIME, resources: [RESOURCE] }, async (cluster) => {
       // Breaks when the stop gives up before the volume is demoted, so that no node can take over.
       const { alpha, beta } = cluster;
       await cluster.start();

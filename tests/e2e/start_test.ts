@@ -9,6 +9,7 @@ e2eTest(
   ["nbdinfo"],
   () =>
     withCluster({
+      stateOnDisk: true,
       resources: [`{ kind = "process", name = "app", command = ["sleep", "infinity"] }`],
     }, async (cluster) => {
       // Breaks when the components do not work together, or a key of the status document is

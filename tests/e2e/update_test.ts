@@ -1,6 +1,6 @@
 /** `bascule update` with real agents and ssh. Reboots are tested in the lab. */
 import assert from "node:assert/strict";
-import { withCluster } from "./cluster.ts";
+import { LONG_DEADTIME, withCluster } from "./cluster.ts";
 import { e2eTest } from "./network.ts";
 import { withOwnFiles } from "./own_files.ts";
 
@@ -8,7 +8,7 @@ e2eTest(
   "an update stops where its command fails, continues there, and has one switchover",
   ["ssh", "sshd"],
   () =>
-    withCluster({}, async (cluster) => {
+    withCluster({ deadtime: LONG_DEADTIME }, async (cluster) => {
       const { alpha, beta, witness, network: { directory } } = cluster;
       const ssh = await withOwnFiles(cluster);
       for (const { name, directory } of cluster.nodes) {

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { BackupKey } from "../../src/backup/encryption.ts";
 import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
-import { type Cluster, withCluster } from "./cluster.ts";
+import { type Cluster, LONG_DEADTIME, withCluster } from "./cluster.ts";
 import { e2eTest, must } from "./network.ts";
 import type { Node } from "./node.ts";
 import { PATIENT, refused, waitForProblem } from "./snapshots.ts";
@@ -72,7 +72,7 @@ e2eTest(
   "the snapshots, backups and off-site copies of a group are of one moment",
   ["/dev/fuse"],
   () =>
-    withCluster({ sizeMiB: 8, second: "wal" }, async (cluster) => {
+    withCluster({ deadtime: LONG_DEADTIME, sizeMiB: 8, second: "wal" }, async (cluster) => {
       const { alpha, beta, network: { directory } } = cluster;
       const recordsIn = (name: string) =>
         VOLUMES.map((volume) => recordIn(Deno.readFileSync(`${directory}/${name}/${volume}.img`)));
@@ -120,7 +120,7 @@ e2eTest(
   "the schedule takes the snapshots of a group at one moment",
   [],
   () =>
-    withCluster({ sizeMiB: 8, second: "wal" }, async (cluster) => {
+    withCluster({ deadtime: LONG_DEADTIME, sizeMiB: 8, second: "wal" }, async (cluster) => {
       const { alpha } = cluster;
       configure(cluster);
       cluster.reconfigure(["snapshots = { ", 'snapshots = { every = "2s", keep = 30, ']);

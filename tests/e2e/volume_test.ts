@@ -1,13 +1,13 @@
 /** Tests the `volume` commands on a running cluster. */
 import assert from "node:assert/strict";
-import { withCluster } from "./cluster.ts";
+import { LONG_DEADTIME, withCluster } from "./cluster.ts";
 import { e2eTest } from "./network.ts";
 
 e2eTest(
   "verify repairs a difference, disconnect and connect work, and discard requires a split brain",
   [],
   () =>
-    withCluster({}, async (cluster) => {
+    withCluster({ deadtime: LONG_DEADTIME }, async (cluster) => {
       const { alpha, beta } = cluster;
       await cluster.start();
       await cluster.waitForOwner(alpha);

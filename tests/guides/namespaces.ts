@@ -9,6 +9,7 @@ import { errorMessage } from "../../src/base/errors.ts";
 import { ROOT } from "../../tools/source_tree.ts";
 import { must, Network, type Outcome, run } from "../e2e/network.ts";
 import { basculeExecutable } from "../executable.ts";
+import { keepLogs } from "../failure_logs.ts";
 import { type Change, mustRun, type Site } from "./runner.ts";
 
 const BOOT = new URL("machine.sh", import.meta.url).pathname;
@@ -41,7 +42,7 @@ ln -s ../ssh.service units/multi-user.target.wants
 sed '/^OOMScoreAdjust\\|^Limit/d; /^\\[Service]/a StandardOutput=append:/var/log/bascule' \\
   "$0/config/bascule.service" >units/bascule.service
 cd ..
-for name in "$@"; do cp -a base $name; done`;
+for name in "$@"; do cp -a base/. $name; done`;
 
 class Machines implements Site {
   readonly prefix = "10.88";
@@ -116,13 +117,14 @@ export async function withMachines(
   );
   const machines = new Machines(network, executable);
   try {
+    for (const name of names) await network.inMemory(`${name}/var/lib`);
     await must(["env", "-C", network.directory, "sh", "-ec", INSTALL, ROOT, ...names]);
     for (const name of names) await machines.power(name, true);
     await test(machines);
   } catch (cause) {
     const logs = names.map((name) => `${network.directory}/${name}/var/log/bascule`);
     const { stdout } = await run(["tail", "-n", "30", ...logs]);
-    throw new Error(`${errorMessage(cause)}\n${stdout}`, { cause });
+    throw new Error(`${errorMessage(cause)}\n${stdout}\n${keepLogs(logs)}`, { cause });
   } finally {
     for (const name of names) await machines.power(name, false);
     await network.remove();

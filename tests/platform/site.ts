@@ -101,7 +101,7 @@ export async function play(scenarios: Record<string, () => Promise<void>>): Prom
   try {
     await scenarios[Deno.args[0]!]!();
   } catch (error) {
-    printLine(await attempt("tail -n 25 /run/logs/*"));
+    printLine(await attempt("tail -n +1 /run/logs/*"));
     throw error;
   } finally {
     // The cleanup of the hosts would kill the process that reports the exit code.

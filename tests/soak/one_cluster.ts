@@ -109,7 +109,7 @@ if (import.meta.main) {
   // Standard input ends when the supervising process does.
   Deno.stdin.read(new Uint8Array(1)).then(() => Deno.exit(1));
   await withCluster(
-    settings.mode === "majority" ? {} : { pair: settings.mode },
+    { stateOnDisk: true, ...(settings.mode !== "majority" && { pair: settings.mode }) },
     async (cluster) => {
       const site = new Site(cluster, settings, report, cgroup);
       await site.attempt(() => soak(site));
