@@ -15,7 +15,7 @@ const IDIOMS: readonly (readonly [idiom: RegExp, replacement: string])[] = [
   [/\ball\s+the\s+same\b/gi, '"anyway"'],
   [/\bwhoever\b/gi, "the noun"],
   [/\bsay\s+\\?[`"]bascule\b/gi, '"run"'],
-  [/\btakeovers?\b(?![`-])(?<!task takeovers)/g, '"failover"'],
+  [/\btakeovers?\b(?![`-])/g, '"failover"'],
 ];
 /** Old node names. Only tests may use them, because the data of the releases contains them. */
 const OLD_NODE_NAMES = [/\b(serveur-[ab]|temoin)\b/g, "node1, node2 or witness"] as const;

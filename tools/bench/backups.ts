@@ -1,5 +1,5 @@
 /**
- * `deno task bench:backups [GIB]` compares backups and a restore with restic. Both programs encrypt, and
+ * `deno task bench backups [GIB]` compares backups and a restore with restic. Both programs encrypt, and
  * both keep their repository in a directory. bascule reads a snapshot from a real agent, and restic
  * reads a file with the same content. It needs root, restic, fio, nbdcopy and GNU time.
  */
@@ -44,7 +44,7 @@ async function compare(cluster: Cluster, title: string, own: string[], other: st
 }
 
 if (import.meta.main) {
-  await withCluster({ sizeMiB: SIZE_MIB }, async (cluster) => {
+  await withCluster({ stateOnDisk: true, sizeMiB: SIZE_MIB }, async (cluster) => {
     const { alpha, beta, network: { directory } } = cluster;
     const settings = [`to = "${directory}"`, `key_file = "${directory}/backup.key"`];
     await must(alpha.command("backup", "key", `${directory}/backup.key`));

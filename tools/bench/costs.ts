@@ -1,5 +1,5 @@
 /**
- * `deno task bench:costs` measures the system calls, context switches and processor time that each data
+ * `deno task bench costs` measures the system calls, context switches and processor time that each data
  * plane needs per request. perf(1) counts the first two in a round of its own, because counting takes
  * processor time. That time grows with other load on the machine, so compare it only within one
  * invocation. A ratio is the median of the ratios within the rounds, followed by their range.
@@ -15,7 +15,7 @@ import { installed, output } from "./processes.ts";
 import { runWith } from "./run.ts";
 import { median } from "./table.ts";
 
-const USAGE = "deno task bench:costs [--rounds N] [--among PATTERN] [--only PATTERN] " +
+const USAGE = "deno task bench costs [--rounds N] [--among PATTERN] [--only PATTERN] " +
   "[--against TREE]... [--shared]";
 
 const VOLUMES: Record<string, Partial<PlaneOptions>> = {

@@ -1,5 +1,5 @@
 /**
- * `deno task bench`, `bench:nbd`, `bench:replication` and `bench:engine` compare bascule's NBD
+ * `deno task bench`, `bench nbd`, `bench replication` and `bench engine` compare bascule's NBD
  * exports with other NBD servers on the same machine, disk and file size. They measure with fio and
  * nbdcopy. Rounds are interleaved, and the tables show medians. Anything that could not be measured
  * is reported.
@@ -23,7 +23,7 @@ interface Settings extends Run {
   readonly variants: readonly Variant[];
 }
 
-const USAGE = `deno task bench[:nbd|:replication|:engine] [--rounds N] [--seconds N] [--size MIB]
+const USAGE = `deno task bench [nbd|replication|engine] [--rounds N] [--seconds N] [--size MIB]
   [--directory DIR] [--among SUITE] [--only WORKLOAD] [--json FILE] [--against TREE]... [--shared]`;
 
 function settings(): Settings {

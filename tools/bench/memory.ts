@@ -1,5 +1,5 @@
 /**
- * `deno task bench:memory` measures how much memory an agent with a large volume uses under full
+ * `deno task bench memory` measures how much memory an agent with a large volume uses under full
  * write load, beyond the runtime's own usage, and how long the garbage collector pauses each of its
  * threads.
  *
@@ -14,7 +14,7 @@ import { atSite, LoadedCluster } from "./loaded_cluster.ts";
 import { runWith } from "./run.ts";
 import { watchStalls } from "./stalls.ts";
 
-const USAGE = "deno task bench:memory [--seconds N] [--size SIZE] [--directory DIR]";
+const USAGE = "deno task bench memory [--seconds N] [--size SIZE] [--directory DIR]";
 /**
  * Pauses longer than this many milliseconds are counted, because they delay requests noticeably.
  */

@@ -1,5 +1,5 @@
 /**
- * `deno task bench:resync` compares the speed of a resync with plain copies of the same bytes on
+ * `deno task bench resync` compares the speed of a resync with plain copies of the same bytes on
  * the same machine and disk. Rounds are interleaved, and the figures are medians.
  *
  * In the scattered case, a random 1% of the volume's blocks is written while the replica is
@@ -333,6 +333,6 @@ async function main(how: Settings): Promise<number> {
 }
 
 const USAGE =
-  "deno task bench:resync [--rounds N] [--size MIB] [--full-size MIB] [--directory DIR]";
+  "deno task bench resync [--rounds N] [--size MIB] [--full-size MIB] [--directory DIR]";
 
 Deno.exit(await runWith(settings, USAGE, main));

@@ -1,5 +1,5 @@
 /**
- * `deno task bench:shared` compares the requests of a shared volume, which are forwarded to the
+ * `deno task bench shared` compares the requests of a shared volume, which are forwarded to the
  * Primary, with those of an ordinary volume. It runs real agents in network namespaces, and needs
  * root and fio.
  */
@@ -24,7 +24,7 @@ import { median } from "./table.ts";
 
 const SIZE_MIB = 256;
 const SECONDS = 1;
-const USAGE = "deno task bench:shared [--rounds N] [--only WORKLOAD] [--against EXECUTABLE]...";
+const USAGE = "deno task bench shared [--rounds N] [--only WORKLOAD] [--against EXECUTABLE]...";
 const HEADER = ["PROGRAM", "VOLUME", "IOPS", "P50 US", "P99 US", "CPU US", "P50 ÷ NOT SHARED"];
 
 interface Settings {
@@ -80,7 +80,7 @@ function withTargets(
   use: (targets: readonly Target[]) => Promise<void>,
 ): Promise<void> {
   if (executable === undefined) return use([]);
-  return withCluster({ sizeMiB: SIZE_MIB, second: "both" }, async (cluster) => {
+  return withCluster({ stateOnDisk: true, sizeMiB: SIZE_MIB, second: "both" }, async (cluster) => {
     for (const node of cluster.nodes) node.executable = resolve(executable ?? node.executable);
     await start(cluster);
     const targets = Object.entries({

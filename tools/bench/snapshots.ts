@@ -1,5 +1,5 @@
 /**
- * `deno task bench:snapshots` measures what snapshots and backups cost, with real agents in network
+ * `deno task bench snapshots` measures what snapshots and backups cost, with real agents in network
  * namespaces. It needs root and fio.
  */
 import { parseArgs } from "node:util";
@@ -19,7 +19,7 @@ const ROUNDS = 3;
 const DEPTH = 32;
 /** The number of writes that are measured after a snapshot. */
 const FIRST_WRITES = 2048;
-const USAGE = `deno task bench:snapshots [--against EXECUTABLE]…
+const USAGE = `deno task bench snapshots [--against EXECUTABLE]…
 --against: measure only the writes, also with this executable of bascule`;
 
 /** fio's figures for the writes of one run. */
@@ -111,7 +111,7 @@ function measureManifest(): void {
 }
 
 async function measure(executable: string | undefined, withBackups: boolean): Promise<void> {
-  await withCluster({ sizeMiB: SIZE_MIB, second: "plain" }, async (cluster) => {
+  await withCluster({ stateOnDisk: true, sizeMiB: SIZE_MIB, second: "plain" }, async (cluster) => {
     for (const node of cluster.nodes) node.executable = executable ?? node.executable;
     printLine(cluster.alpha.executable);
     cluster.reconfigure(['"8MiB"', `"${SIZE_MIB}MiB"`]);

@@ -1,5 +1,5 @@
 /**
- * `deno task bench:start [EXECUTABLE...]` measures the processor time of `bascule version` with the
+ * `deno task bench start [EXECUTABLE...]` measures the processor time of `bascule version` with the
  * host's glibc, with the bundled one, and for other builds. The runs alternate, so that a change of
  * the machine's load affects all of them equally.
  *

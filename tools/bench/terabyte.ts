@@ -1,5 +1,5 @@
 /**
- * `deno task bench:terabyte` measures the memory for snapshots and backups of a sparse volume of
+ * `deno task bench terabyte` measures the memory for snapshots and backups of a sparse volume of
  * 1 TiB, with real agents in network namespaces. It needs root and GNU time.
  */
 import { randomBytes, randomInt } from "node:crypto";
@@ -54,7 +54,7 @@ async function showAgents({ alpha, beta }: Cluster, when: string): Promise<void>
 }
 
 if (import.meta.main) {
-  await withCluster({ sizeMiB: SIZE / 2 ** 20 }, async (cluster) => {
+  await withCluster({ stateOnDisk: true, sizeMiB: SIZE / 2 ** 20 }, async (cluster) => {
     const { alpha, beta, network: { directory } } = cluster;
     addStores(cluster, 'size = "1MiB"', "[volumes.data.backup]", `to = "${directory}"`);
     cluster.reconfigure([PATIENT, ""]);

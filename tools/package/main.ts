@@ -10,6 +10,7 @@ import { multiple, withDefault } from "@optique/core/modifiers";
 import { option } from "@optique/core/primitives";
 import { choice, string } from "@optique/core/valueparser";
 import { runSync } from "@optique/run";
+import manifest from "../../package.json" with { type: "json" };
 import { errorMessage } from "../../src/base/errors.ts";
 import { printError, printLine } from "../../src/cli/base/output.ts";
 import { VERSION } from "../../src/cli/inspect/version.ts";
@@ -52,6 +53,10 @@ function selected<T>(given: readonly T[], all: readonly T[], usual: T): readonly
 }
 
 try {
+  const pinned = manifest.optionalDependencies["@deno/linux-x64-glibc"];
+  if (Deno.version.deno !== pinned) {
+    throw new Error(`packages must contain Deno ${pinned}. Build them with "deno task"`);
+  }
   const folder = resolve(options.output);
   await Deno.mkdir(folder, { recursive: true });
   const date = await dateOfSources();

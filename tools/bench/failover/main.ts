@@ -1,5 +1,5 @@
 /**
- * `deno task bench:failover` measures how long a client loses its service during a failover or a
+ * `deno task bench failover` measures how long a client loses its service during a failover or a
  * switchover. It measures bascule, Heartbeat, keepalived and Pacemaker on the same topology in one
  * invocation.
  *
@@ -50,7 +50,7 @@ const CONTENDERS: readonly Contender[] = [
   pacemaker(1000),
 ];
 
-const USAGE = `deno task bench:failover [--rounds N] [--scenario NAME]… [--contender NAME[/MS]]…
+const USAGE = `deno task bench failover [--rounds N] [--scenario NAME]… [--contender NAME[/MS]]…
   [--json FILE] [--directory DIR] [--keep DIR] [--against EXECUTABLE] [--settle SECONDS]
 scenarios: ${SCENARIOS.join(", ")}; default: all
 contenders: ${CONTENDERS.map(label).join(", ")}; default: all

@@ -1,5 +1,5 @@
 /**
- * `deno task bench:jitter` checks whether load causes false failure detection. It runs three agents
+ * `deno task bench jitter` checks whether load causes false failure detection. It runs three agents
  * with a short deadtime, saturates every processor and puts the volume under full write load. It
  * reports how regularly heartbeats arrive, and whether any node was wrongly considered late or
  * dead.
@@ -24,7 +24,7 @@ const ALARMS = [
 ] as const;
 /** The maximum number of warnings printed for each node. */
 const SHOWN = 20;
-const USAGE = "deno task bench:jitter [--seconds N] [--deadtime MS] [--directory DIR]";
+const USAGE = "deno task bench jitter [--seconds N] [--deadtime MS] [--directory DIR]";
 
 interface Settings {
   readonly seconds: number;

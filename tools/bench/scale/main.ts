@@ -1,5 +1,5 @@
 /**
- * `deno task bench:scale` measures how the cost of a cluster grows with its groups and volumes.
+ * `deno task bench scale` measures how the cost of a cluster grows with its groups and volumes.
  *
  * For each size, it starts all groups on node1, measures the idle agent and two commands, moves the
  * groups to node2 with standby mode, and kills the agent of node2. Each executable that `--against`
@@ -16,7 +16,7 @@ import { output } from "../processes.ts";
 import { inNamespaces, runWith } from "../run.ts";
 import { LargeCluster, type Shape } from "./large_cluster.ts";
 
-const USAGE = "deno task bench:scale [--against EXECUTABLE] [--idle SECONDS] [SIZE...]\n" +
+const USAGE = "deno task bench scale [--against EXECUTABLE] [--idle SECONDS] [SIZE...]\n" +
   "A size is a number of groups, followed by v if each group has a volume, or by s if\n" +
   "each has two daemons with scripts. With a final p, the failed node loses power, so its\n" +
   "guards do not compete for this machine's processors. Default: 1 100 100p 50v 100s\n" +

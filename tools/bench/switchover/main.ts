@@ -1,9 +1,9 @@
 /**
- * `deno task bench:switchover` measures the longest pause that a writing NBD client sees while its
+ * `deno task bench switchover` measures the longest pause that a writing NBD client sees while its
  * volume and the virtual IP address move to the other node. It needs root.
  *
  * The client either makes each write durable, or never flushes. keepalived, which moves only an
- * address, is measured afterwards by `bench:failover`.
+ * address, is measured afterwards by `bench failover`.
  *
  * @module
  */
@@ -24,7 +24,7 @@ import { runWith } from "../run.ts";
 import { median } from "../table.ts";
 import { delayReplication } from "./distance.ts";
 
-const USAGE = `deno task bench:switchover [--rounds N] [--against EXECUTABLE]… [--events]
+const USAGE = `deno task bench switchover [--rounds N] [--against EXECUTABLE]… [--events]
   [--delay MS]
 --against: also measure this executable of bascule
 --delay: delay the replication link by this time in each direction; needs python3
@@ -129,6 +129,7 @@ async function main(how: Settings): Promise<number> {
       keepalive: 200,
       export: () => EXPORT,
       group: ['failback = "never"'],
+      stateOnDisk: true,
     };
     await withCluster(options, async (cluster) => {
       for (const node of cluster.nodes) node.executable = executable ?? node.executable;

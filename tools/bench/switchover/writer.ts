@@ -1,5 +1,5 @@
 /**
- * The client of `bench:switchover`. It writes to an export until its standard input ends, and
+ * The client of `bench switchover`. It writes to an export until its standard input ends, and
  * reconnects after every error. For each byte of input, it prints the longest time between two
  * acknowledgements since the previous byte, and when that pause ended.
  *

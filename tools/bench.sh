@@ -1,0 +1,17 @@
+#!/bin/sh
+# "deno task bench [NAME] [OPTION]..." runs a benchmark of docs/internals/benchmarks.md.
+set -eu
+name=${1-}
+case $name in
+'' | -* | overview | nbd | replication | engine) exec tools/deno run -A tools/bench/main.ts "$@" ;;
+failover | jitter | scale | switchover) file=$name/main.ts ;;
+backups | costs | memory | resync | shared | snapshots | start | terabyte) file=$name.ts ;;
+al) file=volume_settings.ts ;;
+*)
+  echo "There is no benchmark \"$name\". docs/internals/benchmarks.md lists the names." >&2
+  exit 2
+  ;;
+esac
+shift
+case $name in scale | start) tools/deno task compile ;; esac
+exec tools/deno run -A "tools/bench/$file" "$@"
