@@ -67,3 +67,8 @@ export function nameWith(
   if (reason === undefined) return { name, ignore: false };
   return { name: `not run here (${reason}): ${name}`, ignore: true };
 }
+
+/** A replacement for `Deno.test` that skips the test if there is a reason. */
+export function skippedFor(reason: string | undefined): ReturnType<typeof testWith> {
+  return (name, body) => testUnless(reason, name, body);
+}

@@ -1,7 +1,7 @@
 /**
  * The size of long enumerations and of series of random rounds. By default a test runs a fixed subset,
  * so that a commit always has the same result. `deno task test:full` sets `BASCULE_FULL=1`, which
- * selects the full form.
+ * selects the full form. These values must not decide whether a test is registered: use `long.ts`.
  *
  * @module
  */

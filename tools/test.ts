@@ -2,11 +2,8 @@
  * The test runner.
  *
  * - `deno task test` runs the quick set, which covers every part of the program.
- * - `deno task test:simulations` runs the long tests of the simulated cluster, `deno task test:rest`
- *   the other test files, and `deno task test:all` all three sets. These tasks accept files and
- *   folders, which limit the run.
- * - `deno task test:minimal` runs the quick set with all optional programs hidden. It then runs each
- *   skipped test with the programs that the test declares. It accepts files and folders too.
+ * - `deno task test --SET [--shard NUMBER/COUNT] [PATH]...` runs one of the sets that
+ *   docs/internals/testing.md describes. Files and folders limit the run.
  * - `deno task test ARGUMENT...` passes its arguments to a single `deno test` process.
  *
  * A set is run in several processes, as `test/plan.ts` describes. The runner prints its progress, the
@@ -14,10 +11,13 @@
  *
  * @module
  */
+import { errorMessage } from "../src/base/errors.ts";
 import { writeAllSync } from "../src/os/write_all.ts";
 import { filesUnder, ROOT } from "./source_tree.ts";
 import { HiddenPrograms } from "./test/hiding.ts";
-import { type Job, jobsOf, runInOrder, select, type TestSet } from "./test/plan.ts";
+import { isShortened, LONG_PREFIX } from "./test/long.ts";
+import { type Options, parseOptions } from "./test/options.ts";
+import { type Job, jobsOf, runInOrder, select, shardOf } from "./test/plan.ts";
 import { Report } from "./test/report.ts";
 import { filterFor, followUps } from "./test/skipped.ts";
 
@@ -26,12 +26,6 @@ import { filterFor, followUps } from "./test/skipped.ts";
  * the types.
  */
 const DENO_TEST = [Deno.execPath(), "test", "-A", "--quiet", "--no-check"];
-const SETS: Readonly<Record<string, TestSet>> = {
-  "--minimal": "quick",
-  "--simulations": "simulations",
-  "--rest": "rest",
-  "--all": "all",
-};
 /**
  * The maximum number of cores to use. It is low because the tests also share memory, loop devices
  * and one disk.
@@ -67,9 +61,10 @@ function print(text: string): void {
   writeAllSync(Deno.stdout, bytes);
 }
 
-function start({ files, computes, tests, visible }: Job, { hidden }: Run): Deno.ChildProcess {
+function start(job: Job, { hidden }: Run): Deno.ChildProcess {
+  const { files, computes, tests, onlyLong, visible } = job;
   const paths = files.length === 1 ? files : ["tests/together.ts", "--", ...files];
-  const filter = tests === undefined ? [] : ["--filter", filterFor(tests)];
+  const filter = tests ? ["--filter", filterFor(tests)] : onlyLong ? ["--filter", LONG_PREFIX] : [];
   const mounts = hidden && visible ? hidden.wrapper(visible) : CAN_UNSHARE ? OWN_MOUNTS : [];
   const wrappers = [...computes ? ["nice", "-n", "5"] : [], ...mounts];
   return new Deno.Command("sh", {
@@ -138,27 +133,28 @@ function interrupt({ hidden }: Run): never {
   Deno.exit(1);
 }
 
-async function runSet(set: TestSet, paths: readonly string[], hides: boolean): Promise<number> {
-  const files = select(filesUnder("tests"), set, paths);
+async function runSet({ set, paths, shard, hides }: Options): Promise<number> {
+  const files = shardOf(select(filesUnder("tests"), set, paths), set, shard);
   if (files.length === 0) {
-    print(`No test file of this set is in ${paths.join(", ")}.\n`);
+    print("No test file of this set is in the given paths and shard.\n");
     return 1;
   }
   if (hides && !CAN_UNSHARE) {
     print("Hiding programs requires the privilege to mount. Run this task as root on Debian.\n");
     return 1;
   }
-  // This enables the tests that download Debian packages. None of them is in the quick set.
-  if (set !== "quick" && !Deno.env.has("BASCULE_LAB")) Deno.env.set("BASCULE_LAB", "quick");
+  if (set === "long" || set === "full") Deno.env.set("BASCULE_FULL", "1");
+  const shortened = Deno.env.get("BASCULE_FULL") === "1" ? [] : files.filter(isShortened);
+  const name = shard.count === 1 ? set : `${set}-${shard.number}`;
   using hidden = hides ? new HiddenPrograms() : undefined;
-  const report = new Report();
-  const run = { report, hidden, log: `${ROOT}/dist/test-${set}.log` };
+  const report = new Report(shortened.length);
+  const run = { report, hidden, log: `${ROOT}/dist/test-${name}.log` };
   Deno.mkdirSync(`${ROOT}/dist`, { recursive: true });
   Deno.writeTextFileSync(run.log, "");
   Deno.addSignalListener("SIGTERM", () => interrupt(run));
   Deno.addSignalListener("SIGINT", () => interrupt(run));
   print(`Running ${files.length} test files. The complete output is in ${run.log}.\n`);
-  let jobs = jobsOf(files).map((job): Job => hides ? { ...job, visible: [] } : job);
+  let jobs = jobsOf(files, set).map((job): Job => hides ? { ...job, visible: [] } : job);
   while ((jobs = await runRound(jobs, run)).length > 0) {
     print("Running the skipped tests with the programs that they need.\n");
   }
@@ -172,9 +168,12 @@ async function runPaths(paths: readonly string[]): Promise<number> {
 }
 
 if (import.meta.main) {
-  const [first, ...paths] = Deno.args;
-  const set = first === undefined ? "quick" : SETS[first];
-  Deno.exit(
-    set === undefined ? await runPaths(Deno.args) : await runSet(set, paths, first === "--minimal"),
-  );
+  let options: Options | undefined;
+  try {
+    options = parseOptions(Deno.args);
+  } catch (error) {
+    print(`${errorMessage(error)}\n`);
+    Deno.exit(2);
+  }
+  Deno.exit(options === undefined ? await runPaths(Deno.args) : await runSet(options));
 }

@@ -42,4 +42,6 @@ jobs:
         uses: actions/upload-artifact@v4
         with:
           name: test-logs
-          path: dist/test-*.log
+          path: |
+            dist/test-*.log
+            dist/failures

@@ -1,6 +1,6 @@
 /** `bascule apply` with real agents, systemd and sshd. The lab covers mounts. */
 import assert from "node:assert/strict";
-import { FULL } from "../size.ts";
+import { long } from "../long.ts";
 import {
   BROKEN,
   FILE,
@@ -47,63 +47,64 @@ siteTest("apply sets up a cluster, changes it, and undoes a change that fails", 
   await admin.apply("unchanged");
 });
 
-if (FULL) {
-  siteTest("apply rebuilds a server, but never a volume that has lost its data", async (admin) => {
-    const pids = await setUp(admin);
-    const wipe = "systemctl disable --now bascule; rm -r /var/lib/bascule /var/data.img";
-    await admin.sh("node2", `${wipe} /etc/bascule`);
-    assert.deepEqual(
-      stepsOf(await admin.apply("applied")),
-      ["node2 create-replica", "node2 copy", "node2 start-agent", "node1 verify"],
-    );
-    await admin.edit("/10.88.1.2:6941/s/data.img/new.img/");
-    await admin.apply("applied");
-    assert.equal(await admin.pids(), pids);
-    await admin.edit("s/\\(volumes*[.:]\\)data/\\1other/");
-    await admin.refuses(/holds a replica of volume data/);
-    await admin.edit("s/\\(volumes*[.:]\\)other/\\1data/");
-    await admin.sh("node2", `${wipe} /var/new.img`);
-    await admin.sh("node1", wipe);
-    await admin.sh("witness", "systemctl stop bascule");
-    await admin.refuses(/has used this volume before/);
-  });
+siteTest("apply rebuilds a server, but never a volume that has lost its data", async (admin) => {
+  const pids = await setUp(admin);
+  const wipe = "systemctl disable --now bascule; rm -r /var/lib/bascule /var/data.img";
+  await admin.sh("node2", `${wipe} /etc/bascule`);
+  assert.deepEqual(
+    stepsOf(await admin.apply("applied")),
+    ["node2 create-replica", "node2 copy", "node2 start-agent", "node1 verify"],
+  );
+  await admin.edit("/10.88.1.2:6941/s/data.img/new.img/");
+  await admin.apply("applied");
+  assert.equal(await admin.pids(), pids);
+  await admin.edit("s/\\(volumes*[.:]\\)data/\\1other/");
+  await admin.refuses(/holds a replica of volume data/);
+  await admin.edit("s/\\(volumes*[.:]\\)other/\\1data/");
+  await admin.sh("node2", `${wipe} /var/new.img`);
+  await admin.sh("node1", wipe);
+  await admin.sh("witness", "systemctl stop bascule");
+  await admin.refuses(/has used this volume before/);
+});
 
-  siteTest("apply copes with maintenance, a paused agent and a dead node", async (admin) => {
-    await setUp(admin);
-    await admin.edit(HARMLESS, "node2");
-    await admin.sh("node2", "bascule maintenance on");
-    await admin.refuses(/maintenance off/, "--yes", "node2");
-    await admin.sh("node2", "bascule maintenance off");
-    const signal = "systemctl kill --kill-who=main bascule -s";
-    await admin.sh("witness", `${signal} STOP`);
-    await admin.refuses(/witness: .*did not respond/, "--yes", "node2");
-    await admin.sh("witness", `${signal} CONT`);
-    await admin.site.power("node1", false);
-    await admin.refuses(/add --without node1/, "--yes", "node2");
-    await admin.sh("node2", "until systemctl -q is-active app; do sleep 0.2; done");
-    await admin.apply("applied", "--yes --without node1", "node2");
-    await admin.site.power("node1", true);
-    await admin.sh("node1", "systemctl start bascule");
-    await admin.refuses(/its file may be out of date/);
-    const pids = await admin.pids();
-    await admin.apply("applied", "--yes", "node2");
-    assert.equal(await admin.pids(), pids);
-  });
+long(siteTest)("apply copes with maintenance, a paused agent and a dead node", async (admin) => {
+  await setUp(admin);
+  await admin.edit(HARMLESS, "node2");
+  await admin.sh("node2", "bascule maintenance on");
+  await admin.refuses(/maintenance off/, "--yes", "node2");
+  await admin.sh("node2", "bascule maintenance off");
+  const signal = "systemctl kill --kill-who=main bascule -s";
+  await admin.sh("witness", `${signal} STOP`);
+  await admin.refuses(/witness: .*did not respond/, "--yes", "node2");
+  await admin.sh("witness", `${signal} CONT`);
+  await admin.site.power("node1", false);
+  await admin.refuses(/add --without node1/, "--yes", "node2");
+  await admin.sh("node2", "until systemctl -q is-active app; do sleep 0.2; done");
+  await admin.apply("applied", "--yes --without node1", "node2");
+  await admin.site.power("node1", true);
+  await admin.sh("node1", "systemctl start bascule");
+  await admin.refuses(/its file may be out of date/);
+  const pids = await admin.pids();
+  await admin.apply("applied", "--yes", "node2");
+  assert.equal(await admin.pids(), pids);
+});
 
-  siteTest("apply exchanges a data node, and adds and removes a node", async (admin) => {
-    const [pid] = (await setUp(admin)).split(" ");
-    await admin.installServices("client");
-    await admin.edit("s/node2/client/g; s/\\.2:/.100:/g");
-    assert.ok(stepsOf(await admin.apply("applied")).includes("node2 retire-agent"));
-    await admin.edit("s/nodes.witness/nodes.node2/; s/^witness = {/node2 = {/; s/\\.9:/.2:/g");
-    await admin.refuses(/node2 has been a voter before/);
-    await admin.sh("node2", "rm /var/lib/bascule/voter.*");
-    assert.equal(stepsOf(await admin.apply("applied")).at(-1), "witness retire-agent");
-    await admin.apply("unchanged");
-    assert.equal(await admin.pids(), `${pid} 0`);
-  }, { more: ["client"] });
+siteTest("apply exchanges a data node, and adds and removes a node", async (admin) => {
+  const [pid] = (await setUp(admin)).split(" ");
+  await admin.installServices("client");
+  await admin.edit("s/node2/client/g; s/\\.2:/.100:/g");
+  assert.ok(stepsOf(await admin.apply("applied")).includes("node2 retire-agent"));
+  await admin.edit("s/nodes.witness/nodes.node2/; s/^witness = {/node2 = {/; s/\\.9:/.2:/g");
+  await admin.refuses(/node2 has been a voter before/);
+  await admin.sh("node2", "rm /var/lib/bascule/voter.*");
+  assert.equal(stepsOf(await admin.apply("applied")).at(-1), "witness retire-agent");
+  await admin.apply("unchanged");
+  assert.equal(await admin.pids(), `${pid} 0`);
+}, { more: ["client"] });
 
-  siteTest("another node finishes a run that was killed, and restores the file", async (admin) => {
+long(siteTest)(
+  "another node finishes a run that was killed, and restores the file",
+  async (admin) => {
     const killAt = (word: string) => admin.killAt(word);
     await admin.init();
     for (const word of ["empty replica", "write", "start the agent"]) await killAt(word);
@@ -115,50 +116,50 @@ if (FULL) {
     await killAt("verify");
     await admin.apply("restored", "--yes", "node2");
     await admin.apply("unchanged");
-  });
+  },
+);
 
-  siteTest(
-    "apply holds its lock while it asks, and does not depend on the clock",
-    async (admin) => {
-      await setUp(admin);
-      await admin.edit(HARMLESS);
-      await admin.sh(
+long(siteTest)(
+  "apply holds its lock while it asks, and does not depend on the clock",
+  async (admin) => {
+    await setUp(admin);
+    await admin.edit(HARMLESS);
+    await admin.sh(
+      "node1",
+      "mkdir -p /dev/pts /dev/shm; mount -t devpts pts /dev/pts; ln -s pts/ptmx /dev/",
+    );
+    const answer = (word: string) =>
+      admin.site.run(
         "node1",
-        "mkdir -p /dev/pts /dev/shm; mount -t devpts pts /dev/pts; ln -s pts/ptmx /dev/",
-      );
-      const answer = (word: string) =>
-        admin.site.run(
-          "node1",
-          `: >/run/log
+        `: >/run/log
         { until grep -q 'Type yes' /run/log; do sleep 0.1; done
           ssh -n 10.88.0.2 bascule apply --yes >&2; echo ${word}
         } | script -qfec 'faketime --exclude-monotonic -f -400d bascule apply' /run/log`,
-        );
-      const declined = await answer("no");
-      assert.match(declined.stdout, /No service is interrupted.*nothing was changed/s);
-      assert.match(declined.stderr, /"bascule apply" is running/);
-      assert.match((await answer("yes")).stdout, /OK: no problems/);
-    },
-    { programs: ["script", "faketime"] },
+      );
+    const declined = await answer("no");
+    assert.match(declined.stdout, /No service is interrupted.*nothing was changed/s);
+    assert.match(declined.stderr, /"bascule apply" is running/);
+    assert.match((await answer("yes")).stdout, /OK: no problems/);
+  },
+  { programs: ["script", "faketime"] },
+);
+
+long(siteTest)("a restored group keeps no trace of the failures of the edit", async (admin) => {
+  await admin.init();
+  await admin.edit(
+    's|"systemd:app"|{ kind = "process", name = "job", command = ["sleep", "1d"] }|',
   );
+  await admin.apply("applied");
+  await admin.edit('s/"1d"/"typo"/');
+  await admin.apply("restored");
+  assert.doesNotMatch(await admin.sh("node1", "bascule status --json"), /unstable|group-banned/);
+});
 
-  siteTest("a restored group keeps no trace of the failures of the edit", async (admin) => {
-    await admin.init();
-    await admin.edit(
-      's|"systemd:app"|{ kind = "process", name = "job", command = ["sleep", "1d"] }|',
-    );
-    await admin.apply("applied");
-    await admin.edit('s/"1d"/"typo"/');
-    await admin.apply("restored");
-    assert.doesNotMatch(await admin.sh("node1", "bascule status --json"), /unstable|group-banned/);
-  });
-
-  siteTest("apply restarts agents for a change that needs it", async (admin) => {
-    const pids = await setUp(admin);
-    await admin.edit("/^deadtime/a realtime = false");
-    const restarts = stepsOf(await admin.apply("applied")).filter((it) => it.includes("restart"));
-    assert.equal(restarts.at(-1), "node1 restart-agent");
-    assert.equal(await admin.pids(), pids);
-    await admin.apply("unchanged");
-  });
-}
+long(siteTest)("apply restarts agents for a change that needs it", async (admin) => {
+  const pids = await setUp(admin);
+  await admin.edit("/^deadtime/a realtime = false");
+  const restarts = stepsOf(await admin.apply("applied")).filter((it) => it.includes("restart"));
+  assert.equal(restarts.at(-1), "node1 restart-agent");
+  assert.equal(await admin.pids(), pids);
+  await admin.apply("unchanged");
+});

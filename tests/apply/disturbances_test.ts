@@ -1,6 +1,6 @@
 /** `bascule apply` with real agents, combined with failures and with other commands. */
 import assert from "node:assert/strict";
-import { FULL } from "../size.ts";
+import { long } from "../long.ts";
 import {
   ADD_CLIENT,
   type Administrator,
@@ -25,8 +25,9 @@ function disturb(admin: Administrator, step: string, script: string): Promise<st
   );
 }
 
-if (FULL) {
-  siteTest("a failing edit is undone although it grows a volume and adds a node", async (admin) => {
+long(siteTest)(
+  "a failing edit is undone although it grows a volume and adds a node",
+  async (admin) => {
     await setUp(admin);
     await admin.edit(`${BROKEN}; s/8MiB/12MiB/; ${ADD_CLIENT}`);
     await admin.sh("client", "mkdir /etc/bascule; bascule config key");
@@ -40,64 +41,68 @@ if (FULL) {
     assert.doesNotMatch(await admin.sh("client", `cat ${FILE}`), /broken/);
     assert.match(await admin.pids(), /^0 [1-9]|^[1-9]\d* 0/);
     await admin.apply("unchanged", "", "client");
-  }, { more: ["client"] });
+  },
+  { more: ["client"] },
+);
 
-  siteTest("a failing edit is undone although it exchanges a data node", async (admin) => {
-    await setUp(admin);
-    await admin.installServices("client");
-    await admin.edit(`${BROKEN}; s/node2/client/g; s/\\.2:/.100:/g`);
-    await admin.apply("restored");
-    await admin.apply("unchanged");
-    await admin.refuses(/may be out of date/, "--yes", "node2");
-  }, { more: ["client"] });
+long(siteTest)("a failing edit is undone although it exchanges a data node", async (admin) => {
+  await setUp(admin);
+  await admin.installServices("client");
+  await admin.edit(`${BROKEN}; s/node2/client/g; s/\\.2:/.100:/g`);
+  await admin.apply("restored");
+  await admin.apply("unchanged");
+  await admin.refuses(/may be out of date/, "--yes", "node2");
+}, { more: ["client"] });
 
-  const DETOURS = {
-    "is passive": "true",
-    "has restarted with the edit": "systemctl restart bascule",
-    "has pushed the edit": "bascule config push --copy || :",
-  };
-  for (const [which, detour] of Object.entries(DETOURS)) {
-    siteTest(`a group follows the data of a new volume to a node that ${which}`, async (admin) => {
-      await setUp(admin);
-      await admin.edit(WAL);
-      await admin.sh("node1", "echo precious >/var/wal; bascule volume create wal --keep-data");
-      await admin.sh("node1", "bascule move web node2");
-      await admin.sh("node1", detour);
-      const result = await admin.apply("applied");
-      assert.ok(stepsOf(result).includes("node2 move"));
-      assert.ok(interruptedBy(result).includes("volume:data"));
-      assert.equal(await admin.sh("node2", "head -c 8 /var/wal"), "precious");
-    });
-  }
-
-  siteTest("a problem that began during an interrupted run is not excused", async (admin) => {
+const DETOURS = {
+  "is passive": "true",
+  "has restarted with the edit": "systemctl restart bascule",
+  "has pushed the edit": "bascule config push --copy || :",
+};
+for (const [which, detour] of Object.entries(DETOURS)) {
+  siteTest(`a group follows the data of a new volume to a node that ${which}`, async (admin) => {
     await setUp(admin);
     await admin.edit(WAL);
-    await admin.killAt("verify");
-    await admin.sh(
-      "witness",
-      "ip link set eth1 down; until bascule status --json | grep link-down:; do sleep 1; done; sleep 6",
-    );
-    const { code, stderr } = await admin.site.run("node1", "bascule apply --yes --timeout 20s");
-    assert.equal(code, 3, stderr);
+    await admin.sh("node1", "echo precious >/var/wal; bascule volume create wal --keep-data");
+    await admin.sh("node1", "bascule move web node2");
+    await admin.sh("node1", detour);
+    const result = await admin.apply("applied");
+    assert.ok(stepsOf(result).includes("node2 move"));
+    assert.ok(interruptedBy(result).includes("volume:data"));
+    assert.equal(await admin.sh("node2", "head -c 8 /var/wal"), "precious");
   });
+}
 
-  siteTest("the plan lists services that run outside the cluster", async (admin) => {
-    await admin.init();
-    await admin.sh(
-      "node1",
-      `printf '[Unit]\\nRequires=app.service\\n[Service]\\nExecStart=/bin/sleep 1d' \\
+long(siteTest)("a problem that began during an interrupted run is not excused", async (admin) => {
+  await setUp(admin);
+  await admin.edit(WAL);
+  await admin.killAt("verify");
+  await admin.sh(
+    "witness",
+    "ip link set eth1 down; until bascule status --json | grep link-down:; do sleep 1; done; sleep 6",
+  );
+  const { code, stderr } = await admin.site.run("node1", "bascule apply --yes --timeout 20s");
+  assert.equal(code, 3, stderr);
+});
+
+long(siteTest)("the plan lists services that run outside the cluster", async (admin) => {
+  await admin.init();
+  await admin.sh(
+    "node1",
+    `printf '[Unit]\\nRequires=app.service\\n[Service]\\nExecStart=/bin/sleep 1d' \\
         >/etc/systemd/system/front.service; systemctl start front
       echo '#!/bin/sh
       case $1 in start) : >/run/on;; stop) rm -f /run/on;; *) [ -e /run/on ] || exit 3;;
       esac' >/etc/old
       chmod +x /etc/old; /etc/old start`,
-    );
-    await admin.edit('s|"systemd:app"|&, { kind = "lsb", script = "/etc/old" }|');
-    assert.match(interruptedBy(await admin.apply("applied")).join(), /systemd:front,.*lsb:.*old/);
-  });
+  );
+  await admin.edit('s|"systemd:app"|&, { kind = "lsb", script = "/etc/old" }|');
+  assert.match(interruptedBy(await admin.apply("applied")).join(), /systemd:front,.*lsb:.*old/);
+});
 
-  siteTest("an agent with NBD clients is restarted with an announced switchover", async (admin) => {
+long(siteTest)(
+  "an agent with NBD clients is restarted with an announced switchover",
+  async (admin) => {
     // Breaks when the command waits for a restart in place, which that agent always refuses.
     await setUp(admin);
     await admin.sh(
@@ -108,9 +113,13 @@ if (FULL) {
     await admin.edit("/^size/a own_thread = true");
     assert.match(interruptedBy(await admin.apply("applied")).join(), /volume:data/);
     await admin.apply("unchanged");
-  }, { programs: ["qemu-io"] });
+  },
+  { programs: ["qemu-io"] },
+);
 
-  siteTest("a service that dies before its first health check is not a success", async (admin) => {
+long(siteTest)(
+  "a service that dies before its first health check is not a success",
+  async (admin) => {
     await setUp(admin);
     await admin.sh(
       "node1",
@@ -123,9 +132,12 @@ if (FULL) {
     );
     await admin.edit('s|"systemd:app"|&, { kind = "lsb", script = "/etc/brief" }|');
     await admin.apply("restored");
-  });
+  },
+);
 
-  siteTest("a TLS file that is lost on the active node is reported and copied", async (admin) => {
+long(siteTest)(
+  "a TLS file that is lost on the active node is reported and copied",
+  async (admin) => {
     await admin.init();
     await admin.sh("node1", `umask 077; echo alice:${"a1".repeat(32)} >/etc/psk`);
     await admin.edit(
@@ -139,27 +151,27 @@ if (FULL) {
     );
     await admin.apply("applied", "--yes", "node2");
     await admin.sh("witness", "until bascule health; do sleep 1; done");
-  });
+  },
+);
 
-  siteTest("apply copes with other commands and failures while it runs", async (admin) => {
-    await setUp(admin);
-    const success = /OK: no problems\nexit 0/;
-    await admin.edit(HARMLESS);
-    assert.match(await disturb(admin, "push", "bascule config push"), success);
-    await admin.edit("s/8MiB/12MiB/");
-    assert.match(await disturb(admin, "verify", "bascule move web node2"), success);
-    await admin.edit("s/12MiB/16MiB/");
-    assert.match(await disturb(admin, "push", "bascule volume resize data"), success);
-    await admin.edit('s/"7m"/"8m"/');
-    assert.match(
-      await disturb(admin, "write", "bascule maintenance on"),
-      /maintenance off.*exit 1/s,
-    );
-    await admin.sh("node1", "bascule maintenance off");
-    await admin.edit(WAL);
-    const signal = "ssh -n 10.88.0.2 systemctl kill --kill-who=main bascule -s";
-    const pause =
-      `${signal} STOP; until systemctl -q is-active app; do sleep 0.2; done; ${signal} CONT`;
-    assert.match(await disturb(admin, "write", pause), success);
-  });
-}
+long(siteTest)("apply copes with other commands and failures while it runs", async (admin) => {
+  await setUp(admin);
+  const success = /OK: no problems\nexit 0/;
+  await admin.edit(HARMLESS);
+  assert.match(await disturb(admin, "push", "bascule config push"), success);
+  await admin.edit("s/8MiB/12MiB/");
+  assert.match(await disturb(admin, "verify", "bascule move web node2"), success);
+  await admin.edit("s/12MiB/16MiB/");
+  assert.match(await disturb(admin, "push", "bascule volume resize data"), success);
+  await admin.edit('s/"7m"/"8m"/');
+  assert.match(
+    await disturb(admin, "write", "bascule maintenance on"),
+    /maintenance off.*exit 1/s,
+  );
+  await admin.sh("node1", "bascule maintenance off");
+  await admin.edit(WAL);
+  const signal = "ssh -n 10.88.0.2 systemctl kill --kill-who=main bascule -s";
+  const pause =
+    `${signal} STOP; until systemctl -q is-active app; do sleep 0.2; done; ${signal} CONT`;
+  assert.match(await disturb(admin, "write", pause), success);
+});

@@ -1,8 +1,8 @@
 /** `bascule apply` on hardened hosts, and on hosts without systemd. */
 import assert from "node:assert/strict";
 import { homedir } from "node:os";
+import { long } from "../long.ts";
 import { sh } from "../shell.ts";
-import { FULL } from "../size.ts";
 import { ADD_CLIENT, HARMLESS, siteTest, stepsOf, UNINSTALL } from "./site.ts";
 
 const SUDOER = `echo 'admin:*:4000:4000::/var/admin:/bin/bash' >>/etc/passwd
@@ -16,86 +16,84 @@ mount -t tmpfs -o noexec empty /var/tmp`;
 const WITHOUT_SYSTEMD = `${UNINSTALL}; rm -r /run/systemd/system`;
 const REMOVE_CLIENT = "/^\\[nodes.client/,$d";
 
-if (FULL) {
-  siteTest(
-    "apply works through sudo, with a login message and a noexec /var/tmp",
-    async (admin) => {
-      await admin.sh("witness", UNINSTALL);
-      await admin.init();
-      for (const host of ["node2", "witness"]) await admin.sh(host, SUDOER);
-      await admin.refuses(/cannot log in with ssh/, "--yes --sudo");
-      await admin.sh("node1", "echo User admin >~/.ssh/config");
-      await admin.refuses(/node2: .*Add --sudo\nwitness: .*Add --sudo/);
-      await admin.refuses(/node2: sudo: a password is required/, "--yes --sudo");
-      for (const host of ["node2", "witness"]) {
-        await admin.sh(host, "sed -i 's/ALL$/NOPASSWD:&/' /etc/sudoers");
-      }
-      await admin.apply("applied", "--yes --sudo");
-      assert.equal(
-        await admin.sh(
-          "witness",
-          "stat -c %U%a /etc/bascule/key /usr/local/bin/* /var/*/bascule.* || :",
-        ),
-        "root600\nroot755\n",
-      );
-      await admin.edit(HARMLESS);
-      await admin.apply("applied", "--yes --sudo");
-      await admin.apply("unchanged", "--sudo");
-    },
-    { programs: ["sudo"] },
-  );
-
-  siteTest("apply waits for the administrator on a host with only BusyBox", async (admin) => {
+siteTest(
+  "apply works through sudo, with a login message and a noexec /var/tmp",
+  async (admin) => {
+    await admin.sh("witness", UNINSTALL);
     await admin.init();
-    await admin.edit(ADD_CLIENT);
-    await admin.sh("client", `${WITHOUT_SYSTEMD}; busybox --install -s /usr/local/bin`);
-    const [result] = await Promise.all([
-      admin.apply("applied"),
-      admin.sh(
-        "client",
-        `until [ -e /var/lib/bascule/apply-pending.json ]; do sleep 0.2; done
-        setsid bascule run >/var/log/bascule 2>&1 & echo $! >/run/pid`,
+    for (const host of ["node2", "witness"]) await admin.sh(host, SUDOER);
+    await admin.refuses(/cannot log in with ssh/, "--yes --sudo");
+    await admin.sh("node1", "echo User admin >~/.ssh/config");
+    await admin.refuses(/node2: .*Add --sudo\nwitness: .*Add --sudo/);
+    await admin.refuses(/node2: sudo: a password is required/, "--yes --sudo");
+    for (const host of ["node2", "witness"]) {
+      await admin.sh(host, "sed -i 's/ALL$/NOPASSWD:&/' /etc/sudoers");
+    }
+    await admin.apply("applied", "--yes --sudo");
+    assert.equal(
+      await admin.sh(
+        "witness",
+        "stat -c %U%a /etc/bascule/key /usr/local/bin/* /var/*/bascule.* || :",
       ),
-    ]);
-    assert.ok(stepsOf(result).includes("client await-agent"));
-    await admin.edit(REMOVE_CLIENT);
-    assert.match((await admin.apply("failed")).error!, /agent on client .* Stop it yourself/);
+      "root600\nroot755\n",
+    );
+    await admin.edit(HARMLESS);
+    await admin.apply("applied", "--yes --sudo");
+    await admin.apply("unchanged", "--sudo");
+  },
+  { programs: ["sudo"] },
+);
+
+long(siteTest)("apply waits for the administrator on a host with only BusyBox", async (admin) => {
+  await admin.init();
+  await admin.edit(ADD_CLIENT);
+  await admin.sh("client", `${WITHOUT_SYSTEMD}; busybox --install -s /usr/local/bin`);
+  const [result] = await Promise.all([
+    admin.apply("applied"),
+    admin.sh(
+      "client",
+      `until [ -e /var/lib/bascule/apply-pending.json ]; do sleep 0.2; done
+        setsid bascule run >/var/log/bascule 2>&1 & echo $! >/run/pid`,
+    ),
+  ]);
+  assert.ok(stepsOf(result).includes("client await-agent"));
+  await admin.edit(REMOVE_CLIENT);
+  assert.match((await admin.apply("failed")).error!, /agent on client .* Stop it yourself/);
+  await admin.sh(
+    "client",
+    "read pid </run/pid; kill $pid; while kill -0 $pid; do sleep 0.2; done",
+  );
+  await admin.apply("applied");
+}, { more: ["client"], programs: ["/usr/share/doc/busybox-static"] });
+
+long(siteTest)("apply installs, starts and retires an agent under OpenRC", async (admin) => {
+  // OpenRC is only unpacked, because its package replaces the init scripts of this machine.
+  // The machines have their own /tmp and /var.
+  const root = Deno.makeTempDirSync({ dir: homedir(), prefix: ".bascule-openrc-" });
+  try {
+    await sh(
+      root,
+      "apt-get download openrc librc1 libeinfo1; for f in *.deb; do dpkg -x $f .; done",
+    );
     await admin.sh(
       "client",
-      "read pid </run/pid; kill $pid; while kill -0 $pid; do sleep 0.2; done",
-    );
-    await admin.apply("applied");
-  }, { more: ["client"], programs: ["/usr/share/doc/busybox-static"] });
-
-  siteTest("apply installs, starts and retires an agent under OpenRC", async (admin) => {
-    // OpenRC is only unpacked, because its package replaces the init scripts of this machine.
-    // The machines have their own /tmp and /var.
-    const root = Deno.makeTempDirSync({ dir: homedir(), prefix: ".bascule-openrc-" });
-    try {
-      await sh(
-        root,
-        "apt-get download openrc librc1 libeinfo1; for f in *.deb; do dpkg -x $f .; done",
-      );
-      await admin.sh(
-        "client",
-        `${WITHOUT_SYSTEMD}; cp -a ${root} /var/openrc; cd /var/openrc; mkdir -p {,usr/}{lib,sbin}
+      `${WITHOUT_SYSTEMD}; cp -a ${root} /var/openrc; cd /var/openrc; mkdir -p {,usr/}{lib,sbin}
         for d in lib sbin; do mount -t overlay -o lowerdir=$d:usr/$d:/usr/$d overlay /usr/$d; done
         mkdir -p /etc/init.d /etc/runlevels/default /run/openrc; echo default >/run/openrc/softlevel
         for name in localmount net; do
           printf '#!/sbin/openrc-run\\nstart() { :; }\\n' | install /dev/fd/0 /etc/init.d/$name
         done
         ln -s /run /var/run; touch /etc/insserv.conf; rc-update --update`,
-      );
-    } finally {
-      Deno.removeSync(root, { recursive: true });
-    }
-    await admin.init();
-    await admin.edit(ADD_CLIENT);
-    await admin.apply("applied");
-    await admin.sh("client", "rc-service bascule status; test -e /etc/runlevels/default/bascule");
-    await admin.apply("unchanged", "", "client");
-    await admin.edit(REMOVE_CLIENT);
-    await admin.apply("applied");
-    await admin.sh("client", "! rc-service bascule status && test ! -e /etc/runlevels/*/bascule");
-  }, { more: ["client"], programs: ["apt-get"] });
-}
+    );
+  } finally {
+    Deno.removeSync(root, { recursive: true });
+  }
+  await admin.init();
+  await admin.edit(ADD_CLIENT);
+  await admin.apply("applied");
+  await admin.sh("client", "rc-service bascule status; test -e /etc/runlevels/default/bascule");
+  await admin.apply("unchanged", "", "client");
+  await admin.edit(REMOVE_CLIENT);
+  await admin.apply("applied");
+  await admin.sh("client", "! rc-service bascule status && test ! -e /etc/runlevels/*/bascule");
+}, { more: ["client"], programs: ["apt-get"] });

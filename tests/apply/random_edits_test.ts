@@ -1,7 +1,7 @@
 /** Random edits of a real cluster. Each run is killed at a random step, and then repeated. */
 import assert from "node:assert/strict";
 import { SeededRandom } from "../../src/sim/ground/seeded_random.ts";
-import { FULL } from "../size.ts";
+import { long } from "../long.ts";
 import { type Administrator, FILE, interruptedBy, siteTest } from "./site.ts";
 
 const NODES = ["node1", "node2", "witness"];
@@ -52,8 +52,9 @@ async function takeStarts(admin: Administrator): Promise<string[]> {
   return (await take("node1") + await take("node2")).split("\n").filter(Boolean).sort();
 }
 
-if (FULL) {
-  siteTest("interrupted random edits restart exactly the services in the plan", async (admin) => {
+long(siteTest)(
+  "interrupted random edits restart exactly the services in the plan",
+  async (admin) => {
     const [random, counts] = [new SeededRandom(1), { ...START }];
     await admin.init();
     await write(admin, "node1", counts);
@@ -74,5 +75,5 @@ if (FULL) {
       assert.deepEqual(await takeStarts(admin), [...announced].sort(), `${edit} ${counts[edit]}`);
       await admin.apply("unchanged", "--dry-run", host);
     }
-  });
-}
+  },
+);

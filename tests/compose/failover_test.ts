@@ -1,14 +1,15 @@
 /**
  * Tests failovers of a Compose project with real agents. Each node has its own systemd and
  * container engine. All containers append to one file, so no clock is needed to see whether two
- * copies ran. These tests need BASCULE_FULL=1.
+ * copies ran.
  */
 import assert from "node:assert/strict";
 import { must, run } from "../e2e/network.ts";
 import { basculeExecutable } from "../executable.ts";
-import { testUnless } from "../needs.ts";
+import { keepLogs } from "../failure_logs.ts";
+import { longIf } from "../long.ts";
+import { skippedFor } from "../needs.ts";
 import { besideSystemd } from "../resource/with_systemd.ts";
-import { FULL } from "../size.ts";
 import { ENGINES, whyNoEngine } from "./engines.ts";
 import { logOf, until, writeStack } from "./stack.ts";
 
@@ -124,9 +125,9 @@ async function play(engine: string, folder: string): Promise<void> {
   assert.deepEqual(turns, ["node1", ...FAULTS.flatMap(() => ["node2", "node1"]), "node2"]);
 }
 
-for (const engine of FULL ? ENGINES : []) {
+for (const engine of ENGINES) {
   const name = `a stack never runs twice when its agent is killed, paused or isolated (${engine})`;
-  testUnless(whyNoEngine(engine), name, async () => {
+  longIf(engine !== "docker", skippedFor(whyNoEngine(engine)))(name, async () => {
     // Breaks when a container outlives the lease, or its engine applies "restart: always".
     const folder = await Deno.makeTempDir({ prefix: "bascule-compose-" });
     try {
@@ -136,8 +137,9 @@ for (const engine of FULL ? ENGINES : []) {
       writeStack(folder);
       await play(engine, folder);
     } catch (cause) {
-      const logs = await run(["tail", "-n", "40", `${folder}/node1.log`, `${folder}/node2.log`]);
-      throw new Error(logs.stdout, { cause });
+      const logs = ["node1", "node2"].map((node) => `${folder}/${node}.log`);
+      const { stdout } = await run(["tail", "-n", "40", ...logs]);
+      throw new Error(`${stdout}\n${keepLogs(logs)}`, { cause });
     } finally {
       await Deno.remove(folder, { recursive: true });
     }

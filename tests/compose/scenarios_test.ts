@@ -1,12 +1,19 @@
-/** Runs scenarios.ts. Without BASCULE_FULL=1, only its first scenario runs, and only with Docker. */
+/** Runs scenarios.ts. Its first scenario is an ordinary test, and the others are a long one. */
+import { long } from "../long.ts";
 import { testUnless } from "../needs.ts";
 import { systemdTest } from "../resource/with_systemd.ts";
-import { FULL } from "../size.ts";
 import { ENGINES, whyNoEngine } from "./engines.ts";
 
-for (const engine of FULL ? ENGINES : ["docker"]) {
-  const name = `a Compose project obeys its lease under a real ${engine}`;
+const FIRST = "the stack ends";
+
+function composeTest(name: string, engine: string, pattern: string): void {
   const reason = whyNoEngine(engine);
   if (reason !== undefined) testUnless(reason, name, () => {});
-  else systemdTest(name, ["../compose/scenarios.ts", engine, FULL ? "" : "^the stack ends"], 1800);
+  else systemdTest(name, ["../compose/scenarios.ts", engine, pattern], 1800);
+}
+
+for (const engine of ENGINES) {
+  composeTest(`a Compose project obeys its lease under a real ${engine}`, engine, `^${FIRST}`);
+  const name = `a Compose project is started, adopted, monitored and stopped under ${engine}`;
+  long(composeTest)(name, engine, `^(?!${FIRST})`);
 }

@@ -9,7 +9,7 @@ import { localTransport } from "../../src/backup/session.ts";
 import { restore } from "../../src/backup/transfer.ts";
 import { sleep } from "../../src/os/process/timers.ts";
 import { sourceOf } from "../backup/images.ts";
-import { FULL, sized } from "../size.ts";
+import { sized } from "../size.ts";
 import { type Cluster, withCluster } from "./cluster.ts";
 import { e2eTest, must } from "./network.ts";
 import { addStores, digest, listed, SNAPSHOT_TOOLS, waitForStores } from "./snapshots.ts";
@@ -91,7 +91,7 @@ async function interrupt(
   ]);
 }
 
-for (const family of FULL ? ["backup", "offsite"] as const : ["backup"] as const) {
+for (const family of ["backup", "offsite"] as const) {
   e2eTest(
     `killing either end of "${family} run" harms no earlier copy`,
     [...SNAPSHOT_TOOLS, "ssh", "sshd"],

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { sleep } from "../../src/os/process/timers.ts";
-import { FULL } from "../size.ts";
+import { long } from "../long.ts";
 import { type Cluster, withCluster } from "./cluster.ts";
 import { e2eTest, must } from "./network.ts";
 import type { Node } from "./node.ts";
@@ -102,67 +102,67 @@ e2eTest(
     }),
 );
 
-if (FULL) {
-  e2eTest(
-    "a manual backup to another repository does not replace the scheduled one",
-    [],
+e2eTest(
+  "a manual backup to another repository does not replace the scheduled one",
+  [],
+  () =>
+    withCluster({ sizeMiB: 8 }, async (cluster) => {
+      const { beta, network: { directory } } = cluster;
+      for (const name of ["usual", "other"]) await Deno.mkdir(`${directory}/${name}`);
+      addStores(cluster, "[volumes.data.backup]", `to = "${directory}/usual"`, 'every = "24h"');
+      await cluster.start();
+      await waitForStores(cluster, beta);
+      cluster.reconfigure(["/usual", "/other"]);
+      await must(beta.command("backup", "run", "data"));
+      await waitForLog(cluster, beta, /created backup 1/);
+      await Deno.stat(`${directory}/usual/data/backups/1`);
+    }),
+);
+
+long(e2eTest)("a cancelled backup does not start again after a restart or on the other node", [
+  "ssh",
+  "sshd",
+], () =>
+  withCluster({ sizeMiB: 8 }, async (cluster) => {
+    const { alpha, beta } = cluster;
+    const setFault = await prepare(cluster, 'at = "02:30 Europe/Paris"');
+    await setFault(stall(cluster), stall(cluster));
+    await startWithData(cluster);
+    await waitForTransfer(cluster, beta);
+    await setFault(":");
+    assert.match(await must(alpha.command("backup", "cancel", "data")), /schedule resumes in/);
+    await must(alpha.command("restart"));
+    await beta.stop();
+    await cluster.until(
+      "alpha is responsible",
+      async () => Boolean((await alpha.volume())?.backup),
+    );
+    // Wait until the schedule has been checked again, so that a wrongly restarted backup would
+    // show.
+    await sleep(15_000);
+    assert.deepEqual(await listed(alpha), []);
+    for (const node of [alpha, beta]) {
+      assert.equal(logged(node, /the backup on .* failed/), 0);
+    }
+    await refused(alpha, "backup cancel data", /cancelled on alpha, but not on beta/);
+  }));
+
+for (const fault of ["its attempt hangs", "its agent is paused"]) {
+  long(e2eTest)(
+    `the passive node releases the repository when ${fault}`,
+    ["ssh", "sshd"],
     () =>
       withCluster({ sizeMiB: 8 }, async (cluster) => {
-        const { beta, network: { directory } } = cluster;
-        for (const name of ["usual", "other"]) await Deno.mkdir(`${directory}/${name}`);
-        addStores(cluster, "[volumes.data.backup]", `to = "${directory}/usual"`, 'every = "24h"');
-        await cluster.start();
-        await waitForStores(cluster, beta);
-        cluster.reconfigure(["/usual", "/other"]);
-        await must(beta.command("backup", "run", "data"));
-        await waitForLog(cluster, beta, /created backup 1/);
-        await Deno.stat(`${directory}/usual/data/backups/1`);
+        const { alpha, beta } = cluster;
+        const setFault = await prepare(cluster, 'every = "4s"');
+        await setFault(stall(cluster), "exit");
+        await startWithData(cluster);
+        await waitForTransfer(cluster, beta);
+        await setFault(stall(cluster));
+        if (fault === "its agent is paused") beta.pause();
+        await waitForLog(cluster, alpha, /created backup/);
+        if (fault === "its agent is paused") beta.resume();
+        await waitForLog(cluster, beta, /no progress for|agent does not respond/);
       }),
   );
-
-  e2eTest("a cancelled backup does not start again after a restart or on the other node", [
-    "ssh",
-    "sshd",
-  ], () =>
-    withCluster({ sizeMiB: 8 }, async (cluster) => {
-      const { alpha, beta } = cluster;
-      const setFault = await prepare(cluster, 'at = "02:30 Europe/Paris"');
-      await setFault(stall(cluster), stall(cluster));
-      await startWithData(cluster);
-      await waitForTransfer(cluster, beta);
-      await setFault(":");
-      assert.match(await must(alpha.command("backup", "cancel", "data")), /schedule resumes in/);
-      await must(alpha.command("restart"));
-      await beta.stop();
-      await cluster.until("alpha is responsible", async () =>
-        Boolean((await alpha.volume())?.backup));
-      // Wait until the schedule has been checked again, so that a wrongly restarted backup would
-      // show.
-      await sleep(15_000);
-      assert.deepEqual(await listed(alpha), []);
-      for (const node of [alpha, beta]) {
-        assert.equal(logged(node, /the backup on .* failed/), 0);
-      }
-      await refused(alpha, "backup cancel data", /cancelled on alpha, but not on beta/);
-    }));
-
-  for (const fault of ["its attempt hangs", "its agent is paused"]) {
-    e2eTest(
-      `the passive node releases the repository when ${fault}`,
-      ["ssh", "sshd"],
-      () =>
-        withCluster({ sizeMiB: 8 }, async (cluster) => {
-          const { alpha, beta } = cluster;
-          const setFault = await prepare(cluster, 'every = "4s"');
-          await setFault(stall(cluster), "exit");
-          await startWithData(cluster);
-          await waitForTransfer(cluster, beta);
-          await setFault(stall(cluster));
-          if (fault === "its agent is paused") beta.pause();
-          await waitForLog(cluster, alpha, /created backup/);
-          if (fault === "its agent is paused") beta.resume();
-          await waitForLog(cluster, beta, /no progress for|agent does not respond/);
-        }),
-    );
-  }
 }

@@ -3,7 +3,6 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { Manifest } from "../../src/backup/manifest.ts";
 import { sumOf } from "../../src/backup/patch.ts";
-import { FULL } from "../size.ts";
 import { type Cluster, withCluster } from "./cluster.ts";
 import { e2eTest, must } from "./network.ts";
 import type { Node } from "./node.ts";
@@ -126,32 +125,30 @@ e2eTest(
     }),
 );
 
-if (FULL) {
-  e2eTest(
-    "the passive node runs the scheduled backups, and the active node does without it",
-    [],
-    () =>
-      withCluster({ sizeMiB: 8 }, async (cluster) => {
-        const { alpha, beta, network: { directory } } = cluster;
-        const settings = [
-          `to = "${directory}/vault"`,
-          'every = "1s"',
-          "keep = 1",
-          'verify = "daily"',
-        ];
-        addStores(cluster, "[volumes.data.backup]", ...settings);
-        await cluster.start();
-        await waitForProblem(cluster, "backup-failed:data:beta");
-        await waitForProblem(cluster, "backup-overdue:data:beta");
-        await Deno.mkdir(`${directory}/vault`);
-        for (const node of [beta, alpha]) {
-          await cluster.until(
-            `${node.name} has made a backup`,
-            () => node.journal().some(({ text }) => text.includes("created backup")),
-          );
-          await node.stop();
-        }
-        assert.notEqual(JSON.parse(await backup(alpha, "list", "--json"))[0].id, 1);
-      }),
-  );
-}
+e2eTest(
+  "the passive node runs the scheduled backups, and the active node does without it",
+  [],
+  () =>
+    withCluster({ sizeMiB: 8 }, async (cluster) => {
+      const { alpha, beta, network: { directory } } = cluster;
+      const settings = [
+        `to = "${directory}/vault"`,
+        'every = "1s"',
+        "keep = 1",
+        'verify = "daily"',
+      ];
+      addStores(cluster, "[volumes.data.backup]", ...settings);
+      await cluster.start();
+      await waitForProblem(cluster, "backup-failed:data:beta");
+      await waitForProblem(cluster, "backup-overdue:data:beta");
+      await Deno.mkdir(`${directory}/vault`);
+      for (const node of [beta, alpha]) {
+        await cluster.until(
+          `${node.name} has made a backup`,
+          () => node.journal().some(({ text }) => text.includes("created backup")),
+        );
+        await node.stop();
+      }
+      assert.notEqual(JSON.parse(await backup(alpha, "list", "--json"))[0].id, 1);
+    }),
+);

@@ -5,12 +5,13 @@
  */
 import assert from "node:assert/strict";
 import { makeCertificates } from "../dataplane/certificates.ts";
+import { sized } from "../size.ts";
 import { BusyClients, type ClientKind, type Transport } from "./busy_clients.ts";
 import { CLIENT_ADDRESS, type Cluster, VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";
 import { e2eTest, must } from "./network.ts";
 import type { Node } from "./node.ts";
 
-const ROUNDS = Number(Deno.env.get("BASCULE_CLIENT_ROUNDS") ?? 0);
+const ROUNDS = Number(Deno.env.get("BASCULE_CLIENT_ROUNDS") ?? sized(0, 1));
 const MORE: ClientKind[] = ROUNDS > 0 ? ["nbdkit", "nbdfuse"] : [];
 
 type Event = (cluster: Cluster, owner: Node, round: number) => Promise<void>;

@@ -1,7 +1,7 @@
 /** Pushes changes of the heartbeat times and of the quorum mode while a client writes. */
 import assert from "node:assert/strict";
 import { sleep } from "../../src/os/process/timers.ts";
-import { FULL } from "../size.ts";
+import { longIf } from "../long.ts";
 import { type Cluster, DEADTIME, withCluster } from "./cluster.ts";
 import { Ledger } from "./ledger.ts";
 import { e2eTest, must } from "./network.ts";
@@ -46,8 +46,8 @@ async function changeDeadtime(cluster: Cluster, from: number, to: number): Promi
   );
 }
 
-for (const pair of FULL ? ["fencing", "survivor"] as const : ["fencing"] as const) {
-  e2eTest(
+for (const pair of ["fencing", "survivor"] as const) {
+  longIf(pair === "survivor", e2eTest)(
     `${pair}: a pair gains a witness and changes deadtime without an interruption`,
     [],
     () =>

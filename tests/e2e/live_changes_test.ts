@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { sleep } from "../../src/os/process/timers.ts";
+import { long, longIf } from "../long.ts";
 import { LAST_RELEASE, releasedExecutable } from "../released/releases.ts";
-import { FULL } from "../size.ts";
 import { type Cluster, withCluster } from "./cluster.ts";
 import { blocks, Ledger } from "./ledger.ts";
 import { e2eTest, must } from "./network.ts";
@@ -83,8 +83,8 @@ function settled(cluster: Cluster, node: Node): Promise<void> {
   });
 }
 
-for (const pair of FULL ? [undefined, "fencing", "survivor"] as const : [undefined]) {
-  e2eTest(
+for (const pair of [undefined, "fencing", "survivor"] as const) {
+  longIf(pair !== undefined, e2eTest)(
     `${pair ?? "majority"}: a running group gains and loses a volume`,
     [],
     () =>
@@ -269,41 +269,39 @@ e2eTest(
     }),
 );
 
-if (FULL) {
-  e2eTest(
-    `a store and a volume are added beside an agent of ${LAST_RELEASE}`,
-    ["xz", "cc"],
-    async () => {
-      const released = await releasedExecutable();
-      await withCluster({}, async (cluster) => {
-        const [{ alpha, beta }, logs] = [cluster, new Ledger()];
-        beta.executable = released;
-        await cluster.start();
-        addStores(cluster, 'size = "32MiB"');
-        await create(cluster, "data", "--store");
-        await push(cluster);
-        await waitForStores(cluster, alpha);
-        cluster.reconfigure(
-          ["[groups.web]", `${volumeTable(cluster, "logs", 6950)}[groups.web]`],
-          ['/24"', '/24", "volume:logs"'],
-        );
-        Deno.writeFileSync(`${alpha.disk}.logs`, new Uint8Array(8 << 20).fill(7));
-        await must(alpha.command("volume", "create", "logs", "--keep-data"));
-        await must(beta.command("volume", "create", "logs"));
-        await push(cluster);
-        await settled(cluster, alpha);
-        assert.equal(await cluster.epoch(alpha), 1);
-        await use(socketOf(alpha, "logs"), "logs", (nbd) => logs.writeAll(nbd, blocks(1, 16)));
-        await alpha.powerCut();
-        await cluster.waitForOwner(beta);
-        await use(socketOf(beta, "logs"), "logs", async (nbd) => {
-          await logs.verify(nbd);
-          assert.deepEqual(await nbd.read(0, 512), new Uint8Array(512).fill(7));
-        });
+long(e2eTest)(
+  `a store and a volume are added beside an agent of ${LAST_RELEASE}`,
+  ["xz", "cc"],
+  async () => {
+    const released = await releasedExecutable();
+    await withCluster({}, async (cluster) => {
+      const [{ alpha, beta }, logs] = [cluster, new Ledger()];
+      beta.executable = released;
+      await cluster.start();
+      addStores(cluster, 'size = "32MiB"');
+      await create(cluster, "data", "--store");
+      await push(cluster);
+      await waitForStores(cluster, alpha);
+      cluster.reconfigure(
+        ["[groups.web]", `${volumeTable(cluster, "logs", 6950)}[groups.web]`],
+        ['/24"', '/24", "volume:logs"'],
+      );
+      Deno.writeFileSync(`${alpha.disk}.logs`, new Uint8Array(8 << 20).fill(7));
+      await must(alpha.command("volume", "create", "logs", "--keep-data"));
+      await must(beta.command("volume", "create", "logs"));
+      await push(cluster);
+      await settled(cluster, alpha);
+      assert.equal(await cluster.epoch(alpha), 1);
+      await use(socketOf(alpha, "logs"), "logs", (nbd) => logs.writeAll(nbd, blocks(1, 16)));
+      await alpha.powerCut();
+      await cluster.waitForOwner(beta);
+      await use(socketOf(beta, "logs"), "logs", async (nbd) => {
+        await logs.verify(nbd);
+        assert.deepEqual(await nbd.read(0, 512), new Uint8Array(512).fill(7));
       });
-    },
-  );
-}
+    });
+  },
+);
 
 e2eTest(
   "a push spares one group while a removed one stops, and refuses a missing TLS file",

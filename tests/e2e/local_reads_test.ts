@@ -112,57 +112,55 @@ localReadTest(
   },
 );
 
-if (FULL) {
-  localReadTest(
-    "local reads are current through a resize, restarts in place and the loss of the Primary",
-    10_000,
-    async (cluster, counter) => {
-      const { alpha, beta, witness: diskless } = cluster;
-      await expectLocalReads(cluster, alpha);
-      cluster.reconfigure(['size = "12MiB"', 'size = "24MiB"']);
-      await counter.during([beta, alpha], () => must(alpha.command("volume", "resize", "data")));
-      // The new range contained the metadata before.
-      await expectLocalReads(cluster, alpha, 12 * MIB);
-      const client = await alpha.nbd();
-      assert.deepEqual(await client.read(12 * MIB, LENGTH), new Uint8Array(LENGTH));
-      await client.disconnect();
+localReadTest(
+  "local reads are current through a resize, restarts in place and the loss of the Primary",
+  10_000,
+  async (cluster, counter) => {
+    const { alpha, beta, witness: diskless } = cluster;
+    await expectLocalReads(cluster, alpha);
+    cluster.reconfigure(['size = "12MiB"', 'size = "24MiB"']);
+    await counter.during([beta, alpha], () => must(alpha.command("volume", "resize", "data")));
+    // The new range contained the metadata before.
+    await expectLocalReads(cluster, alpha, 12 * MIB);
+    const client = await alpha.nbd();
+    assert.deepEqual(await client.read(12 * MIB, LENGTH), new Uint8Array(LENGTH));
+    await client.disconnect();
 
-      for (const node of [beta, alpha]) {
-        await counter.during([diskless, cluster.other(node)], () => restart(cluster, node));
-        await waitForInstance(cluster, node);
-        await cluster.waitInSync(alpha);
-      }
-      await expectLocalReads(cluster, alpha);
-      await counter.during([diskless, alpha, beta], async () => {
-        alpha.pause();
-        await sleep(3000);
-        alpha.resume();
-      });
+    for (const node of [beta, alpha]) {
+      await counter.during([diskless, cluster.other(node)], () => restart(cluster, node));
+      await waitForInstance(cluster, node);
       await cluster.waitInSync(alpha);
-      await counter.during([diskless, beta], () => alpha.powerCut());
-      await expectLocalReads(cluster, beta);
-    },
-  );
+    }
+    await expectLocalReads(cluster, alpha);
+    await counter.during([diskless, alpha, beta], async () => {
+      alpha.pause();
+      await sleep(3000);
+      alpha.resume();
+    });
+    await cluster.waitInSync(alpha);
+    await counter.during([diskless, beta], () => alpha.powerCut());
+    await expectLocalReads(cluster, beta);
+  },
+);
 
-  localReadTest(
-    "a local read waits for a write that has not been replicated, and for a lease",
-    DEADTIME,
-    async (cluster, counter) => {
-      const { alpha, beta, witness: diskless } = cluster;
-      await expectLocalReads(cluster, alpha);
-      const client = await alpha.nbd();
-      for (const node of [beta, diskless]) node.pause();
-      const requests: Promise<unknown>[] = [counter.write(client)];
-      await cluster.until("alpha has the write", () => Deno.readFileSync(alpha.disk)[OFFSET] === 1);
-      requests.push(counter.read(client));
-      await cluster.until("the lease has expired", async () => !!(await alpha.volume())?.frozen);
-      requests.push(client.read(MIB, 4096));
-      assert.ok(
-        await Promise.race([sleep(500).then(() => true), Promise.race(requests).then(() => false)]),
-      );
-      for (const node of [beta, diskless]) node.resume();
-      await Promise.all(requests);
-      await client.disconnect();
-    },
-  );
-}
+localReadTest(
+  "a local read waits for a write that has not been replicated, and for a lease",
+  DEADTIME,
+  async (cluster, counter) => {
+    const { alpha, beta, witness: diskless } = cluster;
+    await expectLocalReads(cluster, alpha);
+    const client = await alpha.nbd();
+    for (const node of [beta, diskless]) node.pause();
+    const requests: Promise<unknown>[] = [counter.write(client)];
+    await cluster.until("alpha has the write", () => Deno.readFileSync(alpha.disk)[OFFSET] === 1);
+    requests.push(counter.read(client));
+    await cluster.until("the lease has expired", async () => !!(await alpha.volume())?.frozen);
+    requests.push(client.read(MIB, 4096));
+    assert.ok(
+      await Promise.race([sleep(500).then(() => true), Promise.race(requests).then(() => false)]),
+    );
+    for (const node of [beta, diskless]) node.resume();
+    await Promise.all(requests);
+    await client.disconnect();
+  },
+);

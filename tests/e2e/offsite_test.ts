@@ -1,14 +1,13 @@
 /** The off-site copy with real agents, up to a new cluster that starts from it. */
 import assert from "node:assert/strict";
 import { sumOf } from "../../src/backup/patch.ts";
-import { FULL } from "../size.ts";
 import { withCluster } from "./cluster.ts";
 import { e2eTest, must } from "./network.ts";
 import { addStores, digest, fill, SNAPSHOT_TOOLS, waitForProblem } from "./snapshots.ts";
 import { prepareSsh } from "./vault.ts";
 
 e2eTest(
-  "the off-site copy follows a failover" + (FULL ? ", and a new cluster starts from it" : ""),
+  "the off-site copy follows a failover, and a new cluster starts from it",
   [...SNAPSHOT_TOOLS, "ssh", "sshd"],
   () =>
     withCluster({ sizeMiB: 12 }, async (cluster) => {
@@ -40,7 +39,6 @@ e2eTest(
       await cluster.until("the copy is finished", async () => (await finish()).code === 0);
       await waitForProblem(cluster, "offsite-failed:data:beta");
       await waitForProblem(cluster, "offsite-overdue:data:beta");
-      if (!FULL) return;
       await beta.stop();
       await withCluster({ sizeMiB: 12 }, async (remote) => {
         await Deno.copyFile(`${vault}/data.img`, remote.alpha.disk);

@@ -1,11 +1,11 @@
 /** Real agents move an address in a simulated cloud, and a client behind a router follows it. */
 import assert from "node:assert/strict";
+import { long, longIf } from "../long.ts";
 import { AwsCloud, METHODS, Moto } from "../provider/aws_cloud.ts";
 import { outage, SECRET } from "../provider/cloud.ts";
 import { FLOATING_IP, HetznerCloud, hetznerKeys, refusal } from "../provider/hetzner_cloud.ts";
 import { ADDRESS, API, HOSTS, LOCAL, type Routed, withRouter } from "../provider/routed_cluster.ts";
 import { lives, numberIn } from "../resource/fixtures.ts";
-import { FULL } from "../size.ts";
 import { VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";
 import { e2eTest, must } from "./network.ts";
 import { withOwnFiles } from "./own_files.ts";
@@ -17,7 +17,6 @@ const AN_HOUR_AHEAD = [
   "FAKETIME=+1h",
   "FAKETIME_DONT_FAKE_MONOTONIC=1",
 ];
-const fullTest: typeof e2eTest = FULL ? e2eTest : () => {};
 
 function withHetzner(
   test: (routed: Routed) => Promise<void>,
@@ -71,13 +70,13 @@ async function survivesLateClaim(routed: Routed): Promise<void> {
 
 const LATE = "a client reaches the new node although the old node's claim arrives last";
 e2eTest(`Hetzner: ${LATE}`, TOOLS, () => withHetzner(survivesLateClaim));
-fullTest(
+e2eTest(
   `commands: ${LATE}`,
   [...TOOLS, "hcloud"],
   () => withHetzner(survivesLateClaim, hcloudKeys),
 );
 for (const method of METHODS) {
-  fullTest(`AWS ${method}, with a wrong clock: ${LATE}`, [
+  longIf(method !== METHODS[0], e2eTest)(`AWS ${method}, with a wrong clock: ${LATE}`, [
     ...TOOLS,
     "moto_server",
     "nft",
@@ -97,7 +96,7 @@ for (const method of METHODS) {
 }
 
 // Breaks when a claim command runs outside the guard.
-fullTest("the claim command of a paused agent is killed, and is not run again", [
+long(e2eTest)("the claim command of a paused agent is killed, and is not run again", [
   ...TOOLS,
   "hcloud",
 ], () =>
@@ -118,7 +117,7 @@ fullTest("the claim command of a paused agent is killed, and is not run again", 
     deliver();
   }, hcloudKeys));
 
-fullTest("maintenance, a push, a restart in place and an outage restart no service", [
+long(e2eTest)("maintenance, a push, a restart in place and an outage restart no service", [
   ...TOOLS,
   "ssh",
   "sshd",
@@ -183,7 +182,7 @@ fullTest("maintenance, a push, a restart in place and an outage restart no servi
   }));
 
 // Breaks when a start needs the API on the node to which the address leads, or a ban outlasts it.
-fullTest(
+long(e2eTest)(
   "a group that cannot move during an outage returns, and moves afterwards",
   TOOLS,
   () =>
@@ -219,7 +218,7 @@ e2eTest(
     }),
 );
 
-fullTest(
+long(e2eTest)(
   "a group leaves a node that may no longer claim its address",
   TOOLS,
   () =>

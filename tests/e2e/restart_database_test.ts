@@ -3,7 +3,7 @@
  * agent.
  *
  * The lab runs the same test on a kernel device, but its guests are too slow to measure the pause.
- * Here, ext4 is on a file behind nbdkit. `deno task restarts` runs BASCULE_RESTARTS rounds with a
+ * Here, ext4 is on a file behind nbdkit. `deno task repeat restarts` runs BASCULE_RESTARTS rounds with a
  * short lease, and prints the pauses.
  */
 import assert from "node:assert/strict";

@@ -2,12 +2,13 @@
  * Tests that services keep running when their agent is restarted in place, upgraded, or killed and
  * started again.
  *
- * The lease is long, so that a busy machine does not affect the result. `deno task restarts` runs
+ * The lease is long, so that a busy machine does not affect the result. `deno task repeat restarts` runs
  * BASCULE_RESTARTS rounds with short leases, and prints the pauses.
  */
 import assert from "node:assert/strict";
 import { HOLD } from "../../src/cluster/register/windows.ts";
 import { pause } from "../../src/os/process/timers.ts";
+import { long } from "../long.ts";
 import { lives } from "../resource/fixtures.ts";
 import { type Cluster, DEADTIME, VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";
 import { blocks, Ledger } from "./ledger.ts";
@@ -235,8 +236,10 @@ const MEASURED = [
   ["crash", "2s", ROUNDS / 2, crash],
 ] as const;
 
-for (const [name, deadtime, rounds, disrupt] of ROUNDS > 0 ? MEASURED : []) {
-  e2eTest(
+for (const [name, measuredAt, measured, disrupt] of MEASURED) {
+  // Beside other tests, a restart can outlast the short lease of a measurement.
+  const [deadtime, rounds] = ROUNDS > 0 ? [measuredAt, measured] : ["20s", 4];
+  long(e2eTest)(
     `measures the pause of writes per ${name} at a deadtime of ${deadtime}`,
     [],
     () =>

@@ -3,7 +3,6 @@ import assert from "node:assert/strict";
 import type { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { sleep } from "../../src/os/process/timers.ts";
 import { metricsText } from "../../src/status/metrics/text.ts";
-import { FULL } from "../size.ts";
 import { DEADTIME, withCluster } from "./cluster.ts";
 import { e2eTest, must } from "./network.ts";
 import type { Node } from "./node.ts";
@@ -130,103 +129,101 @@ e2eTest(
     }),
 );
 
-if (FULL) {
-  e2eTest(
-    "the thread of a relay is replaced after a crash, while the other instances keep running",
-    [],
-    () =>
-      withCluster({ sizeMiB: 8 }, async (cluster) => {
-        const { alpha, beta } = cluster;
-        // The thread throws when it cannot create its socket.
-        Deno.mkdirSync(`${beta.socket}/obstacle`, { recursive: true, mode: 0o700 });
-        await startShared(cluster, "everywhere = true");
-        await waitForInstance(cluster, alpha);
-        const client = await alpha.nbd();
-        await underLoad([client], async () => {
-          await cluster.until("the relay crashes", () => beta.log.includes("I/O thread failed"));
-          Deno.removeSync(beta.socket, { recursive: true });
-          await waitForInstance(cluster, beta);
-        });
-        const clients = [client, await beta.nbd()];
-        await underLoad(clients, () => Promise.resolve());
-        for (const each of clients) await each.disconnect();
-      }),
-  );
+e2eTest(
+  "the thread of a relay is replaced after a crash, while the other instances keep running",
+  [],
+  () =>
+    withCluster({ sizeMiB: 8 }, async (cluster) => {
+      const { alpha, beta } = cluster;
+      // The thread throws when it cannot create its socket.
+      Deno.mkdirSync(`${beta.socket}/obstacle`, { recursive: true, mode: 0o700 });
+      await startShared(cluster, "everywhere = true");
+      await waitForInstance(cluster, alpha);
+      const client = await alpha.nbd();
+      await underLoad([client], async () => {
+        await cluster.until("the relay crashes", () => beta.log.includes("I/O thread failed"));
+        Deno.removeSync(beta.socket, { recursive: true });
+        await waitForInstance(cluster, beta);
+      });
+      const clients = [client, await beta.nbd()];
+      await underLoad(clients, () => Promise.resolve());
+      for (const each of clients) await each.disconnect();
+    }),
+);
 
-  e2eTest(
-    "an instance that is paused or cannot reach the Primary is evicted, and returns automatically",
-    [],
-    () =>
-      withCluster({ sizeMiB: 16 }, async (cluster) => {
-        const { alpha, witness: diskless, nodes, network } = cluster;
-        await startShared(cluster, "everywhere = true", 'attach_timeout = "8s"');
-        for (const node of nodes) await waitForInstance(cluster, node);
-        const evictions = (count: number) =>
-          cluster.until("the instance is evicted", () =>
-            alpha.journal().filter(({ rule }) => rule === "evicted").length >= count);
-        const [client, stale] = [await alpha.nbd(), await diskless.nbd()];
-        diskless.pause();
-        const late = assert.rejects(stale.write(8 * MIB, new Uint8Array(512).fill(1)));
-        await underLoad([client], () =>
-          evictions(1));
-        diskless.resume();
-        await late;
-        await stale.close();
-        await cluster.until("the instance has a new epoch", async () =>
-          (await diskless.volume())?.shared?.attachments[0]?.epoch === 2);
-        await waitForInstance(cluster, diskless);
-        assert.deepEqual(await client.read(8 * MIB, 512), new Uint8Array(512));
+e2eTest(
+  "an instance that is paused or cannot reach the Primary is evicted, and returns automatically",
+  [],
+  () =>
+    withCluster({ sizeMiB: 16 }, async (cluster) => {
+      const { alpha, witness: diskless, nodes, network } = cluster;
+      await startShared(cluster, "everywhere = true", 'attach_timeout = "8s"');
+      for (const node of nodes) await waitForInstance(cluster, node);
+      const evictions = (count: number) =>
+        cluster.until("the instance is evicted", () =>
+          alpha.journal().filter(({ rule }) => rule === "evicted").length >= count);
+      const [client, stale] = [await alpha.nbd(), await diskless.nbd()];
+      diskless.pause();
+      const late = assert.rejects(stale.write(8 * MIB, new Uint8Array(512).fill(1)));
+      await underLoad([client], () =>
+        evictions(1));
+      diskless.resume();
+      await late;
+      await stale.close();
+      await cluster.until("the instance has a new epoch", async () =>
+        (await diskless.volume())?.shared?.attachments[0]?.epoch === 2);
+      await waitForInstance(cluster, diskless);
+      assert.deepEqual(await client.read(8 * MIB, 512), new Uint8Array(512));
 
-        await network.plug(diskless.name, false, [1]);
-        await underLoad([client], () =>
-          evictions(2));
-        assert.ok(hasLogged(alpha, "attachment-awaited"));
-        await network.plug(diskless.name, true, [1]);
-        await waitForInstance(cluster, diskless);
-        await client.disconnect();
-        for (const node of nodes) {
-          assert.equal(await node.stop(), 0);
+      await network.plug(diskless.name, false, [1]);
+      await underLoad([client], () =>
+        evictions(2));
+      assert.ok(hasLogged(alpha, "attachment-awaited"));
+      await network.plug(diskless.name, true, [1]);
+      await waitForInstance(cluster, diskless);
+      await client.disconnect();
+      for (const node of nodes) {
+        assert.equal(await node.stop(), 0);
+      }
+    }),
+);
+
+e2eTest(
+  "an existing volume keeps its data when it becomes shared, and when that is undone",
+  SNAPSHOT_TOOLS,
+  () =>
+    withCluster({ sizeMiB: 8 }, async (cluster) => {
+      const { alpha, beta, witness, configuration } = cluster;
+      await cluster.start();
+      const plain = Deno.readTextFileSync(configuration);
+      const push = (text: string) => {
+        Deno.writeTextFileSync(configuration, text);
+        return must(alpha.command("config", "push"));
+      };
+      let owner = alpha;
+      for (const text of [plain.replace("[volumes.data]", "$&\nshared = true"), plain]) {
+        await fill(owner, text.length % 256, "0 8M");
+        const written = await digest(owner);
+        await assert.rejects(push(text), /shared cannot change while a group uses the volume/);
+        const unused = text.slice(0, text.indexOf("[groups.web]"));
+        if (text === plain) await assert.rejects(push(unused), /"bascule stop web" first/);
+        await must(alpha.command("stop", "web"));
+        await push(unused);
+        for (const node of [witness, beta, alpha]) {
+          await node.stop();
+          node.start();
+          await cluster.until(
+            "the agent has a quorum",
+            async () => !!(await node.status())?.quorum.have,
+          );
         }
-      }),
-  );
-
-  e2eTest(
-    "an existing volume keeps its data when it becomes shared, and when that is undone",
-    SNAPSHOT_TOOLS,
-    () =>
-      withCluster({ sizeMiB: 8 }, async (cluster) => {
-        const { alpha, beta, witness, configuration } = cluster;
-        await cluster.start();
-        const plain = Deno.readTextFileSync(configuration);
-        const push = (text: string) => {
-          Deno.writeTextFileSync(configuration, text);
-          return must(alpha.command("config", "push"));
-        };
-        let owner = alpha;
-        for (const text of [plain.replace("[volumes.data]", "$&\nshared = true"), plain]) {
-          await fill(owner, text.length % 256, "0 8M");
-          const written = await digest(owner);
-          await assert.rejects(push(text), /shared cannot change while a group uses the volume/);
-          const unused = text.slice(0, text.indexOf("[groups.web]"));
-          if (text === plain) await assert.rejects(push(unused), /"bascule stop web" first/);
-          await must(alpha.command("stop", "web"));
-          await push(unused);
-          for (const node of [witness, beta, alpha]) {
-            await node.stop();
-            node.start();
-            await cluster.until(
-              "the agent has a quorum",
-              async () => !!(await node.status())?.quorum.have,
-            );
-          }
-          await push(text);
-          await must(alpha.command("start", "web"));
-          owner = await cluster.waitForAnyOwner();
-          assert.equal(await digest(owner), written);
-        }
-      }),
-  );
-}
+        await push(text);
+        await must(alpha.command("start", "web"));
+        owner = await cluster.waitForAnyOwner();
+        assert.equal(await digest(owner), written);
+      }
+    }),
+);
 
 e2eTest(
   "an instance whose I/O thread hangs is evicted, and returns with a new thread",

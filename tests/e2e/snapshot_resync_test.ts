@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import { readAt } from "../../src/disk/disk_content.ts";
 import { request } from "../../src/api/client.ts";
-import { FULL } from "../size.ts";
 import { type Cluster, withCluster } from "./cluster.ts";
 import { e2eTest, must } from "./network.ts";
 import { addStores, digest, fill, listed, refused, snapshot, SNAPSHOT_TOOLS } from "./snapshots.ts";
@@ -36,8 +35,7 @@ async function loseAndRevert(
 }
 
 e2eTest(
-  "the survivor of an unfinished resync serves its earlier state" +
-    (FULL ? ", and discarded data can be read" : ""),
+  "the survivor of an unfinished resync serves its earlier state, and discarded data can be read",
   SNAPSHOT_TOOLS,
   () =>
     withCluster({ sizeMiB: 8 }, async (cluster) => {
@@ -48,7 +46,6 @@ e2eTest(
       await cluster.until("beta is promoted", async () => (await promote()).code === 0);
       await cluster.waitForOwner(beta);
       assert.equal(await digest(beta), older);
-      if (!FULL) return;
 
       // Give beta mostly the same data as alpha, so that the slow resync has less to copy.
       await fill(beta, 2, "1M 7M");
@@ -62,41 +59,39 @@ e2eTest(
     }),
 );
 
-if (FULL) {
-  e2eTest(
-    "reverting to data from an unfinished restore marks the volume as partly restored again",
-    SNAPSHOT_TOOLS,
-    () =>
-      withCluster({ sizeMiB: 8 }, async (cluster) => {
-        const { alpha, beta } = cluster;
-        const command = { type: "snapshot", volume: "data", name: "1" };
-        const tell = (what: string) =>
-          request(`${alpha.directory}/run`, "POST", "/v1/command", { ...command, what });
-        await loseAndRevert(cluster, async () => {
-          await must(alpha.command("stop", "web"));
-          await cluster.waitInSync(alpha);
-          await tell("restore");
-          await beta.stop();
-          await tell("abandon");
-        });
-        beta.start();
-        await cluster.until("the replica is open", async () => !!(await beta.volume())?.store);
-        assert.equal((await beta.volume())!.store!.rollback, "backup:1");
-      }),
-  );
-
-  e2eTest(
-    "a Primary that returns after a revert repeats the part of the resync that was undone",
-    SNAPSHOT_TOOLS,
-    () =>
-      withCluster({ sizeMiB: 8 }, async (cluster) => {
-        const { alpha, beta } = cluster;
-        const { newer } = await loseAndRevert(cluster);
-        beta.start();
-        await alpha.powerOn();
+e2eTest(
+  "reverting to data from an unfinished restore marks the volume as partly restored again",
+  SNAPSHOT_TOOLS,
+  () =>
+    withCluster({ sizeMiB: 8 }, async (cluster) => {
+      const { alpha, beta } = cluster;
+      const command = { type: "snapshot", volume: "data", name: "1" };
+      const tell = (what: string) =>
+        request(`${alpha.directory}/run`, "POST", "/v1/command", { ...command, what });
+      await loseAndRevert(cluster, async () => {
+        await must(alpha.command("stop", "web"));
         await cluster.waitInSync(alpha);
-        assert.equal(await digest(alpha), newer);
-        assert.ok(await cluster.sameData());
-      }),
-  );
-}
+        await tell("restore");
+        await beta.stop();
+        await tell("abandon");
+      });
+      beta.start();
+      await cluster.until("the replica is open", async () => !!(await beta.volume())?.store);
+      assert.equal((await beta.volume())!.store!.rollback, "backup:1");
+    }),
+);
+
+e2eTest(
+  "a Primary that returns after a revert repeats the part of the resync that was undone",
+  SNAPSHOT_TOOLS,
+  () =>
+    withCluster({ sizeMiB: 8 }, async (cluster) => {
+      const { alpha, beta } = cluster;
+      const { newer } = await loseAndRevert(cluster);
+      beta.start();
+      await alpha.powerOn();
+      await cluster.waitInSync(alpha);
+      assert.equal(await digest(alpha), newer);
+      assert.ok(await cluster.sameData());
+    }),
+);

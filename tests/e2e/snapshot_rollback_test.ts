@@ -1,7 +1,6 @@
 /** Scheduled snapshots and rollbacks, with real agents. */
 import assert from "node:assert/strict";
 import { slotOffset, slotsIn } from "../../src/snapshot/format.ts";
-import { FULL } from "../size.ts";
 import { type Cluster, withCluster } from "./cluster.ts";
 import { e2eTest, must } from "./network.ts";
 import {
@@ -74,11 +73,11 @@ e2eTest(
       await store.write(Uint8Array.of(7));
       await refused(alpha, rollback, /is unfinished: the snapshot cannot be read/);
       await waitForProblem(cluster, "rollback-unfinished:data");
-      for (const node of FULL ? [alpha, beta, witness] : [witness]) {
+      for (const node of [alpha, beta, witness]) {
         await refused(node, "start web", /has not finished/);
       }
 
-      if (FULL) await startUnawares(cluster);
+      await startUnawares(cluster);
       await must(alpha.command("move", "web", "beta"));
       await cluster.until("beta is Primary", async () => (await beta.volume())?.role === "Primary");
       await cluster.waitInSync(beta);

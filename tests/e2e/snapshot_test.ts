@@ -1,7 +1,7 @@
 /** Snapshots with real agents, read by standard NBD clients. */
 import assert from "node:assert/strict";
 import { metricsText } from "../../src/status/metrics/text.ts";
-import { FULL } from "../size.ts";
+import { longIf } from "../long.ts";
 import { type Cluster, withCluster } from "./cluster.ts";
 import { mountMissing } from "./mounts.ts";
 import { e2eTest, must, run } from "./network.ts";
@@ -76,12 +76,10 @@ e2eTest(
         "snapshot create data bad",
         /"before" command on alpha exited with code 1/,
       );
-      if (FULL) {
-        await refused(alpha, "snapshot create data one", /already exists/);
-        await refused(alpha, "snapshot create data a/b", /not a valid snapshot name/);
-        await refused(alpha, "snapshot delete data other", /there is no snapshot other/);
-        await refused(witness, "snapshot list data", /Run this command on alpha or beta/);
-      }
+      await refused(alpha, "snapshot create data one", /already exists/);
+      await refused(alpha, "snapshot create data a/b", /not a valid snapshot name/);
+      await refused(alpha, "snapshot delete data other", /there is no snapshot other/);
+      await refused(witness, "snapshot list data", /Run this command on alpha or beta/);
       assert.equal(
         await Deno.readTextFile(`${directory}/hooks`),
         "before alpha one\nafter alpha one\nbefore alpha bad\nafter alpha bad\n",
@@ -96,11 +94,9 @@ e2eTest(
       await fill(beta, 2, "1M 2M");
       await alpha.powerOn();
       await cluster.waitInSync(beta);
-      if (FULL) {
-        await alpha.stop();
-        alpha.start();
-        await cluster.waitInSync(beta);
-      }
+      await alpha.stop();
+      alpha.start();
+      await cluster.waitInSync(beta);
       await waitForStores(cluster, alpha);
       for (const node of [alpha, beta]) {
         assert.deepEqual([await digest(node, "one"), await digest(node, "two")], [first, second]);
@@ -121,8 +117,8 @@ e2eTest(
     }),
 );
 
-for (const engine of FULL ? ["io_uring", "epoll"] : []) {
-  e2eTest(
+for (const engine of ["io_uring", "epoll"]) {
+  longIf(engine === "epoll", e2eTest)(
     `a hung store costs neither a write nor redundancy, and does not hold up a switchover (${engine})`,
     [...SNAPSHOT_TOOLS, "fsfreeze", "python3", ...await mountMissing("ext4")],
     () =>

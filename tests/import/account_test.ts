@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { importConfiguration } from "../../src/import/import.ts";
 import { ImportError, type Item, type SourceFile } from "../../src/import/tree/item.ts";
+import { isSampled } from "../size.ts";
 import { NOWHERE, sample, topOf } from "./importing.ts";
 
 const CLUSTERS = [
@@ -103,8 +104,7 @@ const PLACES = CLUSTERS.flatMap((files) =>
 );
 
 Deno.test("import: an unknown statement is reported wherever it is inserted", () => {
-  const isFull = Deno.env.has("BASCULE_FULL");
-  const places = isFull ? PLACES : PLACES.filter((_, index) => index % 7 === 0);
+  const places = PLACES.filter((_, index) => isSampled(index, 7));
   const outcomes = places.flatMap(({ files, file, at, insert }) =>
     outcomeOf(files, file, at, insert, "zzunknown") ?? []
   );

@@ -1,6 +1,7 @@
 /** Deep input is refused clearly, and large input is processed without quadratic work. */
 
 import assert from "node:assert/strict";
+import { sized } from "../size.ts";
 import { cib, errorsOf, imported, unit } from "./importing.ts";
 
 const DEPTH = 20_000;
@@ -33,7 +34,7 @@ Deno.test("import: long runs of blank lines and spaces are read", () => {
 
 Deno.test("import: a long chain of ordering constraints is sorted", () => {
   const ids = Array.from(
-    { length: Deno.env.has("BASCULE_FULL") ? 20_000 : 1000 },
+    { length: sized(1000, 20_000) },
     (_, n) => `u${n}`,
   );
   const constraints = ids.slice(1).map((id, index) =>

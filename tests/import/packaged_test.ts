@@ -71,23 +71,19 @@ function ofKeepalived(folder: string): void {
   assert.ok(addresses > 20);
 }
 
-if (!Deno.env.has("BASCULE_LAB")) {
-  Deno.test.ignore(`not run here (needs BASCULE_LAB=quick): ${NAME}`, () => {});
-} else {
-  const lists = "apt-cache show heartbeat drbd-utils keepalived";
-  testUnless(
-    whyNot(["apt-get"], [lists, 'the package lists from "apt-get update"']),
-    NAME,
-    async () => {
-      const folder = await Deno.makeTempDir({ prefix: "bascule-import-" });
-      try {
-        await must(["sh", "-c", FETCH, folder], 300_000);
-        ofHeartbeat(`${folder}/usr/share/doc/heartbeat`);
-        ofDrbd(`${folder}/usr/share/doc/drbd-utils/examples/drbd.conf.example`);
-        ofKeepalived(`${folder}/usr/share/doc/keepalived/samples`);
-      } finally {
-        await Deno.remove(folder, { recursive: true });
-      }
-    },
-  );
-}
+const LISTS = "apt-cache show heartbeat drbd-utils keepalived";
+testUnless(
+  whyNot(["apt-get"], [LISTS, 'the package lists from "apt-get update"']),
+  NAME,
+  async () => {
+    const folder = await Deno.makeTempDir({ prefix: "bascule-import-" });
+    try {
+      await must(["sh", "-c", FETCH, folder], 300_000);
+      ofHeartbeat(`${folder}/usr/share/doc/heartbeat`);
+      ofDrbd(`${folder}/usr/share/doc/drbd-utils/examples/drbd.conf.example`);
+      ofKeepalived(`${folder}/usr/share/doc/keepalived/samples`);
+    } finally {
+      await Deno.remove(folder, { recursive: true });
+    }
+  },
+);

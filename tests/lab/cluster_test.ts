@@ -1,7 +1,6 @@
 /**
  * The basic tests that need real kernels: running the agents under systemd, formatting and mounting
- * a volume, a power cut, and the node's return. They take minutes, so they run only if
- * `BASCULE_LAB` is set.
+ * a volume, a power cut, and the node's return.
  */
 import assert from "node:assert/strict";
 import { supportsUserMode } from "./hardware.ts";
@@ -87,6 +86,6 @@ async function play(context: Deno.TestContext): Promise<void> {
   }
 }
 
-const needs = Deno.env.has("BASCULE_LAB") ? missingLabPrerequisites(EMULATED) : "BASCULE_LAB=quick";
+const needs = missingLabPrerequisites(EMULATED);
 if (needs === "") Deno.test({ name: NAME, fn: play, timeout: 30 * 60_000 });
 else Deno.test.ignore(`not run here (needs ${needs}): ${NAME}`, () => {});

@@ -2,15 +2,15 @@
  * Real agents, each beside a systemd of its own, with one group that has every kind of service.
  * The active node fails, and an outside observer must never see a service on both nodes.
  *
- * BASCULE_FULL=1 runs every combination of system, fault and reload.
+ * The full set runs every combination of system, fault and reload.
  */
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { must, run } from "../e2e/network.ts";
 import { basculeExecutable } from "../executable.ts";
-import { testUnless } from "../needs.ts";
+import { longIf } from "../long.ts";
+import { skippedFor } from "../needs.ts";
 import { besideSystemd, type System, SYSTEMS, whyNotOn } from "../resource/with_systemd.ts";
-import { FULL } from "../size.ts";
 import { until as poll } from "../wait.ts";
 
 const FAULTS = ["killed", "stopped by SIGSTOP", "isolated"] as const;
@@ -127,10 +127,10 @@ for (const system of SYSTEMS) {
   for (const fault of FAULTS) {
     for (const reloads of [false, true]) {
       const usual = system === "Debian 13" ? "isolated" : "stopped by SIGSTOP";
-      if (!FULL && !(reloads && fault === usual)) continue;
+      const isLong = !reloads || fault !== usual;
       const name = `no service runs twice after the agent is ${fault}` +
         `${reloads ? " and the units are reloaded" : ""} (${system})`;
-      testUnless(whyNotOn(system), name, async () => {
+      longIf(isLong, skippedFor(whyNotOn(system)))(name, async () => {
         const folder = await Deno.makeTempDir({ prefix: "bascule-lease-" });
         try {
           await Deno.symlink(Deno.realPathSync(await basculeExecutable()), `${folder}/bascule`);

@@ -19,7 +19,6 @@ import { showProperty, showUnit } from "../../src/resource/systemd/systemctl.ts"
 import { configOf, edited } from "../config/sample.ts";
 import { eventually, lives, never, numberIn, testContext, TIMES } from "../resource/fixtures.ts";
 import { agentCommand, GuardedGroup, installLauncher } from "../resource/guarded_group.ts";
-import { FULL } from "../size.ts";
 
 const DIR = "/run/agent";
 const SLEEPS = "ExecStart=/bin/sleep 1000";
@@ -180,7 +179,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     const web = unit("web", "ExecStart=/run/web", "KillMode=process", "[Unit]", wants);
     Deno.writeTextFileSync("/etc/systemd/system/web.socket", "[Socket]\nListenStream=/run/port\n");
     const group = new GuardedGroup(DIR, [{ ...web, unit: "web.socket" }]);
-    for (const forced of FULL ? [false, true] : [false]) {
+    for (const forced of [false, true]) {
       await group.start();
       (await Deno.connect({ transport: "unix", path: "/run/port" })).close();
       const worker = await numberIn("/run/worker");

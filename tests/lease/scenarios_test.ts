@@ -1,6 +1,6 @@
 /** Tests the guard with this machine's systemd and with that of Debian 13. */
+import { longIf } from "../long.ts";
 import { systemdTest, SYSTEMS } from "../resource/with_systemd.ts";
-import { FULL } from "../size.ts";
 
 const SCENARIOS = [
   "a frozen unit stays frozen through a reload and a restart, and systemd answers",
@@ -14,15 +14,16 @@ const SCENARIOS = [
   "the addresses of scripts are removed and restored with the lease",
 ];
 
-/** These run on one system only, unless BASCULE_FULL=1 is set. */
+/** These are long tests on all systems but one. */
 const ON_ONE_SYSTEM = [
   "all parts of a unit are frozen and stopped, with the processes that they leave",
   "without cgroup v2 a unit is frozen, thawed and ended",
-  ...FULL ? ["a daemon-reload that outlasts the timeout of a start or stop is no failure"] : [],
 ];
+const SLOW = "a daemon-reload that outlasts the timeout of a start or stop is no failure";
 
 for (const system of SYSTEMS) {
-  for (const name of [...SCENARIOS, ...FULL || system === "Debian 13" ? ON_ONE_SYSTEM : []]) {
-    systemdTest(name, ["../lease/scenarios.ts", name], 90, { system });
+  for (const name of [...SCENARIOS, ...ON_ONE_SYSTEM, SLOW]) {
+    const isLong = name === SLOW || (ON_ONE_SYSTEM.includes(name) && system !== "Debian 13");
+    longIf(isLong, systemdTest)(name, ["../lease/scenarios.ts", name], 90, { system });
   }
 }

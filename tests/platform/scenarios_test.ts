@@ -1,5 +1,5 @@
 /** Runs the agent under Podman, systemd and OpenRC, and beside the managers of a host's network. */
-import { FULL } from "../size.ts";
+import { long } from "../long.ts";
 import { scenarioTest } from "./scenario.ts";
 
 const [SERVICES, NETWORKS] = ["service_scenarios.ts", "network_scenarios.ts"];
@@ -12,19 +12,24 @@ scenarioTest(
   PODMAN,
 );
 
-// Together, these take minutes.
-if (FULL) {
-  // Breaks when a killed container leaves its address, or cannot start again.
-  scenarioTest("a killed container gives up its address", ["image_scenarios.ts", "node"], PODMAN);
-  // Breaks when the files, the state or the shutdown of one cluster affect the other.
-  scenarioTest("one machine is the witness of two clusters", [SERVICES, "template"], ["kill"]);
+// Breaks when a killed container leaves its address, or cannot start again.
+scenarioTest("a killed container gives up its address", ["image_scenarios.ts", "node"], PODMAN);
+// Breaks when the files, the state or the shutdown of one cluster affect the other.
+scenarioTest("one machine is the witness of two clusters", [SERVICES, "template"], ["kill"]);
 
-  scenarioTest("OpenRC starts, reloads, supervises and stops", [SERVICES, "openrc"], "Debian 13");
-  // Breaks when an upgrade moves a group, or a removal leaves an agent running.
-  scenarioTest("rpm upgrades running agents in place", [SERVICES, "rpm"], ["kill", "rpmbuild"]);
-  scenarioTest("dpkg upgrades running agents in place", [SERVICES, "deb"], ["kill", "dpkg"]);
-  // Breaks when a reload restarts or moves a group, or makes its address permanent.
-  for (const manager of ["networkd", "networkManager", "firewalld"]) {
-    scenarioTest(`addresses survive the reloads of ${manager}`, [NETWORKS, manager], "Debian 13");
-  }
+long(scenarioTest)(
+  "OpenRC starts, reloads, supervises and stops",
+  [SERVICES, "openrc"],
+  "Debian 13",
+);
+// Breaks when an upgrade moves a group, or a removal leaves an agent running.
+long(scenarioTest)("rpm upgrades running agents in place", [SERVICES, "rpm"], ["kill", "rpmbuild"]);
+scenarioTest("dpkg upgrades running agents in place", [SERVICES, "deb"], ["kill", "dpkg"]);
+// Breaks when a reload restarts or moves a group, or makes its address permanent.
+for (const manager of ["networkd", "networkManager", "firewalld"]) {
+  long(scenarioTest)(
+    `addresses survive the reloads of ${manager}`,
+    [NETWORKS, manager],
+    "Debian 13",
+  );
 }

@@ -4,6 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { textOf } from "../../tools/source_tree.ts";
+import { longIf } from "../long.ts";
 import { systemdTest } from "./with_systemd.ts";
 
 const MATRIX = `
@@ -24,29 +25,32 @@ const MATRIX = `
 | ignores SIGTERM      | SIGKILL  | SIGKILL  | SIGKILL  | SIGKILL  | SIGKILL   | SIGKILL  | normal    |
 | endless output       | normal   | normal   | normal   | normal   | normal    | normal   | normal    |
 `;
-/**
- * The rows that run by default. The others wait for timeouts or load the whole machine, and run
- * with `deno task matrix`.
- */
+/** The other rows are a long test, because they wait for timeouts or load the whole machine. */
 const QUICK = /already|missing|start fails|once|killed|fork/;
 
 const [[, ...KINDS] = [], , ...ROWS] = MATRIX.trim().split("\n")
   .map((line) => line.split("|").slice(1, -1).map((cell) => cell.trim()));
-const rows = ROWS.filter(([fault]) => Deno.env.has("BASCULE_MATRIX") || QUICK.test(fault!));
-const asked = rows.map(([fault, ...cells]) => [fault, KINDS.filter((_, at) => cells[at] !== "–")]);
 
-systemdTest(
-  `${rows.length} of ${ROWS.length} service faults have the documented outcome for each resource kind`,
-  ["matrix_cells.ts", JSON.stringify(asked)],
-  600,
-  {
-    judge: (said) =>
-      assert.deepEqual(
-        said.trim().split("\n"),
-        rows.map(([fault, ...cells]) => `${fault}: ${cells.filter((it) => it !== "–").join(", ")}`),
-      ),
-  },
-);
+for (const isLong of [false, true]) {
+  const rows = ROWS.filter(([fault]) => QUICK.test(fault!) !== isLong);
+  const asked = rows.map((
+    [fault, ...cells],
+  ) => [fault, KINDS.filter((_, at) => cells[at] !== "–")]);
+  longIf(isLong, systemdTest)(
+    `${rows.length} of ${ROWS.length} service faults have the documented outcome for each resource kind`,
+    ["matrix_cells.ts", JSON.stringify(asked)],
+    600,
+    {
+      judge: (said) =>
+        assert.deepEqual(
+          said.trim().split("\n"),
+          rows.map(([fault, ...cells]) =>
+            `${fault}: ${cells.filter((it) => it !== "–").join(", ")}`
+          ),
+        ),
+    },
+  );
+}
 
 Deno.test("the manual contains the table of fault outcomes", () => {
   assert.ok(textOf("docs/internals/resources.md").includes(MATRIX));

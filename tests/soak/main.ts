@@ -1,6 +1,6 @@
 /**
  * `deno task soak`: random faults and commands against the compiled executable, with all features
- * enabled together and with checkers outside the cluster. CONTRIBUTING.md describes it.
+ * enabled together and with checkers outside the cluster. docs/internals/soak.md describes it.
  *
  * @module
  */

@@ -4,8 +4,10 @@ import { failuresOf } from "../../src/status/health/forecast.ts";
 import { healthOf } from "../../src/status/health/health.ts";
 import { Survey } from "../../src/status/health/survey.ts";
 import type { ClusterHealth, SingleFailure, Verdict } from "../../src/status/health_types.ts";
+import { longIf } from "../long.ts";
 import { createStage, documentOf, perform } from "../scenarios/commands.ts";
 import type { Stage } from "../scenarios/stage.ts";
+import { testWith } from "../needs.ts";
 
 /** A cluster in the language of the transcripts, the commands that degrade it, and its verdict. */
 type World = readonly [cluster: string, history: string, verdict: Verdict, ...keys: string[]];
@@ -99,12 +101,10 @@ function forecast(stage: Stage, verdict: Verdict): readonly [Survey, ClusterHeal
 }
 
 // Each world takes about half a second, so an ordinary run checks a sample from every quorum mode.
-const STRIDE = Deno.env.get("BASCULE_FULL") === "1" ? 1 : 5;
-
-for (const world of WORLDS.filter((_, index) => index % STRIDE === 0)) {
+for (const [index, world] of WORLDS.entries()) {
   const [cluster, history, verdict, ...keys] = world;
   const name = `${[cluster, ...keys].join(", ")}: ${history || "healthy"}`;
-  Deno.test(`the forecast comes true in ${name}`, () => {
+  longIf(index % 5 !== 0, testWith())(`the forecast comes true in ${name}`, () => {
     const [survey, { failover }] = forecast(build(world), verdict);
     const failures = new Map(
       survey.document.groups.flatMap((group) => failuresOf(survey, group))

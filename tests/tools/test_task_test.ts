@@ -1,9 +1,17 @@
 import assert from "node:assert/strict";
 import { filesUnder, textOf } from "../../tools/source_tree.ts";
-import { SECONDS } from "../../tools/test/durations.ts";
+import { LONG_SECONDS, SECONDS } from "../../tools/test/durations.ts";
 import { minimalSystem } from "../../tools/test/hiding.ts";
+import { parseOptions } from "../../tools/test/options.ts";
 import { PACKAGES } from "../../tools/test/packages.ts";
-import { ALWAYS_QUICK, type Job, jobsOf, runInOrder, select } from "../../tools/test/plan.ts";
+import {
+  ALWAYS_QUICK,
+  type Job,
+  jobsOf,
+  runInOrder,
+  select,
+  shardOf,
+} from "../../tools/test/plan.ts";
 import { Report } from "../../tools/test/report.ts";
 import { filterFor, followUps } from "../../tools/test/skipped.ts";
 
@@ -13,7 +21,7 @@ const JOB: Job = { files: ["a_test.ts"], computes: false, width: 1 };
 Deno.test("every test file, including a new one, is run by exactly one of the three sets", () => {
   const files = [...FILES, "tests/new_test.ts", "tests/new/a/b_test.ts", "tests/e2e/new_test.ts"];
   const run = (["quick", "simulations", "rest"] as const).flatMap((set) =>
-    jobsOf(select(files, set))
+    jobsOf(select(files, set), set)
   );
   const expected = files.filter((file) => file.endsWith("_test.ts")).sort();
   assert.deepEqual(run.flatMap((job) => job.files).sort(), expected);
@@ -38,7 +46,7 @@ Deno.test("the quick set has tests for every part of the program", () => {
 });
 
 Deno.test("the files that the plan lists exist", () => {
-  const listed = [...Object.keys(SECONDS), ...ALWAYS_QUICK];
+  const listed = [...Object.keys({ ...SECONDS, ...LONG_SECONDS }), ...ALWAYS_QUICK];
   assert.deepEqual(listed.filter((file) => !FILES.includes(file)), []);
 });
 
@@ -141,7 +149,43 @@ Deno.test("a minimal system has the required packages, the wanted ones and their
 });
 
 Deno.test("CI installs every package that the summary can recommend", () => {
-  const installed = /^packages=\((.*?)^\)/ms.exec(textOf(".ci/run"))![1]!.replace(/#.*/g, "");
+  const installed = textOf(".ci/run").replace(/# .*/g, "").match(/(?<=packages\+?=\()[^)]*/g)!.join(
+    " ",
+  );
   const names = installed.split(/\s+/).map((name) => name.replace(/-\d+$/, ""));
   assert.deepEqual(Object.keys(PACKAGES).filter((name) => !names.includes(name)), []);
+});
+
+Deno.test("the summary counts long tests apart from those that lack a program", () => {
+  const output = "not run here (long): two ... ignored (0ms)\nok | 1 passed | 0 failed | 1 ignored";
+  const job = { ...JOB, visible: [] };
+  assert.deepEqual(followUps(job, output), []);
+  const report = new Report(3);
+  for (const each of [job, JOB]) report.add(each, output, 0);
+  assert.match(report.summary(1), /^\nLong tests left out: 2\. .*: 3\.\n/);
+  assert.match(report.summary(1), /\nok \| 2 passed \| 0 failed \| 2 long left out \(0m1s\)\n$/);
+});
+
+Deno.test("the long set runs shortened files whole, and only the long tests of other files", () => {
+  const files = ["kill", "situations_1", "start"].map((name) => `tests/e2e/${name}_test.ts`);
+  const jobs = jobsOf(select(files, "long"), "long");
+  const found = jobs.map(({ files, onlyLong }) => [files[0], onlyLong]).sort();
+  assert.deepEqual(found, [[files[0], false], [files[1], true]]);
+});
+
+Deno.test("the shards of a set run each of its files once", () => {
+  for (const set of ["long", "full"] as const) {
+    const files = select(FILES, set);
+    const shards = [1, 2, 3].map((number) => shardOf(files, set, { number, count: 3 }));
+    const jobs = shards.flatMap((shard) => jobsOf(shard, set));
+    assert.deepEqual(jobs.flatMap((job) => job.files).sort(), files);
+  }
+});
+
+Deno.test("an invalid shard or an unknown option is rejected", () => {
+  const { shard, paths } = parseOptions(["--long", "a", "--shard", "2/3", "b"])!;
+  assert.deepEqual([shard, paths], [{ number: 2, count: 3 }, ["a", "b"]]);
+  for (const rest of ["--shard", "--shard 0/2", "--shard 3/2", "--shard 1", "--filter a"]) {
+    assert.throws(() => parseOptions(["--full", ...rest.split(" ")]), /usage/);
+  }
 });

@@ -1,6 +1,6 @@
 /** A virtual machine on an ordinary volume, with real agents, libvirt and QEMU. */
 import assert from "node:assert/strict";
-import { FULL } from "../size.ts";
+import { long } from "../long.ts";
 import { type Cluster, DEADTIME, withCluster } from "../e2e/cluster.ts";
 import { e2eTest, must } from "../e2e/network.ts";
 import { GUEST_ADDRESS, Hosts, NEEDS } from "./hosts.ts";
@@ -102,7 +102,7 @@ async function hiddenFaults(cluster: Cluster): Promise<void> {
   assert.match(await check(), /hdb is the backing disk of volume data/);
 }
 
-if (FULL) {
-  const name = "an internal error of QEMU and a backing disk in a storage pool are detected";
-  e2eTest(name, [...NEEDS, "gdb"], () => withCluster({}, hiddenFaults));
-}
+long(e2eTest)("an internal error of QEMU and a backing disk in a storage pool are detected", [
+  ...NEEDS,
+  "gdb",
+], () => withCluster({}, hiddenFaults));

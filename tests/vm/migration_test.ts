@@ -1,5 +1,5 @@
 /**
- * Live migration with real agents, libvirt and QEMU. `deno task migrations` runs more rounds, and
+ * Live migration with real agents, libvirt and QEMU. `deno task repeat migrations` runs more rounds, and
  * reports the longest gap between the guest's answers to pings in each of them.
  */
 import assert from "node:assert/strict";
@@ -8,9 +8,11 @@ import { type Cluster, withCluster } from "../e2e/cluster.ts";
 import { e2eTest, must } from "../e2e/network.ts";
 import { withOwnFiles } from "../e2e/own_files.ts";
 import type { Node } from "../e2e/node.ts";
+import { long } from "../long.ts";
+import { sized } from "../size.ts";
 import { GUEST_ADDRESS, Hosts, NEEDS } from "./hosts.ts";
 
-const ROUNDS = Number(Deno.env.get("BASCULE_MIGRATIONS") ?? 1);
+const ROUNDS = Number(Deno.env.get("BASCULE_MIGRATIONS") ?? sized(1, 2));
 
 /** Pings the guest before, during and after some work. */
 async function pinged(cluster: Cluster, what: string, work: () => Promise<void>): Promise<void> {
@@ -173,7 +175,7 @@ async function operate(cluster: Cluster): Promise<void> {
   hosts.assertRecords(beta);
 }
 
-if (ROUNDS > 1) {
-  const name = "a drill, a cold move, and a failover from a host whose libvirt hangs";
-  e2eTest(name, [...NEEDS, "nft"], () => withCluster({}, operate));
-}
+long(e2eTest)("a drill, a cold move, and a failover from a host whose libvirt hangs", [
+  ...NEEDS,
+  "nft",
+], () => withCluster({}, operate));

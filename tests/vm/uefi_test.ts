@@ -3,7 +3,6 @@ import assert from "node:assert/strict";
 import { type Cluster, DEADTIME, withCluster } from "../e2e/cluster.ts";
 import { e2eTest, must } from "../e2e/network.ts";
 import type { Node } from "../e2e/node.ts";
-import { FULL } from "../size.ts";
 import { Hosts, NEEDS } from "./hosts.ts";
 import { buildUefiGuest, uefiDomain } from "./uefi_guest.ts";
 
@@ -153,15 +152,13 @@ async function returnBlank(cluster: Cluster): Promise<void> {
   await cluster.until("the problem has ended", async () => !await isReported());
 }
 
-if (FULL) {
-  e2eTest(
-    "a guest that migrates back with a blank TPM gets the original at its next boot",
-    [...NEEDS, "swtpm_setup", "/usr/share/OVMF/OVMF_CODE_4M.fd"],
-    () => withCluster({ sizeMiB: 8 }, returnBlank),
-  );
-  e2eTest(
-    "TPM state and UEFI variables survive an adoption, a stop, a migration and a power cut",
-    [...NEEDS, "swtpm_setup", "/usr/share/OVMF/OVMF_CODE_4M.fd"],
-    () => withCluster({ sizeMiB: 8 }, survive),
-  );
-}
+e2eTest(
+  "a guest that migrates back with a blank TPM gets the original at its next boot",
+  [...NEEDS, "swtpm_setup", "/usr/share/OVMF/OVMF_CODE_4M.fd"],
+  () => withCluster({ sizeMiB: 8 }, returnBlank),
+);
+e2eTest(
+  "TPM state and UEFI variables survive an adoption, a stop, a migration and a power cut",
+  [...NEEDS, "swtpm_setup", "/usr/share/OVMF/OVMF_CODE_4M.fd"],
+  () => withCluster({ sizeMiB: 8 }, survive),
+);

@@ -198,9 +198,13 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/tools/mutate_test.ts": 45,
   "tests/tools/npm_test.ts": 4,
   "tests/tools/package_test.ts": 5,
+  "tests/tools/registration_test.ts": 6,
   "tests/vm/failover_test.ts": 20,
   "tests/vm/migration_test.ts": 25,
   "tests/volume/bad_metadata_test.ts": 10,
   "tests/volume/chaos_test.ts": 7,
   "tests/volume/growth_test.ts": 5,
 };
+
+/** The same for `deno task test --long`. Other files are assumed to take three times their usual time. */
+export const LONG_SECONDS: Readonly<Record<string, number>> = {};

@@ -10,10 +10,20 @@
  */
 import { relative, resolve } from "node:path";
 import { ROOT } from "../source_tree.ts";
-import { SECONDS } from "./durations.ts";
+import { LONG_SECONDS, SECONDS } from "./durations.ts";
+import { hasLongPart, isShortened } from "./long.ts";
 
-/** Every test file is in exactly one of the first three sets. */
-export type TestSet = "quick" | "simulations" | "rest" | "all";
+/**
+ * Every test file is in exactly one of the first three sets, which together are "all". "long" is what
+ * these leave out or shorten, and "full" is everything.
+ */
+export type TestSet = "quick" | "simulations" | "rest" | "all" | "long" | "full";
+
+/** One of `count` parts of a set. The first has the number 1. */
+export interface Shard {
+  readonly number: number;
+  readonly count: number;
+}
 
 /** The work of one process. */
 export interface Job {
@@ -25,6 +35,8 @@ export interface Job {
   readonly width: number;
   /** If present, only the tests with these names are run. */
   readonly tests?: readonly string[];
+  /** Whether only the long tests are run. */
+  readonly onlyLong?: boolean;
   /** If present, all optional programs are hidden, except those of these packages. */
   readonly visible?: readonly string[];
 }
@@ -49,11 +61,19 @@ export const ALWAYS_QUICK: readonly string[] = [
  */
 const NEVER_QUICK = /^tests\/(cluster\/|e2e\/|lab\/|sim\/|import\/packaged_test)/;
 const COMPUTES = /^tests\/(cluster\/|scenarios\/|sim\/|volume\/|wire\/|tools\/mutate_test)/;
+const SIMULATES = /^tests\/(cluster|scenarios|sim)\//;
 /**
- * The files that match one of these patterns share a JavaScript isolate. They all run the simulator,
- * which V8 would otherwise optimize again for each file, at a cost of several seconds each time.
+ * The files that match one of these patterns share a JavaScript isolate. Otherwise V8 would load and
+ * optimize the same code again for each file, which takes several seconds for the simulator.
  */
-const TOGETHER = [/^tests\/cluster\//, /^tests\/(scenarios|sim)\//];
+const TOGETHER = [
+  /^tests\/cluster\//,
+  /^tests\/(scenarios|sim)\//,
+  /^tests\/(volume|wire)\//,
+  /^tests\/(attachment|base|config|import|nbd|protocol)\//,
+];
+/** Files that together take longer than this are divided, so that no job ends alone on one core. */
+const MOST_SECONDS_TOGETHER = 150;
 const WIDTHS: Readonly<Record<string, number>> = {
   // The demo counts as three jobs, because load could exceed its deadtime of one second. Without
   // root, its agents have no real-time priority.
@@ -65,7 +85,12 @@ const WIDTHS: Readonly<Record<string, number>> = {
 
 function setOf(file: string): TestSet {
   if (ALWAYS_QUICK.includes(file) || !(NEVER_QUICK.test(file) || file in SECONDS)) return "quick";
-  return TOGETHER.some((pattern) => pattern.test(file)) ? "simulations" : "rest";
+  return SIMULATES.test(file) ? "simulations" : "rest";
+}
+
+function isInSet(file: string, set: TestSet): boolean {
+  if (set === "long") return hasLongPart(file);
+  return set === "all" || set === "full" || setOf(file) === set;
 }
 
 /** The test files of a set. If `paths` is not empty, only those that are in one of these paths. */
@@ -76,19 +101,52 @@ export function select(
 ): string[] {
   const prefixes = paths.map((path) => `${relative(ROOT, resolve(ROOT, path))}/`);
   return files.filter((file) =>
-    file.endsWith("_test.ts") && (set === "all" || setOf(file) === set) &&
+    file.endsWith("_test.ts") && isInSet(file, set) &&
     (paths.length === 0 || prefixes.some((prefix) => `${file}/`.startsWith(prefix)))
   );
 }
 
+function secondsOf(files: readonly string[], set: TestSet): number {
+  const usual = (file: string) => SECONDS[file] ?? 1;
+  const long = (file: string) => LONG_SECONDS[file] ?? (hasLongPart(file) ? 3 * usual(file) : 0);
+  const each = (file: string) =>
+    set === "long" ? long(file) : usual(file) + (set === "full" ? long(file) : 0);
+  return files.reduce((sum, file) => sum + each(file), 0);
+}
+
+/** Divides files into parts of similar duration. Some parts are empty if there are too few files. */
+function divide(files: readonly string[], set: TestSet, count: number): string[][] {
+  const parts = Array.from({ length: count }, () => ({ files: [] as string[], seconds: 0 }));
+  const timed = files.map((file) => ({ file, seconds: secondsOf([file], set) }));
+  for (const { file, seconds } of timed.sort((one, other) => other.seconds - one.seconds)) {
+    const shortest = parts.reduce((one, other) => other.seconds < one.seconds ? other : one);
+    shortest.files.push(file);
+    shortest.seconds += seconds;
+  }
+  return parts.map(({ files }) => files.sort());
+}
+
+/** The files of one shard. They depend only on the sources, so each shard can run on its own machine. */
+export function shardOf(
+  files: readonly string[],
+  set: TestSet,
+  { number, count }: Shard,
+): string[] {
+  return divide(files, set, count)[number - 1]!;
+}
+
 /** Distributes files over jobs, and returns the longest job first. */
-export function jobsOf(files: readonly string[]): Job[] {
+export function jobsOf(files: readonly string[], set: TestSet): Job[] {
   const groups = Map.groupBy(files, (file) => TOGETHER.find((each) => each.test(file)) ?? file);
-  const seconds = (group: string[]) => group.reduce((sum, file) => sum + (SECONDS[file] ?? 1), 0);
-  return [...groups.values()].sort((one, other) => seconds(other) - seconds(one)).map((files) => ({
+  const seconds = (group: string[]) => secondsOf(group, set);
+  const parts = [...groups.values()]
+    .flatMap((group) => divide(group, set, Math.ceil(seconds(group) / MOST_SECONDS_TOGETHER)))
+    .filter((part) => part.length > 0);
+  return parts.sort((one, other) => seconds(other) - seconds(one)).map((files) => ({
     files,
     computes: COMPUTES.test(files[0]!),
     width: WIDTHS[files[0]!] ?? 1,
+    onlyLong: set === "long" && !files.some(isShortened),
   }));
 }
 

@@ -7,7 +7,7 @@
 import { stripVTControlCharacters as plain } from "node:util";
 import { packagesFor } from "./packages.ts";
 import type { Job } from "./plan.ts";
-import { skipsIn } from "./skipped.ts";
+import { longTestsIn, skipsIn } from "./skipped.ts";
 
 const TOTALS = /^(?:ok|FAILED) \| (\d+) passed[^|]*\| (\d+) failed/;
 /** The line of a test or a step that did not fail. */
@@ -23,6 +23,13 @@ export class Report {
   #skipped = 0;
   /** For each thing that is missing, the number of skipped tests that need it. */
   readonly #needs = new Map<string, number>();
+  #long = 0;
+  readonly #shortened: number;
+
+  /** @param shortened the number of files that run more seeds or rounds in the full set */
+  constructor(shortened = 0) {
+    this.#shortened = shortened;
+  }
 
   /** Whether no test has failed. */
   get passes(): boolean {
@@ -42,6 +49,7 @@ export class Report {
     const [, passed = 0, failed = 0] = TOTALS.exec(texts[end] ?? "")?.map(Number) ?? [];
     const skips = skipsIn(output);
     this.#passed += passed;
+    this.#long += longTestsIn(output);
     // A test that was skipped while programs were hidden is counted by the job that repeats it.
     for (const { needs } of job.visible === undefined ? skips : []) {
       this.#skipped++;
@@ -81,9 +89,16 @@ export class Report {
       `${this.#passed} passed`,
       `${this.#failed} failed`,
       ...skipped > 0 ? [`${skipped} ignored`] : [],
+      ...this.#long > 0 ? [`${this.#long} long left out`] : [],
     ].join(" | ");
     const time = `${Math.floor(seconds / 60)}m${Math.floor(seconds % 60)}s`;
     const parts = [...this.#failures, ...skipped > 0 ? [this.#notRun()] : []];
+    if (this.#long + this.#shortened > 0) {
+      parts.push(
+        `Long tests left out: ${this.#long}. Test files with fewer seeds or rounds: ` +
+          `${this.#shortened}.\nTo run them: npx -y deno@2 task test --long`,
+      );
+    }
     return `\n${[...parts, `${totals} (${time})`].join("\n\n")}\n`;
   }
 

@@ -5,6 +5,7 @@
  * @module
  */
 import { stripVTControlCharacters as plain } from "node:util";
+import { LONG } from "./long.ts";
 import { packagesFor } from "./packages.ts";
 import type { Job } from "./plan.ts";
 
@@ -20,8 +21,17 @@ export interface Skip {
   readonly needs: readonly string[];
 }
 
-/** The skipped tests and steps in the output of `deno test`. */
+/** The tests and steps in the output of `deno test` that lack something on this machine. */
 export function skipsIn(output: string): Skip[] {
+  return ignoredIn(output).filter(({ needs }) => !needs.includes(LONG));
+}
+
+/** The number of long tests that were left out. */
+export function longTestsIn(output: string): number {
+  return ignoredIn(output).filter(({ needs }) => needs.includes(LONG)).length;
+}
+
+function ignoredIn(output: string): Skip[] {
   let parent = "";
   return plain(output).split("\n").flatMap((line) => {
     parent = PARENT.exec(line)?.[1] ?? parent;

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import type { ClusterHealth } from "../../../src/status/health_types.ts";
 import { shellLine } from "../../../src/base/quote.ts";
 import { sh } from "../../shell.ts";
+import { longIf } from "../../long.ts";
 import { type Cluster, withCluster } from "../cluster.ts";
 import { Inbox } from "../inbox.ts";
 import { e2eTest, type Outcome, run } from "../network.ts";
@@ -19,10 +20,8 @@ const EXIT_CODES = { OK: 0, DEGRADED: 3, DOWN: 4 } as const;
 
 /** Registers the tests of one file. */
 export function testSituations(file: number): void {
-  const isFull = Deno.env.get("BASCULE_FULL") === "1";
   for (const situation of SITUATIONS.filter((_, index) => index % FILES === file)) {
-    if (situation.long && !isFull) continue;
-    e2eTest(
+    longIf(situation.long ?? false, e2eTest)(
       `${situation.name}: it is reported, and its remedies repair it`,
       ["ssh", "/usr/sbin/sshd", ...situation.needs ?? []],
       () => withCluster({ sizeMiB: 16, ...situation.cluster }, (each) => play(each, situation)),

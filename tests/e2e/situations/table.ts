@@ -14,7 +14,7 @@ export type Report = readonly [Verdict, ...string[]];
 /** One row of the table. */
 export interface Situation {
   readonly name: string;
-  /** Set if the test runs only with `BASCULE_FULL=1`. */
+  /** Set if the test runs only in the full set. */
   readonly long?: true;
   readonly needs?: readonly string[];
   readonly cluster?: ClusterOptions;
@@ -374,14 +374,12 @@ export const SITUATIONS: readonly Situation[] = [{
   runs: ["alpha: bascule confirm-off beta"],
 }, {
   name: "split brain, keeping the data of the passive node",
-  long: true,
   ...SPLIT_BRAIN,
   mayLose: "beta",
   runs: ["beta: bascule volume discard data"],
   check: holds(0xaa),
 }, {
   name: "the backing file of the passive node is replaced",
-  long: true,
   async cause({ alpha, beta }) {
     await write(alpha, 0xaa);
     await sh(beta.directory, "cp disk.img copy; mv copy disk.img");

@@ -1,0 +1,46 @@
+/**
+ * Finds what only the full set runs: the long tests (`tests/long.ts`), and the further rounds of
+ * shortened tests (`tests/size.ts`).
+ *
+ * @module
+ */
+import { existsSync } from "node:fs";
+import { importsOf, ROOT } from "../source_tree.ts";
+
+/** The reason in the name of a long test that is left out. */
+export const LONG = "long";
+/** The name of a long test begins with this text when it runs, so that a filter can select it. */
+export const LONG_PREFIX = "[long] ";
+
+const LONG_MODULE = "tests/long.ts";
+const imports = new Map<string, string[]>();
+
+/** The modules of `tests` that a file imports, directly or indirectly. */
+function modulesOf(file: string): Set<string> {
+  const found = new Set([file]);
+  for (const path of found) {
+    // This module imports size.ts, but shortens no test.
+    if (path === LONG_MODULE) continue;
+    if (!imports.has(path)) {
+      const all = importsOf(path).map(({ to }) => to);
+      imports.set(path, all.filter((to) => /^tests\/.*\.ts$/.test(to) && exists(to)));
+    }
+    for (const to of imports.get(path)!) found.add(to);
+  }
+  return found;
+}
+
+/** A test may contain the text of a program, whose imports are not files of the repository. */
+function exists(path: string): boolean {
+  return existsSync(`${ROOT}/${path}`);
+}
+
+/** Whether tests of this file run more seeds, rounds or steps in the full set. */
+export function isShortened(file: string): boolean {
+  return modulesOf(file).has("tests/size.ts");
+}
+
+/** Whether the full set runs more of this file than the other sets do. */
+export function hasLongPart(file: string): boolean {
+  return isShortened(file) || modulesOf(file).has(LONG_MODULE);
+}
