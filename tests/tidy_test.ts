@@ -278,10 +278,11 @@ Deno.test("each source folder has tests in the folder of the same name", () => {
   assertNone(unheard, "deno runs tests only in files that end with _test.ts");
 });
 
-Deno.test("CONTRIBUTING.md gives the reason for each npm dependency", () => {
+Deno.test("the manual gives the reason for each npm dependency", () => {
   const config: { imports: Record<string, string> } = JSON.parse(textOf("deno.json"));
-  const section = /\n## Dependencies\n([\s\S]*?)(?=\n## |$)/.exec(textOf("CONTRIBUTING.md"))?.[1] ??
-    "";
+  const section =
+    /\n## Dependencies\n([\s\S]*?)(?=\n## |$)/.exec(textOf("docs/internals/building.md"))?.[1] ??
+      "";
   const rows = [...section.matchAll(/^\| `([^`]+)` *\|[^|]*\S[^|]*\|[^|]*\S[^|]*\|$/gm)];
   const explained = rows.map(([, name]) => name).sort();
   const imported = Object.entries(config.imports).filter(([, to]) => to.startsWith("npm:"))
@@ -345,7 +346,7 @@ Deno.test("every mutation still applies to the code, and has a unique name and n
 Deno.test("each task of deno.json runs something that exists", () => {
   const { tasks }: { tasks: Record<string, string> } = JSON.parse(textOf("deno.json"));
   const problems = Object.entries(tasks).flatMap(([name, command]) =>
-    [...command.matchAll(/[\w/]+\.ts/g)].filter(([path]) => !FILES.includes(path))
+    [...command.matchAll(/[\w/]+\.(?:ts|sh)/g)].filter(([path]) => !FILES.includes(path))
       .map(([path]) => `task ${name} runs ${path}`)
   );
   assertNone(problems, "missing scripts");
