@@ -51,11 +51,13 @@ e2eTest(
       await must(beta.command("backup", "prune", "data", "--keep", "1", "--yes"));
       await must(["mount", "-o", "remount,size=16m", vault]);
 
-      // The receiver's input stalls within the first object, until the store has overflowed.
+      // The receiver's input stalls within the first object, until the store has overflowed. The
+      // short sessions in which the agents inspect the repository must not count as that stall.
       await Deno.writeTextFile(
         `${directory}/fault`,
         `cd ${directory}
-          { dd bs=1 count=8192 status=none; : >stalled; flock gate cat; } |
+          { dd bs=1 count=8192 status=none | tee input.$$
+            [ $(wc -c <input.$$) -lt 8192 ] || { : >stalled; flock gate cat; }; } |
             ${alpha.executable} backup receive vault; exit`,
       );
       using gate = await Deno.create(`${directory}/gate`);

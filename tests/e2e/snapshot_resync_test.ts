@@ -51,6 +51,9 @@ e2eTest(
       await fill(beta, 2, "1M 7M");
       await alpha.powerOn();
       await cluster.until("the split brain is found", async () => !!(await alpha.volume())?.split);
+      // alpha returns as the sole owner, and a Primary refuses to discard its data.
+      await cluster.until("alpha is demoted", async () =>
+        (await alpha.volume())?.role === "Secondary");
       await must(alpha.command("volume", "discard", "data", "--yes"));
       await cluster.waitInSync(beta);
       assert.ok(await cluster.sameData());
