@@ -25,7 +25,7 @@ function disturb(admin: Administrator, step: string, script: string): Promise<st
   );
 }
 
-long(siteTest)(
+siteTest(
   "a failing edit is undone although it grows a volume and adds a node",
   async (admin) => {
     await setUp(admin);

@@ -66,7 +66,7 @@ long(siteTest)("apply waits for the administrator on a host with only BusyBox", 
   await admin.apply("applied");
 }, { more: ["client"], programs: ["/usr/share/doc/busybox-static"] });
 
-long(siteTest)("apply installs, starts and retires an agent under OpenRC", async (admin) => {
+siteTest("apply installs, starts and retires an agent under OpenRC", async (admin) => {
   // OpenRC is only unpacked, because its package replaces the init scripts of this machine.
   // The machines have their own /tmp and /var.
   const root = Deno.makeTempDirSync({ dir: homedir(), prefix: ".bascule-openrc-" });
