@@ -188,7 +188,7 @@ export class Agent {
     });
     void agent.#groups.sweep(agent.#recordKnown.promise);
     agent.#readiness = new Readiness(config, node.name, {
-      unready: (groups) => agent.#dispatch({ type: "unready", groups }),
+      unready: (groups, causes) => agent.#dispatch({ type: "unready", groups, causes }),
       ...agent.#groupsPorts(),
     });
     const started = `Agent started on ${node.name} (cluster ${config.cluster.name})`;
@@ -278,7 +278,7 @@ export class Agent {
       this.#reception.links,
       this.#file.state,
     );
-    const [watchdog, { problem }] = [this.#watchdog.status, this.#stateWatch];
+    const watchdog = this.#watchdog.status;
     return {
       ...this.#exchange.described(this.#reception.described(document)),
       groups: this.#endpoints.described(document),
@@ -288,7 +288,7 @@ export class Agent {
       ...this.#fences.status,
       ...this.#hooks.status,
       ...(watchdog && { watchdog }),
-      ...(problem !== null && { stateDirectory: problem }),
+      ...this.#stateWatch.status,
     };
   }
 

@@ -222,7 +222,7 @@ function groupStatus(
   node: string,
 ): GroupStatus {
   const { name, owner, state, epoch, movedTo, failed, failures, candidates } = group;
-  const { action, to, why } = group.why;
+  const { action, to, why, promotion } = group.why;
   const here = groups.resources(name);
   const strays = groups.strays?.(name) ?? [];
   const hiddenFiles = groups.hiddenFiles?.(name) ?? [];
@@ -245,7 +245,9 @@ function groupStatus(
     ...(strays.length > 0 && { strays }),
     ...(hiddenFiles.length > 0 && { hiddenFiles }),
     ...(group.oldFile.length > 0 && { oldFile: group.oldFile }),
-    ...(Object.keys(group.unready).length > 0 && { unready: group.unready }),
+    ...(Object.keys(group.unready).length > 0 &&
+      { unready: group.unready, unreadyCauses: group.unreadyCauses }),
+    ...(promotion && { promotion }),
     why: { action, ...(to !== undefined && { to }), ...why },
     candidates: candidates.map((candidate) => ({ ...candidate, of: ping.length })),
   };
@@ -273,8 +275,9 @@ function volumeStatus(
     ...(report?.growth !== undefined && { growth: report.growth }),
     upToDate: (entry?.upToDate ?? []).map((id) => nodeOf.get(id) ?? id),
     generation: entry?.generation ?? report?.generation ?? "",
-    ...(problem !== undefined && { failure: problem }),
-    ...(report?.wrongDisk && { wrongDisk: true }),
+    ...(problem !== undefined &&
+      { failure: problem, failureCause: report?.failureCause ?? "unknown" }),
+    ...(report?.failureCause === "wrong-disk" && { wrongDisk: true }),
   };
   if (report === null) {
     const diskOf = (node: string) => {

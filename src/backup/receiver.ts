@@ -1,5 +1,4 @@
 /** Answers the requests of a backup command. No request reaches a file outside of the root. */
-import { PHRASE } from "../base/phrases.ts";
 import { count, flag, list, name, object, oneOf, optional, text } from "../wire/shape.ts";
 import { Folder } from "./folder.ts";
 import type { Reference } from "./manifest.ts";
@@ -90,7 +89,7 @@ export class BackupReceiver implements Receiver {
     this.#refuseIfAppendOnly();
     if (type === "DELETE") return folder.delete(list(count)(argument, "ids"));
     if (type === "PRUNE") return prune(folder, pruning(argument, type));
-    throw new BackupError(`the request ${type} ${PHRASE.unknownRequest}`);
+    throw new BackupError(`the request ${type} is not supported`);
   }
 
   #refuseIfAppendOnly(): void {

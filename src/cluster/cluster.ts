@@ -189,6 +189,7 @@ export function createCluster(init: ClusterInit): ClusterState {
     transition: new TransitionState(),
     ...recallFiles(init),
     unready: {},
+    unreadyCauses: {},
     reach: {},
     network: createNetwork(),
     unfit: null,
@@ -329,6 +330,7 @@ function handleEvent(state: ClusterState, event: ClusterEvent): void {
       return requestHeartbeat(state);
     case "unready":
       state.unready = event.groups;
+      state.unreadyCauses = event.causes ?? {};
       return;
     case "file":
       return handleFile(state, event.found);

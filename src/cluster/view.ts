@@ -1,4 +1,5 @@
 /** The state of the core as plain data, for `status`, the status page and tests. */
+import { type Cause, knownCause } from "../base/causes.ts";
 import type { Decision } from "../protocol/decision.ts";
 import type {
   AgentPhase,
@@ -118,6 +119,7 @@ export interface GroupView {
   readonly oldFile: readonly string[];
   /** The prerequisites of the group that are missing on each reachable node. */
   readonly unready: Readonly<Record<string, string>>;
+  readonly unreadyCauses: Readonly<Record<string, Cause>>;
   /** The candidates, best first, each with any reason why it cannot run the group. */
   readonly candidates: readonly RankedCandidate[];
 }
@@ -310,12 +312,16 @@ function groupView(state: ReadonlyState, group: ReadonlyGroup, now: number): Gro
   const facts = gatherFacts(state, group);
   const failures: Record<string, GroupFailure> = {};
   const unready: Record<string, string> = {};
+  const unreadyCauses: Record<string, Cause> = {};
   for (const { node, alive, failed } of facts.nodes) {
     const said = node === state.self.node
       ? statedUnready(state)
       : state.membership.peers.get(node)?.heartbeat;
     const lacks = said?.unready?.[name];
-    if (alive && typeof lacks === "string") unready[node] = lacks;
+    if (alive && typeof lacks === "string") {
+      unready[node] = lacks;
+      unreadyCauses[node] = knownCause(said?.unreadyCauses?.[name]);
+    }
     if (alive && failed !== null) failures[node] = failed;
   }
   return {
@@ -332,6 +338,7 @@ function groupView(state: ReadonlyState, group: ReadonlyGroup, now: number): Gro
     failures,
     oldFile: facts.nodes.filter(({ alive, oldFile }) => alive && oldFile).map(({ node }) => node),
     unready,
+    unreadyCauses,
     candidates: rankCandidates(withConstraints(state, group, facts)),
   };
 }

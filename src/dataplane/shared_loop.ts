@@ -71,7 +71,7 @@ export class SharedLoop {
     try {
       const { plane, engine } = createPlane(init, (message) => this.#post({ id, message }), {
         replica: () => useReplica(replica, init, ...recordsOf(init), (rest) => release = rest),
-        engine: () => ({ engine: createSharingEngine(), reason: "shared thread" }),
+        engine: () => ({ engine: createRing(), reason: "shared thread" }),
       });
       this.#members.set(engine.fd, member = { plane, engine, finish, dueAt: 0, ending: null });
       this.#watch(engine.fd);
@@ -158,6 +158,19 @@ function cleanUp({ ending }: Member, step: () => void): boolean {
   }
 }
 
+/** The kernel has refused a ring. The `cause` is the original error. */
+class RingRefused extends Error {}
+
+function createRing(): ReturnType<typeof createSharingEngine> {
+  try {
+    return createSharingEngine();
+  } catch (cause) {
+    throw new RingRefused("cannot create a ring", { cause });
+  }
+}
+
 function failure(error: unknown): WorkerMessage {
-  return fatalOf(error);
+  if (error instanceof RingRefused) return { ...fatalOf(error.cause), ringFailed: true };
+  const isRing = error instanceof OsError && error.syscall.startsWith("io_uring_");
+  return { ...fatalOf(error), ...(isRing && { ringFailed: true }) };
 }

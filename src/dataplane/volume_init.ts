@@ -1,13 +1,14 @@
 /** Opens the volume of a data plane. */
 import { randomBytes } from "node:crypto";
-import { errorMessage } from "../base/errors.ts";
-import { aboutVolume } from "../base/phrases.ts";
+import { type Cause, causeOf } from "../base/causes.ts";
+import { errorMessage, hasErrorCode } from "../base/errors.ts";
+import { withoutVolume } from "../base/phrases.ts";
 import { ChangeDetector } from "../disk/change_detector.ts";
-import { DiskError, WrongDisk } from "../disk/disk.ts";
+import { DiskError } from "../disk/disk.ts";
 import type { ReplicaDisk } from "../disk/replica_disk.ts";
 import { ReplicaStateFile } from "../disk/replica_state_file.ts";
 import type { ReplicationAddress } from "../config/types.ts";
-import { closeQuietly } from "../os/libc.ts";
+import { closeQuietly, OsError } from "../os/libc.ts";
 import { listenTcp } from "../os/net/sockets.ts";
 import type { VolumeInit } from "../volume/types.ts";
 import type { Volume } from "../volume/volume.ts";
@@ -17,6 +18,8 @@ import type { DiskFiles } from "./disk_io.ts";
 import type { ReplicationSettings } from "./peers/settings.ts";
 import type { AttachmentServer } from "./attachments/server.ts";
 
+const SOCKET_CALLS = ["socket", "setsockopt", "bind", "listen"];
+
 /** Returns a replica's state file and change detector, which keep their data outside its disk. */
 export function recordsOf(init: WorkerInit): [ReplicaStateFile, ChangeDetector] {
   return [new ReplicaStateFile(init.state, init, init.peers.length > 0), new ChangeDetector(init)];
@@ -24,8 +27,16 @@ export function recordsOf(init: WorkerInit): [ReplicaStateFile, ChangeDetector] 
 
 /** The message that ends a Worker's task after an error. */
 export function fatalOf(error: unknown): Fatal {
-  const reason = reasonOf(error);
-  return { type: "fatal", reason, ...(error instanceof WrongDisk && { wrongDisk: true }) };
+  return { type: "fatal", reason: reasonOf(error), cause: workerCause(error) };
+}
+
+function workerCause(error: unknown): Cause {
+  const stated = causeOf(error);
+  if (stated !== "unknown") return stated;
+  const origin = error instanceof DiskError ? error.cause : error;
+  if (origin instanceof OsError && SOCKET_CALLS.includes(origin.syscall)) return "bad-address";
+  if (hasErrorCode(origin, "EIO", "ENXIO", "ENODEV", "ENOMEDIUM")) return "disk-io";
+  return error instanceof DiskError || error instanceof OsError ? "unknown" : "bug";
 }
 
 /** Describes a problem that an administrator can fix in one line, and a bug with its location. */
@@ -84,10 +95,7 @@ export function openOrExplain(volume: string, open: () => Volume): Volume {
   try {
     return open();
   } catch (error) {
-    const message = errorMessage(error);
-    const prefix = aboutVolume(volume, "");
-    const reason = message.startsWith(prefix) ? message.slice(prefix.length) : message;
-    throw new DiskError(reason, { cause: error });
+    throw new DiskError(withoutVolume(volume, errorMessage(error)), { cause: error });
   }
 }
 

@@ -1,6 +1,6 @@
 /** Opens the backing file or block device of a replica for exclusive use. */
+import { type Fault, FaultError } from "../base/causes.ts";
 import { errorMessage } from "../base/errors.ts";
-import { PHRASE } from "../base/phrases.ts";
 import { ERRNO, errnoText } from "../os/errno.ts";
 import { diskSize, extentAt, openDisk, sectorSize } from "../os/disk/files.ts";
 import { closeQuietly, lastErrno, libc, OsError } from "../os/libc.ts";
@@ -20,12 +20,14 @@ const MAX_EXTENT_BYTES = 2 ** 32 - EXTENT_ALIGNMENT;
 const LOCK_TRIES = 40;
 
 /** A disk cannot be used. The message names the disk, the problem and the fix. */
-export class DiskError extends Error {
+export class DiskError extends FaultError {
   override readonly name = "DiskError";
 }
 
 /** A disk is not proven to be the replica. It may hold other data, so no remedy may erase it. */
-export class WrongDisk extends DiskError {}
+export class WrongDisk extends DiskError {
+  override readonly fault = "wrong-disk";
+}
 
 /** An open and locked disk. */
 export interface Disk {
@@ -80,8 +82,9 @@ export function lockDisk(path: string, options: { readonly direct: boolean }): D
       // Refuse larger sectors, because the end of the data and the start of the metadata could
       // share one.
       throw new DiskError(
-        `${path} has sectors of ${sector} bytes, which are too large for ${PHRASE.directIo}. Set io ` +
+        `${path} has sectors of ${sector} bytes, which are too large for direct I/O. Set io ` +
           '= "buffered" for this volume',
+        { fault: "no-direct-io" },
       );
     }
     const writeThrough = readAttribute(queue, "write_cache") === "write through";
@@ -141,10 +144,12 @@ export function statDisk(path: string): { block: boolean; device: number } {
             "configuration file"
           : `${path} does not exist. Create it with "bascule volume create", or correct the ` +
             "disk in the configuration file",
+        { fault: "disk-missing" },
       );
     }
     throw new DiskError(
       `cannot access ${path}: ${errorMessage(error)}`,
+      { cause: error },
     );
   }
   if (!info.isFile && info.isBlockDevice !== true) {
@@ -167,6 +172,7 @@ export function checkSize(disk: { path: string; size: number }, location: Replic
   throw new DiskError(
     `${disk.path} has ${disk.size} bytes, but volume ${volume} needs ${needed} (${what}). ` +
       "Enlarge the disk, or reduce size in the configuration file on every node",
+    { fault: "disk-unusable" },
   );
 }
 
@@ -201,24 +207,31 @@ function open(path: string, options: { direct: boolean; exclusive: boolean }): n
     return openDisk(path, options);
   } catch (error) {
     if (!(error instanceof OsError)) throw error;
-    throw new DiskError(openProblem(path, error.errno, options.direct));
+    const { cause: fault, text } = openProblem(path, error.errno, options.direct);
+    throw new DiskError(text, { fault, cause: error });
   }
 }
 
-function openProblem(path: string, errno: number, direct: boolean): string {
+function openProblem(path: string, errno: number, direct: boolean): Fault {
   if (errno === ERRNO.EBUSY) {
-    return `${path} ${PHRASE.diskInUse}: it is mounted, or part of a RAID array or volume group. Find its ` +
+    const text =
+      `${path} is in use: it is mounted, or part of a RAID array or volume group. Find its ` +
       "user with findmnt and lsblk, and release the disk";
+    return { cause: "disk-in-use", text };
   }
   if (errno === ERRNO.EINVAL && direct) {
-    return `${path} does not support ${PHRASE.directIo}. Set io = "buffered" for this volume`;
+    const text = `${path} does not support direct I/O. Set io = "buffered" for this volume`;
+    return { cause: "no-direct-io", text };
   }
   if (errno === ERRNO.EACCES || errno === ERRNO.EPERM) {
-    return `${PHRASE.diskDenied} ${path} was denied. Run bascule as root, or change the ` +
+    const text = `permission to open ${path} was denied. Run bascule as root, or change the ` +
       "permissions of the disk";
+    return { cause: "disk-denied", text };
   }
-  if (errno === ERRNO.EROFS) return `${path} is read-only. Make it writable`;
-  return `cannot open ${path}: ${errnoText(errno)}`;
+  if (errno === ERRNO.EROFS) {
+    return { cause: "unknown", text: `${path} is read-only. Make it writable` };
+  }
+  return { cause: "unknown", text: `cannot open ${path}: ${errnoText(errno)}` };
 }
 
 function lock(fd: number, path: string): void {
@@ -227,9 +240,10 @@ function lock(fd: number, path: string): void {
     if (errno !== ERRNO.EAGAIN && errno !== ERRNO.EINTR) throw new OsError("flock", errno, path);
     if (tries >= LOCK_TRIES) {
       throw new DiskError(
-        `${path} ${PHRASE.diskLocked} or another volume. Find the process with ` +
+        `${path} is in use by another process or another volume. Find the process with ` +
           `"fuser ${path}" and stop it, or give each volume its own disk. If no process is ` +
           "listed, the disk hangs and has not completed the I/O of the previous agent process",
+        { fault: "disk-locked" },
       );
     }
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 50);

@@ -1,5 +1,4 @@
 /** Uses the kernel's tables to find other users of a backing disk on this machine. */
-import { PHRASE } from "../base/phrases.ts";
 import { namesIn } from "../os/best_effort.ts";
 import { deviceOf, parseMountTable } from "../os/disk/mount_table.ts";
 import { readAttribute, sysfsDirectory } from "./block_device.ts";
@@ -71,8 +70,6 @@ function swapOn(path: string): Holder[] {
 
 /** The problem and the commands that end it, for a disk with at least one holder. */
 export function inUseText(path: string, holders: readonly Holder[]): string {
-  return `${path} ${PHRASE.diskInUse} outside bascule: ${
-    holders.map(({ what }) => what).join(", and ")
-  }. ` +
+  return `${path} is in use outside bascule: ${holders.map(({ what }) => what).join(", and ")}. ` +
     `Run ${holders.map(({ release }) => `"${release}"`).join(", then ")}`;
 }

@@ -290,6 +290,7 @@ function refuseHeld(subject: Subject): void {
   throw new DiskError(
     `${inUseText(disk, holders)}. An up-to-date replica then overwrites what was written to it. ` +
       '"bascule check --host" shows how to prevent this',
+    { fault: "disk-in-use" },
   );
 }
 

@@ -1,4 +1,5 @@
 /** The heartbeat fields that report a node's running configuration and its configuration file. */
+import type { Cause } from "../base/causes.ts";
 import type { QuorumMode } from "../config/types.ts";
 
 /** A summary of the pushed configuration, for nodes that do not have the file. */
@@ -44,7 +45,13 @@ export interface Finding {
   readonly code: string;
   /** The group, volume or link that it concerns. It is empty for the node itself. */
   readonly name: string;
+  /** The text for people. It may be shortened, and only released agents interpret it. */
   readonly detail: string;
+  readonly cause?: Cause;
+  /** The names and numbers that the receiver needs. `status/health/findings.ts` defines their order. */
+  readonly values?: readonly string[];
+  /** The lines of a failed resource's output that probably show the cause. */
+  readonly output?: readonly string[];
 }
 
 /** The fields of a heartbeat that concern the sender's configuration. */
@@ -76,6 +83,8 @@ export interface ConfigHints {
    * prevent a take.
    */
   readonly unready?: Readonly<Record<string, string>>;
+  /** The causes of `unready` that are known. */
+  readonly unreadyCauses?: Readonly<Record<string, Cause>>;
   /**
    * Digests of some scripts and certificates, for display only. See `agent/links/file_digests.ts`.
    */

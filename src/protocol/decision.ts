@@ -1,5 +1,6 @@
 /** A node's decision about a group and its reason, as `status` shows them. */
 
+import type { Promotion } from "./failure.ts";
 import type { Rule } from "../explanations/rules.ts";
 /** The action that the local node should take for a group now. */
 export interface Decision {
@@ -16,6 +17,7 @@ export interface Decision {
    * the value changes.
    */
   readonly waitsFor?: string;
+  readonly promotion?: Promotion;
   readonly why: Reason;
 }
 

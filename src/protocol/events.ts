@@ -5,6 +5,8 @@
  * ClusterEffect}s **in sequence**. An effect that follows a `persist` must wait until that
  * `persist` is durable.
  */
+import type { Cause } from "../base/causes.ts";
+import type { FailureFacts } from "./failure.ts";
 import type { Config, GroupConfig } from "../config/types.ts";
 import type { FileMemory, Remnants } from "./config_hints.ts";
 import type {
@@ -68,6 +70,7 @@ export type ClusterEvent =
     readonly group: string;
     readonly epoch: number;
     readonly reason: string;
+    readonly facts?: FailureFacts;
   }
   /**
    * `clean` means that the resources stopped normally, and the volumes are drained, flushed on all
@@ -80,7 +83,12 @@ export type ClusterEvent =
     readonly clean: boolean;
   }
   /** A running resource has failed and has used up its restarts. */
-  | { readonly type: "failed"; readonly group: string; readonly reason: string }
+  | {
+    readonly type: "failed";
+    readonly group: string;
+    readonly reason: string;
+    readonly facts?: FailureFacts;
+  }
   /** The missing prerequisite that made the group fail is available again. */
   | { readonly type: "prerequisiteRestored"; readonly group: string }
   /**
@@ -106,7 +114,11 @@ export type ClusterEvent =
   /** Gives the reason why this node may not run any group, or null once it may again. */
   | { readonly type: "unfit"; readonly reason: string | null }
   /** The prerequisites that are missing on this machine, by group. */
-  | { readonly type: "unready"; readonly groups: Readonly<Record<string, string>> }
+  | {
+    readonly type: "unready";
+    readonly groups: Readonly<Record<string, string>>;
+    readonly causes?: Readonly<Record<string, Cause>>;
+  }
   /** Whether each ping target responds to this node. Targets without a result yet are omitted. */
   | { readonly type: "reach"; readonly targets: Readonly<Record<string, boolean>> }
   /** The result of a poll of one of this node's UPSes. */

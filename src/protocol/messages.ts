@@ -5,6 +5,7 @@
  *
  * @module
  */
+import type { Failure } from "./failure.ts";
 import type { OutageTiming } from "./outage_timing.ts";
 import type { ConfigHints } from "./config_hints.ts";
 import type { GroupHints } from "./group_hints.ts";
@@ -208,8 +209,7 @@ export interface ReplicaHealth {
 }
 
 /** The ban of a node from running a group, as that node reports it. */
-export interface GroupFailure {
-  readonly reason: string;
+export interface GroupFailure extends Omit<Failure, "resource"> {
   /** After an unclean stop: the failure that made the stop necessary. */
   readonly cause?: string;
   /** Failures since the last cleanup that have not aged out. */

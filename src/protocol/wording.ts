@@ -1,16 +1,19 @@
 /** Phrases that several messages of the cluster core share. */
+import type { Failure } from "./failure.ts";
 import type { GroupFailure, NodeIncarnation } from "./messages.ts";
 import type { OperatorCommand } from "./operator_command.ts";
 
 /**
- * The reason of a failure after which resources of the group may still be running. Heartbeats carry
- * this text and released versions compare it, so it must not change. Display it with `failureText`.
+ * A failure after which resources of the group may still be running. Heartbeats carry
+ * its reason, and released versions compare it, so it must not change. Display it with `failureText`.
  */
-export const UNCLEAN_STOP = "it did not stop in order";
+export const UNCLEAN_STOP: Failure = { code: "unclean-stop", reason: "it did not stop in order" };
 
 /** The reason of a group's failure, as it is shown to users. */
-export function failureText({ reason, cause }: Pick<GroupFailure, "reason" | "cause">): string {
-  const text = reason === UNCLEAN_STOP ? "the group did not stop cleanly" : reason;
+export function failureText(
+  { code, reason, cause }: Pick<GroupFailure, "code" | "reason" | "cause">,
+): string {
+  const text = code === "unclean-stop" ? "the group did not stop cleanly" : reason;
   return cause === undefined ? text : `${cause}; then ${text}`;
 }
 

@@ -1,4 +1,5 @@
 /** The part of a health check's result that `status` shows. */
+import type { Cause } from "../base/causes.ts";
 
 /** The known problems of a resource, in addition to its state. */
 export interface Caveat {
@@ -12,6 +13,7 @@ export interface Caveat {
   readonly unconfirmed?: string;
   /** Why a restart or a failover would lose data that it is writing now. */
   readonly risk?: string;
+  readonly riskCause?: Cause;
   /** The parts of its state that the configuration leaves on this node. */
   readonly unreplicated?: string;
 }

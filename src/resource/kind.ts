@@ -214,6 +214,8 @@ export interface ResourceContext {
    * because the amount is unbounded.
    */
   readonly output: (text: string, id?: string) => void;
+  /** Receives every line of output, so that the last ones can explain a failure. */
+  readonly printed?: (id: string, line: string) => void;
   /** The volumes of this node. */
   readonly volumes: (name: string) => VolumeControl;
   /**
@@ -273,9 +275,10 @@ const KEPT_LINES = 50;
  * because they may explain a failure. Later lines do not, because a daemon may inherit the output
  * and write indefinitely.
  */
-export function operationOutput({ log, output }: ResourceContext, id: string) {
+export function operationOutput({ log, output, printed }: ResourceContext, id: string) {
   let lines = 0;
   return (line: string) => {
+    printed?.(id, line);
     if (++lines <= KEPT_LINES) log("info", `${id}: ${line}`);
     else output(`${id}: ${line}`, id);
   };
@@ -290,5 +293,13 @@ export function childEnvironment(context: ResourceContext, id: string): Record<s
     ...(context.epoch !== undefined && { BASCULE_EPOCH: String(context.epoch()) }),
     ...(context.instance !== undefined && { BASCULE_INSTANCE: context.instance }),
     ...(context.runtimeDir !== undefined && { BASCULE_RUNTIME_DIR: context.runtimeDir }),
+  };
+}
+
+/** Returns the handler for the output of a running service. */
+export function serviceOutput(context: Pick<ResourceContext, "output" | "printed">, id: string) {
+  return (line: string) => {
+    context.printed?.(id, line);
+    context.output(`${id}: ${line}`, id);
   };
 }

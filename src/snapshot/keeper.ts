@@ -2,6 +2,7 @@
  * Supervises the store of one replica. It limits how long the store can delay a write, reports lost
  * snapshots, and opens a failed store again.
  */
+import type { Cause } from "../base/causes.ts";
 import type { LayerPort, SnapshotsReport } from "../volume/layer_types.ts";
 import type { VolumeInit } from "../volume/types.ts";
 import type { SnapshotLabel } from "../wire/snapshot_frames.ts";
@@ -60,7 +61,7 @@ export class Keeper implements StoreHost {
   #copied = 0;
   #reported = { at: 0, used: 0, hung: false };
   /** The failure stays reported during further attempts to open the store, until one succeeds. */
-  #failure: { readonly at: number; readonly why: string } | null = null;
+  #failure: { readonly at: number; readonly why: string; readonly cause: Cause } | null = null;
   #droppedTotal = 0;
   #lastDrop: string | null = null;
 
@@ -81,7 +82,8 @@ export class Keeper implements StoreHost {
       ...this.store.report,
       sets: true,
       remembers: true,
-      ...(this.#failure !== null && { failure: this.#failure.why }),
+      ...(this.#failure !== null &&
+        { failure: this.#failure.why, failureCause: this.#failure.cause }),
       ...(this.#isHung && { hung: true }),
       droppedTotal: this.#droppedTotal,
       ...(this.#lastDrop !== null && { lastDrop: this.#lastDrop }),
@@ -212,12 +214,12 @@ export class Keeper implements StoreHost {
     }
   }
 
-  failed(why: string): void {
+  failed(why: string, cause: Cause): void {
     if (why !== this.#failure?.why && this.#retirement === null) {
       const text = `the snapshot store on ${this.node} cannot be used: ${why}`;
       this.port.note("warning", "store-failed", text);
     }
-    this.#failure = { at: this.clock, why };
+    this.#failure = { at: this.clock, why, cause };
     this.reader.abandon();
   }
 

@@ -7,6 +7,7 @@
  * - The header counts only while it shares a random *token* with the replica's superblock. The token
  *   is removed from the superblock before any write bypasses the store.
  */
+import type { Cause } from "../base/causes.ts";
 import type { LayerPort } from "../volume/layer_types.ts";
 import type { SnapshotLabel, StoreReport } from "../wire/snapshot_frames.ts";
 import { CHUNK_BYTES, MAX_SNAPSHOTS, slotOffset, slotsIn, type StoreHeader } from "./format.ts";
@@ -39,7 +40,7 @@ export interface StoreHost {
   /** These snapshots were lost. */
   dropped(labels: readonly SnapshotLabel[], why: string): void;
   /** The store has failed. */
-  failed(why: string): void;
+  failed(why: string, cause: Cause): void;
 }
 
 /** One store, from its opening until it fails. */
@@ -171,7 +172,7 @@ export class Store {
   }
 
   /** Drops all snapshots without using the store again. Writes proceed once the token is gone. */
-  fail(why: string): void {
+  fail(why: string, cause: Cause = "unknown"): void {
     if (this.failure !== null) return;
     const { port } = this.#host;
     const [all, ready] = [this.#snapshots, this.ready];
@@ -182,7 +183,7 @@ export class Store {
     this.#keep([]);
     this.table = new SlotTable(0);
     for (const snapshot of all) snapshot.state = "deleted";
-    this.#host.failed(why);
+    this.#host.failed(why, cause);
     this.#host.dropped(ready.map(({ label }) => label), why);
     this.#host.changed();
     for (const snapshot of all) settle(snapshot, why);
@@ -199,7 +200,7 @@ export class Store {
   *#opening(): Steps {
     const { io, port, volume } = this.#host;
     yield this.medium.opened();
-    if (io.unusable !== null) return this.fail(io.unusable);
+    if (io.unusable !== null) return this.fail(io.unusable.text, io.unusable.cause);
     const header = slotsIn(io.bytes) > 0 ? yield* this.medium.readHeader() : null;
     // Never overwrite a store without this volume's header, because it may contain other data.
     if (header?.volume !== volume || this.#isForeign(header)) {
@@ -208,8 +209,11 @@ export class Store {
         : header.volume === volume
         ? `the store is not initialized for this cluster, and holds snapshots of ${header.cluster}`
         : `the store belongs to volume ${header.volume}`;
-      io.reject(why);
-      return this.fail(why);
+      const cause = header === null || header.volume === volume
+        ? "store-not-created"
+        : "wrong-disk";
+      io.reject({ cause, text: why });
+      return this.fail(why, cause);
     }
     const problem = header.snapshots.length > 0 ? yield* this.#loading(header) : null;
     if (problem !== null) this.#host.dropped(header.snapshots.map(({ label }) => label), problem);

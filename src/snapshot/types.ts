@@ -1,4 +1,5 @@
 /** The interface through which the snapshot layer acts. */
+import type { Fault } from "../base/causes.ts";
 import type { BufferHandle } from "../volume/types.ts";
 import type { SnapshotMessage } from "../wire/snapshot_frames.ts";
 import { CHUNK_BYTES, PAGE_BYTES } from "./format.ts";
@@ -27,7 +28,7 @@ export interface StoreIo {
   /** The size of the store. */
   readonly bytes: number;
   /** Why the store could not be opened. No I/O is requested then. */
-  readonly unusable: string | null;
+  readonly unusable: Fault | null;
   /** The layer has its own memory, because waiting writes may hold all buffers of the clients. */
   readonly memory: Uint8Array;
   /** Calls `done`, possibly at once, when `bytes` and `unusable` are known. */
@@ -43,7 +44,7 @@ export interface StoreIo {
   /** Names the foreign format with which the store begins, or returns null. */
   reformattedAs?(start: Uint8Array): string | null;
   /** Closes a file that is not the store of this volume, so that it can be initialized. */
-  reject(why: string): void;
+  reject(why: Fault): void;
   /** Keeps the content of a buffer until the returned handle is passed to `VolumeIo.release`. */
   retain(buffer: BufferHandle): BufferHandle;
   /** Copies bytes to the start of a buffer. */

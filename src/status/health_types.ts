@@ -58,6 +58,8 @@ export interface Problem {
   readonly since: string | null;
   /** What is wrong, as one sentence. */
   readonly summary: string;
+  /** The lines that show the cause, such as the output of a failed service. Absent, never empty. */
+  readonly details?: readonly string[];
   readonly consequence: string;
   /** Alternatives, with the preferred one first. Empty if the problem resolves automatically. */
   readonly remedies: readonly Remedy[];

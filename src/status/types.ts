@@ -10,6 +10,8 @@
  *
  * @module
  */
+import type { Objection, Promotion } from "../protocol/failure.ts";
+import type { Cause, Fault } from "../base/causes.ts";
 import type { ConfigStatus } from "./config_status.ts";
 import type { DiskState, GroupFailure, GroupState, NodeState } from "../protocol/messages.ts";
 import type { Finding } from "../protocol/config_hints.ts";
@@ -72,6 +74,8 @@ export interface StatusDocument {
   readonly unknownTo?: readonly string[];
   /** The problem with the state directory and its fix, if there is one. */
   readonly stateDirectory?: string;
+  /** The same problem with its cause, and without the fix. */
+  readonly stateFault?: Fault;
   /** The number of crashes of this node's agent in the last 24 hours. Absent if there were none. */
   readonly crashes?: number;
   /** The notification channels, if any, on which no node can deliver. */
@@ -258,6 +262,9 @@ export interface GroupStatus {
   readonly hiddenFiles?: readonly string[];
   /** The missing prerequisites by node, if any. Such a node would still try to start the group. */
   readonly unready?: Readonly<Record<string, string>>;
+  readonly unreadyCauses?: Readonly<Record<string, Cause>>;
+  /** The forced promotion that the latest decision suggests as a last resort. */
+  readonly promotion?: Promotion;
   /** The latest decision about the group, with its action, rule and facts. */
   readonly why?: DecisionStatus;
   /** The candidate nodes, in order of preference. */
@@ -297,6 +304,7 @@ export interface CandidateStatus {
    * Why the node cannot run the group now, as a phrase that follows its name, or null if it can.
    */
   readonly against: string | null;
+  readonly objection?: Objection;
   /**
    * The number of the group's ping targets that the node reaches, or null if unknown. `of` is the
    * total.
@@ -337,10 +345,12 @@ export interface VolumeStatus {
   readonly memory?: { readonly bitmap: number; readonly log: number };
   /** Why the local replica is unavailable, if it is. */
   readonly failure?: string;
+  readonly failureCause?: Cause;
   /** The `failure` is that the disk is not proven to be the replica. */
   readonly wrongDisk?: boolean;
   /** The backing file that the replica has open was deleted or replaced, as a sentence. */
   readonly fileLost?: string;
+  readonly fileLostCause?: Cause;
   /** Why the export of the Primary refuses every new client. */
   readonly exportProblem?: string;
   /** For each affected node, why its disk is believed to have been changed outside bascule. */

@@ -2,6 +2,7 @@
  * The state that all parts of a volume share: its identity on disk, its role, the latest record
  * from the cluster, the time, and the count of I/O that must finish before the role can change.
  */
+import type { Cause } from "../base/causes.ts";
 import { WITHDRAWN } from "../protocol/events.ts";
 import type { LogEvent } from "../protocol/messages.ts";
 import { FrameHeader } from "../wire/replication.ts";
@@ -87,6 +88,7 @@ export class VolumeContext {
   draining = false;
   /** Why the disk is no longer used, or null while it works. */
   failure: string | null = null;
+  failureCause: Cause = "unknown";
   /**
    * For how many milliseconds the disk had completed none of its outstanding I/O at the last check.
    */
@@ -346,11 +348,12 @@ export class VolumeContext {
     const reason = `${what}: ${diskErrorText(errno)}`;
     const text = `the disk of ${this.node} failed and is no longer used: ${reason}`;
     this.logEvent("error", "disk-failed", text, { errno });
-    this.abandonDisk(reason);
+    this.abandonDisk(reason, "disk-io");
   }
 
   /** Stops using the local disk, even if it still works. */
-  abandonDisk(reason: string): void {
+  abandonDisk(reason: string, cause: Cause): void {
+    this.failureCause = cause;
     this.failure = reason;
     this.changed = true;
     this.tasks.end();

@@ -2,7 +2,6 @@
  * Tracks why two replicas are not connected: an operator disconnected them, or they have diverged.
  * Both nodes keep and show the same facts: what each replica wrote, when, and how to resolve it.
  */
-import { PHRASE } from "../base/phrases.ts";
 import type { LogEvent } from "../protocol/messages.ts";
 import type { ControlMessage, SplitView } from "../wire/link_frames.ts";
 import type { DirtyBitmap } from "./disk/bitmap.ts";
@@ -146,7 +145,7 @@ export class Disconnection {
 
 /** Why there is no replication after `bascule volume disconnect` on this node, and the fix. */
 export function disconnectedText({ name, node }: VolumeInit): string {
-  return `an operator disconnected the replica on ${node}. ${PHRASE.resumeAdvice} replication, run ` +
+  return `an operator disconnected the replica on ${node}. To resume replication, run ` +
     `"bascule volume connect ${name}" on ${node}`;
 }
 

@@ -1,4 +1,5 @@
 /** The interfaces between a volume, its optional snapshot layer (`src/snapshot`) and the agent. */
+import type { Cause } from "../base/causes.ts";
 import type { LogEvent } from "../protocol/messages.ts";
 import type { Audit } from "../wire/audit.ts";
 import type { CopyMemory } from "../wire/copy_memory.ts";
@@ -89,6 +90,7 @@ export interface RollbackProgress {
 
 /** The snapshots of a volume as one node sees them. */
 export interface SnapshotsReport extends StoreReport, RollbackProgress, History {
+  readonly failureCause?: Cause;
   /** The number of snapshots that were lost since the replica was opened. */
   readonly droppedTotal: number;
   /** Describes the latest loss, until an administrator creates another snapshot. */

@@ -79,7 +79,8 @@ export function volumeReport(
     ...(context.disconnection.standAloneReason !== null &&
       { standAlone: context.disconnection.standAloneReason }),
     ...(context.disconnection.split !== null && { split: context.disconnection.split }),
-    ...(context.failure !== null && { failure: context.failure }),
+    ...(context.failure !== null &&
+      { failure: context.failure, failureCause: context.failureCause }),
     ...(context.cacheLost && { cacheLost: true }),
     ...(writes.full && { full: true }),
     ...(isUnresponsive(context) && { unresponsive: true }),

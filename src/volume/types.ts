@@ -9,6 +9,7 @@
  *
  * @module
  */
+import type { Cause } from "../base/causes.ts";
 import type { LogEvent, ReplicaReport, VolumeRecord } from "../protocol/messages.ts";
 import type {
   ReplicationProtocol,
@@ -188,8 +189,7 @@ export interface VolumeReport extends ReplicaReport {
   readonly differs?: boolean;
   /** Why the local disk is no longer used. */
   readonly failure?: string;
-  /** The disk was refused because it is not proven to be the replica. */
-  readonly wrongDisk?: true;
+  readonly failureCause?: Cause;
   /** Whether the disk failure may have lost writes that had already completed. */
   readonly cacheLost?: boolean;
   /** Writes are waiting for free space on the disk. */

@@ -20,6 +20,7 @@
  *
  * @module
  */
+import { FaultError } from "../base/causes.ts";
 import { type ControlMessage, FrameKind } from "../wire/link_frames.ts";
 import { LINK_VERSIONS } from "../wire/link_versions.ts";
 import { type DataHeader, NO_HEAD } from "../wire/replication.ts";
@@ -138,7 +139,9 @@ export function openVolume(io: VolumeIo, init: VolumeInit, metadata: Uint8Array)
   }
   const found = readMetadata(metadata, { volume: init.name, size: init.size });
   const foreign = foreignReplicaError(found.superblock, init);
-  if (foreign !== null) throw new Error(`volume ${init.name}: ${foreign}`);
+  if (foreign !== null) {
+    throw new FaultError(`volume ${init.name}: ${foreign}`, { fault: "disk-unusable" });
+  }
   return new VolumeMachine(io, init, found);
 }
 

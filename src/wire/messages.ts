@@ -7,13 +7,13 @@
  * and log records with unknown fields are rejected, because a voter must store exactly what it
  * accepts.
  */
+import { cause, finding, groupFailure, withUnreadyCauses } from "./fault_shapes.ts";
 import type { Reservation } from "../protocol/config_hints.ts";
 import type {
   Accept,
   Accepted,
   ClusterRecord,
   Grant,
-  GroupFailure,
   GroupRecord,
   Heartbeat,
   Message,
@@ -134,14 +134,6 @@ const replicaHealth = shapeOf<ReplicaHealth>()(object({
   blocked: optional(flag),
 }, "drop"));
 
-const groupFailure = shapeOf<GroupFailure>()(object({
-  reason: text(0, TEXT_MAX),
-  cause: optional(text(0, TEXT_MAX)),
-  count,
-  againIn: optional(count),
-  released: optional(flag),
-}, "drop"));
-
 const claim = object({
   epoch: count,
   wrote: optional(flag),
@@ -202,10 +194,9 @@ const heartbeat = shapeOf<Heartbeat>()(object({
   reservations: optional(list(reservation)),
   oldFile: optional(list(name)),
   unready: optional(map(name, text(0, TEXT_MAX))),
+  unreadyCauses: optional(map(name, cause)),
   files: optional(map(name, id)),
-  findings: optional(
-    list(object({ code: name, name: text(0, TEXT_MAX), detail: text(0, TEXT_MAX) }, "drop")),
-  ),
+  findings: optional(list(finding)),
   exchange: optional(count),
   inflates: optional(flag),
   decrypts: optional(flag),
@@ -319,7 +310,7 @@ function accept(value: unknown, path: string): Message {
 }
 
 const MESSAGES: ReadonlyMap<string, Shape<Message>> = new Map<string, Shape<Message>>([
-  ["HEARTBEAT", heartbeat],
+  ["HEARTBEAT", (value, path) => withUnreadyCauses(heartbeat(value, path))],
   ["PREPARE", prepare],
   ["PROMISE", promise],
   ["ACCEPT", accept],

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
+import { releasedChange } from "../../src/base/released_text.ts";
 import { differenceLines } from "../../src/admin/config_differences.ts";
 import { changeLine, outcomeLines } from "../../src/cli/config/config_push.ts";
 import { explainGroup } from "../../src/cli/inspect/explain.ts";
 import { statusLines } from "../../src/cli/inspect/status_table.ts";
-import { parseChange } from "../../src/config/changes/change_text.ts";
 import type { GroupStatus } from "../../src/status/types.ts";
 import { configOf, SAMPLE } from "../config/sample.ts";
 import { DOCUMENT, note, RUNNING, withApi } from "../status/fixtures.ts";
@@ -132,7 +132,7 @@ Deno.test("config push lists the differences, the result and the agents to resta
     'Run "bascule restart" on each of these nodes, one at a time (its groups keep running)',
   ]);
   const [, handover] = outcomeLines({ ...DOCUMENT, nodes }, "bbbb", [
-    parseChange("groups.web is taken out"),
+    releasedChange("groups.web is taken out"),
   ]);
   assert.match(handover!, /systemctl restart bascule.*move to another node/);
   const change = {

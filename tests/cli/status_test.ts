@@ -11,7 +11,8 @@ DOWN: 4 problems (2 planned)
 cluster web, seen from node1: quorum, 2 of 3 votes (majority)
 
 CRITICAL group-down
-  Group mail is not running: no candidate is online.
+  Group mail is not running.
+    no candidate is online
   Clients of mail are not served.
 
 WARNING node-unreachable
@@ -22,7 +23,8 @@ WARNING node-unreachable
     2. On witness, run: systemctl start bascule
 
 WARNING group-in-transition (planned)
-  Group web is not serving on node1: ip:192.0.2.3/24 is suspended.
+  Group web is not serving on node1.
+    ip:192.0.2.3/24 is suspended
   Clients of web are not served.
 
 WARNING resync-running (planned)
@@ -219,5 +221,8 @@ Deno.test("the plugin output has one status line with performance data", () => {
   const groups = [{ ...HEALTHY.groups[0]!, failed: { node2: "a | b\nc" } }];
   const { state, lines } = pluginOutput({ ...HEALTHY, groups });
   assert.deepEqual([state, lines.join("\n").match(/[|\n]/g)], ["WARNING", ["|", "\n"]]);
-  assert.equal(pluginOutput({ ...HEALTHY, stateDirectory: "It IS FULL" }).state, "CRITICAL");
+  assert.equal(
+    pluginOutput({ ...HEALTHY, stateFault: { cause: "state-full", text: "full" } }).state,
+    "CRITICAL",
+  );
 });

@@ -61,8 +61,8 @@ Deno.test("volume status shows the changes on both sides of a split brain", () =
 Deno.test("the status shows a verify, its last result, a failed disk and a disconnection", () => {
   assert.deepEqual(progressLines(VOLUME), []);
   assert.match(
-    shown({ failure: "/dev/x does not exist", upToDate: ["node2"] }),
-    /on node1 is not in use: \/dev\/x does not exist[^]*run: bascule move web node2/,
+    shown({ failure: "/dev/x does not exist", failureCause: "disk-missing", upToDate: ["node2"] }),
+    /on node1 is not in use\.\s+\/dev\/x does not exist[^]*run: bascule move web node2/,
   );
   const verify = { doneBytes: 500, totalBytes: 1000, bytesPerSecond: 100 };
   const running = { ...VOLUME, peers: [{ ...VOLUME.peers[0]!, verify }] };
@@ -85,7 +85,7 @@ Deno.test("the status shows a verify, its last result, a failed disk and a disco
     /Z, the compared blocks are identical; 32 blocks could not be read on the Primary and /,
   );
   assert.match(shown({ split: SPLIT, discard: true }), /changes on node1 have been marked/);
-  assert.match(shown({ standAlone: "disconnected" }), /stopped: disconnected[^]*volume connect/);
+  assert.match(shown({ standAlone: "disconnected" }), /stopped\.\s+disconnected[^]*volume connect/);
 });
 
 Deno.test("volume status shows a blocked resize, the memory use and the I/O engine", () => {

@@ -65,13 +65,13 @@ Deno.test("taking a group again drops the old epoch's requests, but keeps a plan
   const running: Lifecycle = {
     phase: "running",
     service: { kind: "sole" },
-    tenure: { deferredFailure: "crashed", memberRequests: [request] },
+    tenure: { deferredFailure: { reason: "crashed" }, memberRequests: [request] },
     pendingStopReason: "moved",
   };
   assert.deepEqual(nextState(running, { type: "retake", ...EPOCH, service: { kind: "all" } }), {
     phase: "starting",
     service: { kind: "all" },
-    tenure: { deferredFailure: "crashed", memberRequests: [] },
+    tenure: { deferredFailure: { reason: "crashed" }, memberRequests: [] },
     pendingStopReason: "moved",
   });
 });

@@ -22,6 +22,8 @@ export interface Site {
   readonly node2: Node;
   readonly witness: Node;
   readonly open: Open;
+  /** The path of the shell script that is the service. */
+  readonly script: string;
   /** The address of a node's dashboard. */
   url(node: Node): string;
 }
@@ -33,7 +35,9 @@ export async function withSite(body: (site: Site) => Promise<void>): Promise<voi
   const states = await network.inMemory("memory");
   const nodes = HOSTS.slice(0, 3).map(({ name }) => new Node(name, network, executable, states));
   const [node1, node2, witness] = nodes as [Node, Node, Node];
+  const script = `${network.directory}/app`;
   try {
+    Deno.writeTextFileSync(script, "exec sleep 3600\n");
     createKeyFile(`${network.directory}/key`);
     Deno.writeTextFileSync(node1.file, configuration(network, nodes));
     for (const node of [node1, node2]) await must(node.command("volume", "create", "data"));
@@ -45,7 +49,7 @@ export async function withSite(body: (site: Site) => Promise<void>): Promise<voi
     });
     const url = ({ name }: Node) => `http://${network.address(name, 0)}:6940/`;
     const client = network.on("client", []);
-    await withBrowser((open) => body({ node1, node2, witness, open, url }), client);
+    await withBrowser((open) => body({ node1, node2, witness, open, url, script }), client);
   } catch (cause) {
     const kept = keepLogs(nodes.flatMap(({ logFiles }) => logFiles));
     throw new Error(`${errorMessage(cause)}\n${kept}`, { cause });
@@ -86,7 +90,7 @@ prefer = ["node1"]
 failback = "never"
 resources = [
   "volume:data",
-  { kind = "process", name = "app", command = ["/bin/sleep", "3600"] },
+  { kind = "process", name = "app", command = ["/bin/sh", "${network.directory}/app"] },
   "ip:10.88.0.10/24",
 ]
 `;

@@ -23,6 +23,7 @@ function problem(id: string): Problem {
     subject: { kind: "group", name: HOSTILE },
     since: new Date().toISOString(),
     summary: `${id} ${HOSTILE}`,
+    details: [HOSTILE],
     consequence: HOSTILE,
     remedies: [{ text: HOSTILE, destroys: HOSTILE, steps }],
   };

@@ -37,3 +37,27 @@ e2eTest(
       await shown(page, "#stale", /NO RESPONSE.*Try node1 or node2/);
     }),
 );
+
+e2eTest("the witness shows the output of a failed service, and its dashboard shows it once", [
+  "chromium",
+], () =>
+  withSite(async ({ node1, witness, open, url, script }) => {
+    const [cause, last] = ["[emerg] unknown directive misspelled", "giving up"];
+    Deno.writeTextFileSync(script, `echo "$$ ${cause}"; echo ${last}; exit 1\n`);
+    await node1.bascule("restart", "web");
+    const page = await open(url(witness));
+    await shown(page, ".problem h2", /^Group web has failed on node1 and node2\.$/);
+    await shown(page, ".incident", /Group web failed on node/);
+    const visible = await page.locator("body").innerText();
+    assert.equal(visible.split(cause).length, 2, visible);
+    // The events and the decision quote the last line too.
+    await shown(page, ".problem .cause", last);
+    assert.doesNotMatch(
+      await page.locator("#groups").innerText() + await page.locator("#timeline").innerText(),
+      new RegExp(last),
+    );
+    for (const command of ["status", "health"]) {
+      const { stdout } = await witness.bascule(command);
+      assert.equal(stdout.split(cause).length, 2, stdout);
+    }
+  }));

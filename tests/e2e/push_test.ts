@@ -117,7 +117,7 @@ e2eTest(
       await shows(
         cluster,
         alpha,
-        /web would fail on beta: ip:fe80::1\/64: interface ens3 does not exist/,
+        /web would fail on beta\.\s+ip:fe80::1\/64: interface ens3 does not exist/,
       );
       const ip = (words: string) => must(network.on("beta", ["ip", ...words.split(" ")]));
       await ip("link add ens3 up type veth peer name ens4");

@@ -176,7 +176,7 @@ e2eTest(
       });
       assert.match(
         (await alpha.bascule("status")).stdout,
-        /alpha cannot run any group: the watchdog [^]*?load\s+the\s+driver/,
+        /alpha cannot run any group\.\s+the watchdog [^]*?load\s+the\s+driver/,
       );
       assert.equal(await services(cluster, alpha) + await services(cluster, beta), 0);
     }, { cluster: [`watchdog = { device = "/dev/no-watchdog", required = true }`] }),

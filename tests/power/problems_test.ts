@@ -1,5 +1,6 @@
 /** The health problems and the metrics of UPSes. */
 import assert from "node:assert/strict";
+import { problemText } from "../../src/status/health/problem.ts";
 import type { StatedPower, UpsReport } from "../../src/protocol/power.ts";
 import { healthOf } from "../../src/status/health/health.ts";
 import { POWER_METRICS } from "../../src/status/metrics/power.ts";
@@ -50,7 +51,7 @@ Deno.test("a shared UPS causes one problem for each of its conditions", () => {
   for (const [supply, report, expected] of cases) {
     const found = healthOf(documentWith(supply, { rack: report })).problems
       .filter(({ id }) => id.endsWith(":rack"))
-      .map((it) => `${it.severity} ${it.code} ${it.summary} ${it.consequence}`);
+      .map((it) => `${it.severity} ${it.code} ${problemText(it)} ${it.consequence}`);
     assert.match(found.join("\n"), expected);
   }
 });

@@ -83,15 +83,20 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
 
   async "the error of a failed unit includes its exit code and last output"() {
     await systemctl("start", "systemd-journald");
-    const script = "echo no such disk; sleep 0.2; exit 3";
-    const { kind } = unit("web.service", ["Type=forking", `ExecStart=/bin/sh -c '${script}'`]);
+    const script = "echo bad directive; echo no such disk; sleep 0.2; exit 3";
+    const { kind, context } = unit("web.service", [
+      "Type=forking",
+      `ExecStart=/bin/sh -c '${script}'`,
+    ]);
     // Repeat the start beyond systemd's start limit.
     for (let time = 0; time < 8; time++) {
       await assert.rejects(
         kind.start(never()),
-        /web\.service is failed \(failed\), result exit-code.*last output: no such disk/,
+        /web\.service is failed \(failed\), result exit-code.*last output: no such disk$/,
       );
     }
+    // The cause often precedes the last line of the journal.
+    assert.equal(context.lines.filter((line) => line.endsWith(": bad directive")).length, 8);
 
     // systemd does not wait for a simple service. On a busy machine, it may live long enough to
     // count as started.

@@ -93,6 +93,7 @@ export const HEALTHY: StatusDocument = {
 
 /** The configuration status of an agent whose file matches its running configuration. */
 export const RUNNING: ConfigStatus = {
+  changes: { live: [], restart: [], refused: [] },
   running: "aaaa",
   pushed: null,
   file: null,

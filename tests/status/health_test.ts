@@ -1,4 +1,6 @@
 import assert from "node:assert/strict";
+import type { Change as Edit } from "../../src/config/changes/change.ts";
+import { formatDifferences } from "../../src/config/changes/change_text.ts";
 import { groupHealth, nodeHealth, syncHealth } from "../../src/status/web/health.ts";
 import { findingsOf, forHeartbeat } from "../../src/status/health/findings.ts";
 import { healthOf, isAlarm } from "../../src/status/health/health.ts";
@@ -32,13 +34,17 @@ const LINK = WELL.nodes[1]!.links[0]!;
 const faulty = (name: string, fault: "no-carrier" | "isolated" | "silent") =>
   node({ [name]: { interfaceFaults: [{ name: "eth0", links: [], groups: ["web"], fault }] } });
 
+const EDIT: Edit = { kind: "changed", section: "cluster", key: "k", before: "secret", after: "" };
+const edited = (edits: { restart?: Edit[]; refused?: Edit[] }) =>
+  formatDifferences({ live: [], restart: [], refused: [], ...edits });
+
 /** The conditions that only node1 can see. */
 const LOCAL: readonly (readonly [string, Change])[] = [
-  ["DEGRADED state-directory:node1", { stateDirectory: "The disk of /s on node1 IS FULL" }],
+  ["DEGRADED state-directory:node1", { stateFault: { cause: "state-full", text: "full" } }],
   ["DEGRADED watchdog-failed:node1", { watchdog: { ...WATCHDOG, state: "failed" } }],
   ["DEGRADED watchdog-resetting:node1", { watchdog: { ...WATCHDOG, state: "resetting" } }],
   ["DEGRADED config-invalid:node1", config({ problem: "/f:1:2: bad secret" })],
-  ["DEGRADED config-not-applied:node1", config({ file: "cccc", refused: ["key was secret"] })],
+  ["DEGRADED config-not-applied:node1", config({ file: "cccc", ...edited({ refused: [EDIT] }) })],
   ["DOWN group-frozen:web", group({ state: "frozen" })],
   ["DEGRADED stray-copy:web:node1", group({ strays: ["process 7"] })],
   [
@@ -228,7 +234,11 @@ Deno.test("a split brain offers both choices by name, even while the peer is off
 });
 
 Deno.test("no remedy recreates or closes the only replica that has all writes", () => {
-  for (const loss of [{ failure: "I/O error" }, { fileLost: "/d was deleted" }]) {
+  const losses = [{ failure: "I/O error", failureCause: "disk-io" }, {
+    fileLost: "/d was deleted",
+    fileLostCause: "file-deleted",
+  }] as const;
+  for (const loss of losses) {
     assert.deepEqual(commands(volume({ ...loss, upToDate: ["node1"] })), [""]);
   }
 });
@@ -236,13 +246,19 @@ Deno.test("no remedy recreates or closes the only replica that has all writes", 
 Deno.test("agents are restarted for a pushed configuration in one problem, the active node last", () => {
   const findings = [{ code: "restart-required", name: "", detail: "cluster.keepalive changes" }];
   const pushed = {
-    ...config({ pushed: "bbbb", file: "bbbb", restart: ["cluster.keepalive was 1s"] }),
+    ...config({ pushed: "bbbb", file: "bbbb", ...edited({ restart: [EDIT] }) }),
     ...node({ node2: { findings }, witness: { config: "bbbb" } }),
   };
   assert.equal(ids(pushed), "DEGRADED restart-required:web");
   assert.deepEqual(commands(pushed), ["node2: bascule restart; node1: bascule restart"]);
-  const pushing = (...restart: string[]) => config({ pushed: "bbbb", file: "bbbb", restart });
-  for (const change of [quorum({ mode: "fencing" }), pushing("x was 1", "groups.db is removed")]) {
+  const pushing = (...restart: Edit[]) =>
+    config({ pushed: "bbbb", file: "bbbb", ...edited({ restart }) });
+  for (
+    const change of [
+      quorum({ mode: "fencing" }),
+      pushing(EDIT, { kind: "removed", section: "groups", name: "db" }),
+    ]
+  ) {
     assert.match(commands({ ...pushed, ...change })[0]!, /^node2: systemctl restart bascule; /);
   }
   const older = { findings: [{ ...findings[0]!, name: "automatic" }] };

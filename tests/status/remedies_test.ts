@@ -1,26 +1,80 @@
 /** Checks that the text and the remedy of a problem fit its cause. */
 import assert from "node:assert/strict";
+import { healthOf } from "../../src/status/health/health.ts";
+import { finding } from "../../src/wire/fault_shapes.ts";
+import { findingsOf, forHeartbeat } from "../../src/status/health/findings.ts";
+import { DiskError, lockDisk, releaseDisk } from "../../src/disk/disk.ts";
+import { fatalOf } from "../../src/dataplane/volume_init.ts";
 import { takenExport } from "../../src/agent/network/taken_ports.ts";
 import { explainNoCandidate } from "../../src/cluster/ownership/candidates.ts";
 import type { VolumeConfig } from "../../src/config/types.ts";
 import { ERRNO } from "../../src/os/errno.ts";
 import { OsError } from "../../src/os/libc.ts";
 import { type Change, commands, first, group, ids, node, resource, volume } from "./changes.ts";
+import { HEALTHY } from "./fixtures.ts";
 
 const advice = (change: Change) => first(change).remedies[0]!.steps[0]!.text;
 
+function failedBy(error: unknown) {
+  const { reason, cause } = fatalOf(error);
+  return volume({ failure: reason, failureCause: cause });
+}
+
+const LOCKED = new DiskError("locked", { fault: "disk-locked" });
+
+Deno.test("every node gives the same remedy for eight locked disks with long paths", () => {
+  // Breaks when the cause is read from a message that the heartbeat has shortened.
+  using stack = new DisposableStack();
+  const path = stack.adopt(Deno.makeTempFileSync({ prefix: "x".repeat(89) }), Deno.removeSync);
+  stack.adopt(lockDisk(path, { direct: false }).fd, releaseDisk);
+  let locked = volume({});
+  assert.throws(() => lockDisk(path, { direct: false }), (error) => !!(locked = failedBy(error)));
+  const eight = ({ volumes: [one] }: typeof locked) => ({
+    ...HEALTHY,
+    volumes: [..."12345678"].map((name) => ({ ...one!, name })),
+  });
+  const remedies = (document: typeof HEALTHY) =>
+    healthOf(document).problems.map(({ code, remedies }) => ({ code, remedies }));
+  const own = remedies(eight(locked));
+  assert.deepEqual(own.map(({ code }) => code), Array(8).fill("replica-unavailable"));
+  const sent = forHeartbeat(findingsOf(eight(locked)));
+  // A released agent drops the cause, and reads the text.
+  for (const received of [sent, sent.map(({ cause: _, ...text }) => text)]) {
+    const findings = received.map((each) => finding(each, ""));
+    assert.deepEqual(
+      remedies({ ...eight(volume({})), node: "witness", ...node({ node1: { findings } }) }),
+      own,
+    );
+  }
+});
+
+Deno.test("an unknown cause never gets a remedy that replaces a disk", () => {
+  const shortened = { detail: "/dev/disk/by-id/dm-uuid-LVM-…" };
+  const newer = { detail: "/d does not exist, or was replaced", cause: "from-a-later-version" };
+  for (const code of ["disk-failed", "disk-file-lost"]) {
+    for (const sent of [shortened, newer]) {
+      const change = node({ node2: { findings: [finding({ code, name: "data", ...sent }, "")] } });
+      assert.equal(ids(change), `DEGRADED ${code}:data:node2`);
+      assert.deepEqual(commands(change), [""]);
+      assert.match(advice(change), /^Fix the cause/);
+    }
+  }
+  assert.deepEqual(commands(failedBy(new DiskError("/d does not exist"))), [""]);
+  assert.match(commands(failedBy(new OsError("pread", ERRNO.EIO))).join(), /volume create data/);
+});
+
 Deno.test("a replica whose disk has not failed is never to be recreated", () => {
   const causes = [
-    [new OsError("bind", ERRNO.EADDRINUSE, "192.0.2.1:6941").message, /^Free the port/],
-    [new OsError("socket", ERRNO.EMFILE).message, /limits/],
-    ["/dev/sdb is in use by another process or another volume", /other user/],
-    [new TypeError("planted").stack!, /bug/],
+    [new OsError("bind", ERRNO.EADDRINUSE, "192.0.2.1:6941"), /^Free the port/],
+    [new OsError("socket", ERRNO.EMFILE), /limits/],
+    [LOCKED, /other user/],
+    [new TypeError("planted"), /bug/],
   ] as const;
   for (const [failure, repair] of causes) {
-    assert.equal(ids(volume({ failure })), "DEGRADED replica-unavailable:data:node1");
-    assert.match(advice(volume({ failure })), repair);
-    assert.doesNotMatch(commands(volume({ failure })).join(), /bascule volume/);
-    assert.equal(commands(volume({ failure }))[0], "");
+    assert.equal(ids(failedBy(failure)), "DEGRADED replica-unavailable:data:node1");
+    assert.match(advice(failedBy(failure)), repair);
+    assert.doesNotMatch(commands(failedBy(failure)).join(), /bascule volume/);
+    assert.equal(commands(failedBy(failure))[0], "");
   }
 });
 
@@ -31,8 +85,12 @@ Deno.test("an export port that another program has is found, and is to be freed"
   assert.equal(await takenExport(volumes, "data", (name) => name === "logs"), null);
   const node2 = (await takenExport(volumes, "data", () => false))!;
   assert.ok(node2.includes(`port ${tcp.port}`));
-  assert.match(advice(group({ unready: { node2 } })), /^Free the port/);
-  assert.match(advice(group({ failed: { node2 } })), /^Free the port/);
+  assert.match(
+    advice(group({ unready: { node2 }, unreadyCauses: { node2: "port-taken" } })),
+    /^Free the port/,
+  );
+  const failures = { node2: { reason: node2, code: "port-taken", count: 1 } } as const;
+  assert.match(advice(group({ failed: { node2 }, failures })), /^Free the port/);
 });
 
 Deno.test("a group without a node offers to end standby mode where the data is up to date", () => {
@@ -57,8 +115,7 @@ Deno.test("a problem never shows the id of a replica", () => {
 
 Deno.test("a disk that the agent itself may have locked has a remedy that releases it", () => {
   // Breaks when no printed remedy restores a replica with direct I/O after its disk has hung.
-  const failure = "/dev/sdb is in use by another process or another volume";
-  assert.deepEqual(commands(volume({ failure })), ["", "node1: systemctl restart bascule"]);
+  assert.deepEqual(commands(failedBy(LOCKED)), ["", "node1: systemctl restart bascule"]);
 });
 
 Deno.test("after the loss of both disks, only the replica with data is offered for promotion", () => {
@@ -75,7 +132,7 @@ Deno.test("after the loss of both disks, only the replica with data is offered f
       record: { volumes: { data: { upToDate } } },
     } as unknown as Parameters<typeof explainNoCandidate>[0];
     return commands(
-      group({ state: "unknown", owner: null, reason: explainNoCandidate(input, []) }),
+      group({ state: "unknown", owner: null, ...explainNoCandidate(input, []) }),
     );
   };
   assert.deepEqual(offered("lost-1", "lost-2"), ["node2: bascule volume promote data --force"]);

@@ -9,9 +9,10 @@ import { HEALTHY } from "./fixtures.ts";
 
 function following(expect: "one" | "some", passes: boolean, unanswered: string[] = []) {
   const [own, other] = HEALTHY.groups[0]!.candidates!;
-  const against = passes ? null : "fails the required check role";
+  const objection = { code: "check-failed", check: "role" } as const;
+  const why = passes ? { against: null } : { against: "fails", objection };
   return {
-    ...group({ checks: [{ name: "role", expect }], candidates: [own!, { ...other!, against }] }),
+    ...group({ checks: [{ name: "role", expect }], candidates: [own!, { ...other!, ...why }] }),
     ...node({ node1: { checks: { role: true } }, node2: { checks: { role: passes }, unanswered } }),
   };
 }

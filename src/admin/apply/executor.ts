@@ -13,12 +13,17 @@ import { isUsed } from "./plan/agents.ts";
 import { makePlan } from "./plan/plan.ts";
 import type { Choices } from "./plan/situation.ts";
 import type { Ports } from "./ports.ts";
-import { describeInterruptions, describeStep, type Plan, type Step, unapproved } from "./steps.ts";
+import {
+  describeInterruptions,
+  describeStep,
+  type Plan,
+  type Step,
+  STEP_KINDS,
+  unapproved,
+} from "./steps.ts";
 import { GroupFailed, Watch } from "./watch.ts";
 
-/** The steps that come before the remaining work is recorded, because no service notices them. */
-const isPreparation = ({ action }: Step) =>
-  /^(install-|create-|(un)?format|adopt|copy)/.test(action);
+const isPreparation = ({ action }: Step) => STEP_KINDS[action] === "preparation";
 /** Heartbeats tell the agents about each other's files, so a refused push is retried this long. */
 const PUSH_RETRY_MS = 15_000;
 /** Milliseconds within which a cleanup reaches every node. */
@@ -219,9 +224,7 @@ class Execution {
 
   async #push(self: string): Promise<void> {
     const { target: { config, config: { hash } }, plan: { steps, differences } } = this.#job;
-    const wasDelayed = steps.some(({ action }) =>
-      /^(take-over|start-|await-|retire-|move)/.test(action)
-    );
+    const wasDelayed = steps.some(({ action }) => STEP_KINDS[action] === "transition");
     if (wasDelayed && differences.length > 0) await this.#recheck();
     const { nodes, now } = this.#ports;
     let since: number | undefined;

@@ -1,5 +1,6 @@
 /** The sessions on all nodes for the duration of one run. */
 import { resolve } from "node:path";
+import { decodeStatus } from "../../api/released_answers.ts";
 import type { Config } from "../../config/types.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { CommandError } from "../../base/exit.ts";
@@ -52,12 +53,14 @@ export class Fleet implements Nodes, AsyncDisposable {
   async survey(target: Target): Promise<Survey> {
     const parcelsFor = this.#parcels.get(target) ?? await this.#pack(target);
     const { hash } = target.config;
-    const hosts = await onAll(
+    const answers = await onAll(
       this.#members,
       ({ name }) =>
         this.#connections.get(name)!.ask({ action: "survey", hash, parcels: parcelsFor(name) }),
       () => "No plan can be made without the state of every node",
     ) as HostFacts[];
+    // The executable on a node may be an earlier release, which passes the status on as it is.
+    const hosts = answers.map((it) => ({ ...it, status: it.status && decodeStatus(it.status) }));
     const leaving: Login[] = [];
     for (const login of removedNodes(target.config, hosts)) {
       if (await this.#runsAgent(login)) leaving.push(login);
@@ -67,7 +70,8 @@ export class Fleet implements Nodes, AsyncDisposable {
 
   async status(node: string): Promise<StatusDocument | null> {
     try {
-      return await this.#ask(node, { action: "status" }) as StatusDocument | null;
+      const status = await this.#ask(node, { action: "status" }) as StatusDocument | null;
+      return status && decodeStatus(status);
     } catch (error) {
       if (error instanceof CommandError && !(error.cause instanceof Disconnected)) return null;
       throw error;

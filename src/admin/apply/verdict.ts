@@ -1,4 +1,5 @@
 /** Judges the health of the cluster at the end of a run. */
+import { problemText } from "../../status/health/problem.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { reportedHealth } from "../../status/health/health.ts";
 import type { Problem } from "../../status/health_types.ts";
@@ -33,7 +34,7 @@ export async function awaitHealth(ports: Ports, { survey, plan, choices }: Job):
 /** Prints the verdict. A problem that the run has not caused fails it only if a group is down. */
 export function conclude({ say }: Ports, problems: readonly Problem[]): number {
   const isDown = problems.some(({ stops }) => stops?.length);
-  const summary = problems.map(({ summary }) => summary).join(" ");
+  const summary = problems.map(problemText).join(" ");
   say(problems.length === 0 ? "OK: no problems" : `${isDown ? "DOWN" : "DEGRADED"}: ${summary}`);
   return isDown ? EXIT.down : EXIT.done;
 }

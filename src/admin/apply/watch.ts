@@ -1,4 +1,5 @@
 /** Waits for the cluster to reach the states that the steps of a plan require. */
+import { problemText } from "../../status/health/problem.ts";
 import { runsPrograms } from "../../config/constraints/kind_traits.ts";
 import { reportedHealth } from "../../status/health/health.ts";
 import { isStoppedByOperator } from "../../status/health/survey.ts";
@@ -86,7 +87,7 @@ export class Watch {
       const harm = problemsOf(statuses).find(({ id, code }) =>
         LOST_REPLICA.includes(code) && !problemsOf(this.#before).some((each) => each.id === id)
       );
-      if (harm !== undefined) return harm.summary;
+      if (harm !== undefined) return problemText(harm);
       if (problemsOf(statuses).some(isResync)) since = now();
       if (!handsOver || now() - since > RECONNECT_MS) return undefined;
       const behind = statuses.flatMap(({ volumes }) => volumes)
@@ -169,7 +170,7 @@ export class Watch {
       ["node-standby", "group-stopped", "backup-foreign"].includes(code) ||
       old.some((each) => each.id === id);
     const statuses = await this.until(
-      (statuses) => problemsOf(statuses).find((each) => !isExcused(each))?.summary,
+      (statuses) => problemsOf(statuses).filter((each) => !isExcused(each)).map(problemText)[0],
       true,
     );
     return [...new Map(problemsOf(statuses).map((each) => [each.id, each])).values()];
@@ -192,7 +193,9 @@ export class Watch {
       id
     );
     if (active?.state === "running" && running!.join() === ids.join()) {
-      return problemsOf([active.status]).find(({ stops }) => stops?.includes(name))?.summary;
+      return problemsOf([active.status]).filter(({ stops }) => stops?.includes(name)).map(
+        problemText,
+      )[0];
     }
     const earlier = viewsIn(this.#before).find(({ state }) => state === "running")?.failed ?? {};
     for (const { failed = {}, status: { node } } of views) {

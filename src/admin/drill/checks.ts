@@ -5,7 +5,6 @@
  * @module
  */
 
-import { isConstraint } from "../../status/health/forecast.ts";
 import {
   attachingGroups,
   isStoppedByOperator,
@@ -86,12 +85,12 @@ function groupBlockers(
   if (others.length === 0) found.push(`no other node is a candidate for ${name}`);
   const reached = candidates.find(({ node }) => node === owner)?.reaches ?? 0;
   const lost = candidates.find(({ node }) => node === owner)?.penalty ?? 0;
-  for (const { node, against, reaches, of, penalty = 0 } of others) {
+  for (const { node, against, objection, reaches, of, penalty = 0 } of others) {
     if (penalty > lost) {
       found.push(`a check of ${name} fails on ${node}. Run "bascule explain ${name}"`);
     }
     // A move takes the other groups along, and is refused if one of them cannot follow.
-    if (against !== null && !isConstraint(against) && !failed.includes(node)) {
+    if (against !== null && objection?.code !== "constraint" && !failed.includes(node)) {
       found.push(`${node} cannot run ${name}: it ${against}`);
     }
     if ((reaches ?? of) < reached) found.push(`${node} reaches fewer ping targets than ${owner}`);

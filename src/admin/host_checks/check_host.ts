@@ -22,7 +22,6 @@ import { findAccount } from "../../resource/process/account.ts";
 import { missingCheckPrerequisite } from "../../resource/host/check_needs.ts";
 import { volumesServedOn } from "../../config/constraints/shared.ts";
 import { hasSocket, statusIfRunning } from "../../api/client.ts";
-import { isPortTaken } from "../../status/health/causes.ts";
 import { systemProgramFindings } from "./system_programs.ts";
 import { secretFindings } from "../../backup/secrets.ts";
 import { platformFindings } from "./platform/platform.ts";
@@ -91,8 +90,10 @@ async function takenBesideAgent({ paths, volumes }: Config): Promise<string[]> {
   const mayListen = (volume: string) =>
     states.find(({ name }) => name === volume)?.role !== "Secondary";
   const found = await Promise.all(
-    states.map(({ name, failure = "" }) =>
-      isPortTaken(failure) ? `volumes.${name}: ${failure}` : takenExport(volumes, name, mayListen)
+    states.map(({ name, failure, failureCause }) =>
+      failureCause === "port-taken"
+        ? `volumes.${name}: ${failure}`
+        : takenExport(volumes, name, mayListen)
     ),
   );
   return found.filter((each) => each !== null);

@@ -72,7 +72,7 @@ function reportGroup(
 
 function explainOldAgent(error: Error): never {
   const { cause } = error;
-  if (!(cause instanceof AgentRefused && cause.message.startsWith("command.type"))) throw error;
+  if (!(cause instanceof AgentRefused && cause.isUnknownCommand)) throw error;
   throw new CommandError(
     'the running agent is too old to restart in place. Run "systemctl restart bascule" instead, ' +
       "which moves its groups to another node",

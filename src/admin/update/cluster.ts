@@ -1,4 +1,5 @@
 /** Connects a rolling update to the running cluster. */
+import { problemText } from "../../status/health/problem.ts";
 import { askStatus, statusIfRunning } from "../../api/client.ts";
 import { awaitMove, isStillRunning } from "../../api/long_move.ts";
 import { CommandError } from "../../base/exit.ts";
@@ -17,7 +18,7 @@ const POLL = 500;
 export async function checkReady(runtime: string, machines: Machines): Promise<void> {
   const status = await askStatus(runtime);
   const problems = obstacles(status, null);
-  const lines = areTransient(problems) ? [] : problems.map(({ summary }) => summary);
+  const lines = areTransient(problems) ? [] : problems.map(problemText);
   // A healthy cluster may still be configured so that a group has no other node.
   for (const { group, stoppedBy } of problems.length > 0 ? [] : reportedHealth(status).failover) {
     const { node } = stoppedBy.find(({ kind }) => kind === "node") ?? {};

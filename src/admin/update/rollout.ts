@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { problemText } from "../../status/health/problem.ts";
 import type { Problem } from "../../status/health_types.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { CommandError } from "../../base/exit.ts";
@@ -233,6 +234,6 @@ export class Rollout {
 }
 
 function summaryOf(problems: readonly Problem[] | null, self: string): string {
-  return problems?.map(({ summary }) => summary).join(" ") ??
+  return problems?.map(problemText).join(" ") ??
     `The agent on ${self} does not answer.`;
 }

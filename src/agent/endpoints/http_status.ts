@@ -3,11 +3,10 @@
 /** A complete interim response, such as 103 Early Hints. No other response follows the status 101. */
 const INTERIM = /^HTTP\/[\d.]+[ \t]+(?!101)1\d\d[^]*?\n\r?\n\s*/i;
 
-/** The beginning of the reason for a response whose status is a failure. */
-export const BAD_STATUS = "the response has HTTP status";
-
 /** Reads one response. The caller limits its size. */
 export class StatusReader {
+  /** Whether the response has a status that is a failure. */
+  hasBadStatus = false;
   readonly #failsFrom: number;
   #text = "";
 
@@ -22,7 +21,8 @@ export class StatusReader {
     while (INTERIM.test(text)) text = text.replace(INTERIM, "");
     this.#text = text;
     const status = Number(/^HTTP\/[\d.]+[ \t]+([1-9]\d\d)\s/i.exec(text)?.[1]);
-    if (status >= this.#failsFrom) return `${BAD_STATUS} ${status}`;
+    this.hasBadStatus = status >= this.#failsFrom;
+    if (this.hasBadStatus) return `the response has HTTP status ${status}`;
     if (status >= 200 || status === 101) return null;
     const mayFollow = "HTTP/".startsWith(text.slice(0, 5).toUpperCase()) && !text.includes("\n");
     return status >= 100 || mayFollow ? undefined : "the response is not HTTP";

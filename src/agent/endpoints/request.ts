@@ -10,12 +10,10 @@ const TIMEOUT = { connect: 900, response: 5000 } as const;
 /** How much of a body is read, and for how many milliseconds. */
 const BODY = { bytes: 256 * 1024, time: 200 };
 
-/** The reason for a port on which nothing listens. */
-export const REFUSED = "the connection was refused";
 const CLOSED = "the connection was closed";
 const REASONS: Readonly<Record<string, string>> = {
   ...UNANSWERED,
-  ECONNREFUSED: REFUSED,
+  ECONNREFUSED: "the connection was refused",
   ECONNRESET: CLOSED,
   EPIPE: CLOSED,
 };
@@ -27,6 +25,12 @@ const REASONS: Readonly<Record<string, string>> = {
 const DECLINED =
   /alert: (HandshakeFailure|CertificateRequired|BadCertificate|ProtocolVersion|InsufficientSec)/;
 
+interface Check {
+  readonly timeout: number;
+  /** Called if the failure is an answer of the service. */
+  declined?(): void;
+}
+
 type Finish = (failure: string | null) => void;
 
 /**
@@ -37,15 +41,18 @@ type Finish = (failure: string | null) => void;
 export async function requestEndpoint(
   { url: written, address, port }: EndpointConfig,
   signal?: AbortSignal,
-  check?: { readonly timeout: number },
+  check?: Check,
 ): Promise<string | null> {
   // The modules are loaded on demand, so that an agent without endpoints does not pay for them.
   const { connect } = await import("node:net");
   if (signal?.aborted) return "the request was cancelled";
   const url = new URL(written);
   const { promise, resolve: finish } = Promise.withResolvers<string | null>();
-  const fail = ({ code = "" }: Error & { code?: string }) =>
+  const fail = ({ code = "" }: Error & { code?: string }) => {
+    // A closed port is the only way in which a TCP service can decline.
+    if (code === "ECONNREFUSED" && url.protocol === "tcp:") check?.declined?.();
     finish(REASONS[code] ?? UNANSWERED.other);
+  };
   const abort = () => finish("the request was cancelled");
   signal?.addEventListener("abort", abort);
   let cancel = afterRunning(check?.timeout ?? TIMEOUT.connect, () => finish(UNANSWERED.ETIMEDOUT));
@@ -53,7 +60,7 @@ export async function requestEndpoint(
     if (url.protocol === "tcp:") return finish(null);
     cancel();
     cancel = afterRunning(check?.timeout ?? TIMEOUT.response, () => finish(LATE));
-    get(socket, url, check !== undefined, finish).catch(fail);
+    get(socket, url, check, finish).catch(fail);
   });
   const failure = await promise;
   cancel();
@@ -62,7 +69,13 @@ export async function requestEndpoint(
   return failure;
 }
 
-async function get(socket: Socket, url: URL, isStrict: boolean, finish: Finish): Promise<void> {
+async function get(
+  socket: Socket,
+  url: URL,
+  check: Check | undefined,
+  finish: Finish,
+): Promise<void> {
+  const isStrict = check !== undefined;
   const stream = url.protocol === "https:" ? await withTls(socket, url) : socket;
   const reader = new StatusReader(isStrict ? 300 : 500);
   let result: string | null | undefined;
@@ -78,6 +91,7 @@ async function get(socket: Socket, url: URL, isStrict: boolean, finish: Finish):
   stream.on("end", () => end(CLOSED)).on("data", (bytes) => {
     if (result === undefined) {
       result = reader.take(bytes.toString("latin1"));
+      if (reader.hasBadStatus) check?.declined?.();
       if (result !== undefined) {
         // A server logs an error if its client leaves early, so a short body is read to its end.
         const timer = setTimeout(() => end(null), BODY.time);

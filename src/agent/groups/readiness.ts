@@ -3,6 +3,7 @@
  * passive node is reported before a failover. The result does not affect placement, because only an
  * actual start is conclusive.
  */
+import type { Cause, Fault } from "../../base/causes.ts";
 import type { LogEvent } from "../../protocol/messages.ts";
 import { volumesOf } from "../../cluster/queries.ts";
 import type { Config, GroupConfig, VolumeConfig } from "../../config/types.ts";
@@ -24,7 +25,7 @@ const PAUSES = { ready: 60_000, unready: 5000 } as const;
 export interface ReadinessPorts
   extends Pick<VolumePorts, "health">, Pick<GroupsPorts, "runsElsewhere"> {
   /** Reports the missing prerequisite of each group. Called only on changes. */
-  unready(groups: Readonly<Record<string, string>>): void;
+  unready(groups: Readonly<Record<string, string>>, causes: Readonly<Record<string, Cause>>): void;
   /** Writes an event to the process log and the event log. */
   note(note: LogEvent): void;
 }
@@ -36,7 +37,7 @@ export class Readiness {
   readonly #paths: Config["paths"];
   readonly #node: string;
   readonly #ports: ReadinessPorts;
-  readonly #missing = new Map<string, string>();
+  readonly #missing = new Map<string, Fault>();
   readonly #tlsProblems = new Map<string, string | null>();
   #timer: ReturnType<typeof setTimeout> | undefined;
   #closed = false;
@@ -56,7 +57,7 @@ export class Readiness {
       !groups.some(({ name, candidates }) => name === group && candidates.includes(this.#node))
     );
     for (const group of gone) this.#missing.delete(group);
-    if (gone.length > 0) this.#ports.unready(Object.fromEntries(this.#missing));
+    if (gone.length > 0) this.#announce();
     this.#volumes = volumes;
     this.#groups = groups;
     void this.#check();
@@ -101,7 +102,8 @@ export class Readiness {
         });
       // A slow check of the previous configuration must not replace the result of the present one.
       if (this.#closed || groups !== this.#groups) return;
-      if (lack !== (this.#missing.get(name) ?? null)) this.#report(name, lack);
+      if (lack === (this.#missing.get(name)?.text ?? null)) continue;
+      this.#report(name, lack, taken.includes(lack) ? "port-taken" : "unknown");
     }
     const pause = this.#missing.size === 0 ? PAUSES.ready : PAUSES.unready;
     clearTimeout(this.#timer);
@@ -115,7 +117,16 @@ export class Readiness {
     this.#tlsProblems.set(volume.name, tlsProblem(volume, this.#node));
   }
 
-  #report(group: string, lack: string | null): void {
+  #announce(): void {
+    const all = [...this.#missing];
+    const known = all.filter(([, { cause }]) => cause !== "unknown");
+    this.#ports.unready(
+      Object.fromEntries(all.map(([group, { text }]) => [group, text])),
+      Object.fromEntries(known.map(([group, { cause }]) => [group, cause])),
+    );
+  }
+
+  #report(group: string, lack: string | null, cause: Cause): void {
     const about = { group, node: this.#node, known: {} };
     if (lack === null) {
       this.#missing.delete(group);
@@ -126,10 +137,10 @@ export class Readiness {
         text: `${this.#node} now has everything it needs to start the group`,
       });
     } else {
-      this.#missing.set(group, lack);
+      this.#missing.set(group, { cause, text: lack });
       const text = `a start on ${this.#node} would fail: ${lack}`;
       this.#ports.note({ ...about, level: "warning", rule: "unready", text });
     }
-    this.#ports.unready(Object.fromEntries(this.#missing));
+    this.#announce();
   }
 }

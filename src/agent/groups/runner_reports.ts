@@ -22,7 +22,8 @@ export function reportsOf(
   const { event } = ports;
   return {
     started: (epoch) => event({ type: "started", group, epoch }),
-    startFailed: (epoch, reason) => event({ type: "startFailed", group, epoch, reason }),
+    startFailed: (epoch, reason, facts) =>
+      event({ type: "startFailed", group, epoch, reason, facts }),
     stopped: (epoch, clean) => {
       // Check the stray copies again. The stop may have ended them too; otherwise they are reported.
       void parts().leftovers.sweepAgain();
@@ -36,7 +37,7 @@ export function reportsOf(
       // Keep the lease until the reset, so that no other node takes the group earlier.
       else void ports.selfFence(group, left).then(tell);
     },
-    failed: (reason) => event({ type: "failed", group, reason }),
+    failed: (reason, facts) => event({ type: "failed", group, reason, facts }),
     failureResolved: () => event({ type: "prerequisiteRestored", group }),
     work: (work) => ports.work?.(group, work),
   };

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { PHRASE } from "../../base/phrases.ts";
+import type { Fault } from "../../base/causes.ts";
 import type { Config } from "../../config/types.ts";
 import type { StatusDocument } from "../../status/types.ts";
 
@@ -14,7 +14,7 @@ interface Watched {
   readonly opening: object;
   /** The device and inode of each path, as first seen after the data plane opened it. */
   readonly identities: Map<string, string>;
-  lost: string | null;
+  lost: Fault | null;
 }
 
 /** The backing files of this node's replicas. */
@@ -46,7 +46,7 @@ export class BackingFiles {
     const volumes = document.volumes.map((volume) => {
       const { opening, lost } = this.#watched.get(volume.name) ?? {};
       const isLost = lost && opening === this.#opening(volume.name) && !volume.failure;
-      return isLost ? { ...volume, fileLost: lost } : volume;
+      return isLost ? { ...volume, fileLost: lost.text, fileLostCause: lost.cause } : volume;
     });
     return { ...document, volumes };
   }
@@ -66,7 +66,7 @@ export class BackingFiles {
       }
       const losses = await Promise.all(paths.map((path) => lossOf(path, watched.identities)));
       const lost = losses.find((loss) => loss !== null) ?? null;
-      changed ||= lost !== watched.lost;
+      changed ||= lost?.text !== watched.lost?.text;
       watched.lost = lost;
     }
     this.#isLooking = false;
@@ -74,15 +74,19 @@ export class BackingFiles {
   }
 }
 
-async function lossOf(path: string, identities: Map<string, string>): Promise<string | null> {
+async function lossOf(path: string, identities: Map<string, string>): Promise<Fault | null> {
   try {
     const { dev, ino, rdev, isFile } = await Deno.stat(path);
     // The node of a block device may be created again, for example by udev.
     const identity = isFile ? `${dev}:${ino}` : `device ${rdev}`;
     if (!identities.has(path)) identities.set(path, identity);
-    return identities.get(path) === identity ? null : `${path} ${PHRASE.fileReplaced}`;
+    return identities.get(path) === identity
+      ? null
+      : { cause: "file-replaced", text: `${path} was replaced` };
   } catch (error) {
     // Any other error is a failure of the disk, which the data plane reports.
-    return error instanceof Deno.errors.NotFound ? `${path} was deleted` : null;
+    return error instanceof Deno.errors.NotFound
+      ? { cause: "file-deleted", text: `${path} was deleted` }
+      : null;
   }
 }

@@ -8,8 +8,7 @@ import { interfaceByName } from "../../os/net/netlink.ts";
 import { pause } from "../../os/process/timers.ts";
 import { runCommand } from "../../resource/process/child.ts";
 import { instanceName } from "../../config/constraints/instances.ts";
-import { BAD_STATUS } from "../endpoints/http_status.ts";
-import { REFUSED, requestEndpoint } from "../endpoints/request.ts";
+import { requestEndpoint } from "../endpoints/request.ts";
 
 /** The callbacks through which a checker reports results and queries the state of groups. */
 export interface CheckerEvents {
@@ -137,12 +136,10 @@ export class Checker {
 }
 
 async function request(check: UrlCheck, signal: AbortSignal): Promise<Attempt> {
-  const reason = await requestEndpoint(check.url, signal, check);
+  let isAnswer = false;
+  const declined = () => void (isAnswer = true);
+  const reason = await requestEndpoint(check.url, signal, { timeout: check.timeout, declined });
   if (reason === null) return { succeeded: true, detail: "the request succeeded" };
-  // A closed port is the only way in which a TCP service can decline.
-  const isAnswer = check.url.url.startsWith("tcp:")
-    ? reason === REFUSED
-    : reason.startsWith(BAD_STATUS);
   return { succeeded: false, detail: reason, isUnanswered: !isAnswer };
 }
 

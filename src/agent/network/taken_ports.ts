@@ -1,6 +1,5 @@
 /** Finds the configured ports of a node that another program is already using. */
 import dgram from "node:dgram";
-import { PHRASE } from "../../base/phrases.ts";
 import type { Config, NodeConfig } from "../../config/types.ts";
 import { isTcpPortTaken } from "../../os/net/sockets.ts";
 import { pause } from "../../os/process/timers.ts";
@@ -54,7 +53,7 @@ export async function takenExport(
 }
 
 function inUse(key: string, kind: string, { host, port }: Port): string {
-  return `${key}: ${kind} port ${port} on ${host} ${PHRASE.portTaken}. To find the program that ` +
+  return `${key}: ${kind} port ${port} on ${host} is already in use. To find the program that ` +
     'uses it, run "ss -lntup"';
 }
 

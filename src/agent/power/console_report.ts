@@ -5,6 +5,7 @@
  * @module
  */
 import { closeSync, constants, openSync, writeSync } from "node:fs";
+import { problemText } from "../../status/health/problem.ts";
 import type { ClusterHealth, Problem } from "../../status/health_types.ts";
 
 /** Milliseconds until the first message, until a different message, and until a repetition. */
@@ -71,12 +72,12 @@ export class ConsoleReport {
 }
 
 function explained(problem: Problem, wait: Problem | undefined): string[] {
-  if (problem !== wait) return [problem.summary];
+  if (problem !== wait) return [problemText(problem)];
   const remedies = problem.remedies.flatMap(({ text, steps }) => [
     text,
     ...steps.map(({ node, text, command }) => `  On ${node}: ${command ?? text}`),
   ]);
-  return [problem.summary, problem.consequence, ...remedies];
+  return [problemText(problem), problem.consequence, ...remedies];
 }
 
 /** Writes to the system console. A console that is missing or blocked must not delay the agent. */

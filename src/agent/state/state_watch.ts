@@ -4,8 +4,9 @@
  * problem would therefore go unnoticed until the agent next starts.
  */
 
+import type { StatusDocument } from "../../status/types.ts";
+import type { Fault } from "../../base/causes.ts";
 import { errorMessage, hasErrorCode } from "../../base/errors.ts";
-import { PHRASE } from "../../base/phrases.ts";
 import type { Rule } from "../../explanations/rules.ts";
 /** Milliseconds between two checks. */
 const INTERVAL = 3000;
@@ -15,6 +16,8 @@ const PROBE = new Uint8Array(4096);
 /** Logs the beginning or the end of a problem with the state directory. */
 export type StateNote = (level: "error" | "info", rule: Rule, text: string) => void;
 
+type Found = Fault & { readonly advice: string };
+
 /** Watches the state directory of a running agent. */
 export class StateWatch {
   readonly #node: string;
@@ -23,7 +26,7 @@ export class StateWatch {
   readonly #timer: ReturnType<typeof setInterval>;
   #checking: Promise<void> | null = null;
   #closed = false;
-  #problem: string | null = null;
+  #found: Found | null = null;
 
   constructor(node: string, directory: string, note: StateNote, interval = INTERVAL) {
     this.#node = node;
@@ -34,7 +37,14 @@ export class StateWatch {
 
   /** The current problem and its fix, or null if there is none. */
   get problem(): string | null {
-    return this.#problem;
+    return this.#found && `${this.#found.text}. ${this.#found.advice}`;
+  }
+
+  /** The keys of the status document. */
+  get status(): Pick<StatusDocument, "stateDirectory" | "stateFault"> {
+    if (this.#found === null) return {};
+    const { cause, text } = this.#found;
+    return { stateDirectory: this.problem!, stateFault: { cause, text } };
   }
 
   /** Stops checking, and resolves when the last check has finished. */
@@ -51,9 +61,9 @@ export class StateWatch {
 
   async #check(): Promise<void> {
     const found = await this.#find();
-    if (this.#closed || found === this.#problem) return;
-    this.#problem = found;
-    if (found !== null) return this.#note("error", "state-directory", found);
+    if (this.#closed || found?.text === this.#found?.text) return;
+    this.#found = found;
+    if (found !== null) return this.#note("error", "state-directory", this.problem!);
     this.#note(
       "info",
       "state-directory-good",
@@ -61,7 +71,7 @@ export class StateWatch {
     );
   }
 
-  async #find(): Promise<string | null> {
+  async #find(): Promise<Found | null> {
     const directory = this.#directory;
     const probe = `${directory}/probe`;
     try {
@@ -73,17 +83,28 @@ export class StateWatch {
       return null;
     } catch (error) {
       if (error instanceof Deno.errors.NotFound) {
-        return `The state in ${directory} on ${this.#node} ${PHRASE.stateDeleted} while the agent was running. ` +
-          `${PHRASE.stateDeletedAdvice} other nodes are online, restart the agent on ${this.#node} so that they ` +
-          "can admit it as a voter again";
+        return {
+          cause: "state-deleted",
+          text:
+            `The state in ${directory} on ${this.#node} was DELETED while the agent was running`,
+          advice: `While all other nodes are online, restart the agent on ${this.#node} so that ` +
+            "they can admit it as a voter again",
+        };
       }
       await Deno.truncate(probe).catch(() => {});
-      const why = errorMessage(error);
-      return isFull(error)
-        ? `The disk of ${directory} on ${this.#node} ${PHRASE.stateFull}. ${PHRASE.stateFullEffect} being lost, and the ` +
-          "agent may be unable to restart. Free space on that disk"
-        : `${directory} on ${this.#node} CANNOT BE WRITTEN (${why}). ${PHRASE.stateUnwritableEffect} be unable ` +
-          "to restart. Check and repair that disk";
+      if (isFull(error)) {
+        return {
+          cause: "state-full",
+          text: `The disk of ${directory} on ${this.#node} IS FULL`,
+          advice: "Events are being lost, and the agent may be unable to restart. Free space on " +
+            "that disk",
+        };
+      }
+      return {
+        cause: "state-unwritable",
+        text: `${directory} on ${this.#node} CANNOT BE WRITTEN (${errorMessage(error)})`,
+        advice: "The agent may be unable to restart. Check and repair that disk",
+      };
     }
   }
 }

@@ -4,6 +4,7 @@
  * If a Worker crashes or cannot open its disk, the volume is reported as Diskless and retried. The
  * agent therefore needs no restart after `bascule volume create` or when a disk returns.
  */
+import type { Cause } from "../../base/causes.ts";
 import { aboutVolume } from "../../base/phrases.ts";
 import { groupWithVolume } from "../../config/constraints/group_transition.ts";
 import type { ClusterKeys } from "../../config/secrets/key_file.ts";
@@ -250,7 +251,7 @@ export class Replicas {
     };
     worker.onAsk = (ask) => this.#asked(managed, ask);
     worker.onNote = (note) => this.#logRateLimited(note);
-    worker.onFatal = (reason, wrongDisk) => this.#failed(managed, reason, wrongDisk);
+    worker.onFatal = (reason, cause) => this.#failed(managed, reason, cause);
     if (managed.record) worker.sendCommand(managed.record);
   }
 
@@ -292,7 +293,7 @@ export class Replicas {
     this.#events.ask(managed.config.name, ask);
   }
 
-  #failed(managed: ManagedVolume, reason: string, wrongDisk?: true): void {
+  #failed(managed: ManagedVolume, reason: string, cause: Cause): void {
     if (managed.worker !== null && managed.isDirect) {
       this.sockets.serving(managed.config.name, managed.worker, null);
       managed.device?.serving(managed.worker, null);
@@ -309,7 +310,7 @@ export class Replicas {
     if (managed.failure !== reason) {
       managed.failure = reason;
       this.#note(managed, "error", "volume-failed", reason);
-      managed.report = { ...diskless(), ...(wrongDisk && { wrongDisk }) };
+      managed.report = { ...diskless(), failureCause: cause };
       this.#events.report(managed.config.name, managed.report);
     }
     managed.timer = setTimeout(() => this.#open(managed), REOPEN_INTERVAL);

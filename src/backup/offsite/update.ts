@@ -1,5 +1,4 @@
 /** Both ends of the session that updates an off-site copy. */
-import { PHRASE } from "../../base/phrases.ts";
 import { count, flag, list, object, optional } from "../../wire/shape.ts";
 import { labelShape, type SnapshotLabel } from "../../wire/snapshot_frames.ts";
 import { forEachRange, type Progress, type Source } from "../image.ts";
@@ -29,11 +28,7 @@ export async function commitTogether(
       await sender.call("PREPARE", sent);
     }
   } catch (error) {
-    if (
-      !(error instanceof RefusedError && error.message.includes(`PREPARE ${PHRASE.unknownRequest}`))
-    ) {
-      throw error;
-    }
+    if (!(error instanceof RefusedError && error.isUnknownRequest)) throw error;
     isAtomic = false;
   }
   for (const [sender, sent] of updates) await sender.call("COMMIT", sent);
@@ -103,7 +98,7 @@ export class OffsiteReceiver implements Receiver {
       return copy.put(offset, sum, data);
     }
     if (type !== "COMMIT" && type !== "PREPARE") {
-      throw new BackupError(`the request ${type} ${PHRASE.unknownRequest}`);
+      throw new BackupError(`the request ${type} is not supported`);
     }
     const { patches, compared, group } = endShape(argument, type);
     if (type === "PREPARE") return copy.prepare(patches, compared, group ?? []);

@@ -11,7 +11,6 @@ import { option } from "@optique/core/primitives";
 import { path } from "@optique/run/valueparser";
 import { differenceLines } from "../../admin/config_differences.ts";
 import type { ChangeSubject, GroupChange } from "../../config/changes/change.ts";
-import { parseChange } from "../../config/changes/change_text.ts";
 import { restartKind } from "../../config/changes/restart_kind.ts";
 import type { Config } from "../../config/types.ts";
 import type { ConfigStatus, StatusDocument } from "../../status/types.ts";
@@ -120,7 +119,7 @@ export async function runConfigPush(
   });
   const after = await askStatus(directory);
   // An agent that needs a restart, for example because it is older, applies all changes only then.
-  const changes = [...before.restart, ...before.live].map(parseChange);
+  const changes = [...before.changes.restart, ...before.changes.live];
   for (const line of outcomeLines(after, hash, changes)) printLine(line);
   return EXIT.done;
 }

@@ -8,6 +8,7 @@ import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
 import { option } from "@optique/core/primitives";
 import { askStatus } from "../../api/client.ts";
+import { problemText } from "../../status/health/problem.ts";
 import { headline, reportedHealth } from "../../status/health/health.ts";
 import type { Verdict } from "../../status/health_types.ts";
 import type { StatusDocument } from "../../status/types.ts";
@@ -105,8 +106,8 @@ export function pluginOutput(
     state,
     lines: [
       `BASCULE ${state} - ${pluginText(text)} | ${data.join(" ")}`,
-      ...problems.map(({ severity, code, summary, consequence }) =>
-        pluginText(`${severity} ${code}: ${summary} ${consequence}`)
+      ...problems.map((each) =>
+        pluginText(`${each.severity} ${each.code}: ${problemText(each)} ${each.consequence}`)
       ),
     ],
   };

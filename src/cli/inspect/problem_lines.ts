@@ -1,4 +1,5 @@
 /** Formats the verdict, the problems and the failover forecast for a terminal. */
+import { sanitizeLogLine } from "../../status/logging.ts";
 import { count } from "../../base/format.ts";
 import type {
   ClusterHealth,
@@ -39,12 +40,13 @@ export function verdictLine({ verdict, problems }: ClusterHealth): string {
 
 /** Returns the lines of a problem, beginning with an empty line. */
 export function problemLines(problem: Problem): string[] {
-  const { severity, code, since, planned, summary, consequence, remedies } = problem;
+  const { severity, code, since, planned, summary, details = [], consequence, remedies } = problem;
   const began = since === null ? "" : `, since ${since.replace(/\.\d+Z$/, "Z")}`;
   return [
     "",
     `${severity.toUpperCase()} ${code}${planned ? " (planned)" : ""}${began}`,
     ...wrapped(summary, "  "),
+    ...details.flatMap((line) => wrapped(sanitizeLogLine(line), "    ", "      ")),
     ...wrapped(consequence, "  "),
     ...remedies.flatMap((remedy, index) =>
       remedyLines(remedy, remedies.length === 1 ? "Action" : `Option ${index + 1}`)

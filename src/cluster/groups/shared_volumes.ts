@@ -2,7 +2,6 @@
  * The cluster core's part in shared volumes. It tells the relay where the Primary is and under which
  * epoch it may write, and tells the Primary whom to admit.
  */
-import { PHRASE } from "../../base/phrases.ts";
 import { isInstance } from "../../config/constraints/instances.ts";
 import { attachedVolumes, isPrimaryGroup } from "../../config/constraints/shared.ts";
 import { sameIncarnation } from "../../protocol/ballot.ts";
@@ -83,7 +82,8 @@ export function handleAttachment(state: ClusterState, event: AttachmentEvent): v
   logEvent(state, "warning", "attachment-failed", text, { volume, epoch, fault }, { group: name });
   // The other faults are no reason to avoid this node.
   if (fault === "unreachable" || fault === "crashed") {
-    markFailed(state, group, reasonOf(volume, fault));
+    const [reason, resource] = [reasonOf(volume, fault), `attachment:${volume}`];
+    markFailed(state, group, { code: "attachment-lost", resource, reason });
   }
   // The lease ends now, so the eviction does not depend on how the stop goes.
   endByForce(state, group);
@@ -100,12 +100,9 @@ function reasonOf(volume: string, fault: AttachmentFault): string {
 
 /** Whether the group has a ban that can end as soon as the relay reaches the Primary. */
 function isCutOff({ failures: { ban: failed } }: ReadonlyGroup, volume: string): boolean {
-  return failed !== null && [
-    reasonOf(volume, "unreachable"),
-    reasonOf(volume, "crashed"),
-    // The start_timeout may be shorter than attach_timeout.
-    `attachment:${volume} ${PHRASE.startFailed}: ${PHRASE.timedOut}`,
-  ].some((reason) => failed.reason.startsWith(reason));
+  // The start_timeout may be shorter than attach_timeout.
+  return failed?.resource === `attachment:${volume}` &&
+    (failed.code === "attachment-lost" || failed.code === "start-timeout");
 }
 
 function assignmentOf(

@@ -2,6 +2,7 @@
  * Begins and ends this node's ownership of a group, and starts its resources. Only a record that is
  * known to be chosen changes the ownership. Heartbeats merely prompt the node to read that record.
  */
+import type { Failure } from "../../protocol/failure.ts";
 import { ratingOf } from "../../config/constraints/check_results.ts";
 import { sameIncarnation } from "../../protocol/ballot.ts";
 import type { ClusterEvent } from "../../protocol/events.ts";
@@ -169,19 +170,19 @@ function emitStart(state: ClusterState, group: Group): void {
  * Handles a failure that restarts could not fix: bans and stops the group, so that another node can
  * take it.
  */
-function handleGroupFailure(state: ClusterState, group: Group, reason: string): void {
+function handleGroupFailure(state: ClusterState, group: Group, failure: Failure): void {
   if (state.restart === "parked") return;
-  if (state.maintenance) return deferFailure(state, group, reason);
-  markFailed(state, group, reason);
-  beginStop(state, group, reason);
+  if (state.maintenance) return deferFailure(state, group, failure);
+  markFailed(state, group, failure);
+  beginStop(state, group, failure.reason);
 }
 
 /** Handles a failure that occurred in maintenance mode, once that mode has ended. */
 export function applyDeferredFailure(state: ClusterState, group: Group): void {
-  const reason = takeDeferredFailure(state, group);
-  if (reason === null) return;
+  const failure = takeDeferredFailure(state, group);
+  if (failure === null) return;
   if (group.phase === "starting" || group.phase === "running") {
-    handleGroupFailure(state, group, reason);
+    handleGroupFailure(state, group, failure);
   }
 }
 
@@ -208,7 +209,7 @@ export function handleRunnerReport(
     case "failed":
       abandonHandover(group);
       if (group.phase !== "starting" && group.phase !== "running") return;
-      return handleGroupFailure(state, group, event.reason);
+      return handleGroupFailure(state, group, { ...event.facts, reason: event.reason });
     case "flushed":
       return endHandover(group);
     case "stopped":

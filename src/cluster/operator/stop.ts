@@ -4,7 +4,6 @@
  */
 import type { GroupRecord } from "../../protocol/messages.ts";
 import { protocolOf, STOPPED_GROUPS_SINCE } from "../../protocol/versions.ts";
-import { UNCLEAN_STOP } from "../../protocol/wording.ts";
 import { gatherFacts, runsAt } from "../groups/placement/facts.ts";
 import { holderOf, nodeReports } from "../groups/placement/group_location.ts";
 import { isUp, mayStillStart } from "../groups/placement/start_order.ts";
@@ -64,7 +63,7 @@ function awaitStop(
 ): Progress {
   const { name } = group.config;
   const stuck = gatherFacts(state, group).nodes.find(({ failed }) =>
-    failed?.reason === UNCLEAN_STOP
+    failed?.code === "unclean-stop"
   );
   if (stuck !== undefined) {
     return refuse(

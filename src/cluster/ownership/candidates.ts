@@ -1,5 +1,5 @@
 /** Ranks the nodes that could run a group, and gives the reason why a node cannot. */
-import { PHRASE } from "../../base/phrases.ts";
+import type { Objection, Promotion } from "../../protocol/failure.ts";
 import type { GroupRecord } from "../../protocol/messages.ts";
 import type { GroupConfig } from "../../config/types.ts";
 import type { NodeFacts, OwnershipInput } from "./input.ts";
@@ -16,6 +16,8 @@ export const JOINING = "has not joined the voters yet";
 export interface RankedCandidate {
   readonly node: string;
   readonly against: string | null;
+  /** The facts of `against`, if the node itself is ineligible. */
+  readonly objection?: Objection;
   /** How many of the group's ping targets the node reaches, or null if that is unknown. */
   readonly reaches: number | null;
   /** The sum of the weights of the group's checks that fail on it; absent: 0. */
@@ -33,9 +35,13 @@ export function rankCandidates(
   const ranked = candidateOrder(input.group, input.record).map((node) => {
     const facts = factsOf(input, node);
     const penalty = facts?.rating.penalty ?? 0;
+    const found = facts
+      ? ineligibility(input, facts)
+      : because("unconfigured", "is not in the configuration");
     return {
       node,
-      against: facts ? ineligibilityReason(input, facts) : "is not in the configuration",
+      against: null,
+      ...found,
       reaches: facts?.reaches ?? null,
       ...(penalty > 0 && { penalty }),
     };
@@ -99,33 +105,70 @@ export function factsOf({ nodes }: OwnershipInput, node: string): NodeFacts | un
  * follow the node's name, as in "is unreachable".
  */
 export function ineligibilityReason(input: OwnershipInput, facts: NodeFacts): string | null {
-  const against = nodeIneligibility(facts);
-  if (against !== null || input.record === null) return against;
-  return ineligibilityByVolumes(input, input.record, facts) ?? (facts.joining ? JOINING : null);
+  return ineligibility(input, facts)?.against ?? null;
 }
 
 /** Returns the reason why a node cannot run the group regardless of its replicas, or null. */
 export function nodeIneligibility(facts: NodeFacts): string | null {
-  if (!facts.alive) return "is unreachable";
-  if (facts.phase === null) return "has not reported its state yet";
-  if (facts.phase === "stopping") return "is shutting down";
-  if (facts.standby) return "is in standby mode";
-  if (facts.unfit !== undefined) return `cannot run any group (${facts.unfit})`;
+  return objectionToNode(facts)?.against ?? null;
+}
+
+interface Ineligibility {
+  readonly objection: Objection;
+  readonly against: string;
+}
+
+function because(
+  code: Exclude<Objection, { check: string }>["code"],
+  against: string,
+): Ineligibility {
+  return { objection: { code }, against };
+}
+
+function ineligibility(input: OwnershipInput, facts: NodeFacts): Ineligibility | null {
+  const found = objectionToNode(facts);
+  if (found !== null || input.record === null) return found;
+  const against = ineligibilityByVolumes(input, input.record, facts);
+  if (against !== null) return because("replica", against);
+  return facts.joining ? because("joining", JOINING) : null;
+}
+
+function objectionToNode(facts: NodeFacts): Ineligibility | null {
+  if (!facts.alive) return because("unreachable", "is unreachable");
+  if (facts.phase === null) return because("unreported", "has not reported its state yet");
+  if (facts.phase === "stopping") return because("stopping", "is shutting down");
+  if (facts.standby) return because("standby", "is in standby mode");
+  if (facts.unfit !== undefined) return because("unfit", `cannot run any group (${facts.unfit})`);
   if (facts.oldFile) {
-    return "has an outdated configuration file with different addresses or volumes (copy the " +
-      `current configuration file to ${facts.node} and restart its agent)`;
+    return because(
+      "old-file",
+      "has an outdated configuration file with different addresses or volumes (copy the " +
+        `current configuration file to ${facts.node} and restart its agent)`,
+    );
   }
-  if (facts.conflict !== undefined) return facts.conflict;
+  if (facts.conflict !== undefined) return because("conflict", facts.conflict);
   if (facts.failed !== null) {
     const { count, againIn } = facts.failed;
     const times = count > 1 ? `${count} failures` : "a failure";
     const again = againIn === undefined ? "" : `; the ban ends in ${Math.ceil(againIn / 1000)} s`;
-    return `is banned after ${times} (${failureText(facts.failed)}${again})`;
+    return because("banned", `is banned after ${times} (${failureText(facts.failed)}${again})`);
   }
   const { failed, pending } = facts.rating;
-  if (failed !== undefined) return `${PHRASE.failsCheck} ${failed}`;
-  if (pending !== undefined) return `has no result of check ${pending} yet`;
-  return facts.tie ?? null;
+  if (failed !== undefined) {
+    const against = `fails the required check ${failed}`;
+    return { objection: { code: "check-failed", check: failed }, against };
+  }
+  if (pending !== undefined) {
+    const against = `has no result of check ${pending} yet`;
+    return { objection: { code: "check-pending", check: pending }, against };
+  }
+  return facts.tie === undefined ? null : because("constraint", facts.tie);
+}
+
+/** A message, and the forced promotion that it suggests. */
+interface Advice {
+  readonly text: string;
+  readonly promotion?: Promotion;
 }
 
 /**
@@ -134,22 +177,22 @@ export function nodeIneligibility(facts: NodeFacts): string | null {
 export function explainNoCandidate(
   input: OwnershipInput,
   ranked: readonly RankedCandidate[],
-): string {
+): Advice {
   const { group, nodes } = input;
   const against = ranked.map(({ node, against }) => `${node} ${against ?? "cannot take over yet"}`);
   const failed = nodes.some(({ node, failed }) =>
     failed !== null && group.candidates.includes(node)
   );
-  const way = failed
-    ? `. Fix the cause, then run "bascule cleanup ${group.name}" to retry immediately`
+  const way: Advice = failed
+    ? { text: `. Fix the cause, then run "bascule cleanup ${group.name}" to retry immediately` }
     : remedyForReplacedDisks(input) ?? remedyForUnfilledVolume(input) ??
       remedyForLostReplica(input);
   const problem = isInstance(group.name) ? "The instance cannot run" : "No node can run the group";
-  return `${problem}: ${against.join("; ")}${way}`;
+  return { ...way, text: `${problem}: ${against.join("; ")}${way.text}` };
 }
 
 /** If every replica of a volume was created again, the record waits for replicas that are gone. */
-function remedyForReplacedDisks(input: OwnershipInput): string | null {
+function remedyForReplacedDisks(input: OwnershipInput): Advice | null {
   for (const { name, replicas } of input.volumes) {
     const upToDate = input.record?.volumes[name]?.upToDate ?? [];
     const replaced = replicas.flatMap(({ node }) => {
@@ -161,10 +204,12 @@ function remedyForReplacedDisks(input: OwnershipInput): string | null {
     if (upToDate.length === 0 || replaced.length < replicas.length) continue;
     const holders = replaced.filter(({ blank, disk }) => blank === "no" && disk !== "Inconsistent");
     const ways = holders.map(({ node }) =>
-      `${PHRASE.adoptAdvice} ${node}, run "${PHRASE.promoteCommand} ${name} --force" on ${node}`
+      `To continue with the data on ${node}, run "bascule volume promote ${name} --force" on ${node}`
     );
-    return `. All replicas of volume ${name} were created again. ` + (ways.join(". ") ||
+    const text = `. All replicas of volume ${name} were created again. ` + (ways.join(". ") ||
       `None of them has data. Restore a backup to one disk, and adopt it with --keep-data`);
+    const promotion = { volume: name, holders: holders.map(({ node }) => node) };
+    return { text, ...(holders.length > 0 && { promotion }) };
   }
   return null;
 }
@@ -173,7 +218,7 @@ function remedyForReplacedDisks(input: OwnershipInput): string | null {
  * A replica whose first resync has not ended is useless, even if it is promoted by force. If the node's
  * other replicas are in sync, the volume was probably just added, and the group can run without it.
  */
-function remedyForUnfilledVolume({ group, nodes, volumes, record }: OwnershipInput): string | null {
+function remedyForUnfilledVolume({ group, nodes, volumes, record }: OwnershipInput): Advice | null {
   const candidates = nodes.filter(({ node }) => group.candidates.includes(node));
   const lost = candidates.filter(({ alive }) => !alive).map(({ node }) => node).join(" or ");
   for (const { alive, replicas } of candidates) {
@@ -184,21 +229,24 @@ function remedyForUnfilledVolume({ group, nodes, volumes, record }: OwnershipInp
       replicas[name] && (replicas[name].blank !== "no" || replicas[name].disk === "Inconsistent")
     );
     if (!lost || !alive || !areUnfilled || [0, volumes.length].includes(behind.length)) continue;
-    return `. Restore ${lost}. If the group can run without volume ${behind.join(" and ")}, ` +
+    const text =
+      `. Restore ${lost}. If the group can run without volume ${behind.join(" and ")}, ` +
       'remove that volume from the group, and run "bascule config push"';
+    return { text };
   }
   return null;
 }
 
 /**
  * Suggests a remedy if the reachable replicas may be missing writes and no up-to-date replica is
- * reachable. Returns an empty string in other cases.
+ * reachable. Returns an empty text in other cases.
  */
-function remedyForLostReplica({ group, nodes, volumes, record }: OwnershipInput): string {
+function remedyForLostReplica({ group, nodes, volumes, record }: OwnershipInput): Advice {
   const unknown = volumes.find(({ name }) => record?.volumes[name]?.upToDate.length === 0);
   if (unknown !== undefined) {
-    return `. The quorum was forced, so no replica is known to have every write: run ` +
-      `"${PHRASE.promoteCommand} ${unknown.name} --force" on the node with the newest data`;
+    const text = `. The quorum was forced, so no replica is known to have every write: run ` +
+      `"bascule volume promote ${unknown.name} --force" on the node with the newest data`;
+    return { text, promotion: { volume: unknown.name } };
   }
   const candidates = nodes.filter(({ node }) => group.candidates.includes(node));
   const lost = candidates.filter(({ alive }) => !alive).map(({ node }) => node);
@@ -210,10 +258,10 @@ function remedyForLostReplica({ group, nodes, volumes, record }: OwnershipInput)
     })
   );
   const [volume] = volumes;
-  if (lost.length === 0 || left === undefined || volume === undefined) return "";
-  return `. Restore ${
-    lost.join(" or ")
-  }, which may still be running the group. Only if that node ` +
-    `is permanently lost, run "${PHRASE.promoteCommand} ${volume.name} --force" on ${left.node}; ` +
+  if (lost.length === 0 || left === undefined || volume === undefined) return { text: "" };
+  const text =
+    `. Restore ${lost.join(" or ")}, which may still be running the group. Only if that node ` +
+    `is permanently lost, run "bascule volume promote ${volume.name} --force" on ${left.node}; ` +
     `writes that ${left.node} has not received are then lost`;
+  return { text, promotion: { volume: volume.name } };
 }

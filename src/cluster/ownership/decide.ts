@@ -298,7 +298,8 @@ function decideByRank(input: OwnershipInput, record: GroupRecord): Decision {
   const first = takers[0];
   if (first === undefined) {
     const rule = isInstance(input.group.name) ? "instance-waits" : "no-candidate";
-    return wait(rule, explainNoCandidate(input, ranked), known);
+    const { text, ...advice } = explainNoCandidate(input, ranked);
+    return { ...wait(rule, text, known), ...advice };
   }
   const rank = takers.indexOf(self.node);
   if (rank < 0) {

@@ -44,10 +44,10 @@ export function firstTake(input: OwnershipInput): Decision {
   }
   const first = able[0];
   if (first === undefined) {
-    const text = ranked.every(({ against }) => against !== null)
+    const { text, ...advice } = ranked.every(({ against }) => against !== null)
       ? explainNoCandidate(input, ranked)
-      : "No node that can run the group has the data of all its volumes";
-    return wait("no-candidate", text);
+      : { text: "No node that can run the group has the data of all its volumes" };
+    return { ...wait("no-candidate", text), ...advice };
   }
   const rank = able.indexOf(input.self.node);
   if (rank < 0) {

@@ -11,7 +11,6 @@ import { knownCluster, type ReadonlyState } from "../state/cluster_state.ts";
 import { isAlive } from "../state/peer_state.ts";
 import { needsMajority } from "../state/quorum_policy.ts";
 import { ownVotersVersion } from "./own_voter.ts";
-import { PHRASE } from "../../base/phrases.ts";
 
 /** The nodes that have a cluster state (`remember`) and the nodes that have none (`blank`). */
 export interface ForeignVoterState {
@@ -76,7 +75,7 @@ export function remedyOf({ remember, blank, kept, unread }: ForeignVoterState): 
       ? "has lost its cluster state but kept its"
       : "have lost their cluster state but kept their";
     return `${others} ${its} data; only ${who} still ${has} the cluster state. To continue ` +
-      `with the data on ${kept.node}, run "${PHRASE.promoteCommand} ${kept.volume} ` +
+      `with the data on ${kept.node}, run "bascule volume promote ${kept.volume} ` +
       `--force" on ${kept.node}`;
   }
   const state = `${who} ${has} the state of a cluster that is unknown to ${others}`;

@@ -1,4 +1,5 @@
 /** The state of the core as one tree of plain objects, and the basic operations on it. */
+import type { Cause } from "../../base/causes.ts";
 import { constraintsOf, relatedGroups } from "../../config/constraints/constraints.ts";
 import { attachedVolumes } from "../../config/constraints/shared.ts";
 import type { Config } from "../../config/types.ts";
@@ -219,6 +220,7 @@ export interface ClusterState {
   oldFile: readonly string[];
   /** The prerequisites that are missing on this machine, by group. */
   unready: Readonly<Record<string, string>>;
+  unreadyCauses: Readonly<Record<string, Cause>>;
   /** Which ping targets answer this node. */
   reach: Readonly<Record<string, boolean>>;
   readonly network: NetworkState;

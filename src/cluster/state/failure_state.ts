@@ -1,8 +1,8 @@
 /** The failures of one group on this node. `groups/failures/failures.ts` writes this state. */
+import type { Failure } from "../../protocol/failure.ts";
 
 /** The ban of a group from this node. */
-export interface Ban {
-  readonly reason: string;
+export interface Ban extends Failure {
   /** After an unclean stop: the failure that made the stop necessary. */
   readonly cause?: string;
   /** The record's cleanup count when the ban began. A higher count lifts the ban. */

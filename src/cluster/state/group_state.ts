@@ -1,4 +1,5 @@
 /** This node's state for one group. */
+import type { Failure } from "../../protocol/failure.ts";
 import type { Constraints } from "../../config/constraints/constraints.ts";
 import type { GroupConfig, VolumeConfig } from "../../config/types.ts";
 import type { GroupRecord, NodeIncarnation, RegisterName } from "../../protocol/messages.ts";
@@ -148,7 +149,7 @@ export class Group implements HasLifecycle {
     return this.lifecycle.phase === "stopping" && this.lifecycle.stop === "releasePrepared";
   }
 
-  get deferredFailure(): string | null {
+  get deferredFailure(): Failure | null {
     return this.tenure?.deferredFailure ?? null;
   }
 

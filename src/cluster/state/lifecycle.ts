@@ -4,6 +4,7 @@
  * Other modules decide when an event occurs, and emit the effects that go with it. Only
  * {@linkcode transition} changes the state.
  */
+import type { Failure } from "../../protocol/failure.ts";
 
 /** What this node runs of a group that it owns. */
 export type Service =
@@ -33,7 +34,7 @@ export interface MemberRequest {
 /** A tenure is one period in which this node owns the group. Its data is discarded when it ends. */
 export interface Tenure {
   /** A failure in maintenance mode, which is handled when that mode ends. */
-  deferredFailure: string | null;
+  deferredFailure: Failure | null;
   readonly memberRequests: MemberRequest[];
 }
 

@@ -15,9 +15,17 @@ export type Change =
   & ChangePath
   & (
     | { readonly kind: "added" | "removed" }
-    | { readonly kind: "changed"; readonly before: string; readonly after: string }
-    /** A difference that needs its own sentence, such as a new order of entries. */
-    | { readonly kind: "other"; readonly text: string }
+    | {
+      readonly kind: "changed";
+      readonly before: string;
+      readonly after: string;
+      readonly wasUnset?: true;
+    }
+    /**
+     * A difference that needs its own sentence, such as a new order of entries. If `text` quotes
+     * configured values, `brief` is the sentence without them.
+     */
+    | { readonly kind: "other"; readonly text: string; readonly brief?: string }
   )
   & {
     /** Why a running cluster cannot apply the change, and what to do instead. */
@@ -27,7 +35,7 @@ export type Change =
 /** The properties of a change that determine how an agent restarts for it. */
 export type ChangeSubject = Pick<Change, "kind" | "section" | "key">;
 
-/** Changes, grouped by how one node applies them. The API returns them as `Differences<string>`. */
+/** Changes, grouped by how one node applies them. */
 export interface Differences<T = Change> {
   /** The running agent applies these changes. */
   readonly live: readonly T[];
@@ -37,6 +45,20 @@ export interface Differences<T = Change> {
   readonly refused: readonly T[];
   /** Absent if no resources differ. A removed group has only `stops`. */
   readonly groups?: readonly GroupChange[];
+}
+
+/** A change without its values, which may be secret. */
+export interface ChangeFacts extends ChangePath {
+  readonly kind: Change["kind"];
+  /** The key had no value before. */
+  readonly wasUnset?: true;
+  /** The text that may leave the node. */
+  readonly brief: string;
+}
+
+/** Changes as the API returns them: a line for people, and the facts of each line. */
+export interface ReportedDifferences extends Differences<string> {
+  readonly changes: Differences<ChangeFacts>;
 }
 
 /** The effect of a push on a running group. Each list holds resource ids in the configured order. */

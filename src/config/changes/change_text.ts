@@ -1,17 +1,21 @@
 /**
- * Converts configuration changes to and from text. The API and heartbeats carry a change as one line,
- * and released versions parse that line, so its form is fixed. Only this module reads such lines.
+ * Formats configuration changes. The commands of versions up to 0.3.0 parse these lines, which
+ * `tests/released/text_test.ts` checks.
  */
-import type { Change, ChangeSubject, Differences } from "./change.ts";
+import type { Change, ChangeFacts, Differences, ReportedDifferences } from "./change.ts";
 
 /** Formats a change, as in `cluster.keepalive was "1s", becomes "2s"`. */
 export function formatChange(change: Change): string {
   return change.refusal === undefined ? describe(change) : `${describe(change)}: ${change.refusal}`;
 }
 
-function describe(change: Change): string {
+function pathOf(change: Change): string {
   const key = change.key?.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
-  const path = [change.section, change.name, key].filter(Boolean).join(".");
+  return [change.section, change.name, key].filter(Boolean).join(".");
+}
+
+function describe(change: Change): string {
+  const path = pathOf(change);
   switch (change.kind) {
     case "added":
       return `${path} is new`;
@@ -27,32 +31,39 @@ function describe(change: Change): string {
 }
 
 /** Formats all changes for the API. */
-export function formatDifferences(differences: Differences): Differences<string> {
+export function formatDifferences(differences: Differences): ReportedDifferences {
   return {
     ...differences,
     live: differences.live.map(formatChange),
     restart: differences.restart.map(formatChange),
     refused: differences.refused.map(formatChange),
+    changes: {
+      live: differences.live.map(factsOf),
+      restart: differences.restart.map(factsOf),
+      refused: differences.refused.map(factsOf),
+    },
   };
 }
 
-/** Recovers the subject of a line that an agent has sent, even if its values were removed. */
-export function parseChange(line: string): ChangeSubject {
-  const [, section = "", path, rest = ""] = /^(\w+)\.(\S+) (.*)/s.exec(line) ?? [];
-  if (path === undefined) return { kind: "other", section };
-  if (rest.startsWith("is new")) return { kind: "added", section };
-  // Older agents use the second wording.
-  if (/^is (removed|taken out)/.test(rest)) return { kind: "removed", section };
-  const key = path.split(".").at(-1)!.replace(/_([a-z])/g, (_, letter) => letter.toUpperCase());
-  return { kind: "changed", section, key };
+function factsOf(change: Change): ChangeFacts {
+  const { kind, section, name, key } = change;
+  return {
+    kind,
+    section,
+    ...(name !== undefined && { name }),
+    ...(key !== undefined && { key }),
+    ...(kind === "changed" && change.wasUnset && { wasUnset: true }),
+    brief: formatBrief(change),
+  };
 }
 
-/** Removes the configured values from the line of a change. */
-export function withoutChangedValues(line: string): string {
-  return line.replace(/ was .*$/s, " changes");
+/** Formats a change without any configured value. */
+export function formatBrief(change: Change): string {
+  if (change.kind === "changed") return `${pathOf(change)} changes`;
+  return change.kind === "other" && change.brief || formatChange(change);
 }
 
-/** Like {@link withoutChangedValues}, but for a line of output that need not describe a change. */
+/** Removes the values of a change from a line of the system's journal, which has no fields. */
 export function redactIfChange(line: string): string {
   return line.replace(/ was .*, becomes .*/, " changes");
 }

@@ -9,7 +9,7 @@ import { formatNetwork } from "../values/address.ts";
 import { discreetUrl } from "../sections/notify.ts";
 import { verifyWord } from "../sections/resync.ts";
 import type { Change, Differences, GroupChange } from "./change.ts";
-import { formatChange } from "./change_text.ts";
+import { formatBrief, formatChange } from "./change_text.ts";
 import { changesSharing, firstChanged, keptResources } from "./resource_changes.ts";
 import { renumberings } from "../groups/ocfs2.ts";
 import type {
@@ -64,7 +64,7 @@ export function diffConfigs(running: Config, next: Config, node: string): Differ
   for (const text of renumberings(running.groups, next.groups)) {
     add(
       { refused: `two nodes could use the same number for a moment; ${FULL_RESTART_ADVICE}` },
-      other("ocfs2", text),
+      other("ocfs2", text, "ocfs2.nodes changes"),
     );
   }
   found.live.push(
@@ -89,8 +89,8 @@ export function diffConfigs(running: Config, next: Config, node: string): Differ
   return groups.length === 0 ? found : { ...found, groups };
 }
 
-function other(section: string, text: string): Change {
-  return { kind: "other", section, text };
+function other(section: string, text: string, brief?: string): Change {
+  return { kind: "other", section, text, ...(brief && { brief }) };
 }
 
 function volumeApplyMode(
@@ -151,8 +151,13 @@ function groupsDiffer(
         add({ refused: TWICE }, other("groups", moved));
       }
       if (is === undefined) return add("live", change);
-      const text = `groups.${name}.resources differ: ${howResourcesDiffer(was, is)}`;
-      add("live", { ...other("groups", text), name, key: "resources" });
+      const text = (format: typeof formatChange) =>
+        `groups.${name}.resources differ: ${howResourcesDiffer(was, is, format)}`;
+      add("live", {
+        ...other("groups", text(formatChange), text(formatBrief)),
+        name,
+        key: "resources",
+      });
     },
   );
 }
@@ -170,10 +175,14 @@ function providersIn({ groups }: Config) {
   return [...new Map(users.map(({ provider }) => [provider.name, provider])).values()];
 }
 
-function howResourcesDiffer(before: GroupConfig, after: GroupConfig): string {
+function howResourcesDiffer(
+  before: GroupConfig,
+  after: GroupConfig,
+  format: typeof formatChange,
+): string {
   const byId = (group: GroupConfig) =>
     withNames(group).resources.map((one) => ({ ...one, name: one.id }));
-  const texts = diffEntries("", byId(before), byId(after)).map(formatChange);
+  const texts = diffEntries("", byId(before), byId(after)).map(format);
   return texts.join("; ") || `the order becomes ${after.resources.map(({ id }) => id).join(", ")}`;
 }
 
@@ -279,7 +288,14 @@ function nodesDiffer(
   const order = (config: Config) => config.nodes.map(({ name }) => name).join(", ");
   const sorted = (config: Config) => config.nodes.map(({ name }) => name).toSorted().join(", ");
   if (sorted(running) === sorted(next) && order(running) !== order(next)) {
-    add("live", other("nodes", `nodes: the order was ${order(running)}, becomes ${order(next)}`));
+    add(
+      "live",
+      other(
+        "nodes",
+        `nodes: the order was ${order(running)}, becomes ${order(next)}`,
+        "nodes: the order changes",
+      ),
+    );
   }
 }
 
@@ -334,6 +350,7 @@ function diffKeys(section: string, before: object, after: object): (Change & { k
       key,
       before: shown(key, old.get(key)),
       after: shown(key, now.get(key)),
+      ...(old.get(key) === undefined && { wasUnset: true }),
     }));
 }
 

@@ -36,7 +36,7 @@ export class RelayWorker {
   ) {
     const thread = new Thread<RelayInit, RelayMessage>(`attachment ${volume.name}`);
     const settings = attachmentSettings(cluster, volume, node);
-    const fail = (reason: string) => thread.onMessage({ type: "fatal", reason });
+    const fail = (reason: string) => thread.onMessage({ type: "fatal", reason, cause: "unknown" });
     this.#attachTimeout = settings.attachTimeout;
     const stopWatching = this.#watch(fail);
     thread.onMessage = (message) => {

@@ -16,6 +16,7 @@
  *
  * @module
  */
+import type { Cause } from "../../base/causes.ts";
 import { pause } from "../../os/process/timers.ts";
 import { type IoSnapshot, IoStats } from "../memory/io_stats.ts";
 import type { LogEvent } from "../../protocol/messages.ts";
@@ -102,7 +103,7 @@ export class VolumeWorker {
   /** Called with each event to log. */
   onNote: (note: LogEvent) => void = () => {};
   /** Called when the Worker has failed to start or cannot continue. It has then been ended. */
-  onFatal: (reason: string, wrongDisk?: true) => void = () => {};
+  onFatal: (reason: string, cause: Cause) => void = () => {};
   /** Called when the export starts or changes its size, and with null when it stops. */
   onServing: (entry: NbdExport | null) => void = () => {};
   /**
@@ -154,7 +155,7 @@ export class VolumeWorker {
 
   private constructor(options: VolumeWorkerOptions) {
     this.#pipe = new CommandPipe((reason) =>
-      this.#fatal(`the I/O thread is not responding: ${reason}`)
+      this.#fatal(`the I/O thread is not responding: ${reason}`, "unknown")
     );
     this.#blockedTimeout = options.volume.diskTimeout ?? DEFAULT_DISK_TIMEOUT;
     const cell = options.localReads && new LocalReadCell(options.localReads);
@@ -286,7 +287,8 @@ export class VolumeWorker {
     this.#pipe.send({ type: "end" });
     const cancel = afterRunning(
       CLOSE_TIMEOUT_MS,
-      () => this.#fatal("the I/O thread cannot stop, because the disk is not responding"),
+      () =>
+        this.#fatal("the I/O thread cannot stop, because the disk is not responding", "disk-hung"),
     );
     await this.#ended.promise;
     cancel();
@@ -309,7 +311,7 @@ export class VolumeWorker {
       case "storeWanted":
         return void this.#store.open(message.path, message.serial);
       case "report": {
-        this.#store.failure = message.report.store?.failure;
+        this.#store.failure = message.report.store?.failureCause;
         const { role, peers } = message.report;
         this.#replaceable = role === "Primary" && peers.some(({ disk }) => disk === "UpToDate");
         if (this.#stall) this.#stall.report = message.report;
@@ -329,7 +331,7 @@ export class VolumeWorker {
         this.#flushed?.resolve();
         return void (this.#flushed = null);
       case "fatal":
-        return this.#fatal(message.reason, message.wrongDisk);
+        return this.#fatal(message.reason, message.cause);
       case "ended":
         return this.#end();
     }
@@ -345,14 +347,17 @@ export class VolumeWorker {
     this.#blocked.check(boottimeMs(), this.#stats.iterations);
     const still = this.#stallTimer.sample(boottimeMs(), this.#replaceable, this.#stats.iterations);
     if (still >= this.#blockedTimeout) {
-      this.#fatal("the I/O thread is blocked in the kernel, probably because the disk hangs");
+      this.#fatal(
+        "the I/O thread is blocked in the kernel, probably because the disk hangs",
+        "disk-hung",
+      );
     }
   }
 
-  #fatal(reason: string, wrongDisk?: true): void {
+  #fatal(reason: string, cause: Cause): void {
     if (this.#hasEnded) return;
     this.#end();
-    this.onFatal(reason, wrongDisk);
+    this.onFatal(reason, cause);
   }
 
   #end(): void {

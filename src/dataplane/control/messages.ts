@@ -8,6 +8,7 @@
  *
  * @module
  */
+import type { Cause } from "../../base/causes.ts";
 import type { LogEvent } from "../../protocol/messages.ts";
 import type {
   IpNetwork,
@@ -241,11 +242,13 @@ export type DiskResult =
   | { readonly type: "released" }
   | Fatal;
 
-/** The volume cannot be opened or served. See `VolumeReport.wrongDisk`. */
+/** The volume cannot be opened or served. */
 export interface Fatal {
   readonly type: "fatal";
   readonly reason: string;
-  readonly wrongDisk?: true;
+  readonly cause: Cause;
+  /** A shared thread could not create or use the io_uring of the volume. */
+  readonly ringFailed?: true;
 }
 
 /** Adds a volume to a shared thread. */

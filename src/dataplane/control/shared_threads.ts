@@ -147,7 +147,7 @@ export class SharedThreads {
     // immediately. Report a failure without waiting, because the disk may hang.
     if (message.type === "ended") return void released.then(() => hear(message));
     // The kernel may refuse further rings for lack of locked memory. A thread of its own uses epoll then.
-    if (message.type === "fatal" && message.reason.includes("io_uring")) {
+    if (message.type === "fatal" && message.ringFailed) {
       this.#volumes.delete(init.volume);
     }
     hear(message);

@@ -1,16 +1,17 @@
 /** Opens the snapshot store for a Worker, and notices when a missing store has been created. */
+import type { Cause } from "../../base/causes.ts";
 import { closeInBackground, openInBackground } from "../../os/disk/background_open.ts";
 import type { WorkerCommand } from "./messages.ts";
 
 /** The kernel may still hold the lock of the store for an agent that was killed. */
 const RETRIES = 100;
 /** The failures that `bascule volume create --store` fixes. */
-const NOT_CREATED = /does not exist|is not initialized/;
+const NOT_CREATED: readonly Cause[] = ["disk-missing", "store-not-created"];
 
 /** The main thread's part in the store of one replica. */
 export class StoreOpener {
   /** The failure of the store according to the last report. */
-  failure: string | undefined;
+  failure: Cause | undefined;
   readonly #send: (command: WorkerCommand) => boolean;
   /** The store's time of modification before it was opened, and at the last check. */
   #file: { readonly path: string; readonly opened: number; seen: number } | null = null;
@@ -35,7 +36,9 @@ export class StoreOpener {
   /** Called periodically. A store that is still being written is left alone. */
   async check(): Promise<void> {
     const file = this.#file;
-    if (file === null || this.#isChecking || !NOT_CREATED.test(this.failure ?? "")) return;
+    if (file === null || this.#isChecking || !NOT_CREATED.includes(this.failure ?? "unknown")) {
+      return;
+    }
     this.#isChecking = true;
     const before = file.seen;
     file.seen = await modifiedAt(file.path);

@@ -1,5 +1,4 @@
 /** Starts the Workers of the data plane, and holds messages back until a Worker can receive them. */
-import { PHRASE } from "../../base/phrases.ts";
 import { startWorker } from "../../os/process/scheduling.ts";
 import { closeQuietly } from "../../os/libc.ts";
 import { LOADED, type WorkerInit, type WorkerMessage } from "./messages.ts";
@@ -23,7 +22,8 @@ export class Thread<Command, Message> {
     };
     this.#worker.onerror = (event) => {
       event.preventDefault();
-      this.onMessage({ type: "fatal", reason: `${PHRASE.threadCrashed}: ${event.message}` });
+      const reason = `the I/O thread crashed: ${event.message}`;
+      this.onMessage({ type: "fatal", reason, cause: "bug" });
     };
   }
 

@@ -38,7 +38,7 @@ export interface LinkHost<Link> {
   /** Both ends of the link have authenticated each other. */
   opened(link: Link): void;
   /** The link has failed. `wasOpen` means that it had completed its authentication. */
-  failed(link: Link, why: string, wasOpen: boolean): void;
+  failed(link: Link, why: string, wasOpen: boolean, errno?: number): void;
   /** A closed link has released all its resources. */
   removed(link: Link): void;
   /** The link cannot receive a payload until a buffer is free. */

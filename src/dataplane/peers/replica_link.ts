@@ -131,7 +131,7 @@ export class ReplicaLink implements Completion {
     this.#views = new Views(slab.bytes);
     this.#base = base;
     this.#sender = new FrameSender(host, fd, slab, base + RECEIVE_BYTES, RING_BYTES, (result) => {
-      if (result < 0) this.#fail(`cannot send: ${host.errorText(result)}`);
+      if (result < 0) this.#fail(`cannot send: ${host.errorText(result)}`, -result);
       this.#finishIfClosed();
     });
     this.#phase = this.initiator ? Phase.Connecting : Phase.Challenge;
@@ -282,7 +282,7 @@ export class ReplicaLink implements Completion {
   #received(what: number, result: number): void {
     this.#receiving = false;
     if (this.#phase === Phase.Closed) return;
-    if (result < 0) return this.#fail(`cannot receive: ${this.#host.errorText(result)}`);
+    if (result < 0) return this.#fail(`cannot receive: ${this.#host.errorText(result)}`, -result);
     if (result === 0) return this.#fail("the peer closed the connection");
     if (this.isPrepared) return this.#fail("the peer sent data during the handshake");
     this.#payloads = what === OperationCode.ReceivePayload;
@@ -477,11 +477,11 @@ export class ReplicaLink implements Completion {
     this.listener.frame(this.peer, this.#header, buffer, head);
   }
 
-  #fail(why: string): void {
+  #fail(why: string, errno = 0): void {
     if (this.#phase === Phase.Closed) return;
     const wasOpen = this.open;
     this.close();
-    this.listener.failed(this, why, wasOpen);
+    this.listener.failed(this, why, wasOpen, errno);
   }
 
   #finishIfClosed(): void {

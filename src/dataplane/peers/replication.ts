@@ -2,7 +2,7 @@
 import { errorMessage } from "../../base/errors.ts";
 import { MAX_NODES, type ReplicationAddress } from "../../config/types.ts";
 import type { Engine } from "../../os/io/engine.ts";
-import { errnoText } from "../../os/errno.ts";
+import { ERRNO, errnoText } from "../../os/errno.ts";
 import { Slab } from "../../os/memory.ts";
 import { encodeInetSockaddr, localEndpoint, tcpSocket, tuneTcp } from "../../os/net/sockets.ts";
 import type { VolumeReport } from "../../volume/types.ts";
@@ -287,7 +287,7 @@ export class Replication implements Completion, ReplicationHost, PathHost {
     this.#events.accepted(link.peer);
   }
 
-  failed(link: ReplicaLink, why: string, wasOpen: boolean): void {
+  failed(link: ReplicaLink, why: string, wasOpen: boolean, errno = 0): void {
     const entry = link.peer < 0 ? undefined : this.#peers[link.peer];
     if (entry === undefined || entry.link !== link) {
       if (link.initiator) return;
@@ -304,7 +304,7 @@ export class Replication implements Completion, ReplicationHost, PathHost {
       : `the replication link from ${node} is down: ${why}`;
     this.#events.note(level, "link-lost", text, node);
     // If the peer closed the connection itself, the address is reachable and is not penalized.
-    if (link.initiator && (!wasOpen || why.includes("ETIMEDOUT"))) paths.recordFailure(this.#now);
+    if (link.initiator && (!wasOpen || errno === ERRNO.ETIMEDOUT)) paths.recordFailure(this.#now);
     if (link.initiator && !wasOpen && paths.hasNext) entry.triesNextAddress = true;
     else entry.lost = why;
   }

@@ -1,4 +1,5 @@
 /** Carries out the operations of the snapshot layer, without ever waiting for the store. */
+import type { Fault } from "../../base/causes.ts";
 import { reformattedAs } from "../../disk/signatures.ts";
 import { randomBytes } from "node:crypto";
 import type { OpenedDisk } from "../../os/disk/background_open.ts";
@@ -41,7 +42,7 @@ export class StoreFile implements StoreIo {
   readonly cluster: string;
   readonly reformattedAs = reformattedAs;
   bytes = 0;
-  unusable: string | null = null;
+  unusable: Fault | null = null;
   readonly #slab = Slab.allocate(MEMORY_BYTES);
   readonly memory = this.#slab.bytes;
   readonly #plane: PlaneParts;
@@ -71,7 +72,7 @@ export class StoreFile implements StoreIo {
   /** The main thread has opened the store, or has failed to. */
   opened(store: OpenedDisk): void {
     if ("fd" in store) ({ fd: this.#fd, bytes: this.bytes } = store);
-    else this.unusable ??= store.problem;
+    else this.unusable ??= { cause: store.cause, text: store.problem };
     if (this.unusable !== null) this.reject(this.unusable);
     this.#onOpened?.(0);
   }
@@ -106,7 +107,7 @@ export class StoreFile implements StoreIo {
     this.#enqueue(0, done, (tag) => this.#disk.flush(this.#fd, tag));
   }
 
-  reject(why: string): void {
+  reject(why: Fault): void {
     this.unusable = why;
     if (this.#fd >= 0) this.#disk.close(this.#fd);
     this.#fd = -1;
@@ -133,7 +134,7 @@ export class StoreFile implements StoreIo {
   /** The lock and the memory are released when the kernel has finished all operations. */
   close(): void {
     this.#isClosed = true;
-    this.reject("the replica is closed");
+    this.reject({ cause: "unknown", text: "the replica is closed" });
     if (this.#pending === 0) this.#slab.free();
   }
 

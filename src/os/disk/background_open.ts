@@ -1,6 +1,6 @@
 /** Opens a disk on other threads, so that a hung device or file system cannot block the caller. */
+import type { Cause } from "../../base/causes.ts";
 import { errorMessage } from "../../base/errors.ts";
-import { PHRASE } from "../../base/phrases.ts";
 import { cString } from "../libc.ts";
 import { lockAfterExit } from "../process/blocked_exit.ts";
 import { sleep } from "../process/timers.ts";
@@ -20,6 +20,7 @@ const { symbols: background } = Deno.dlopen("libc.so.6", {
 /** A locked descriptor and the size of its disk, or the reason why there is none. */
 export type OpenedDisk = { readonly fd: number; readonly bytes: number } | {
   readonly problem: string;
+  readonly cause: Cause;
 };
 
 /** Opens and locks a disk, for direct I/O if possible. A disk that is in use is tried repeatedly. */
@@ -38,16 +39,19 @@ export async function openInBackground(path: string, retries: number): Promise<O
       if (fd < 0) (await Deno.open(path, { read: true, write: true })).close();
     } catch (error) {
       const isMissing = error instanceof Deno.errors.NotFound;
-      return { problem: isMissing ? `${path} does not exist` : errorMessage(error) };
+      return isMissing
+        ? { problem: `${path} does not exist`, cause: "disk-missing" }
+        : { problem: errorMessage(error), cause: "unknown" };
     }
-    if (left === 0) return { problem: await whyBusy(path) };
+    if (left === 0) return await whyBusy(path);
     await sleep(RETRY_INTERVAL);
   }
 }
 
-async function whyBusy(path: string): Promise<string> {
+async function whyBusy(path: string): Promise<OpenedDisk> {
   const left = await Deno.stat(path).then((file) => lockAfterExit(path, file), () => null);
-  return left ?? `${path} ${PHRASE.diskLocked}, or is mounted`;
+  if (left !== null) return { problem: left, cause: "locked-after-exit" };
+  return { problem: `${path} is in use by another process, or is mounted`, cause: "disk-locked" };
 }
 
 /** Closes a descriptor that {@linkcode openInBackground} returned. */

@@ -3,7 +3,6 @@
  * SIGKILL. Until the disk responds, its process cannot be reaped or execute another program, and keeps
  * every descriptor and lock that it has not closed.
  */
-import { PHRASE } from "../../base/phrases.ts";
 import { statOf } from "./process.ts";
 import { sleep } from "./timers.ts";
 
@@ -25,7 +24,7 @@ export async function hasBlockedThread(): Promise<boolean> {
 export function lockAfterExit(path: string, { ino }: Deno.FileInfo): string | null {
   const pid = lockHolders(ino).find((each) => statOf(each)?.state === "Z");
   if (pid === undefined) return null;
-  return `${path} ${PHRASE.lockedAfterExit} ${pid}, which has exited but is still waiting for a disk`;
+  return `${path} is locked by process ${pid}, which has exited but is still waiting for a disk`;
 }
 
 /** The device is not compared, because btrfs and overlayfs report a different one to stat(2). */

@@ -9,7 +9,7 @@ import { findAccount } from "../process/account.ts";
 import { checkPresence } from "../process/program.ts";
 import { Child, runCommand } from "../process/child.ts";
 import { killMarked, signalMarked } from "../process/marked.ts";
-import { childEnvironment } from "../kind.ts";
+import { childEnvironment, serviceOutput } from "../kind.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
 import { outletsOf, resumeReading } from "../process/output/outlet.ts";
 import { PidFile } from "../process/pid_file.ts";
@@ -126,7 +126,7 @@ export class ProcessKind implements ResourceKind {
       ...(user !== undefined && { user }),
       enclosure: this.#context.guard?.enclosure(),
       outlets: outletsOf(this.#context, id),
-      onLine: (line) => this.#context.output(`${id}: ${line}`, id),
+      onLine: serviceOutput(this.#context, id),
     });
     this.#pidFile.write(child.identity ?? "unknown");
     void this.#watch(child);

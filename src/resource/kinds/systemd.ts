@@ -3,13 +3,19 @@
 import type { SystemdResource } from "../../config/types.ts";
 import { pause } from "../../os/process/timers.ts";
 import { ExitWatch } from "../process/exit_watch.ts";
-import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
+import {
+  type Health,
+  type ResourceContext,
+  type ResourceKind,
+  serviceOutput,
+  type StopResult,
+} from "../kind.ts";
 import { ManagedUnits } from "../systemd/managed_units.ts";
 import {
   cancelJob,
   hasSystemd,
   isDown,
-  lastJournalLine,
+  lastJournalLines,
   showParts,
   showUnit,
   systemctl,
@@ -46,6 +52,8 @@ export class SystemdKind implements ResourceKind {
    */
   #unsteady: { readonly since: number; readonly last: number } | null = null;
   #restarts = "0";
+  /** The journal lines that were passed on last. Health checks may find them again and again. */
+  #journal: readonly string[] = [];
   readonly #watch: ExitWatch;
   readonly #units: ManagedUnits;
   readonly mountPoint: MountPoint | undefined;
@@ -88,6 +96,7 @@ export class SystemdKind implements ResourceKind {
     await this.mountPoint?.vacate(signal);
     // The lease may have expired during the systemctl calls above.
     await guard?.admit(signal);
+    this.#journal = [];
     const text = await this.#job("start", signal);
     let state = await showUnit(unit, signal);
     await this.#units.started(state, signal);
@@ -96,8 +105,10 @@ export class SystemdKind implements ResourceKind {
       state = await showUnit(unit, signal);
     }
     if (UP.includes(state.ActiveState)) return state;
-    const says = await describe(unit, state);
-    throw new Error(text === null || state.LoadState !== "loaded" ? says : `${says}; ${text}`);
+    const says = await this.#describe(state);
+    // If the unit itself has failed, systemctl only refers to the journal.
+    const isExplained = state.LoadState !== "loaded" || state.ActiveState === "failed";
+    throw new Error(text === null || isExplained ? says : `${says}; ${text}`);
   }
 
   async stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
@@ -108,7 +119,7 @@ export class SystemdKind implements ResourceKind {
     const isDone = await this.#units.stopForShutdown(unit, signal);
     const text = isDone ? null : await this.#job("stop", signal);
     const state = await showUnit(unit, signal);
-    if (!isDown(state)) throw new Error(text ?? await describe(unit, state));
+    if (!isDown(state)) throw new Error(text ?? await this.#describe(state));
     // systemctl waits only for the unit, and a socket or timer leaves its service running.
     for (;; await pause(DOWN_INTERVAL, signal)) {
       const parts = await showParts(state, signal);
@@ -157,12 +168,21 @@ export class SystemdKind implements ResourceKind {
         const caveat = { failure: "systemd is restarting it" };
         return { state: "running", ...(!isUp && { caveat }) };
       }
-      const reason = `systemd keeps restarting it: ${await describe(unit, state)}`;
+      const reason = `systemd keeps restarting it: ${await this.#describe(state)}`;
       return { state: "failed", reason };
     }
     if (isUp) return { state: "running" };
-    const reason = await describe(unit, state);
+    const reason = await this.#describe(state);
     return { state: state.ActiveState === "inactive" ? "stopped" : "failed", reason };
+  }
+
+  /** Explains why the unit is not running, and passes its journal on as the resource's output. */
+  async #describe(state: UnitState): Promise<string> {
+    const { id, unit } = this.#config;
+    const lines = await lastJournalLines(state);
+    lines.filter((line) => !this.#journal.includes(line)).forEach(serviceOutput(this.#context, id));
+    this.#journal = lines;
+    return describe(unit, state, lines.at(-1));
   }
 
   /** Runs a systemd job and waits for it. Returns null on success, or the error from systemctl. */
@@ -208,7 +228,7 @@ function namesOfRunning(units: readonly UnitState[]): string[] {
 }
 
 /** Explains why a unit is not running, using the information that systemd has. */
-async function describe(unit: string, state: UnitState): Promise<string> {
+function describe(unit: string, state: UnitState, words = ""): string {
   const { LoadState, ActiveState, SubState, Result, ExecMainCode, ExecMainStatus } = state;
   const down = isDown(state);
   if (down && LoadState === "not-found") {
@@ -226,6 +246,5 @@ async function describe(unit: string, state: UnitState): Promise<string> {
   if (ActiveState === "inactive" && state.Type === "oneshot" && state.RemainAfterExit === "no") {
     parts.push("a oneshot unit needs RemainAfterExit=yes to count as running");
   }
-  const words = await lastJournalLine(state);
   return parts.join(", ") + (words === "" ? "" : `; last output: ${words}`);
 }

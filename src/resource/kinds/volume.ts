@@ -40,7 +40,7 @@ export class VolumeKind implements ResourceKind {
 
   async ready(): Promise<void> {
     const taken = await this.#control.takenPort?.();
-    if (taken) throw new MissingPrerequisite(taken);
+    if (taken) throw new MissingPrerequisite(taken, { fault: "port-taken" });
   }
 
   async flush(): Promise<void> {

@@ -3,6 +3,7 @@
  * interface, and polls until they do.
  */
 
+import { FaultError } from "../../base/causes.ts";
 import { withTimeout } from "../../os/process/timers.ts";
 import type { ResourceKind } from "../kind.ts";
 import { isAbsence } from "./program.ts";
@@ -11,7 +12,7 @@ import { isAbsence } from "./program.ts";
  * The error of a start that is missing a prerequisite, such as an interface, a device or an answer
  * from the name service.
  */
-export class MissingPrerequisite extends Error {
+export class MissingPrerequisite extends FaultError {
   override readonly name = "MissingPrerequisite";
 }
 

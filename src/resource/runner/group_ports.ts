@@ -1,6 +1,7 @@
 /**
  * The context that a group's runner receives from the agent, and the callbacks that it reports to.
  */
+import type { FailureFacts } from "../../protocol/failure.ts";
 import type { LogEvent } from "../../protocol/messages.ts";
 import type { GroupGuard } from "../guard/group_guard.ts";
 import type { ResourceContext } from "../kind.ts";
@@ -23,11 +24,11 @@ export interface GroupCallbacks {
    * A resource failed to start. The earlier resources are still running, and the caller must stop
    * the group.
    */
-  startFailed(epoch: number, reason: string): void;
+  startFailed(epoch: number, reason: string, facts: FailureFacts): void;
   /** The stop has finished. `clean` means that it was orderly and without any risk of data loss. */
   stopped(epoch: number, clean: boolean): void;
   /** A resource has failed and has used up its restarts. */
-  failed(reason: string): void;
+  failed(reason: string, facts: FailureFacts): void;
   /**
    * An earlier failure no longer applies, because the missing prerequisite has appeared or the
    * resources have been replaced.

@@ -1,6 +1,7 @@
 /**
  * Runs one group's resources on this node by connecting the pure runner to resources and timers.
  */
+import { Evidence } from "./evidence.ts";
 import { errorMessage } from "../../base/errors.ts";
 import { providesVolume, runsPrograms } from "../../config/constraints/kind_traits.ts";
 import type { GroupRecord, LogEvent } from "../../protocol/messages.ts";
@@ -47,6 +48,7 @@ export class GroupRunner {
   readonly #runner: Runner;
   readonly #running = new Map<number, AbortController>();
   readonly #prerequisites = new PrerequisiteWatch();
+  readonly #evidence = new Evidence();
   readonly #queue: RunnerEvent[] = [];
   #handling = false;
   #closed = false;
@@ -263,7 +265,7 @@ export class GroupRunner {
     return this.#config.resources.map(({ id, kind }, index) => {
       const status = this.#runner.status(index);
       const caveat = status.state === "running" && this.#resources[index]!.caveat?.();
-      return { id, kind, ...status, ...caveat };
+      return { id, kind, ...status, ...caveat, ...(status.failure && this.#evidence.output(id)) };
     });
   }
 
@@ -362,15 +364,12 @@ export class GroupRunner {
         return this.#callbacks.started(this.#startEpoch);
       case "startFailed":
         this.#callbacks.work?.("startFailed");
-        return this.#callbacks.startFailed(
-          this.#startEpoch,
-          this.#watchPrerequisites(effect.reason),
-        );
+        return this.#callbacks.startFailed(this.#startEpoch, ...this.#failure(effect));
       case "stopped":
         this.#callbacks.work?.("idle");
         return this.#reportStopped(this.#stopEpoch, effect.clean);
       case "failed":
-        return this.#callbacks.failed(this.#watchPrerequisites(effect.reason));
+        return this.#callbacks.failed(...this.#failure(effect));
       case "note": {
         const { level, rule, text } = effect;
         // Outside maintenance the hold is short, and the restart after it reports the failure.
@@ -395,6 +394,7 @@ export class GroupRunner {
       config,
       guard: runsPrograms(config) ? this.#context.guard : undefined,
       prerequisites: this.#prerequisites,
+      evidence: this.#evidence,
       onlyAdopts: left === true && !providesVolume(config.kind),
       excuse: () => this.#feed({ type: "lost", resources: [resource] }),
       checks: isChecked ? this.#checks.before(resource, controller.signal, extend) : null,
@@ -406,15 +406,14 @@ export class GroupRunner {
     this.#feed({ type: "finished", operation, ...result });
   }
 
-  /** Starts polling for any missing prerequisite, and returns the failure message for the group. */
-  #watchPrerequisites(reason: string): string {
+  /** Starts polling for any missing prerequisite, and returns the message and facts of a failure. */
+  #failure({ reason, facts }: Extract<RunnerEffect, { facts: unknown }>) {
     const isAwaited = this.#prerequisites.watch(
       () => this.isIdle,
       () => this.#callbacks.failureResolved(),
     );
-    return isAwaited
-      ? `${reason}. ${this.#context.node} can run the group again as soon as this is fixed`
-      : reason;
+    const hint = `. ${this.#context.node} can run the group again as soon as this is fixed`;
+    return [isAwaited ? reason + hint : reason, this.#evidence.complete(facts)] as const;
   }
 
   /**
@@ -450,9 +449,10 @@ export class GroupRunner {
   }
 
   #createFrom(config: GroupConfig, from: number): ResourceKind[] {
+    const printed = (id: string, line: string) => this.#evidence.printed(id, line);
     return config.resources.slice(from).map((resource, nth) =>
       this.#create(resource, {
-        ...contextOf(this.#context, config, from + nth),
+        ...contextOf({ ...this.#context, printed }, config, from + nth),
         note: (rule, text) => this.#note("warning", rule, text, from + nth),
         epoch: () => this.#startEpoch,
         settling: () => this.#callbacks.work?.({ action: "settle", id: resource.id }),

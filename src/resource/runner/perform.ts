@@ -1,4 +1,6 @@
 /** Performs one operation of the runner on a real resource. */
+import type { Evidence } from "./evidence.ts";
+import { causeOf } from "../../base/causes.ts";
 import { errorMessage } from "../../base/errors.ts";
 import type { ResourceBase } from "../../config/types.ts";
 import type { GroupGuard } from "../guard/group_guard.ts";
@@ -15,6 +17,7 @@ export interface Performer {
   /** Undefined if the resource runs no programs or the group has no guard. */
   readonly guard: GroupGuard | undefined;
   readonly prerequisites: PrerequisiteWatch;
+  readonly evidence: Evidence;
   /** Whether a start may only adopt a running resource, and must fail if it is not running. */
   readonly onlyAdopts: boolean;
   /** The checks that a start must pass first, if any. */
@@ -27,10 +30,12 @@ export interface Performer {
 
 /** Performs an operation, and returns its result as the runner expects it. Never rejects. */
 export async function perform(
-  { resource, config, guard, prerequisites: lacks, onlyAdopts, checks, excuse, extend }: Performer,
+  performer: Performer,
   action: Action,
   signal: AbortSignal,
 ): Promise<Finished> {
+  const { resource, config, guard, onlyAdopts, checks, excuse, extend } = performer;
+  const { prerequisites: lacks, evidence } = performer;
   const timeout = action === "start" ? config.startTimeout : config.stopTimeout;
   using _stalls = resource.usesSystemd && action !== "monitor"
     ? watchStalls(timeout, extend)
@@ -38,6 +43,7 @@ export async function perform(
   try {
     switch (action) {
       case "start":
+        if (!onlyAdopts) evidence.forget(config.id);
         if (checks !== null) await checks;
         if (onlyAdopts) {
           const found = await checkHealth(resource, signal);
@@ -56,7 +62,10 @@ export async function perform(
         return await checkHealth(resource, signal);
     }
   } catch (error) {
-    if (action === "start") lacks.started(resource, error);
+    if (action === "start") {
+      lacks.started(resource, error);
+      evidence.startFailed(config.id, causeOf(error));
+    }
     return { failure: errorMessage(error) };
   }
 }

@@ -10,7 +10,6 @@
  * cleanly stopped.
  */
 
-import { PHRASE } from "../../base/phrases.ts";
 import { providesVolume } from "../../config/constraints/kind_traits.ts";
 import {
   backoff,
@@ -294,11 +293,12 @@ export class Runner {
     if (this.#goal === "down" || this.#rewind <= resource) return;
     if (hasRun) counts.deferAdoption(slot, now);
     if (hasRun) return this.#fail(now, resource, why);
-    if (this.#started) return this.#fail(now, resource, `${PHRASE.startFailed}: ${why}`);
-    const reason = `${slot.config.id} ${PHRASE.startFailed}: ${why}`;
+    if (this.#started) return this.#fail(now, resource, `did not start: ${why}`);
+    const reason = `${slot.config.id} did not start: ${why}`;
     this.#halted = true;
     this.#out.note("error", "start-failed", resource, reason);
-    this.#out.add({ type: "startFailed", reason });
+    const code = operation.hasTimedOut && { code: "start-timeout" } as const;
+    this.#out.add({ type: "startFailed", reason, facts: { resource: slot.config.id, ...code } });
   }
 
   #stopEnded(
@@ -336,7 +336,7 @@ export class Runner {
     const why = operation.aborted ?? failure;
     const reason = `${slot.config.id} survived a forced stop and may still be running: ${why}`;
     this.#out.note("error", "stop-unclean", resource, reason);
-    if (this.#goal === "up") this.#halt(reason);
+    if (this.#goal === "up") this.#halt(slot.config.id, reason);
   }
 
   /**
@@ -356,7 +356,7 @@ export class Runner {
     const { attempt, text } = claimRestart(slot, now, reason, hard);
     if (attempt === null) {
       this.#out.note("error", "restarts-used-up", resource, text);
-      return this.#halt(text);
+      return this.#halt(id, text);
     }
     this.#retryAt = Math.max(this.#retryAt, now + backoff(attempt));
     this.#out.note("warning", "restart", resource, text);
@@ -370,9 +370,9 @@ export class Runner {
     }
   }
 
-  #halt(reason: string): void {
+  #halt(resource: string, reason: string): void {
     this.#halted = true;
-    this.#out.add({ type: this.#started ? "failed" : "startFailed", reason });
+    this.#out.add({ type: this.#started ? "failed" : "startFailed", reason, facts: { resource } });
   }
 
   #checkDeadlines(now: number): void {
@@ -380,8 +380,9 @@ export class Runner {
       for (const operation of [slot.operation, slot.monitor]) {
         if (operation === null || now < operation.deadline) continue;
         if (operation.aborted === null) {
+          operation.hasTimedOut = true;
           const seconds = (now - operation.began) / 1000;
-          this.#out.abort(now, operation, `${PHRASE.timedOut} after ${seconds.toFixed(1)} s`);
+          this.#out.abort(now, operation, `timed out after ${seconds.toFixed(1)} s`);
         } else {
           operation.aborted += " and could not be aborted";
           this.#handleFinished(now, operation.id, { failure: operation.aborted, unclean: true });

@@ -1,5 +1,6 @@
 /** The events and effects of a group's runner, and the states of a resource. */
 
+import type { Cause } from "../../base/causes.ts";
 import type { GroupConfig, ResourceBase, ResourceConfig } from "../../config/types.ts";
 import type { Rule } from "../../explanations/rules.ts";
 import type { Caveat } from "../caveat.ts";
@@ -46,6 +47,8 @@ export interface ResourceStatus extends Caveat {
   readonly restarts?: number;
   /** The restarts of the last 24 hours that no cleanup has cleared. */
   readonly recentRestarts?: number;
+  /** With `failure`: the lines of its output or journal that probably show the cause. */
+  readonly output?: readonly string[];
 }
 
 /** The input events of the runner. */
@@ -122,6 +125,7 @@ export interface Operation {
    * The reason why the operation was aborted, or null. An aborted start never counts as successful.
    */
   aborted: string | null;
+  hasTimedOut?: true;
 }
 
 /** The state that the runner keeps for one resource. */
@@ -217,9 +221,12 @@ export type RunnerEffect =
   | { readonly type: "suspend" | "resume"; readonly resource: number }
   | { readonly type: "started" }
   | { readonly type: "replaced"; readonly from: number }
-  | { readonly type: "startFailed"; readonly reason: string }
   | { readonly type: "stopped"; readonly clean: boolean }
-  | { readonly type: "failed"; readonly reason: string }
+  | {
+    readonly type: "startFailed" | "failed";
+    readonly reason: string;
+    readonly facts: { readonly resource: string; readonly code?: Cause };
+  }
   | {
     readonly type: "note";
     readonly level: "info" | "warning" | "error";

@@ -200,23 +200,22 @@ export function unitsIn(list: string): string[] {
 }
 
 /**
- * Returns the last line that a unit's processes logged to journald during its latest invocation, or
- * "" if there is none.
+ * Returns the last lines that a unit's processes logged to journald during its latest invocation.
  */
-export async function lastJournalLine({ InvocationID }: UnitState): Promise<string> {
-  if (InvocationID === "") return "";
-  let words = "";
+export async function lastJournalLines({ InvocationID }: UnitState): Promise<string[]> {
+  if (InvocationID === "") return [];
+  const lines: string[] = [];
   const match = `_SYSTEMD_INVOCATION_ID=${InvocationID}`;
   await bestEffort((signal) =>
     runCommand({
-      command: ["journalctl", "--quiet", "--no-pager", "--output=cat", "--lines=1", match],
+      command: ["journalctl", "--quiet", "--no-pager", "--output=cat", "--lines=30", match],
       environment: { LC_ALL: "C.UTF-8" },
       onLine: (line, from) => {
-        if (from === "stdout") words = line;
+        if (from === "stdout") lines.push(line);
       },
     }, signal)
   );
-  return words;
+  return lines;
 }
 
 /** Cancels the pending job of a unit, if it has one. */

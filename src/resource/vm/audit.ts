@@ -8,7 +8,7 @@ import { runningDefinition } from "./domain.ts";
 import { type Setting, unreplicatedOf } from "./flaws.ts";
 
 /** Describes the data that the guest would lose in a restart or a failover. */
-export type Audit = Pick<Caveat, "risk" | "unreplicated">;
+export type Audit = Pick<Caveat, "risk" | "riskCause" | "unreplicated">;
 
 /** Compares the running domain with its XML file. Rejects if either definition cannot be read. */
 export async function auditGuest(setting: Setting, signal: AbortSignal): Promise<Audit> {
@@ -17,5 +17,8 @@ export async function auditGuest(setting: Setting, signal: AbortSignal): Promise
   const disks = await Promise.all(disksOf(defined).map((disk) => located(disk, signal)));
   const risk = diskDifferences(running, defined).join("; ");
   const unreplicated = (await unreplicatedOf(running, disks, setting)).join(" and ");
-  return { ...(risk && { risk }), ...(unreplicated && { unreplicated }) };
+  return {
+    ...(risk && { risk, riskCause: "guest-disks-differ" }),
+    ...(unreplicated && { unreplicated }),
+  };
 }

@@ -1,7 +1,6 @@
 /** The writable disks of a domain, for each of libvirt's disk types. */
 import type { XmlElement } from "@rgrove/parse-xml";
 import { resolve } from "node:path";
-import { PHRASE } from "../../base/phrases.ts";
 import { virsh } from "./domain.ts";
 import { attributesOf, select } from "./xml.ts";
 
@@ -101,9 +100,7 @@ export function diskDifferences(running: XmlElement, defined: XmlElement): strin
   return [...new Set([...now.keys(), ...next.keys()])]
     .filter((target) => now.get(target) !== next.get(target))
     .map((target) =>
-      `${PHRASE.guestDisk} ${target} is ${
-        now.get(target) ?? "not attached"
-      }, but the XML file specifies ` +
+      `disk ${target} is ${now.get(target) ?? "not attached"}, but the XML file specifies ` +
       (next.get(target) ?? "no such disk")
     );
 }

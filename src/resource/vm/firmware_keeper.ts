@@ -1,5 +1,6 @@
 /** Restores a guest's firmware state before its boot, and saves each change while it runs. */
 import type { XmlElement } from "@rgrove/parse-xml";
+import type { Fault } from "../../base/causes.ts";
 import { errorMessage } from "../../base/errors.ts";
 import type { VmResource } from "../../config/types.ts";
 import { runningMs } from "../../os/process/running_time.ts";
@@ -13,7 +14,6 @@ import { contentText, hostFilesOf } from "./firmware_paths.ts";
 import { fileStore, type Store, volumeStore } from "./firmware/store.ts";
 import { adoptionOf, lineageOf, withLineage } from "./marks.ts";
 import { parseRoot } from "./xml.ts";
-import { PHRASE } from "../../base/phrases.ts";
 
 /** How often the files are checked for changes, and a failed copy is repeated. In milliseconds. */
 const INTERVALS = { check: 200, retry: 1_000 } as const;
@@ -38,12 +38,15 @@ export class FirmwareKeeper {
    * A warning if the guest uses blank firmware state, or a change has remained unsaved for too
    * long.
    */
-  get risk(): string | undefined {
+  get risk(): Fault | undefined {
     if (this.#unsaved?.isSubstitute) {
-      return `${PHRASE.blankFirmware} from another node is in use; the next boot restores the original`;
+      const text =
+        "blank firmware state from another node is in use; the next boot restores the original";
+      return { cause: "firmware-blank", text };
     }
     if (!this.#unsaved || runningMs() - this.#unsaved.since < SAVE_PATIENCE) return undefined;
-    return `its TPM state or UEFI variables cannot be saved: ${this.#unsaved.why}`;
+    const text = `its TPM state or UEFI variables cannot be saved: ${this.#unsaved.why}`;
+    return { cause: "firmware-unsaved", text };
   }
 
   /**

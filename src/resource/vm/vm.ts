@@ -183,7 +183,11 @@ export class VmKind implements ResourceKind {
       return { state: "failed", reason: `the guest is ${state}. ${details}` };
     }
     const { risk } = this.#firmware;
-    const caveat = { ...(doubt && { doubt }), ...(risk && { risk }), ...this.#audit };
+    const caveat = {
+      ...(doubt && { doubt }),
+      ...(risk && { risk: risk.text, riskCause: risk.cause }),
+      ...this.#audit,
+    };
     return { state: "running", caveat: { ...caveat, ...caveatOf(state) } };
   }
 

@@ -371,13 +371,19 @@ export class GroupShell {
         machine.world.order.look();
         return tell({ type: "started", group, epoch: this.#startEpoch });
       case "startFailed":
-        return tell({ type: "startFailed", group, epoch: this.#startEpoch, reason: effect.reason });
+        return tell({
+          type: "startFailed",
+          group,
+          epoch: this.#startEpoch,
+          reason: effect.reason,
+          facts: effect.facts,
+        });
       case "stopped":
         this.life = "down";
         this.#guards.stopped(group);
         return tell({ type: "stopped", group, epoch: this.#stopEpoch, clean: effect.clean });
       case "failed":
-        return tell({ type: "failed", group, reason: effect.reason });
+        return tell({ type: "failed", group, reason: effect.reason, facts: effect.facts });
       case "note":
         machine.world.rules.add(effect.rule);
         return machine.world.say(machine.name, () => `[${effect.rule}] ${effect.text}`);

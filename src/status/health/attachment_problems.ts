@@ -22,7 +22,7 @@ export function attachmentProblems(survey: Survey, volume: VolumeStatus): Proble
     ),
   )];
   const awaited = survey.reports("attachment-unresponsive", name)
-    .filter(({ node }) => node === primary.owner).map(({ detail }) => detail);
+    .filter(({ node }) => node === primary.owner).flatMap(({ values = [] }) => values);
   const disconnected = survey.reports("attachment-disconnected", name)
     .filter(({ node }) => !awaited.includes(node) && users.some(({ owner }) => owner === node));
   return [

@@ -53,7 +53,8 @@ export function backupProblems(survey: Survey, volume: VolumeStatus): Problem[] 
     ...survey.reports("backup-damaged", name).map(({ node, detail }) =>
       problem("backup-damaged", "volume", name, {
         at: node,
-        summary: `These backups of volume ${name} are damaged: ${detail}`,
+        summary: `These backups of volume ${name} are damaged`,
+        details: [detail],
         consequence: "They cannot be restored",
         remedies: [remedy(
           "Check the repository's disk, and make a new backup. The damaged ones expire as usual",

@@ -1,6 +1,5 @@
 /** The problems of named checks. A check with `expect` tests a role, so some nodes should fail it. */
 import { listed } from "../../base/format.ts";
-import { PHRASE } from "../../base/phrases.ts";
 import type { Problem } from "../health_types.ts";
 import type { CandidateStatus, GroupStatus, NodeStatus } from "../types.ts";
 import { manual, problem, remedy } from "./problem.ts";
@@ -30,10 +29,12 @@ export function checkProblems(survey: Survey): Problem[] {
 export function missingRole(
   { online }: Survey,
   { checks = [] }: GroupStatus,
-  { node, against }: CandidateStatus,
+  { node, objection }: CandidateStatus,
 ): "one" | "some" | undefined {
   const { unanswered = [], checks: results } = online.find(({ name }) => name === node) ?? {};
-  const { expect } = checks.find(({ name }) => against === `${PHRASE.failsCheck} ${name}`) ?? {};
+  if (objection?.code !== "check-failed") return undefined;
+  const { expect } = checks.find(({ name }) => name === objection.check) ??
+    {};
   // The objection names only the first of the required checks that do not pass.
   const unmet = checks.filter(({ name, weight }) => weight === undefined && !results?.[name]);
   const isOnlyCause = unmet.every((use) => use.expect === expect && !unanswered.includes(use.name));

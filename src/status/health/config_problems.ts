@@ -1,11 +1,10 @@
 /** The problems of configuration files, and of the scripts and certificates that they name. */
+import { restartKind } from "../../config/changes/restart_kind.ts";
 import { listed } from "../../base/format.ts";
-import { parseChange } from "../../config/changes/change_text.ts";
 import type { StatusDocument } from "../types.ts";
 import { copy, manual, problem, remedy, restart, run } from "./problem.ts";
 import { isActiveNode, type Report, type Survey } from "./survey.ts";
 import type { Problem, Remedy } from "../health_types.ts";
-import { restartKind } from "../../config/changes/restart_kind.ts";
 
 const DEFAULT_FILE = "/etc/bascule/bascule.toml";
 
@@ -82,7 +81,8 @@ function pushFile(node: string): Remedy {
 
 function invalid(survey: Survey, { node, detail }: Report): Problem {
   return problem("config-invalid", "node", node, {
-    summary: `The configuration file on ${node} is invalid: ${detail}`,
+    summary: `The configuration file on ${node} is invalid`,
+    details: [detail],
     consequence: `The agent on ${node} keeps its running configuration, but could not restart`,
     remedies: [
       remedy("Correct the file", manual(node, 'Fix the errors that "bascule check" reports')),
@@ -96,7 +96,8 @@ function notApplied(survey: Survey, { node, detail }: Report): Problem {
   const edit = remedy("Undo the change", manual(node, "Restore the previous file"));
   return problem("config-not-applied", "node", node, {
     summary: `The configuration file on ${node} differs from the running configuration` +
-      (detail && ` and cannot be pushed: ${detail}`),
+      (detail && " and cannot be pushed"),
+    details: [detail],
     consequence: `The agent on ${node} would use the changed file after a restart`,
     remedies: detail === "" ? [pushFile(node), ...undo] : undo.length > 0 ? undo : [edit],
   });
@@ -108,11 +109,10 @@ function restartRequired(survey: Survey): Problem[] {
   const nodes = restartSequence(document, document.config?.pushed ?? "")
     .filter((name) => reports.some(({ node }) => node === name));
   if (nodes.length === 0) return [];
-  // The finding's name is the kind of restart. For an older agent, derive it from the reported
-  // change.
-  const kinds = reports.map(({ name, detail }) =>
-    name || restartKind(document.quorum.mode, [parseChange(detail)])
-  );
+  // The finding's name is the kind of restart.
+  const kinds = reports.map(({ name }) => name);
+  const moves = kinds.includes("switchover") ||
+    restartKind(document.quorum.mode, []) !== "in-place";
   // Only agents of earlier releases restart automatically.
   const planned = kinds.every((kind) => kind === "automatic");
   const inPlace = (node: string) => run(node, "Restart the agent in place", "bascule restart");
@@ -122,13 +122,14 @@ function restartRequired(survey: Survey): Problem[] {
       "Before each restart, wait until the previous node is online and all replicas are UpToDate";
   return [problem("restart-required", "cluster", document.cluster, {
     summary: `The pushed configuration takes effect on ${listed(nodes)} only after the agent is ` +
-      `restarted: ${reports[0]!.detail}`,
+      "restarted",
+    details: [reports[0]!.detail],
     consequence: "Until then, the previous configuration remains in effect",
     remedies: [remedy(
       planned
         ? "The agents restart automatically. If that fails, restart them one at a time"
         : order,
-      ...nodes.map(kinds.includes("switchover") ? restart : inPlace),
+      ...nodes.map(moves ? restart : inPlace),
     )],
     planned,
   })];
@@ -159,9 +160,12 @@ function mismatches(survey: Survey): Problem[] {
 }
 
 function differingFiles({ files = [], cluster, groups }: StatusDocument): Problem[] {
-  const unready = groups.flatMap(({ unready = {} }) => Object.values(unready));
+  const unready = groups.flatMap(({ unready = {} }) => Object.keys(unready));
   return files.flatMap(({ path, hashes }) => {
-    if (unready.some((lack) => lack.includes(path))) return [];
+    // A node that cannot read the file is already reported as unready.
+    if (unready.some((node) => hashes[node] === "missing" || hashes[node] === "unreadable")) {
+      return [];
+    }
     const entries = Object.entries(hashes);
     if (new Set(Object.values(hashes)).size < 2) return [];
     const versions = Map.groupBy(

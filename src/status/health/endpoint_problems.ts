@@ -24,7 +24,8 @@ export function endpointProblems(survey: Survey, others: readonly Problem[]): Pr
     if (state === "down" && observers.length > 0) {
       return [problem("endpoint-down", "group", name, {
         summary: `Group ${name} is running on ${owner}, but requests to ${url} from ` +
-          `${listed(observers)} fail: ${failure}`,
+          `${listed(observers)} fail`,
+        details: [failure],
         consequence: `Clients of ${name} are not served. The cluster does not restart or move a ` +
           "group because of its endpoint",
         stops: [name],

@@ -13,7 +13,8 @@ export function fenceProblems(survey: Survey): Problem[] {
       const isLast = code === "fence-unavailable";
       return problem(code, "node", name, {
         at: node,
-        summary: `${node} cannot ${isLast ? "fence" : "use a fence device of"} ${name}: ${detail}`,
+        summary: `${node} cannot ${isLast ? "fence" : "use a fence device of"} ${name}`,
+        details: [detail],
         consequence: isLast
           ? `If ${name} fails, a failover that needs a fence waits for an administrator`
           : `Fencing ${name} takes longer and depends on the remaining methods`,

@@ -4,7 +4,9 @@
  *
  * @module
  */
-import { parseChange, withoutChangedValues } from "../../config/changes/change_text.ts";
+import { causeLines, OUTPUT_LIMITS } from "../../base/cause_lines.ts";
+import { fittedDetail } from "../../wire/fault_shapes.ts";
+import type { Cause } from "../../base/causes.ts";
 import type { Finding } from "../../protocol/config_hints.ts";
 import { count, formatBytes } from "../../base/format.ts";
 import type { GroupStatus, LinkStatus, StatusDocument, VolumeStatus } from "../types.ts";
@@ -33,16 +35,30 @@ function found(code: Code, name: string, detail = ""): Finding {
   return { code, name, detail };
 }
 
+function caused(code: Code, name: string, detail: string, cause: Cause = "unknown"): Finding {
+  return { code, name, detail, cause };
+}
+
+/** Released agents read the values from `detail`, so its form is fixed. */
+function valued(
+  code: Code,
+  name: string,
+  values: readonly string[],
+  detail = values.join(" "),
+): Finding {
+  return { code, name, detail, values };
+}
+
 /** Returns the findings of the reporting node, the most important first. */
 export function findingsOf(document: StatusDocument): Finding[] {
-  const { stateDirectory, watchdog, groups, volumes } = document;
+  const { stateFault, watchdog, groups, volumes } = document;
   return [
     ...volumes.flatMap(diskFindings),
     ...volumes.flatMap(({ name, store }) =>
-      store?.rollback === undefined ? [] : [found("rollback-unfinished", name, store.rollback)]
+      store?.rollback === undefined ? [] : [valued("rollback-unfinished", name, [store.rollback])]
     ),
     ...groups.flatMap((group) => groupFindings(group, document.node)),
-    ...(stateDirectory === undefined ? [] : [found("state-directory", "", stateDirectory)]),
+    ...(stateFault ? [caused("state-directory", "", stateFault.text, stateFault.cause)] : []),
     ...(watchdog?.state === "resetting" ? [found("watchdog-resetting", "")] : []),
     // A required watchdog that fails makes the node unfit, which the heartbeat already reports.
     ...(watchdog?.state === "failed" && !watchdog.required
@@ -77,23 +93,30 @@ export function forHeartbeat(findings: readonly Finding[]): Finding[] {
   const sent = [...new Set([...outages, ...findings])].slice(0, MAX_SENT);
   const texts = sent.filter(({ detail }) => detail.length > 40).length;
   const room = Math.min(DETAIL_CHARACTERS.each, Math.floor(DETAIL_CHARACTERS.all / texts));
-  return sent.map((each) =>
-    each.detail.length <= room ? each : { ...each, detail: `${each.detail.slice(0, room - 1)}…` }
-  );
+  let left: number = OUTPUT_LIMITS.characters;
+  return sent.map((each) => {
+    const output = each.output && causeLines(each.output, left);
+    left -= output?.join("").length ?? 0;
+    return { ...each, detail: fittedDetail(each, room), ...(output && { output }) };
+  });
 }
 
 function diskFindings(volume: VolumeStatus): Finding[] {
   const { name, failure, fileLost, full, unresponsive, split, discard } = volume;
   const blocks = split?.blocks == null ? "all blocks" : `up to ${count(split.blocks, "block")}`;
   return [
-    ...(failure === undefined ? [] : [found("disk-failed", name, failure)]),
+    ...(failure === undefined ? [] : [caused("disk-failed", name, failure, volume.failureCause)]),
     ...(volume.wrongDisk ? [{ code: WRONG_DISK, name, detail: "" }] : []),
-    ...(fileLost === undefined ? [] : [found("disk-file-lost", name, fileLost)]),
+    ...(fileLost === undefined
+      ? []
+      : [caused("disk-file-lost", name, fileLost, volume.fileLostCause)]),
     ...(volume.differs ? [found("replicas-differ", name)] : []),
     ...(full ? [found("disk-full", name)] : []),
     ...(unresponsive ? [found("disk-unresponsive", name)] : []),
     ...(split === undefined ? [] : [
-      found("split-brain", name, discard ? DISCARDED : `${blocks} may differ (${split.reason})`),
+      discard
+        ? caused("split-brain", name, DISCARDED, "discarded")
+        : caused("split-brain", name, `${blocks} may differ (${split.reason})`),
     ]),
   ];
 }
@@ -101,8 +124,8 @@ function diskFindings(volume: VolumeStatus): Finding[] {
 /** Accompanies the finding `disk-failed` if the disk was refused. It is not a problem of its own. */
 export const WRONG_DISK = "wrong-disk";
 
-/** The detail of a split brain on the node whose changes are about to be overwritten. */
-export const DISCARDED = "discarded";
+/** By this detail, released agents recognize the node whose changes are about to be overwritten. */
+const DISCARDED = "discarded";
 
 function replicationFindings(volume: VolumeStatus): Finding[] {
   const { name, frozen, standAlone, split, growth, peers, connection } = volume;
@@ -114,11 +137,12 @@ function replicationFindings(volume: VolumeStatus): Finding[] {
     const detail = `${formatBytes(growth.size)} yet: ${growth.problem}`;
     findings.push(found("volume-cannot-grow", name, detail));
   }
+  const cause = volume.role === "Primary" ? "dial-failed" : "unknown";
   for (const { why, path, resync } of peers) {
-    if (why !== undefined) findings.push(found("replication-down", name, why));
+    if (why !== undefined) findings.push(caused("replication-down", name, why, cause));
     if (path !== undefined) findings.push(found("replication-mtu", name, path));
     if (resync !== undefined || connection.startsWith("Sync")) {
-      findings.push(found("resync-running", name, String(resync?.doneBytes ?? "")));
+      findings.push(valued("resync-running", name, [String(resync?.doneBytes ?? "")]));
     }
   }
   return findings;
@@ -127,7 +151,7 @@ function replicationFindings(volume: VolumeStatus): Finding[] {
 function attachmentFindings({ name, shared }: VolumeStatus, self: string): Finding[] {
   if (shared?.blocked) return [found("primary-blocked", name)];
   return (shared?.attachments ?? []).flatMap(({ node, state }) => {
-    if (state === "unresponsive") return [found("attachment-unresponsive", name, node)];
+    if (state === "unresponsive") return [valued("attachment-unresponsive", name, [node])];
     return node === self && state === "connecting" ? [found("attachment-disconnected", name)] : [];
   });
 }
@@ -135,7 +159,9 @@ function attachmentFindings({ name, shared }: VolumeStatus, self: string): Findi
 function snapshotFindings({ name, store, disk }: VolumeStatus): Finding[] {
   if (store === undefined || disk === "Diskless") return [];
   const { failure, usedBytes, sizeBytes, lastDrop } = store;
-  if (failure !== undefined) return [found("snapshot-store-failed", name, failure)];
+  if (failure !== undefined) {
+    return [caused("snapshot-store-failed", name, failure, store.failureCause)];
+  }
   return [
     ...(usedBytes > 0.8 * sizeBytes ? [found("snapshot-store-filling", name)] : []),
     ...(lastDrop === undefined ? [] : [found("snapshot-lost", name, lastDrop)]),
@@ -166,15 +192,20 @@ function groupFindings(group: GroupStatus, node: string): Finding[] {
     ...(owner === node ? interruption(group) : []),
     ...resources.flatMap(({ id, state }) =>
       state === "failed" || state === "unclean"
-        ? [found("resource-failed", name, `${state} ${id}`)]
+        ? [{
+          ...valued("resource-failed", name, [id], `${state} ${id}`),
+          ...(state === "unclean" && { cause: "unclean-stop" } as const),
+        }]
         : []
     ),
     ...resources.flatMap(({ id, misdirected, unconfirmed }) => [
       ...(misdirected ? [found("address-misdirected", name, `${id}: ${misdirected}`)] : []),
       ...(unconfirmed ? [found("address-unconfirmed", name, `${id}: ${unconfirmed}`)] : []),
     ]),
-    ...resources.flatMap(({ id, risk }) =>
-      risk === undefined ? [] : [found("guest-data-at-risk", name, `${id}: ${risk}`)]
+    ...resources.flatMap(({ id, risk, riskCause }) =>
+      risk === undefined
+        ? []
+        : [{ ...caused("guest-data-at-risk", name, `${id}: ${risk}`, riskCause), values: [id] }]
     ),
     ...resources.flatMap(({ id, doubt }) =>
       doubt === undefined ? [] : [found("resource-unknown", name, `${id}: ${doubt}`)]
@@ -197,7 +228,8 @@ function interruption({ name, state, resources }: GroupStatus): Finding[] {
   if (failed === undefined) return step ? [found("group-in-transition", name, step)] : [];
   const now = busy?.state === "starting" || busy?.state === "stopping" ? `. Now ${step}` : "";
   const cause = failed.failure === undefined ? "" : ` (${failed.failure})`;
-  return [found("group-interrupted", name, `${failed.id} has failed${cause}${now}`)];
+  const finding = found("group-interrupted", name, `${failed.id} has failed${cause}${now}`);
+  return [{ ...finding, ...(failed.output && { output: failed.output }) }];
 }
 
 function unreplicatedFindings({ name, resources }: GroupStatus): Finding[] {
@@ -213,7 +245,7 @@ function crashFindings({ crashes = 0, groups }: StatusDocument): Finding[] {
     ...groups.flatMap(({ name, resources }) =>
       resources.filter(({ recentRestarts = 0 }) => recentRestarts >= REPEATED.crashes)
         .map(({ id, recentRestarts }) =>
-          found("resource-unstable", name, `${recentRestarts} ${id}`)
+          valued("resource-unstable", name, [id, String(recentRestarts)], `${recentRestarts} ${id}`)
         )
     ),
   ];
@@ -235,7 +267,7 @@ function fenceFindings({ fenceDevices = [] }: StatusDocument): Finding[] {
   });
 }
 
-/** A link is named by its position in `links`. The detail lists the nodes that it does not reach. */
+/** A link is named by its position in `links`. The values are the nodes that it does not reach. */
 function linkFindings({ node, nodes }: StatusDocument): Finding[] {
   const own = nodes.find(({ name }) => name === node)?.links ?? [];
   const peers = nodes.filter(({ name }) => name !== node);
@@ -249,12 +281,13 @@ function linkFindings({ node, nodes }: StatusDocument): Finding[] {
     const lossy = links.flatMap(({ name, address, frequentLoss }) =>
       frequentLoss === undefined || address.startsWith("serial:")
         ? []
-        : `${name}=${Math.round(100 * frequentLoss)}`
+        : [[name, String(Math.round(100 * frequentLoss))]]
     );
+    const losses = lossy.map((pair) => pair.join("=")).join(" ");
     return [
-      ...(down.length > 0 ? [found("link-down", String(index), down.join(" "))] : []),
-      ...(lossy.length > 0 ? [found("link-lossy", String(index), lossy.join(" "))] : []),
-      ...(narrow.length > 0 ? [found("link-mtu", String(index), narrow.join(" "))] : []),
+      ...(down.length > 0 ? [valued("link-down", String(index), down)] : []),
+      ...(lossy.length > 0 ? [valued("link-lossy", String(index), lossy.flat(), losses)] : []),
+      ...(narrow.length > 0 ? [valued("link-mtu", String(index), narrow)] : []),
       ...links.flatMap((link) => pathFindings(String(index), link)),
     ];
   });
@@ -264,13 +297,13 @@ function linkFindings({ node, nodes }: StatusDocument): Finding[] {
 function pathFindings(index: string, link: LinkStatus & { readonly name: string }): Finding[] {
   const { name, needsDeadtimeMs: needed, through } = link;
   return [
-    ...(needed ? [found("link-slow", index, `${name} ${Math.ceil(2 * needed / 1000)}`)] : []),
+    ...(needed ? [valued("link-slow", index, [name, String(Math.ceil(2 * needed / 1000))])] : []),
     ...(through
       ? [
-        found(
+        valued(
           "link-dependent",
           index,
-          [name, through.group, through.address, through.node].join(" "),
+          [name, through.group ?? "", through.address, through.node ?? ""],
         ),
       ]
       : []),
@@ -280,17 +313,14 @@ function pathFindings(index: string, link: LinkStatus & { readonly name: string 
 /** Heartbeats may be unencrypted, and problems leave the node, so no configured value is quoted. */
 function configFindings({ config, quorum }: StatusDocument): Finding[] {
   if (config === undefined) return [];
-  const { problem, file, pushed, live, restart, refused } = config;
-  const key = (line = "") => withoutChangedValues(line);
+  const { problem, file, pushed, changes: { live, restart, refused } } = config;
   if (problem !== null) {
     return [found("config-invalid", "", problem.replace(/(:\d+:\d+): .*$/s, "$1"))];
   }
   if (file === null) return [];
-  if (file !== pushed) return [found("config-not-applied", "", key(refused[0]))];
+  if (file !== pushed) return [found("config-not-applied", "", refused[0]?.brief)];
   if (config.waitsFor) return [found("push-waiting", "", config.waitsFor)];
   const [first] = [...refused, ...restart];
-  const kind = refused.length > 0
-    ? "switchover"
-    : restartKind(quorum.mode, [...restart, ...live].map(parseChange));
-  return first === undefined ? [] : [found("restart-required", kind, key(first))];
+  const kind = refused.length > 0 ? "switchover" : restartKind(quorum.mode, [...restart, ...live]);
+  return first === undefined ? [] : [found("restart-required", kind, first.brief)];
 }

@@ -13,11 +13,6 @@ import type { Readiness, SingleFailure } from "../health_types.ts";
 import { unusablePaths } from "./path_problems.ts";
 import { missingRole } from "./check_problems.ts";
 
-/** Whether an objection only depends on where other groups run, and so changes when they move. */
-export function isConstraint(against: string | null): boolean {
-  return /\((together|never)_with\)$/.test(against ?? "");
-}
-
 /** Returns the forecast for each group. */
 export function forecastOf(survey: Survey): Readiness[] {
   // Cache the state after each failure, so that its votes are counted only once for all groups.
@@ -135,11 +130,14 @@ class Aftermath {
   }
 
   #objection(group: GroupStatus, candidate: CandidateStatus): string | null {
-    const { node, against } = candidate;
+    const { node, against, objection } = candidate;
+    // The ban is a problem of its own, which has the details.
+    if (objection?.code === "banned") return "is banned after a failure";
     // The service is expected to replace a primary that has failed together with its node.
     const isPromoted = missingRole(this.#survey, group, candidate) === "one" &&
       !this.#node(group.owner ?? "");
-    if (against !== null && !isConstraint(against) && !isPromoted) return against;
+    // A constraint depends only on where other groups run, and so changes when they move.
+    if (against !== null && objection?.code !== "constraint" && !isPromoted) return against;
     if (!this.#node(node)) return "is unreachable";
     const disconnected = whyDisconnected(this.#alive, node, group.name);
     if (disconnected !== null) return disconnected;

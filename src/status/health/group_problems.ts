@@ -1,6 +1,6 @@
 /** The problems of groups: a group is not serving, or could not run on one of its nodes. */
+import { banDetails, withOutput } from "./failure_details.ts";
 import { listed } from "../../base/format.ts";
-import { PHRASE } from "../../base/phrases.ts";
 import type { GroupStatus } from "../types.ts";
 import { confirmed, destructive, manual, problem, remedy, run } from "./problem.ts";
 import { restoreSteps } from "./quorum_problems.ts";
@@ -42,12 +42,16 @@ export function groupProblems(survey: Survey, group: GroupStatus, isExplained: b
     ...Object.entries(group.unready ?? {}).map(([node, lacks]) =>
       problem("group-unready", "group", group.name, {
         at: node,
-        summary: `Group ${group.name} would fail on ${node}: ${lacks}`,
+        summary: `Group ${group.name} would fail on ${node}`,
+        details: [lacks],
         consequence: `A failover to ${node} would be attempted, but would not succeed`,
         remedies: [
           remedy(
             `Prepare ${node}`,
-            manual(node, startRepair(lacks) ?? "Install or create what is missing"),
+            manual(
+              node,
+              startRepair(group.unreadyCauses?.[node]) ?? "Install or create what is missing",
+            ),
           ),
         ],
       })
@@ -71,9 +75,15 @@ function stateProblems(survey: Survey, group: GroupStatus): Problem[] {
   }
   // Skip the instance if its node is offline or out of service, which is reported separately.
   if (isEmptied(survey, group) || !survey.isOnline(group.candidates?.[0]?.node ?? "")) return [];
-  const { summary, remedies, planned = false } = found;
+  const { summary, details = [], remedies, planned = false } = found;
   return [
-    problem("instance-down", "group", group.name, { summary, consequence, remedies, planned }),
+    problem("instance-down", "group", group.name, {
+      summary,
+      details,
+      consequence,
+      remedies,
+      planned,
+    }),
   ];
 }
 
@@ -105,15 +115,17 @@ function stateProblem(survey: Survey, group: GroupStatus): Problem {
   if (isMoving || ABOUT_TO_START.includes(why?.rule ?? "")) {
     const summary = isMoving
       ? `Group ${name} is ${state === "taking" ? `being taken over by ${node}` : state + where}`
-      : followedBy(`Group ${name} is about to start`, reason);
-    return problem("group-in-transition", "group", name, { ...down, summary });
+      : `Group ${name} is about to start`;
+    const details = isMoving ? [] : [reason];
+    return problem("group-in-transition", "group", name, { ...down, summary, details });
   }
   if (state === "failed" && Object.keys(failed).length > 0) {
-    const reasons = Object.entries(failed).map(([node, reason]) => `on ${node} (${reason})`);
+    const nodes = Object.keys(failed);
     return problem("group-failed", "group", name, {
       ...down,
-      summary: `Group ${name} has failed ${listed(reasons)}`,
-      remedies: [cleanup(name, failed)],
+      summary: `Group ${name} has failed on ${listed(nodes)}`,
+      details: banDetails(group),
+      remedies: [cleanup(group, nodes)],
     });
   }
   const unknown = owner === null
@@ -122,16 +134,12 @@ function stateProblem(survey: Survey, group: GroupStatus): Problem {
   const condition = state === "unknown" ? unknown : `Group ${name} is not running`;
   return problem("group-down", "group", name, {
     ...down,
-    summary: followedBy(condition, reason),
+    summary: condition,
+    details: [reason],
     consequence: [down.consequence, ...survey.newestData([name])].join(". "),
     remedies: waysToStart(survey, group),
     planned: starting || isEmptied(survey, group),
   });
-}
-
-/** A reason that begins with a capital letter is a sentence of its own. */
-function followedBy(condition: string, reason: string | null | undefined): string {
-  return reason ? `${condition}${/^[A-Z][a-z]* /.test(reason) ? "." : ":"} ${reason}` : condition;
 }
 
 /** Whether an administrator has shut down or emptied every node that could run the group. */
@@ -163,18 +171,17 @@ function waysToStart(survey: Survey, group: GroupStatus): Remedy[] {
     ),
     ...(names ? [remedy(`Bring back ${names}`, ...lost.flatMap(restoreSteps))] : []),
   ];
-  const [volume] = survey.volumesOf(group);
+  const volume = survey.volumesOf(group).find(({ name }) => name === group.promotion?.volume);
   // Suggest a forced promotion only if the placement decision does. It does so as a last resort, if
   // a usable replica is left.
-  if (volume === undefined || !group.reason?.includes(PHRASE.promoteCommand)) return restore;
-  // After the loss of all disks, the decision names the nodes whose new replicas are not empty.
-  const advice = new RegExp(`${PHRASE.adoptAdvice} (\\S+), run "(.+?)"`, "g");
-  const adopted = [...group.reason.matchAll(advice)];
-  if (adopted.length > 0) {
-    return adopted.map(([, node, command]) =>
+  if (volume === undefined) return restore;
+  const promote = (node: string) =>
+    confirmed(node, "Promote the replica", `bascule volume promote ${volume.name} --force`);
+  if (group.promotion?.holders) {
+    return group.promotion.holders.map((node) =>
       remedy(
         `If the former disks are permanently lost, continue with the data on ${node}`,
-        confirmed(node!, "Promote the replica", command!),
+        promote(node),
       )
     );
   }
@@ -187,20 +194,19 @@ function waysToStart(survey: Survey, group: GroupStatus): Remedy[] {
       `If ${isLost ? `${other} is permanently lost` : `${node} has the newest data`}, continue ` +
         `with the data on ${node}. Writes that only ${other} has are lost`,
       ...(isLost ? [manual(other, `Make sure that ${other} is powered off`)] : []),
-      confirmed(node, "Promote the replica", `bascule volume promote ${volume.name} --force`),
+      promote(node),
     );
   });
   return [...restore, ...promotions];
 }
 
-function cleanup(group: string, failed: Readonly<Record<string, string>>): Remedy {
-  const nodes = Object.keys(failed);
+function cleanup({ name: group, failures }: GroupStatus, nodes: readonly string[]): Remedy {
   return remedy(
     "Fix the cause, and let the cluster try again",
     ...nodes.map((node) =>
       manual(
         node,
-        startRepair(failed[node]!) ??
+        startRepair(failures?.[node]?.code) ??
           `Fix the cause that "bascule explain ${group}" and "bascule logs ${group}" show`,
       )
     ),
@@ -208,13 +214,15 @@ function cleanup(group: string, failed: Readonly<Record<string, string>>): Remed
   );
 }
 
-function bans({ name, failed = {} }: GroupStatus): Problem[] {
+function bans(group: GroupStatus): Problem[] {
+  const { name, failed = {}, failures } = group;
   return Object.entries(failed).map(([node, reason]) =>
     problem("group-banned", "group", name, {
       at: node,
-      summary: `Group ${name} failed on ${node}: ${reason}`,
+      summary: `Group ${name} failed on ${node}`,
+      details: withOutput(reason, failures?.[node]?.output),
       consequence: `${name} cannot fail over to ${node} while that node is banned`,
-      remedies: [cleanup(name, { [node]: reason })],
+      remedies: [cleanup(group, [node])],
     })
   );
 }

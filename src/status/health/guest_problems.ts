@@ -1,5 +1,4 @@
 /** The problems of virtual machines whose state would not survive a restart or a failover. */
-import { PHRASE } from "../../base/phrases.ts";
 import type { Problem } from "../health_types.ts";
 import type { GroupStatus } from "../types.ts";
 import { manual, problem, remedy } from "./problem.ts";
@@ -19,8 +18,7 @@ export function guestProblems(survey: Survey, group: GroupStatus): Problem[] {
   ];
 }
 
-function atRisk({ name, node, detail }: Report): Problem {
-  const [id, cause = ""] = detail.split(": ");
+function atRisk({ name, node, detail, cause, values: [id] = [] }: Report): Problem {
   const ofDisks = [
     remedy(
       "After an external libvirt snapshot, merge the overlay while the guest runs",
@@ -41,11 +39,12 @@ function atRisk({ name, node, detail }: Report): Problem {
   ];
   return problem("guest-data-at-risk", "group", name, {
     at: `${node}:${id}`,
-    summary: `Data of group ${name} is at risk on ${node}: ${detail}`,
+    summary: `Data of group ${name} is at risk on ${node}`,
+    details: [detail],
     consequence: "After a restart or a failover, the guest may not find what it has written",
-    remedies: cause.startsWith(`${PHRASE.guestDisk} `)
+    remedies: cause === "guest-disks-differ"
       ? ofDisks
-      : cause.startsWith(PHRASE.blankFirmware)
+      : cause === "firmware-blank"
       ? ofBlankState
       : [
         remedy("Let the agent save the state", manual(node, "Repair the storage that has failed")),

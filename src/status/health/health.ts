@@ -9,7 +9,7 @@ import type { GroupStatus, StatusDocument } from "../types.ts";
 import { CODES } from "../../explanations/problem_codes.ts";
 import { configProblems } from "./config_problems.ts";
 import { fenceProblems } from "./fence_problems.ts";
-import { forecastOf, isConstraint } from "./forecast.ts";
+import { forecastOf } from "./forecast.ts";
 import { groupProblems } from "./group_problems.ts";
 import { nodeProblems } from "./node_problems.ts";
 import { powerProblems } from "./power_problems.ts";
@@ -94,13 +94,14 @@ function blocked(survey: Survey, group: GroupStatus, { ready, reason }: Readines
   if (ready || owner === null) return [];
   const others = candidates.filter(({ node }) => node !== owner);
   const isConfigured = others.every((each) =>
-    isConstraint(each.against) || missingRole(survey, group, each) === "some"
+    each.objection?.code === "constraint" || missingRole(survey, group, each) === "some"
   );
   // A node that is late or shutting down either recovers or becomes a problem of its own shortly.
   const planned = survey.document.starting ||
     survey.online.some(({ name }) => !survey.isSteady(name));
   return [problem(isConfigured ? "no-failover-target" : "failover-blocked", "group", name, {
-    summary: `Group ${name} cannot fail over: ${reason}`,
+    summary: `Group ${name} cannot fail over`,
+    details: [reason],
     consequence: `${name} stops if ${owner} fails`,
     planned,
     remedies: isConfigured ? [] : [remedy(

@@ -1,6 +1,5 @@
 /** The problems of reachable nodes and of the heartbeat links between them. */
 import { listed } from "../../base/format.ts";
-import { PHRASE } from "../../base/phrases.ts";
 import type { NodeStatus } from "../types.ts";
 import { checkProblems } from "./check_problems.ts";
 import { clockProblems } from "./clock_problems.ts";
@@ -34,7 +33,8 @@ export function nodeProblems(survey: Survey): Problem[] {
     ),
     ...survey.reports("watchdog-failed").map(({ node, detail }) =>
       problem("watchdog-failed", "node", node, {
-        summary: `${node} has no watchdog: ${detail}`,
+        summary: `${node} has no watchdog`,
+        details: [detail],
         consequence: `${node} is not reset if its agent hangs`,
         remedies: [remedy("Repair the watchdog", manual(node, "Make the device available"))],
       })
@@ -115,7 +115,8 @@ function hostProblems({ name, stopping, unfit, voteTime = 0 }: NodeStatus): Prob
   }
   if (unfit) {
     found.push(problem("node-unfit", "node", name, {
-      summary: `${name} cannot run any group: ${unfit}`,
+      summary: `${name} cannot run any group`,
+      details: [unfit],
       consequence: `No group can start on ${name} or fail over to it`,
       remedies: [remedy(`Repair ${name}`, manual(name, "Remove the cause"))],
     }));
@@ -152,16 +153,11 @@ function failingPings(survey: Survey, { name, reach = {} }: NodeStatus): Problem
   })];
 }
 
-function stateDirectory({ node, detail }: Report): Problem {
-  const isDeleted = detail.includes(PHRASE.stateDeleted);
-  const secondSentences = [
-    PHRASE.stateDeletedAdvice,
-    PHRASE.stateFullEffect,
-    PHRASE.stateUnwritableEffect,
-  ];
-  const [summary = detail] = detail.split(new RegExp(`\\. (?=${secondSentences.join("|")})`));
+function stateDirectory({ node, detail, cause }: Report): Problem {
+  const isDeleted = cause === "state-deleted";
   return problem("state-directory", "node", node, {
-    summary,
+    summary: `The state directory of ${node} ${isDeleted ? "was deleted" : "is not writable"}`,
+    details: [detail],
     consequence: isDeleted
       ? `${node} loses its vote when its agent stops`
       : `Events are being lost, and the agent on ${node} may be unable to restart`,
@@ -172,7 +168,7 @@ function stateDirectory({ node, detail }: Report): Problem {
           "Make the state directory writable",
           manual(
             node,
-            detail.includes(PHRASE.stateFull) ? "Free space on its disk" : "Repair its disk",
+            cause === "state-full" ? "Free space on its disk" : "Repair its disk",
           ),
         ),
     ],
@@ -211,7 +207,7 @@ function narrowLinks(survey: Survey): Problem[] {
   return [...Map.groupBy(survey.reports("link-mtu"), ({ name }) => name)].flatMap(
     ([index, reports]) => {
       const senders = survey.online.filter(({ name }) =>
-        reports.some(({ detail }) => detail.split(" ").includes(name))
+        reports.some(({ values }) => values?.includes(name))
       );
       const named = senders.map(({ name, links }) => `${name} (${links[Number(index)]?.address})`);
       return senders.length === 0 ? [] : [problem("link-mtu", "link", index, {

@@ -12,8 +12,8 @@ interface Path {
 
 /** Each path is returned once, even if both ends report it. */
 function pathsWith(survey: Survey, code: "link-slow" | "link-dependent"): Path[] {
-  const all = survey.reports(code).map(({ node, name, detail }): Path => {
-    const [peer = "", ...words] = detail.split(" ");
+  const all = survey.reports(code).map(({ node, name, values = [] }): Path => {
+    const [peer = "", ...words] = values;
     return { link: Number(name), ends: node < peer ? [node, peer] : [peer, node], words };
   }).filter(({ ends }) => ends.every((node) => survey.isOnline(node)));
   return [...new Map(all.map((path) => [`${path.link} ${path.ends}`, path])).values()];

@@ -85,7 +85,8 @@ function unreadable({ document }: Survey, failed: readonly Sight[]): Problem[] {
   const isUrgent = failed.some(({ reading }) => isOnBattery(reading));
   return [problem("ups-unreadable", "cluster", document.cluster, {
     at: first.id,
-    summary: `${nodesOf(failed)} cannot read UPS ${first.id}: ${first.error}`,
+    summary: `${nodesOf(failed)} cannot read UPS ${first.id}`,
+    details: [first.error],
     consequence: isUrgent
       ? "The UPS was last seen on battery. It counts as empty if no node can read it within " +
         "unreachable_timeout"

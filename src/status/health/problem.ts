@@ -4,10 +4,13 @@ import { type Code, CODES } from "../../explanations/problem_codes.ts";
 import type { Problem, Remedy, Severity, Step, Subject } from "../health_types.ts";
 
 /** The parts of a problem that its code does not determine. */
-export interface Details {
+export interface Parts {
   /** Distinguishes problems with the same code and subject, such as the node of a replica. */
   readonly at?: string;
+  /** One short sentence. Any text that comes from elsewhere belongs in `details`. */
   readonly summary: string;
+  /** Missing and empty entries are left out. */
+  readonly details?: readonly (string | null | undefined)[];
   readonly consequence: string;
   readonly remedies?: readonly Remedy[];
   readonly severity?: Severity;
@@ -20,8 +23,9 @@ export function problem(
   code: Code,
   kind: Subject["kind"],
   name: string,
-  { at, summary, consequence, remedies = [], severity, planned, stops = [] }: Details,
+  { at, summary, details = [], consequence, remedies = [], severity, planned, stops = [] }: Parts,
 ): Problem {
+  const lines = details.flatMap((text) => text?.split("\n") ?? []).filter((line) => line !== "");
   return {
     id: [code, name, ...(at === undefined ? [] : [at])].join(":"),
     code,
@@ -29,6 +33,7 @@ export function problem(
     subject: { kind, name },
     since: null,
     summary: sentence(summary),
+    ...(lines.length > 0 && { details: lines }),
     consequence: sentence(consequence),
     remedies,
     ...((planned || CODES[code].planned) && { planned: true }),
@@ -69,6 +74,11 @@ export function restart(node: string): Step {
 /** Returns the step that copies a file to the same path on another node. */
 export function copy(path: string, from: string, to: string): Step {
   return run(from, `Copy the file to ${to}`, shellLine("scp", "-p", path, `root@${to}:${path}`));
+}
+
+/** Returns the summary and the details as one line, for the messages of commands. */
+export function problemText({ summary, details }: Problem): string {
+  return details ? sentence(`${summary.replace(/\.$/, "")}: ${details.join("; ")}`) : summary;
 }
 
 /** Whether a problem should alert an administrator. */

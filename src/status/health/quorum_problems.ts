@@ -1,6 +1,6 @@
 /** The problems of membership: quorum, fencing, keys and missing nodes. */
 import { count, listed } from "../../base/format.ts";
-import { removedKeyText } from "../removed_keys.ts";
+import { removedKeySummary } from "../removed_keys.ts";
 import type { NodeStatus, StatusDocument } from "../types.ts";
 import { confirmed, copy, destructive, manual, problem, remedy, restart, run } from "./problem.ts";
 import type { Survey } from "./survey.ts";
@@ -30,7 +30,8 @@ export function quorumProblems(survey: Survey): Problem[] {
     ...(document.unknownTo === undefined ? [] : [notAMember(survey)]),
     ...(quorum.fence === undefined ? [] : [fencing(survey)]),
     ...(quorum.problem === undefined ? [] : [problem("voters-blocked", "cluster", cluster, {
-      summary: `The voters cannot make decisions: ${quorum.problem}`,
+      summary: `The voters cannot make decisions`,
+      details: [quorum.problem],
       consequence: `${node} cannot start, move or take over the affected groups`,
       remedies: [restoreAll(survey), ...continueAlone(survey)],
     })]),
@@ -114,8 +115,8 @@ function lostQuorum(survey: Survey): Problem {
   }
   return problem("no-quorum", "cluster", cluster, {
     ...common,
-    summary: `${node} has no quorum (${quorum.votes} of ${quorum.expected} votes)` +
-      (cause === undefined ? "" : `: ${cause}`),
+    summary: `${node} has no quorum (${quorum.votes} of ${quorum.expected} votes)`,
+    details: [cause],
   });
 }
 
@@ -162,7 +163,8 @@ function fencing(survey: Survey): Problem {
   }
   return problem("fencing-failed", "node", node, {
     ...common,
-    summary: `${node} could not be fenced (${count(attempts, "attempt")}): ${detail}`,
+    summary: `${node} could not be fenced (${count(attempts, "attempt")})`,
+    details: [detail],
     remedies: [
       remedy(
         "Fencing is retried automatically. If it cannot succeed, confirm it manually",
@@ -246,7 +248,7 @@ function otherKeyProblems(document: StatusDocument): Problem[] {
   const suspects = otherKeyFrom ?? nodes.filter(({ state }) => state === "offline");
   const removed = removedKeys.map((each) =>
     problem("key-removed", "node", each.node, {
-      summary: removedKeyText(each).replace(/\. .*$/, ""),
+      summary: removedKeySummary(each),
       consequence: each.refused
         ? `${each.node} cannot vote or run a group`
         : `To lock ${each.node} out now, run "bascule restart" on every other node`,

@@ -30,14 +30,14 @@ function unstableAgent({ node, detail }: Report): Problem {
   });
 }
 
-function unstableResource({ document }: Survey, { node, name, detail }: Report): Problem[] {
+function unstableResource({ document }: Survey, { node, name, values = [] }: Report): Problem[] {
   const group = document.groups.find((each) => each.name === name);
   // Skip a node from which the group is banned, because the ban already reports these failures.
   if (group === undefined || group.failed?.[node] !== undefined) return [];
-  const id = detail.slice(detail.indexOf(" ") + 1);
+  const [id, restarts] = values;
   return [problem("resource-unstable", "group", name, {
     at: `${node}:${id}`,
-    summary: `Resource ${id} of group ${name} has failed and was restarted ${parseInt(detail)} ` +
+    summary: `Resource ${id} of group ${name} has failed and was restarted ${restarts} ` +
       `times on ${node} ${LATELY}`,
     consequence: `Each restart interrupts the clients of ${name}`,
     remedies: [remedy(
@@ -49,10 +49,11 @@ function unstableResource({ document }: Survey, { node, name, detail }: Report):
 }
 
 function lossyLink(survey: Survey, index: number, reports: readonly Report[]): Problem[] {
-  const paths = reports.flatMap(({ node, detail }) =>
-    [...detail.matchAll(/(\S+)=(\d+)/g)].map(([, sender, percent]) => (
-      { ends: [node, sender!] as const, percent: Number(percent) }
-    ))
+  // Each sender is followed by its loss in percent.
+  const paths = reports.flatMap(({ node, values = [] }) =>
+    values.flatMap((sender, at) =>
+      at % 2 === 0 ? [{ ends: [node, sender] as const, percent: Number(values[at + 1]) }] : []
+    )
   ).filter(({ ends }) => survey.isOnline(ends[1]) && !survey.isLinkDown(index, ...ends));
   if (paths.length === 0) return [];
   const all = survey.online.filter(({ name }) => paths.some(({ ends }) => ends.includes(name)));

@@ -1,17 +1,22 @@
 /** The problems of single resources of a group. */
+import { withOutput } from "./failure_details.ts";
 import type { Problem, Remedy } from "../health_types.ts";
 import type { GroupStatus } from "../types.ts";
-import { type Details, manual, problem, remedy, run } from "./problem.ts";
+import { manual, type Parts, problem, remedy, run } from "./problem.ts";
 import type { Report, Survey } from "./survey.ts";
 
 /** Returns the problem of a group that has an active node, on which not all resources run. */
 export function interrupted(
   survey: Survey,
-  { code, name, node, detail }: Report,
-  down: Pick<Details, "consequence" | "stops">,
+  { code, name, node, detail, output }: Report,
+  down: Pick<Parts, "consequence" | "stops">,
 ): Problem {
-  const summary = `Group ${name} is not serving on ${node}: ${detail || "it is stopping"}`;
-  if (code === "group-in-transition") return problem(code, "group", name, { ...down, summary });
+  const common = {
+    ...down,
+    summary: `Group ${name} is not serving on ${node}`,
+    details: withOutput(detail || "it is stopping", output),
+  };
+  if (code === "group-in-transition") return problem(code, "group", name, common);
   if (code === "address-misdirected") {
     const cause = manual(
       node,
@@ -20,12 +25,11 @@ export function interrupted(
     const fix = survey.document.maintenance
       ? remedy("Let the agent claim the address", ...endMaintenance(node).steps)
       : remedy("If the agent's claims do not succeed, remove the cause", cause);
-    return problem(code, "group", name, { ...down, summary, remedies: [fix] });
+    return problem(code, "group", name, { ...common, remedies: [fix] });
   }
   const repair = manual(node, `Fix the cause that "bascule logs ${name}" shows`);
   return problem("group-interrupted", "group", name, {
-    ...down,
-    summary,
+    ...common,
     consequence: `${down.consequence}. ${reaction(survey)}`,
     remedies: [
       survey.document.maintenance
@@ -52,10 +56,11 @@ function endMaintenance(node: string): Remedy {
 export function unknownResources(survey: Survey, { name }: GroupStatus): Problem[] {
   return survey.reports("resource-unknown", name).slice(0, 1).map(({ node, detail }) =>
     problem("resource-unknown", "group", name, {
-      summary: `A resource of group ${name} is not known to be running on ${node}: ${detail}`,
+      summary: `A resource of group ${name} is not known to be running on ${node}`,
+      details: [detail],
       consequence: "Clients may not be served, and the agent has not restarted the resource",
       remedies: [
-        remedy("Make the health check pass", manual(node, `Remove the cause (${detail})`)),
+        remedy("Make the health check pass", manual(node, "Remove the cause")),
       ],
     })
   );
@@ -65,7 +70,8 @@ export function unknownResources(survey: Survey, { name }: GroupStatus): Problem
 export function unconfirmedAddresses(survey: Survey, { name }: GroupStatus): Problem[] {
   return survey.reports("address-unconfirmed", name).slice(0, 1).map(({ node, detail }) =>
     problem("address-unconfirmed", "group", name, {
-      summary: `An address of group ${name} is not known to lead to ${node}: ${detail}`,
+      summary: `An address of group ${name} is not known to lead to ${node}`,
+      details: [detail],
       consequence: "The group keeps running, but clients may not reach it",
       remedies: [
         remedy(
@@ -79,9 +85,8 @@ export function unconfirmedAddresses(survey: Survey, { name }: GroupStatus): Pro
 
 /** Returns a problem for each resource that is in the state `failed` or `unclean`. */
 export function failedResources(survey: Survey, { name, failed = {} }: GroupStatus): Problem[] {
-  return survey.reports("resource-failed", name).flatMap(({ node, detail }) => {
-    const isUnclean = detail.startsWith("unclean ");
-    const id = detail.slice(detail.indexOf(" ") + 1);
+  return survey.reports("resource-failed", name).flatMap(({ node, cause, values: [id] = [] }) => {
+    const isUnclean = cause === "unclean-stop";
     // The ban already reports the failure that caused it.
     if (!isUnclean && failed[node] !== undefined) return [];
     return [problem("resource-failed", "group", name, {

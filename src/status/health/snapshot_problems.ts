@@ -1,5 +1,4 @@
 /** The problems of a volume's snapshots. */
-import { PHRASE } from "../../base/phrases.ts";
 import { RESTORE_MARK } from "../../snapshot/names.ts";
 import type { Problem } from "../health_types.ts";
 import type { VolumeStatus } from "../types.ts";
@@ -12,12 +11,13 @@ export function snapshotProblems(survey: Survey, volume: VolumeStatus): Problem[
   const list = (node: string) => run(node, "List the snapshots", `bascule snapshot list ${name}`);
   return [
     ...unfinishedRollback(survey, volume),
-    ...survey.reports("snapshot-store-failed", name).map(({ node, detail }) =>
+    ...survey.reports("snapshot-store-failed", name).map(({ node, detail, cause }) =>
       problem("snapshot-store-failed", "volume", name, {
         at: node,
-        summary: `The snapshot store of volume ${name} on ${node} cannot be used: ${detail}`,
+        summary: `The snapshot store of volume ${name} on ${node} cannot be used`,
+        details: [detail],
         consequence: `${node} has no snapshots of the volume and cannot take any`,
-        remedies: detail.includes(PHRASE.lockedAfterExit)
+        remedies: cause === "locked-after-exit"
           ? [remedy(
             "Open the store again when its disk responds",
             manual(node, "Repair the disk of the store"),
@@ -54,7 +54,8 @@ export function snapshotProblems(survey: Survey, volume: VolumeStatus): Problem[
     ...survey.reports("snapshot-lost", name).map(({ node, detail }) =>
       problem("snapshot-lost", "volume", name, {
         at: node,
-        summary: `Volume ${name}: ${detail}`,
+        summary: `A snapshot of volume ${name} was lost on ${node}`,
+        details: [detail],
         consequence: `That snapshot can no longer be read on ${node}`,
         remedies: [remedy(
           "Check which snapshots remain. Creating a new one clears this problem",
@@ -68,11 +69,12 @@ export function snapshotProblems(survey: Survey, volume: VolumeStatus): Problem[
 
 function unfinishedRollback(survey: Survey, volume: VolumeStatus): Problem[] {
   const { name } = volume;
-  return survey.reports("rollback-unfinished", name).slice(0, 1).map(({ node, detail }) => {
+  return survey.reports("rollback-unfinished", name).slice(0, 1).map(({ node, values }) => {
+    const [source = ""] = values ?? [];
     const active = survey.groupOf(volume)?.owner ?? node;
     const consequence = "The volume is a mixture of two states, so its group cannot be started";
-    if (detail.startsWith(RESTORE_MARK)) {
-      const id = detail.slice(RESTORE_MARK.length);
+    if (source.startsWith(RESTORE_MARK)) {
+      const id = source.slice(RESTORE_MARK.length);
       const restore = confirmed(active, "Restore", `bascule backup restore ${name} ${id}`);
       return problem("rollback-unfinished", "volume", name, {
         summary: `The restore of volume ${name} from backup ${id} has not finished`,
@@ -80,9 +82,9 @@ function unfinishedRollback(survey: Survey, volume: VolumeStatus): Problem[] {
         remedies: [remedy("If the restore was interrupted, repeat it", restore)],
       });
     }
-    const command = `bascule snapshot rollback ${name} ${detail}`;
+    const command = `bascule snapshot rollback ${name} ${source}`;
     return problem("rollback-unfinished", "volume", name, {
-      summary: `The rollback of volume ${name} to snapshot ${detail} has not finished`,
+      summary: `The rollback of volume ${name} to snapshot ${source} has not finished`,
       consequence,
       remedies: [
         remedy(

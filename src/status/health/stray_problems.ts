@@ -30,8 +30,8 @@ function strayCopy(
     : run(node, "Clean up", `bascule cleanup ${name}`);
   return problem("stray-copy", "group", name, {
     at: node,
-    summary: `Group ${name} has a stray copy on ${node}, which the cluster has not started: ` +
-      reports.map(({ detail }) => detail).join("; "),
+    summary: `Group ${name} has a stray copy on ${node}, which the cluster has not started`,
+    details: reports.map(({ detail }) => detail),
     consequence: "The service may run twice, and the data that the copy writes is not replicated",
     remedies: [
       remedy("Let the agent stop the copy", stop),
@@ -45,7 +45,8 @@ function hiddenFiles({ name, node, detail }: Report): Problem {
     "on the mount point in that shell. This does not affect the service";
   return problem("hidden-files", "group", name, {
     at: node,
-    summary: `On ${node}, ${detail}`,
+    summary: `A mount of group ${name} hides local files on ${node}`,
+    details: [detail],
     consequence: `The files were written to the local disk of ${node}, for example by a stray ` +
       `copy or a package upgrade. They are not replicated, and ${name} does not see them`,
     remedies: [

@@ -1,4 +1,5 @@
 /** Answers the questions about a status document that several kinds of problems have in common. */
+import type { Finding } from "../../protocol/config_hints.ts";
 import type { WRONG_DISK } from "./findings.ts";
 import type { GroupStatus, NodeStatus, StatusDocument, VolumeStatus } from "../types.ts";
 import type { Code } from "../../explanations/problem_codes.ts";
@@ -7,11 +8,8 @@ import { findingsOf, MAX_SENT } from "./findings.ts";
 import { describeFaults, disconnections } from "../../protocol/client_network.ts";
 
 /** A finding together with the node that reports it. */
-export interface Report {
+export interface Report extends Finding {
   readonly node: string;
-  readonly code: string;
-  readonly name: string;
-  readonly detail: string;
 }
 
 /** A status document with the findings of all reachable nodes. */
@@ -35,8 +33,8 @@ export class Survey {
       (node === document.node ? findingsOf(document) : findings).map((each) => ({ ...each, node }))
     );
     this.#missed = new Set(
-      this.reports("link-down").flatMap(({ node, name, detail }) =>
-        detail.split(" ").map((sender) => `${node} ${sender} ${name}`)
+      this.reports("link-down").flatMap(({ node, name, values = [] }) =>
+        values.map((sender) => `${node} ${sender} ${name}`)
       ),
     );
   }

@@ -29,7 +29,7 @@ export class ProblemAges {
     const problems = found.problems.map((each) => {
       const before = this.#ages.get(each.id);
       const progress = each.code !== "resync-running" ? "" : (survey ??= new Survey(document))
-        .reports(each.code, each.subject.name).map(({ detail }) => detail).join("");
+        .reports(each.code, each.subject.name).flatMap(({ values = [] }) => values).join("");
       const since = before?.since ?? new Date(wall).toISOString();
       const from = before?.progress === progress ? before.from : now;
       ages.set(each.id, { since, progress, from });
@@ -59,13 +59,13 @@ function limitOf({ code, planned }: Problem, progress: string, { nodes }: Status
 
 function overdue(found: Problem, limit: number, document: StatusDocument): Problem {
   const { planned: _planned, ...rest } = found;
-  const { code, severity, stops, summary, remedies } = found;
+  const { code, severity, stops, details = [], remedies } = found;
   const what = code === "resync-running" ? "No progress has been seen" : "This has lasted";
   return {
     ...rest,
     overdue: true,
     severity: stops !== undefined || severity === "critical" ? "critical" : "warning",
-    summary: `${summary} ${what} for more than ${limitText(limit)}.`,
+    details: [...details, `${what} for more than ${limitText(limit)}.`],
     remedies: remedies.length > 0 ? remedies : [findDelay(found, document)],
   };
 }

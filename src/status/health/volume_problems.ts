@@ -1,15 +1,14 @@
 /** The problems of a volume: its disks, its replication, split brain and redundancy. */
-import { PHRASE } from "../../base/phrases.ts";
 import type { VolumeStatus } from "../types.ts";
 import { attachmentProblems } from "./attachment_problems.ts";
 import { backupProblems } from "./backup_problems.ts";
 import { differenceProblems } from "./difference_problems.ts";
-import { DISCARDED, WRONG_DISK } from "./findings.ts";
+import { WRONG_DISK } from "./findings.ts";
 import { confirmed, destructive, manual, problem, remedy, restart, run } from "./problem.ts";
 import { snapshotProblems } from "./snapshot_problems.ts";
 import { type Report, type Survey, upToDateNames } from "./survey.ts";
 import type { Problem, Remedy } from "../health_types.ts";
-import { replicaRepair } from "./causes.ts";
+import { isDiskLost, replicaRepair } from "./causes.ts";
 
 /** Returns the problems of a volume. Only the first cause of missing redundancy is reported. */
 export function volumeProblems(survey: Survey, volume: VolumeStatus): Problem[] {
@@ -32,7 +31,8 @@ export function volumeProblems(survey: Survey, volume: VolumeStatus): Problem[] 
     ...snapshotProblems(survey, volume),
     ...survey.reports("replication-mtu", name).slice(0, 1).map(({ node, detail }) =>
       problem("replication-mtu", "volume", name, {
-        summary: `MTU mismatch on the replication path of volume ${name}: ${detail}`,
+        summary: `MTU mismatch on the replication path of volume ${name}`,
+        details: [detail],
         consequence: "Replication uses smaller packets",
         remedies: [remedy(
           "Correct the MTU",
@@ -43,7 +43,8 @@ export function volumeProblems(survey: Survey, volume: VolumeStatus): Problem[] 
     ...survey.reports("export-unusable", name).map(({ node, detail }) =>
       problem("export-unusable", "volume", name, {
         at: node,
-        summary: `The export of volume ${name} on ${node} refuses new clients: ${detail}`,
+        summary: `The export of volume ${name} on ${node} refuses new clients`,
+        details: [detail],
         consequence: "Connected clients are served, but cannot reconnect",
         remedies: [remedy("Repair the TLS files", manual(node, "Install or correct the file"))],
       })
@@ -51,7 +52,8 @@ export function volumeProblems(survey: Survey, volume: VolumeStatus): Problem[] 
     ...survey.reports("volume-cannot-grow", name).map(({ node, detail }) =>
       problem("volume-cannot-grow", "volume", name, {
         at: node,
-        summary: `Volume ${name} on ${node} cannot grow to ${detail}`,
+        summary: `Volume ${name} on ${node} cannot grow`,
+        details: [`it cannot grow to ${detail}`],
         consequence: "The volume keeps its present size",
         remedies: [remedy("Make room for the volume", manual(node, "Remove the cause"))],
       })
@@ -70,8 +72,13 @@ function failedDisks(survey: Survey, { name, role, peers, upToDate }: VolumeStat
     survey.online.some((each) => each.name === node && each.findings === undefined) &&
     !reports.some((each) => each.node === node)
   );
-  const detail = "the replica is Diskless";
-  return [...reports, ...silent.map(({ node }) => ({ node, code: "disk-failed", name, detail }))];
+  const finding = {
+    code: "disk-failed",
+    name,
+    detail: "the replica is Diskless",
+    cause: "disk-io",
+  } as const;
+  return [...reports, ...silent.map(({ node }) => ({ ...finding, node }))];
 }
 
 /** Returns another node from which the replica on `node` could be rebuilt now. */
@@ -92,12 +99,13 @@ function strandedGroups(survey: Survey, volume: VolumeStatus, node: string): str
 function unavailable(
   survey: Survey,
   volume: VolumeStatus,
-  { name, node, detail }: Report,
+  { name, node, detail, cause }: Report,
 ): Problem | undefined {
-  const repair = replicaRepair(detail);
+  const repair = replicaRepair(cause);
   return repair === undefined ? undefined : problem("replica-unavailable", "volume", name, {
     at: node,
-    summary: `The replica of volume ${name} on ${node} cannot be opened: ${detail}`,
+    summary: `The replica of volume ${name} on ${node} cannot be opened`,
+    details: [detail],
     consequence: `The volume is not replicated to ${node}, and its group cannot run there`,
     stops: strandedGroups(survey, volume, node),
     remedies: [
@@ -107,7 +115,7 @@ function unavailable(
       ),
       // Offer a restart, because the agent keeps the lock of a disk that it abandoned with direct
       // I/O pending.
-      ...(detail.includes(PHRASE.diskLocked)
+      ...(cause === "disk-locked"
         ? [
           remedy(
             "If the disk hung and responds again, release the agent's own lock",
@@ -119,14 +127,19 @@ function unavailable(
   });
 }
 
-function diskFailed(survey: Survey, volume: VolumeStatus, { node, detail }: Report): Problem {
+function diskFailed(
+  survey: Survey,
+  volume: VolumeStatus,
+  { node, detail, cause }: Report,
+): Problem {
   const { name, upToDate } = volume;
   const peer = goodPeer(survey, volume, node);
   const group = survey.groupOf(volume);
   const create = run(node, "Create an empty replica", `bascule volume create ${name}`);
   // The group must move away first, because a Primary never opens a replacement disk.
   const away = group?.owner === node && peer !== undefined ? group.name : undefined;
-  const isWrong = survey.reports(WRONG_DISK, name).some((each) => each.node === node);
+  const isWrong = cause === "wrong-disk" ||
+    survey.reports(WRONG_DISK, name).some((each) => each.node === node);
   const rebuild = remedy(
     `Replace the disk. The replica is then resynchronized from ${peer}`,
     ...(away ? [run(node, `Move the group to ${peer}`, `bascule move ${away} ${peer}`)] : []),
@@ -146,12 +159,15 @@ function diskFailed(survey: Survey, volume: VolumeStatus, { node, detail }: Repo
   );
   return problem("disk-failed", "volume", name, {
     at: node,
-    summary: `The disk of volume ${name} on ${node} is not in use: ${detail}`,
+    summary: `The disk of volume ${name} on ${node} is not in use`,
+    details: [detail],
     consequence: peer === undefined
       ? "No reachable replica is known to have all writes"
       : `Only ${peer} has the data, and no group with this volume can fail over to ${node}`,
     stops: strandedGroups(survey, volume, node),
-    remedies: isWrong && upToDate.length > 0
+    remedies: !isWrong && !isDiskLost(cause)
+      ? [findCause(node)]
+      : isWrong && upToDate.length > 0
       ? [correct, ...(peer === undefined ? [] : [rebuild])]
       : peer !== undefined
       ? [rebuild]
@@ -161,13 +177,22 @@ function diskFailed(survey: Survey, volume: VolumeStatus, { node, detail }: Repo
   });
 }
 
-function fileLost(survey: Survey, volume: VolumeStatus, { node, detail }: Report): Problem {
+/** The remedy for an unknown cause, which must not put a replica at risk that may be intact. */
+function findCause(node: string): Remedy {
+  return remedy(
+    "Find the cause before you change the disk, because its data may be intact",
+    manual(node, 'Fix the cause that "bascule status" and "bascule events" show'),
+  );
+}
+
+function fileLost(survey: Survey, volume: VolumeStatus, { node, detail, cause }: Report): Problem {
   const { name } = volume;
   const peer = goodPeer(survey, volume, node);
   const isSafe = peer !== undefined &&
     !survey.reports("disk-file-lost", name).some((each) => each.node === peer);
+  const isKnown = cause === "file-replaced" || cause === "file-deleted";
   const create = `bascule volume create ${name}`;
-  const rebuild = detail.endsWith(PHRASE.fileReplaced)
+  const rebuild = cause === "file-replaced"
     ? destructive(
       node,
       `Overwrite the new file on ${node} with the data of ${peer}`,
@@ -185,10 +210,11 @@ function fileLost(survey: Survey, volume: VolumeStatus, { node, detail }: Report
   );
   return problem("disk-file-lost", "volume", name, {
     at: node,
-    summary: `The backing file of volume ${name} on ${node} is gone: ${detail}`,
+    summary: `The backing file of volume ${name} on ${node} is gone`,
+    details: [detail],
     consequence: `The agent still uses the original file, but loses it when it stops. ` +
       (isSafe ? `Only ${peer} then has the data` : "No other replica could restore the data"),
-    remedies: [isSafe ? rebuild : rescue],
+    remedies: [!isSafe ? rescue : isKnown ? rebuild : findCause(node)],
   });
 }
 
@@ -197,12 +223,13 @@ function changedDisks(survey: Survey, volume: VolumeStatus): Problem[] {
   const upToDate = upToDateNames(volume, survey.document);
   const good = upToDate.find((node) => changed[node] === undefined);
   return Object.entries(changed).map(([node, reason]) => {
-    const summary = `The disk of volume ${name} on ${node} was used outside bascule: ${reason}`;
+    const summary = `The disk of volume ${name} on ${node} was used outside bascule`;
     const source = good ?? (upToDate.includes(node) ? undefined : upToDate[0]);
     if (source !== undefined) {
       return problem("disk-changed", "volume", name, {
         at: node,
         summary,
+        details: [reason],
         consequence: `${node} cannot take over until it has been resynchronized from ${source}, ` +
           `which happens automatically when ${source} serves the volume`,
         remedies: [remedy(
@@ -216,6 +243,7 @@ function changedDisks(survey: Survey, volume: VolumeStatus): Problem[] {
       at: node,
       severity: "critical",
       summary,
+      details: [reason],
       consequence: "No unchanged replica is known to be up to date, so the volume cannot start",
       remedies: [destructive(
         other,
@@ -235,7 +263,7 @@ function splitBrain(survey: Survey, volume: VolumeStatus): Problem[] {
   const active = survey.groupOf(volume)?.owner ?? volume.upToDate[0];
   const kept = replicas.find((node) => node === active) ?? replicas[0]!;
   const lost = replicas.find((node) => node !== kept) ?? kept;
-  const discarded = reports.find(({ detail }) => detail === DISCARDED)?.node;
+  const discarded = reports.find(({ cause }) => cause === "discarded")?.node;
   const summary = `Split brain on volume ${name}: the replicas on ${replicas.join(" and ")} have ` +
     "diverged";
   if (discarded !== undefined) {
@@ -244,7 +272,8 @@ function splitBrain(survey: Survey, volume: VolumeStatus): Problem[] {
     return [problem("split-brain", "volume", name, { summary, consequence })];
   }
   return [problem("split-brain", "volume", name, {
-    summary: `${summary}, and ${reports[0]!.detail}`,
+    summary,
+    details: [reports[0]!.detail],
     consequence: "Replication is stopped until you choose one replica. To compare them, run " +
       `"bascule volume status ${name}" on ${kept}`,
     remedies: [keep(name, kept, lost, false), keep(name, lost, kept, true)],
@@ -280,9 +309,8 @@ function replication(survey: Survey, volume: VolumeStatus): Problem[] {
   const stopped = survey.reports("replication-stopped", name).map(({ node, detail }) =>
     problem("replication-stopped", "volume", name, {
       at: node,
-      summary: `Replication of volume ${name} is stopped: ${
-        detail.split(`. ${PHRASE.resumeAdvice}`)[0]
-      }`,
+      summary: `Replication of volume ${name} is stopped`,
+      details: [detail],
       consequence,
       remedies: [remedy(
         "Resume replication",
@@ -297,10 +325,11 @@ function replication(survey: Survey, volume: VolumeStatus): Problem[] {
   if (stopped.length > 0 || !isWhole) return stopped;
   const failures = survey.reports("replication-down", name);
   // Only the node that connects knows the address and port that it tried.
-  const down = failures.find(({ detail }) => /:\d+ /.test(detail)) ?? failures[0];
+  const down = failures.find(({ cause }) => cause === "dial-failed") ?? failures[0];
   if (down !== undefined) {
     return [problem("replication-down", "volume", name, {
-      summary: `Volume ${name} has no connection between ${replicas.join(" and ")}: ${down.detail}`,
+      summary: `Volume ${name} has no connection between ${replicas.join(" and ")}`,
+      details: [down.detail],
       consequence,
       remedies: [remedy(
         "Repair the replication network. The resync then continues automatically",

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { sanitizeLogLine } from "../logging.ts";
 import type { HookConfig, HookEvent } from "../../config/hook_types.ts";
 import type { Problem } from "../health_types.ts";
 import { ProblemDebouncer, topicOf } from "../notify/problem_debounce.ts";
@@ -103,13 +104,15 @@ function selects({ problems, groups, volumes }: HookConfig, problem: Problem): b
     );
 }
 
-function callOf(hook: HookConfig, { id, code, subject, severity, summary }: Problem): Call {
+function callOf(hook: HookConfig, problem: Problem): Call {
+  const { id, code, subject, severity, summary, details = [] } = problem;
   const variables = {
     BASCULE_PROBLEM: id,
     BASCULE_CODE: code,
     BASCULE_SUBJECT: subject.name,
     BASCULE_SEVERITY: severity,
     BASCULE_SUMMARY: summary,
+    BASCULE_DETAILS: details.map(sanitizeLogLine).join("\n"),
   };
   return { hook: hook.name, event: "problem", about: id, variables };
 }

@@ -5,7 +5,7 @@ import type { Problem, Remedy, Verdict } from "../health_types.ts";
 import type { Notice } from "./types.ts";
 
 /** Limits in characters, because notices travel in heartbeats. */
-const MAX_LENGTH = { summary: 400, details: 1600 } as const;
+const MAX_LENGTH = { summary: 400, cause: 900, details: 1600 } as const;
 
 /** The node that creates a notice, with the health verdict and the time at that moment. */
 export interface Author {
@@ -18,12 +18,13 @@ export interface Author {
 /** Returns the notice that a problem has begun or has become critical. */
 export function problemNotice(problem: Problem, author: Author): Notice {
   const { id, code, severity, subject, since, consequence, remedies } = problem;
+  const cause = shortened((problem.details ?? []).join("\n"), MAX_LENGTH.cause);
   const paragraphs = [shortened(consequence), ...remedies.map(remedyText)];
   return {
     ...signed(author, "problem", problem.summary),
     ...{ code, about: id, severity, subject, needs: neededNodes(problem) },
     ...(since !== null && { since }),
-    details: fitted(paragraphs, "\n\n", author),
+    details: [cause, fitted(paragraphs, "\n\n", author)].filter(Boolean).join("\n\n"),
   };
 }
 
@@ -107,7 +108,7 @@ function fitted(parts: readonly string[], separator: string, { node }: Author): 
   return [parts[0], `For the details, run "bascule status" on ${node}.`].join(separator);
 }
 
-function shortened(text: string): string {
-  if (text.length <= MAX_LENGTH.summary) return text;
-  return `${text.slice(0, MAX_LENGTH.summary - 1).toWellFormed()}…`;
+function shortened(text: string, limit: number = MAX_LENGTH.summary): string {
+  if (text.length <= limit) return text;
+  return `${text.slice(0, limit - 1).toWellFormed()}…`;
 }

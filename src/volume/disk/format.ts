@@ -1,6 +1,7 @@
 /** Creates the metadata of a new replica and reads the metadata of an existing one. */
 
 import { createHash } from "node:crypto";
+import { FaultError } from "../../base/causes.ts";
 import { DirtyBitmap } from "./bitmap.ts";
 import {
   autoLogExtents,
@@ -158,7 +159,7 @@ export function readMetadata(region: Uint8Array, expected: Expected): Metadata {
           "the metadata",
       );
     }
-    throw new Error(
+    throw unusable(
       newest.error === NO_MAGIC
         ? `volume ${expected.volume}: the disk holds no metadata. Create the replica with ` +
           `"bascule volume create ${expected.volume}", or correct disk and meta_disk in the ` +
@@ -183,7 +184,7 @@ export function readMetadata(region: Uint8Array, expected: Expected): Metadata {
   }
   const layout = geometry(superblock.size, superblock.alExtents, superblock.maxPeers);
   if (region.length < layout.bytes) {
-    throw new Error(
+    throw unusable(
       `volume ${expected.volume}: the metadata is truncated after ${region.length} of ` +
         `${layout.bytes} bytes. Restore the disk to its previous size, or correct disk in the ` +
         `configuration file. Otherwise, to ${recreate}`,
@@ -215,4 +216,8 @@ export function readMetadata(region: Uint8Array, expected: Expected): Metadata {
     bitmaps,
     damage,
   };
+}
+
+function unusable(message: string): FaultError {
+  return new FaultError(message, { fault: "disk-unusable" });
 }

@@ -44,6 +44,6 @@ export function disown(context: VolumeContext, node: string): void {
     const reason = foreignReplicaError({ node }, init) ??
       `the disk of ${init.node} is a copy of another replica`;
     context.logEvent("error", "copied-replica", reason, { node });
-    context.abandonDisk(reason);
+    context.abandonDisk(reason, "disk-unusable");
   });
 }

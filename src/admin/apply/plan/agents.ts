@@ -1,6 +1,5 @@
 /** Plans the starts, restarts and stops of agents. */
 import { listed } from "../../../base/format.ts";
-import { parseChange } from "../../../config/changes/change_text.ts";
 import { restartKind } from "../../../config/changes/restart_kind.ts";
 import { isActiveNode } from "../../../status/health/survey.ts";
 import type { StatusDocument } from "../../../status/types.ts";
@@ -48,8 +47,8 @@ export function restartSteps(situation: Situation): Step[] {
   const stopped: string[] = [];
   return due.map(({ node, status }) => {
     // An agent that needs a restart takes its other changes only then.
-    const { live, restart } = situation.differences(node);
-    const changes = [...live, ...restart].map(parseChange);
+    const { live, restart } = situation.differences(node).changes;
+    const changes = [...live, ...restart];
     const inPlace = restartKind(status!.quorum.mode, changes) !== "switchover" &&
       ![node, ...stopped].some((each) => hasNbdClients(situation.host(each)!.status!));
     if (inPlace) return step(node, { action: "restart-agent", inPlace });

@@ -1,5 +1,5 @@
 /** Predicts which services a step interrupts. In doubt, a service is listed. */
-import { parseChange } from "../../../config/changes/change_text.ts";
+import type { ChangeFacts } from "../../../config/changes/change.ts";
 import { constraintsOf } from "../../../config/constraints/constraints.ts";
 import type { GroupStatus } from "../../../status/types.ts";
 import type { HostFacts } from "../facts.ts";
@@ -61,19 +61,21 @@ export function interruptedByReturn(situation: Situation, node: string): Interru
 /** The services that stop, restart or may move when their active nodes take the configuration. */
 export function interruptedByChange(situation: Situation): Interruption[] {
   const direct = situation.activeGroups.flatMap((group) => {
-    const { live, restart, groups = [] } = situation.differences(group.owner!);
+    const { changes: { live, restart }, groups = [] } = situation.differences(group.owner!);
     if (mayLeave(situation, group, [...live, ...restart])) return [whole(group)];
     if (needsNewEpoch(situation, group)) return [whole(group)];
     const { stops = [], restarts = [] } = groups.find((each) => each.group === group.name) ?? {};
-    // The NBD clients of a volume lose their connections when its export or device changes.
-    const exported = live.flatMap((line) =>
-      /^volumes\.(\S+)\.(export|device was ")/.exec(line)?.[1] ?? []
-    )
-      .map((name) => `volume:${name}`).filter((id) => whole(group).resources.includes(id));
+    const exported = live.filter(disconnectsClients).map(({ name }) => `volume:${name}`)
+      .filter((id) => whole(group).resources.includes(id));
     const resources = [...new Set([...exported, ...stops, ...restarts])];
     return resources.length === 0 ? [] : [{ group: group.name, resources }];
   });
   return withFollowers(situation, direct);
+}
+
+/** The NBD clients of a volume lose their connections when its export or device changes. */
+function disconnectsClients({ section, key, wasUnset }: ChangeFacts): boolean {
+  return section === "volumes" && (key === "export" || key === "device" && !wasUnset);
 }
 
 /** A running group can gain only a volume that is unused and lies on nodes that it knows. */
@@ -92,26 +94,27 @@ function failbackNodes({ config }: Situation, { name, owner }: GroupStatus): rea
   return prefer.includes(owner!) ? prefer.slice(0, prefer.indexOf(owner!)) : prefer;
 }
 
-function mayLeave(situation: Situation, group: GroupStatus, lines: readonly string[]): boolean {
+function mayLeave(
+  situation: Situation,
+  group: GroupStatus,
+  changes: readonly ChangeFacts[],
+): boolean {
   const next = situation.config.groups.find(({ name }) => name === group.name);
   if (!next?.candidates.includes(group.owner!)) return true;
+  // The key of an entry that is added or removed is empty.
+  const keysOf = (section: string, name: string) =>
+    changes.filter((it) => it.section === section && it.name === name).map(({ key = "" }) => key);
   // A group makes room for a more important one, whichever of them declares the constraint.
   const { placed } = constraintsOf(situation.config.groups, group.name);
   const isDisplaced = placed.slice(0, placed.indexOf(group.name)).some((name) =>
-    lines.some((line) =>
-      line.startsWith(`groups.${name} `) ||
-      line.startsWith(`groups.${name}.`) && PLACEMENT.includes(parseChange(line).key ?? "")
-    )
+    keysOf("groups", name).some((key) => key === "" || PLACEMENT.includes(key))
   );
   if (isDisplaced) return true;
-  const keys = lines.filter((line) => line.startsWith(`groups.${group.name}.`))
-    .map((line) => parseChange(line).key ?? "");
+  const keys = keysOf("groups", group.name);
   const failsBack = failbackNodes(situation, group).length > 0;
   return keys.some((key) =>
     PLACEMENT.includes(key) || failsBack && ["prefer", "failback", "candidates"].includes(key)
-  ) || (group.checks ?? []).some(({ name }) =>
-    lines.some((it) => it.startsWith(`checks.${name}.`))
-  );
+  ) || (group.checks ?? []).some(({ name }) => keysOf("checks", name).some((key) => key !== ""));
 }
 
 /** Adds the groups that may follow, or make room for, a group that stops as a whole. */

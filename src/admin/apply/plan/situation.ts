@@ -1,7 +1,7 @@
 /**
  * Combines the facts of all nodes into one picture of the cluster, for the parts of the planner.
  */
-import type { Differences } from "../../../config/changes/change.ts";
+import type { ReportedDifferences } from "../../../config/changes/change.ts";
 import { formatDifferences } from "../../../config/changes/change_text.ts";
 import { diffConfigs } from "../../../config/changes/diff.ts";
 import { groupWithVolume } from "../../../config/constraints/group_transition.ts";
@@ -22,7 +22,7 @@ export interface Choices {
   readonly ignoreChecks: boolean;
 }
 
-const SAME: Differences<string> = { live: [], restart: [], refused: [] };
+const SAME = formatDifferences({ live: [], restart: [], refused: [] });
 
 /** Creates a step. */
 export function step(node: string, work: Work, interrupts: readonly Interruption[] = []): Step {
@@ -116,7 +116,7 @@ export class Situation {
    * How the agent of a node would take the configuration. Its own report is preferred, because it
    * may be an older version. The executor plans again once every agent has seen the file.
    */
-  differences(node: string): Differences<string> {
+  differences(node: string): ReportedDifferences {
     const own = this.host(node)?.status?.config;
     const { hash } = this.config;
     if (own === undefined || own.running === hash) return SAME;

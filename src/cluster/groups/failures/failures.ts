@@ -3,8 +3,10 @@
  * The ban doubles with each further failure until the failure count expires. A permanent fault is
  * therefore retried less and less often, and a temporary fault needs no administrator.
  */
+import type { Ban } from "../../state/failure_state.ts";
+import type { Failure } from "../../../protocol/failure.ts";
 import type { PastFailure } from "../../../protocol/events.ts";
-import { failureText, UNCLEAN_STOP } from "../../../protocol/wording.ts";
+import { failureText } from "../../../protocol/wording.ts";
 import {
   type ClusterState,
   knownGroup,
@@ -23,7 +25,7 @@ const MAX_BAN_FACTOR = 16;
 export function markFailed(
   state: ClusterState,
   group: Group,
-  reason: string,
+  failure: Failure,
   length?: number,
 ): void {
   const { name, failureTimeout } = group.config;
@@ -32,9 +34,8 @@ export function markFailed(
     Math.min(failureTimeout * 2 ** (group.failures.count - 1), failureTimeout * MAX_BAN_FACTOR);
   const until = state.now + duration;
   const cleanups = knownGroup(state, group)?.cleanups ?? 0;
-  const first = group.failures.ban?.cause ?? group.failures.ban?.reason;
-  const cause = reason === UNCLEAN_STOP && first !== reason && first;
-  group.failures.ban = { reason, ...(cause && { cause }), cleanups, at: state.now, until };
+  const before = failure.code === "unclean-stop" && precedingFailure(group.failures.ban);
+  group.failures.ban = { ...failure, ...before, cleanups, at: state.now, until };
   requestHeartbeat(state);
   const when = until === Infinity
     ? `until you run "bascule cleanup ${name}"`
@@ -42,8 +43,14 @@ export function markFailed(
   const text =
     `Group ${name} failed on ${state.self.node}: ${failureText(group.failures.ban)}. The group ` +
     `is banned from ${state.self.node} ${when}`;
-  const known = { epoch: group.epoch, reason, failures: group.failures.count };
+  const known = { epoch: group.epoch, reason: failure.reason, failures: group.failures.count };
   logEvent(state, "error", "failed", text, known, { group: name });
+}
+
+/** An unclean stop must not hide the failure that made the stop necessary. */
+function precedingFailure(ban: Ban | null): Pick<Ban, "cause" | "output"> {
+  const cause = ban?.code === "unclean-stop" ? ban.cause : ban?.reason;
+  return { ...(cause && { cause }), ...(ban?.output && { output: ban.output }) };
 }
 
 /**
@@ -54,7 +61,7 @@ export function restoreBan(state: ClusterState, past: PastFailure): void {
   const group = state.groups.get(past.group);
   if (group === undefined) return;
   group.failures.count = past.failures - 1;
-  markFailed(state, group, past.reason);
+  markFailed(state, group, { reason: past.reason });
   // Use the stored cleanup count, because the record may not have been read yet.
   group.failures.ban = { ...group.failures.ban!, cleanups: past.cleanups };
 }
@@ -118,7 +125,7 @@ export function banAtStart(
   reason: string,
   length: number,
 ): void {
-  markFailed(state, group, reason, length);
+  markFailed(state, group, { reason }, length);
   // The cleanups in the record, which has not been read yet, precede this ban and must not lift it.
   group.failures.ban = { ...group.failures.ban!, cleanups: Infinity };
 }

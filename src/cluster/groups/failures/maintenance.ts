@@ -3,6 +3,7 @@
  * started, stopped or moved, but monitoring continues. The safety rules still apply: a lost lease
  * freezes the group, and a newer epoch stops it.
  */
+import type { Failure } from "../../../protocol/failure.ts";
 import {
   type ClusterState,
   emit,
@@ -35,8 +36,9 @@ export function followMaintenance(state: ClusterState): void {
 }
 
 /** Stores a failure of the group, to be handled when maintenance mode ends. */
-export function deferFailure(state: ClusterState, group: Group, reason: string): void {
-  group.tenure!.deferredFailure ??= reason;
+export function deferFailure(state: ClusterState, group: Group, failure: Failure): void {
+  group.tenure!.deferredFailure ??= failure;
+  const { reason } = failure;
   const { name } = group.config;
   const text = `Group ${name} failed on ${state.self.node}: ${reason}. No action is taken until ` +
     "maintenance mode ends";
@@ -44,9 +46,9 @@ export function deferFailure(state: ClusterState, group: Group, reason: string):
 }
 
 /** Removes and returns the deferred failure, if there is one and maintenance mode has ended. */
-export function takeDeferredFailure(state: ClusterState, { tenure }: Group): string | null {
+export function takeDeferredFailure(state: ClusterState, { tenure }: Group): Failure | null {
   if (state.maintenance || tenure === null) return null;
-  const reason = tenure.deferredFailure;
+  const failure = tenure.deferredFailure;
   tenure.deferredFailure = null;
-  return reason;
+  return failure;
 }

@@ -1,4 +1,5 @@
 /** Gathers the input of the ownership decision from records, membership and replica reports. */
+import { causeLines, OUTPUT_LIMITS } from "../../../base/cause_lines.ts";
 import { ratingOf } from "../../../config/constraints/check_results.ts";
 import type {
   GroupFailure,
@@ -115,11 +116,15 @@ const MAX_TOTAL_REASON_LENGTH = 4096;
  */
 export function statedFailures(state: ReadonlyState): Record<string, GroupFailure> {
   const stated: Record<string, GroupFailure> = {};
+  let room: number = OUTPUT_LIMITS.characters;
   for (const [name, group] of state.groups) {
     const failure = statedFailure(state, group);
     if (failure === null) continue;
     const cause = failure.cause && { cause: shortened(state, failure.cause) };
-    stated[name] = { ...failure, reason: shortened(state, failure.reason), ...cause };
+    const output = failure.output && causeLines(failure.output, room);
+    room -= output?.join("").length ?? 0;
+    const reason = shortened(state, failure.reason);
+    stated[name] = { ...failure, reason, ...cause, ...(output && { output }) };
   }
   return stated;
 }
@@ -128,14 +133,16 @@ export function statedFailures(state: ReadonlyState): Record<string, GroupFailur
  * Returns the missing prerequisites of idle groups for the heartbeat. Banned groups are omitted, so
  * that each group has at most one reason.
  */
-export function statedUnready(state: ReadonlyState): Pick<Heartbeat, "unready"> {
+export function statedUnready(state: ReadonlyState): Pick<Heartbeat, "unready" | "unreadyCauses"> {
   const stated = Object.entries(state.unready).flatMap(([name, reason]) => {
     const group = state.groups.get(name);
     return group?.phase === "idle" && group.failures.ban === null
       ? [[name, shortened(state, reason)]]
       : [];
   });
-  return stated.length === 0 ? {} : { unready: Object.fromEntries(stated) };
+  return stated.length === 0
+    ? {}
+    : { unready: Object.fromEntries(stated), unreadyCauses: state.unreadyCauses };
 }
 
 function shortened({ groups }: ReadonlyState, reason: string): string {
@@ -147,8 +154,14 @@ function shortened({ groups }: ReadonlyState, reason: string): string {
 export function statedFailure(state: ReadonlyState, group: ReadonlyGroup): GroupFailure | null {
   const { ban: failed, count: failures } = group.failures;
   if (failed === null) return null;
-  const { reason, cause } = failed;
-  const stated = { reason, ...(cause && { cause }), count: failures };
+  const { reason, cause, code, output } = failed;
+  const stated = {
+    reason,
+    ...(cause && { cause }),
+    ...(code && { code }),
+    ...(output && { output }),
+    count: failures,
+  };
   if (failed.until === Infinity) {
     return isReleased(state, group) ? { ...stated, released: true } : stated;
   }

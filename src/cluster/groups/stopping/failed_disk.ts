@@ -27,7 +27,7 @@ export function endWithoutDisk(state: ClusterState, group: Group): void {
     "replica";
   if (state.maintenance) {
     if (group.deferredFailure === null && group.phase === "running") {
-      deferFailure(state, group, reason);
+      deferFailure(state, group, { reason });
     }
     return;
   }

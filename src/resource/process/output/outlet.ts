@@ -8,7 +8,7 @@
 
 import { Fifo } from "../../../os/process/fifo.ts";
 import { every } from "../../../os/process/periodic.ts";
-import type { ResourceContext } from "../../kind.ts";
+import { type ResourceContext, serviceOutput } from "../../kind.ts";
 import { fileNameOf } from "./file_name.ts";
 import { Lines, LINES_AT_ONCE } from "./lines.ts";
 
@@ -27,7 +27,7 @@ export interface OutletPlace {
   readonly onLine: (line: string) => void;
 }
 
-type Context = Pick<ResourceContext, "runtimeDir" | "group" | "output">;
+type Context = Pick<ResourceContext, "runtimeDir" | "group" | "output" | "printed">;
 
 /**
  * Returns the location of a resource's output pipes, or undefined if there is no runtime directory.
@@ -37,7 +37,7 @@ export function outletsOf(context: Context, id: string): OutletPlace | undefined
   return {
     directory: `${context.runtimeDir}/output.${context.group}`,
     prefix: `${fileNameOf(id)}+`,
-    onLine: (line) => context.output(`${id}: ${line}`, id),
+    onLine: serviceOutput(context, id),
   };
 }
 

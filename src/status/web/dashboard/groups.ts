@@ -1,4 +1,5 @@
 /** Each node with the groups that it runs, and the state of each resource. */
+import { showsDetails } from "./problems.ts";
 import { count } from "../../../base/format.ts";
 import type { ClusterHealth } from "../../health_types.ts";
 import { sharedLinks } from "../../shared_links.ts";
@@ -92,7 +93,8 @@ function groupItem(
     "div",
     { class: `group ${tone}`, "data-key": name },
     element("h4", {}, `${name} `, badge(state, tone)),
-    state !== "running" && reason !== undefined && element("p", {}, reason),
+    state !== "running" && !showsDetails(health, name) && reason !== undefined &&
+      element("p", {}, reason),
     resourceList(group, states ?? group.resources.map(() => assumed)),
     state === "running" && readiness !== undefined && element(
       "p",

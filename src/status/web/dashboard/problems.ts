@@ -12,6 +12,13 @@ export const VERDICT_TONES: Readonly<Record<Verdict, Tone>> = {
   DOWN: "error",
 };
 const SEVERITY_TONES = { critical: "error", warning: "warning", info: "plain" } as const;
+const GROUP_STATES = [
+  "group-failed",
+  "group-banned",
+  "group-interrupted",
+  "group-down",
+  "instance-down",
+];
 
 /** The band at the top of the page, which can be read from across a room. */
 export function verdictBand({ document, now }: Dashboard, health: ClusterHealth): Element {
@@ -47,6 +54,13 @@ export function problemList({ problems }: ClusterHealth, now: number): Element |
   );
 }
 
+/** Whether the list of problems explains a group's state, so that no other section has to. */
+export function showsDetails({ problems }: ClusterHealth, group: string | undefined): boolean {
+  return problems.some(({ code, subject, details }) =>
+    GROUP_STATES.includes(code) && subject.name === group && details !== undefined
+  );
+}
+
 function summaryOf(health: ClusterHealth): string {
   const stuck = health.failover.filter(({ ready }) => !ready).map(({ group }) => group);
   const alarms = alarmCount(health);
@@ -61,7 +75,7 @@ function summaryOf(health: ClusterHealth): string {
 }
 
 function problemCard(problem: Problem, now: number): Element {
-  const { id, code, severity, since, summary, consequence, remedies } = problem;
+  const { id, code, severity, since, summary, details, consequence, remedies } = problem;
   const tone = SEVERITY_TONES[severity];
   const lasted = since === null ? "" : `, for ${spanText(now - Date.parse(since))}`;
   return element(
@@ -71,6 +85,8 @@ function problemCard(problem: Problem, now: number): Element {
       "div",
       {},
       element("h2", {}, summary),
+      details !== undefined &&
+        element("div", { class: "cause" }, ...details.map((line) => element("p", {}, line))),
       element("p", {}, consequence),
       quiet(badge(severity, tone), ` ${code}${lasted}`),
     ),

@@ -1,4 +1,5 @@
 /** Accumulates the snapshots of the agent, and removes what the status port must not reveal. */
+import type { ChangeFacts } from "../../../config/changes/change.ts";
 import { loggerOf } from "../../timeline/merge.ts";
 import { KEPT } from "../../timeline/node_log.ts";
 import type { MergedEvent, MergedLog } from "../../timeline/types.ts";
@@ -42,8 +43,9 @@ function withoutValues(document: StatusDocument): StatusDocument {
   return config === undefined ? document : { ...document, config: keysOnly(config) };
 }
 
-function keysOnly({ live, restart, refused, problem, ...rest }: ConfigStatus): ConfigStatus {
-  const key = (line: string) => line.replace(/ was .*$/s, " changes");
+function keysOnly({ problem, ...rest }: ConfigStatus): ConfigStatus {
+  const { live, restart, refused } = rest.changes;
+  const key = ({ brief }: ChangeFacts) => brief;
   return {
     ...rest,
     live: live.map(key),

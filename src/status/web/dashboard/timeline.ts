@@ -1,4 +1,8 @@
 /** The newest incidents on all nodes. Each one can be expanded to show its events. */
+import type { Rule } from "../../../explanations/rules.ts";
+import type { ClusterHealth } from "../../health_types.ts";
+import { reportedHealth } from "../../health/health.ts";
+import { showsDetails } from "./problems.ts";
 import { count, formatFacts } from "../../../base/format.ts";
 import { eventText } from "../../event_text.ts";
 import { outagesOf } from "../../phases/outages.ts";
@@ -20,8 +24,24 @@ const ROUTINE = 4;
 
 const TONES = { error: "error", warning: "warning", info: "plain", debug: "plain" } as const;
 
+/** The titles of the events whose texts all quote the same failure of a service. */
+const TITLES: Partial<Record<Rule, (event: MergedEvent) => string>> = {
+  "failed": ({ group, node }) => `Group ${group} failed on ${node}`,
+  "failed-held": ({ group, node }) => `Group ${group} failed on ${node} in maintenance mode`,
+  "start-failed": ({ known, node }) => `${known.resource} did not start on ${node}`,
+  "restart": ({ known, node }) => `${known.resource} failed on ${node} and was restarted`,
+  "restarts-used-up": ({ known, node }) => `${known.resource} has no restart left on ${node}`,
+  "no-candidate": ({ group }) => `No node can run group ${group}`,
+  "instance-waits": ({ group }) => `Instance ${group} cannot run`,
+  "failover": ({ group, node }) => `Group ${group} failed over to ${node}`,
+};
+const FAILURES: readonly string[] = ["failed", "failed-held", "restart"] satisfies Rule[];
+
 /** The section, with the newest incident first. */
-export function timeline({ log, now }: Dashboard, replications: readonly Replication[]): Element {
+export function timeline(
+  { document, log, now }: Dashboard,
+  replications: readonly Replication[],
+): Element {
   const replicated = replications.flatMap(({ group, nodes }) =>
     group && nodes.length > 1 ? [group] : []
   );
@@ -31,24 +51,31 @@ export function timeline({ log, now }: Dashboard, replications: readonly Replica
       level !== "info" || headline.rule === "switchover" || ++routine <= ROUTINE
     ).slice(0, INCIDENTS);
   const caveats = caveatsOf(log, incidents.at(-1)?.events[0]?.time, (at) => momentText(at, now));
+  const health = reportedHealth(document);
   const outages = outagesOf(log.events);
   return section(
     "timeline",
     "Timeline of all nodes",
     element("div", {}, ...caveats.map((text) => element("p", { class: "caveat" }, text))),
-    incidents.length === 0
-      ? quiet("No events have been logged.")
-      : element("ol", {}, ...incidents.map((incident) => incidentItem(incident, outages, now))),
+    incidents.length === 0 ? quiet("No events have been logged.") : element(
+      "ol",
+      {},
+      ...incidents.map((incident) => incidentItem(incident, outages, health, now)),
+    ),
   );
 }
 
 function incidentItem(
   incident: Incident,
   outages: ReadonlyMap<MergedEvent, Outage>,
+  health: ClusterHealth,
   now: number,
 ): Element {
   const { level, headline, highlights, events, resolvedAt } = incident;
   const first = events[0]!;
+  const failed = events.filter(({ rule }) => FAILURES.includes(rule)).map(({ group }) => group);
+  const titleOf = (event: MergedEvent) =>
+    failed.includes(event.group) && TITLES[event.rule as Rule]?.(event) || textOf(event);
   const lasted = resolvedAt && spanText(Date.parse(resolvedAt) - Date.parse(first.time));
   const nodes = [...new Set(events.map(loggerOf))].sort().join(", ");
   return element(
@@ -61,8 +88,8 @@ function incidentItem(
       " ",
       lasted !== null && badge(`resolved after ${lasted}`, "good"),
     ),
-    element("h3", {}, textOf(headline)),
-    element("ul", {}, ...highlights.map((event) => element("li", {}, textOf(event)))),
+    element("h3", {}, showsDetails(health, headline.group) ? titleOf(headline) : textOf(headline)),
+    element("ul", {}, ...highlights.map((event) => element("li", {}, titleOf(event)))),
     outageList(events.flatMap((event) => outages.get(event) ?? [])),
     element(
       "details",

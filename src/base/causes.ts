@@ -1,0 +1,76 @@
+/**
+ * The causes of failures. The code that detects a failure sets its cause, and all other code decides
+ * by that cause, never by the message. Causes are sent to other nodes, so none may be renamed.
+ */
+import { hasErrorCode } from "./errors.ts";
+
+const CAUSES = [
+  "unknown",
+  // The disk of a replica has failed, or does not hold the replica.
+  "disk-io",
+  "disk-hung",
+  "disk-missing",
+  "disk-unusable",
+  "wrong-disk",
+  // A replica cannot be opened, although its data may be intact.
+  "disk-locked",
+  "disk-in-use",
+  "disk-denied",
+  "no-direct-io",
+  "port-taken",
+  "bad-address",
+  "out-of-resources",
+  "bug",
+  // The backing file of an open replica, its snapshot store and its link.
+  "file-deleted",
+  "file-replaced",
+  "store-not-created",
+  "locked-after-exit",
+  "dial-failed",
+  "discarded",
+  // The state directory.
+  "state-deleted",
+  "state-full",
+  "state-unwritable",
+  // Groups and their resources.
+  "start-timeout",
+  "unclean-stop",
+  "attachment-lost",
+  "guest-disks-differ",
+  "firmware-blank",
+  "firmware-unsaved",
+] as const;
+
+/** Why something has failed. */
+export type Cause = typeof CAUSES[number];
+
+/** A cause together with its message for people. */
+export interface Fault {
+  readonly cause: Cause;
+  readonly text: string;
+}
+
+/** An error that may know its cause. `Error.cause` is the underlying error instead. */
+export class FaultError extends Error {
+  readonly fault: Cause;
+
+  constructor(message: string, options: ErrorOptions & { readonly fault?: Cause } = {}) {
+    super(message, options);
+    this.fault = options.fault ?? "unknown";
+  }
+}
+
+/** Accepts a cause from another agent, which may be newer than this one. */
+export function knownCause(code: unknown): Cause {
+  return CAUSES.find((each) => each === code) ?? "unknown";
+}
+
+/** Returns the cause that an error states, or that its error number implies for any operation. */
+export function causeOf(error: unknown): Cause {
+  if (error instanceof FaultError) {
+    return error.fault === "unknown" ? causeOf(error.cause) : error.fault;
+  }
+  if (hasErrorCode(error, "EADDRINUSE")) return "port-taken";
+  const isShortage = hasErrorCode(error, "EMFILE", "ENFILE", "ENOMEM", "ENOBUFS");
+  return isShortage ? "out-of-resources" : "unknown";
+}

@@ -1,0 +1,42 @@
+/** The facts about a group's failure, and about a node that cannot run a group. */
+import type { Cause } from "../base/causes.ts";
+
+/** What is known about a failure besides its message. */
+export interface FailureFacts {
+  readonly code?: Cause;
+  /** The id of the resource that has failed. */
+  readonly resource?: string;
+  /** The lines of the resource's output or journal that probably show the cause. */
+  readonly output?: readonly string[];
+}
+
+/** A failure of a group. `reason` is for people, and no code may interpret it. */
+export interface Failure extends FailureFacts {
+  readonly reason: string;
+}
+
+/** Why a node cannot run a group. */
+export type Objection =
+  | { readonly code: "check-failed" | "check-pending"; readonly check: string }
+  | {
+    readonly code:
+      | "unconfigured"
+      | "unreachable"
+      | "unreported"
+      | "stopping"
+      | "standby"
+      | "unfit"
+      | "old-file"
+      | "conflict"
+      | "banned"
+      | "constraint"
+      | "replica"
+      | "joining";
+  };
+
+/** The forced promotion that a decision suggests as a last resort. */
+export interface Promotion {
+  readonly volume: string;
+  /** After the loss of all disks: the nodes whose new replicas are not empty. */
+  readonly holders?: readonly string[];
+}
