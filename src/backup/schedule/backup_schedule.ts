@@ -210,7 +210,11 @@ export class BackupSchedule {
     if (code !== 0) {
       const delay = Math.min(every, before === null ? FIRST_RETRY : 2 * before.delay);
       this.#failure = { why: text, delay };
-      this.#retryAt = boottimeMs() + delay;
+      // The hung attempt has kept the active node out of the destination. That node must get its
+      // turn first, because the next attempt may hold the lock for twice as long.
+      const yields = code === "hung" && this.parts.report()?.role === "Secondary";
+      const turn = yields ? 2 * Math.min(every, BUSY_RETRY) + INTERVAL : 0;
+      this.#retryAt = boottimeMs() + Math.max(delay, turn);
     }
     // The off-site copy is updated so often that only a change of the result is logged.
     if (kind === "offsite" && before?.why === this.#failure?.why) return;
