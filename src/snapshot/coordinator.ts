@@ -155,6 +155,7 @@ export class Coordinator {
   #remember(kind: CopyKind, memory: CopyMemory, done: Outcome): void {
     const { port, node } = this.#keeper;
     if (!port.isServing()) return done(`${node} is not serving the volume`);
+    if (port.hasFailed()) return done(`the disk of ${node} has failed`);
     if (memory.seen.length > MAX_SIGHTINGS) return done("the memory has too many entries");
     const { copied = { backup: [], offsite: [] } } = port.history();
     if (memory.version !== (copied.memory?.[kind]?.version ?? 0) + 1) {

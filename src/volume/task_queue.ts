@@ -4,16 +4,23 @@
  */
 export class TaskQueue {
   readonly #tasks: ((done: () => void) => void)[] = [];
+  readonly #unfinished = new Set<() => void>();
   #running = false;
   #ended = false;
 
   /**
    * Runs `task` after all earlier ones. The task must call `done` when it has finished, and may do
-   * so synchronously.
+   * so synchronously. `dropped` is called if the queue ends before that.
    */
-  add(task: (done: () => void) => void): void {
-    if (this.#ended) return;
-    this.#tasks.push(task);
+  add(task: (done: () => void) => void, dropped = () => {}): void {
+    if (this.#ended) return dropped();
+    this.#unfinished.add(dropped);
+    this.#tasks.push((done) =>
+      task(() => {
+        this.#unfinished.delete(dropped);
+        done();
+      })
+    );
     if (!this.#running) this.#next();
   }
 
@@ -21,6 +28,8 @@ export class TaskQueue {
   end(): void {
     this.#ended = true;
     this.#tasks.length = 0;
+    for (const dropped of this.#unfinished) dropped();
+    this.#unfinished.clear();
   }
 
   #next(): void {

@@ -399,12 +399,17 @@ class VolumeMachine implements Volume {
   /** Queues an operator command behind any pending role changes. */
   #operate(id: number, what: VolumeOperation): void {
     const context = this.#context;
-    context.tasks.add((done) => {
-      runOperatorCommand(context, this.#parts, what, (error) => {
-        context.io.sendToCluster({ type: "operated", id, error });
-        done();
-      });
-    });
+    const answer = (error: string | null) =>
+      context.io.sendToCluster({ type: "operated", id, error });
+    context.tasks.add(
+      (done) => {
+        runOperatorCommand(context, this.#parts, what, (error) => {
+          answer(error);
+          done();
+        });
+      },
+      () => answer(`${context.node} no longer uses its disk. For the remedy, run "bascule status"`),
+    );
   }
 
   #walkHost(): WalksHost {

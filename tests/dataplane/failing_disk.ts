@@ -4,9 +4,14 @@ import type { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { sleep } from "../../src/os/process/timers.ts";
 import { formatReplica, MIB, must, randomBytes, type Rig } from "./fixtures.ts";
 import type { Pair } from "./pair.ts";
+import { readAt } from "../../src/disk/disk_content.ts";
+import { closeDisk, openDisk } from "../../src/os/disk/files.ts";
+import { libc } from "../../src/os/libc.ts";
 
 export const SIZE = 64 * MIB;
 export const PIECE = 256 * 1024;
+const WRITE_AND_WAIT = 7;
+const FADV_DONTNEED = 4;
 
 /** A replica's disk that is served through nbdfuse and the error filter of nbdkit. */
 export class FailingDisk {
@@ -15,7 +20,7 @@ export class FailingDisk {
   readonly #mount: string;
   readonly #child: Deno.ChildProcess;
 
-  private constructor(rig: Rig, what: string) {
+  private constructor(rig: Pick<Rig, "directory">, what: string) {
     const image = `${rig.directory}/real.img`;
     formatReplica(image, SIZE);
     this.#trigger = `${rig.directory}/trigger`;
@@ -33,7 +38,7 @@ export class FailingDisk {
   }
 
   static async with(
-    rig: Rig,
+    rig: Pick<Rig, "directory">,
     what: "pwrite" | "pread",
     test: (disk: FailingDisk) => Promise<void>,
     device = false,
@@ -72,6 +77,22 @@ export class FailingDisk {
 
   repair(): void {
     Deno.removeSync(this.#trigger);
+  }
+
+  /** Lets the writeback of a range that was blank fail, and evicts its pages. */
+  loseWrite(at: number, length: number, path = this.path): void {
+    using cleanup = new DisposableStack();
+    const fd = cleanup.adopt(openDisk(path), closeDisk);
+    this.fail();
+    libc.sync_file_range(fd, at, length, WRITE_AND_WAIT);
+    this.repair();
+    // A page stays in the cache while the kernel still holds a reference to it.
+    for (let tries = 0;; tries++) {
+      assert.ok(tries < 1000, "the write was not lost");
+      libc.posix_fadvise(fd, at, 4 * MIB, FADV_DONTNEED);
+      if (readAt(path, at, length).every((byte) => byte === 0)) return;
+      libc.poll(null, 0, 5);
+    }
   }
 
   /**

@@ -32,8 +32,6 @@ import { Pair, type PairOptions } from "./pair.ts";
 const TOOLS = ["nbdkit", "nbdfuse", "fusermount3", "losetup", "mount", "umount", "mkfs.ext4"];
 const AT = 8 * MIB;
 const DATA = new Uint8Array(128 * 1024).fill(2);
-const WRITE_AND_WAIT = 7;
-const FADV_DONTNEED = 4;
 
 /** The disk of one replica. */
 class Scene {
@@ -66,20 +64,8 @@ class Scene {
     return this.cleanup.adopt(await NbdConnection.open(socket, "data"), (it) => it.close());
   }
 
-  /** Lets the writeback of `DATA` fail, and evicts its pages. The disk works again afterwards. */
   loseData(): void {
-    using cleanup = new DisposableStack();
-    const fd = cleanup.adopt(openDisk(this.path), closeDisk);
-    this.disk.fail();
-    libc.sync_file_range(fd, AT, DATA.length, WRITE_AND_WAIT);
-    this.disk.repair();
-    // A page stays in the cache while the kernel still holds a reference to it.
-    for (let tries = 0;; tries++) {
-      assert.ok(tries < 1000, "the write was not lost");
-      libc.posix_fadvise(fd, AT, 4 * MIB, FADV_DONTNEED);
-      if (readAt(this.path, AT, DATA.length).every((byte) => byte === 0)) return;
-      libc.poll(null, 0, 5);
-    }
+    this.disk.loseWrite(AT, DATA.length, this.path);
   }
 }
 

@@ -55,7 +55,11 @@ export async function run(command: readonly string[], patience = TIMEOUT_MS): Pr
   }).spawn();
   const late = Promise.withResolvers<never>();
   const timer = setTimeout(() => {
-    child.kill("SIGKILL");
+    try {
+      child.kill("SIGKILL");
+    } catch {
+      // The program has exited, and a descendant holds its output open.
+    }
     late.reject(new Error(`${command.join(" ")}: has not ended in ${patience / 1000} s`));
   }, patience);
   try {
