@@ -138,6 +138,8 @@ function canServe(world: Watched, machine: Machine, group: GroupConfig): boolean
   if (cluster.maintenance && (own.volumeSubset !== null || own.deferredFailure !== null)) {
     return false;
   }
+  // Maintenance mode also holds the restart that a push has begun.
+  if (cluster.maintenance && machine.agent!.groups.get(group.name)?.isReplacing) return false;
   if (!attachedVolumes(group).every((volume) => canAttach(world, machine, volume))) return false;
   const volumes = ownVolumes(group);
   return volumes.length === Object.keys(record.volumes).length &&

@@ -69,6 +69,8 @@ export interface GroupAgent extends Core {
 
 /** The simulated resources of one group on one machine. */
 export class GroupShell {
+  /** Whether a push has begun to replace resources, and not all of them have run since. */
+  isReplacing = false;
   readonly #agent: GroupAgent;
   #config: GroupConfig;
   /** The configuration without the effect of `trim`. */
@@ -167,6 +169,7 @@ export class GroupShell {
     const changed = firstChanged(this.#config.resources, config.resources);
     if (changed === null && this.#next === null) return;
     const from = changed ?? config.resources.length;
+    this.isReplacing = true;
     this.#next = { config, parts: this.#partsFrom(config, from) };
     this.#feed({ type: "replace", from, resources: this.#forRunner(config) });
   }
@@ -316,6 +319,8 @@ export class GroupShell {
       }
     }
     this.#taking = false;
+    this.isReplacing &&= this.#next !== null ||
+      this.#runner.states().some((it) => it !== "running");
     this.#setTimer();
     this.#agent.remnants.update();
   }
