@@ -213,7 +213,7 @@ function surroundings(
 
 type GroupFacts =
   & Pick<Groups, "resources">
-  & Partial<Pick<Groups, "strays" | "hiddenFiles" | "isUnmonitored">>;
+  & Partial<Pick<Groups, "strays" | "strayWarnings" | "isUnmonitored">>;
 
 function groupStatus(
   group: GroupView,
@@ -225,7 +225,6 @@ function groupStatus(
   const { action, to, why, promotion } = group.why;
   const here = groups.resources(name);
   const strays = groups.strays?.(name) ?? [];
-  const hiddenFiles = groups.hiddenFiles?.(name) ?? [];
   const { resources: configured, ping } = config.groups.find((each) => each.name === name) ??
     { resources: [], ping: [] };
   return {
@@ -243,7 +242,7 @@ function groupStatus(
     failed,
     failures,
     ...(strays.length > 0 && { strays }),
-    ...(hiddenFiles.length > 0 && { hiddenFiles }),
+    ...groups.strayWarnings?.(name),
     ...(group.oldFile.length > 0 && { oldFile: group.oldFile }),
     ...(Object.keys(group.unready).length > 0 &&
       { unready: group.unready, unreadyCauses: group.unreadyCauses }),

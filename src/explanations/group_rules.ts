@@ -312,6 +312,10 @@ export const RESOURCE_RULES = {
     "A resource that the previous agent process left behind cannot be stopped.",
     "Stop the resource manually. The group can then run on the node.",
   ),
+  "address-withheld": actNow(
+    "A mount of the group was unmounted or covered, so the agent removed a virtual IP address.",
+    "In maintenance mode, restore the mount and start the services. Otherwise the agent does so.",
+  ),
   "hidden-files": actSoon(
     "Files were written to a mount point while it was not mounted, and the mount hides them.",
     "Save any files that you need, then run `bascule cleanup GROUP`.",

@@ -179,6 +179,12 @@ const TABLE = {
   "hidden-files": warning(
     "Files were written to a mount point while it was not mounted, and the mount has hidden them.",
   ),
+  "stray-search-failed": warning(
+    "A node cannot search for stray copies, because the search keeps failing.",
+  ),
+  "gate-missing": warning(
+    "The start gate of a unit was deleted, so the unit can start on any node.",
+  ),
   "stray-search": brief("A group waits until the nodes have searched for stray copies."),
   "split-brain": critical("Both replicas of a volume were written independently."),
   "disk-failed": critical("The disk of a replica has failed, is missing or was rejected."),

@@ -72,6 +72,7 @@ export interface MigrationControl {
 /** The parts of `mount/mount_point.ts` that the search for stray copies uses. */
 export interface Underlay {
   lastingWriters(signal: AbortSignal): Promise<string | null>;
+  endWriters(signal: AbortSignal): Promise<void>;
   endCoveredWriters(): Promise<string | null>;
   stopSeenWriters(): Promise<string | null>;
   readonly hiddenFiles:

@@ -260,6 +260,10 @@ export interface GroupStatus {
   readonly strays?: readonly string[];
   /** The new local files, if any, that the mounts of the group have hidden on this node. */
   readonly hiddenFiles?: readonly string[];
+  /** The units of the group whose start gate was deleted on this node. */
+  readonly missingGates?: readonly string[];
+  /** Why this node's search for stray copies keeps failing. */
+  readonly searchFailure?: string;
   /** The missing prerequisites by node, if any. Such a node would still try to start the group. */
   readonly unready?: Readonly<Record<string, string>>;
   readonly unreadyCauses?: Readonly<Record<string, Cause>>;

@@ -57,6 +57,7 @@ async function aroundTheGate(admin: Administrator): Promise<void> {
   );
   await admin.sh("node2", `ip address add 10.88.0.3/24 dev ${INTERFACE}`);
   await until(admin, "witness", reports("stray-copy:web:node2"));
+  await until(admin, "witness", reports("gate-missing:web:node2"));
   await until(admin, "witness", "bascule status --json | grep -c 'app is running.*; interface'");
   await admin.sh("node1", "bascule move web node2");
   assert.equal(await admin.sh("node2", SERVED), "replicated\n");
@@ -66,6 +67,7 @@ async function aroundTheGate(admin: Administrator): Promise<void> {
   const look = "unshare --mount sh -c 'umount --lazy /var/app; ls /var/app'; ls /var/app";
   assert.equal(await admin.sh("node2", look), "data\nold\ndata\n");
   await admin.sh("node1", "bascule cleanup web");
+  await admin.apply("applied");
   await until(admin, "node1", "bascule health");
 }
 

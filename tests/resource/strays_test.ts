@@ -139,6 +139,17 @@ withDirectory(
   },
 );
 
+withDirectory("a search that keeps timing out is reported until one succeeds", async (dir) => {
+  await using group = new Group(dir, [{ ...service(dir), monitorTimeout: 500 }]);
+  const { strays } = group.runner;
+  Deno.writeTextFileSync(`${dir}/db`, "#!/bin/sh\nexec sleep 60");
+  const search = () => strays.search().then(() => strays.failure);
+  assert.equal(await search(), undefined);
+  assert.match(await search() ?? "", /^lsb:db: .* timed out/);
+  service(dir);
+  await eventually("a complete search", async () => await search() === undefined);
+});
+
 interface Rig {
   readonly dir: string;
   readonly path: string;
@@ -242,7 +253,7 @@ await mountTest("the script Filesystem is protected like a mount", async (rig) =
     status) mountpoint -q "$2" && echo running;; esac`;
   Deno.writeTextFileSync(`${rig.dir}/Filesystem`, text, { mode: 0o755 });
   const script = { script: "Filesystem", directory: rig.dir, args: [rig.device, `${rig.path}/`] };
-  const mount = { ...rig.mount, kind: "heartbeat", ...script, monitorInterval: 600_000 } as const;
+  const mount = { ...rig.mount, kind: "heartbeat", ...script, monitorInterval: 0 } as const;
   await using group = new Group(rig.dir, [mount, service(rig.dir, { start: "echo 1 >>mnt/rows" })]);
   const stray = await rig.spawn(WRITES);
   await group.start();

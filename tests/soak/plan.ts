@@ -59,6 +59,7 @@ const FIXED_MISTAKES: Plan = {
     ["unit-start-ungated", "passive"],
     ["move-database", "active"],
     ["unmount", "active"],
+    ["daemon-unmounted", "active"],
     ["swapped-disks", "passive"],
   ] as const).map(([action, on]) => ({ action, on, at: 0, duration: 0.5, seed: 1 })),
   isSequential: true,

@@ -28,7 +28,7 @@ import { Leftovers } from "./leftovers.ts";
 import { deviceVolumes, volumeControl } from "./volume_control.ts";
 import { backingDisksOf } from "../../resource/host/prerequisites.ts";
 import type { MovePreparation } from "../../protocol/events.ts";
-import { StrayWatch } from "./stray_watch.ts";
+import { type StrayWarnings, StrayWatch } from "./stray_watch.ts";
 
 /** A group together with its runner and guard on this node. */
 export interface RunningGroup {
@@ -366,9 +366,9 @@ export class Groups {
     return [...leftovers?.strays ?? [], ...runner?.strays.found ?? []];
   }
 
-  /** The new local files that the group's mounts have hidden since the last cleanup. */
-  hiddenFiles(group: string): readonly string[] {
-    return this.#managed.get(group)?.runner.strays.hiddenFiles ?? [];
+  /** See {@linkcode StrayWatch.warnings}. */
+  strayWarnings(group: string): StrayWarnings {
+    return this.#strayWatch.warnings(group);
   }
 
   /** Whether resources that could not be adopted are being left alone until maintenance mode ends. */

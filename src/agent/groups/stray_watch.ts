@@ -13,9 +13,14 @@ import {
 } from "../../resource/systemd/start_gate.ts";
 import { hasSystemd } from "../../resource/systemd/systemctl.ts";
 import type { Leftovers } from "./leftovers.ts";
+import { GateRecord } from "../../resource/systemd/gate_record.ts";
+import type { GroupStatus } from "../../status/types.ts";
 
 /** The pause between two searches, in milliseconds and as a multiple of the duration of a search. */
 const PAUSE = { least: 10_000, most: 120_000, searches: 30 } as const;
+
+/** See {@linkcode StrayWatch.warnings}. */
+export type StrayWarnings = Pick<GroupStatus, "hiddenFiles" | "missingGates" | "searchFailure">;
 
 interface Watched {
   readonly runner: GroupRunner;
@@ -28,6 +33,10 @@ export class StrayWatch {
   readonly #owner: string;
   readonly #groups: ReadonlyMap<string, Watched>;
   readonly #note: (note: LogEvent) => void;
+  readonly #record: GateRecord;
+  /** The units of each group that can have a gate on this node. */
+  #units = new Map<string, string[]>();
+  #recording: Promise<void> | undefined;
   #inMaintenance = false;
   #gateWork = Promise.resolve();
   #timer: ReturnType<typeof setTimeout> | undefined;
@@ -41,6 +50,7 @@ export class StrayWatch {
   ) {
     this.#node = node;
     this.#owner = resolve(config.paths.state);
+    this.#record = new GateRecord(this.#owner);
     this.#groups = groups;
     this.#note = note;
     this.#forEachGate((unit) => {
@@ -54,13 +64,28 @@ export class StrayWatch {
 
   /** Removes the gates of the units that this node may no longer run for the cluster. */
   follow(groups: Config["groups"]): void {
-    const kept = groups.filter(({ candidates }) => candidates.includes(this.#node))
-      .flatMap(({ resources }) => resources).flatMap((each) => gatedUnitOf(each) ?? []);
+    this.#units = new Map(
+      groups.filter(({ candidates }) => candidates.includes(this.#node))
+        .map(({ name, resources }) => [name, resources.flatMap((it) => gatedUnitOf(it) ?? [])]),
+    );
+    const kept = [...this.#units.values()].flat();
+    this.#recordGates();
     this.#changeGates(async () => {
       for (const unit of await removeGates(this.#owner, kept)) {
         this.#log("info", `Removed the start gate of ${unit} from ${this.#node}`);
       }
     });
+  }
+
+  /** The fields of a group's status that report hidden files and gaps in the protection. */
+  warnings(group: string): StrayWarnings {
+    const { hiddenFiles = [], failure } = this.#groups.get(group)?.runner.strays ?? {};
+    const missingGates = this.#units.get(group)?.filter((it) => this.#record.isDeleted(it)) ?? [];
+    return {
+      ...(hiddenFiles.length > 0 && { hiddenFiles }),
+      ...(missingGates.length > 0 && { missingGates }),
+      ...(failure !== undefined && { searchFailure: failure }),
+    };
   }
 
   /** In maintenance mode, an administrator may start any service on any node. */
@@ -76,6 +101,12 @@ export class StrayWatch {
   close(): void {
     this.#closed = true;
     clearTimeout(this.#timer);
+  }
+
+  /** Nothing waits for the record, because its disk may hang. */
+  #recordGates(): void {
+    this.#recording ??= this.#record.update([...this.#units.values()].flat())
+      .finally(() => this.#recording = undefined);
   }
 
   #forEachGate(work: (unit: string) => void): void {
@@ -99,6 +130,7 @@ export class StrayWatch {
 
   async #search(): Promise<void> {
     const [began, node] = [runningMs(), this.#node];
+    this.#recordGates();
     for (const [group, { runner, leftovers }] of this.#groups) {
       if (this.#closed || runner.isIdle && (this.#inMaintenance || leftovers.mayRun)) continue;
       const wasKnown = runner.strays.found.length > 0;

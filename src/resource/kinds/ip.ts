@@ -81,6 +81,7 @@ export class IpKind implements ResourceKind {
   inherit(): void {
     this.#keep(this.#findInterface());
     this.#inherited = true;
+    if (this.#suspended) this.#keeper?.drop();
   }
 
   leave(): void {

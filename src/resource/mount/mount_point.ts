@@ -50,15 +50,20 @@ export class MountPoint {
 
   /** Must directly precede the mount. Rejects if a process keeps working in the directory. */
   async vacate(signal: AbortSignal): Promise<void> {
+    await this.endWriters(signal);
+    await this.hiddenFiles?.search();
+  }
+
+  /** Ends the processes that work in the unmounted directory. Rejects if one survives. */
+  async endWriters(signal: AbortSignal): Promise<void> {
     const stopped = await this.#stopWriters(signal);
     if (stopped !== null) this.#report(stopped);
-    await this.hiddenFiles?.search();
   }
 
   /** Describes the writers that the previous call found too. A brief `cp` is no stray copy. */
   async lastingWriters(signal: AbortSignal): Promise<string | null> {
     this.hiddenFiles?.begin();
-    const found = await this.#strays().catch(() => []);
+    const found = await this.#strays();
     if (signal.aborted) return null;
     const lasting = found.filter(({ pid }) => this.#seen.some((each) => each.pid === pid));
     this.#seen = found;

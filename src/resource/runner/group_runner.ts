@@ -19,13 +19,12 @@ import { allSwept, stopStrays, sweepLeftovers, type Swept } from "../sweep.ts";
 import type { Rule } from "../../explanations/rules.ts";
 import { firstChanged } from "../../config/changes/resource_changes.ts";
 import type { GroupCallbacks, GroupContext, StartOptions } from "./group_ports.ts";
-import { perform, type Performer } from "./perform.ts";
+import { Operations } from "./operations.ts";
 import { flushInRounds } from "./early_flush.ts";
 import { StopRetry } from "./stop_retry.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import { PrerequisiteWatch } from "../process/prerequisite_watch.ts";
 import { withElapsed } from "../../base/phrases.ts";
-import { StartChecks } from "../strays/start_checks.ts";
 import { StraySearch } from "../strays/stray_search.ts";
 
 /** The states in which a resource has been started, and no start or stop is in progress. */
@@ -46,7 +45,6 @@ export class GroupRunner {
   /** Whether the resources of the previous agent process are being adopted. */
   #adopts = false;
   readonly #runner: Runner;
-  readonly #running = new Map<number, AbortController>();
   readonly #prerequisites = new PrerequisiteWatch();
   readonly #evidence = new Evidence();
   readonly #queue: RunnerEvent[] = [];
@@ -73,11 +71,18 @@ export class GroupRunner {
   /** Whether only the volumes were started last. */
   #isPartial = false;
   readonly strays: StraySearch;
-  readonly #checks: StartChecks = new StartChecks({
+  readonly #operations: Operations = new Operations({
+    prerequisites: this.#prerequisites,
+    evidence: this.#evidence,
+    feed: (event) => this.#feed(event),
     members: () => this.#members,
     isSuspended: () => this.#runner.isSuspended,
     died: (resource, reason) => this.#feed({ type: "died", resource, reason }),
-    stopped: (index, text) => this.#note("warning", "stray-stopped", text, index),
+    isRunning: (index) => this.#runner.states()[index] === "running",
+    inMaintenance: () => this.#inMaintenance,
+    node: () => this.#context.node,
+    note: (rule, text, index) => this.#note("warning", rule, text, index),
+    pass: (what, index) => this.#pass(what, index),
   });
 
   /** @param create creates the resources; tests pass fakes */
@@ -105,12 +110,13 @@ export class GroupRunner {
     this.#wanted = true;
     this.#isPartial = options.part !== undefined;
     this.strays.cancel();
-    this.#checks.reset();
+    this.#operations.checks.reset();
     // A node that only resynchronizes its volumes is still waiting for what the group lacked.
     if (options.part === undefined) this.#prerequisites.forget();
     this.#startEpoch = record.epoch;
     this.#adopts = options.adopts ?? false;
     if (this.#adopts) {
+      this.#operations.mounts.inherit();
       this.#resources.forEach((_, index) => this.#pass("inherit", index));
       this.#feed({ type: "adopt" });
     }
@@ -293,9 +299,7 @@ export class GroupRunner {
     clearTimeout(this.#timer);
     this.#retry.cancel();
     this.#flushing?.abort();
-    for (const controller of this.#running.values()) {
-      controller.abort("the agent is shutting down");
-    }
+    this.#operations.close();
   }
 
   get #members(): Member[] {
@@ -350,7 +354,7 @@ export class GroupRunner {
       case "run":
         return void this.#run(effect);
       case "abort":
-        return this.#running.get(effect.operation)?.abort(effect.reason);
+        return this.#operations.abort(effect.operation, effect.reason);
       case "suspend":
       case "resume":
         return this.#pass(effect.type, effect.resource);
@@ -379,31 +383,15 @@ export class GroupRunner {
     }
   }
 
-  async #run({ operation, resource, action, left }: RunnerEffect & { type: "run" }): Promise<void> {
-    const controller = new AbortController();
-    this.#running.set(operation, controller);
-    const config = this.#config.resources[resource]!;
+  async #run(effect: RunnerEffect & { type: "run" }): Promise<void> {
+    const { operation, resource, action } = effect;
+    const { id } = this.#config.resources[resource]!;
     if (action !== "monitor") {
-      this.#callbacks.work?.({ action: action === "start" ? action : "stop", id: config.id });
+      this.#callbacks.work?.({ action: action === "start" ? action : "stop", id });
     }
-    const extend = (milliseconds: number) =>
-      this.#feed({ type: "stalled", operation, milliseconds });
-    const isChecked = action === "start" && !left && !this.#isPartial;
-    const performer: Performer = {
-      resource: this.#resources[resource]!,
-      config,
-      guard: runsPrograms(config) ? this.#context.guard : undefined,
-      prerequisites: this.#prerequisites,
-      evidence: this.#evidence,
-      onlyAdopts: left === true && !providesVolume(config.kind),
-      excuse: () => this.#feed({ type: "lost", resources: [resource] }),
-      checks: isChecked ? this.#checks.before(resource, controller.signal, extend) : null,
-      extend,
-    };
-    const result = await perform(performer, action, controller.signal);
-    if (isChecked) this.#checks.withdrawPermits();
-    this.#running.delete(operation);
+    const result = await this.#operations.run(effect, this.#context.guard, this.#isPartial);
     this.#feed({ type: "finished", operation, ...result });
+    if (this.#wanted) void this.#operations.mounts.release();
   }
 
   /** Starts polling for any missing prerequisite, and returns the message and facts of a failure. */
@@ -437,6 +425,7 @@ export class GroupRunner {
   }
 
   #pass(what: "suspend" | "resume" | "inherit" | "leave", index: number): void {
+    if (what === "resume" && this.#operations.mounts.withholds(this.#resources[index]!)) return;
     try {
       this.#resources[index]![what]?.();
     } catch (error) {

@@ -16,9 +16,19 @@ export function limited<T>(
 }
 
 /** Returns the state of a stray copy, which is `failed` if it is unknown. Never rejects. */
-export async function probe(member: Member, signal: AbortSignal): Promise<Health> {
+export async function probe(
+  member: Member,
+  signal: AbortSignal,
+): Promise<Health & { readonly isUnanswered?: boolean }> {
   const { config, kind } = member;
   if (kind.stray === undefined) return { state: "stopped" };
-  return await limited(member, config.monitorTimeout, signal, (limit) => kind.stray!(limit))
-    .catch((error) => ({ state: "failed", reason: errorMessage(error) }));
+  return await limited(member, config.monitorTimeout, signal, async (limit) => {
+    let health: Health;
+    try {
+      health = await kind.stray!(limit);
+    } catch (error) {
+      health = { state: "failed", reason: errorMessage(error) };
+    }
+    return { ...health, isUnanswered: limit.aborted && health.state === "failed" };
+  });
 }

@@ -19,6 +19,7 @@ import { POLL_MS } from "../process/process_group.ts";
 import { gatedUnitOf, setPermit } from "../systemd/start_gate.ts";
 import { limited, probe } from "./probe.ts";
 import { mountTable } from "../../os/disk/mount_table.ts";
+import type { Rule } from "../../explanations/rules.ts";
 
 /** The checks have timeouts of their own, so they suspend that of the start for this long at most. */
 const LONGEST_MS = 86_400_000;
@@ -28,9 +29,10 @@ export interface StartPorts {
   members(): readonly Member[];
   /** Whether the group has lost its lease. */
   isSuspended(): boolean;
-  /** A stray copy of the resource at this index has been stopped. */
-  stopped(index: number, text: string): void;
-  /** The mount at this index has failed. */
+  node(): string;
+  /** Logs a warning about the resource at this index. */
+  note(rule: Rule, text: string, index: number): void;
+  /** The resource at this index has failed. */
   died(index: number, reason: string): void;
 }
 
@@ -74,12 +76,19 @@ export class StartChecks {
       : members.slice(index).filter(({ kind }) => kind.stray && !this.#cleared.has(kind));
     const mounts = members.slice(0, runsPrograms(config) && !followsStorage ? index : 0)
       .filter(({ config }) => mountPointOf(config) !== undefined);
-    if (suspects.length + mounts.length === 0) return this.#permit(members.slice(index));
+    // An address that precedes a mount would bring clients to a daemon that the mount ends later.
+    const unmounted = isAddress(config) && !isAddress(members[index - 1]?.config)
+      ? members.slice(index).flatMap(({ kind }) => kind.mountPoint ?? [])
+      : [];
+    if (suspects.length + mounts.length + unmounted.length === 0) {
+      return this.#permit(members.slice(index));
+    }
     const began = runningMs();
     extend(LONGEST_MS);
     return (async () => {
       await this.#requireMounts(mounts, members, signal);
       await this.#clear(suspects, members, { isStorage, followsStorage }, signal);
+      await Promise.all(unmounted.map((each) => each.endWriters(signal)));
       // The runner begins no start without a lease, and the resources rely on that.
       while (this.#ports.isSuspended() && !signal.aborted) await pause(POLL_MS, signal);
       signal.throwIfAborted();
@@ -132,15 +141,19 @@ export class StartChecks {
       if (found[nth]!.state === "running") {
         // A copy that appeared while the storage was starting must not save its state on it.
         if (!await stopCopy(member, followsStorage, signal)) continue;
-        const text =
-          `Stopped a stray copy of ${member.config.id}, which the cluster had not started`;
-        this.#ports.stopped(all.indexOf(member), text);
+        const text = `Stopped a stray copy of ${member.config.id} on ${this.#ports.node()}, ` +
+          "which the cluster had not started";
+        this.#ports.note("stray-stopped", text, all.indexOf(member));
       } else if (isStorage && mayRun(found[nth]!)) {
         // Many scripts fail without their storage. The resource's own start checks it again.
         await stop(member, false, signal).catch(() => {});
       }
     }
   }
+}
+
+function isAddress(config: Member["config"] | undefined): boolean {
+  return config?.kind === "ip" || config?.kind === "external";
 }
 
 function mayRun({ state, dead, hard }: Health): boolean {

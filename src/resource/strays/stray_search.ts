@@ -10,10 +10,15 @@ import { inTurn } from "../../os/process/turns.ts";
 /** The kinds whose status comes from a script, which may report any copy, or always succeed. */
 const SCRIPTED: readonly ResourceConfig["kind"][] = ["command", "lsb", "heartbeat", "ocf"];
 
+/** A single failure is usual on a busy machine. */
+const TOLERATED_FAILURES = 1;
+
 /** The searches of one group, and their latest result. */
 export class StraySearch {
   readonly #members: () => readonly Member[];
   #found: readonly string[] = [];
+  /** The errors of the latest consecutive searches that have failed. */
+  #failures: string[] = [];
   #search = new AbortController();
   readonly #runsElsewhere: () => boolean;
   /**
@@ -32,6 +37,11 @@ export class StraySearch {
     return this.#found;
   }
 
+  /** The reason for which the searches keep failing, if they do. */
+  get failure(): string | undefined {
+    return this.#failures[TOLERATED_FAILURES];
+  }
+
   /** One sentence for each mount that has hidden new files. */
   get hiddenFiles(): string[] {
     return this.#members().flatMap(({ kind }) => kind.mountPoint?.hiddenFiles?.report ?? []);
@@ -44,26 +54,34 @@ export class StraySearch {
   /** Discards the result and any search in progress, because the resources are about to change. */
   cancel(): void {
     this.#search.abort("the search for stray copies was cancelled");
-    this.#found = [];
+    [this.#found, this.#failures] = [[], []];
   }
 
   /** Updates `found` on a passive node. Never rejects. */
   async search(): Promise<void> {
     const { signal } = this.#search = new AbortController();
     const [services, writers, duplicates]: [string[], string[], string[]] = [[], [], []];
+    const errors: string[] = [];
     for (const member of this.#members()) {
       const { config, kind } = member;
-      const text = await kind.mountPoint?.lastingWriters(signal);
+      const text = await kind.mountPoint?.lastingWriters(signal).catch(into(errors, member));
       if (text) writers.push(text);
       const duplicate = kind.duplicate && await inTurn(() => kind.duplicate!()).catch(() => null);
       if (duplicate) duplicates.push(duplicate);
-      if (!signal.aborted && await this.#runs(member, signal)) {
+      if (!signal.aborted && await this.#runs(member, signal).catch(into(errors, member))) {
         services.push(`${config.id} is running`);
       }
     }
     if (signal.aborted) return;
+    this.#count(errors);
     // The writers are usually the processes of those services.
     this.#found = [...services.length > 0 ? services : writers, ...duplicates];
+  }
+
+  #count([error]: readonly string[]): void {
+    this.#failures = error === undefined
+      ? []
+      : [...this.#failures.slice(-TOLERATED_FAILURES), error];
   }
 
   async #runs(member: Member, signal: AbortSignal): Promise<boolean> {
@@ -72,7 +90,9 @@ export class StraySearch {
     const isMute = SCRIPTED.includes(config.kind) && config.monitorInterval === 0;
     if (!runsPrograms(config) || isMute) return false;
     const ranElsewhere = this.#runsElsewhere();
-    const { state, dead } = await probe(member, signal);
+    const { state, dead, isUnanswered } = await probe(member, signal);
+    // Other failures are usual, because many scripts need the storage even for their status.
+    if (isUnanswered) throw new Error("its status check has timed out");
     const isAbsent = state === "stopped" || dead === true;
     if (isAbsent && ranElsewhere && this.#runsElsewhere()) this.#isLocal.set(kind, true);
     return state === "running" && (this.#isLocal.get(kind) ?? config.kind !== "command");
@@ -81,10 +101,13 @@ export class StraySearch {
   /** Updates `found` on the active node, where a copy can work underneath a mount. Never rejects. */
   async searchUnderMounts(): Promise<void> {
     const { signal } = this.#search = new AbortController();
+    const errors: string[] = [];
     const found = await Promise.all(
-      this.#members().map(({ kind }) => kind.mountPoint?.endCoveredWriters().catch(() => null)),
+      this.#members().map((it) => it.kind.mountPoint?.endCoveredWriters().catch(into(errors, it))),
     );
-    if (!signal.aborted) this.#found = found.flatMap((text) => text ?? []);
+    if (signal.aborted) return;
+    this.#count(errors);
+    this.#found = found.flatMap((text) => text ?? []);
   }
 
   /** Completes a cleanup that has stopped the resources, and returns its whole result. */
@@ -101,4 +124,8 @@ export class StraySearch {
     }
     return { removed, failed };
   }
+}
+
+function into(errors: string[], { config }: Member): (error: unknown) => undefined {
+  return (error) => void errors.push(`${config.id}: ${errorMessage(error)}`);
 }

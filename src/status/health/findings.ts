@@ -79,9 +79,11 @@ export function findingsOf(document: StatusDocument): Finding[] {
     ...(document.hooks ?? []).filter(({ failure }) => failure !== null)
       .map(({ name, event }) => found("hook-failed", name, event)),
     ...groups.flatMap(unreplicatedFindings),
-    ...groups.flatMap(({ name, hiddenFiles }) =>
-      hiddenFiles ? [found("hidden-files", name, hiddenFiles.join("; "))] : []
-    ),
+    ...groups.flatMap(({ name, hiddenFiles, missingGates, searchFailure }) => [
+      ...hiddenFiles ? [found("hidden-files", name, hiddenFiles.join("; "))] : [],
+      ...missingGates ? [found("gate-missing", name, missingGates.join(", "))] : [],
+      ...searchFailure ? [found("stray-search-failed", name, searchFailure)] : [],
+    ]),
   ];
 }
 

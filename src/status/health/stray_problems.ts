@@ -12,6 +12,8 @@ export function strayProblems(survey: Survey, { name, searching }: GroupStatus):
   return [
     ...[...byNode].map(([node, reports]) => strayCopy(survey, name, node, reports)),
     ...survey.reports("hidden-files", name).map(hiddenFiles),
+    ...survey.reports("gate-missing", name).map(missingGate),
+    ...survey.reports("stray-search-failed", name).map(failedSearch),
     ...searching === undefined ? [] : [problem("stray-search", "group", name, {
       summary: `The search for stray copies of ${name} has not finished on ${listed(searching)}`,
       consequence: `${name} cannot start until then`,
@@ -54,6 +56,31 @@ function hiddenFiles({ name, node, detail }: Report): Problem {
         "Save any files that you need, and acknowledge the problem",
         manual(node, look),
         run(node, "Acknowledge the problem", `bascule cleanup ${name}`),
+      ),
+    ],
+  });
+}
+
+function missingGate({ name, node, detail }: Report): Problem {
+  return problem("gate-missing", "group", name, {
+    at: node,
+    summary: `A start gate of group ${name} was deleted on ${node}`,
+    details: [`Units without a gate: ${detail}`],
+    consequence: `A command or a package upgrade can start a second copy of ${name} on ${node}`,
+    remedies: [remedy("Install the gate again", run(node, "Install the gate", "bascule apply"))],
+  });
+}
+
+function failedSearch({ name, node, detail }: Report): Problem {
+  return problem("stray-search-failed", "group", name, {
+    at: node,
+    summary: `The search for stray copies of ${name} keeps failing on ${node}`,
+    details: [detail],
+    consequence: `A second copy of ${name} on ${node} would not be reported`,
+    remedies: [
+      remedy(
+        "Remove the cause",
+        manual(node, "Repair the status check, or the file system that does not respond"),
       ),
     ],
   });

@@ -10,12 +10,13 @@ import { DATABASE } from "./database.ts";
 import { reversible } from "./groups.ts";
 import * as toml from "./toml.ts";
 
-const { group, unit, data, device, volume, address } = DATABASE;
+const { group, unit, data, device, volume } = DATABASE;
 const FOREIGN_DISK = "vdc";
 const GATE = `/etc/systemd/system/${unit}.service.d/zz-bascule-gate.conf`;
-/** Succeeds if the node has the address without the data. No agent can stop a daemon in time then. */
-const IS_EXPOSED = `ip -o address | grep -qF ' ${address}/' && ` +
-  `[ "$(mountpoint -d ${data})" != "$(mountpoint -x ${device})" ]`;
+const START_DAEMON = "setpriv --reuid redis --regid redis --clear-groups " +
+  "redis-server /etc/redis/redis.conf --pidfile /tmp/manual.pid";
+const STOP_DAEMON =
+  "start-stop-daemon --stop --retry 3 --user redis --pidfile /tmp/manual.pid --remove-pidfile";
 
 /** A disk with a file system that does not belong to the cluster. */
 export function foreignDiskOf({ disk }: Machine): string {
@@ -115,12 +116,11 @@ export const mistakes: Feature = {
         await type(turn, "systemctl daemon-reload");
       },
     },
-    "daemon-start": temporary(
+    "daemon-start": temporary("daemon", START_DAEMON, STOP_DAEMON),
+    "daemon-unmounted": temporary(
       "daemon",
-      `${IS_EXPOSED} && echo skipped || ` +
-        `setpriv --reuid redis --regid redis --clear-groups redis-server /etc/redis/redis.conf ` +
-        "--pidfile /tmp/manual.pid",
-      "start-stop-daemon --stop --retry 3 --user redis --pidfile /tmp/manual.pid --remove-pidfile",
+      `systemctl stop ${unit}; umount --lazy ${data}; ${START_DAEMON}`,
+      STOP_DAEMON,
     ),
     "reinstall": {
       holds: ({ server }) => [`dpkg on ${server.name}`],

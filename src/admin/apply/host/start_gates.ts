@@ -15,14 +15,18 @@ import { statIfExists } from "../../../os/disk/file_errors.ts";
 import { PROGRAM } from "../requests.ts";
 import { runProgram, syncFileSystem } from "./programs.ts";
 import { resourcesOn, stateOfUnit } from "./services.ts";
+import { GateRecord } from "../../../resource/systemd/gate_record.ts";
 
 const TIMEOUT_MS = 60_000;
 
+function mainUnits(config: Config, node: string): string[] {
+  return resourcesOn(config, node).flatMap((each) => gatedUnitOf(each) ?? []);
+}
+
 /** The units that need a gate, each with the unit of its resource. */
 async function gatedUnits(config: Config, node: string) {
-  const mains = resourcesOn(config, node).flatMap((each) => gatedUnitOf(each) ?? []);
   const found: { main: string; state: UnitState }[] = [];
-  for (const main of hasSystemd() ? mains : []) {
+  for (const main of hasSystemd() ? mainUnits(config, node) : []) {
     const state = await stateOfUnit(main);
     // The host checks report an alias and a missing unit.
     if (state.Id !== main || state.LoadState !== "loaded") continue;
@@ -54,5 +58,6 @@ export async function missingGates(config: Config, node: string): Promise<Map<st
 export async function installGates(config: Config, node: string): Promise<void> {
   for (const [unit, text] of await missingGates(config, node)) writeUnitFile(gatePath(unit), text);
   await syncFileSystem("/etc/systemd");
+  await new GateRecord(config.paths.state).update(mainUnits(config, node));
   await runProgram("systemctl", "daemon-reload");
 }

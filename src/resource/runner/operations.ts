@@ -1,0 +1,67 @@
+/** The operations in progress on one group's resources, and the checks that surround them. */
+import { providesVolume, runsPrograms } from "../../config/constraints/kind_traits.ts";
+import { MountWatch, type WatchPorts } from "../strays/mount_watch.ts";
+import { StartChecks } from "../strays/start_checks.ts";
+import { perform, type Performer } from "./perform.ts";
+import type { Finished, RunnerEffect, RunnerEvent } from "./runner_types.ts";
+
+interface Ports extends WatchPorts, Pick<Performer, "prerequisites" | "evidence"> {
+  feed(event: RunnerEvent): void;
+}
+
+/** Carries out the runner's effects `run` and `abort`. */
+export class Operations {
+  readonly checks: StartChecks;
+  readonly mounts: MountWatch;
+  readonly #ports: Ports;
+  readonly #running = new Map<number, AbortController>();
+
+  constructor(ports: Ports) {
+    this.checks = new StartChecks(ports);
+    this.mounts = new MountWatch(ports);
+    this.#ports = ports;
+  }
+
+  /** Never rejects. `isPartial` is true if only the group's volumes are being started. */
+  async run(
+    { operation, resource, action, left }: RunnerEffect & { type: "run" },
+    guard: Performer["guard"],
+    isPartial: boolean,
+  ): Promise<Finished> {
+    const controller = new AbortController();
+    this.#running.set(operation, controller);
+    const member = this.#ports.members()[resource]!;
+    const { config, kind } = member;
+    const extend = (milliseconds: number) =>
+      this.#ports.feed({ type: "stalled", operation, milliseconds });
+    const isAdoption = action === "start" && left === true;
+    const isChecked = action === "start" && !left && !isPartial;
+    if (action !== "monitor" && !isAdoption) this.mounts.forget(kind);
+    const performer: Performer = {
+      resource: kind,
+      config,
+      guard: runsPrograms(config) ? guard : undefined,
+      prerequisites: this.#ports.prerequisites,
+      evidence: this.#ports.evidence,
+      onlyAdopts: isAdoption && !providesVolume(config.kind),
+      excuse: () => this.#ports.feed({ type: "lost", resources: [resource] }),
+      checks: isChecked ? this.checks.before(resource, controller.signal, extend) : null,
+      extend,
+    };
+    const work = perform(performer, action, controller.signal);
+    const isStop = action === "stop" || action === "forcedStop";
+    const result = await (isStop ? work : this.mounts.review(member, isAdoption, work));
+    if (isChecked) this.checks.withdrawPermits();
+    this.#running.delete(operation);
+    return result;
+  }
+
+  abort(operation: number, reason: string): void {
+    this.#running.get(operation)?.abort(reason);
+  }
+
+  close(): void {
+    this.mounts.close();
+    for (const controller of this.#running.values()) controller.abort("the agent is shutting down");
+  }
+}
