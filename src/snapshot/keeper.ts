@@ -2,7 +2,7 @@
  * Supervises the store of one replica. It limits how long the store can delay a write, reports lost
  * snapshots, and opens a failed store again.
  */
-import type { Cause } from "../base/causes.ts";
+import type { Cause, Fault } from "../base/causes.ts";
 import type { LayerPort, SnapshotsReport } from "../volume/layer_types.ts";
 import type { VolumeInit } from "../volume/types.ts";
 import type { SnapshotLabel } from "../wire/snapshot_frames.ts";
@@ -198,13 +198,13 @@ export class Keeper implements StoreHost {
     this.#onChange();
   }
 
-  dropped(labels: readonly SnapshotLabel[], why: string): void {
+  dropped(labels: readonly SnapshotLabel[], { cause, text: why }: Fault): void {
     // The header of a failed store still lists the snapshots whose loss was already reported.
     if (this.store.isOpening && this.#droppedTotal > 0) return;
     for (const { name, kind } of labels) {
       this.#droppedTotal++;
       const text = `snapshot ${name} on ${this.node} was dropped because ${why}`;
-      this.port.note("warning", "snapshot-dropped", text);
+      this.port.note("warning", "snapshot-dropped", text, { snapshot: name, cause });
       // A store that is configured again still lists the snapshots that its removal voided.
       if (this.isNewlyConfigured && this.store.isOpening) continue;
       // Two kinds of loss are not kept for the status. Without the base of a copy, the next copy
@@ -217,7 +217,7 @@ export class Keeper implements StoreHost {
   failed(why: string, cause: Cause): void {
     if (why !== this.#failure?.why && this.#retirement === null) {
       const text = `the snapshot store on ${this.node} cannot be used: ${why}`;
-      this.port.note("warning", "store-failed", text);
+      this.port.note("warning", "store-failed", text, { cause });
     }
     this.#failure = { at: this.clock, why, cause };
     this.reader.abandon();
@@ -228,11 +228,11 @@ export class Keeper implements StoreHost {
    * they are so frequent that they would displace all other events.
    */
   #inform(
-    { kind }: SnapshotLabel,
+    { kind, name }: SnapshotLabel,
     rule: "snapshot-created" | "snapshot-deleted",
     text: string,
   ): void {
-    if (kind !== "offsite") this.port.note("info", rule, text);
+    if (kind !== "offsite") this.port.note("info", rule, text, { snapshot: name });
   }
 
   /**

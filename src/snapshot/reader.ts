@@ -87,7 +87,10 @@ export class SnapshotReader {
     if (snapshot.state !== "ready") return false;
     if (slot < 0) return isReadable;
     if (table.matches(slot, medium.buffer(buffer))) return true;
-    this.#store.dropReaders(chunk, slot, "data in the store is damaged");
+    this.#store.dropReaders(chunk, slot, {
+      cause: "store-damaged",
+      text: "data in the store is damaged",
+    });
     return false;
   }
 }

@@ -7,7 +7,7 @@
  * - The header counts only while it shares a random *token* with the replica's superblock. The token
  *   is removed from the superblock before any write bypasses the store.
  */
-import type { Cause } from "../base/causes.ts";
+import type { Cause, Fault } from "../base/causes.ts";
 import type { LayerPort } from "../volume/layer_types.ts";
 import type { SnapshotLabel, StoreReport } from "../wire/snapshot_frames.ts";
 import { CHUNK_BYTES, MAX_SNAPSHOTS, slotOffset, slotsIn, type StoreHeader } from "./format.ts";
@@ -38,7 +38,7 @@ export interface StoreHost {
   /** The list of snapshots or the state of the store has changed. */
   changed(): void;
   /** These snapshots were lost. */
-  dropped(labels: readonly SnapshotLabel[], why: string): void;
+  dropped(labels: readonly SnapshotLabel[], why: Fault): void;
   /** The store has failed. */
   failed(why: string, cause: Cause): void;
 }
@@ -164,7 +164,7 @@ export class Store {
   }
 
   /** Drops the snapshots that read a chunk from this slot, or from the disk if the slot is -1. */
-  dropReaders(chunk: number, slot: number, why: string): void {
+  dropReaders(chunk: number, slot: number, why: Fault): void {
     this.#drop(
       this.#snapshots.filter(({ serial }) => this.table.find(chunk, serial) === slot),
       why,
@@ -184,7 +184,7 @@ export class Store {
     this.table = new SlotTable(0);
     for (const snapshot of all) snapshot.state = "deleted";
     this.#host.failed(why, cause);
-    this.#host.dropped(ready.map(({ label }) => label), why);
+    this.#host.dropped(ready.map(({ label }) => label), { cause, text: why });
     this.#host.changed();
     for (const snapshot of all) settle(snapshot, why);
     if (this.#blocksAll && !port.hasFailed()) port.setToken(undefined, () => this.#unblock());
@@ -238,12 +238,21 @@ export class Store {
   }
 
   /** Returns the reason if the snapshots in the header are not valid. */
-  *#loading({ tokens, slots, serial, snapshots }: StoreHeader): Steps<string | null> {
+  *#loading({ tokens, slots, serial, snapshots }: StoreHeader): Steps<Fault | null> {
     const token = this.#host.port.token() ?? "";
-    if (!tokens.includes(token)) return "the replica may have been changed without the store";
-    if (slotOffset(slots, slots) > this.#host.io.bytes) return "the store has been truncated";
+    if (!tokens.includes(token)) {
+      return {
+        cause: "store-bypassed",
+        text: "the replica may have been changed without the store",
+      };
+    }
+    if (slotOffset(slots, slots) > this.#host.io.bytes) {
+      return { cause: "store-damaged", text: "the store has been truncated" };
+    }
     const table = new SlotTable(slots);
-    if (!(yield* this.medium.readTable(table))) return "the index of the store is damaged";
+    if (!(yield* this.medium.readTable(table))) {
+      return { cause: "store-damaged", text: "the index of the store is damaged" };
+    }
     this.table = table;
     this.#tokens = [token];
     // Avoid reusing a serial number from the table, which may have entries of a snapshot that never
@@ -295,8 +304,9 @@ export class Store {
       const free = this.table.slots - this.table.used;
       if (chunks.length > 0 && free > 0) yield* this.#preserving(chunks.slice(0, free));
       else if (this.#mustSave || this.#sweepAt < this.table.slots) continue;
-      else if (chunks.length > 0) this.#drop([this.#leastValuable], "the store is full");
-      else break;
+      else if (chunks.length > 0) {
+        this.#drop([this.#leastValuable], { cause: "store-full", text: "the store is full" });
+      } else break;
     }
     this.#isWorking = false;
   }
@@ -344,7 +354,8 @@ export class Store {
       medium.readChunk(chunk, 0, this.#extent, i, () => unreadable.push(chunk))
     );
     for (const chunk of unreadable) {
-      this.dropReaders(chunk, -1, `the disk cannot be read at offset ${chunk * CHUNK_BYTES}`);
+      const text = `the disk cannot be read at offset ${chunk * CHUNK_BYTES}`;
+      this.dropReaders(chunk, -1, { cause: "disk-io", text });
     }
     if (unreadable.length > 0) return;
     const slots = chunks.map((chunk, i) => table.reserve(chunk, serial, medium.buffer(i)));
@@ -355,12 +366,12 @@ export class Store {
     this.#host.progressed();
   }
 
-  #drop(snapshots: readonly Snapshot[], why: string): void {
+  #drop(snapshots: readonly Snapshot[], why: Fault): void {
     const lost = snapshots.filter(({ state }) => state !== "deleted");
     for (const snapshot of lost) snapshot.state = "deleted";
     this.#host.dropped(lost.map(({ label }) => label), why);
     this.#host.changed();
-    for (const snapshot of lost) settle(snapshot, why);
+    for (const snapshot of lost) settle(snapshot, why.text);
     this.work();
   }
 

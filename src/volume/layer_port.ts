@@ -32,6 +32,6 @@ export function layerPort(
     history: () => superblock.value,
     setCopied: (copied, done) => superblock.update({ copied }, done),
     flush: (done) => context.flushDisk(done),
-    note: (level, rule, text) => context.logEvent(level, rule, text),
+    note: (level, rule, text, known) => context.logEvent(level, rule, text, known),
   };
 }

@@ -77,7 +77,12 @@ export interface LayerPort {
   /** Flushes the disk. */
   flush(done: () => void): void;
   /** Logs an event of the volume. */
-  note(level: LogEvent["level"], rule: LogEvent["rule"], text: string): void;
+  note(
+    level: LogEvent["level"],
+    rule: LogEvent["rule"],
+    text: string,
+    known?: LogEvent["known"],
+  ): void;
 }
 
 /** The latest rollback that this node has led. */

@@ -48,7 +48,12 @@ const TABLE: readonly (readonly [name: string, file: string, before: string, aft
   ["token-not-checked", STORE, "!tokens.includes(token)", "false"],
   ["token-kept-without-store", "volume/roles/opening.ts", "isTracked ? found", "true ? found"],
   ["write-before-token-removal", STORE, "if (this.#blocksAll) return chunk;", ""],
-  ["full-store-blocks", STORE, 'this.#drop([this.#leastValuable], "the store is full")', "break"],
+  [
+    "full-store-blocks",
+    STORE,
+    'this.#drop([this.#leastValuable], { cause: "store-full", text: "the store is full" })',
+    "break",
+  ],
   ["slow-store-blocks", "snapshot/keeper.ts", "clock - gate.heldSince >= patience", "false"],
   ["slow-store-crawls", "snapshot/keeper.ts", "this.#arrears > MAX_DELAY_MS", "false"],
   [

@@ -167,13 +167,13 @@ export class StoreWatch {
     return volume;
   }
 
-  #noted({ rule, text }: LogEvent): void {
+  #noted({ rule, text, known: { snapshot, cause } }: LogEvent): void {
     if (rule === "store-failed") this.#mayLackToken = true;
     if (rule === "snapshot-dropped" || rule === "snapshot-deleted") {
-      this.#promised.delete(/snapshot (\S+) on/.exec(text)![1]!);
+      this.#promised.delete(String(snapshot));
     } else if (rule !== "store-failed") return;
-    const isUnfounded = text.includes("damaged") ||
-      (text.includes("without the store") && !this.#mayLackToken);
+    const isUnfounded = cause === "store-damaged" || cause === "store-not-created" ||
+      (cause === "store-bypassed" && !this.#mayLackToken);
     if (!isUnfounded || this.store.isDamaged) return;
     throw new Violation("S4", `no fault explains this event: ${text}`);
   }
