@@ -33,28 +33,27 @@ export type Work =
  * A `preparation` comes before the remaining work is recorded, because no service notices it. After a
  * `transition`, the cluster may no longer be in the state for which the plan was made.
  */
-export const STEP_KINDS: Readonly<Record<Work["action"], "preparation" | "transition" | "other">> =
-  {
-    "install-program": "preparation",
-    "install-unit": "preparation",
-    "create-mount-point": "preparation",
-    "create-store": "preparation",
-    "create-replica": "preparation",
-    "format": "preparation",
-    "unformat": "preparation",
-    "adopt": "preparation",
-    "copy": "preparation",
-    "take-over": "transition",
-    "start-agent": "transition",
-    "await-agent": "transition",
-    "retire-agent": "transition",
-    "move": "transition",
-    "gate-units": "other",
-    "restart-agent": "other",
-    "grow": "other",
-    "push": "other",
-    "verify": "other",
-  };
+export const STEP_KINDS: Record<Work["action"], "preparation" | "transition" | "other"> = {
+  "install-program": "preparation",
+  "install-unit": "preparation",
+  "create-mount-point": "preparation",
+  "create-store": "preparation",
+  "create-replica": "preparation",
+  "format": "preparation",
+  "unformat": "preparation",
+  "adopt": "preparation",
+  "copy": "preparation",
+  "take-over": "transition",
+  "start-agent": "transition",
+  "await-agent": "transition",
+  "retire-agent": "transition",
+  "move": "transition",
+  "gate-units": "other",
+  "restart-agent": "other",
+  "grow": "other",
+  "push": "other",
+  "verify": "other",
+};
 
 /** The resources of a group that a step stops or may move. */
 export interface Interruption {

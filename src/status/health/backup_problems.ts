@@ -53,7 +53,7 @@ export function backupProblems(survey: Survey, volume: VolumeStatus): Problem[] 
     ...survey.reports("backup-damaged", name).map(({ node, detail }) =>
       problem("backup-damaged", "volume", name, {
         at: node,
-        summary: `These backups of volume ${name} are damaged`,
+        summary: `Some backups of volume ${name} are damaged`,
         details: [detail],
         consequence: "They cannot be restored",
         remedies: [remedy(

@@ -33,8 +33,7 @@ export function missingRole(
 ): "one" | "some" | undefined {
   const { unanswered = [], checks: results } = online.find(({ name }) => name === node) ?? {};
   if (objection?.code !== "check-failed") return undefined;
-  const { expect } = checks.find(({ name }) => name === objection.check) ??
-    {};
+  const { expect } = checks.find(({ name }) => name === objection.check) ?? {};
   // The objection names only the first of the required checks that do not pass.
   const unmet = checks.filter(({ name, weight }) => weight === undefined && !results?.[name]);
   const isOnlyCause = unmet.every((use) => use.expect === expect && !unanswered.includes(use.name));

@@ -99,7 +99,14 @@ export function forHeartbeat(findings: readonly Finding[]): Finding[] {
   return sent.map((each) => {
     const output = each.output && causeLines(each.output, left);
     left -= output?.join("").length ?? 0;
-    return { ...each, detail: fittedDetail(each, room), ...(output && { output }) };
+    // A receiver rejects a whole heartbeat for one text that is too long.
+    const values = each.values?.map((value) => value.slice(0, DETAIL_CHARACTERS.each));
+    return {
+      ...each,
+      detail: fittedDetail(each, room),
+      ...(values && { values }),
+      ...(output && { output }),
+    };
   });
 }
 

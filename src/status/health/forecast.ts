@@ -146,8 +146,7 @@ class Aftermath {
     }
     const behind = this.#survey.volumesOf(group).find(({ name }) => !this.#holds(name, node));
     if (behind !== undefined) return `has no up-to-date replica of volume ${behind.name}`;
-    const lacks = group.unready?.[node];
-    if (lacks !== undefined) return `would fail to start it (${lacks})`;
+    if (group.unready?.[node] !== undefined) return "would fail to start it";
     if (this.#lacksFence(node, group)) return `could not fence ${this.#failure.node}`;
     return this.#hasQuorum(node) ? null : "would have no quorum";
   }

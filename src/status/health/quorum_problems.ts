@@ -30,7 +30,7 @@ export function quorumProblems(survey: Survey): Problem[] {
     ...(document.unknownTo === undefined ? [] : [notAMember(survey)]),
     ...(quorum.fence === undefined ? [] : [fencing(survey)]),
     ...(quorum.problem === undefined ? [] : [problem("voters-blocked", "cluster", cluster, {
-      summary: `The voters cannot make decisions`,
+      summary: "The voters cannot make decisions",
       details: [quorum.problem],
       consequence: `${node} cannot start, move or take over the affected groups`,
       remedies: [restoreAll(survey), ...continueAlone(survey)],
