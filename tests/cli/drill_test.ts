@@ -147,7 +147,8 @@ Deno.test("a move that happens between two status polls still counts as downtime
 Deno.test("a drill takes groups with colocation constraints along, and waits for them", () => {
   const ties = { placed: ["web", "app"], partners: ["web", "app"], rivals: [] };
   const against = "is not the node of group app (together_with)";
-  const candidates = [GROUP.candidates![0]!, { ...GROUP.candidates![1]!, against }];
+  const objection = { code: "constraint" } as const;
+  const candidates = [GROUP.candidates![0]!, { ...GROUP.candidates![1]!, against, objection }];
   const web = { ...GROUP, ties, candidates };
   const withApp = (change: object) => ({
     ...HEALTHY,

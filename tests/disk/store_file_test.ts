@@ -24,5 +24,8 @@ Deno.test("creating a store destroys nothing unless it is forced", async () => {
   } finally {
     Deno.removeSync(path);
   }
-  assert.deepEqual(await openInBackground(path, 0), { problem: `${path} does not exist` });
+  assert.deepEqual(await openInBackground(path, 0), {
+    problem: `${path} does not exist`,
+    cause: "disk-missing",
+  });
 });
