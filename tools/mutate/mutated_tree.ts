@@ -25,7 +25,7 @@ export async function withMutatedTree<Result>(
 ): Promise<Result> {
   const folder = await Deno.makeTempDir({ prefix: "bascule-mutated-" });
   try {
-    const more = mutation.test === undefined ? [] : ["tests", "tools/compile"];
+    const more = mutation.test === undefined ? [] : ["tests", "tools"];
     for (const path of [...COPIED, ...more]) copy(`${ROOT}${path}`, `${folder}/${path}`);
     for (const patch of [...mutation.patches, WITHOUT_INVARIANTS]) {
       const path = `${folder}/${patch.file}`;
