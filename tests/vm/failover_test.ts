@@ -1,6 +1,7 @@
 /** A virtual machine on an ordinary volume, with real agents, libvirt and QEMU. */
 import assert from "node:assert/strict";
 import { long } from "../long.ts";
+import { testUnless, whyNot } from "../needs.ts";
 import { type Cluster, DEADTIME, withCluster } from "../e2e/cluster.ts";
 import { e2eTest, must } from "../e2e/network.ts";
 import { GUEST_ADDRESS, Hosts, NEEDS } from "./hosts.ts";
@@ -75,17 +76,24 @@ async function breakGuest(pid: number): Promise<void> {
   ]);
 }
 
-async function hiddenFaults(cluster: Cluster): Promise<void> {
-  const { alpha, beta, network } = cluster;
+async function startGuest(cluster: Cluster): Promise<Hosts> {
   cluster.reconfigure([`deadtime = "${DEADTIME}ms"`, 'deadtime = "10s"']);
   const hosts = new Hosts(cluster);
   await hosts.prepare('monitor_interval = "1s"');
   await cluster.start();
-  await hosts.assertRuns(alpha, 1);
+  await hosts.assertRuns(cluster.alpha, 1);
+  return hosts;
+}
+
+async function internalError(cluster: Cluster): Promise<void> {
+  const [{ alpha }, hosts] = [cluster, await startGuest(cluster)];
   await breakGuest((await hosts.qemu(alpha))!);
   await cluster.until("the guest boots again", () => hosts.reported("boot").length === 2);
   assert.match(alpha.log, /paused \(internal error\)/);
+}
 
+async function unusableDevices(cluster: Cluster): Promise<void> {
+  const [{ beta, network }, hosts] = [cluster, await startGuest(cluster)];
   const xml = `${network.directory}/guest.xml`;
   const source = `<source pool='p' volume='${beta.disk.split("/").at(-1)}'/>`;
   const disk = `<disk type='volume'>${source}<target dev='hdb'/></disk>`;
@@ -102,7 +110,21 @@ async function hiddenFaults(cluster: Cluster): Promise<void> {
   assert.match(await check(), /hdb is the backing disk of volume data/);
 }
 
-long(e2eTest)("an internal error of QEMU and a backing disk in a storage pool are detected", [
-  ...NEEDS,
-  "gdb",
-], () => withCluster({}, hiddenFaults));
+/** On some processors, GDB 13 cannot write the registers, and so cannot call a function. */
+function debuggerTest(name: string, body: () => Promise<void>): void {
+  const reason = whyNot(["gdb"], [
+    "gdb -batch -readnever -ex 'set breakpoint pending on' -ex 'break exit' -ex run " +
+    "-ex 'call (int)getpid()' /bin/true",
+    "a gdb that can call functions on this processor",
+  ]);
+  if (reason === undefined) e2eTest(name, NEEDS, body);
+  else testUnless(reason, name, body);
+}
+
+long(debuggerTest)("an internal error of QEMU is detected", () => withCluster({}, internalError));
+
+e2eTest(
+  "an inactive network and a backing disk in a storage pool are detected",
+  NEEDS,
+  () => withCluster({}, unusableDevices),
+);
