@@ -3,6 +3,7 @@
  */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
+import { formatDifferences } from "../../src/config/changes/change_text.ts";
 import type { StatusConfig } from "../../src/config/types.ts";
 import type { JournalEntry } from "../../src/status/journal_entries.ts";
 import type { StatusDocument } from "../../src/status/types.ts";
@@ -140,8 +141,9 @@ portTest("each path returns the expected status code and a reason", async ({ get
   assert.equal(await answers("/health/volumes/data"), await answers("/health/volumes"));
   assert.match(
     await answers("/health"),
-    /^503 DOWN: Group mail is not running: no candidate is online/,
+    /^503 DOWN: Group mail is not running\. \(and 3 more\)\n/,
   );
+  assert.match(await answers("/"), /no candidate is online/);
   assert.match(await answers("/metrics"), /^200 .*[^]*^bascule_quorum 1$/m);
   assert.match(await answers("/v1/status?x=1"), /^200 \{"cluster":"web"/);
   assert.match(await answers("/v1/command"), /^404 /);
@@ -295,7 +297,18 @@ portTest(
     ...DOCUMENT,
     config: {
       ...RUNNING,
-      restart: ['groups.web.resources was ["hunter2"], becomes\n["hunter2"]'],
+      ...formatDifferences({
+        live: [],
+        refused: [],
+        restart: [{
+          kind: "changed",
+          section: "groups",
+          name: "web",
+          key: "resources",
+          before: '["hunter2"]',
+          after: '\n["hunter2"]',
+        }],
+      }),
       problem: '/etc/bascule/bascule.toml:3:1: cluster.quorum: "hunter2" is not known here',
     },
   },
