@@ -314,7 +314,7 @@ export const RESOURCE_RULES = {
   ),
   "address-withheld": actNow(
     "A mount of the group was unmounted or covered, so the agent removed a virtual IP address.",
-    "In maintenance mode, restore the mount and start the services. Otherwise the agent does so.",
+    "Unmount any file system that covers the mount, and end maintenance mode if it is on.",
   ),
   "hidden-files": actSoon(
     "Files were written to a mount point while it was not mounted, and the mount hides them.",

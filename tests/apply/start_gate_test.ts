@@ -58,7 +58,9 @@ async function aroundTheGate(admin: Administrator): Promise<void> {
   await admin.sh("node2", `ip address add 10.88.0.3/24 dev ${INTERFACE}`);
   await until(admin, "witness", reports("stray-copy:web:node2"));
   await until(admin, "witness", reports("gate-missing:web:node2"));
-  await until(admin, "witness", "bascule status --json | grep -c 'app is running.*; interface'");
+  for (const detail of ["app is running", "interface .* has the virtual"]) {
+    await until(admin, "witness", `bascule status --json | grep -c '${detail}'`);
+  }
   await admin.sh("node1", "bascule move web node2");
   assert.equal(await admin.sh("node2", SERVED), "replicated\n");
   assert.ok(!await starts(admin, "node1", "cache"));

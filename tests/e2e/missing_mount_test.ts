@@ -109,17 +109,21 @@ e2eTest(
       ];
       await scene.start();
       await must(alpha.command("maintenance", "on"));
-      await scene.removeStorage(`./db stop; mount -t tmpfs wrong mnt; ${DAEMON}`);
-      // Breaks when the return of the mount is enough, although the stray copy still has the port.
-      await scene.sh(alpha, "umount --lazy mnt");
+      await scene.removeStorage("./db stop; umount mnt");
+      // Breaks when the return of the mount is enough, although a stray copy has the port.
+      await scene.sh(alpha, DAEMON.replace("--pidfile", "--dir $PWD --pidfile"));
+      await scene.sh(alpha, "mount --bind storage mnt");
       await scene.expectSilence();
       await scene.sh(alpha, "redis-cli shutdown; ./db start");
       await scene.expectData();
+      await cluster.until("the repair is reported", async () =>
+        (await alpha.bascule("health")).code !== 4);
 
       await scene.removeStorage(`./db stop; umount mnt; ${DAEMON}`);
       assert.equal((await alpha.bascule("health")).code, 4);
       // Breaks when a regained lease or an adoption restores the address.
-      const isFrozen = async () => (await alpha.group())?.state === "frozen";
+      const isFrozen = async () =>
+        (await alpha.group())?.state === "frozen";
       for (const node of [beta, witness]) node.pause();
       await cluster.until("alpha has lost its lease", isFrozen);
       for (const node of [beta, witness]) node.resume();
@@ -147,6 +151,17 @@ e2eTest(
       await scene.expectSilence();
       await must(alpha.command("maintenance", "off"));
       await scene.expectData();
+
+      // Breaks when a cover is forgotten once it is gone, or when the agent restarts.
+      for (const start of [DAEMON, "./db start"]) {
+        await must(alpha.command("maintenance", "on"));
+        await scene.removeStorage(`./db stop; mount -t tmpfs wrong mnt; ${start}`);
+        await scene.sh(alpha, "umount --lazy mnt");
+        if (start !== DAEMON) await must(alpha.command("restart"));
+        await scene.expectSilence();
+        await must(alpha.command("maintenance", "off"));
+        await scene.expectData();
+      }
 
       await scene.sh(beta, DAEMON);
       await must(alpha.command("move", "web", "beta"));

@@ -54,6 +54,8 @@ Deno.test("the kernel's mount table is parsed, including escaped names", () => {
 `;
   assert.deepEqual(parseMountTable(text), [
     {
+      id: "22",
+      parentId: "27",
       device: "0:21",
       root: "/",
       path: "/proc",
@@ -62,6 +64,8 @@ Deno.test("the kernel's mount table is parsed, including escaped names", () => {
       options: ["rw", "nosuid", "rw"],
     },
     {
+      id: "36",
+      parentId: "35",
       device: "98:0",
       root: "/mnt1",
       path: "/a b\\c\t",

@@ -263,6 +263,29 @@ await mountTest("the script Filesystem is protected like a mount", async (rig) =
   assert.equal(read(`${rig.path}/rows`), "1\n1");
 });
 
+await mountTest(
+  "a script's mount fails when it is covered, although its status succeeds",
+  async (rig) => {
+    const path = `${rig.path}/inner`;
+    const text =
+      '#!/bin/sh\ncase $3 in start) mount "$1" "$2"; : >"$0.up";; stop) umount "$2"; rm -f "$0.up";;\n' +
+      'status) [ ! -e "$0.up" ] || echo running;; esac';
+    Deno.mkdirSync(path);
+    Deno.writeTextFileSync(`${rig.dir}/Filesystem`, text, { mode: 0o755 });
+    const script = { script: "Filesystem", directory: rig.dir, args: [rig.device, path] };
+    for (const covered of [path, rig.path]) {
+      const mount = { ...rig.mount, kind: "heartbeat", ...script, monitorInterval: 50 } as const;
+      await using group = new Group(rig.dir, [mount]);
+      await group.start();
+      group.runner.setMaintenance(true);
+      await must(["mount", "-t", "tmpfs", "wrong", covered]);
+      await group.until("failed-held").finally(() => must(["umount", covered]));
+      await sleep(300);
+      assert.match(group.runner.resources()[0]!.failure!, /was covered by the mount of wrong/);
+    }
+  },
+);
+
 Deno.test("the mount point of a mount unit follows from its name", () => {
   const pathOf = (unit: string) => mountPointOf({ kind: "systemd", id: unit, ...TIMES, unit });
   assert.equal(pathOf("srv-caf\\xc3\\xa9\\x2ddb.mount"), "/srv/café-db");

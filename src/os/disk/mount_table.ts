@@ -5,6 +5,9 @@
 
 /** An entry of the mount table, which may be a bind mount. */
 export interface Mount {
+  /** Unique among the mounts that exist, including those that were unmounted lazily. */
+  readonly id: string;
+  readonly parentId: string;
   /** MAJOR:MINOR of the device. File systems such as btrfs report a virtual device. */
   readonly device: string;
   /** The place in the file system that is mounted. It is `/` except for bind mounts and subvolumes. */
@@ -24,6 +27,23 @@ export interface Mount {
  */
 export async function mountTable(pid: number | "self" = "self"): Promise<Mount[]> {
   return parseMountTable(await Deno.readTextFile(`/proc/${pid}/mountinfo`));
+}
+
+/**
+ * Returns the mount that is visible on a mount point. If a mount on a parent directory hides all
+ * mounts on that path, it returns the hiding mount.
+ */
+export function visibleOn(path: string, table: readonly Mount[]): Mount | undefined {
+  // A mount over "/" does not change the root directory of a running process.
+  const above = table.filter((each) => each.path !== "/" && isWithin(path, each.path));
+  const coverOf = (mount: Mount | undefined, depth = 0): Mount | undefined =>
+    mount === undefined || depth > above.length
+      ? undefined
+      : above.find((each) =>
+        each.parentId === mount.parentId && each.path.length < mount.path.length
+      ) ?? coverOf(above.find(({ id }) => id === mount.parentId), depth + 1);
+  const there = above.filter((each) => each.path === path);
+  return there.findLast((each) => !coverOf(each)) ?? coverOf(there.at(-1));
 }
 
 /** A mount in a mount namespace that is not this process's. */
@@ -105,10 +125,12 @@ export function parseMountTable(text: string): Mount[] {
   return text.split("\n").flatMap((line) => {
     // For example: 36 35 98:0 /mnt1 /mnt2 rw,noatime master:1 - ext3 /dev/root rw,errors=continue
     const [mount = "", system = ""] = line.split(" - ");
-    const [, , device, root = "", path, own] = mount.split(" ");
+    const [id = "", parentId = "", device, root = "", path, own] = mount.split(" ");
     const [type, source, common] = system.split(" ");
     if (device === undefined || path === undefined || source === undefined) return [];
     return [{
+      id,
+      parentId,
       device,
       root: unescape(root),
       path: unescape(path),

@@ -7,7 +7,7 @@ import { errorMessage } from "../../base/errors.ts";
 import { identityOf, parentOf, type ProcessIdentity } from "../../os/process/process.ts";
 import { socketDevices } from "../../os/net/unix_diag.ts";
 import { fallbackFor } from "../process/busybox.ts";
-import { isWithin, majorAndMinor } from "../../os/disk/mount_table.ts";
+import { isWithin, majorAndMinor, type Mount, mountTable } from "../../os/disk/mount_table.ts";
 import { runUntilBlocked } from "./until_blocked.ts";
 
 /** A process, and the name of its program. */
@@ -164,6 +164,25 @@ export async function holdersOf(
     if (Number(on) === rdev || Number(on) === shown) pids.push(Number(pid));
   });
   return othersAmong(pids);
+}
+
+/** Finds the processes that still have files open on a mount that was unmounted lazily. */
+export async function detachedUsers(
+  { id, device, path }: Mount,
+  complain: (text: string) => void,
+): Promise<FileUser[]> {
+  const [pids, devices] = [[] as number[], new Set([device])];
+  const what: Query = { patterns: ["^/"], prints: "devices", skipsMaps: true };
+  const links: string[] = [];
+  await search(path, what, complain, (line) => void links.push(linkTo(devices, line) ?? ""));
+  for (const link of links.filter((each) => each.includes("/fd/"))) {
+    const pid = link.split("/")[2]!;
+    const info = await Deno.readTextFile(link.replace("/fd/", "/fdinfo/")).catch(() => "");
+    const isOwn = namespaceOf(pid) === namespaceOf("self");
+    if (isOwn && info.includes(`\nmnt_id:\t${id}\n`)) pids.push(Number(pid));
+  }
+  // If the mount has ended, its id and its device number may belong to a new one.
+  return (await mountTable()).some((each) => each.id === id) ? [] : othersAmong(pids);
 }
 
 async function commandFor({ patterns, prints, skipsMaps }: Query): Promise<string[]> {

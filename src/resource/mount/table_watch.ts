@@ -1,7 +1,7 @@
 /** Reports at once when the mount on a path changes. All groups share one watch of the mount table. */
 import { followMountChanges } from "../../os/io/mount_changes.ts";
 import { pause } from "../../os/process/timers.ts";
-import { type Mount, mountTable } from "../../os/disk/mount_table.ts";
+import { deviceOf, type Mount, mountTable, visibleOn } from "../../os/disk/mount_table.ts";
 
 /** Before Linux 5.8, a read of the table can skip entries while other mounts are removed. */
 const READS = 3;
@@ -9,21 +9,21 @@ const READS = 3;
 const PAUSE_MS_PER_MOUNT = 0.05;
 
 interface Watch {
-  readonly mount: Mount;
-  readonly changed: (visible: Mount | undefined, isSame: boolean) => void;
-  isSame: boolean;
+  readonly path: string;
+  readonly changed: (visible: Mount | undefined) => void;
+  shown: string;
 }
 
 const watches = new Set<Watch>();
 let following: AbortController | undefined;
 
-/** Returns the mount that is visible on a path. */
-export function visibleOn(path: string, table: readonly Mount[]): Mount | undefined {
-  return table.findLast((mount) => mount.path === path);
+/** Is equal for two mounts that show the same files on the same path. */
+export function identityOf(mount: Mount | undefined): string {
+  return JSON.stringify(mount ? [mount.path, deviceOf(mount), mount.root] : null);
 }
 
 /**
- * Calls `changed` when the mount is unmounted or covered, and when its files are visible again. If
+ * Calls `changed` whenever the path of the mount begins to show other files than before. If
  * the table cannot be read, the mount's health check reports that.
  *
  * @returns a function that ends the watch
@@ -35,7 +35,7 @@ export function watchMount(mount: Mount, changed: Watch["changed"]): () => void 
       if (following === own) following = undefined;
     });
   }
-  const watch = { mount, changed, isSame: true };
+  const watch = { path: mount.path, changed, shown: identityOf(mount) };
   watches.add(watch);
   return () => {
     if (!watches.delete(watch) || watches.size > 0) return;
@@ -48,14 +48,12 @@ async function compare(signal: AbortSignal): Promise<void> {
   let [differing, table] = [[...watches], [] as Mount[]];
   for (let read = 0; read < READS && differing.length > 0; read++) {
     table = await mountTable();
-    differing = differing.filter(({ mount: { path, device, root }, isSame }) => {
-      const visible = visibleOn(path, table);
-      return isSame !== (visible?.device === device && visible.root === root);
-    });
+    differing = differing.filter(({ path, shown }) => identityOf(visibleOn(path, table)) !== shown);
   }
   for (const watch of differing) {
-    watch.isSame = !watch.isSame;
-    if (watches.has(watch)) watch.changed(visibleOn(watch.mount.path, table), watch.isSame);
+    const visible = visibleOn(watch.path, table);
+    watch.shown = identityOf(visible);
+    if (watches.has(watch)) watch.changed(visible);
   }
   await pause(PAUSE_MS_PER_MOUNT * table.length, signal);
 }

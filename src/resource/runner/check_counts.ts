@@ -62,3 +62,8 @@ export function deferAdoption(slot: Slot, now: number): void {
   slot.awaitsAdoption = true;
   slot.nextMonitor = now + (slot.config.monitorInterval || Infinity);
 }
+
+/** Makes the next check of a failed resource due. */
+export function hastenCheck(slot: Slot, now: number): void {
+  if (slot.state === "failed") slot.nextMonitor = now;
+}

@@ -81,6 +81,8 @@ export class GroupRunner {
     isRunning: (index) => this.#runner.states()[index] === "running",
     inMaintenance: () => this.#inMaintenance,
     node: () => this.#context.node,
+    runtimeDir: () => this.#context.runtimeDir,
+    recheck: () => this.#feed({ type: "recheck" }),
     note: (rule, text, index) => this.#note("warning", rule, text, index),
     pass: (what, index) => this.#pass(what, index),
   });

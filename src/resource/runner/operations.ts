@@ -36,7 +36,6 @@ export class Operations {
       this.#ports.feed({ type: "stalled", operation, milliseconds });
     const isAdoption = action === "start" && left === true;
     const isChecked = action === "start" && !left && !isPartial;
-    if (action !== "monitor" && !isAdoption) this.mounts.forget(kind);
     const performer: Performer = {
       resource: kind,
       config,
@@ -48,9 +47,11 @@ export class Operations {
       checks: isChecked ? this.checks.before(resource, controller.signal, extend) : null,
       extend,
     };
-    const work = perform(performer, action, controller.signal);
-    const isStop = action === "stop" || action === "forcedStop";
-    const result = await (isStop ? work : this.mounts.review(member, isAdoption, work));
+    const result = await this.mounts.around(
+      member,
+      isAdoption ? "adoption" : action === "forcedStop" ? "stop" : action,
+      () => perform(performer, action, controller.signal),
+    );
     if (isChecked) this.checks.withdrawPermits();
     this.#running.delete(operation);
     return result;

@@ -127,7 +127,10 @@ export class Runner {
       case "resume":
         return this.#handleResume(now);
       case "hold":
-        return this.#handleHold(now, event.on);
+        this.#held = event.on;
+        return event.on || this.#suspended ? undefined : this.#handlePending(now);
+      case "recheck":
+        return this.#slots.forEach((slot) => counts.hastenCheck(slot, now));
       case "finished":
         return this.#handleFinished(now, event.operation, event);
       case "died":
@@ -208,11 +211,6 @@ export class Runner {
       slot.nextMonitor = now + (slot.config.monitorInterval || Infinity);
     });
     this.#handlePending(now);
-  }
-
-  #handleHold(now: number, on: boolean): void {
-    this.#held = on;
-    if (!on && !this.#suspended) this.#handlePending(now);
   }
 
   /** Handles the failures that were deferred during a suspension or maintenance mode. */

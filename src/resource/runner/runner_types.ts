@@ -65,6 +65,8 @@ export type RunnerEvent =
   | ({ readonly type: "replace" } & Replacement)
   | { readonly type: "suspend" }
   | { readonly type: "resume" }
+  /** An administrator has repaired something, so the failed resources are checked at once. */
+  | { readonly type: "recheck" }
   /** Turns maintenance mode on or off. While it is on, failures are reported but not acted on. */
   | { readonly type: "hold"; readonly on: boolean }
   /**

@@ -6,24 +6,26 @@
 import { errorMessage } from "../../base/errors.ts";
 import { mountPointOf, runsPrograms } from "../../config/constraints/kind_traits.ts";
 import type { Member, ResourceKind } from "../kind.ts";
-import { mountTable, parseMountTable } from "../../os/disk/mount_table.ts";
-import { visibleOn, watchMount } from "../mount/table_watch.ts";
 import { limited } from "./probe.ts";
 import type { StartPorts } from "./start_checks.ts";
+import { WatchedMount } from "./watched_mount.ts";
 
 /** What the watch needs from the group's runner. */
 export interface WatchPorts extends StartPorts {
+  runtimeDir(): string | undefined;
   inMaintenance(): boolean;
   isRunning(index: number): boolean;
   pass(what: "suspend" | "resume", index: number): void;
+  /** Runs the health checks of all failed resources now. */
+  recheck(): void;
 }
 
 /** Watches the mounts of one group, from their starts to their stops. */
 export class MountWatch {
   readonly #ports: WatchPorts;
-  /** The functions that end the watch of each mount. */
-  readonly #watches = new Map<ResourceKind, () => void>();
-  readonly #lost = new Set<ResourceKind>();
+  readonly #mounts = new WeakMap<ResourceKind, WatchedMount>();
+  /** The latest start or stop of each resource. The runner may have abandoned an earlier one. */
+  readonly #latest = new WeakMap<ResourceKind, object>();
   /** The withdrawn addresses, each with the result of its health checks. */
   readonly #withheld = new Map<ResourceKind, string>();
   /** Aborted by every event that outdates the checks in progress. */
@@ -43,53 +45,53 @@ export class MountWatch {
 
   /** Must precede an adoption, which restores the addresses long before it checks the mounts. */
   inherit(): void {
-    const mounts = this.#ports.members().filter((it) => it.config.kind === "mount" && pathOf(it));
-    if (mounts.length === 0) return;
-    const table = parseMountTable(Deno.readTextFileSync("/proc/self/mountinfo"));
-    for (const mount of mounts) {
-      const path = pathOf(mount)!;
-      if (!visibleOn(path, table)) this.#lose(mount, unmounted(path));
-    }
+    for (const member of this.#ports.members()) this.#mountOf(member)?.inherit();
   }
 
-  /** Awaits a start or health check that has just begun, whose result it may turn into a failure. */
-  async review<T extends { readonly failure?: string }>(
+  /** Performs an operation. A start or a health check fails if the resource is not trusted. */
+  async around<T extends { readonly failure?: string }>(
     member: Member,
-    isAdoption: boolean,
-    operation: Promise<T>,
+    what: "start" | "adoption" | "monitor" | "stop",
+    operation: () => Promise<T>,
   ): Promise<T> {
-    const [{ signal }, result] = [this.#checks, await operation];
-    let failure = this.#withheld.get(member.kind) ?? result.failure;
-    if (pathOf(member) !== undefined && !signal.aborted) {
-      if (failure !== undefined && isAdoption) this.#lose(member, failure);
-      failure ??= await this.#confirm(member);
+    const [{ kind }, mount] = [member, this.#mountOf(member)];
+    if (what === "start" || what === "stop") this.#forget(kind);
+    const latest = this.#latest.get(kind);
+    const isCurrent = () => this.#latest.get(kind) === latest;
+    const result = await operation();
+    if (!isCurrent()) return result;
+    if (what === "stop") {
+      const node = this.#ports.node();
+      await mount?.endCoverUsers((users) =>
+        this.#ports.note("stray-stopped", `On ${node}, killed ${users}`, this.#indexOf(kind))
+      );
+      return result;
     }
+    if (mount && result.failure !== undefined) {
+      if (what === "adoption" && mount.isPlaced) mount.lose(result.failure);
+    } else if (mount) {
+      if (what !== "monitor") await mount.begin(what === "adoption", isCurrent);
+      if (what !== "start") await this.#examine(kind, mount);
+    }
+    const failure = this.#withheld.get(kind) ?? result.failure ?? mount?.fault;
     return failure === undefined ? result : { ...result, failure };
   }
 
-  /** Must precede each stop, and each start that is not an adoption. */
-  forget(kind: ResourceKind): void {
-    this.#outdateChecks();
-    this.#withheld.delete(kind);
-    this.#watches.get(kind)?.();
-    this.#watches.delete(kind);
-  }
-
   close(): void {
-    for (const { kind } of this.#ports.members()) this.forget(kind);
-    this.#checks.abort("closed");
+    for (const { kind } of this.#ports.members()) this.#forget(kind);
   }
 
   /** Restores each address if all mounts are back, and the services before the address run. */
   async release(): Promise<void> {
     if (this.#withheld.size === 0 || this.#isReleasing) return;
     const [members, { signal }] = [this.#ports.members(), this.#checks];
-    if (members.some(({ kind }) => this.#lost.has(kind))) return;
+    if (members.some(({ kind }) => this.#mounts.get(kind)?.fault)) return;
     this.#isReleasing = true;
     for (const [index, member] of members.entries()) {
       if (signal.aborted || this.#withheld.size === 0) break;
       if (this.#withheld.delete(member.kind)) {
         if (!this.#ports.isSuspended()) this.#ports.pass("resume", index);
+        this.#ports.recheck();
       } else if (index > this.#firstLost && !await this.#runs(index, signal)) break;
     }
     this.#isReleasing = false;
@@ -108,66 +110,58 @@ export class MountWatch {
     return state === "running";
   }
 
-  /** Watches a mount that is in place. Returns a description of any stray copy underneath it. */
-  async #confirm(member: Member): Promise<string | undefined> {
-    const [{ kind }, path, { signal }] = [member, pathOf(member)!, this.#checks];
-    const isDoubted = this.#lost.has(kind) || this.#ports.inMaintenance();
-    if (!isDoubted && this.#watches.has(kind)) return undefined;
-    const strays = isDoubted && await kind.mountPoint?.endCoveredWriters().catch(() => null);
-    const mount = visibleOn(path, await mountTable().catch(() => []));
-    if (signal.aborted) return undefined;
-    if (strays) {
-      this.#lose(member, strays);
-      return strays;
-    }
-    if (this.#watches.has(kind) && (mount === undefined || !this.#lost.has(kind))) return undefined;
-    this.#lost.delete(kind);
-    const endPrevious = this.#watches.get(kind);
-    // The path of a script may be a symbolic link, which the table never shows.
-    if (mount !== undefined) {
-      const changed = (visible: typeof mount | undefined, isSame: boolean) =>
-        isSame ? void this.#confirm(member).then(() => this.release()) : this.#lose(
-          member,
-          visible ? `${visible.source} is mounted over ${path}` : unmounted(path),
-        );
-      this.#watches.set(kind, watchMount(mount, changed));
-    }
-    endPrevious?.();
-    return undefined;
+  /** Trusts a mount that is in place only if no stray copy works underneath it. */
+  async #examine(kind: ResourceKind, mount: WatchedMount): Promise<void> {
+    if (!mount.isPlaced || !mount.fault && !this.#ports.inMaintenance()) return;
+    const { signal } = this.#checks;
+    const strays = await kind.mountPoint?.endCoveredWriters().catch(() => mount.fault);
+    if (signal.aborted) return;
+    if (strays) mount.lose(strays);
+    else mount.trust();
   }
 
-  #lose(mount: Member, reason: string): void {
+  #mountOf({ config, kind }: Member): WatchedMount | undefined {
+    const path = config.monitorInterval > 0 ? mountPointOf(config) : undefined;
+    if (path !== undefined && !this.#mounts.has(kind)) {
+      const events = {
+        lost: (reason: string) => this.#withdraw(this.#indexOf(kind), reason),
+        returned: () => this.#ports.recheck(),
+      };
+      this.#mounts.set(kind, new WatchedMount(path, this.#ports.runtimeDir(), events));
+    }
+    return this.#mounts.get(kind);
+  }
+
+  #withdraw(mount: number, reason: string): void {
     const members = this.#ports.members();
-    const at = members.findIndex(({ kind }) => kind === mount.kind);
-    this.#firstLost = this.#withheld.size > 0 ? Math.min(this.#firstLost, at) : at;
+    const until = `until ${
+      members[mount]?.config.id
+    } and the services before the address run again`;
+    this.#firstLost = this.#withheld.size > 0 ? Math.min(this.#firstLost, mount) : mount;
     this.#outdateChecks();
-    this.#lost.add(mount.kind);
     for (const [index, { config, kind }] of members.entries()) {
       if (config.kind !== "ip" || this.#withheld.has(kind)) continue;
-      const until = `until ${mount.config.id} and the services before the address run again`;
       this.#withheld.set(kind, `it is withdrawn ${until}`);
       this.#ports.pass("suspend", index);
-      this.#ports.note(
-        "address-withheld",
-        `On ${this.#ports.node()}, ${reason}. ${config.id} is withdrawn ${until}`,
-        index,
-      );
+      const text = `On ${this.#ports.node()}, ${reason}. ${config.id} is withdrawn ${until}`;
+      this.#ports.note("address-withheld", text, index);
     }
-    this.#ports.died(at, reason);
+    this.#ports.died(mount, reason);
+  }
+
+  #forget(kind: ResourceKind): void {
+    this.#outdateChecks();
+    this.#latest.set(kind, {});
+    this.#withheld.delete(kind);
+    this.#mounts.get(kind)?.endWatch();
+  }
+
+  #indexOf(kind: ResourceKind): number {
+    return this.#ports.members().findIndex((member) => member.kind === kind);
   }
 
   #outdateChecks(): void {
-    if (this.#checks.signal.aborted) return;
     this.#checks.abort("the group has changed");
     this.#checks = new AbortController();
   }
-}
-
-/** The mount point of a mount that is monitored. */
-function pathOf({ config }: Member): string | undefined {
-  return config.monitorInterval > 0 ? mountPointOf(config) : undefined;
-}
-
-function unmounted(path: string): string {
-  return `nothing is mounted on ${path}`;
 }
