@@ -6,6 +6,7 @@ import type { ResourceGuard } from "./resource_guard.ts";
 import type { AddressRecord } from "./service_address.ts";
 import type { Caveat } from "./caveat.ts";
 import type { Rule } from "../explanations/rules.ts";
+import { maskSecrets } from "./output_secrets.ts";
 
 /** The operations that the agent offers to resources for one volume. */
 export interface VolumeControl {
@@ -276,11 +277,12 @@ const KEPT_LINES = 50;
  * because they may explain a failure. Later lines do not, because a daemon may inherit the output
  * and write indefinitely.
  */
-export function operationOutput({ log, output, printed }: ResourceContext, id: string) {
+export function operationOutput({ log, output, printed, configured }: ResourceContext, id: string) {
   let lines = 0;
   return (line: string) => {
-    printed?.(id, line);
-    if (++lines <= KEPT_LINES) log("info", `${id}: ${line}`);
+    const masked = maskSecrets(line, configured?.(id));
+    printed?.(id, masked);
+    if (++lines <= KEPT_LINES) log("info", `${id}: ${masked}`);
     else output(`${id}: ${line}`, id);
   };
 }
@@ -298,9 +300,12 @@ export function childEnvironment(context: ResourceContext, id: string): Record<s
 }
 
 /** Returns the handler for the output of a running service. */
-export function serviceOutput(context: Pick<ResourceContext, "output" | "printed">, id: string) {
+export function serviceOutput(
+  context: Pick<ResourceContext, "output" | "printed" | "configured">,
+  id: string,
+) {
   return (line: string) => {
-    context.printed?.(id, line);
+    context.printed?.(id, maskSecrets(line, context.configured?.(id)));
     context.output(`${id}: ${line}`, id);
   };
 }

@@ -193,7 +193,13 @@ const COMMON: Record<string, () => Promise<void>> = {
 
   async "a start fails if a container is unhealthy"() {
     await sh(`touch ${DIR}/sick`);
-    await assert.rejects(newKind().start(never()), /db.1 is unhealthy. For details, run/);
+    const lines: string[] = [];
+    const kind = newKind(testContext({ runtimeDir: DIR, printed: (_, it) => void lines.push(it) }));
+    // A loaded machine can miss the time limit for the output.
+    await until("the output is collected", async () => {
+      await assert.rejects(kind.start(never()), /db.1 is unhealthy. For details, run/);
+      return lines.includes("fatal: db is sick");
+    });
     assert.ok(!logOf(DIR).includes("web a"));
   },
 

@@ -6,6 +6,7 @@ const PATIENCE = 180_000;
 
 /** web takes longer to stop than db, so the log shows whether both got the signal together. */
 const SERVICE = `read node </node
+test ! -e /shared/sick || echo "fatal: $1 is sick"
 trap 'test $1 = db || sleep 0.5; echo $1 stopped $node >>/shared/log; exit' TERM
 while :; do echo $1 $node >>/shared/log; : >/dev/shm/up; sleep 0.1; done
 `;

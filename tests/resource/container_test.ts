@@ -186,3 +186,22 @@ withDirectory("the guard freezes and ends a container that a daemon runs", async
   group.runner.close();
   await group.guard.gone();
 }, { needs: ["cc"] });
+
+withDirectory("a failed container is explained by the output of its last run", async (dir) => {
+  const config = engine(dir, `logs) echo "fatal: db://a:b@c" >&2 ;; container) is exited 0 ;;`);
+  const lines = new Set<string>();
+  const context = testContext({ printed: (_, line) => void lines.add(line) });
+  const kind = new ContainerKind(config, context);
+  await assert.rejects(kind.start(never()), /is exited/);
+  // A loaded machine can miss the time limit.
+  for (let left = 20; lines.size === 0 && left > 0; left--) await kind.monitor(never());
+  assert.deepEqual([...lines], ["fatal: db://…@c"]);
+  assert.match(Deno.readTextFileSync(`${dir}/calls`), /^logs --tail 30 --since \S+Z web$/m);
+
+  lines.clear();
+  for (const fault of ["echo late; sleep 30", "echo no log driver; exit 1"]) {
+    engine(dir, `logs) ${fault} ;; container) is exited 0 ;;`);
+    assert.equal((await kind.monitor(never())).state, "stopped");
+  }
+  assert.deepEqual([...lines], []);
+});

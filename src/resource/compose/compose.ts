@@ -17,6 +17,7 @@ import { runningMs } from "../../os/process/running_time.ts";
 import { pause, withTimeout } from "../../os/process/timers.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
 import { findEngine, providesEngine } from "../kinds/container_engine.ts";
+import { ContainerOutput } from "../kinds/container_output.ts";
 import { guardContainers, prepareScopes, releaseScopes } from "../kinds/container_scopes.ts";
 import { announceStarts, withdrawStarts } from "../kinds/pending_starts.ts";
 import type { Earlier } from "../preflight.ts";
@@ -39,6 +40,7 @@ export class ComposeKind implements ResourceKind {
   readonly #config: ComposeResource;
   readonly #context: ResourceContext;
   readonly #watch: ExitWatch;
+  readonly #output: ContainerOutput;
   readonly #record: StartRecord;
   readonly #overridePath: string;
   /** The time at which the last start completed, in milliseconds of CLOCK_BOOTTIME. */
@@ -49,6 +51,7 @@ export class ComposeKind implements ResourceKind {
     this.#config = config;
     this.#context = context;
     this.#watch = new ExitWatch(this, config, context);
+    this.#output = new ContainerOutput(config, context);
     this.#record = new StartRecord(path);
     this.#overridePath = `${path}.override.yaml`;
   }
@@ -104,7 +107,7 @@ export class ComposeKind implements ResourceKind {
     const [restarting] = await removePolicies(this.#config, containers, signal);
     if (restarting) return { state: "failed", reason: describePolicy(restarting) };
     this.#watch.follow(...lastingProcesses(this.#record.value ?? started).map(({ pid }) => pid));
-    return this.#healthOf(started, containers);
+    return await this.#healthOf(started, containers, signal);
   }
 
   async leftover(signal: AbortSignal): Promise<Health> {
@@ -161,10 +164,11 @@ export class ComposeKind implements ResourceKind {
     await this.#context.guard?.admit(signal);
     this.#track(containers);
     await prepareScopes(this.#context, this.#config.id, containers, signal);
+    this.#output.begin();
     const attempts = new Map<string, Attempts>();
     for (;;) {
       const { start, pending, failed } = nextStep(services, containers, attempts, runningMs());
-      if (failed) throw new Error(this.#explain(failed));
+      if (failed) throw new Error(await this.#diagnose(failed, signal));
       if (pending.length === 0) return;
       if (start.length === 0) await pause(ASK_INTERVAL, signal);
       const refusal = start.length === 0 ? null : await this.#request(start, signal);
@@ -227,7 +231,11 @@ export class ComposeKind implements ResourceKind {
     for (const { pid, service } of processes) if (service) guard?.enclosure()?.started(pid);
   }
 
-  #healthOf({ services }: Started, containers: readonly Container[]): Health {
+  async #healthOf(
+    { services }: Started,
+    containers: readonly Container[],
+    signal: AbortSignal,
+  ): Promise<Health> {
     let doubt: string | undefined;
     for (const { name, count } of services.filter(({ isOneShot }) => !isOneShot)) {
       const own = containers.filter(({ service }) => service === name);
@@ -236,7 +244,7 @@ export class ComposeKind implements ResourceKind {
       }
       for (const each of own) {
         if (each.status !== "running" || each.health === "unhealthy" && !this.#wasFrozen(each)) {
-          return { state: "failed", reason: this.#explain(each) };
+          return { state: "failed", reason: await this.#diagnose(each, signal) };
         }
         if (!["", "healthy"].includes(each.health)) doubt = describe(each);
       }
@@ -250,6 +258,12 @@ export class ComposeKind implements ResourceKind {
   #wasFrozen({ checkPeriod }: Container): boolean {
     const since = Math.max(this.#startedAt, boottimeMs() - 2 * checkPeriod);
     return this.#context.guard?.lapsedSince(since) ?? false;
+  }
+
+  /** Collects the output of a failed container, and returns the reason of the failure. */
+  async #diagnose(container: Container, signal: AbortSignal): Promise<string> {
+    await this.#output.collect(container.name, signal);
+    return this.#explain(container);
   }
 
   #explain(container: Container): string {

@@ -31,6 +31,7 @@ import { guardContainers, type Placed, prepareScopes, releaseScopes } from "./co
 import { announceStarts, withdrawStarts } from "./pending_starts.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import { type Earlier, mayBringAnything } from "../preflight.ts";
+import { ContainerOutput } from "./container_output.ts";
 
 /** The interval at which a starting or stopping container is polled, in milliseconds. */
 const POLL_MS = 250;
@@ -48,6 +49,7 @@ export class ContainerKind implements ResourceKind {
   readonly #config: ContainerResource;
   readonly #context: ResourceContext;
   readonly #watch: ExitWatch;
+  readonly #output: ContainerOutput;
   /** The container's init process. When it exits, all other processes of the container end too. */
   #initProcess: ProcessIdentity | undefined;
   /** The most recently seen init process. It is remembered after a stop. */
@@ -60,6 +62,7 @@ export class ContainerKind implements ResourceKind {
     this.#config = config;
     this.#context = context;
     this.#watch = new ExitWatch(this, config, context);
+    this.#output = new ContainerOutput(config, context);
   }
 
   async preflight(before: Earlier, signal: AbortSignal): Promise<void> {
@@ -88,7 +91,7 @@ export class ContainerKind implements ResourceKind {
       }
       state = await this.#inspectUsable(signal);
     }
-    const { reason } = this.#healthOf(state);
+    const { reason } = await this.#diagnose(state, signal);
     if (reason !== undefined) throw new Error(reason);
     this.#watch.begin(localPid(state));
   }
@@ -108,6 +111,7 @@ export class ContainerKind implements ResourceKind {
       this.#initProcess = undefined;
       await prepareScopes(this.#context, this.#config.id, this.#places, signal);
       announceStarts(this.#context, this.#config.id, this.#places);
+      this.#output.begin();
       const why = await this.#runEngine(["start"], signal);
       if (why !== null) throw new Error(why);
       state = await this.#inspectUsable(signal);
@@ -138,7 +142,7 @@ export class ContainerKind implements ResourceKind {
       this.#enclose(state);
       this.#watch.follow(localPid(state) || (this.#initProcess?.pid ?? 0));
     }
-    return this.#healthOf(state);
+    return await this.#diagnose(state, signal);
   }
 
   async leftover(signal: AbortSignal): Promise<Health> {
@@ -186,6 +190,13 @@ export class ContainerKind implements ResourceKind {
     const why = whyUnfit(this.#config, state);
     if (why !== null) throw new MissingPrerequisite(why);
     return state!;
+  }
+
+  /** Returns the health of a container that should run, and collects its output if it does not. */
+  async #diagnose(state: ContainerState | null, signal: AbortSignal): Promise<Health> {
+    const health = this.#healthOf(state);
+    if (state && health.state !== "running") await this.#output.collect(this.#config.name, signal);
+    return health;
   }
 
   #healthOf(state: ContainerState | null): Health {

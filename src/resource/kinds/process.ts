@@ -15,6 +15,7 @@ import { outletsOf, resumeReading } from "../process/output/outlet.ts";
 import { PidFile } from "../process/pid_file.ts";
 import type { Earlier } from "../preflight.ts";
 import { checkPrograms } from "../process/program_needs.ts";
+import { maskSecrets } from "../output_secrets.ts";
 
 /**
  * A process without a health command counts as started after running for this many milliseconds.
@@ -139,7 +140,7 @@ export class ProcessKind implements ResourceKind {
     const { code, text } = await child.exited;
     await child.outputEnded();
     if (this.#child !== child) return;
-    const said = child.lastLine === "" ? "" : `: ${child.lastLine}`;
+    const said = child.lastLine === "" ? "" : `: ${maskSecrets(child.lastLine, this.#config)}`;
     const hint = code === 0 ? "; a supervised process must stay in the foreground" : "";
     this.#end = `${text}${said}${hint}`;
     if (!this.#watched) return;

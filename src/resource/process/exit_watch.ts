@@ -4,6 +4,7 @@ import type { ResourceBase } from "../../config/types.ts";
 import { identityOf, isRunning } from "../../os/process/process.ts";
 import { withTimeout } from "../../os/process/timers.ts";
 import type { ResourceContext, ResourceKind } from "../kind.ts";
+import { maskSecrets } from "../output_secrets.ts";
 
 /**
  * The interval at which the main process is polled, in milliseconds. A poll is one small read,
@@ -72,6 +73,6 @@ export class ExitWatch {
     const monitor = (limit: AbortSignal) => this.#kind.monitor(AbortSignal.any([life, limit]));
     const health = await withTimeout(this.#config.monitorTimeout, monitor).catch(() => null);
     if (health === null || health.state === "running" || life.aborted) return;
-    this.#context.died?.(health.reason ?? `it is ${health.state}`);
+    this.#context.died?.(maskSecrets(health.reason ?? `it is ${health.state}`, this.#config));
   }
 }

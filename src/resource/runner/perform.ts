@@ -9,6 +9,7 @@ import type { ResourceKind } from "../kind.ts";
 import type { PrerequisiteWatch } from "../process/prerequisite_watch.ts";
 import { watchStalls } from "../systemd/stalls.ts";
 import type { Action, Finished } from "./runner_types.ts";
+import { maskSecrets } from "../output_secrets.ts";
 
 /** A resource, together with the state of its group that an operation needs. */
 export interface Performer {
@@ -46,7 +47,7 @@ export async function perform(
         if (!onlyAdopts) evidence.forget(config.id);
         if (checks !== null) await checks;
         if (onlyAdopts) {
-          const found = await checkHealth(resource, signal);
+          const found = await checkHealth(performer, signal);
           if (found.failure !== undefined) return found;
         }
         await (guard ? startGuarded(guard, resource, signal, excuse) : resource.start(signal));
@@ -59,19 +60,22 @@ export async function perform(
         return { unclean: !clean };
       }
       case "monitor":
-        return await checkHealth(resource, signal);
+        return await checkHealth(performer, signal);
     }
   } catch (error) {
     if (action === "start") {
       lacks.started(resource, error);
       evidence.startFailed(config.id, causeOf(error));
     }
-    return { failure: errorMessage(error) };
+    return { failure: maskSecrets(errorMessage(error), config) };
   }
 }
 
-async function checkHealth(resource: ResourceKind, signal: AbortSignal): Promise<Finished> {
+async function checkHealth(
+  { resource, config }: Performer,
+  signal: AbortSignal,
+): Promise<Finished> {
   const { state, reason, hard = false, caveat } = await resource.monitor(signal);
   if (state === "running") return { ...(caveat && { caveat }) };
-  return { failure: reason ?? `it is ${state}`, hard };
+  return { failure: maskSecrets(reason ?? `it is ${state}`, config), hard };
 }

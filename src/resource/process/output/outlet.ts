@@ -27,7 +27,7 @@ export interface OutletPlace {
   readonly onLine: (line: string) => void;
 }
 
-type Context = Pick<ResourceContext, "runtimeDir" | "group" | "output" | "printed">;
+type Context = Pick<ResourceContext, "runtimeDir" | "group" | "output" | "printed" | "configured">;
 
 /**
  * Returns the location of a resource's output pipes, or undefined if there is no runtime directory.

@@ -1,0 +1,30 @@
+/** Masks passwords in a resource's output, which reaches the status port, notifications and hooks. */
+import type { ResourceBase } from "../config/types.ts";
+
+/** The end of a name whose value is a secret. `PASSWORD_FILE` and `PWD` are not such names. */
+const NAME = "(?:pass(?:word|wd|phrase)|(?<![a-z])(?:pass|pw)|[_;]pwd|secret|token|credentials?|" +
+  "(?:api|access|private|secret|auth)[_-]?key)";
+const SECRET_KEY = new RegExp(`(?:${NAME}|pass|_key)(?:_base|_?\\d+)?$`, "i");
+/** A bare colon is no assignment, as in "/etc/passwd: Permission denied". */
+const ASSIGNMENT = new RegExp(
+  `(${NAME}(?: ?= ?|["']: ?(?=["'])))(?:"(?:[^"\\\\]|\\\\.)*"|'[^']*'|\\S+)`,
+  "gi",
+);
+const URL_CREDENTIALS = /:\/\/[^\s/]+@/g;
+/** Shorter values would also match exit codes and ordinary words. */
+const MIN_LENGTH = 4;
+
+type Settings =
+  & Pick<ResourceBase, "id">
+  & Partial<Record<"environment" | "parameters", Readonly<Record<string, string>>>>;
+
+/** Masks the resource's configured secrets, credentials in URLs and assignments of passwords. */
+export function maskSecrets(text: string, resource: Settings | undefined): string {
+  return Object.entries({ ...resource?.environment, ...resource?.parameters })
+    .flatMap(([key, value]) => SECRET_KEY.test(key) ? value.split("\n") : [])
+    .filter((secret) => secret.length >= MIN_LENGTH)
+    .sort((one, other) => other.length - one.length)
+    .reduce((rest, secret) => rest.replaceAll(secret, "…"), text)
+    .replace(URL_CREDENTIALS, "://…@")
+    .replace(ASSIGNMENT, "$1…");
+}
