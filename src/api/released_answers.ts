@@ -8,7 +8,7 @@ import {
 } from "../base/released_text.ts";
 import type { ConfigStatus, GroupStatus, StatusDocument, VolumeStatus } from "../status/types.ts";
 
-export { isUnknownRequest } from "../base/released_text.ts";
+export { isUnknownRequest, redactReleasedChange } from "../base/released_text.ts";
 
 /** Decodes the answer to a request for `path`. */
 export function decodeAnswer(path: string, answer: unknown): unknown {

@@ -93,6 +93,11 @@ export function releasedChange(line: string) {
   };
 }
 
+/** Removes the values from a logged change. This version hides secrets before it formats a change. */
+export function redactReleasedChange(line: string): string {
+  return line.replace(/ was .*, becomes .*/, " changes");
+}
+
 /** Returns the kind of restart for an agent whose finding has only the line of a change. */
 export function releasedRestart(line: string): "in-place" | "switchover" {
   const stopsGroup = /^groups\.\S+( is (removed|taken out)|\.(resources|candidates) )/.test(line);

@@ -8,7 +8,7 @@ import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
 import { selfCommand } from "../../os/process/self.ts";
 import { errorMessage } from "../../base/errors.ts";
-import { redactIfChange } from "../../config/changes/change_text.ts";
+import { redactReleasedChange } from "../../api/released_answers.ts";
 import { loadConfig } from "../../config/load.ts";
 import { discreetUrl } from "../../config/sections/notify.ts";
 import type { Config } from "../../config/types.ts";
@@ -114,7 +114,7 @@ async function printOutput(
  * shows the arguments of processes.
  */
 function withoutValues(line: string): string {
-  const redacted = redactIfChange(line)
+  const redacted = redactReleasedChange(line)
     .replace(/([├└]─ *\d+ \S+) .*/, "$1 …");
   return /:\d+:\d+: \S/.test(redacted) ? redacted.replace(/"(?:[^"\\]|\\.)*"/g, '"…"') : redacted;
 }

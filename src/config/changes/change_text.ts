@@ -62,8 +62,3 @@ export function formatBrief(change: Change): string {
   if (change.kind === "changed") return `${pathOf(change)} changes`;
   return change.kind === "other" && change.brief || formatChange(change);
 }
-
-/** Removes the values of a change from a line of the system's journal, which has no fields. */
-export function redactIfChange(line: string): string {
-  return line.replace(/ was .*, becomes .*/, " changes");
-}
