@@ -7,6 +7,7 @@ import { findingsOf, forHeartbeat } from "../../src/status/health/findings.ts";
 import { problemNotice } from "../../src/status/notify/notices.ts";
 import { first, group, node, resource } from "./changes.ts";
 import { HEALTHY } from "./fixtures.ts";
+import { nodeHealth } from "../../src/status/web/health.ts";
 
 const REASON = "systemd:nginx did not start; last output: test failed";
 
@@ -68,4 +69,9 @@ Deno.test("a failure is explained only by the output of its own resource and sta
   assert.deepEqual(evidence.complete({ resource: "b" }), { resource: "b", code: "unknown" });
   evidence.forget("a");
   assert.deepEqual(evidence.complete({ resource: "a" }), { resource: "a", code: "unknown" });
+});
+
+Deno.test("the health check of a node names the cause in one line", () => {
+  const { text } = nodeHealth({ ...HEALTHY, ...group({ failed: { node2: "no disk\nexited" } }) });
+  assert.match(text, /^DEGRADED: Group web failed on node2: no disk; exited/);
 });

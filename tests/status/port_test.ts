@@ -141,7 +141,7 @@ portTest("each path returns the expected status code and a reason", async ({ get
   assert.equal(await answers("/health/volumes/data"), await answers("/health/volumes"));
   assert.match(
     await answers("/health"),
-    /^503 DOWN: Group mail is not running\. \(and 3 more\)\n/,
+    /^503 DOWN: Group mail is not running: no candidate is online/,
   );
   assert.match(await answers("/"), /no candidate is online/);
   assert.match(await answers("/metrics"), /^200 .*[^]*^bascule_quorum 1$/m);

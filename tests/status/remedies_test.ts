@@ -138,3 +138,16 @@ Deno.test("after the loss of both disks, only the replica with data is offered f
   assert.deepEqual(offered("lost-1", "lost-2"), ["node2: bascule volume promote data --force"]);
   assert.deepEqual(offered("new-node1", "lost-2"), []);
 });
+
+Deno.test("a missing disk is to be reattached before it is replaced", () => {
+  const missing = failedBy(new DiskError("/d does not exist", { fault: "disk-missing" }));
+  assert.match(advice(missing), /^Reattach the disk, or correct its path/);
+  assert.match(commands(missing)[1]!, /volume create data/);
+});
+
+Deno.test("a cause that was guessed from output does not displace the general advice", () => {
+  const output = ["metrics: Address already in use, continuing", "fatal: corrupt index"];
+  const failures = { node2: { reason: "exited", code: "port-taken", count: 1, output } } as const;
+  const text = advice(group({ failed: { node2: "exited" }, failures }));
+  assert.match(text, /^Fix the cause .*bascule logs web.*Free the port/);
+});

@@ -203,13 +203,18 @@ function waysToStart(survey: Survey, group: GroupStatus): Remedy[] {
 function cleanup({ name: group, failures }: GroupStatus, nodes: readonly string[]): Remedy {
   return remedy(
     "Fix the cause, and let the cluster try again",
-    ...nodes.map((node) =>
-      manual(
+    ...nodes.map((node) => {
+      const { code, output } = failures?.[node] ?? {};
+      const general =
+        `Fix the cause that "bascule explain ${group}" and "bascule logs ${group}" show`;
+      const repair = startRepair(code);
+      if (repair === undefined) return manual(node, general);
+      // The cause may have been guessed from a harmless line of the output.
+      return manual(
         node,
-        startRepair(failures?.[node]?.code) ??
-          `Fix the cause that "bascule explain ${group}" and "bascule logs ${group}" show`,
-      )
-    ),
+        output?.length ? `${general}. The output suggests this: ${repair}` : repair,
+      );
+    }),
     run(nodes[0]!, "Lift the ban", `bascule cleanup ${group}`),
   );
 }

@@ -13,7 +13,7 @@ import { forecastOf } from "./forecast.ts";
 import { groupProblems } from "./group_problems.ts";
 import { nodeProblems } from "./node_problems.ts";
 import { powerProblems } from "./power_problems.ts";
-import { manual, problem, remedy } from "./problem.ts";
+import { manual, problem, problemText, remedy } from "./problem.ts";
 import { quorumProblems } from "./quorum_problems.ts";
 import { recurringProblems } from "./recurring_problems.ts";
 import { Survey } from "./survey.ts";
@@ -22,7 +22,7 @@ import { volumeProblems } from "./volume_problems.ts";
 import { networkProblems } from "./network_problems.ts";
 import { endpointProblems } from "./endpoint_problems.ts";
 
-export { isAlarm } from "./problem.ts";
+export { isAlarm, problemText } from "./problem.ts";
 import { pathProblems } from "./path_problems.ts";
 import { missingRole } from "./check_problems.ts";
 
@@ -76,11 +76,13 @@ export function reportedHealth(document: StatusDocument): ClusterHealth {
   return document.health ?? healthOf(document);
 }
 
-/** Returns one line with the verdict and the most severe problem. */
+/** Returns one line with the verdict and the most severe problem, including its details. */
 export function headline({ verdict, problems }: ClusterHealth): string {
   const [first, ...rest] = problems.filter(({ severity }) => severity !== "info");
   if (first === undefined) return verdict;
-  return `${verdict}: ${first.summary}${rest.length === 0 ? "" : ` (and ${rest.length} more)`}`;
+  return `${verdict}: ${problemText(first)}${
+    rest.length === 0 ? "" : ` (and ${rest.length} more)`
+  }`;
 }
 
 function verdictOf(problems: readonly Problem[]): Verdict {

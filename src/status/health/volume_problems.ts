@@ -152,7 +152,16 @@ function diskFailed(
     create,
     ...(away ? [run(node, "Remove the constraint", `bascule unmove ${away}`)] : []),
   );
-  const repair = remedy("Restore the disk", manual(node, "Reconnect or repair the disk"));
+  const isMissing = cause === "disk-missing";
+  const repair = remedy(
+    "Restore the disk",
+    manual(
+      node,
+      isMissing
+        ? 'Reattach the disk, or correct its path and run "bascule apply"'
+        : "Reconnect or repair the disk",
+    ),
+  );
   const correct = remedy(
     "Return to the right disk. Nothing was written to the refused disk",
     manual(node, 'Reattach the right disk, or correct its path and run "bascule apply"'),
@@ -170,7 +179,7 @@ function diskFailed(
       : isWrong && upToDate.length > 0
       ? [correct, ...(peer === undefined ? [] : [rebuild])]
       : peer !== undefined
-      ? [rebuild]
+      ? [...(isMissing ? [repair] : []), rebuild]
       : upToDate.length > 0
       ? [repair]
       : [repair, remedy("If the volume is new, create its replica", create)],

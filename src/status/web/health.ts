@@ -7,6 +7,7 @@
 
 import type { GroupStatus, StatusDocument, VolumeStatus } from "../types.ts";
 import { headline, reportedHealth } from "../health/health.ts";
+import { problemText } from "../health/problem.ts";
 import { replicaNodes } from "../health/survey.ts";
 import type { Problem } from "../health_types.ts";
 
@@ -80,7 +81,7 @@ export function syncHealth(
     const problem = problems.find(({ severity, subject }) =>
       severity === "critical" && subject.kind === "volume" && subject.name === name
     );
-    if (problem !== undefined) return { well: false, text: problem.summary };
+    if (problem !== undefined) return { well: false, text: problemText(problem) };
   }
   const names = volumes.map(({ name }) => name).join(", ");
   return {
