@@ -27,6 +27,7 @@ import { guestImage } from "./image.ts";
 import { installedImage } from "./installed_image.ts";
 import { NetworkNamespace, Switch } from "./network.ts";
 import { configuration, type Plan, VIRTUAL_ADDRESS } from "./plan.ts";
+import { keepLogs } from "../failure_logs.ts";
 
 /** The timeout of every wait. It is generous because no test depends on the actual duration. */
 const TIMEOUT_MS = 600_000;
@@ -295,8 +296,9 @@ export class Lab {
     }
   }
 
-  /** Returns the last log lines of every guest that is still reachable. */
+  /** Returns the last log lines of every reachable guest, and keeps the complete logs. */
   async recentLogs(): Promise<string> {
+    const fileOf = ({ name }: Guest) => `${this.#directory}/${name}.journal`;
     const words = await Promise.all(this.#guests.map(async (guest) => {
       const log = guest.run(
         "dmesg | tail -n 8; journalctl --no-pager -o short-iso -n 20 -t systemd; " +
@@ -304,10 +306,14 @@ export class Lab {
           "journalctl --no-pager -o cat -n 50 -t bascule",
         60_000,
       );
-      const text = await log.then(({ stdout }) => stdout, (error) => String(error));
+      const journal = guest.run("journalctl --no-pager -o short-iso-precise", 60_000);
+      const [text, whole] = await Promise.all(
+        [log, journal].map((each) => each.then(({ stdout }) => stdout, String)),
+      );
+      await Deno.writeTextFile(fileOf(guest), whole!);
       return `--- log of ${guest.name}\n${text}`;
     }));
-    return words.join("\n");
+    return [...words, keepLogs(this.#guests.map(fileOf))].join("\n");
   }
 
   /** Powers off all guests, and deletes their networks and files. */
