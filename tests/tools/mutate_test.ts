@@ -3,9 +3,7 @@ import { hunt } from "../../tools/mutate/hunt.ts";
 import { huntMutation } from "../../tools/mutate/main.ts";
 import { applyPatch, checkPatches } from "../../tools/mutate/mutation.ts";
 import { MUTATIONS } from "../../tools/mutate/mutations.ts";
-import { long } from "../long.ts";
-import { testWith } from "../needs.ts";
-import { sized } from "../size.ts";
+import { isSampled, sized } from "../size.ts";
 
 /**
  * The mutations that the simulator detects within a few worlds. `deno task mutate` runs all of
@@ -32,12 +30,12 @@ Deno.test("the simulator detects mutations that break rules of the protocol", as
   await Promise.all([worker(), worker()]);
 });
 
-long(testWith())("the worlds designed for mutations pass with the unmodified code", () => {
+Deno.test("the worlds designed for mutations pass with the unmodified code", () => {
   // A world that always fails would be skipped, so its mutation would be reported as undetected.
   const worlds = new Map(MUTATIONS.map(({ name, world = null }) => [world, name]));
-  for (const [world, name] of worlds) {
-    if (world === null) continue;
-    const { seed, violation } = hunt(1, 4, 5, "any", [], world);
+  for (const [index, [world, name]] of [...worlds].entries()) {
+    if (world === null || !isSampled(index, 3)) continue;
+    const { seed, violation } = hunt(1, sized(1, 4), 5, "any", [], world);
     assert.equal(seed, null, `${name}, seed ${seed}: ${violation}`);
   }
 });
