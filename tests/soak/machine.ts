@@ -17,6 +17,12 @@ export function signal(pid: number, name: Deno.Signal): void {
   }
 }
 
+/**
+ * An isolated agent waits 8 deadtimes for a shared volume, and 3 for the release of its groups. The
+ * edits of a run can also increase the deadtime.
+ */
+const EXIT_DEADTIMES = 20;
+
 /** One machine. */
 export class Machine {
   readonly name: string;
@@ -30,15 +36,17 @@ export class Machine {
   /** The agent's answer to the latest request, or null if it gave none. */
   status: StatusDocument | null = null;
   readonly #network: Network;
+  readonly #exitLimit: number;
   readonly #pulled = new Set<number>();
   #freezer: Deno.ChildProcess | undefined;
   #switching: Promise<void> = Promise.resolve();
   #stopping: Promise<unknown> = Promise.resolve();
 
-  constructor(readonly node: Node, network: Network, readonly cgroup: string) {
+  constructor(readonly node: Node, network: Network, readonly cgroup: string, deadtime: number) {
     const { name, directory } = node;
     [this.name, this.directory, this.disk] = [name, directory, `${directory}/disk`];
     this.#network = network;
+    this.#exitLimit = Math.max(60_000, EXIT_DEADTIMES * deadtime);
     this.host = new Host(name, network, cgroup);
     Deno.writeTextFileSync(`${directory}/agent.log`, "");
   }
@@ -144,7 +152,7 @@ export class Machine {
   }
 
   async #exitCode(pid: number): Promise<number | void> {
-    if (!await becomes(60_000, () => textOf(`/proc/${pid}/stat`) === "")) {
+    if (!await becomes(this.#exitLimit, () => textOf(`/proc/${pid}/stat`) === "")) {
       signal(pid, "SIGKILL");
       throw new Error(`the agent of ${this.name} did not end`);
     }

@@ -36,7 +36,9 @@ export class Site {
   ) {
     const { network, nodes } = cluster;
     this.directory = network.directory;
-    this.machines = nodes.map((node) => new Machine(node, network, `${cgroup}/${node.name}`));
+    this.machines = nodes.map((node) =>
+      new Machine(node, network, `${cgroup}/${node.name}`, settings.deadtime)
+    );
     this.servers = this.machines.slice(0, 2);
     const { delay } = settings;
     this.limits = { delay, failover: 2 * delay, repair: 90_000 + 2 * delay };
