@@ -105,6 +105,7 @@ export class StrayWatch {
 
   /** Nothing waits for the record, because its disk may hang. */
   #recordGates(): void {
+    if (!hasSystemd()) return;
     this.#recording ??= this.#record.update([...this.#units.values()].flat())
       .finally(() => this.#recording = undefined);
   }
