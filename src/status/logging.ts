@@ -3,6 +3,7 @@ import { configureSync, getLogger, type LogRecord, resetSync } from "@logtape/lo
 import type { LogEvent } from "../protocol/messages.ts";
 import { hasLostReader, LogOutput } from "../os/process/log_output.ts";
 import { eventText } from "./event_text.ts";
+import { sanitizeLogLine } from "../base/log_line.ts";
 
 /** The severity of a log line. */
 export type LogLevel = LogEvent["level"];
@@ -96,15 +97,6 @@ export function formatLine({ time, level, node, rule }: LineHead, text: string):
     rule.padEnd(RULE_WIDTH),
     sanitizeLogLine(text),
   ].join(" ");
-}
-
-/**
- * Replaces control characters with spaces, so that the text stays on one line and cannot control a
- * terminal.
- */
-export function sanitizeLogLine(text: string): string {
-  // deno-lint-ignore no-control-regex
-  return text.replace(/[\x00-\x1f\x7f-\x9f]+/g, " ");
 }
 
 /** Formats a time as `2026-11-24 00:04:13.123`, in the local time zone. */

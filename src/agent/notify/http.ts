@@ -6,7 +6,7 @@ import type { WebhookChannel } from "../../config/notify_types.ts";
 import { whyNoUrl } from "../../config/sections/notify.ts";
 import { readSecretFile } from "../../os/disk/secret_file.ts";
 import { type HttpRoute, singleUseClient, whyRequestFailed } from "../../os/net/http_request.ts";
-import { sanitizeLogLine } from "../../status/logging.ts";
+import { sanitizeLogLine } from "../../base/log_line.ts";
 import type { Post } from "../../status/notify/webhooks.ts";
 
 /** The number of characters of an error response that are reported. */

@@ -3,7 +3,7 @@ import { AgentRefused, AgentUnreachable, askAgent } from "../../api/client.ts";
 import { ROUTE } from "../../api/merged_events.ts";
 import { sleep } from "../../os/process/timers.ts";
 import { type JournalEntry, readJournal } from "../../status/journal_entries.ts";
-import { formatTime, sanitizeLogLine } from "../../status/logging.ts";
+import { formatTime } from "../../status/logging.ts";
 import { caveatsOf, loggerOf, mergeLogs, sourceOf } from "../../status/timeline/merge.ts";
 import { asLogged, NodeLog } from "../../status/timeline/node_log.ts";
 import { readCopies } from "../../status/timeline/stored_copies.ts";
@@ -13,6 +13,7 @@ import { CommandError } from "../../base/exit.ts";
 import { openConfig } from "../../config/selection.ts";
 import type { GlobalOptions } from "../base/options.ts";
 import { printError } from "../base/output.ts";
+import { sanitizeLogLine } from "../../base/log_line.ts";
 
 /** The number of events that are remembered as printed. It exceeds what an agent holds. */
 const REMEMBERED = 50_000;

@@ -16,7 +16,7 @@ import type { ResourceConfig } from "../../config/types.ts";
 import { pause } from "../../os/process/timers.ts";
 import { idOf } from "../../resource/process/output/file_name.ts";
 import { type LogLine, LogReader } from "../../status/log_reader.ts";
-import { formatTime, isOutputRead, sanitizeLogLine } from "../../status/logging.ts";
+import { formatTime, isOutputRead } from "../../status/logging.ts";
 import { logFilesOf } from "../../status/resource_logs.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
@@ -26,6 +26,7 @@ import type { GlobalOptions } from "../base/options.ts";
 import { printError, printLine } from "../base/output.ts";
 import { groupNamedOn, groupsNamed } from "../../config/constraints/instances.ts";
 import { localNode, openConfig } from "../../config/selection.ts";
+import { sanitizeLogLine } from "../../base/log_line.ts";
 
 /** The polling interval of `--follow`, in milliseconds. */
 const FOLLOW_INTERVAL = 200;

@@ -1,5 +1,5 @@
 /** Formats the verdict, the problems and the failover forecast for a terminal. */
-import { sanitizeLogLine } from "../../status/logging.ts";
+import { sanitizeLogLine } from "../../base/log_line.ts";
 import { count } from "../../base/format.ts";
 import type {
   ClusterHealth,

@@ -9,7 +9,7 @@ import { optional } from "@optique/core/modifiers";
 import { argument } from "@optique/core/primitives";
 import { string } from "@optique/core/valueparser";
 import { type Channel, channelsOf } from "../../agent/notify/channels.ts";
-import { sanitizeLogLine } from "../../status/logging.ts";
+import { sanitizeLogLine } from "../../base/log_line.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import type { GlobalOptions } from "../base/options.ts";

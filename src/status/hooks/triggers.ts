@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { sanitizeLogLine } from "../logging.ts";
+import { sanitizeLogLine } from "../../base/log_line.ts";
 import type { HookConfig, HookEvent } from "../../config/hook_types.ts";
 import type { Problem } from "../health_types.ts";
 import { ProblemDebouncer, topicOf } from "../notify/problem_debounce.ts";

@@ -1,6 +1,6 @@
 /** The title and the text of a message, which all channels share. */
 import { formatDuration } from "../../base/format.ts";
-import { sanitizeLogLine } from "../logging.ts";
+import { sanitizeLogLine } from "../../base/log_line.ts";
 import type { Message } from "./types.ts";
 
 const LABELS = {
