@@ -189,3 +189,12 @@ Deno.test("an invalid shard or an unknown option is rejected", () => {
     assert.throws(() => parseOptions(["--full", ...rest.split(" ")]), /usage/);
   }
 });
+
+// Breaks when a busy machine makes the runner lose the name of a test whose step was skipped.
+Deno.test("the skipped step of a slow test is run again", () => {
+  const notice = (time: string) => `'the demo' has been running for over (${time})\n`;
+  const output = `the demo ...${notice("1m0s")}${notice("2m0s")}\n` +
+    "  not run here (needs ip): the address moves ... ignored (0ms)\nthe demo ... ok (2m1s)\n";
+  const job = { files: ["a_test.ts"], computes: false, width: 1, visible: [] };
+  assert.deepEqual(followUps(job, output).map(({ tests }) => tests), [["the demo"]]);
+});

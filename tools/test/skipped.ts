@@ -13,6 +13,9 @@ const SKIPPED = /^(\s*)(?:not run here \((.*?)\): )?(.*) \.\.\. ignored \(/;
 /** The line above the steps of a test. */
 const PARENT = /^(\S.*) \.\.\.$/;
 
+/** Deno inserts this notice wherever the output stands when a test has become slow. */
+const SLOW = /(?<=^| \.\.\.)'.*' has been running for over \(.*\)\n/gm;
+
 /** A test or a step that was skipped. */
 export interface Skip {
   /** The name that the test has when it runs. For a step, it is the name of the step's test. */
@@ -33,7 +36,7 @@ export function longTestsIn(output: string): number {
 
 function ignoredIn(output: string): Skip[] {
   let parent = "";
-  return plain(output).split("\n").flatMap((line) => {
+  return plain(output).replace(SLOW, "").split("\n").flatMap((line) => {
     parent = PARENT.exec(line)?.[1] ?? parent;
     const [, indent, reason = "an unnamed property of the machine", name] = SKIPPED.exec(line) ??
       [];
