@@ -17,6 +17,7 @@ import {
   untilHealthy,
   untilServes,
 } from "./site.ts";
+import { LONG_DEADTIME } from "../e2e/cluster.ts";
 
 const CLUSTERS = [
   { name: "web", port: 6940, vip: "10.88.0.50" },
@@ -119,7 +120,7 @@ async function lifeCycle(write: typeof writeRpm, install: string, remove: string
   const executable = await Deno.readFile(Deno.args[1]!);
   const made = (version: string) =>
     write({ version, date: new Date(), architecture: NATIVE, executable }, "/run", "none");
-  configure("/etc/bascule");
+  configure("/etc/bascule", { deadtime: LONG_DEADTIME });
   configure("/etc/bascule/witness/mail", { name: "mail", port: 6950 });
   await adaptUnit("bascule", "ExecStart=\nExecStart=/usr/bin/bascule run --node a");
   await adaptUnit("bascule-witness@", 'Environment="OPTIONS=--node w"');

@@ -42,13 +42,13 @@ export async function createHosts(local: string): Promise<Network> {
 /** Writes the configuration file and the key file of a cluster into a folder. */
 export function configure(
   folder: string,
-  { name = "web", port = 6940, rest = "", vip = VIP } = {},
+  { name = "web", port = 6940, rest = "", vip = VIP, deadtime = 3000 } = {},
 ) {
   Deno.mkdirSync(folder, { recursive: true });
   createKeyFile(`${folder}/key`);
   Deno.writeTextFileSync(
     `${folder}/bascule.toml`,
-    `[cluster]\nname = "${name}"\ndeadtime = "3s"\n[nodes]
+    `[cluster]\nname = "${name}"\ndeadtime = "${deadtime}ms"\n[nodes]
 a = { links = ["udp://10.88.0.1:${port}"] }
 b = { links = ["udp://10.88.0.2:${port}"] }
 w = { links = ["udp://10.88.0.3:${port}"], witness = true }

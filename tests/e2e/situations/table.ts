@@ -376,6 +376,7 @@ export const SITUATIONS: readonly Situation[] = [{
   name: "split brain, keeping the data of the passive node",
   ...SPLIT_BRAIN,
   mayLose: "beta",
+  reveals: ["group-down:web"],
   runs: ["beta: bascule volume discard data"],
   check: holds(0xaa),
 }, {
