@@ -45,6 +45,15 @@ const OWN_MOUNTS = ["unshare", "--mount", "--propagation", "private"];
 const CAN_UNSHARE =
   new Deno.Command("sh", { args: ["-c", '"$@" true', "sh", ...OWN_MOUNTS] }).outputSync().success;
 
+/**
+ * With automatic process groups, Linux divides the processors among sessions, and `nice` has an effect
+ * only within one session (sched(7)). The job therefore needs a session of its own.
+ */
+const LOW_PRIORITY = [
+  ...["setsid", "nice", "-n", "10", "sh", "-c"],
+  ...['{ echo 10 >/proc/self/autogroup; } 2>/dev/null; exec "$@"', "sh"],
+];
+
 /** The state shared by all jobs of a test run. */
 interface Run {
   readonly report: Report;
@@ -66,7 +75,7 @@ function start(job: Job, { hidden }: Run): Deno.ChildProcess {
   const paths = files.length === 1 ? files : ["tests/together.ts", "--", ...files];
   const filter = tests ? ["--filter", filterFor(tests)] : onlyLong ? ["--filter", LONG_PREFIX] : [];
   const mounts = hidden && visible ? hidden.wrapper(visible) : CAN_UNSHARE ? OWN_MOUNTS : [];
-  const wrappers = [...computes ? ["nice", "-n", "5"] : [], ...mounts];
+  const wrappers = [...computes ? LOW_PRIORITY : [], ...mounts];
   return new Deno.Command("sh", {
     // The shell merges standard error into standard output, which keeps the order of their lines.
     args: ["-c", 'exec "$@" 2>&1', "sh", ...wrappers, ...DENO_TEST, ...filter, ...paths],
