@@ -7,6 +7,7 @@
  * - `state/` stores the voter's state and restores it at startup.
  * - `volumes/` controls the data-plane Workers, and `groups/` starts and stops resources.
  * - `network/` checks ping targets, and `fencing/` runs fence commands and feeds the watchdog.
+ * - `connections/` tells the TCP clients of a virtual IP address that it has moved.
  * - `restart/` restarts the agent in place, and `config_file.ts` watches the configuration file.
  * - `requests.ts` and `status_document.ts` serve the API.
  *
@@ -46,7 +47,7 @@ import { recordingKeys } from "./state/state_owner.ts";
 import { StateWatch } from "./state/state_watch.ts";
 import { statusDocument } from "./status_document.ts";
 import { volumeEvents } from "./volumes/volume_ports.ts";
-import { passRecord, promote } from "./volumes/record_orders.ts";
+import { passRecord } from "./volumes/record_orders.ts";
 import { Volumes } from "./volumes/volumes.ts";
 import type { VoterStore } from "./state/voter_store.ts";
 import { WatchdogKeeper, watchdogOf } from "./fencing/watchdog.ts";
@@ -58,6 +59,8 @@ import { Hooks } from "./notify/hooks.ts";
 import type { AgentInit } from "./agent_init.ts";
 import { EndpointWatch } from "./endpoints/endpoint_watch.ts";
 import { hasDevice, stayResident } from "./residence.ts";
+import { Connections } from "./connections/connections.ts";
+import { volumePortsOf } from "./group_volumes.ts";
 
 /** A stop that has to wait for an adoption is tried again after this many milliseconds. */
 const STOP_RETRY = 10;
@@ -79,6 +82,7 @@ export class Agent {
   readonly #exchange: Exchange;
   readonly #volumes: Volumes;
   readonly #groups: Groups;
+  readonly #connections: Connections;
   readonly #network: NetworkWatch;
   readonly #endpoints: EndpointWatch;
   readonly #watchdog: WatchdogKeeper;
@@ -113,6 +117,7 @@ export class Agent {
     this.#files = new KnownFiles(config.paths.state);
     this.#hooks = new Hooks(config, node.name, init.note);
     this.#pushes = new PushWatch((it) => this.#volumes.replicas.followPeers(it, false));
+    this.#connections = new Connections(config, node.name, this.#groupsPorts());
     let serving: StatusApi | null = null;
     try {
       // Open the API socket first. This detects an agent that is already running before any of its
@@ -135,10 +140,10 @@ export class Agent {
       const keysFor = (peer: string) => this.#keys.keysFor(peer);
       const running = effectiveSettings(state);
       const own = { config: running, node: node.name, keys: keysFor, bootId: bootId() };
-      this.#volumes = new Volumes(own, volumeEvents((event) => this.#dispatch(event), init.note));
+      this.#volumes = new Volumes(own, volumeEvents(ports.event, init.note, this.#connections));
       this.#reception = new Reception(state, this.#keys, this.#receptionPorts(init));
-      const { links } = this.#reception;
-      this.#exchange = new Exchange(state, init.journal, this.#keys, links, this.health);
+      const parts = { state, keys: this.#keys, links: this.#reception.links };
+      this.#exchange = new Exchange(parts, init.journal, this.health, this.#connections.lists);
       this.#network = new NetworkWatch({ event: (event) => this.#dispatch(event), ...reporter });
       this.#network.follow(config);
       this.#fences.follow(running);
@@ -287,6 +292,7 @@ export class Agent {
       failovers: this.#shell.failovers.record(document.groups),
       ...this.#fences.status,
       ...this.#hooks.status,
+      ...this.#connections.status,
       ...(watchdog && { watchdog }),
       ...this.#stateWatch.status,
     };
@@ -300,15 +306,8 @@ export class Agent {
 
   #groupsPorts(): GroupsPorts {
     return {
-      promote: (volume, record) => promote(this.#shell.state, this.#volumes, volume, record),
-      demote: (volume, forced) => this.#volumes.demote(volume, forced),
-      flush: (volume) => this.#volumes.flush(volume),
-      prepareLink: (volume) => this.#volumes.prepareLink(volume),
-      health: (volume) => this.#volumes.health(volume),
-      device: (volume) => this.#volumes.device(volume),
-      attachment: (volume, epoch) => this.#volumes.attachments.of(volume)!.control(epoch),
-      sweepDevices: (spared) => this.#volumes.sweepDevices(spared),
-      vacate: (address) => this.#volumes.vacate(address),
+      ...volumePortsOf(() => this.#volumes, () => this.#shell.state),
+      connections: (group) => this.#connections.of(group),
       runsElsewhere: (group) => this.#shell.runsElsewhere(group),
       work: (group, work) => this.#shell.recordWork(group, work),
       selfFence: (group, left) =>
@@ -395,6 +394,7 @@ export class Agent {
     this.#hooks.follow(config);
     this.#port.follow(config);
     this.#file.setRunning(effectiveSettings(this.#shell.state));
+    this.#connections.follow(config);
     this.#groups.follow(config);
     this.#readiness?.follow(config);
   }
@@ -459,7 +459,7 @@ export class Agent {
     void this.#stateWatch.close();
     this.#file.close();
     this.#keys.close();
-    await this.#volumes.close();
+    await Promise.all([this.#volumes.close(), this.#connections.close()]);
     const parts = [this.#api, this.#port, this.#files, this.#seenVotes, this.#groups.addresses];
     await Promise.all([...parts, this.#exchange, this.#endpoints].map((part) => part.close()));
     await this.#reception.close();

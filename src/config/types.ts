@@ -99,6 +99,10 @@ export interface ClusterConfig {
    * How long a node must reach more ping targets than the active node before a group moves to it.
    */
   readonly pingSettle: number;
+  /** Whether the TCP connections of a virtual IP address end when it moves. The default is true. */
+  readonly resetConnections?: boolean;
+  /** How long requests in progress may delay the removal of their address. The default is 500 ms. */
+  readonly drainTimeout?: number;
   /**
    * In fencing mode, how long a node without groups waits so that its peer can fence first. The
    * default is 5 s.

@@ -447,8 +447,8 @@ export class DataPlane extends PlaneBuffers implements VolumeIo, ExportHost, Rep
     this.#links.sendControl(0, { type: "CLIENTS", clients }, CLIENTS_SINCE);
   }
 
-  vacated(): void {
-    this.#post({ type: "vacated" });
+  tellAgent(message: WorkerMessage): void {
+    this.#post(message);
   }
 
   pass(client: PassedClient): void {

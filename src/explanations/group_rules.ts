@@ -266,6 +266,17 @@ export const RESOURCE_RULES = {
   "stop-flushed": informational(
     "A group flushed its cached data before a switchover. It was serving until this event.",
   ),
+  "connections-reset": informational(
+    "A node ended the TCP connections to a virtual IP address before it removed the address.",
+  ),
+  "clients-notified": informational(
+    "A node prompted the clients of a virtual IP address to notice that their connections are gone.",
+  ),
+  "connections-unhandled": actSoon(
+    "A node cannot list or reset all TCP connections to a virtual IP address.",
+    "Check that its kernel has the modules `tcp_diag` and `nf_conntrack_netlink`, and the option " +
+      "`CONFIG_INET_DIAG_DESTROY`.",
+  ),
   "resource-stop": informational("A resource has stopped."),
   "resource-forcedStop": actSoon(
     "A resource was stopped by force.",

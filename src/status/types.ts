@@ -55,6 +55,8 @@ export interface StatusDocument {
   readonly nodes: readonly NodeStatus[];
   readonly groups: readonly GroupStatus[];
   readonly volumes: readonly VolumeStatus[];
+  /** The client connections in the list of the reporting node, and in its copies of other lists. */
+  readonly connections?: { readonly listed: number; readonly copied: number };
   /** The scheduling policy of the reporting agent. */
   readonly scheduling?: "real-time" | "ordinary";
   /** Absent if the reporting node has no watchdog or is not a candidate for any group. */

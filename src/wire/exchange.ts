@@ -1,11 +1,11 @@
 /**
- * The datagrams in which agents copy their event logs and reports to each other. They share the
+ * The datagrams in which agents copy their event logs, reports and connections. They share the
  * heartbeat links with the cluster protocol, but the cluster core never sees them. They
  * are always encrypted, because events can quote the output of services.
  *
  * ```
  * offset size
- *  0     4   magic "BSCE"
+ *  0     4   magic "BSCE" for events, or "BSCC" for connections
  *  4     4   key ID
  *  8    12   nonce, random
  * 20     1   n: bytes of the sender's name
@@ -27,7 +27,9 @@ import { hmacOf } from "./sha256.ts";
 import type { NodeIncarnation } from "../protocol/messages.ts";
 
 /** The version of the exchange, which an agent announces in its heartbeats. */
-export const EXCHANGE_VERSION = 1;
+export const EXCHANGE_VERSION = 2;
+/** The first version that has the channel for connections. */
+export const CONNECTIONS_VERSION = 2;
 /** The most bytes in a fragment. Its datagram fits into the smallest MTU of IPv6. */
 export const FRAGMENT_BYTES = 1024;
 /** The most fragments in a message. */
@@ -35,12 +37,15 @@ export const MAX_FRAGMENTS = 8;
 /** The length of the nonce. */
 export const NONCE_BYTES = 12;
 
-const MAGIC = 0x42534345;
+const MAGIC = { events: 0x42534345, connections: 0x42534343 } as const;
 const NONCE_AT = 8;
 const NAME_AT = NONCE_AT + NONCE_BYTES + 1;
 const INNER_HEADER = 8;
 const TAG_BYTES = 16;
 const CIPHER = "aes-256-gcm";
+
+/** Each channel has its own messages and sequence numbers. */
+export type Channel = keyof typeof MAGIC;
 
 /** One part of a message. */
 export interface Fragment {
@@ -59,7 +64,13 @@ export interface Direction {
 
 /** Whether a datagram belongs to the exchange. */
 export function isExchange(datagram: Uint8Array): boolean {
-  return datagram.length >= NAME_AT && bufferOf(datagram).readUInt32BE(0) === MAGIC;
+  return channelOf(datagram) !== null;
+}
+
+/** The channel that a datagram claims, or null if it does not belong to the exchange. */
+export function channelOf(datagram: Uint8Array): Channel | null {
+  const magic = datagram.length >= NAME_AT && bufferOf(datagram).readUInt32BE(0);
+  return magic === MAGIC.events ? "events" : magic === MAGIC.connections ? "connections" : null;
 }
 
 /** The sender and the key that a datagram of the exchange claims. Nothing is verified yet. */
@@ -75,10 +86,11 @@ export function sealFragment(
   direction: Direction,
   nonce: Uint8Array,
   { seq, index, count, bytes }: Fragment,
+  channel: Channel = "events",
 ): Uint8Array {
   const name = Buffer.from(direction.from.node);
   const header = Buffer.concat([Buffer.alloc(NONCE_AT), nonce, Buffer.of(name.length), name]);
-  header.writeUInt32BE(MAGIC, 0);
+  header.writeUInt32BE(MAGIC[channel], 0);
   header.writeUInt32BE(id, 4);
   const plain = Buffer.concat([Buffer.alloc(INNER_HEADER - 2), Buffer.of(index, count), bytes]);
   plain.writeUIntBE(seq, 0, 6);

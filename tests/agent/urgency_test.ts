@@ -7,6 +7,7 @@ import { markUrgentStep, MAX_POSTPONEMENT_MS, Postponement } from "../../src/os/
 import { makeConfig } from "../cluster/configs.ts";
 import { HEALTHY } from "../status/fixtures.ts";
 import { until } from "../wait.ts";
+import { ConnectionLists } from "../../src/agent/connections/connection_lists.ts";
 
 /** Simulates a move whose steps never end. */
 function endlessMove(): Disposable {
@@ -46,11 +47,14 @@ Deno.test("the exchange of events is postponed during a move", async () => {
   Object.assign(membership.peers.get("b")!, { liveness: "alive", heartbeat: { exchange: 1 } });
   const times = [performance.now()];
   const exchange = new Exchange(
-    { self: { node: "a", incarnation: 1 }, config, membership },
+    {
+      state: { self: { node: "a", incarnation: 1 }, config, membership },
+      keys: { keysFor: () => ({ active: 1, keys: new Map([[1, new Uint8Array(32)]]) }) },
+      links: { sendExchange: () => void times.push(performance.now()) },
+    },
     { newest: () => [], last: 0, watch() {} },
-    { keysFor: () => ({ active: 1, keys: new Map([[1, new Uint8Array(32)]]) }) },
-    { sendExchange: () => void times.push(performance.now()) },
     { subscribe: () => () => {} },
+    new ConnectionLists({ copied() {}, inherited() {}, overflowed() {} }),
   );
   await until("a message is sent", () => times.length > 1).finally(() => exchange.close());
   assert.ok(times[1]! - times[0]! >= MAX_POSTPONEMENT_MS);

@@ -202,7 +202,7 @@ reports("a misspelled key, and suggests the correct one", [["key_file", "keyfile
 
 reports("an unknown key, and lists the valid keys", [["quorum =", "colour = 1\nquorum ="]], [
   "6:1: cluster.colour: unknown key; the valid keys are name, key_file, keepalive, deadtime, " +
-  "warntime, initdead, shrink_after, ping, ping_interval, ping_settle, realtime, alert, " +
+  "warntime, initdead, shrink_after, ping, ping_interval, ping_settle, realtime, reset_connections, drain_timeout, alert, " +
   "watchdog, quorum, fence_delay, boot_alone",
 ]);
 
@@ -254,3 +254,7 @@ Deno.test("configuration: a group inherits the cluster's ping targets unless it 
   assert.deepEqual(of('ping = ["192.0.2.250"]'), ["192.0.2.250"]);
   assert.deepEqual(of("ping = []"), []);
 });
+
+reports("a long drain timeout", [["[cluster]", '[cluster]\ndrain_timeout = "1m"']], [
+  '2:17: cluster.drain_timeout: new clients would wait for up to 1m in every switchover; write at most "10s"',
+]);

@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { OrphanedClients } from "../../src/dataplane/clients/orphaned_clients.ts";
 import type { NbdConnection } from "../../src/dataplane/clients/nbd_connection.ts";
 import { NetworkClients } from "../../src/dataplane/clients/network_clients.ts";
 import { check, closeQuietly, libc } from "../../src/os/libc.ts";
@@ -12,7 +11,7 @@ import {
 import { sleep } from "../../src/os/process/timers.ts";
 import { until } from "../wait.ts";
 
-Deno.test("a client that was disconnected while the address was missing gets tickle ACKs when it returns", async () => {
+Deno.test("a client that was disconnected while the address was missing is reported for tickle ACKs", async () => {
   using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   const { hostname, port } = listener.addr as Deno.NetAddr;
   const where = encodeInetSockaddr(hostname, port);
@@ -22,12 +21,8 @@ Deno.test("a client that was disconnected while the address was missing gets tic
 
   let isHere = true;
   const prompted: ConnectionEnds[] = [];
-  const left = new OrphanedClients((ends) => {
-    if (isHere) prompted.push(ends);
-    return isHere;
-  });
-  const host = { vacated() {}, tellPeer() {}, note: () => assert.fail("no warning is expected") };
-  const clients = new NetworkClients(host, left, () => isHere);
+  const tellAgent = (message) => prompted.push(...message.clients);
+  const clients = new NetworkClients({ tellAgent, tellPeer() {} }, () => isHere);
   const connection = {} as NbdConnection;
   const end = (now: number) => {
     clients.add(connection, fd);
@@ -40,8 +35,7 @@ Deno.test("a client that was disconnected while the address was missing gets tic
   end(2000);
   isHere = true;
   for (let now = 3000; now < 60_000; now += 100) clients.turn(now, true);
-  assert.ok(prompted.length > 1, "one segment may be lost");
-  assert.deepEqual(new Set(prompted.map(({ peer }) => peer.port)), new Set([port]));
+  assert.deepEqual(prompted.map(({ peer }) => peer.port), [port]);
   closeQuietly(fd);
 });
 
@@ -55,7 +49,7 @@ Deno.test("an idle client is disconnected once its kernel has acknowledged the e
   using _conn = await listener.accept();
 
   let isVacated = false;
-  const clients = new NetworkClients({ vacated: () => isVacated = true, tellPeer() {}, note() {} });
+  const clients = new NetworkClients({ tellAgent: () => isVacated = true, tellPeer() {} });
   const connection = { closed: false, stop() {}, close: () => connection.closed = true };
   clients.add(connection as unknown as NbdConnection, fd);
   clients.vacate(hostname, 0);

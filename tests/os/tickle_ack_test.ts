@@ -1,12 +1,22 @@
 import assert from "node:assert/strict";
 import { check, closeQuietly, libc } from "../../src/os/libc.ts";
-import { connectionEnds, encodeInetSockaddr, tcpSocket } from "../../src/os/net/sockets.ts";
-import { sendTickleAck } from "../../src/os/net/tickle_ack.ts";
+import {
+  type ConnectionEnds,
+  connectionEnds,
+  encodeInetSockaddr,
+  tcpSocket,
+} from "../../src/os/net/sockets.ts";
+import { sendTickleAcks } from "../../src/os/net/tickle_ack.ts";
 import { testWith } from "../needs.ts";
+import { connectionKey } from "../../src/base/connection_key.ts";
 
 const IPPROTO_TCP = 6;
 /** With this option set, closing a socket removes the connection without notifying the peer. */
 const TCP_REPAIR = 19;
+
+function sendTickleAck({ local, peer }: ConnectionEnds): boolean {
+  return sendTickleAcks(local.host, [connectionKey(local, peer)]);
+}
 
 testWith("root")(
   "a tickle ACK resets the peer of a vanished connection, but does not harm a live one",

@@ -96,6 +96,7 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/e2e/clients_test.ts": 10,
   "tests/e2e/clone_test.ts": 15,
   "tests/e2e/cluster_change_test.ts": 29,
+  "tests/e2e/connections_test.ts": 60,
   "tests/e2e/dashboard_test.ts": 31,
   "tests/e2e/database_test.ts": 41,
   "tests/e2e/drill_test.ts": 17,

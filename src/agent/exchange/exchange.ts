@@ -5,12 +5,13 @@
  *
  * - `session.ts` is the protocol between two agents, and `message.ts` defines its message.
  * - `clock_offset.ts` measures the difference between their clocks.
+ * - `envelope.ts` encrypts the messages, and also those of `connections/list_session.ts`.
  * - This file connects the sessions to the heartbeat links, a timer and the state directory.
  *
  * @module
  */
 import type { NodeIncarnation } from "../../protocol/messages.ts";
-import { isAlive, type ReadonlyPeer, type ReadonlyState } from "../../cluster/queries.ts";
+import { isAlive, type ReadonlyPeer } from "../../cluster/queries.ts";
 import { Postponement } from "../../os/process/urgency.ts";
 import type { Journal } from "../../status/journal.ts";
 import { logText } from "../../status/logging.ts";
@@ -21,32 +22,23 @@ import { COPIES_FILE, copiesText, readCopies } from "../../status/timeline/store
 import type { MergedLog, SourceState } from "../../status/timeline/types.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { type NodeReport, reportOf } from "../../status/web/node_report.ts";
-import {
-  claimsOf,
-  type Fragment,
-  NONCE_BYTES,
-  openFragment,
-  sealFragment,
-} from "../../wire/exchange.ts";
+import { channelOf, CONNECTIONS_VERSION } from "../../wire/exchange.ts";
+import type { ConnectionLists } from "../connections/connection_lists.ts";
 import type { HealthWatch } from "../health/health_watch.ts";
-import type { KeyRing } from "../links/key_ring.ts";
-import type { Links } from "../links/links.ts";
+import { type ExchangeParts, openDatagram, sendFragment } from "./envelope.ts";
+import { sleep } from "../../os/process/timers.ts";
 import { LazyFile } from "../../os/disk/lazy_file.ts";
 import { INTERVAL, Session, type SessionHost } from "./session.ts";
 
 /** A copy is stored after this much silence, so that the write does not compete with a failover. */
 const STORE_AFTER = 10_000;
-
-/** The parts of the agent that the exchange uses. */
-interface ExchangeParts {
-  readonly state: Pick<ReadonlyState, "self" | "config" | "membership">;
-  readonly keys: Pick<KeyRing, "keysFor">;
-  readonly links: Pick<Links, "sendExchange">;
-}
+/** How an agent that exits waits for the delivery of its last connections. */
+const LAST_CONNECTIONS = { intervalMs: 10, count: 30 } as const;
 
 /** The exchange with all peers. */
 export class Exchange {
   readonly #parts: ExchangeParts;
+  readonly #lists: ConnectionLists;
   readonly #clock = new SteadyClock();
   readonly #host: SessionHost;
   readonly #copies: Map<string, NodeLog>;
@@ -65,13 +57,14 @@ export class Exchange {
   #closed = false;
 
   constructor(
-    state: ExchangeParts["state"],
+    parts: ExchangeParts,
     journal: Pick<Journal, "newest" | "last" | "watch">,
-    keys: ExchangeParts["keys"],
-    links: ExchangeParts["links"],
     health: Pick<HealthWatch, "subscribe">,
+    lists: ConnectionLists,
   ) {
-    this.#parts = { state, keys, links };
+    const { state } = this.#parts = parts;
+    this.#lists = lists;
+    lists.onChange = () => this.#wakeAt(this.#clock.now());
     const { self, config: { paths } } = state;
     const own = new NodeLog(self.node);
     own.restore(asLogged(journal.newest(KEPT)), this.#clock.now());
@@ -99,14 +92,13 @@ export class Exchange {
   /** Processes a datagram of the exchange. It is ignored unless it is authentic. */
   receive(datagram: Uint8Array): void {
     this.#guarded(() => {
-      const { state: { self, config, membership }, keys } = this.#parts;
-      const { node, keyId } = claimsOf(datagram);
-      const peer = membership.peers.get(node);
-      const key = peer && keys.keysFor(node).keys.get(keyId);
-      if (!peer?.heartbeat || key === undefined) return;
-      const direction = { cluster: config.cluster.name, from: peer, to: self };
-      const fragment = openFragment(key, direction, datagram);
-      if (fragment === null) return;
+      const opened = openDatagram(this.#parts, datagram);
+      if (opened === null) return;
+      const { peer, fragment } = opened;
+      if (channelOf(datagram) === "connections") {
+        this.#lists.receive(peer, fragment);
+        return this.#wakeAt(this.#lists.sessionWith(peer).dueAt());
+      }
       const session = this.#sessionWith(peer);
       session.receive(fragment, this.#clock.now());
       this.#wakeAt(session.dueAt());
@@ -159,9 +151,15 @@ export class Exchange {
 
   /** Sends the last events and stores the copies. The links must still be open. */
   async close(): Promise<void> {
+    const isBehind = (peer: ReadonlyPeer) => this.#lists.sessionWith(peer).dueAt() < Infinity;
+    for (let n = 0; n < LAST_CONNECTIONS.count && this.#listRecipients().some(isBehind); n++) {
+      await sleep(LAST_CONNECTIONS.intervalMs);
+    }
     this.#guarded(() => {
       for (const peer of this.#recipients()) {
-        for (const each of this.#sessionWith(peer).last(this.#clock.now())) this.#send(peer, each);
+        for (const each of this.#sessionWith(peer).last(this.#clock.now())) {
+          sendFragment(this.#parts, peer, each, "events");
+        }
       }
       if (this.#unstored().length > 0) this.#store();
     });
@@ -179,7 +177,12 @@ export class Exchange {
     for (const peer of this.#recipients()) {
       const session = this.#sessionWith(peer);
       const fragment = session.next(now);
-      if (fragment !== null) this.#send(peer, fragment);
+      if (fragment !== null) sendFragment(this.#parts, peer, fragment, "events");
+      this.#wakeAt(session.dueAt());
+    }
+    for (const peer of this.#listRecipients()) {
+      const session = this.#lists.sessionWith(peer);
+      for (const each of session.next(now)) sendFragment(this.#parts, peer, each, "connections");
       this.#wakeAt(session.dueAt());
     }
     const isSilent = ({ node, completeAt }: NodeLog) =>
@@ -202,13 +205,13 @@ export class Exchange {
     );
   }
 
-  #send(to: NodeIncarnation, fragment: Fragment): void {
-    const { state: { self, config }, keys, links } = this.#parts;
-    const { active, keys: all } = keys.keysFor(to.node);
-    const direction = { cluster: config.cluster.name, from: self, to };
-    const nonce = crypto.getRandomValues(new Uint8Array(NONCE_BYTES));
-    const key = { id: active, key: all.get(active)! };
-    links.sendExchange(to.node, sealFragment(key, direction, nonce, fragment));
+  /** A witness never has a virtual IP address, and may be at the end of a slow line. */
+  #listRecipients(): ReadonlyPeer[] {
+    const { nodes } = this.#parts.state.config;
+    return this.#recipients().filter(({ node, heartbeat }) =>
+      heartbeat!.exchange! >= CONNECTIONS_VERSION &&
+      nodes.some(({ name, witness }) => name === node && !witness)
+    );
   }
 
   #sessionWith({ node, incarnation }: NodeIncarnation): Session {
@@ -264,7 +267,7 @@ export class Exchange {
       const { node } = this.#parts.state.self;
       logText(
         "error",
-        `${node} has stopped exchanging events with the other nodes: ${error}. Groups are not ` +
+        `${node} has stopped exchanging events and connections with the other nodes: ${error}. Groups are not ` +
           `affected. Run "bascule restart" on ${node}, and report this as a bug`,
       );
     }

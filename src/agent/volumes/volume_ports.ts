@@ -5,6 +5,7 @@ import type { ClusterKeys } from "../../config/secrets/key_file.ts";
 import type { Config } from "../../config/types.ts";
 import type { VolumeMessage, VolumeReport } from "../../volume/types.ts";
 import type { AttachmentEvent } from "../../protocol/shared.ts";
+import type { ConnectionEnds } from "../../os/net/sockets.ts";
 
 /** The callbacks from the volumes to the agent. */
 export interface VolumeEvents {
@@ -14,6 +15,8 @@ export interface VolumeEvents {
    * Handles a request from a volume. `shrink`, `grow` and `minted` are passed to the cluster core.
    */
   ask(volume: string, ask: VolumeMessage): void;
+  /** These clients of an export do not know that their connections have ended. */
+  orphaned?(clients: readonly ConnectionEnds[]): void;
   /** A relay reports to the cluster core. */
   attachment(event: AttachmentEvent): void;
   /** Writes an event to the process log and the event log. */
@@ -33,6 +36,7 @@ export interface VolumesInit {
 export function volumeEvents(
   dispatch: (event: ClusterEvent) => void,
   note: (note: LogEvent) => void,
+  connections: { notify(clients: readonly ConnectionEnds[]): void },
 ): VolumeEvents {
   return {
     report: (volume, report) => dispatch({ type: "replica", volume, report }),
@@ -41,6 +45,7 @@ export function volumeEvents(
         dispatch({ ...ask, volume });
       }
     },
+    orphaned: (clients) => connections.notify(clients),
     attachment: dispatch,
     note,
   };

@@ -19,6 +19,8 @@ export function clusterApplyMode(running: Config, next: Config, key: string): Ap
     case "alert":
     case "pingInterval":
     case "pingSettle":
+    case "resetConnections":
+    case "drainTimeout":
     case "keepalive":
     case "warntime":
     case "deadtime":

@@ -54,6 +54,7 @@ const ALERT_TIMEOUT = 30_000;
 const ALERT_EXAMPLE = `["/usr/bin/mail", "-s", "bascule", "admin@example.org"]`;
 
 const MIN_PING_INTERVAL_MS = 200;
+const MAX_DRAIN_TIMEOUT_MS = 10_000;
 
 /** The settings in `[cluster]`, including the defaults that groups inherit. */
 export interface ReadCluster extends ClusterConfig {
@@ -79,6 +80,7 @@ export function readCluster(
     const pingInterval = reader.optional("ping_interval", duration(MIN_PING_INTERVAL_MS));
     const pingSettle = reader.optional("ping_settle", duration());
     const realtime = reader.optional("realtime", boolean);
+    const connections = readConnections(reader, problems);
     const alert = reader.optional("alert", boundedCommand(ALERT_TIMEOUT, ALERT_EXAMPLE));
     const watches = reader.optional("watchdog", watchdog);
     const quorum = readQuorum(reader, table, voters, problems);
@@ -114,9 +116,32 @@ export function readCluster(
       fenceDelay: fenceDelay?.value ?? FENCE_DELAY,
       bootAlone: bootAlone?.value ?? false,
       realtime: realtime?.value ?? true,
+      ...connections,
       ...(alert !== undefined && { alert: alert.value }),
     };
   });
+}
+
+/** Keys that are not written stay absent, which preserves older hashes. */
+function readConnections(
+  reader: TableReader,
+  problems: Problems,
+): Pick<ClusterConfig, "resetConnections" | "drainTimeout"> {
+  const resets = reader.optional("reset_connections", boolean);
+  const drain = reader.optional("drain_timeout", duration(0));
+  if (drain && drain.value > MAX_DRAIN_TIMEOUT_MS) {
+    problems.error(
+      drain.at,
+      `new clients would wait for up to ${formatDuration(drain.value)} in every switchover; ` +
+        `write at most "${formatDuration(MAX_DRAIN_TIMEOUT_MS)}"`,
+    );
+  } else if (drain && resets?.value === false) {
+    problems.warning(drain.at, "this key has no effect with reset_connections = false; remove it");
+  }
+  return {
+    ...(resets && { resetConnections: resets.value }),
+    ...(drain && { drainTimeout: drain.value }),
+  };
 }
 
 /** Applies the defaults. An invalid value gets none, because it would cause misleading errors. */

@@ -220,7 +220,7 @@ class RelayPlane {
       serving: (entry) => this.#post({ type: "serving", export: entry }),
       note: (level: LogEvent["level"], rule, text) => this.#note(level, rule, text),
       tellPeer: () => {},
-      ...{ dirty: unused, pass: unused, beginTls: unused, vacated: unused },
+      ...{ dirty: unused, pass: unused, beginTls: unused, tellAgent: unused },
     };
   }
 

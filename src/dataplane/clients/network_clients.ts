@@ -5,14 +5,17 @@
  * the address were removed before the connection was closed, the client would wait forever. Clients
  * are therefore disconnected first.
  *
+ * A node that loses power cannot do that, so the Primary also reports each client to its peer at
+ * once. The next Primary passes them to `agent/connections`, whose own list may lack the newest
+ * clients, and is not sent by releases before 0.4.0.
+ *
  * @module
  */
 import { listAddresses } from "../../os/net/netlink.ts";
 import { type ConnectionEnds, connectionEnds } from "../../os/net/sockets.ts";
 import { isEndAcknowledged, receiveIdleMs } from "../../os/net/tcp_info.ts";
-import { OrphanedClients } from "./orphaned_clients.ts";
+import type { WorkerMessage } from "../control/messages.ts";
 import type { NbdConnection } from "./nbd_connection.ts";
-import type { Rule } from "../../explanations/rules.ts";
 
 /** A connection that has not closed gracefully within this many milliseconds is reset. */
 const CLOSE_TIMEOUT_MS = 1000;
@@ -25,12 +28,10 @@ const MAX_REPORTED = 256;
 
 /** The callbacks to the data plane. */
 export interface NetworkHost {
-  /** Called when all clients of the address passed to `vacate` have been disconnected. */
-  vacated(): void;
+  /** Posts a message to the main thread. */
+  tellAgent(message: WorkerMessage & { type: "vacated" | "orphaned" }): void;
   /** Sends the list of clients to the other replica's node, if it is connected. */
   tellPeer(clients: readonly ConnectionEnds[]): void;
-  /** Logs an event. */
-  note(level: "warning", rule: Rule, text: string): void;
 }
 
 /** Tracks the TCP clients, so that they can be disconnected before their address is removed. */
@@ -38,7 +39,8 @@ export class NetworkClients {
   /** Whether a short timeout is running, so that the event loop must not sleep for long. */
   isWaiting = false;
   readonly #host: NetworkHost;
-  readonly #orphans: OrphanedClients;
+  /** The clients that need tickle ACKs as soon as this replica serves. */
+  #orphans: readonly ConnectionEnds[] = [];
   readonly #isHere: (address: string) => boolean;
   /** Whether the list of clients must be sent to the peer again. */
   #changed = false;
@@ -52,9 +54,8 @@ export class NetworkClients {
   #vacating: { readonly host: string; readonly by: number } | null = null;
 
   /** `isHere` tests whether this node currently holds an IP address. */
-  constructor(host: NetworkHost, left = new OrphanedClients(), isHere = hasAddress) {
+  constructor(host: NetworkHost, isHere = hasAddress) {
     this.#host = host;
-    this.#orphans = left;
     this.#isHere = isHere;
   }
 
@@ -76,7 +77,7 @@ export class NetworkClients {
     if (ends === undefined) return;
     this.#ends.delete(connection);
     this.#changed = true;
-    if (!this.#isHere(ends.local.host)) this.#orphans.add(ends);
+    if (!this.#isHere(ends.local.host)) this.#orphans = [...this.#orphans, ends];
   }
 
   /** Sends the list of clients again, because the peer has reconnected. */
@@ -86,7 +87,7 @@ export class NetworkClients {
 
   /** Stores the list of clients that the Primary has sent. */
   learn(clients: readonly ConnectionEnds[]): void {
-    this.#orphans.learn(clients);
+    this.#orphans = clients;
   }
 
   /** Called in each iteration of the event loop. */
@@ -96,20 +97,14 @@ export class NetworkClients {
       this.#changed = false;
       this.#host.tellPeer([...this.#ends.values()].slice(-MAX_REPORTED));
     }
-    this.isWaiting = this.#vacating !== null || serving && this.#orphans.isWaiting;
-    if (!serving) return;
-    try {
-      this.#orphans.turn(now);
-    } catch (error) {
-      const text =
-        "cannot reset the connections that clients had to the previous active node, so " +
-        `those clients may hang until they time out: ${error}`;
-      this.#host.note("warning", "export-left-clients", text);
-    }
+    this.isWaiting = this.#vacating !== null;
+    if (!serving || this.#orphans.length === 0) return;
+    this.#host.tellAgent({ type: "orphaned", clients: this.#orphans });
+    this.#orphans = [];
   }
 
   /**
-   * Starts disconnecting the clients of this address. `NetworkHost.vacated` reports the completion.
+   * Starts disconnecting the clients of this address. The message `vacated` reports the completion.
    */
   vacate(host: string, now: number): void {
     this.#vacating = { host, by: now + CLOSE_TIMEOUT_MS };
@@ -128,7 +123,7 @@ export class NetworkClients {
     if (left.length > 0 && now < by) return;
     for (const connection of left) connection.reset();
     this.#vacating = null;
-    this.#host.vacated();
+    this.#host.tellAgent({ type: "vacated" });
   }
 
   /**

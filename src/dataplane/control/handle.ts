@@ -56,6 +56,7 @@ import { BlockedThread } from "./blocked_thread.ts";
 import type { Roster } from "../../protocol/shared.ts";
 import { afterRunning } from "../../os/process/running_time.ts";
 import { StoreOpener } from "./store_opener.ts";
+import type { ConnectionEnds } from "../../os/net/sockets.ts";
 
 /** The options of {@linkcode VolumeWorker.start}. */
 export interface VolumeWorkerOptions {
@@ -100,6 +101,8 @@ export class VolumeWorker {
   onReport: (report: VolumeReport) => void = () => {};
   /** Called with the volume's requests to the cluster and its replies to commands. */
   onAsk: (ask: VolumeMessage) => void = () => {};
+  /** Called with the clients that need tickle ACKs. */
+  onOrphaned: (clients: readonly ConnectionEnds[]) => void = () => {};
   /** Called with each event to log. */
   onNote: (note: LogEvent) => void = () => {};
   /** Called when the Worker has failed to start or cannot continue. It has then been ended. */
@@ -325,6 +328,8 @@ export class VolumeWorker {
         return this.onServing(message.export);
       case "attachments":
         return void (this.attachments = message.attachments);
+      case "orphaned":
+        return this.onOrphaned(message.clients);
       case "vacated":
         return this.#vacated();
       case "flushed":

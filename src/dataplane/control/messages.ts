@@ -31,6 +31,7 @@ import type { DiskRelease, LockedReplica } from "../../disk/replica_disk.ts";
 import type { AttachmentSettings, AttachmentStatus } from "../../attachment/types.ts";
 import type { LocalReadMemory } from "./local_read_cell.ts";
 import type { Roster } from "../../protocol/shared.ts";
+import type { ConnectionEnds } from "../../os/net/sockets.ts";
 
 /**
  * The node and the replication addresses of a peer. The volume's `peer` arguments index a list of
@@ -212,6 +213,8 @@ export type WorkerMessage =
   /** The export has started or changed its size or, with null, has stopped. */
   | { readonly type: "serving"; readonly export: NbdExport | null }
   | { readonly type: "vacated" }
+  /** These clients do not know that their connections have ended. */
+  | { readonly type: "orphaned"; readonly clients: readonly ConnectionEnds[] }
   | { readonly type: "flushed" }
   /** The Worker does not open its store itself, because it must serve even if that never returns. */
   | { readonly type: "storeWanted"; readonly path: string; readonly serial: number }

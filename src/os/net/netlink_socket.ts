@@ -17,7 +17,7 @@ import {
 } from "./netlink_message.ts";
 
 /** The netlink protocols, each of which addresses one subsystem of the kernel. */
-export const NETLINK = { ROUTE: 0, SOCK_DIAG: 4, GENERIC: 16 } as const;
+export const NETLINK = { ROUTE: 0, SOCK_DIAG: 4, NETFILTER: 12, GENERIC: 16 } as const;
 
 const AF_NETLINK = 16;
 const SOCK_RAW = 3;
@@ -40,7 +40,8 @@ const background = Deno.dlopen("libc.so.6", {
 
 let lastSequence = 0;
 
-function open(protocol: number, what: string): number {
+/** Opens a socket. Throws an OsError. */
+export function openNetlink(protocol: number, what: string): number {
   const type = SOCK_RAW | SOCK_CLOEXEC;
   const fd = check(libc.socket(AF_NETLINK, type, protocol), "socket", "netlink");
   try {
@@ -56,7 +57,7 @@ function open(protocol: number, what: string): number {
 }
 
 function withSocket<T>(protocol: number, what: string, use: (fd: number) => T): T {
-  const fd = open(protocol, what);
+  const fd = openNetlink(protocol, what);
   try {
     return use(fd);
   } finally {
@@ -182,7 +183,7 @@ async function withAnswer<T>(
   what: string,
   read: (fd: number, sequence: number, what: string) => T,
 ): Promise<T> {
-  const fd = open(protocol, what);
+  const fd = openNetlink(protocol, what);
   try {
     const sequence = ++lastSequence;
     const message = encodeMessage(type, NLM_F.REQUEST | flags, sequence, fixed, attributes);
@@ -226,7 +227,7 @@ export function queryInBackground(
 
 /** Opens a socket that receives these multicast groups of rtnetlink. Throws an OsError. */
 export function subscribe(groups: number, what: string): number {
-  const fd = open(NETLINK.ROUTE, what);
+  const fd = openNetlink(NETLINK.ROUTE, what);
   // struct sockaddr_nl: family and padding, port, multicast groups.
   const address = new Uint32Array([AF_NETLINK, 0, groups]);
   try {

@@ -8,52 +8,69 @@
  *
  * @module
  */
-import { ipBytes } from "../../base/ip.ts";
+import { type ConnectionKey, KEY_FLAGS, keyBytes } from "../../base/connection_key.ts";
 import { ERRNO } from "../errno.ts";
 import { transportChecksum } from "./frames.ts";
 import { check, closeQuietly, lastErrno, libc, throwErrno } from "../libc.ts";
-import { type ConnectionEnds, encodeInetSockaddr } from "./sockets.ts";
+import { encodeInetSockaddr } from "./sockets.ts";
 
 const SOCK_RAW = 3;
 const SOCK_CLOEXEC = 0o2000000;
 const SOCK_NONBLOCK = 0o4000;
 const IPPROTO_TCP = 6;
 const HEADER_BYTES = 20;
+const SYN = 0x02;
 const ACK = 0x10;
 
-/** Builds a "tickle ACK", an empty segment whose sequence and acknowledgement numbers are zero. */
-export function encodeTickleAck({ local, peer }: ConnectionEnds): Uint8Array<ArrayBuffer> {
-  const segment = new Uint8Array(HEADER_BYTES);
-  const view = new DataView(segment.buffer);
-  view.setUint16(0, local.port);
-  view.setUint16(2, peer.port);
-  segment[12] = (HEADER_BYTES / 4) << 4;
-  segment[13] = ACK;
-  const [from, to] = [ipBytes(local.host), ipBytes(peer.host)];
-  view.setUint16(16, transportChecksum(IPPROTO_TCP, from, to, segment));
-  return segment;
-}
+/**
+ * The most connections for one call. Their segments fit into the socket's buffer even if all of them
+ * wait for the addresses of absent neighbours.
+ */
+export const TICKLE_BATCH = 64;
+
+const segment = new Uint8Array(new ArrayBuffer(HEADER_BYTES));
 
 /**
- * Sends a tickle ACK to the peer. Returns false if the local address is not on this machine. Throws
- * an OsError, which is EPERM without CAP_NET_RAW.
+ * Sends "tickle ACKs", which are empty segments whose sequence and acknowledgement numbers are zero.
+ * Returns false if the address is not on this machine. Throws an OsError, which is EPERM without
+ * CAP_NET_RAW.
+ *
+ * @param address the local address of all connections, with its zone if it is link-local
  */
-export function sendTickleAck(ends: ConnectionEnds): boolean {
-  const { local, peer } = ends;
-  const from = encodeInetSockaddr(local.host, 0);
+export function sendTickleAcks(address: string, connections: readonly ConnectionKey[]): boolean {
+  const sockaddr = encodeInetSockaddr(address, 0);
   const kind = SOCK_RAW | SOCK_CLOEXEC | SOCK_NONBLOCK;
-  const fd = check(libc.socket(from[0]!, kind, IPPROTO_TCP), "socket", "raw TCP");
+  const fd = check(libc.socket(sockaddr[0]!, kind, IPPROTO_TCP), "socket", "raw TCP");
   try {
-    if (libc.bind(fd, from, from.length) < 0) {
+    if (libc.bind(fd, sockaddr, sockaddr.length) < 0) {
       if (lastErrno() === ERRNO.EADDRNOTAVAIL) return false;
-      throwErrno("bind", local.host);
+      throwErrno("bind", address);
     }
-    const segment = encodeTickleAck(ends);
-    const to = encodeInetSockaddr(peer.host, 0);
-    // Errors are ignored, because an unreachable peer may be reachable on the next attempt.
-    libc.sendto(fd, segment, segment.length, 0, to, to.length);
+    for (const key of connections) {
+      const bytes = keyBytes(key);
+      const [local, remote] = [bytes.slice(6, key.length + 3), bytes.slice(key.length + 3)];
+      sockaddr.set(remote, remote.length === 4 ? 4 : 8);
+      for (const flags of flagsFor(key)) {
+        segment.fill(0).set(bytes.slice(2, 6));
+        segment.set([(HEADER_BYTES / 4) << 4, flags], 12);
+        const checksum = transportChecksum(IPPROTO_TCP, local, remote, segment);
+        segment.set([checksum >> 8, checksum], 16);
+        // Errors are ignored, because an unreachable peer may be reachable on the next attempt.
+        libc.sendto(fd, segment, segment.length, 0, sockaddr, sockaddr.length);
+      }
+    }
     return true;
   } finally {
     closeQuietly(fd);
   }
+}
+
+/**
+ * A client's stateful firewall drops a plain ACK outside the window, but passes one with SYN, which
+ * the client also answers (RFC 5961, 4.2). The plain ACK lets that answer through the local firewall,
+ * which tracks it as an outgoing connection. For the same reason it would prevent a translation, and
+ * so break a connection to another machine that has survived.
+ */
+function flagsFor(key: ConnectionKey): readonly number[] {
+  return key.charCodeAt(0) & KEY_FLAGS.TRANSLATED ? [SYN | ACK] : [ACK, SYN | ACK];
 }

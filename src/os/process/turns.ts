@@ -7,6 +7,8 @@ import { sleep } from "./timers.ts";
 
 /** Work may begin for this many milliseconds before timers and sockets are served again. */
 const SLICE = 5;
+/** The same for {@linkcode inSlices}. */
+const SHORT_SLICE = 2;
 
 const waiting: (() => void)[] = [];
 let sliceEnds = -Infinity;
@@ -35,6 +37,17 @@ function runWaiting(): void {
   }
 }
 
+/** Calls `work` for each item of a long collection, and leaves half of the time to other work. */
+export async function inSlices<T>(items: Iterable<T>, work: (item: T) => void): Promise<void> {
+  let end = performance.now() + SHORT_SLICE;
+  for (const item of items) {
+    work(item);
+    if (performance.now() < end) continue;
+    await sleep(SHORT_SLICE);
+    end = performance.now() + SHORT_SLICE;
+  }
+}
+
 /**
  * If more than `callers` callers have shared a survey, the next survey waits for `rest`
  * milliseconds.
@@ -46,7 +59,7 @@ const CROWD = { callers: 4, rest: 200 } as const;
  * result of a run that began after its call, so the result is never stale. Pauses between busy runs
  * leave processor time for the programs that the callers are waiting for.
  */
-export function shared<T>(survey: () => Promise<T>): () => Promise<T> {
+export function shared<T>(survey: () => Promise<T>, rest: number = CROWD.rest): () => Promise<T> {
   let running: Promise<unknown> = Promise.resolve();
   let next: Promise<T> | null = null;
   let [callers, restEnds] = [0, 0];
@@ -56,7 +69,7 @@ export function shared<T>(survey: () => Promise<T>): () => Promise<T> {
     const isCrowded = callers > CROWD.callers;
     [next, callers] = [null, 0];
     const result = await survey();
-    if (isCrowded) restEnds = performance.now() + CROWD.rest;
+    if (isCrowded) restEnds = performance.now() + rest;
     return result;
   };
   return () => {

@@ -6,6 +6,7 @@ import type { LogEvent } from "../../protocol/messages.ts";
 import type { GroupGuard } from "../guard/group_guard.ts";
 import type { ResourceContext } from "../kind.ts";
 import type { GroupConfig, ResourceConfig } from "../../config/types.ts";
+import type { ResourceState } from "./runner_types.ts";
 
 /** The resource that a runner is starting or stopping, or the way in which that work has ended. */
 export type ResourceWork =
@@ -45,6 +46,33 @@ export interface GroupCallbacks {
   note(note: LogEvent): void;
 }
 
+/** The state of a group on this node. */
+export interface GroupView {
+  readonly resources: GroupConfig["resources"];
+  readonly states: readonly ResourceState[];
+  /** Whether the group has been started and not stopped since. */
+  readonly isWanted: boolean;
+  /** Whether it is wanted, and no resource is starting, stopping or stopped. */
+  readonly isSteady: boolean;
+  readonly isSuspended: boolean;
+}
+
+/** Takes care of the TCP connections to the virtual IP addresses of a group. */
+export interface ClientConnections {
+  /** Called after each step of the runner. */
+  observe(view: GroupView): void;
+  /**
+   * Returns what the graceful stop of a resource must wait for, which never rejects. `extend`
+   * postpones the deadline of that stop.
+   */
+  beforeStop(
+    view: GroupView,
+    index: number,
+    signal: AbortSignal,
+    extend: (milliseconds: number) => void,
+  ): Promise<void> | null;
+}
+
 /** The part of a resource's context that the agent supplies. The runner adds the rest. */
 export type GroupContext =
   & Omit<
@@ -53,6 +81,7 @@ export type GroupContext =
   >
   & {
     readonly guard?: GroupGuard | undefined;
+    readonly connections?: ClientConnections | undefined;
     /** Milliseconds after which a stop is forced. The default is the resource's `stop_timeout`. */
     readonly stopTime?: (resource: ResourceConfig) => number;
   };

@@ -18,7 +18,7 @@ import {
 import { allSwept, stopStrays, sweepLeftovers, type Swept } from "../sweep.ts";
 import type { Rule } from "../../explanations/rules.ts";
 import { firstChanged } from "../../config/changes/resource_changes.ts";
-import type { GroupCallbacks, GroupContext, StartOptions } from "./group_ports.ts";
+import type { GroupCallbacks, GroupContext, GroupView, StartOptions } from "./group_ports.ts";
 import { Operations } from "./operations.ts";
 import { flushInRounds } from "./early_flush.ts";
 import { StopRetry } from "./stop_retry.ts";
@@ -84,6 +84,7 @@ export class GroupRunner {
     runtimeDir: () => this.#context.runtimeDir,
     recheck: () => this.#feed({ type: "recheck" }),
     note: (rule, text, index) => this.#note("warning", rule, text, index),
+    beforeStop: (...stop) => this.#context.connections?.beforeStop(this.#view, ...stop) ?? null,
     pass: (what, index) => this.#pass(what, index),
   });
 
@@ -308,6 +309,12 @@ export class GroupRunner {
     return this.#config.resources.map((config, at) => ({ config, kind: this.#resources[at]! }));
   }
 
+  get #view(): GroupView {
+    const [{ resources }, states, isWanted] = [this.#config, this.#runner.states(), this.#wanted];
+    const isSteady = isWanted && states.every((state) => UP.includes(state));
+    return { resources, states, isWanted, isSteady, isSuspended: this.#runner.isSuspended };
+  }
+
   #feed(event: RunnerEvent): void {
     if (this.#closed && event.type === "suspend") {
       this.#resources.forEach((_, index) => this.#pass("suspend", index));
@@ -330,12 +337,12 @@ export class GroupRunner {
       this.#handling = false;
     }
     this.#setTimer();
-    const states = this.#runner.states();
-    if (!states.includes("starting") && !states.includes("stopping")) {
+    const view = this.#view;
+    this.#context.connections?.observe(view);
+    if (!view.states.includes("starting") && !view.states.includes("stopping")) {
       this.#callbacks.work?.("idle");
     }
-    const isUp = states.every((state) => UP.includes(state));
-    const isSteady = this.#wanted && (isUp || (this.#adopts && this.#next === null));
+    const isSteady = view.isSteady || (this.#wanted && this.#adopts && this.#next === null);
     this.#callbacks.steady?.(isSteady ? this.#startEpoch : 0, this.#config.resources);
   }
 

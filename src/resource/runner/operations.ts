@@ -7,6 +7,8 @@ import type { Finished, RunnerEffect, RunnerEvent } from "./runner_types.ts";
 
 interface Ports extends WatchPorts, Pick<Performer, "prerequisites" | "evidence"> {
   feed(event: RunnerEvent): void;
+  /** See `ClientConnections.beforeStop`. */
+  beforeStop(index: number, signal: AbortSignal, extend: Performer["extend"]): Promise<void> | null;
 }
 
 /** Carries out the runner's effects `run` and `abort`. */
@@ -45,6 +47,7 @@ export class Operations {
       onlyAdopts: isAdoption && !providesVolume(config.kind),
       excuse: () => this.#ports.feed({ type: "lost", resources: [resource] }),
       checks: isChecked ? this.checks.before(resource, controller.signal, extend) : null,
+      drain: action === "stop" ? this.#ports.beforeStop(resource, controller.signal, extend) : null,
       extend,
     };
     const result = await this.mounts.around(

@@ -23,6 +23,8 @@ export interface Performer {
   readonly onlyAdopts: boolean;
   /** The checks that a start must pass first, if any. */
   readonly checks: Promise<void> | null;
+  /** The clients for which a stop must wait first, if any. */
+  readonly drain?: Promise<void> | null;
   /** Called when a start may have failed because the group was frozen. */
   readonly excuse: () => void;
   /** Postpones the deadline of the operation. */
@@ -55,6 +57,7 @@ export async function perform(
         return {};
       case "stop":
       case "forcedStop": {
+        if (performer.drain) await performer.drain;
         if (guard) await guard.settled(signal, action === "forcedStop");
         const { clean } = await resource.stop(signal, action === "forcedStop");
         return { unclean: !clean };

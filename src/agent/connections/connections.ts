@@ -1,0 +1,205 @@
+/**
+ * Makes sure that the TCP clients of a virtual IP address learn of its move. A client that waits for
+ * a reply sends nothing, and would otherwise wait until its next keepalive.
+ *
+ * - `group_connections.ts` drains and resets the connections of an address that leaves this node.
+ * - `tracker.ts` lists the connections, and decides which clients have lost theirs.
+ * - `connection_lists.ts` and `list_session.ts` keep the lists of all nodes.
+ * - `tickler.ts` notifies the clients.
+ * - This file connects them to the kernel, the configuration and the event log.
+ *
+ * No decision of the cluster depends on any of this, and a failure never prevents a stop.
+ *
+ * @module
+ */
+import {
+  type AddressKey,
+  addressKey,
+  type ConnectionKey,
+  connectionKey,
+  localAddressOf,
+} from "../../base/connection_key.ts";
+import { errorMessage } from "../../base/errors.ts";
+import { count, formatMilliseconds, listed } from "../../base/format.ts";
+import type { Config } from "../../config/types.ts";
+import type { Rule } from "../../explanations/rules.ts";
+import { connectionCounters } from "../../os/net/connection_counters.ts";
+import { hasTrackedConnections, visitTranslated } from "../../os/net/conntrack.ts";
+import type { ConnectionEnds } from "../../os/net/sockets.ts";
+import { describeSockets, type TcpSocket, visitSockets } from "../../os/net/tcp_sockets.ts";
+import { waitAtMost } from "../../os/process/timers.ts";
+import { shared } from "../../os/process/turns.ts";
+import type { LogEvent } from "../../protocol/messages.ts";
+import type { StatusDocument } from "../../status/types.ts";
+import type { ConnectionLists } from "./connection_lists.ts";
+import { addressesIn, GroupConnections } from "./group_connections.ts";
+import { MAX_CONNECTIONS } from "./list_session.ts";
+import { Tickler } from "./tickler.ts";
+import { Tracker } from "./tracker.ts";
+
+/** The default of `drain_timeout`, in milliseconds. */
+const DRAIN_TIMEOUT = 500;
+/** A warning is not repeated within this many milliseconds. */
+const WARNING_INTERVAL = 24 * 3600_000;
+const CLOSE_TIMEOUT_MS = 1000;
+
+interface ConnectionsPorts {
+  runsElsewhere?(group: string): boolean;
+  note(note: LogEvent): void;
+}
+
+/** The client connections of all virtual IP addresses of one node. */
+export class Connections {
+  readonly #node: string;
+  readonly #ports: ConnectionsPorts;
+  #config: Config;
+  #groupOf = new Map<AddressKey, string>();
+  readonly #groups = new Map<string, GroupConnections>();
+  readonly #work = new Set<Promise<void>>();
+  readonly #warnedAt = new Map<string, number>();
+  /** The addresses for the next listing, which all groups that stop together share. */
+  #wanted = new Set<AddressKey>();
+  readonly #listing = shared(() => this.#listWanted(), 0);
+  readonly #tracker: Tracker = new Tracker({
+    scan: (visit) => this.#scan(visit),
+    counters: connectionCounters,
+    isElsewhere: (address) => {
+      const group = this.#groupOf.get(address);
+      return group === undefined || this.#ports.runsElsewhere?.(group) === true;
+    },
+    lost: (key) => this.#tickler.add(key),
+    overflowed: () => this.#warn("list", `there are more than ${MAX_CONNECTIONS}`),
+  });
+  readonly #tickler = new Tickler({
+    isOpen: (key) => this.#tracker.isOpen(key),
+    sent: (address, clients) => {
+      const text = `${this.#node} sent tickle ACKs for ${count(clients, "former connection")} to ` +
+        `${address}, so that waiting clients reconnect`;
+      this.#note("info", "clients-notified", text, this.#groupOf.get(addressKey(address)));
+    },
+    failed: (error) => this.#warn("notify", errorMessage(error)),
+  });
+
+  constructor(config: Config, node: string, ports: ConnectionsPorts) {
+    this.#node = node;
+    this.#ports = ports;
+    this.follow(this.#config = config);
+  }
+
+  get lists(): ConnectionLists {
+    return this.#tracker.lists;
+  }
+
+  get status(): Pick<StatusDocument, "connections"> {
+    const { own, copies } = this.lists;
+    const copied = copies.reduce((sum, { size }) => sum + size, 0);
+    return this.#groupOf.size === 0 ? {} : { connections: { listed: own.size, copied } };
+  }
+
+  /** Applies a configuration. This must precede the stops that the configuration causes. */
+  follow(config: Config): void {
+    this.#config = config;
+    const groups = config.cluster.resetConnections === false ? [] : config.groups;
+    this.#groupOf = new Map(
+      groups.flatMap(({ name, resources }) =>
+        addressesIn(resources).map((address) => [addressKey(address), name])
+      ),
+    );
+    for (const group of this.#groups.values()) group.observe();
+  }
+
+  /** The part that the runner of a group reports to. */
+  of(group: string): GroupConnections {
+    const connections = this.#groups.get(group) ?? new GroupConnections({
+      tracker: this.#tracker,
+      drainTimeout: () => {
+        const { resetConnections = true, drainTimeout = DRAIN_TIMEOUT } = this.#config.cluster;
+        return resetConnections ? drainTimeout : null;
+      },
+      isConfigured: (address) => this.#groupOf.has(addressKey(address)),
+      isExport: (port) => this.#config.volumes.some((volume) => volume.export.tcp?.port === port),
+      socketsOf: async (addresses) => {
+        for (const address of addresses) this.#wanted.add(addressKey(address));
+        const found = await this.#listing();
+        return ([] as TcpSocket[]).concat(
+          ...addresses.map((it) => found.get(addressKey(it)) ?? []),
+        );
+      },
+      supervise: (work) => {
+        const ended = work.catch((error) => this.#warn("reset", errorMessage(error)))
+          .finally(() => this.#work.delete(ended));
+        this.#work.add(ended);
+        return ended;
+      },
+      reset: (addresses, connections, waited) => {
+        const text = `${count(connections, "connection")} to ${listed(addresses)}`;
+        const wait = waited > 0 ? ` after waiting ${formatMilliseconds(waited)} for requests` : "";
+        this.#note("info", "connections-reset", `${this.#node} reset ${text}${wait}`, group);
+      },
+    });
+    this.#groups.set(group, connections);
+    return connections;
+  }
+
+  /** Notifies the clients that an NBD export had on its previous Primary. */
+  notify(clients: readonly ConnectionEnds[]): void {
+    try {
+      for (const { local, peer } of clients) this.#tickler.add(connectionKey(local, peer));
+    } catch (error) {
+      this.#warn("notify", errorMessage(error));
+    }
+  }
+
+  /** Completes the list, which the exchange then sends for the last time. */
+  async close(): Promise<void> {
+    await waitAtMost(CLOSE_TIMEOUT_MS, Promise.all([...this.#work, this.#tracker.tick()]));
+    this.#tracker.close();
+    this.#tickler.close();
+  }
+
+  async #scan(visit: (key: ConnectionKey) => void): Promise<boolean> {
+    let isComplete = true;
+    for (const source of [visitSockets, ...hasTrackedConnections() ? [visitTranslated] : []]) {
+      await source(visit).catch((error) => {
+        isComplete = false;
+        this.#warn("list", errorMessage(error));
+      });
+    }
+    return isComplete;
+  }
+
+  async #listWanted(): Promise<Map<AddressKey, TcpSocket[]>> {
+    const found = new Map([...this.#wanted].map((address) => [address, [] as TcpSocket[]]));
+    this.#wanted = new Set();
+    await describeSockets((socket) => {
+      if (found.get(localAddressOf(socket.key))?.push(socket)) this.#tracker.remember(socket.key);
+    });
+    return found;
+  }
+
+  #warn(step: keyof typeof FAILURES, reason: string): void {
+    if (performance.now() - (this.#warnedAt.get(step) ?? -Infinity) < WARNING_INTERVAL) return;
+    this.#warnedAt.set(step, performance.now());
+    const [rule, text] = FAILURES[step];
+    this.#note("warning", rule, `${this.#node} ${text}: ${reason}`);
+  }
+
+  #note(level: LogEvent["level"], rule: Rule, text: string, group?: string): void {
+    this.#ports.note({ level, rule, node: this.#node, ...(group && { group }), text, known: {} });
+  }
+}
+
+const FAILURES = {
+  list: [
+    "connections-unhandled",
+    "cannot list all connections to its virtual IP addresses, so clients may hang after a failover",
+  ],
+  reset: [
+    "connections-unhandled",
+    "cannot reset the connections to a virtual IP address, so they may delay the stop of a service",
+  ],
+  notify: [
+    "export-left-clients",
+    "cannot notify the clients of the previous active node, so they may hang until they time out",
+  ],
+} as const;

@@ -1,0 +1,99 @@
+/** Lists and resets the TCP sockets of all processes in this network namespace (sock_diag(7)). */
+import { type ConnectionKey, KEY_FLAGS, keyAt } from "../../base/connection_key.ts";
+import { ERRNO } from "../errno.ts";
+import { closeQuietly, OsError } from "../libc.ts";
+import { type DumpRequest, findAttribute, sendBatch, visitDump } from "./netlink_bulk.ts";
+import { encodeMessage, NLM_F, readU32, u32 } from "./netlink_message.ts";
+import { NETLINK, openNetlink } from "./netlink_socket.ts";
+
+/** Unlike its successor, this request lists both families in one pass over the kernel's table. */
+const TCPDIAG_GETSOCK = 18;
+const SOCK_DESTROY = 21;
+const INET_DIAG_INFO = 2;
+const AF_INET6 = 10;
+const IPPROTO_TCP = 6;
+/**
+ * The states in which a client may be waiting: ESTABLISHED, SYN_RECV, FIN_WAIT1, CLOSE_WAIT,
+ * LAST_ACK and CLOSING.
+ */
+const OPEN_STATES = [1, 3, 4, 8, 9, 11].reduce((mask, state) => mask | 1 << state, 0);
+/** Offsets in `struct inet_diag_msg`. */
+const MESSAGE = { id: 4, local: 8, remote: 24, idEnd: 52, attributes: 72 } as const;
+/** Offsets in `struct tcp_info`. */
+const INFO = { lastDataReceived: 52, dataSegmentsReceived: 152 } as const;
+/** The refusals of this many requests fit into the receive buffer of a netlink socket. */
+const BATCH = 100;
+
+/** One end of a connection. */
+export interface TcpSocket {
+  readonly key: ConnectionKey;
+  /** The milliseconds since the other end last sent data, or Infinity if it never has. */
+  readonly silentFor: number;
+  /** The start of the kernel's description. Its cookie excludes a later socket with the same ports. */
+  readonly id: Uint8Array;
+}
+
+/** Reports each open connection. */
+export function visitSockets(visit: (key: ConnectionKey) => void): Promise<void> {
+  return visitDump(requestFor(0), (bytes, start) => visit(keyOf(bytes, start)));
+}
+
+/** Reports each open connection with its details. */
+export function describeSockets(visit: (socket: TcpSocket) => void): Promise<void> {
+  return visitDump(requestFor(1 << INET_DIAG_INFO - 1), (bytes, start, end) => {
+    const info = findAttribute(bytes, start + MESSAGE.attributes, end, [INET_DIAG_INFO]);
+    const hasReceived = info >= 0 && readU32(bytes, info + INFO.dataSegmentsReceived) > 0;
+    const silentFor = hasReceived ? readU32(bytes, info + INFO.lastDataReceived) : Infinity;
+    visit({ key: keyOf(bytes, start), silentFor, id: bytes.slice(start, start + MESSAGE.idEnd) });
+  });
+}
+
+/**
+ * Aborts the connections. The process gets ECONNABORTED, and the other end gets a reset if it can be
+ * reached. Rejects with EOPNOTSUPP if the kernel was built without CONFIG_INET_DIAG_DESTROY.
+ */
+export async function resetSockets(sockets: readonly TcpSocket[]): Promise<void> {
+  const what = "reset TCP sockets";
+  const fd = openNetlink(NETLINK.SOCK_DIAG, what);
+  try {
+    for (let at = 0; at < sockets.length; at += BATCH) {
+      const errors = await sendBatch(fd, sockets.slice(at, at + BATCH).map(destruction), what);
+      // The other errors concern sockets that were closed in the meantime.
+      const errno = errors.find((each) => each === ERRNO.EOPNOTSUPP || each === ERRNO.EPERM);
+      if (errno !== undefined) throw new OsError("netlink", errno, what);
+    }
+  } finally {
+    closeQuietly(fd);
+  }
+}
+
+function requestFor(extensions: number): DumpRequest {
+  // struct inet_diag_req: family, two lengths, extensions, socket ID, states, tables.
+  const fixed = new Uint8Array(60);
+  fixed[3] = extensions;
+  fixed.set(u32(OPEN_STATES), MESSAGE.idEnd);
+  const what = "list TCP sockets";
+  return { protocol: NETLINK.SOCK_DIAG, type: TCPDIAG_GETSOCK, fixed, attributes: [], what };
+}
+
+function destruction({ id }: TcpSocket): Uint8Array {
+  // struct inet_diag_req_v2: family, protocol, extensions, padding, states, socket ID.
+  const fixed = new Uint8Array(56);
+  fixed.set([id[0]!, IPPROTO_TCP]);
+  fixed.set(id.slice(MESSAGE.id), 8);
+  return encodeMessage(SOCK_DESTROY, NLM_F.REQUEST, 1, fixed, []);
+}
+
+/** A socket of both families reports an IPv4 connection with addresses of the form ::ffff:a.b.c.d. */
+function keyOf(bytes: Uint8Array, start: number): ConnectionKey {
+  const [local, isLong] = [start + MESSAGE.local, bytes[start] === AF_INET6];
+  const isMapped = isLong && readU32(bytes, local) === 0 && readU32(bytes, local + 4) === 0 &&
+    readU32(bytes, local + 8) === 0xffff0000;
+  const skipped = isMapped ? 12 : 0;
+  return keyAt(bytes, isLong && !isMapped ? KEY_FLAGS.IPV6 : 0, {
+    localPort: start + MESSAGE.id,
+    remotePort: start + MESSAGE.id + 2,
+    local: local + skipped,
+    remote: start + MESSAGE.remote + skipped,
+  });
+}
