@@ -13,6 +13,7 @@ import type { GroupStatus, StatusDocument } from "../../status/types.ts";
 import { drillBlockers, pendingAfterMove, restartedUsers, type Route, routeOf } from "./checks.ts";
 import { awaitOutage, certainDowntime } from "./phases.ts";
 import { AgentWatch, ClientWatch, type Probe } from "./watch.ts";
+import { cutsOffClients, WaitingClient } from "./waiting_client.ts";
 
 /** How long the group may take to become healthy after the move command has returned. */
 const SETTLE_TIMEOUT_MS = 120_000;
@@ -31,6 +32,8 @@ export interface Move {
   /** The downtime as the agent reports it. */
   readonly groupDowntimeMs: number;
   readonly clientDowntimeMs: number | null;
+  /** How much later than the probe a waiting client recovered. It is Infinity if it never did. */
+  readonly waitingDelayMs: number | null;
   readonly outage: Outage | null;
 }
 
@@ -138,6 +141,9 @@ export class Drill {
   async #move(from: string, to: string): Promise<string | null> {
     this.#terminal.printLine(`${from} → ${to} …`);
     const before = await this.#status();
+    const { resources = [] } = before.groups.find(({ name }) => name === this.#name) ?? {};
+    const target = cutsOffClients({ resources }) && this.#probe?.target;
+    using waiting = target ? await WaitingClient.connect(target) : null;
     const agents = new AgentWatch(this.#name, { from, to }, () => this.#status());
     const client = this.#probe && new ClientWatch(this.#probe);
     let problem: string | null = null;
@@ -151,18 +157,22 @@ export class Drill {
     problem ??= await this.#settle(to);
     const polledMs = await agents.stop();
     const clientDowntimeMs = await client?.stop() ?? null;
+    const waitingDelayMs = waiting && client && problem === null
+      ? Math.max(0, await waiting.endedAt() - client.recoveredAt)
+      : null;
     const outage = await this.#outageSince(before);
     // The status shows a group as running while it stops on another node, so polling misses that.
     const groupDowntimeMs = outage?.totalMs ?? polledMs;
-    this.#moves.push({ from, to, groupDowntimeMs, clientDowntimeMs, outage });
+    this.#moves.push({ from, to, groupDowntimeMs, clientDowntimeMs, waitingDelayMs, outage });
     // The clients of a shared volume may not notice the move at all.
     if (problem === null && isPrimaryGroup(this.#name)) {
       const [user] = restartedUsers(before, await this.#status(), this.#name);
       return user ? `${user} was interrupted by the move. Run "bascule explain ${user}"` : null;
     }
     // A live migration may cause no visible downtime, so skip the check for a wrong probe.
-    const { resources = [] } = before.groups.find(({ name }) => name === this.#name) ?? {};
     if (resources.some(({ kind }) => kind === "vm")) return problem;
+    // The end of the waiting client's connection shows that the probe reaches this group.
+    if (Number.isFinite(waitingDelayMs)) return problem;
     if (
       problem === null && clientDowntimeMs !== null && clientDowntimeMs < MIN_DOWNTIME_MS &&
       client?.missed === 0

@@ -9,6 +9,7 @@ import type { StatusDocument } from "../../status/types.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { requestEndpoint } from "../../agent/endpoints/request.ts";
 import type { EndpointConfig } from "../../config/endpoint_types.ts";
+import type { HostPort } from "../../base/ip.ts";
 
 /** The interval between two probes or status requests, in milliseconds. */
 const PERIOD = 10;
@@ -21,7 +22,7 @@ const HTTP_TIMEOUT_MS = 500;
 const MAX_PENDING = 100;
 
 /** Sends one request, and resolves to whether the service responded. It never rejects. */
-export type Probe = () => Promise<boolean>;
+export type Probe = (() => Promise<boolean>) & { readonly target?: HostPort };
 
 /**
  * Creates the probe for `--probe`. `tcp://ADDRESS:PORT` must accept a connection, and an HTTP or
@@ -31,10 +32,13 @@ export type Probe = () => Promise<boolean>;
  */
 export function probeOf(text: string): Probe {
   const url = URL.canParse(text) ? new URL(text) : undefined;
-  if (url?.protocol === "http:" || url?.protocol === "https:") return () => askHttp(url);
   // `URL` omits only a scheme's default port. tcp has none, so the port is always preserved.
   const hostname = url?.hostname.replace(/^\[|\]$/g, "") ?? "";
   const port = Number(url?.port);
+  if (url?.protocol === "http:" || url?.protocol === "https:") {
+    const target = { host: hostname, port: port || (url.protocol === "http:" ? 80 : 443) };
+    return Object.assign(() => askHttp(url), { target });
+  }
   if (url?.protocol === "tcp:" && hostname !== "" && port > 0) {
     return endpointProbe({ url: url.href, address: hostname, port });
   }
@@ -46,7 +50,8 @@ export function probeOf(text: string): Probe {
 
 /** Returns a probe that makes the same request as the agents. */
 export function endpointProbe(endpoint: EndpointConfig): Probe {
-  return async () => await requestEndpoint(endpoint) === null;
+  const target = { host: endpoint.address, port: endpoint.port };
+  return Object.assign(async () => await requestEndpoint(endpoint) === null, { target });
 }
 
 /**
@@ -67,6 +72,8 @@ async function askHttp(url: URL): Promise<boolean> {
 
 /** Measures client downtime by probing the service repeatedly until `stop` is called. */
 export class ClientWatch {
+  /** When the longest time without a response ended. */
+  recoveredAt = 0;
   readonly #probe: Probe;
   readonly #pending = new Set<Promise<void>>();
   readonly #timer: ReturnType<typeof setInterval>;
@@ -99,6 +106,7 @@ export class ClientWatch {
    */
   #recordResponse(): void {
     const now = performance.now();
+    if (now - this.#lastAnswer > this.#longest) this.recoveredAt = now;
     this.#longest = Math.max(this.#longest, now - this.#lastAnswer);
     this.#lastAnswer = now;
   }

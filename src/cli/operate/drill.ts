@@ -22,6 +22,7 @@ import { type GlobalOptions, yesOption } from "../base/options.ts";
 import { formatTable, printLine } from "../base/output.ts";
 import { isPrimaryGroup } from "../../config/constraints/shared.ts";
 import { confirm } from "../base/terminal.ts";
+import { WAITING_TIMEOUT_MS } from "../../admin/drill/waiting_client.ts";
 
 export const drillCommand = defineCommand(
   "drill",
@@ -87,6 +88,16 @@ export async function runDrill(
   return await drill.run(route, before.movedTo ?? null, printMoves);
 }
 
+function waitingText(to: string, delayMs: number): string {
+  if (delayMs === Infinity) {
+    return `A waiting client had not noticed the move to ${to} after ` +
+      `${formatSeconds(WAITING_TIMEOUT_MS)}, so such clients hang until they time out. Check ` +
+      '"reset_connections" in [cluster], and the firewalls and proxies in front of the group.';
+  }
+  const when = delayMs === 0 ? "before" : `${formatSeconds(delayMs, 2)} after`;
+  return `A waiting client noticed the move to ${to} ${when} the service responded again.`;
+}
+
 function printMoves(moves: readonly Move[]): void {
   for (const { outage, clientDowntimeMs } of moves) {
     if (outage === null) continue;
@@ -94,6 +105,9 @@ function printMoves(moves: readonly Move[]): void {
     for (const line of phaseLines(outage)) printLine(`  ${line}`);
     const unexplained = unexplainedDowntime(outage, clientDowntimeMs ?? 0);
     if (unexplained !== null) printLine(`  ${unexplained}`);
+  }
+  for (const { to, waitingDelayMs } of moves) {
+    if (waitingDelayMs !== null) printLine(waitingText(to, waitingDelayMs));
   }
   const header = [
     "FROM",
