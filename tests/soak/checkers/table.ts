@@ -7,11 +7,13 @@ import { forecast } from "./forecast.ts";
 import { interruptions } from "./interruptions.ts";
 import { remedies } from "./remedies.ts";
 import { addresses, copies, features, verdict } from "./services.ts";
+import { waitingClients } from "./waiting_clients.ts";
 
 /** The checkers by name. They are sabotaged in this order, so the most destructive ones are last. */
 export const CHECKERS: Readonly<Record<string, CheckerFactory>> = {
   "stack-traces": stackTraces,
   interruptions,
+  "waiting-clients": waitingClients,
   growth,
   copies,
   verdict,
