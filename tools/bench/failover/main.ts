@@ -29,6 +29,7 @@ const SCENARIOS = [
   "idle",
   "crash",
   "graceful",
+  "waiting",
   "killed",
   "upgraded",
   "partition",
@@ -187,6 +188,10 @@ async function once(scenario: Scenario, trial: Trial, row: Row): Promise<void> {
     case "crash":
     case "graceful":
       row[scenario].push(await trial[scenario]());
+      return;
+    case "waiting":
+      (row.waitingGraceful ??= []).push(await trial.graceful(true));
+      (row.waitingCrash ??= []).push(await trial.crash(true));
       return;
     case "killed":
     case "upgraded":

@@ -1,6 +1,7 @@
 /** The results of the benchmark: raw figures for the output file, and medians for display. */
 import { formatTable } from "../../../src/cli/base/output.ts";
 import type { AgentEnd, Disruption, Idle, Measured } from "./trial.ts";
+import { PATIENCE_MS } from "./waiting_client.ts";
 
 /** The results of one contender with one deadtime. */
 export interface Row {
@@ -10,6 +11,8 @@ export interface Row {
   readonly graceful: Measured[];
   readonly partition: Disruption[];
   readonly pause: Disruption[];
+  waitingCrash?: Measured[];
+  waitingGraceful?: Measured[];
   killed?: AgentEnd[];
   upgraded?: AgentEnd[];
   idle?: Idle;
@@ -60,6 +63,7 @@ export function tables({ versions, rows }: Results): string[] {
         withCopies(upgraded),
       ]),
     ),
+    ...waitingTable(rows),
     "",
     "Partition of 10 s (both nodes reach the client), SIGSTOP of the active agent for 5 s; milliseconds",
     ...formatTable(
@@ -93,6 +97,23 @@ export function tables({ versions, rows }: Results): string[] {
           cpuPercent.toFixed(2),
         ])
       ),
+    ),
+  ];
+}
+
+function waitingTable(rows: readonly Row[]): string[] {
+  const cell = (all: readonly Measured[] = []) => {
+    const hung = all.filter(({ hangs }) => hangs).length;
+    return hung === 0 ? spread(all) : `over ${PATIENCE_MS} in ${hung} of ${all.length}`;
+  };
+  return [
+    "",
+    "Outage until the service answers and a waiting TCP client has noticed, milliseconds",
+    ...formatTable(
+      ["CLUSTER", "DEADTIME", "CRASH", "GRACEFUL MOVE"],
+      rows.map((
+        it,
+      ) => [it.name, `${it.deadtime}`, cell(it.waitingCrash), cell(it.waitingGraceful)]),
     ),
   ];
 }

@@ -5,6 +5,7 @@ import { Probe, type ProbeReport } from "./probe.ts";
 import { responder } from "./responder.ts";
 import { type NodeName, NODES, otherNode, type Site } from "./site.ts";
 import { AddressWatch } from "./watch.ts";
+import { withWaitingClient } from "./waiting_client.ts";
 
 /** The timeout for any change of the cluster's state, in milliseconds. */
 const TIMEOUT_MS = 60_000;
@@ -22,6 +23,10 @@ export interface Measured {
   readonly outage: number;
   /** The largest delay in sending a probe. Smaller differences are not significant. */
   readonly noise: number;
+  /** When the outage began, on CLOCK_MONOTONIC. */
+  readonly began?: number;
+  /** Set if a waiting client never noticed the move. */
+  readonly hangs?: boolean;
 }
 
 /** The result of a partition or a pause. */
@@ -89,9 +94,9 @@ export class Trial {
   }
 
   /** Cuts the power of the active node, and measures the failover. */
-  async crash(): Promise<Measured> {
+  async crash(waits = false): Promise<Measured> {
     const victim = this.#active;
-    const measured = await this.#measure(() => this.#site.powerCut(victim));
+    const measured = await this.#measure(() => this.#site.powerCut(victim), waits);
     await this.#site.powerOn(victim);
     await this.#start(victim);
     await this.#settled();
@@ -99,9 +104,9 @@ export class Trial {
   }
 
   /** Measures a switchover. */
-  async graceful(): Promise<Measured> {
+  async graceful(waits = false): Promise<Measured> {
     const giver = this.#active;
-    const measured = await this.#measure(() => this.#cluster.handOver(giver));
+    const measured = await this.#measure(() => this.#cluster.handOver(giver), waits);
     await this.#cluster.rejoin(giver);
     await this.#settled();
     return measured;
@@ -174,8 +179,21 @@ export class Trial {
     new Deno.Command(program, { args, stdin: "null", stdout: "null", stderr: "null" }).spawn();
   }
 
+  /** With `waits`, the outage lasts until a waiting client has noticed the move as well. */
+  async #measure(action: () => Promise<void>, waits: boolean): Promise<Measured> {
+    if (!waits) return await this.#probeMove(action);
+    const [probed, noticedAt] = await withWaitingClient(
+      this.#site,
+      this.#active,
+      () => this.#probeMove(action),
+    );
+    if (noticedAt === null) return { ...probed, hangs: true };
+    const began = Math.min(probed.began!, noticedAt);
+    return { ...probed, outage: Math.max(probed.began! + probed.outage, noticedAt) - began };
+  }
+
   /** Runs an action that moves the address, and measures the outage. */
-  async #measure(action: () => Promise<void>): Promise<Measured> {
+  async #probeMove(action: () => Promise<void>): Promise<Measured> {
     const from = this.#active;
     await this.#probe.start();
     // Wait a random time, so that the action can fall anywhere between two heartbeats.
@@ -191,7 +209,7 @@ export class Trial {
       throw new Error(`${this.contender.name}: the client was answered by ${describe(report)}`);
     }
     const outage = Math.max(0, ...crossing.map(({ ms }) => ms));
-    return { outage, noise: report.latestProbe };
+    return { outage, noise: report.latestProbe, began: crossing[0]?.from ?? NaN };
   }
 
   async #endAgent(action: () => Promise<void>): Promise<AgentEnd> {
