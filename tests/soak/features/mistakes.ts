@@ -140,7 +140,8 @@ export const mistakes: Feature = {
     "mount-over": temporary(
       data,
       `mount -t tmpfs mistake ${data}`,
-      `findmnt --source mistake && umount --lazy ${data}`,
+      // A start at the same moment can put the volume on top of the wrong file system.
+      `while findmnt --source mistake && umount --lazy ${data}; do :; done`,
     ),
     "move-database": reversible(() => [`move ${group}`, `unmove ${group}`]),
     "wrong-disk": whileDown((server) => server.end("stop"), mistypePath),
