@@ -407,6 +407,7 @@ export class Agent {
       if (this.#shell.dispatch(event)) this.#watchdog.stepped(boottimeMs());
       this.#pushes.observe(this.#shell.state);
       this.#network.observe(this.#shell.state);
+      this.#readiness?.observe(event);
       const isLate = boottimeMs() - this.#began > RECORD_TIMEOUT_MS;
       const { registers } = this.#shell.state;
       if (isLate || registers.get("cluster")?.known != null) this.#recordKnown.resolve();

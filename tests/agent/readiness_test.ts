@@ -2,6 +2,10 @@
 import assert from "node:assert/strict";
 import { sh, testWhere } from "../shell.ts";
 import { lacksOf } from "./readiness.ts";
+import { Readiness } from "../../src/agent/groups/readiness.ts";
+import { sleep } from "../../src/os/process/timers.ts";
+import { configOf, edited } from "../config/sample.ts";
+import { until } from "../wait.ts";
 
 Deno.test("a directory on the mount of an earlier group on the same node is not missing", async () => {
   // Breaks when a service that is split into two groups is reported as unable to fail over.
@@ -27,4 +31,25 @@ testWhere("unshare -m true", "the forecast reports a missing nbd module", async 
   assert.match(missing, /no NBD support/);
   assert.match(disabled, /install nbd \/bin\/false/);
   assert.deepEqual([loadable, unneeded], [null, null]);
+});
+
+// Breaks when the verdict is OK after a cleanup, although the cause of the failure remains.
+Deno.test("a failed group is checked again without waiting for the next round", async () => {
+  const program = await Deno.makeTempFile();
+  await Deno.writeTextFile(program, "#!/bin/sh\n", { mode: 0o755 });
+  const resource = `{ kind = "process", name = "p", command = ["${program}"] }`;
+  const reports = [];
+  const readiness = new Readiness(configOf(edited(['"ip:192.0.2.3/24"', resource])), "a", {
+    health: () => ({ state: "running" }),
+    note() {},
+    unready: (lacks) => reports.push(lacks),
+  });
+  try {
+    await sleep(500);
+    await Deno.remove(program);
+    readiness.observe({ type: "startFailed" });
+    await until("the missing program is reported", () => JSON.stringify(reports).includes(program));
+  } finally {
+    readiness.close();
+  }
 });

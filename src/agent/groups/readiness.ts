@@ -63,6 +63,12 @@ export class Readiness {
     void this.#check();
   }
 
+  /** A failure is a reason to check now, or a cleanup would hide its cause until the next check. */
+  observe({ type }: { readonly type: string }): void {
+    if (this.#closed || type !== "failed" && type !== "startFailed") return;
+    void this.#check();
+  }
+
   /** Adds `exportProblem` to the Primaries, because only idle groups are reported as unready. */
   described(volumes: readonly VolumeStatus[]): VolumeStatus[] {
     return volumes.map((volume) => {
