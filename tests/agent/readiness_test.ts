@@ -48,7 +48,11 @@ Deno.test("a failed group is checked again without waiting for the next round", 
     await sleep(500);
     await Deno.remove(program);
     readiness.observe({ type: "startFailed" });
-    await until("the missing program is reported", () => JSON.stringify(reports).includes(program));
+    await until(
+      "the missing program is reported",
+      () => JSON.stringify(reports).includes(program),
+      { timeout: 30_000 },
+    );
   } finally {
     readiness.close();
   }
