@@ -207,7 +207,8 @@ export const CLIENT_RULES = {
   "export-left-clients": actSoon(
     "Connections of clients to the previous active node could not be reset. Those clients wait " +
       "until they time out.",
-    "Restart any clients that hang.",
+    "Restart any clients that hang. Let the node's firewall pass outgoing TCP packets from the " +
+      "virtual IP address in every connection state.",
   ),
   "tls-credentials": actNow(
     "The TLS certificate or key cannot be used, so no client can connect over TLS.",

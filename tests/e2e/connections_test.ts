@@ -87,8 +87,18 @@ e2eTest(
       ]);
       await scene.hasCopied(cluster.beta, 5);
       await scene.hasCopied(cluster.witness, 0);
+      await scene.shell(
+        "beta",
+        `nft 'table ip out { chain out { type filter hook output priority 0
+        tcp sport ${PUBLISHED} drop; }; }'`,
+      );
       await cluster.alpha.powerCut();
-      for (const client of clients) await scene.prints(client, "reset by peer");
+      await cluster.until("beta reports its firewall", () =>
+        cluster.beta.log.includes("export-left-clients"));
+      await scene.shell("beta", "nft delete table ip out");
+      for (const client of clients) {
+        await scene.prints(client, "reset by peer");
+      }
       await scene.isAnswered(forwarded);
     }),
 );
@@ -145,7 +155,7 @@ e2eTest(
   () =>
     withScene({}, async (scene, cluster) => {
       const { alpha, beta, witness, network } = cluster;
-      scene.serve({ other: ["/bin/sleep", "1000"] }, "restarts = 3");
+      scene.serve({ other: [...WAITING, "serve", "1000"] }, 'stop_timeout = "200s"');
       scene.start("alpha", [...WAITING, "serve", `${PORT}`]);
       await cluster.start();
       const client = await scene.connect();
@@ -155,9 +165,12 @@ e2eTest(
 
       const starts = () => alpha.log.match(/announced 10\.88/g)!.length;
       const before = starts();
+      const restarted = await scene.connect(VIRTUAL_ADDRESS, 1000);
       cluster.reconfigure(['"1000"', '"1001"']);
       await must(alpha.command("config", "push"));
       await cluster.until("the address has been restarted", () => starts() > before);
+      await scene.prints(restarted, "reset by peer");
+      await scene.hasCopied(beta, 1);
       await scene.isAnswered(client);
 
       // A connection that ends while the address is absent must be reported when it returns.
@@ -177,6 +190,11 @@ e2eTest(
       await cluster.waitInSync(alpha);
       alpha.pause();
       await scene.prints(client, "reset by peer");
+      await alpha.kill();
+      alpha.start();
+      const isClean = async () =>
+        await scene.shell("alpha", `ss -Htn src ${VIRTUAL_ADDRESS}`) === "";
+      await cluster.until("the next agent has reset the old sockets", isClean);
     }),
 );
 

@@ -36,12 +36,14 @@ import { addressesIn, GroupConnections } from "./group_connections.ts";
 import { MAX_CONNECTIONS } from "./list_session.ts";
 import { Tickler } from "./tickler.ts";
 import { Tracker } from "./tracker.ts";
+import { every } from "../../os/process/periodic.ts";
 
 /** The default of `drain_timeout`, in milliseconds. */
 const DRAIN_TIMEOUT = 500;
 /** A warning is not repeated within this many milliseconds. */
 const WARNING_INTERVAL = 24 * 3600_000;
 const CLOSE_TIMEOUT_MS = 1000;
+const LEFTOVER_INTERVAL_MS = 5000;
 
 interface ConnectionsPorts {
   runsElsewhere?(group: string): boolean;
@@ -78,6 +80,11 @@ export class Connections {
       this.#note("info", "clients-notified", text, this.#groupOf.get(addressKey(address)));
     },
     failed: (error) => this.#warn("notify", errorMessage(error)),
+  });
+  readonly #endRounds = every(LEFTOVER_INTERVAL_MS, () => {
+    for (const [name, group] of this.#groups) {
+      group.resetLeftovers(() => this.#ports.runsElsewhere?.(name) ?? false);
+    }
   });
 
   constructor(config: Config, node: string, ports: ConnectionsPorts) {
@@ -152,20 +159,18 @@ export class Connections {
 
   /** Completes the list, which the exchange then sends for the last time. */
   async close(): Promise<void> {
+    this.#endRounds();
     await waitAtMost(CLOSE_TIMEOUT_MS, Promise.all([...this.#work, this.#tracker.tick()]));
     this.#tracker.close();
     this.#tickler.close();
   }
 
   async #scan(visit: (key: ConnectionKey) => void): Promise<boolean> {
-    let isComplete = true;
-    for (const source of [visitSockets, ...hasTrackedConnections() ? [visitTranslated] : []]) {
-      await source(visit).catch((error) => {
-        isComplete = false;
-        this.#warn("list", errorMessage(error));
-      });
-    }
-    return isComplete;
+    const failed = (error: unknown) => (this.#warn("list", errorMessage(error)), false);
+    const isListed = await visitSockets(visit).then(() => true, failed);
+    // A kernel that cannot list these must not prevent the tracking of sockets.
+    if (hasTrackedConnections()) await visitTranslated(visit).catch(failed);
+    return isListed;
   }
 
   async #listWanted(): Promise<Map<AddressKey, TcpSocket[]>> {

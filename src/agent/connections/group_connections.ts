@@ -4,8 +4,8 @@ import { runsPrograms } from "../../config/constraints/kind_traits.ts";
 import type { ResourceConfig } from "../../config/types.ts";
 import { listAddresses } from "../../os/net/netlink.ts";
 import { postponeConnections } from "../../os/net/syn_filter.ts";
-import { resetSockets, type TcpSocket } from "../../os/net/tcp_sockets.ts";
-import { pause, withTimeout } from "../../os/process/timers.ts";
+import { listeningPorts, resetSockets, type TcpSocket } from "../../os/net/tcp_sockets.ts";
+import { pause, waitAtMost, withTimeout } from "../../os/process/timers.ts";
 import { addressesOf } from "../../resource/resource_addresses.ts";
 import type { ClientConnections, GroupView } from "../../resource/runner/group_ports.ts";
 import type { Tracker } from "./tracker.ts";
@@ -16,6 +16,9 @@ const POLL = 10;
 const PATIENCE = 2000;
 /** A search that will probably find nothing waits this many milliseconds for the switchover. */
 const AFTER_SWITCHOVER = 100;
+
+/** The interval at which a restart is checked for services that wait, in milliseconds. */
+const RESTART_POLL = 250;
 
 /** What the addresses of a group need from the agent. */
 export interface ConnectionsHost {
@@ -49,6 +52,9 @@ export class GroupConnections implements ClientConnections {
   #departure: Departure | null = null;
   /** Whether the group is not serving anyway, so that a drain would only prolong the outage. */
   #isImpaired = false;
+  /** Whether the previous agent process may have left connections. */
+  #hasLeftovers = true;
+  #isWatchingRestart = false;
   #view: GroupView | undefined;
 
   constructor(host: ConnectionsHost) {
@@ -64,6 +70,7 @@ export class GroupConnections implements ClientConnections {
     const isOn = this.#host.drainTimeout() !== null;
     const held = isOn ? addressesIn(resources.filter((_, at) => states[at] !== "stopped")) : [];
     const state = isSteady && !isSuspended ? "serving" : "held";
+    this.#hasLeftovers &&= held.length === 0;
     for (const address of held) this.#used.add(address);
     for (const address of this.#used) {
       this.#host.tracker.setState(addressKey(address), held.includes(address) ? state : "absent");
@@ -83,6 +90,8 @@ export class GroupConnections implements ClientConnections {
   ): Promise<void> | null {
     this.observe(view);
     const { resources } = view;
+    const returns = (address: string) => this.#used.has(address) && !this.#leaves(address);
+    if (addressesIn([resources[index]!]).some(returns)) return this.#beforeRestart();
     const leaving = [...this.#used].filter((address) => this.#leaves(address));
     const own = addressesIn([resources[index]!]).filter((address) => leaving.includes(address));
     // If the addresses precede all services, requests must finish before the last service stops.
@@ -100,6 +109,40 @@ export class GroupConnections implements ClientConnections {
         ended.addEventListener("abort", () => resolve());
         this.#host.supervise(this.#depart(leaving, own, limit, ended)).then(resolve);
       }), signal);
+  }
+
+  /** An agent that crashes resets nothing, so its successor does that once the group has moved. */
+  resetLeftovers(runsElsewhere: () => boolean): void {
+    if (!this.#hasLeftovers || this.#host.drainTimeout() === null || !runsElsewhere()) return;
+    this.#hasLeftovers = false;
+    for (const address of addressesIn(this.#view?.resources ?? [])) {
+      void this.#host.supervise(this.#resetRemainder(address));
+    }
+  }
+
+  #beforeRestart(): Promise<void> | null {
+    if (this.#isWatchingRestart || this.#host.tracker.hasNone()) return null;
+    this.#isWatchingRestart = true;
+    const ports = listeningPorts();
+    this.#host.supervise(ports.then((before) => this.#watchRestart(before)))
+      .then(() => this.#isWatchingRestart = false);
+    return waitAtMost(RESTART_POLL, ports.then(() => {}, () => {}));
+  }
+
+  /**
+   * A service that stops gracefully closes its port, and then waits for clients that are cut off. Only
+   * those are reset, because the connections to other services survive the restart.
+   */
+  async #watchRestart(before: ReadonlySet<number>): Promise<void> {
+    for (;;) {
+      await pause(RESTART_POLL);
+      if (!this.#view!.isWanted || !this.#view!.states.includes("stopping")) return;
+      const closed = before.difference(await listeningPorts());
+      if (closed.size === 0) continue;
+      const absent = [...this.#used].filter((address) => listAddresses(address).length === 0);
+      const sockets = await this.#socketsOf(absent);
+      await resetSockets(sockets.filter(({ key }) => closed.has(localPortOf(key))));
+    }
   }
 
   /** An address that is only being restarted returns, and connections to other services survive. */

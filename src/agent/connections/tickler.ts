@@ -85,7 +85,11 @@ export class Tickler {
       if (this.#closed.signal.aborted) return;
       const batch = connections.slice(n * TICKLE_BATCH, (n + 1) * TICKLE_BATCH)
         .filter((key) => !this.#ports.isOpen(key));
-      if (sources.filter((from) => sendTickleAcks(from, batch)).length > 0) sent += batch.length;
+      try {
+        if (sources.filter((from) => sendTickleAcks(from, batch)).length > 0) sent += batch.length;
+      } catch (error) {
+        this.#ports.failed(error);
+      }
     });
     return sent;
   }

@@ -148,7 +148,7 @@ export class Tracker {
       this.lists.add(key, scan);
     });
     this.#listed = scan;
-    await this.#compare(scan);
+    await this.#compare(scan, isComplete);
     const now = performance.now();
     // A single slow scan is more likely to be due to a busy machine than to a long list.
     const rest = REST.factor * Math.min(now - began, this.#lastDuration);
@@ -159,14 +159,14 @@ export class Tracker {
   }
 
   /** Deals with the listed connections that a scan has not found. */
-  async #compare(scan: number): Promise<void> {
+  async #compare(scan: number, isComplete: boolean): Promise<void> {
     const hasArrived = (it?: Tracked) => it?.state === "serving" && it.firstScan === scan;
     const missing: ConnectionKey[] = [];
     this.lists.own.forEach((found, key) => found < scan && missing.push(key));
     await inSlices(missing, (key) => {
       const address = this.#addresses.get(localAddressOf(key));
       if (address && (address.state !== "serving" || address.firstScan > scan)) return;
-      this.lists.remove(key);
+      if (isComplete || address === undefined) this.lists.remove(key);
       if (hasArrived(address)) this.#ports.lost(key);
     });
     if (!this.#addresses.values().some(hasArrived)) return;

@@ -1,5 +1,5 @@
 /** Lists and resets the TCP sockets of all processes in this network namespace (sock_diag(7)). */
-import { type ConnectionKey, KEY_FLAGS, keyAt } from "../../base/connection_key.ts";
+import { type ConnectionKey, KEY_FLAGS, keyAt, localPortOf } from "../../base/connection_key.ts";
 import { ERRNO } from "../errno.ts";
 import { closeQuietly, OsError } from "../libc.ts";
 import { type DumpRequest, findAttribute, sendBatch, visitDump } from "./netlink_bulk.ts";
@@ -17,6 +17,7 @@ const IPPROTO_TCP = 6;
  * LAST_ACK and CLOSING.
  */
 const OPEN_STATES = [1, 3, 4, 8, 9, 11].reduce((mask, state) => mask | 1 << state, 0);
+const LISTENING = 1 << 10;
 /** Offsets in `struct inet_diag_msg`. */
 const MESSAGE = { id: 4, local: 8, remote: 24, idEnd: 52, attributes: 72 } as const;
 /** Offsets in `struct tcp_info`. */
@@ -48,6 +49,16 @@ export function describeSockets(visit: (socket: TcpSocket) => void): Promise<voi
   });
 }
 
+/** The ports on which any process listens, on any address. */
+export async function listeningPorts(): Promise<Set<number>> {
+  const ports = new Set<number>();
+  await visitDump(
+    requestFor(0, LISTENING),
+    (bytes, at) => ports.add(localPortOf(keyOf(bytes, at))),
+  );
+  return ports;
+}
+
 /**
  * Aborts the connections. The process gets ECONNABORTED, and the other end gets a reset if it can be
  * reached. Rejects with EOPNOTSUPP if the kernel was built without CONFIG_INET_DIAG_DESTROY.
@@ -67,11 +78,11 @@ export async function resetSockets(sockets: readonly TcpSocket[]): Promise<void>
   }
 }
 
-function requestFor(extensions: number): DumpRequest {
+function requestFor(extensions: number, states = OPEN_STATES): DumpRequest {
   // struct inet_diag_req: family, two lengths, extensions, socket ID, states, tables.
   const fixed = new Uint8Array(60);
   fixed[3] = extensions;
-  fixed.set(u32(OPEN_STATES), MESSAGE.idEnd);
+  fixed.set(u32(states), MESSAGE.idEnd);
   const what = "list TCP sockets";
   return { protocol: NETLINK.SOCK_DIAG, type: TCPDIAG_GETSOCK, fixed, attributes: [], what };
 }

@@ -11,7 +11,7 @@
 import { type ConnectionKey, KEY_FLAGS, keyBytes } from "../../base/connection_key.ts";
 import { ERRNO } from "../errno.ts";
 import { transportChecksum } from "./frames.ts";
-import { check, closeQuietly, lastErrno, libc, throwErrno } from "../libc.ts";
+import { check, closeQuietly, lastErrno, libc, OsError, throwErrno } from "../libc.ts";
 import { encodeInetSockaddr } from "./sockets.ts";
 
 const SOCK_RAW = 3;
@@ -33,7 +33,7 @@ const segment = new Uint8Array(new ArrayBuffer(HEADER_BYTES));
 /**
  * Sends "tickle ACKs", which are empty segments whose sequence and acknowledgement numbers are zero.
  * Returns false if the address is not on this machine. Throws an OsError, which is EPERM without
- * CAP_NET_RAW.
+ * CAP_NET_RAW, or if the local firewall has dropped all segments for a client.
  *
  * @param address the local address of all connections, with its zone if it is link-local
  */
@@ -46,7 +46,9 @@ export function sendTickleAcks(address: string, connections: readonly Connection
       if (lastErrno() === ERRNO.EADDRNOTAVAIL) return false;
       throwErrno("bind", address);
     }
+    let isFiltered = false;
     for (const key of connections) {
+      let isDropped = true;
       const bytes = keyBytes(key);
       const [local, remote] = [bytes.slice(6, key.length + 3), bytes.slice(key.length + 3)];
       sockaddr.set(remote, remote.length === 4 ? 4 : 8);
@@ -55,10 +57,13 @@ export function sendTickleAcks(address: string, connections: readonly Connection
         segment.set([(HEADER_BYTES / 4) << 4, flags], 12);
         const checksum = transportChecksum(IPPROTO_TCP, local, remote, segment);
         segment.set([checksum >> 8, checksum], 16);
-        // Errors are ignored, because an unreachable peer may be reachable on the next attempt.
-        libc.sendto(fd, segment, segment.length, 0, sockaddr, sockaddr.length);
+        const sent = libc.sendto(fd, segment, segment.length, 0, sockaddr, sockaddr.length);
+        // Other errors are ignored, because an unreachable peer may be reachable on the next attempt.
+        isDropped &&= sent < 0 && lastErrno() === ERRNO.EPERM;
       }
+      isFiltered ||= isDropped;
     }
+    if (isFiltered) throw new OsError("sendto", ERRNO.EPERM, "through the local firewall");
     return true;
   } finally {
     closeQuietly(fd);
