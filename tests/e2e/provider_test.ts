@@ -170,11 +170,11 @@ long(e2eTest)("maintenance, a push, a restart in place and an outage restart no 
     cloud.fault = outage;
     for (const node of [alpha, beta]) await must(node.command("restart"));
     await routed.reports(/^DEGRADED(?=.* address-unconfirmed).* group-unready/);
-    await cluster.until(
-      "the forecast names the provider",
-      async () =>
-        /provider cloud/.test((await witness.status())?.health?.failover[0]?.reason ?? ""),
-    );
+    await cluster.until("the forecast is negative, and a problem names the provider", async () => {
+      const { failover = [], problems = [] } = (await witness.status())?.health ?? {};
+      const unready = problems.find(({ code }) => code === "group-unready");
+      return failover[0]?.ready === false && /provider cloud/.test(`${unready?.details}`);
+    });
     await routed.serves(alpha);
     cloud.fault = undefined;
     await routed.reports(/^OK/);
