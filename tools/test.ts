@@ -47,10 +47,11 @@ const CAN_UNSHARE =
 
 /**
  * With automatic process groups, Linux divides the processors among sessions, and `nice` has an effect
- * only within one session (sched(7)). The job therefore needs a session of its own.
+ * only within one session (sched(7)). Each job therefore has a session of its own. Otherwise all jobs
+ * together would get no more time than one daemon that a test has started.
  */
 const LOW_PRIORITY = [
-  ...["setsid", "nice", "-n", "10", "sh", "-c"],
+  ...["nice", "-n", "10", "sh", "-c"],
   ...['{ echo 10 >/proc/self/autogroup; } 2>/dev/null; exec "$@"', "sh"],
 ];
 
@@ -84,6 +85,7 @@ function start(job: Job, { hidden }: Run): Deno.ChildProcess {
     env: { DENO_NO_UPDATE_CHECK: "1" },
     stdin: "null",
     stdout: "piped",
+    detached: true,
   }).spawn();
 }
 
@@ -133,7 +135,7 @@ function interrupt({ hidden }: Run): never {
   for (const [child, { text }] of running) {
     print(`\nInterrupted:\n${text}\n`);
     try {
-      child.kill("SIGTERM");
+      Deno.kill(-child.pid, "SIGTERM");
     } catch {
       // The process has just ended.
     }
@@ -160,8 +162,9 @@ async function runSet({ set, paths, shard, hides }: Options): Promise<number> {
   const run = { report, hidden, log: `${ROOT}/dist/test-${name}.log` };
   Deno.mkdirSync(`${ROOT}/dist`, { recursive: true });
   Deno.writeTextFileSync(run.log, "");
-  Deno.addSignalListener("SIGTERM", () => interrupt(run));
-  Deno.addSignalListener("SIGINT", () => interrupt(run));
+  for (const signal of ["SIGTERM", "SIGINT", "SIGHUP"] as const) {
+    Deno.addSignalListener(signal, () => interrupt(run));
+  }
   print(`Running ${files.length} test files. The complete output is in ${run.log}.\n`);
   let jobs = jobsOf(files, set).map((job): Job => hides ? { ...job, visible: [] } : job);
   while ((jobs = await runRound(jobs, run)).length > 0) {
