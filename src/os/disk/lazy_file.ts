@@ -7,14 +7,18 @@ import { pause, waitAtMost } from "../process/timers.ts";
  * Milliseconds to wait for a pending write, so that a hung disk cannot keep the agent from exiting.
  */
 const TIMEOUT_MS = 10_000;
+/** The milliseconds before a failed write is repeated. They double with each further failure. */
+const RETRY = { first: 500, longest: 30_000 } as const;
 
-/** Replaces a file atomically, without making the caller wait. */
+/** Replaces a file atomically, without making the caller wait. A failed write is repeated. */
 export class LazyFile {
   readonly #path: string;
   readonly #delayMs: number;
   #hurry = new AbortController();
   #next: string | null = null;
   #writing: Promise<void> | null = null;
+  #retry: ReturnType<typeof setTimeout> | undefined;
+  #failures = 0;
 
   /** @param delayMs how long a write waits, so that its syncs do not slow down the current votes */
   constructor(path: string, delayMs = 0) {
@@ -28,14 +32,24 @@ export class LazyFile {
    */
   keep(text: string): void {
     this.#next = text;
-    this.#writing ??= this.#write();
+    this.#begin();
   }
 
-  /** Resolves when the pending writes have finished, failed or timed out. */
+  /**
+   * Resolves when the pending writes have finished, failed or timed out. A write that has failed
+   * before gets a last attempt.
+   */
   async written(): Promise<void> {
     this.#hurry.abort();
+    this.#begin();
     await waitAtMost(TIMEOUT_MS, this.#writing);
+    clearTimeout(this.#retry);
     this.#hurry = new AbortController();
+  }
+
+  #begin(): void {
+    clearTimeout(this.#retry);
+    if (this.#next !== null) this.#writing ??= this.#write();
   }
 
   async #write(): Promise<void> {
@@ -46,9 +60,14 @@ export class LazyFile {
       try {
         const bytes = new TextEncoder().encode(text);
         (await replaceFileInBackground(dirname(this.#path), basename(this.#path), bytes)).close();
+        this.#failures = 0;
       } catch {
-        // A full disk is reported elsewhere, and the file's previous content is still mostly
-        // useful.
+        // A full disk is reported elsewhere.
+        if (this.#next !== null) continue;
+        this.#next = text;
+        const delay = Math.min(RETRY.first * 2 ** this.#failures++, RETRY.longest);
+        Deno.unrefTimer(this.#retry = setTimeout(() => this.#begin(), delay));
+        break;
       }
     }
     this.#writing = null;
