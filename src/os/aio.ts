@@ -6,13 +6,14 @@ export const AIOCB = {
   buffer: 16,
   length: 24,
   argument: 32,
+  signal: 40,
   notify: 44,
   callback: 48,
   position: 128,
   bytes: 168,
 } as const;
 /** How the end of a request is announced. */
-export const SIGEV = { none: 1, thread: 2 } as const;
+export const SIGEV = { signal: 0, none: 1, thread: 2 } as const;
 
 const SYMBOLS = {
   aio_init: { parameters: ["buffer"], result: "void" },

@@ -9,6 +9,8 @@
  * sector is atomic.
  */
 import { setImmediate } from "node:timers";
+import { writeInBackground } from "../../src/os/disk/durable_file.ts";
+import { UrgentFile } from "../../src/os/disk/urgent_file.ts";
 
 /** The unit that is written atomically during a power loss, in bytes. */
 const SECTOR = 512;
@@ -107,6 +109,7 @@ export class CrashDisk {
       truncateSync.call(this, length);
     };
     using _watched = throughSynchronousCalls();
+    using _urgent = throughRuntimeFiles();
     try {
       await body();
     } finally {
@@ -179,6 +182,30 @@ export class CrashDisk {
       yield* combine([...entries].map(([path, file]) => [path, [...contentsOf(done, file)]]));
     }
   }
+}
+
+/** Routes the operations of urgent files through the watched ones. */
+function throughRuntimeFiles(): Disposable {
+  const { open, openSync } = UrgentFile;
+  UrgentFile.openSync = (path, flags) => {
+    const create = flags === "w";
+    const file = Deno.openSync(path, {
+      read: true,
+      write: flags !== "r",
+      create,
+      truncate: create,
+    });
+    const close = () => file[Symbol.dispose]();
+    return {
+      write: (offset, bytes) => writeInBackground(file, offset, bytes),
+      sync: (_what) => file.sync(),
+      truncate: (length) => file.truncate(length),
+      close,
+      [Symbol.dispose]: close,
+    } as UrgentFile;
+  };
+  UrgentFile.open = (path, flags) => Promise.try(UrgentFile.openSync, path, flags);
+  return { [Symbol.dispose]: () => void Object.assign(UrgentFile, { open, openSync }) };
 }
 
 /** Routes asynchronous calls through the watched ones. The delay reveals a call that is not awaited. */

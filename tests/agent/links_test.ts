@@ -7,6 +7,7 @@ import { configOf, SAMPLE } from "../config/sample.ts";
 import { hasTool } from "../dataplane/fixtures.ts";
 import { SerialCable } from "../os/serial_cable.ts";
 import { until } from "../wait.ts";
+import { withFullPool } from "../os/full_pool.ts";
 
 /**
  * The first node's port. The second node uses the next one. Both are outside the ephemeral range.
@@ -136,6 +137,16 @@ if (!hasTool("python3")) {
       ends[1].links.send("*", () => frame);
       ends[0].links.send("*", () => frame);
       await until("both arrive", () => ends[0].got.length === 1 && ends[1].got.length === 2);
+      // Breaks when the votes on a serial line wait for the runtime's thread pool.
+      await withFullPool(async () => {
+        for (const count of [3, 4]) {
+          // A link drops a frame while its line is busy.
+          await until("it arrives", () => {
+            ends[0].links.send("b", () => frame);
+            return ends[1].got.length >= count;
+          }, { interval: 200 });
+        }
+      });
       await cable.remove();
       await until(
         "the removal is reported",

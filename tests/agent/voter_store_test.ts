@@ -2,6 +2,8 @@ import assert from "node:assert/strict";
 import { VoterStore } from "../../src/agent/state/voter_store.ts";
 import type { VoterLogRecord } from "../../src/protocol/messages.ts";
 import { decodeMark } from "../../src/wire/voter_log.ts";
+import { storeHold } from "../../src/agent/state/hold_file.ts";
+import { withFullPool } from "../os/full_pool.ts";
 
 const IDENTITY: VoterLogRecord = { kind: "identity", voterId: "5eed" };
 
@@ -238,4 +240,15 @@ withDirectory("each outdated voter state is kept aside, and accepts no more vote
     assert.deepEqual(Deno.readFileSync(`${dir}/voter.log.lost-${number}`), bytes);
     assert.deepEqual(read(dir), { records: [], voterId: null });
   }
+});
+
+withDirectory("votes are stored while the runtime's thread pool is full", async (dir) => {
+  // Breaks when lookups or reads from a hung mount can delay a vote, or the compaction before it.
+  const { store } = VoterStore.open(dir, { rewriteAbove: 1 });
+  store.reserve();
+  await withFullPool(async () => {
+    for (const record of [IDENTITY, promise(1), promise(2)]) await store.append(record);
+    assert.ok(await storeHold(dir, 5000));
+  }).finally(() => store.close());
+  assert.deepEqual(read(dir), { records: [IDENTITY, promise(2)], voterId: "5eed" });
 });

@@ -4,7 +4,8 @@
  * older versions must still be able to read the voter's log.
  */
 import { HOLD } from "../../cluster/queries.ts";
-import { replaceFile, replaceFileInBackground } from "../../os/disk/durable_file.ts";
+import { replaceFile } from "../../os/disk/durable_file.ts";
+import { replaceUrgentFile } from "../../os/disk/urgent_file.ts";
 
 /** The name of the file in the state directory. */
 const FILE = "hold";
@@ -31,7 +32,7 @@ function readHold(directory: string): number {
 /** Replaces the stored length, and resolves to whether it is durable. Calls must not overlap. */
 export async function storeHold(directory: string, length: number): Promise<boolean> {
   try {
-    (await replaceFileInBackground(directory, FILE, encode(length))).close();
+    (await replaceUrgentFile(directory, FILE, encode(length))).close();
     return true;
   } catch {
     return false;

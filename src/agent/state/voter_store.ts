@@ -18,13 +18,8 @@
 import { Buffer } from "node:buffer";
 import { errorMessage, hasErrorCode } from "../../base/errors.ts";
 import type { VoterLogRecord } from "../../protocol/messages.ts";
-import {
-  replaceFile,
-  replaceFileInBackground,
-  syncDirectory,
-  writeAt,
-  writeInBackground,
-} from "../../os/disk/durable_file.ts";
+import { replaceFile, syncDirectory, writeAt } from "../../os/disk/durable_file.ts";
+import { replaceUrgentFile, UrgentFile } from "../../os/disk/urgent_file.ts";
 import {
   appendRecord,
   compactRecords,
@@ -83,8 +78,8 @@ export class VoterStore {
   readonly #lock: Deno.FsFile;
   readonly #live = new Map<string, VoterLogRecord>();
   readonly #rewriteAbove: number;
-  #log: Deno.FsFile;
-  readonly #mark: Deno.FsFile;
+  #log: UrgentFile;
+  readonly #mark: UrgentFile;
   #state: LogState;
   #failure: string | null = null;
   #reserves = false;
@@ -104,20 +99,16 @@ export class VoterStore {
     this.#rewriteAbove = rewriteAbove;
     for (const record of records) this.#live.set(recordSlot(record), record);
     const written = writeLog(generation, records);
-    this.#log = replaceFile(dir, LOG, written.bytes);
+    replaceFile(dir, LOG, written.bytes).close();
     this.#state = written.state;
+    using mark = openMark(dir);
+    writeAt(mark, 0, encodeMark(this.#state));
+    mark.syncDataSync();
+    this.#log = UrgentFile.openSync(`${dir}/${LOG}`, "r+");
     try {
-      this.#mark = openMark(dir);
+      this.#mark = UrgentFile.openSync(`${dir}/${MARK}`, "r+");
     } catch (error) {
       this.#log.close();
-      throw error;
-    }
-    try {
-      writeAt(this.#mark, 0, encodeMark(this.#state));
-      this.#mark.syncDataSync();
-    } catch (error) {
-      this.#log.close();
-      this.#mark.close();
       throw error;
     }
   }
@@ -179,8 +170,8 @@ export class VoterStore {
         this.#live.delete(slot);
         this.#live.set(slot, record);
       }
-      await writeInBackground(this.#log, offset, Buffer.concat(pieces));
-      await this.#log.syncData();
+      await this.#log.write(offset, Buffer.concat(pieces));
+      await this.#log.sync("data");
       await this.#putMark();
       if (this.#isClosed) throw new Error("it has been closed");
     } catch (error) {
@@ -212,12 +203,13 @@ export class VoterStore {
    */
   reserve(): void {
     this.#reserves = true;
+    using log = Deno.openSync(`${this.#dir}/${LOG}`, { write: true });
     try {
-      writeAt(this.#log, this.#state.length, new Uint8Array(this.#rewriteAbove));
+      writeAt(log, this.#state.length, new Uint8Array(this.#rewriteAbove));
     } catch (error) {
       ignoreFullDisk(error);
     }
-    this.#log.syncSync();
+    log.syncSync();
   }
 
   /**
@@ -227,8 +219,7 @@ export class VoterStore {
   close(): void {
     this.#isClosed = true;
     if (this.#isAppending) return;
-    // A failed rewrite has already closed the log.
-    this.#log[Symbol.dispose]();
+    this.#log.close();
     this.#mark.close();
     this.#lock.close();
   }
@@ -243,17 +234,17 @@ export class VoterStore {
     );
     // Closing a file that has been replaced would free its blocks on this thread.
     this.#log.close();
-    this.#log = await replaceFileInBackground(this.#dir, LOG, bytes);
+    this.#log = await replaceUrgentFile(this.#dir, LOG, bytes);
     this.#state = state;
     await this.#putMark();
     if (!this.#reserves) return;
     const zeros = new Uint8Array(this.#rewriteAbove);
-    await writeInBackground(this.#log, state.length, zeros).catch(ignoreFullDisk);
+    await this.#log.write(state.length, zeros).catch(ignoreFullDisk);
   }
 
   async #putMark(): Promise<void> {
-    await writeInBackground(this.#mark, 0, encodeMark(this.#state));
-    await this.#mark.syncData();
+    await this.#mark.write(0, encodeMark(this.#state));
+    await this.#mark.sync("data");
   }
 }
 

@@ -6,6 +6,7 @@
  */
 import { check, closeQuietly, cString, lastErrno, libc, OsError } from "../libc.ts";
 import { ERRNO } from "../errno.ts";
+import { waitAtMost } from "../process/timers.ts";
 
 const O_RDWR = 2;
 /** Keeps the line from becoming the controlling terminal, where a hangup would kill the process. */
@@ -28,6 +29,8 @@ const TCIOFLUSH = 2;
 const TIOCEXCL = 0x540c;
 /** The poll timeout in milliseconds, which bounds how long closing the line takes. */
 const POLL_TIMEOUT_MS = 250;
+/** The poll needs a thread of the runtime's pool. In case that is full, this thread also checks. */
+const CHECK_INTERVAL_MS = 50;
 
 const termios = Deno.dlopen("libc.so.6", {
   tcgetattr: { parameters: ["i32", "buffer"], result: "i32" },
@@ -43,7 +46,10 @@ export class SerialLine {
   readonly #path: string;
   readonly #fd: number;
   readonly #buffer = new Uint8Array(4096);
-  #reading: Promise<unknown> = Promise.resolve();
+  /** The `struct pollfd` of the other thread, which may outlast a `read`. */
+  readonly #polled = new Int32Array(new ArrayBuffer(8));
+  #reading: Promise<unknown> | undefined;
+  #wake = () => {};
   /** The termios settings as read back after opening, for detecting changes by other programs. */
   readonly #settings = new Uint8Array(TERMIOS_BYTES);
   #closed = false;
@@ -79,13 +85,16 @@ export class SerialLine {
    */
   async read(): Promise<Uint8Array | null> {
     const wanted = new Int32Array([this.#fd, POLLIN]);
+    this.#polled.set(wanted);
     while (!this.#closed) {
-      const waiting = termios.symbols.poll(wanted, 1n, POLL_TIMEOUT_MS);
-      this.#reading = waiting;
-      const ready = await waiting;
+      this.#reading ??= termios.symbols.poll(this.#polled, 1n, POLL_TIMEOUT_MS).then(() => {
+        this.#reading = undefined;
+        this.#wake();
+      });
+      await waitAtMost(CHECK_INTERVAL_MS, new Promise<void>((wake) => this.#wake = wake));
       if (this.#closed) continue;
       this.#checkSettings();
-      if (ready <= 0) continue;
+      if (libc.poll(wanted, 1, 0) <= 0) continue;
       const count = libc.read(this.#fd, this.#buffer, this.#buffer.length);
       if (count > 0) return this.#buffer.slice(0, count);
       const errno = count < 0 ? lastErrno() : ERRNO.EIO;

@@ -4,17 +4,25 @@ import { errorMessage } from "../../base/errors.ts";
 /** A larger file cannot be a secret or a bundle of certificates, in bytes. */
 const MAX_FILE_BYTES = 1 << 20;
 
+/** Callers share a read, so that their retries on a hung mount occupy only one thread. */
+const reads = new Map<string, Promise<string>>();
+
 /** Returns the trimmed text of a file. Throws a `Failure` that names the file and the reason. */
 export async function readSecretFile(
   path: string,
   Failure: new (message: string) => Error = Error,
 ): Promise<string> {
   try {
-    const { isFile, size } = await Deno.stat(path);
-    if (!isFile || size > MAX_FILE_BYTES) throw new Error("it is not a small regular file");
-    return (await Deno.readTextFile(path)).trim();
+    if (!reads.has(path)) reads.set(path, read(path).finally(() => reads.delete(path)));
+    return await reads.get(path)!;
   } catch (error) {
     const why = error instanceof Deno.errors.NotFound ? "it does not exist" : errorMessage(error);
     throw new Failure(`${path} cannot be read: ${why}`);
   }
+}
+
+async function read(path: string): Promise<string> {
+  const { isFile, size } = await Deno.stat(path);
+  if (!isFile || size > MAX_FILE_BYTES) throw new Error("it is not a small regular file");
+  return (await Deno.readTextFile(path)).trim();
 }
