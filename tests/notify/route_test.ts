@@ -9,6 +9,7 @@ import { testWith } from "../needs.ts";
 import { sh } from "../shell.ts";
 import { DOCUMENT, RUNNING } from "../status/fixtures.ts";
 import { Recipient } from "./recipient.ts";
+import { defaultProxy } from "../../src/os/net/http_proxy.ts";
 
 const textWith = (url: string, more = "") =>
   `${SAMPLE}[notify.channels.hook]\nkind = "webhook"\nurl = "${url}/in"\n${more}\n`;
@@ -97,3 +98,69 @@ testWith("openssl")("the advice for a refused self-signed certificate works", as
   const [, advice] = /"openssl req -x509 (.*?)"/.exec(await send("") ?? "")!;
   assert.equal(await send(advice!), null);
 });
+
+Deno.test("the environment selects a proxy by scheme, except for the hosts in no_proxy", () => {
+  using _variables = environment({
+    http_proxy: "",
+    https_proxy: "ha:a%40@secure:3128",
+    all_proxy: "socks5://any:1080",
+    no_proxy: "One.test, .two.test,192.0.2.0/25,2001:db8::1",
+  });
+  const proxyOf = (url: string) => defaultProxy(new URL(url));
+  const basicAuth = { username: "ha", password: "a@" };
+  assert.deepEqual(proxyOf("https://x.test"), { url: "http://secure:3128", basicAuth });
+  for (const host of ["one.test", "a.one.test:81", "two.test", "192.0.2.127", "[2001:db8::1]"]) {
+    assert.equal(proxyOf(`http://${host}`), null, host);
+  }
+  for (const host of ["none.test", "192.0.2.128", "[2001:db8::2]"]) {
+    assert.deepEqual(proxyOf(`http://${host}`), { url: "socks5://any:1080" }, host);
+  }
+});
+
+testWith("openssl")("TLS verifies the host name, directly and through a proxy", async () => {
+  // Breaks when the address replaces the name, or the login of the proxy reaches the server.
+  await using files = new Recipient();
+  using _variables = environment({ no_proxy: "*" });
+  await sh(
+    files.directory,
+    "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=hook -keyout key " +
+      "-out cert -addext subjectAltName=DNS:localhost -addext basicConstraints=CA:FALSE 2>&1",
+  );
+  const read = (name: string) => Deno.readTextFileSync(`${files.directory}/${name}`);
+  const local = { hostname: "127.0.0.1", port: 0 };
+  const secure = { ...local, key: read("key"), cert: read("cert") };
+  await using server = Deno.serve(
+    { ...secure, onListen() {} },
+    ({ headers }) => new Response("", { status: headers.has("proxy-authorization") ? 400 : 200 }),
+  );
+  const { port } = server.addr;
+  for (const scheme of [null, "http", "https"]) {
+    using listener = scheme === "https" ? Deno.listenTls(secure) : Deno.listen(local);
+    const proxy = scheme ? `proxy = "${scheme}://ha:SECRET@localhost:${listener.addr.port}"` : "";
+    for (const [host, expected] of [["localhost", /^null$/], ["127.0.0.1", /must list/]] as const) {
+      const head = scheme && tunnel(listener, port);
+      const text = textWith(
+        `https://${host}:${port}`,
+        `ca_file = "${files.directory}/cert"\n${proxy}`,
+      );
+      assert.match(String(await sendTest(configOf(text), "hook", "a")), expected);
+      if (head) {
+        assert.match(await head, RegExp(`^CONNECT ${host}:${port} [^]*${btoa("ha:SECRET")}`));
+      }
+    }
+  }
+});
+
+/** Relays one connection to a local port, and returns its CONNECT request. */
+async function tunnel(listener: Deno.Listener, port: number): Promise<string> {
+  using client = await listener.accept();
+  using server = await Deno.connect({ hostname: "127.0.0.1", port });
+  const head = new Uint8Array(4096);
+  await client.read(head);
+  await client.write(new TextEncoder().encode("HTTP/1.1 200 OK\r\n\r\n"));
+  await Promise.allSettled([
+    client.readable.pipeTo(server.writable),
+    server.readable.pipeTo(client.writable),
+  ]);
+  return new TextDecoder().decode(head);
+}

@@ -1,10 +1,10 @@
 /** The way to one peer over one UDP link. A host name is resolved in the background. */
-import { lookup } from "node:dns/promises";
 import { errorMessage } from "../../base/errors.ts";
 import type { HostPort } from "../../base/ip.ts";
 import { publicEndOf } from "../../config/constraints/link_addresses.ts";
 import type { UdpLinkConfig } from "../../config/types.ts";
 import { parseIp, whyNoHost } from "../../config/values/address.ts";
+import { resolver } from "../../os/net/resolver.ts";
 import { PeerAddresses } from "./peer_addresses.ts";
 
 /** The milliseconds between two lookups of the name of a silent peer. */
@@ -36,7 +36,6 @@ export class PeerPath {
   /** The addresses to send to. A link that works causes no lookups. */
   destinations(now: number): readonly HostPort[] {
     if (this.#name !== null && now >= this.#nextLookup && this.#isSilent(now)) {
-      // A lookup occupies a thread and cannot be cancelled, so only one runs at a time.
       this.#nextLookup = Infinity;
       void this.#resolve(this.#name).then(() => this.#nextLookup = now + LOOKUP_INTERVAL);
     }
@@ -59,16 +58,18 @@ export class PeerPath {
 
   async #resolve({ host, port }: HostPort): Promise<void> {
     try {
-      const found = (await lookup(host, { all: true, family: this.#family }))
-        .flatMap(({ address }) => parseIp(address) ?? [])
+      const found = (await resolver.current(host, this.#family))
+        .flatMap((address) => parseIp(address) ?? [])
         .filter((ip) => ip.family === this.#family && whyNoHost(ip) === undefined);
-      if (found.length === 0) throw new Error(`it has no usable IPv${this.#family} address`);
+      if (found.length === 0) {
+        throw new Error(`${host} cannot be resolved (it has no usable IPv${this.#family} address)`);
+      }
       this.addresses.configure(
         found.slice(0, MAX_ANSWERS).map(({ text }) => ({ host: text, port })),
       );
       this.lookupError = null;
     } catch (error) {
-      this.lookupError = `${host} cannot be resolved (${errorMessage(error)})`;
+      this.lookupError = errorMessage(error);
     }
   }
 }

@@ -5,9 +5,16 @@
 import type { WebhookChannel } from "../../config/notify_types.ts";
 import { whyNoUrl } from "../../config/sections/notify.ts";
 import { readSecretFile } from "../../os/disk/secret_file.ts";
-import { type HttpRoute, singleUseClient, whyRequestFailed } from "../../os/net/http_request.ts";
+import {
+  type HttpRoute,
+  resolveAhead,
+  SingleUseClient,
+  whyRequestFailed,
+} from "../../os/net/http_request.ts";
 import { sanitizeLogLine } from "../../base/log_line.ts";
 import type { Post } from "../../status/notify/webhooks.ts";
+import { decoded } from "../../os/net/http_proxy.ts";
+import { unlessAborted } from "../../os/process/timers.ts";
 
 /** The number of characters of an error response that are reported. */
 const QUOTED = 200;
@@ -79,6 +86,7 @@ export async function post(
   let target: Target | undefined;
   let reason: string | null;
   try {
+    // A file on a hung disk must not keep another node from sending the message.
     target = await unlessAborted(targetOf(channel), signal);
     const request = compose(target.url);
     reason = request && await send(request, target, signal);
@@ -94,39 +102,25 @@ export async function post(
 
 async function send(request: Post, target: Target, signal: AbortSignal): Promise<string | null> {
   const { authorization } = target;
-  using client = singleUseClient(target);
+  using client = new SingleUseClient(target);
   const response = await client.fetch(request.url, {
     method: "POST",
     headers: {
       "content-type": request.type,
-      "user-agent": "bascule",
       ...(authorization !== null && { authorization }),
     },
     body: request.body,
     signal,
   });
-  const reader = response.body?.getReader();
-  const first = response.ok ? undefined : (await reader?.read())?.value;
-  await reader?.cancel().catch(() => {});
-  if (response.ok) return null;
-  return `HTTP status ${response.status} ${new TextDecoder().decode(first)}`;
-}
-
-/**
- * Stops waiting when `signal` aborts, so that a file on a hung disk cannot keep another node from
- * sending the message.
- */
-function unlessAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
-  return new Promise((resolve, reject) => {
-    signal.addEventListener("abort", reject, { once: true });
-    work.then(resolve, reject);
-  });
-}
-
-function decoded(text: string): string {
-  try {
-    return decodeURIComponent(text);
-  } catch {
-    return text;
+  let text = "";
+  for await (const first of response.ok ? [] : response.body ?? []) {
+    text = new TextDecoder().decode(first);
+    break;
   }
+  return response.ok ? null : `HTTP status ${response.status} ${text}`;
+}
+
+/** Looks up the server of a channel, because an alarm is most needed when DNS may have failed too. */
+export async function resolveChannel(channel: WebhookChannel): Promise<void> {
+  await targetOf(channel).then((target) => resolveAhead(target.url, target)).catch(() => {});
 }

@@ -19,6 +19,10 @@ import { type Channel, channelsOf, deliver } from "./channels.ts";
 import { post } from "./http.ts";
 import { RecentEvents } from "./recent_events.ts";
 import { runningTimeout } from "../../os/process/running_time.ts";
+import { resolveChannel } from "./http.ts";
+
+/** The milliseconds between two lookups of the servers of webhooks. */
+const RESOLVE_INTERVAL = 600_000;
 
 /** How an agent ends. `left`: cleanly, but a resource is still running. */
 export type End = "in order" | "left" | "failed";
@@ -54,6 +58,7 @@ export class Notifications {
   #storedVersion: number;
   #refreshAt = -Infinity;
   #excerptAt = -Infinity;
+  #resolveAt = -Infinity;
 
   /** @param note writes to the event log */
   constructor(config: Config, node: string, note: (note: LogEvent) => void) {
@@ -73,6 +78,7 @@ export class Notifications {
     this.#config = config;
     this.#channels = channelsOf(config);
     this.#notifier.settings = settingsOf(config, this.#node);
+    this.#resolveAt = -Infinity;
   }
 
   /** The key for the status document. */
@@ -97,7 +103,16 @@ export class Notifications {
     this.#lastMove = recent[0];
     this.#seen = { ...health, quorum: quorum.have, moves: [] };
     if (this.#channels.length > 0) this.#timer ??= setInterval(() => this.#step(), TICK);
+    this.#resolveChannels();
     this.#step(moves);
+  }
+
+  #resolveChannels(): void {
+    if (boottimeMs() < this.#resolveAt) return;
+    this.#resolveAt = boottimeMs() + RESOLVE_INTERVAL;
+    for (const channel of this.#channels) {
+      if ("url" in channel || "urlFile" in channel) void resolveChannel(channel);
+    }
   }
 
   /**

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { connectTo } from "../../os/net/connect.ts";
 import { writeAll } from "../../os/write_all.ts";
 
 /** A server that sends more than this in one reply is not an upsd. */
@@ -52,7 +53,7 @@ export class Upsd {
 
   /** Connects. `signal` limits only the attempt to connect. */
   static async connect(hostname: string, port: number, signal: AbortSignal): Promise<Upsd> {
-    return new Upsd(await Deno.connect({ hostname, port, signal }));
+    return new Upsd(await connectTo(hostname, port, signal));
   }
 
   /**

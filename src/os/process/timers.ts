@@ -56,3 +56,13 @@ export async function waitAtMost<T>(
     cancel();
   }
 }
+
+/** Returns the result of `work`, or rejects when the signal is aborted. The work is not cancelled. */
+export function unlessAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const abort = () => reject(signal.reason);
+    if (signal.aborted) abort();
+    signal.addEventListener("abort", abort, { once: true });
+    work.then(resolve, reject).finally(() => signal.removeEventListener("abort", abort));
+  });
+}

@@ -1,6 +1,6 @@
 /** Sends one request to the API of a provider. */
 import type { HttpProvider } from "../../config/provider_types.ts";
-import { singleUseClient, whyRequestFailed } from "../../os/net/http_request.ts";
+import { type HttpRequest, SingleUseClient, whyRequestFailed } from "../../os/net/http_request.ts";
 import { withTimeout } from "../../os/process/timers.ts";
 import type { Call } from "./api.ts";
 import { contentOf, quotable } from "./credentials.ts";
@@ -17,11 +17,11 @@ export interface Answer extends Pick<Response, "ok" | "status" | "headers"> {
 export async function send(
   { endpoint, caFile, timeout }: HttpProvider,
   path: string,
-  request: Pick<RequestInit, "method" | "headers" | "body">,
+  request: Omit<HttpRequest, "signal">,
   call: Call,
 ): Promise<Answer> {
   const certificates = caFile ? await contentOf(caFile) : null;
-  using client = singleUseClient({ certificates, proxy: null });
+  using client = new SingleUseClient({ certificates, proxy: null });
   call.permit?.();
   return await withTimeout(timeout, async (signal) => {
     try {

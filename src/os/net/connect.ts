@@ -1,0 +1,32 @@
+/** Opens a TCP connection to a host name, through the agent's resolver. */
+import { unlessAborted, waitAtMost } from "../process/timers.ts";
+import { resolver } from "./resolver.ts";
+
+/** The milliseconds after which the next address is tried as well (RFC 8305). */
+const ATTEMPT_DELAY_MS = 250;
+
+/** Connects to the first address that answers. `signal` limits only the attempt to connect. */
+export async function connectTo(
+  host: string,
+  port: number,
+  signal: AbortSignal,
+): Promise<Deno.TcpConn> {
+  const addresses = await unlessAborted(resolver.addresses(host), signal);
+  const done = new AbortController();
+  const options = { port, signal: AbortSignal.any([signal, done.signal]) };
+  const attempts: Promise<void>[] = [];
+  let [first, failure]: [Deno.TcpConn?, unknown?] = [];
+  for (const hostname of addresses) {
+    const attempt = Deno.connect({ hostname, ...options }).then((connection) => {
+      if (first !== undefined) return connection.close();
+      first = connection;
+      done.abort();
+    }, (error) => void (failure ??= error));
+    attempts.push(attempt);
+    await waitAtMost(ATTEMPT_DELAY_MS, attempt);
+    if (options.signal.aborted) break;
+  }
+  await Promise.all(attempts);
+  if (first === undefined) throw failure;
+  return first;
+}

@@ -1,0 +1,51 @@
+/** Selects the proxy of a request from the environment, with the conventions of curl. */
+import { parseIpv4, parseIpv6 } from "../../base/ip.ts";
+
+/** A proxy, and the login that it needs. */
+export interface HttpProxy {
+  readonly url: string;
+  readonly basicAuth?: Deno.BasicAuth;
+}
+
+/** The host of a URL, without the brackets of an IPv6 address. */
+export function hostOf({ hostname }: URL): string {
+  return hostname.replace(/^\[|\]$/g, "");
+}
+
+/** Decodes a part of a URL. An invalid escape leaves the text unchanged. */
+export function decoded(text: string): string {
+  try {
+    return decodeURIComponent(text);
+  } catch {
+    return text;
+  }
+}
+
+/** The proxy that `http_proxy`, `https_proxy`, `all_proxy` and `no_proxy` specify, or null. */
+export function defaultProxy(target: URL): HttpProxy | null {
+  const written = variable(`${target.protocol.slice(0, -1)}_proxy`) || variable("all_proxy");
+  const url = URL.parse(written.includes("://") ? written : `http://${written}`);
+  const exemptions = variable("no_proxy").toLowerCase().match(/[^\s,]+/g) ?? [];
+  if (url === null || exemptions.some((each) => covers(each, hostOf(target)))) return null;
+  const basicAuth = { username: decoded(url.username), password: decoded(url.password) };
+  return { url: `${url.protocol}//${url.host}`, ...(url.username !== "" && { basicAuth }) };
+}
+
+function variable(name: string): string {
+  return Deno.env.get(name.toUpperCase()) ?? Deno.env.get(name) ?? "";
+}
+
+/** An exemption is `*`, a domain with its subdomains, an address or a network. */
+function covers(exemption: string, host: string): boolean {
+  if (exemption === "*") return true;
+  const address = bitsOf(host);
+  if (address === undefined) return `.${host}`.endsWith(`.${exemption.replace(/^\./, "")}`);
+  const [, base = "", length = Infinity] = /^([^/]+)(?:\/(\d+))?$/.exec(exemption) ?? [];
+  const network = bitsOf(base);
+  return network?.length === address.length && address.startsWith(network.slice(0, Number(length)));
+}
+
+function bitsOf(text: string): string | undefined {
+  const bytes = parseIpv4(text) ?? parseIpv6(text);
+  return bytes && Array.from(bytes, (byte) => byte.toString(2).padStart(8, "0")).join("");
+}
