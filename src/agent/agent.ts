@@ -40,9 +40,9 @@ import { effectiveSettings } from "../cluster/queries.ts";
 import { withRefusals } from "./push_refusals.ts";
 import { Readiness } from "./groups/readiness.ts";
 import { Reception, type ReceptionPorts } from "./links/reception.ts";
-import { recoverState } from "./state/recovery.ts";
+import { pastFailures, recoverState } from "./state/recovery.ts";
 import { SeenVotesFile } from "./state/seen_votes_file.ts";
-import { selfFence, SelfFences } from "./fencing/self_fences.ts";
+import { selfFence } from "./fencing/self_fences.ts";
 import { recordingKeys } from "./state/state_owner.ts";
 import { StateWatch } from "./state/state_watch.ts";
 import { statusDocument } from "./status_document.ts";
@@ -184,9 +184,7 @@ export class Agent {
   static start(init: AgentInit): Agent {
     const { config, node } = init;
     const agent = new Agent(init, (agent) => agent.#serve());
-    for (const past of new SelfFences(config.paths.state).takeBanned()) {
-      agent.#dispatch({ type: "failedBefore", ...past });
-    }
+    for (const event of pastFailures(init)) agent.#dispatch(event);
     agent.health.subscribe((_health, document) => {
       agent.#hooks.observe(document, agent.#groups);
       agent.#volumes.snapshots.context.observe(document, agent.#shell.state.config);
@@ -322,7 +320,7 @@ export class Agent {
   }
 
   #ports(): ClusterPorts {
-    const { paths } = this.#init.config;
+    const { config: { paths }, crashes } = this.#init;
     return {
       keepHold: async (length) =>
         this.#dispatch({ type: "holdKept", durable: await storeHold(paths.state, length) }),
@@ -345,6 +343,8 @@ export class Agent {
       },
       prepareMove: (effect) => void this.#groups.prepareMove(effect),
       start: (group, record, part) => {
+        const isFresh = part === undefined && !Object.hasOwn(this.#groups.left, group);
+        if (isFresh) crashes.beginStart(this.#shell.state, group);
         const reason = this.#watchdog.arm(boottimeMs());
         if (reason === null) return this.#groups.start(group, record, part);
         this.#groups.abandonAdoption(group, reason);
@@ -404,6 +404,7 @@ export class Agent {
     try {
       // Reasons name resources, and leave the node in heartbeats and in votes.
       if ("reason" in event || event.type === "unready") event = this.#init.secrets.hide(event);
+      this.#init.crashes.observe(event);
       if (this.#shell.dispatch(event)) this.#watchdog.stepped(boottimeMs());
       this.#pushes.observe(this.#shell.state);
       this.#network.observe(this.#shell.state);

@@ -170,6 +170,8 @@ export interface PastFailure {
    * The `cleanups` counter of the group's record at that time. A later cleanup clears the failure.
    */
   readonly cleanups: number;
+  /** The group may not be at fault, so the failure must not keep it from running at all. */
+  readonly isTentative?: boolean;
 }
 
 /** An action that the core requests from the agent. Effects are carried out in sequence. */

@@ -2,6 +2,8 @@ import assert from "node:assert/strict";
 import { RestartCounts } from "../../src/agent/groups/restart_counts.ts";
 import { CrashRecord } from "../../src/agent/state/crash_record.ts";
 import type { LogEvent } from "../../src/protocol/messages.ts";
+import { DEADTIME, makeConfig } from "../cluster/configs.ts";
+import { execute, started } from "../cluster/operator.ts";
 
 const DAY = 24 * 3600_000;
 const RUN = { startedAt: 5, crashes: 2, withdrawnUntil: 0 };
@@ -81,5 +83,42 @@ Deno.test("the restart of a service that was stopped in maintenance mode is no c
   assert.equal(crashesAfter("failed-held", "restart"), 0);
   for (const end of ["restart", "resource-back", "resource-start"] as const) {
     assert.equal(crashesAfter("failed-held", end, "restart"), 1);
+  }
+});
+
+Deno.test("only a start that has not ended counts as interrupted, and only once", () => {
+  const directory = Deno.makeTempDirSync();
+  const state = started(makeConfig({ groups: ["mail"] })).node("a").state!;
+  const start = () => {
+    const record = new CrashRecord(directory, "boot", () => 0);
+    record.begin(() => RUN);
+    return record;
+  };
+  try {
+    const first = start();
+    for (const group of ["web", "mail"]) first.beginStart(state, group);
+    first.observe({ type: "started", group: "mail", epoch: 1 });
+    assert.deepEqual(start().interrupted, [{ group: "web", failures: 1, cleanups: 0 }]);
+    assert.deepEqual(start().interrupted, []);
+  } finally {
+    Deno.removeSync(directory, { recursive: true });
+  }
+});
+
+Deno.test("the ban after an interrupted start lasts only while another node can serve", () => {
+  // Breaks when the group fails back into the next crash, or one crash keeps it off its last node.
+  const past = { group: "web", reason: "crash", failures: 1, cleanups: 0, isTentative: true };
+  for (const volume of [true, false]) {
+    for (const end of ["cleanup", "loss"]) {
+      const world = started(makeConfig({ volume, failback: "now" }));
+      world.crash("a");
+      world.node("a").sensors.barred = past;
+      world.start("a");
+      world.run(30 * DEADTIME);
+      assert.equal(world.owner(), "b");
+      if (end === "loss") world.crash("b");
+      else execute(world, "w", { type: "cleanup", group: "web" });
+      world.until("a runs the group", () => world.owner() === "a", 5 * DEADTIME);
+    }
   }
 });

@@ -1,7 +1,8 @@
 /** Tests in which the agent is killed while its machine keeps running. */
 import assert from "node:assert/strict";
+import { existsSync } from "node:fs";
 import { sleep } from "../../src/os/process/timers.ts";
-import { type Cluster, VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";
+import { type Cluster, DEADTIME, VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";
 import { SCRIPT, services, withScript } from "./daemon.ts";
 import { blocks, Ledger } from "./ledger.ts";
 import { e2eTest, must, run } from "./network.ts";
@@ -196,5 +197,28 @@ e2eTest(
         await alpha.discard();
         await run(["umount", "--lazy", alpha.state]);
       }
+    }),
+);
+
+e2eTest(
+  "a group fails over when the agent is killed during its start",
+  [],
+  () =>
+    withCluster({ sizeMiB: 8, resources: [RESOURCE] }, async (cluster) => {
+      // Breaks when an agent that returns within deadtime repeats the start that has killed it.
+      const { alpha, beta } = cluster;
+      const mark = `${alpha.directory}/starting`;
+      const health = ["sh", "-c", `[ $BASCULE_NODE = beta ] || ! touch ${mark}`];
+      cluster.reconfigure(
+        [`"${DEADTIME}ms"`, '"4s"'],
+        ['name = "app"', `name = "app", start_timeout = "10m", health = ${JSON.stringify(health)}`],
+      );
+      await cluster.createVolumes();
+      for (const node of cluster.nodes) node.start();
+      await cluster.until("alpha is starting the group", () => existsSync(mark));
+      await alpha.kill();
+      alpha.start();
+      await cluster.waitForOwner(beta);
+      assert.match(alpha.log, /the agent crashed while the group was starting/);
     }),
 );

@@ -10,6 +10,8 @@ export interface Ban extends Failure {
   readonly at: number;
   /** The end of the ban, or Infinity if only a cleanup ends it. */
   readonly until: number;
+  /** The group may not be at fault, so the ban ends if no other node can run the group. */
+  readonly isTentative?: boolean;
 }
 
 export class FailureState {

@@ -11,9 +11,10 @@ import {
   type ClusterState,
   knownGroup,
   logEvent,
+  type ReadonlyState,
   requestHeartbeat,
 } from "../../state/cluster_state.ts";
-import type { Group } from "../../state/group_state.ts";
+import type { Group, ReadonlyGroup } from "../../state/group_state.ts";
 
 /** The maximum length of a ban, as a multiple of `failure_timeout`. */
 const MAX_BAN_FACTOR = 16;
@@ -53,17 +54,22 @@ function precedingFailure(ban: Ban | null): Pick<Ban, "cause" | "output"> {
   return { ...(cause && { cause }), ...(ban?.output && { output: ban.output }) };
 }
 
-/**
- * Restores the ban for a failure that a previous agent process recorded, and whose cause survives a
- * reboot.
- */
+/** Bans the group for a failure that ended the previous agent process. */
 export function restoreBan(state: ClusterState, past: PastFailure): void {
   const group = state.groups.get(past.group);
   if (group === undefined) return;
+  const { cleanups, isTentative = false } = past;
+  if (isTentative && (group.failures.ban !== null || group.config.candidates.length < 2)) return;
   group.failures.count = past.failures - 1;
   markFailed(state, group, { reason: past.reason });
   // Use the stored cleanup count, because the record may not have been read yet.
-  group.failures.ban = { ...group.failures.ban!, cleanups: past.cleanups };
+  group.failures.ban = { ...group.failures.ban!, cleanups, isTentative };
+}
+
+/** A restarted agent needs up to `deadtime` to learn which other nodes could run the group. */
+function blocksLastNode(state: ReadonlyState, group: ReadonlyGroup, ban: Ban): boolean {
+  if (!ban.isTentative || state.now - ban.at < state.timing.deadtime) return false;
+  return state.quorumSince === null || group.placement.decision.why.rule === "no-candidate";
 }
 
 /**
@@ -106,7 +112,7 @@ export function clearFailure(state: ClusterState, group: Group): void {
   }
   if (cleanups > failed.cleanups) {
     forgetGroupFailures(group);
-  } else if (state.now >= failed.until) {
+  } else if (state.now >= failed.until || blocksLastNode(state, group, failed)) {
     group.failures.ban = null;
     group.failures.countedSince = state.now;
     const text = `Group ${name} may run on ${state.self.node} again: the ban expired after ` +
