@@ -341,6 +341,7 @@ export class Agent {
         passRecord(this.#shell.state, this.#volumes, record);
         this.#groups.record(group, record);
       },
+      testTarget: (group, id) => void this.#readiness?.test(group, id),
       prepareMove: (effect) => void this.#groups.prepareMove(effect),
       start: (group, record, part) => {
         const isFresh = part === undefined && !Object.hasOwn(this.#groups.left, group);

@@ -68,6 +68,8 @@ export interface ClusterPorts {
   order(volume: string, order: Extract<ClusterEffect, { type: "disown" | "giveWay" }>): void;
   /** Passes a record to the volumes and resources of its group, once it is known to be chosen. */
   record(group: string, record: GroupRecord): void;
+  /** Tests the prerequisites of a group; answered by `targetTested`. */
+  testTarget(group: string, id: string): void;
   /** Begins work that shortens the outage of a failover or switchover. */
   prepareMove(effect: MovePreparation): void;
   /**
@@ -304,6 +306,8 @@ export class ClusterShell {
         return ports.order(effect.volume, effect);
       case "record":
         return ports.record(effect.group, effect.record);
+      case "testTarget":
+        return ports.testTarget(effect.group, effect.id);
       case "prepareHandover":
       case "flush":
       case "warmUp":

@@ -47,9 +47,18 @@ type CommandType = Exclude<AgentCommand["type"], "hold">;
 
 /** A new command does not compile until it has an entry here. */
 const SHAPES: { readonly [T in CommandType]: Shape<AgentCommand & { readonly type: T }> } = {
-  standby: object({ type: oneOf("standby"), node: name, on: flag }, "refuse"),
+  standby: object(
+    { type: oneOf("standby"), node: name, on: flag, force: optional(flag) },
+    "refuse",
+  ),
   move: object(
-    { type: oneOf("move"), group: name, to: optional(name), cold: optional(flag) },
+    {
+      type: oneOf("move"),
+      group: name,
+      to: optional(name),
+      cold: optional(flag),
+      force: optional(flag),
+    },
     "refuse",
   ),
   unmove: object({ type: oneOf("unmove"), group: name }, "refuse"),

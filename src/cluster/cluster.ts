@@ -120,6 +120,8 @@ export { EffectQueue, type PromptEffect } from "./effect_queue.ts";
 export { EventQueue } from "./event_queue.ts";
 export { countRun } from "./groups/failures/withdrawal.ts";
 export { tickPeriod, wakeAt } from "./wake.ts";
+import { handleTestResult } from "./groups/target_tests.ts";
+import { TargetTestState } from "./state/target_test_state.ts";
 import { handlePrepared } from "./groups/warm_up.ts";
 
 /**
@@ -190,6 +192,7 @@ export function createCluster(init: ClusterInit): ClusterState {
     ...recallFiles(init),
     unready: {},
     unreadyCauses: {},
+    targetTests: new TargetTestState(),
     reach: {},
     network: createNetwork(),
     unfit: null,
@@ -329,9 +332,8 @@ function handleEvent(state: ClusterState, event: ClusterEvent): void {
       state.unfit = event.reason;
       return requestHeartbeat(state);
     case "unready":
-      state.unready = event.groups;
-      state.unreadyCauses = event.causes ?? {};
-      return;
+    case "targetTested":
+      return handleTestResult(state, event);
     case "file":
       return handleFile(state, event.found);
     case "holdKept":

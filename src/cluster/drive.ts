@@ -8,6 +8,7 @@ import { driveEnforcement } from "./groups/lease/lease_enforcement.ts";
 import { driveSharedVolumes } from "./groups/shared_volumes.ts";
 import { driveLeaving } from "./groups/stop_order.ts";
 import { drivePower } from "./groups/stopping/battery_shutdown.ts";
+import { driveTargetTests } from "./groups/target_tests.ts";
 import { driveCommands } from "./operator/commands.ts";
 import { hasQuorum } from "./register/quorum.ts";
 import { expireRemnants } from "./register/reservations.ts";
@@ -56,6 +57,7 @@ function driveNode(state: ClusterState): void {
   refreshPromises(state);
   drivePower(state);
   driveInterfaces(state);
+  driveTargetTests(state);
   const have = hasQuorum(state);
   if (have !== (state.quorumSince !== null)) requestHeartbeat(state);
   state.quorumSince = have ? state.quorumSince ?? state.now : null;

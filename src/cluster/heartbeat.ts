@@ -46,6 +46,7 @@ import type { ReadonlyRegister } from "./state/register_state.ts";
 import { checkVoterProgress, statedVotes } from "./voters/restored_voters.ts";
 import { statedTiming } from "./voters/timing.ts";
 import { statedHandovers } from "./groups/warm_up.ts";
+import { statedTests } from "./groups/target_tests.ts";
 
 /**
  * The milliseconds between heartbeats that request a hold, so that the restart begins with a nearly
@@ -99,6 +100,7 @@ export function sendHeartbeat(state: ClusterState): void {
     replicas: ownReplicas(state),
     ...statedGroups(state),
     ...statedHandovers(state),
+    ...statedTests(state),
     ...statedVolumeUses(state),
     ...statedClaims(state),
     failed: statedFailures(state),

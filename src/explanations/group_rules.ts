@@ -117,6 +117,9 @@ export const DECISION_RULES = {
   "failback-soon": informational(
     "A preferred node is available again. The group will move back to it after a delay.",
   ),
+  "move-postponed": informational(
+    "An automatic move waits until its target has passed the test of the group's prerequisites.",
+  ),
   "failback-config": actSoon(
     "Failback is postponed because the preferred node has a different configuration.",
     "Copy the configuration file to every node and run `bascule config push`.",

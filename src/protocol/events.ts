@@ -146,6 +146,8 @@ export type ClusterEvent =
   | { readonly type: "flushed"; readonly group: string; readonly epoch: number }
   /** The answer to a `prepareHandover` effect. */
   | { readonly type: "handoverPrepared"; readonly group: string }
+  /** The answer to a `testTarget` effect: why a start would fail, or null. */
+  | { readonly type: "targetTested"; readonly id: string; readonly reason: string | null }
   /** The answer to a `search` effect. */
   | { readonly type: "searched"; readonly group: string }
   /** Answers an `enforceLeases` effect that has `on`. With `hasStrays`, a stop has failed. */
@@ -224,6 +226,8 @@ export type ClusterEffect =
   | { readonly type: "flush"; readonly group: string; readonly epoch: number }
   /** The owner is still serving, but will release the group to this node. Prepare its start. */
   | { readonly type: "prepareHandover"; readonly group: string }
+  /** Tests the prerequisites of a group on this node; answered by `targetTested`. */
+  | { readonly type: "testTarget"; readonly id: string; readonly group: string }
   /** A take has been proposed. Begin the preparations for a start that have no visible effect. */
   | { readonly type: "warmUp"; readonly group: string }
   /**

@@ -28,6 +28,13 @@ export interface Offer {
   readonly epoch: number;
 }
 
+/** Asks `node` to test whether it could start a group. */
+export interface TestRequest {
+  readonly id: string;
+  readonly group: string;
+  readonly node: string;
+}
+
 /** The fields of a heartbeat that concern the sender's groups. Empty lists are omitted. */
 export interface GroupHints {
   /** The sender's groups that are starting. A `move` command waits until the start has finished. */
@@ -42,6 +49,10 @@ export interface GroupHints {
   readonly offers?: Readonly<Record<string, Offer>>;
   /** By group: the epoch of the offer for which the sender is prepared. Sent even if empty. */
   readonly prepared?: Readonly<Record<string, number>>;
+  /** The sender's unanswered requests, see `groups/target_tests.ts`. */
+  readonly tests?: readonly TestRequest[];
+  /** The sender's answers. `failure` is empty after a success. Sent even if there are none. */
+  readonly tested?: readonly { readonly id: string; readonly failure: string }[];
   /** Own groups that are stopping. Other nodes only use it to measure the downtime of a move. */
   readonly stopping?: readonly string[];
   /**

@@ -3,9 +3,21 @@ import type { ShutdownAction } from "./shutdown_plan.ts";
 
 /** An administrator's command. The core answers it with a `commandDone` effect. */
 export type OperatorCommand =
-  | { readonly type: "standby"; readonly node: string; readonly on: boolean }
+  /** `force`, also in `move`: the groups move without a test of their targets. */
+  | {
+    readonly type: "standby";
+    readonly node: string;
+    readonly on: boolean;
+    readonly force?: boolean;
+  }
   /** `cold`: a virtual machine is shut down and booted, although it could migrate. */
-  | { readonly type: "move"; readonly group: string; readonly to?: string; readonly cold?: boolean }
+  | {
+    readonly type: "move";
+    readonly group: string;
+    readonly to?: string;
+    readonly cold?: boolean;
+    readonly force?: boolean;
+  }
   /** Clears the target of a manual move, so that the group may fail back automatically again. */
   | { readonly type: "unmove"; readonly group: string }
   | { readonly type: "cleanup"; readonly group: string }

@@ -230,6 +230,8 @@ export interface ResourceContext {
   readonly configured?: (id: string) => ResourceConfig | undefined;
   /** Whether another node reports that the whole group runs on it. */
   readonly runsElsewhere?: () => boolean;
+  /** A move waits for this preflight, so the result of an earlier one must not be reused. */
+  readonly isBeforeMove?: boolean;
   /**
    * Seconds for which a virtual IP address survives its agent. The minimum is 2, and the default is
    * 3.

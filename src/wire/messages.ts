@@ -234,6 +234,8 @@ const heartbeat = shapeOf<Heartbeat>()(object({
   endsMaintenance: optional(count),
   offers: optional(map(name, object({ node: name, incarnation: count, epoch: count }, "drop"))),
   prepared: optional(map(name, count)),
+  tests: optional(list(object({ id: text(1, TEXT_MAX), group: name, node: name }, "drop"))),
+  tested: optional(list(object({ id: text(1, TEXT_MAX), failure: text(0, TEXT_MAX) }, "drop"))),
   stopping: optional(list(name)),
   leaving: optional(list(name)),
   volumesOnly: optional(list(name)),

@@ -19,6 +19,7 @@ export async function lacksOf(groups: string, volume = ""): Promise<Record<strin
   const readiness = new Readiness(configOf(`${sample}\n${groups}\n${LAST}`), "a", {
     health: () => ({ state: "running" }) as ReturnType<ReadinessPorts["health"]>,
     note() {},
+    event() {},
     unready: (lacks) => lacks.zz && resolve(lacks),
   });
   return await promise.finally(() => readiness.close());

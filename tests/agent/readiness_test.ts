@@ -42,6 +42,7 @@ Deno.test("a failed group is checked again without waiting for the next round", 
   const readiness = new Readiness(configOf(edited(['"ip:192.0.2.3/24"', resource])), "a", {
     health: () => ({ state: "running" }),
     note() {},
+    event() {},
     unready: (lacks) => reports.push(lacks),
   });
   try {

@@ -91,7 +91,7 @@ withApi(
         { type: "move" },
         { type: "move", group: "" },
         { type: "standby", node: "a", on: "yes" },
-        { type: "standby", node: "a", on: true, force: true },
+        { type: "standby", node: "a", on: true, cold: true },
         [],
         "move",
         { type: "move", group: "x".repeat(70_000) },

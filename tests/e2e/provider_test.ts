@@ -181,6 +181,27 @@ long(e2eTest)("maintenance, a push, a restart in place and an outage restart no 
     assert.equal(await service(), first);
   }));
 
+// Breaks when a switchover relies on the periodic test, which has not noticed the change yet.
+e2eTest(
+  "a switchover is refused for as long as the API fails",
+  TOOLS,
+  () =>
+    withHetzner(async (routed) => {
+      const { cloud, cluster, cluster: { alpha, beta } } = routed;
+      await cluster.start();
+      await routed.reports(/^OK/);
+      const epoch = await cluster.epoch(alpha);
+      cloud.fault = outage;
+      for (const words of [["move", "web"], ["standby", "alpha"]]) {
+        await assert.rejects(must(alpha.command(...words)), /beta would fail .* provider cloud/);
+      }
+      assert.equal(await cluster.epoch(alpha), epoch);
+      cloud.fault = undefined;
+      await must(alpha.command("move", "web"));
+      await routed.serves(beta);
+    }),
+);
+
 // Breaks when a start needs the API on the node to which the address leads, or a ban outlasts it.
 long(e2eTest)(
   "a group that cannot move during an outage returns, and moves afterwards",
@@ -192,7 +213,7 @@ long(e2eTest)(
       await cluster.start();
       const epoch = await cluster.epoch(alpha);
       cloud.fault = outage;
-      await alpha.bascule("move", "web", "beta");
+      await alpha.bascule("move", "web", "beta", "--force");
       assert.equal(await cluster.waitForAnyOwner(epoch), alpha);
       await routed.serves(alpha);
       await alpha.powerCut();

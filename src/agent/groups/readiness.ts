@@ -1,7 +1,7 @@
 /**
  * Periodically checks whether this node could start its groups, so that a missing prerequisite on a
- * passive node is reported before a failover. The result does not affect placement, because only an
- * actual start is conclusive.
+ * passive node is reported before a failover. A failure holds up planned moves but no failover,
+ * because only an actual start is conclusive.
  */
 import type { Cause, Fault } from "../../base/causes.ts";
 import type { LogEvent } from "../../protocol/messages.ts";
@@ -23,7 +23,7 @@ const PAUSES = { ready: 60_000, unready: 5000 } as const;
 
 /** The callbacks from the readiness checks to the agent. */
 export interface ReadinessPorts
-  extends Pick<VolumePorts, "health">, Pick<GroupsPorts, "runsElsewhere"> {
+  extends Pick<VolumePorts, "health">, Pick<GroupsPorts, "runsElsewhere" | "event"> {
   /** Reports the missing prerequisite of each group. Called only on changes. */
   unready(groups: Readonly<Record<string, string>>, causes: Readonly<Record<string, Cause>>): void;
   /** Writes an event to the process log and the event log. */
@@ -77,6 +77,18 @@ export class Readiness {
     });
   }
 
+  /** Checks one group now, because it is about to move here; answered by a `targetTested` event. */
+  async test(name: string, id: string): Promise<void> {
+    const groups = this.#groups;
+    const group = groups.find((each) => each.name === name && each.candidates.includes(this.#node));
+    const fault = group && await this.#faultOf(group, true);
+    if (this.#closed) return;
+    if (fault !== undefined && groups === this.#groups) this.#report(name, fault);
+    if (fault) this.#schedule();
+    const reason = group ? fault?.text ?? null : "its configuration does not make it a candidate";
+    this.#ports.event({ type: "targetTested", id, reason });
+  }
+
   /** Stops the checks. No callback is called afterwards. */
   close(): void {
     this.#closed = true;
@@ -86,31 +98,42 @@ export class Readiness {
   async #check(): Promise<void> {
     const groups = this.#groups;
     for (const group of groups.filter(({ candidates }) => candidates.includes(this.#node))) {
-      const { name, resources } = group;
-      const volumes = volumesOf(group, this.#volumes);
-      const [unknown] = await unknownOwners(volumes);
-      const taken = await Promise.all(
-        volumes.map(({ name }) => takenPort(this.#ports, this.#volumes, name)),
-      );
-      const needsDevice = this.#volumes.some(({ name, device }) =>
-        device && resources.some((each) => "volume" in each && each.volume === name)
-      );
-      const noDevice = needsDevice ? await whyNoNbdModuleAsync() : null;
-      for (const each of volumes) await this.#checkTls(each);
-      const tls = volumes.map(({ name }) => this.#tlsProblems.get(name)).find(Boolean);
-      const lack = unknown ?? tls ?? noDevice ?? taken.find(Boolean) ??
-        await missingPrerequisite(resources, this.#node, {
-          group: name,
-          providers: providersOf(groups, name, this.#node),
-          backingDisks: backingDisksOf(this.#volumes, this.#node),
-          storage: { volumes: this.#volumes, paths: this.#paths },
-          runsElsewhere: () => this.#ports.runsElsewhere?.(name) ?? false,
-        });
+      const fault = await this.#faultOf(group, false);
       // A slow check of the previous configuration must not replace the result of the present one.
       if (this.#closed || groups !== this.#groups) return;
-      if (lack === (this.#missing.get(name)?.text ?? null)) continue;
-      this.#report(name, lack, taken.includes(lack) ? "port-taken" : "unknown");
+      this.#report(group.name, fault);
     }
+    this.#schedule();
+  }
+
+  async #faultOf(group: GroupConfig, isBeforeMove: boolean): Promise<Fault | null> {
+    const { name, resources } = group;
+    const volumes = volumesOf(group, this.#volumes);
+    const [unknown] = await unknownOwners(volumes);
+    const taken = await Promise.all(
+      volumes.map(({ name }) => takenPort(this.#ports, this.#volumes, name)),
+    );
+    const needsDevice = this.#volumes.some(({ name, device }) =>
+      device && resources.some((each) => "volume" in each && each.volume === name)
+    );
+    const noDevice = needsDevice ? await whyNoNbdModuleAsync() : null;
+    for (const each of volumes) await this.#checkTls(each);
+    const tls = volumes.map(({ name }) => this.#tlsProblems.get(name)).find(Boolean);
+    const lack = unknown ?? tls ?? noDevice ?? taken.find(Boolean) ??
+      await missingPrerequisite(resources, this.#node, {
+        group: name,
+        isBeforeMove,
+        providers: providersOf(this.#groups, name, this.#node),
+        backingDisks: backingDisksOf(this.#volumes, this.#node),
+        storage: { volumes: this.#volumes, paths: this.#paths },
+        runsElsewhere: () => this.#ports.runsElsewhere?.(name) ?? false,
+      });
+    return lack === null
+      ? null
+      : { text: lack, cause: taken.includes(lack) ? "port-taken" : "unknown" };
+  }
+
+  #schedule(): void {
     const pause = this.#missing.size === 0 ? PAUSES.ready : PAUSES.unready;
     clearTimeout(this.#timer);
     this.#timer = setTimeout(() => void this.#check(), pause);
@@ -132,9 +155,10 @@ export class Readiness {
     );
   }
 
-  #report(group: string, lack: string | null, cause: Cause): void {
+  #report(group: string, fault: Fault | null): void {
+    if (fault?.text === this.#missing.get(group)?.text) return;
     const about = { group, node: this.#node, known: {} };
-    if (lack === null) {
+    if (fault === null) {
       this.#missing.delete(group);
       this.#ports.note({
         ...about,
@@ -143,8 +167,8 @@ export class Readiness {
         text: `${this.#node} now has everything it needs to start the group`,
       });
     } else {
-      this.#missing.set(group, { cause, text: lack });
-      const text = `a start on ${this.#node} would fail: ${lack}`;
+      this.#missing.set(group, fault);
+      const text = `a start on ${this.#node} would fail: ${fault.text}`;
       this.#ports.note({ ...about, level: "warning", rule: "unready", text });
     }
     this.#announce();

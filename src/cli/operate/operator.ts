@@ -29,11 +29,15 @@ const nodeArgument = optional(argument(nodeName, {
 const groupArgument = argument(groupName, {
   description: message`The name of the group.`,
 });
+const forceOption = option("--force", {
+  description:
+    message`Move without testing the target. If the start fails, clients have an outage.`,
+});
 
 export const standbyCommand = defineCommand(
   "standby",
   message`Put a node in standby mode: move its groups away and keep them away.`,
-  object({ target: nodeArgument }),
+  object({ target: nodeArgument, force: forceOption }),
   (options) => runStandby(options, true),
 );
 
@@ -56,6 +60,7 @@ export const moveCommand = defineCommand(
       description:
         message`Shut a virtual machine down and boot it on the target, instead of migrating it.`,
     }),
+    force: forceOption,
   }),
   runMove,
 );
@@ -105,12 +110,13 @@ export const cleanupCommand = defineCommand(
 );
 
 export async function runStandby(
-  options: GlobalOptions & { readonly target: string | undefined },
+  options: GlobalOptions & { readonly target: string | undefined; readonly force?: boolean },
   on: boolean,
 ): Promise<number> {
   const node = options.target ?? await ownName(options);
   const before = on ? await groups(options) : [];
-  await awaitMove(runtimeDirectory(options), { type: "standby", node, on }, TERMINAL);
+  const how = options.force && { force: true };
+  await awaitMove(runtimeDirectory(options), { type: "standby", node, on, ...how }, TERMINAL);
   printLine(
     on ? `${node} is in standby mode` : `${node} has left standby mode and can run groups again`,
   );
@@ -135,10 +141,11 @@ export async function runMove(
     readonly group: string;
     readonly to: string | undefined;
     readonly cold?: boolean;
+    readonly force?: boolean;
   },
 ): Promise<number> {
-  const { group, to, cold } = options;
-  const how = { ...(to !== undefined && { to }), ...(cold && { cold }) };
+  const { group, to, cold, force } = options;
+  const how = { ...(to !== undefined && { to }), ...(cold && { cold }), ...(force && { force }) };
   await awaitMove(runtimeDirectory(options), { type: "move", group, ...how }, TERMINAL);
   const owner = to ?? (await groups(options)).find(({ name }) => name === group)?.owner;
   printLine(owner ? `${group} has moved to ${owner}` : `${group} has moved`);

@@ -37,6 +37,7 @@ import { applyDeferredFailure, followRecord, startTaken } from "./tenure.ts";
 import { warmUpAhead } from "./warm_up.ts";
 import { afterPush } from "./transition/volume_changes.ts";
 import { driveHandover, successorAtShutdown, successorFor } from "./stopping/handover.ts";
+import { afterTargetTest } from "./target_tests.ts";
 
 /** Applies all rules to one group. */
 export function driveGroup(state: ClusterState, group: Group): void {
@@ -102,7 +103,8 @@ function decideAndLeave(state: ClusterState, group: Group): Decision {
 
 /** Decides where the group belongs and logs a change. The decision may begin a live migration. */
 function updateDecision(state: ClusterState, group: Group): Decision {
-  const placed = withMigration(state, group, decideWithConstraints(state, group));
+  const tested = afterTargetTest(state, group, decideWithConstraints(state, group));
+  const placed = withMigration(state, group, tested);
   const decision = afterFence(state, group, afterPush(state, group, placed));
   const before = group.placement.decision;
   setDecision(group, decision);

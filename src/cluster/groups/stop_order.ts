@@ -11,6 +11,7 @@ import { decideWithConstraints } from "./placement/constrained_decision.ts";
 import { setDecision } from "./placement/current_decision.ts";
 import { beginStop, stopResources } from "./stopping/stop_group.ts";
 import { beginHandover, successorFor } from "./stopping/handover.ts";
+import { afterTargetTest } from "./target_tests.ts";
 
 /**
  * Begins or queues a planned stop. Other groups and nodes react to it, so it is final, except in
@@ -36,7 +37,8 @@ export function driveLeaving(state: ClusterState, groups: readonly Group[]): voi
   // reviewed yet, or may still be starting.
   for (const group of groups) {
     if (!group.constraints.isTied || !isStaying(group)) continue;
-    join(state, group, withMigration(state, group, decideWithConstraints(state, group)));
+    const tested = afterTargetTest(state, group, decideWithConstraints(state, group));
+    join(state, group, withMigration(state, group, tested));
   }
   const due = groups.filter(({ pendingStopReason, config: { name } }) =>
     pendingStopReason !== null &&

@@ -38,6 +38,7 @@ import { hold } from "./hold.ts";
 import { confirmEndWithOwners } from "./maintenance.ts";
 import { move, unmove } from "./move.ts";
 import {
+  awaitTargetTests,
   clusterChange,
   ensureCurrent,
   explainWait,
@@ -48,6 +49,7 @@ import { push } from "./push.ts";
 import { shutDown } from "./shutdown.ts";
 import { stopOrStart } from "./stop.ts";
 import { affectedGroups } from "../../config/constraints/group_transition.ts";
+import { movesFrom, TEST_TIMEOUT_MS } from "../groups/target_tests.ts";
 
 /**
  * The minimum milliseconds that a command waits for a quorum, which is enough for an agent that has
@@ -59,6 +61,9 @@ const QUORUM_TIMEOUT_MS = 3000;
 export function handleCommand(state: ClusterState, id: number, command: OperatorCommand): void {
   const { deadtime } = state.timing;
   let timeout = 10 * deadtime + 5000;
+  if (command.type === "move" || command.type === "standby" && command.on) {
+    timeout += TEST_TIMEOUT_MS;
+  }
   for (const group of movedBy(state, command)) {
     for (const each of group.config.resources) {
       timeout += stopTimeOf(each, group.usedVolumes) + startTimeOf(each);
@@ -266,6 +271,9 @@ function standby(
   }
   const error = on ? followedPrimaryOn(state, node) : null;
   if (error !== null) return { done: true, error };
+  const untested = on &&
+    awaitTargetTests(state, pending, movesFrom(state, node), `standby ${node}`);
+  if (untested) return untested;
   const others = record.standby.filter((each) => each !== node);
   const purpose = on ? "standby" : "unstandby";
   return clusterChange(purpose, record, { standby: on ? [...others, node] : others });

@@ -24,7 +24,8 @@ import type { PendingCommand, Progress } from "../state/command_state.ts";
 import type { DeepReadonly } from "../state/deep_readonly.ts";
 import type { Group, ReadonlyGroup } from "../state/group_state.ts";
 import { isUnderWay } from "../state/migration_state.ts";
-import { ensureCurrent, markRecorded } from "./progress.ts";
+import { awaitTargetTests, ensureCurrent, markRecorded } from "./progress.ts";
+import { knownFailure, movesWith } from "../groups/target_tests.ts";
 
 /**
  * Refuses a command, but only after a fresh read, because another node may have just ended standby
@@ -57,8 +58,9 @@ export function move(
   if (pending.target === null) {
     const ranked = rankTargets(state, group);
     const owner = record.owner?.node;
+    const able = ranked.filter(({ node, against }) => node !== owner && against === null);
     const chosen = to === undefined
-      ? ranked.find(({ node, against }) => node !== owner && against === null)
+      ? able.find(({ node }) => !knownFailure(state, { group, to: node })) ?? able[0]
       : ranked.find(({ node }) => node === to);
     if (chosen === undefined) {
       const reasons = ranked.map(({ node, against }) =>
@@ -78,6 +80,11 @@ export function move(
     if (chosen.node !== owner && against !== null) {
       return refuse(state, pending, `${chosen.node} cannot run ${name} now: it ${against}`);
     }
+    const moves = record.wanted === chosen.node
+      ? []
+      : movesWith(state, { group, to: chosen.node }, { wanted: chosen.node });
+    const untested = awaitTargetTests(state, pending, moves, `move ${name} ${chosen.node}`);
+    if (untested !== null) return untested;
     pending.target = chosen.node;
     // The owner learns from a heartbeat whether the move is cold.
     if (migrationOf(group.config)) requestHeartbeat(state);

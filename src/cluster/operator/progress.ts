@@ -3,6 +3,7 @@ import type { ClusterRecord, RegisterName } from "../../protocol/messages.ts";
 import { ensureReadSince } from "../register/proposer.ts";
 import type { ClusterState } from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
+import { type Move, testTargets } from "../groups/target_tests.ts";
 
 /**
  * Whether the register has been read since the command arrived, so that the command does not act on
@@ -46,4 +47,23 @@ export function explainWait(pending: PendingCommand, waitsFor: string | null): v
 export function stillWaiting(waitsFor: string): string {
   return `the request has been recorded and is waiting for ${waitsFor}. It will continue ` +
     'automatically; run "bascule status" to follow it';
+}
+
+/**
+ * Delays or refuses a command until the targets of its moves have passed their tests, and then
+ * returns null. `words` are the arguments of the equivalent command line.
+ */
+export function awaitTargetTests(
+  state: ClusterState,
+  { command, at, proposed }: PendingCommand,
+  moves: readonly Move[],
+  words: string,
+): Progress | null {
+  if (proposed || "force" in command && command.force) return null;
+  const verdict = testTargets(state, moves, at);
+  if (verdict === "passed") return null;
+  return verdict === "testing" ? "waiting" : refuse(
+    `${verdict.failure}. Nothing was moved. Fix the cause and repeat the command, or run ` +
+      `"bascule ${words} --force" to risk an outage`,
+  );
 }

@@ -36,6 +36,7 @@ import type { PowerState } from "./power_state.ts";
 import { createRegister, type Outcome, type Register } from "./register_state.ts";
 import type { TransitionState } from "./transition_state.ts";
 import { fencesForQuorum } from "./quorum_policy.ts";
+import type { TargetTestState } from "./target_test_state.ts";
 
 /** What the core needs to know at the start of an agent. */
 export interface ClusterInit {
@@ -221,6 +222,7 @@ export interface ClusterState {
   /** The prerequisites that are missing on this machine, by group. */
   unready: Readonly<Record<string, string>>;
   unreadyCauses: Readonly<Record<string, Cause>>;
+  readonly targetTests: TargetTestState;
   /** Which ping targets answer this node. */
   reach: Readonly<Record<string, boolean>>;
   readonly network: NetworkState;

@@ -13,6 +13,7 @@ const TIMEOUT_MS = 10_000;
 /** The parts of a resource's context that the caller knows, and that allow more checks. */
 export type Known =
   & Partial<Pick<ResourceContext, "group" | "backingDisks" | "runsElsewhere" | "storage">>
+  & Pick<ResourceContext, "isBeforeMove">
   & {
     /** The result of `providersOf` for the group. */
     readonly providers?: Earlier;

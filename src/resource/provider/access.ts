@@ -12,6 +12,7 @@ import { HetznerApi } from "./hetzner.ts";
 
 /** A test that fails within this many milliseconds is repeated once before it is reported. */
 const QUICK_MS = 2000;
+const UNANSWERED = "it has not answered yet";
 
 interface Test {
   running?: Promise<void> | undefined;
@@ -42,16 +43,17 @@ export async function whyNoAccess(
   patience: number,
 ): Promise<string | null> {
   const key = canonical([context.node, resource]);
-  const test = tests.get(key) ?? { endedAt: -Infinity, failure: "it has not answered yet" };
+  const test = tests.get(key) ?? { endedAt: -Infinity, failure: UNANSWERED };
   tests.set(key, test);
   const api = apiOf(resource, context);
-  if (runningMs() - test.endedAt >= (api.spacing?.() ?? 0)) {
+  if (context.isBeforeMove || runningMs() - test.endedAt >= (api.spacing?.() ?? 0)) {
     test.running ??= failureOf(api).then((failure) => {
       Object.assign(test, { failure, endedAt: runningMs(), running: undefined });
     });
   }
   await waitAtMost(patience, test.running);
-  return test.failure && `provider ${resource.provider.name}: ${test.failure}`;
+  const failure = context.isBeforeMove && test.running ? UNANSWERED : test.failure;
+  return failure && `provider ${resource.provider.name}: ${failure}`;
 }
 
 async function failureOf(api: ProviderApi, mayRepeat = true): Promise<string | null> {

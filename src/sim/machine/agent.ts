@@ -305,9 +305,9 @@ export class Agent {
       case "record":
         return this.#record(effect.group, effect.record);
       case "prepareHandover":
-        return this.#later(PREPARATION_MS, { ...effect, type: "handoverPrepared" });
       case "flush":
-        return this.#later(PREPARATION_MS, { ...effect, type: "flushed" });
+      case "testTarget":
+        return this.#later(PREPARATION_MS, machine.sensors.answerTo(effect));
       case "warmUp":
         return;
       case "start":

@@ -3,7 +3,7 @@
  * programs and the record of a self-fence. As in the daemon, they are reported again to each new
  * agent process.
  */
-import type { PastFailure } from "../../protocol/events.ts";
+import type { ClusterEffect, ClusterEvent, PastFailure } from "../../protocol/events.ts";
 import { pingTargets } from "../ground/configuration.ts";
 import type { Host } from "./host.ts";
 import { resultKey } from "../../config/constraints/check_results.ts";
@@ -66,6 +66,19 @@ export class Sensors {
     const before = this.readings;
     this.readings = { ...before, ...change };
     this.#machine.onMain(() => this.#tell(before));
+  }
+
+  /** Answers an effect that prepares a planned move. */
+  answerTo(
+    effect: Extract<ClusterEffect, { type: "prepareHandover" | "flush" | "testTarget" }>,
+  ): ClusterEvent {
+    if (effect.type === "flush") return { ...effect, type: "flushed" };
+    if (effect.type === "prepareHandover") return { ...effect, type: "handoverPrepared" };
+    return {
+      type: "targetTested",
+      id: effect.id,
+      reason: this.readings.unready ? "a program is missing" : null,
+    };
   }
 
   #tellResults(): void {

@@ -145,7 +145,8 @@ export function statedUnready(state: ReadonlyState): Pick<Heartbeat, "unready" |
     : { unready: Object.fromEntries(stated), unreadyCauses: state.unreadyCauses };
 }
 
-function shortened({ groups }: ReadonlyState, reason: string): string {
+/** Truncates a reason, so that a heartbeat has room for one about each group. */
+export function shortened({ groups }: ReadonlyState, reason: string): string {
   const room = Math.min(MAX_REASON_LENGTH, Math.floor(MAX_TOTAL_REASON_LENGTH / groups.size));
   return reason.length <= room ? reason : `${reason.slice(0, room - 1)}…`;
 }
