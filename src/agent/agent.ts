@@ -40,7 +40,8 @@ import { effectiveSettings } from "../cluster/queries.ts";
 import { withRefusals } from "./push_refusals.ts";
 import { Readiness } from "./groups/readiness.ts";
 import { Reception, type ReceptionPorts } from "./links/reception.ts";
-import { pastFailures, recoverState } from "./state/recovery.ts";
+import { pastFailures, startGroup } from "./group_start.ts";
+import { recoverState } from "./state/recovery.ts";
 import { SeenVotesFile } from "./state/seen_votes_file.ts";
 import { selfFence } from "./fencing/self_fences.ts";
 import { recordingKeys } from "./state/state_owner.ts";
@@ -321,6 +322,8 @@ export class Agent {
 
   #ports(): ClusterPorts {
     const { config: { paths }, crashes } = this.#init;
+    const event = this.#dispatch.bind(this);
+    const parts = { groups: this.#groups, watchdog: this.#watchdog, crashes, event };
     return {
       keepHold: async (length) =>
         this.#dispatch({ type: "holdKept", durable: await storeHold(paths.state, length) }),
@@ -343,14 +346,7 @@ export class Agent {
       },
       testTarget: (group, id) => void this.#readiness?.test(group, id),
       prepareMove: (effect) => void this.#groups.prepareMove(effect),
-      start: (group, record, part) => {
-        const isFresh = part === undefined && !Object.hasOwn(this.#groups.left, group);
-        if (isFresh) crashes.beginStart(this.#shell.state, group);
-        const reason = this.#watchdog.arm(boottimeMs());
-        if (reason === null) return this.#groups.start(group, record, part);
-        this.#groups.abandonAdoption(group, reason);
-        this.#dispatch({ type: "startFailed", group, epoch: record.epoch, reason });
-      },
+      start: (...what) => startGroup(this.#shell.state, parts, ...what),
       stop: (group, epoch, forced) => this.#groups.stop(group, epoch, forced),
       lease: (group, epoch, until, kept, forVolumes) => {
         for (const volume of this.#groups.volumesOf(group)) {

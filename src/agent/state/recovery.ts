@@ -16,8 +16,6 @@ import { recoverHold } from "./hold_file.ts";
 import type { CrashRecord } from "./crash_record.ts";
 import type { SeenVotesFile } from "./seen_votes_file.ts";
 import { freshVoterId, type VoterStoreOpening } from "./voter_store.ts";
-import type { ClusterEvent } from "../../protocol/events.ts";
-import { SelfFences } from "../fencing/self_fences.ts";
 
 /** The inputs from which the core's initial state is built. */
 export interface RecoveryInit {
@@ -70,13 +68,4 @@ export function recoverState(
   });
   crashes.begin((crashed) => countRun(cluster, crashed));
   return cluster;
-}
-
-/** The failures that ended the previous agent process. Call this after {@linkcode recoverState}. */
-export function pastFailures({ config, crashes }: RecoveryInit): ClusterEvent[] {
-  const fenced = new SelfFences(config.paths.state).takeBanned();
-  // An agent returns before its peers miss it, so it would repeat a start that kills it forever.
-  const crash = { reason: "the agent crashed while the group was starting", isTentative: true };
-  return [...fenced, ...crashes.interrupted.map((start) => ({ ...start, ...crash }))]
-    .map((past) => ({ type: "failedBefore", ...past }));
 }
