@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { ListSession, MAX_CONNECTIONS } from "../../src/agent/connections/list_session.ts";
-import { Tracker } from "../../src/agent/connections/tracker.ts";
+import { type AddressState, Tracker } from "../../src/agent/connections/tracker.ts";
 import { addressKey, connectionKey } from "../../src/base/connection_key.ts";
 import { sleep } from "../../src/os/process/timers.ts";
 import { SeededRandom } from "../../src/sim/ground/seeded_random.ts";
@@ -15,7 +15,11 @@ const key6 = (port: number) =>
 
 // Breaks when the format changes, although neighbouring releases must understand each other.
 Deno.test("changes of the connection list have a fixed encoding", () => {
-  const message = { applied: 1, batch: 2, changes: [[key(0xdc00), true], [key6(1), false]] };
+  const message = {
+    applied: 1,
+    batch: 2,
+    changes: [[key(0xdc00), true], [key6(1), false]],
+  } as const;
   const bytes = new Uint8Array(encodeChanges(message));
   assert.equal(
     bytes.toHex(),
@@ -37,14 +41,14 @@ Deno.test("both copies converge over a link that loses, repeats and delays datag
       sessions.forEach((session, side) => {
         const changed = now < 5000 && random.pick([key, key6])(random.below(50));
         if (changed) {
-          session.changed(changed, !lists[side].delete(changed) && !!lists[side].add(changed));
+          session.changed(changed, !lists[side]!.delete(changed) && !!lists[side]!.add(changed));
         }
         for (const fragment of session.next(now).flatMap((each) => [each, each])) {
           const at = now + 10 * (1 + random.below(random.is(0.1) ? 100 : 5));
           if (random.is(0.8)) arrivals.set(at, [...arrivals.get(at) ?? [], [1 - side, fragment]]);
         }
       });
-      for (const [side, fragment] of arrivals.get(now) ?? []) sessions[side].receive(fragment);
+      for (const [side, fragment] of arrivals.get(now) ?? []) sessions[side]!.receive(fragment);
     }
     assert.deepEqual(sessions.map(({ copy }) => copy), lists.toReversed());
     assert.deepEqual(sessions.map((session) => session.dueAt()), [Infinity, Infinity]);
@@ -61,7 +65,13 @@ Deno.test("connections that come and go leave no backlog for an unreachable node
 
 /** A tracker on a machine whose open connections the test sets. */
 function machine() {
-  const state = { open: [], lost: new Set(), scans: 0, isElsewhere: false, overflows: 0 };
+  const state = {
+    open: [] as string[],
+    lost: new Set(),
+    scans: 0,
+    isElsewhere: false,
+    overflows: 0,
+  };
   const tracker = new Tracker({
     scan(visit) {
       state.scans++;
@@ -77,19 +87,19 @@ function machine() {
     tracker,
     [Symbol.dispose]: () => tracker.close(),
     /** Changes the state of the address and the open connections, and waits for a scan. */
-    async change(to, ...ports) {
+    async change(to: AddressState, ...ports: number[]) {
       const before = state.scans;
       state.open = ports.map(key);
       tracker.setState(ADDRESS, to);
       await until("a scan", () => (tracker.tick(), state.scans > before));
       await sleep(10);
     },
-    hear(node, incarnation, ...ports) {
+    hear(node: string, incarnation: number, ...ports: number[]) {
       for (const fragment of new ListSession(ports.map(key)).next(0)) {
         tracker.lists.receive({ node, incarnation }, fragment);
       }
     },
-    async hasLost(...ports) {
+    async hasLost(...ports: number[]) {
       await until("the clients are notified", () => state.lost.size >= ports.length);
       assert.deepEqual(state.lost, new Set(ports.map(key)));
     },

@@ -38,7 +38,7 @@ Deno.test("a failed group is checked again without waiting for the next round", 
   const program = await Deno.makeTempFile();
   await Deno.writeTextFile(program, "#!/bin/sh\n", { mode: 0o755 });
   const resource = `{ kind = "process", name = "p", command = ["${program}"] }`;
-  const reports = [];
+  const reports: unknown[] = [];
   const readiness = new Readiness(configOf(edited(['"ip:192.0.2.3/24"', resource])), "a", {
     health: () => ({ state: "running" }),
     note() {},

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import type { NbdConnection } from "../../src/dataplane/clients/nbd_connection.ts";
-import { NetworkClients } from "../../src/dataplane/clients/network_clients.ts";
+import { NetworkClients, type NetworkHost } from "../../src/dataplane/clients/network_clients.ts";
 import { check, closeQuietly, libc } from "../../src/os/libc.ts";
 import {
   type ConnectionEnds,
@@ -21,7 +21,8 @@ Deno.test("a client that was disconnected while the address was missing is repor
 
   let isHere = true;
   const prompted: ConnectionEnds[] = [];
-  const tellAgent = (message) => prompted.push(...message.clients);
+  const tellAgent: NetworkHost["tellAgent"] = (message) =>
+    message.type === "orphaned" && prompted.push(...message.clients);
   const clients = new NetworkClients({ tellAgent, tellPeer() {} }, () => isHere);
   const connection = {} as NbdConnection;
   const end = (now: number) => {

@@ -117,9 +117,8 @@ e2eTest(
       addService(scene);
       await addIpv6(scene);
       await cluster.start();
-      const [busy, ...idle] = await Promise.all(
-        [VIRTUAL_ADDRESS, VIRTUAL_ADDRESS, VIRTUAL_IPV6].map((address) => scene.connect(address)),
-      );
+      const busy = await scene.connect();
+      const idle = [await scene.connect(), await scene.connect(VIRTUAL_IPV6)];
       await must(alpha.command("restart"));
       await cluster.waitInSync(alpha);
       await busy.send(`${network.directory}/reply`);
