@@ -103,3 +103,25 @@ Deno.test("a sole owner keeps serving while it fails to fence its dead peer", ()
   world.run(20 * DEADTIME);
   assert.ok(world.node("a").notes.some(({ rule }) => rule === "fence-failed"));
 });
+
+// Breaks when a node fences first only for a replica that it is serving or may take.
+for (const [good, diskless] of [["a", "b"], ["b", "a"]] as const) {
+  const commands = [
+    { type: "maintenance", on: true },
+    { type: "standby", node: good, on: true },
+  ] as const;
+  for (const command of commands) {
+    Deno.test(`the last good replica on ${good} survives a partition in ${command.type} mode`, () => {
+      const world = settled(makeConfig({ ...PAIR, prefer: [diskless], groups: ["app"] }));
+      world.node(diskless).disk.failing = 5;
+      world.run(3 * DEADTIME);
+      assert.equal(execute(world, good, command), null);
+      world.run(DEADTIME);
+      world.cut(good, [diskless]);
+      world.run(30 * DEADTIME);
+      assert.ok(!world.node(diskless).notes.some(({ rule }) => rule === "fence"));
+      assert.equal(execute(world, good, { ...command, on: false }), null);
+      world.until("web runs", () => world.owner() === good, 10 * DEADTIME);
+    });
+  }
+}

@@ -44,7 +44,9 @@ export function fenceTime(state: ReadonlyState, peer: ReadonlyPeer): number {
     [...theirs.map((group) => knownGroup(state, group)!), ...unconfigured].some((record) =>
       !mayBeSole(record)
     );
-  const preempts = !lacksData && servesLastReplica(state) && mayNeedVote(state, peer);
+  // Only the node with the last good replica can serve it again, even if it may not serve now.
+  const preempts = !lacksData && groups.some((group) => peerLacksData(state, group, peer)) &&
+    mayNeedVote(state, peer);
   // A peer with the only good replica may be serving it, and no command is worth stopping that.
   const isAsked = !lacksData && hasWaitingCommand(state);
   if (!serves && held.length === 0 && !isThreatened && !preempts && !isAsked) return Infinity;
@@ -81,15 +83,13 @@ function hasSingleCopy({ volumes }: GroupRecord): boolean {
   return Object.values(volumes).some(({ upToDate }) => upToDate.length === 1);
 }
 
-/** Whether this node is a sole owner because a replica of the peer is out of date. */
-function servesLastReplica(state: ReadonlyState): boolean {
-  return [...state.groups.values()].some((group) => {
-    const record = isServing(group) && holdsLease(state, group) && knownGroup(state, group);
-    return record && mayBeSole(record) &&
-      state.config.volumes.some(({ name, replicas }) =>
-        replicas.length > 1 && Object.hasOwn(record.volumes, name)
-      );
-  });
+/** Whether the peer has a replica of the group that has failed or is out of date. */
+function peerLacksData(state: ReadonlyState, group: ReadonlyGroup, peer: ReadonlyPeer): boolean {
+  const volumes = knownGroup(state, group)?.volumes ?? {};
+  return state.config.volumes.some(({ name, replicas }) =>
+    replicas.length > 1 && Object.hasOwn(volumes, name) && state.replicas.has(name) &&
+    (volumes[name]!.upToDate.length === 1 || peer.heartbeat?.replicas[name]?.disk === "Diskless")
+  );
 }
 
 /**
@@ -100,8 +100,9 @@ function mayNeedVote(state: ReadonlyState, peer: ReadonlyPeer): boolean {
   return peer.heartbeat?.configHash !== state.config.hash ||
     [...state.groups.values()].some((group) => {
       const record = newestLocalRecord(state, group);
-      return group.config.candidates.includes(peer.node) &&
-        (record === null || !record.stopped && !hasSingleCopy(record));
+      if (!group.config.candidates.includes(peer.node)) return false;
+      return record === null || (!record.stopped || record.owner?.node === peer.node) &&
+          !hasSingleCopy(record) && !peerLacksData(state, group, peer);
     });
 }
 
