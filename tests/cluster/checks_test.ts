@@ -203,3 +203,16 @@ Deno.test("neither an earlier move nor a better score moves a group to a second 
   world.run(30 * DEADTIME);
   assert.equal(places(world), "a", "the score is ignored");
 });
+
+Deno.test("a colocated group does not draw a group to a second database primary", () => {
+  const app = { checks: [{ name: "link", expect: "one" }], togetherWith: ["web"] } as const;
+  const world = settled(constrained({ web: { failback: "now" }, app }));
+  const move = (group: string) => execute(world, "w", { type: "move", group, to: "a" });
+  fail(world, "a", "link");
+  assert.equal(places(world), "b b");
+  fail(world, "a");
+  assert.equal(places(world), "b b");
+  assert.match(move("web")!, /the other group cannot move now/);
+  assert.equal(move("app"), null);
+  assert.equal(places(world), "a a");
+});

@@ -25,6 +25,8 @@ export interface PlacementRequest {
   readonly at?: string | undefined;
   /** Whether the group must leave its current node regardless of the placement. */
   readonly leaves?: boolean;
+  /** Whether only a manual move of this group can take it from its current node to another. */
+  readonly isRooted?: boolean;
   /** The target of a manual move that has not finished yet. */
   readonly wanted?: string | undefined;
 }
@@ -64,7 +66,7 @@ function bundlesOf(claims: readonly PlacementRequest[]): Bundle[] {
   return claims.flatMap((first) => {
     const all = claims.filter(({ name }) => first.partners.includes(name));
     if (all[0] !== first) return [];
-    const common = first.nodes.filter((node) => all.every(({ nodes }) => nodes.includes(node)));
+    const common = first.nodes.filter((node) => all.every((each) => accepts(each, node)));
     const fits = (node: string | undefined): node is string => common.includes(node ?? "");
     const wanted = all.map((each) => each.wanted).find(fits);
     const placed = all.find(({ at }) => fits(at));
@@ -78,6 +80,10 @@ function bundlesOf(claims: readonly PlacementRequest[]): Bundle[] {
       priority: wanted !== undefined ? 0 : stays !== undefined ? 1 : 2,
     }];
   }).sort((a, b) => a.priority - b.priority);
+}
+
+function accepts({ nodes, isRooted, at, wanted }: PlacementRequest, node: string): boolean {
+  return nodes.includes(node) && (!isRooted || node === at || node === wanted);
 }
 
 function search([bundle, ...rest]: readonly Bundle[], places: Map<string, string>): Places | null {

@@ -7,6 +7,7 @@ import {
   type PlacementRequest,
   type Places,
 } from "../../../config/constraints/placement.ts";
+import { requiresPrimary } from "../../../config/constraints/check_results.ts";
 import { sameIncarnation } from "../../../protocol/ballot.ts";
 import { factsOf, lostNetworks, nodeIneligibility } from "../../ownership/candidates.ts";
 import type { OwnershipInput } from "../../ownership/input.ts";
@@ -111,21 +112,28 @@ function claimOf(state: ReadonlyState, group: ReadonlyGroup): GroupClaim {
   const rating = { ...facts.rating, pending: undefined };
   const mayStay = !leaves && nodeIneligibility({ ...asOwner, oldFile: false, rating }) === null;
   const wanted = claim.wanted === at ? undefined : claim.wanted;
-  return { ...claim, nodes: mayStay ? [...able, at] : able, at, leaves, wanted };
+  // Any other eligible node is a second primary, which may be outdated.
+  const isRooted = mayStay && (group.config.checks?.some(requiresPrimary) ?? false);
+  return { ...claim, nodes: mayStay ? [...able, at] : able, at, leaves, wanted, isRooted };
+}
+
+/** The partner whose settings apply to all groups that are colocated with this one. */
+export function leaderOf(state: ReadonlyState, group: ReadonlyGroup): ReadonlyGroup {
+  const { placed, partners } = group.constraints;
+  return groupsNamed(state, placed).find((each) =>
+    partners.includes(each.config.name) && !knownGroup(state, each)?.stopped
+  ) ?? group;
 }
 
 /** The first of a placed group's partners, if its checks rate `node` below its best node. */
 export function failingLeader(
   state: ReadonlyState,
-  { constraints: ties }: ReadonlyGroup,
+  group: ReadonlyGroup,
   node: string,
 ): string | null {
-  const leader = ties.placed.find((name) =>
-    ties.partners.includes(name) && !knownGroup(state, state.groups.get(name)!)?.stopped
-  )!;
-  const input = gatherFacts(state, state.groups.get(leader)!);
+  const input = gatherFacts(state, leaderOf(state, group));
   const penaltyOn = (name = node) => factsOf(input, name)!.rating.penalty;
-  return penaltyOn(eligibleNodes(input)[0]) < penaltyOn(node) ? leader : null;
+  return penaltyOn(eligibleNodes(input)[0]) < penaltyOn(node) ? input.group.name : null;
 }
 
 /** Whether the group's register has not been read yet. */

@@ -33,7 +33,7 @@ export function overruledAmong(
 /** The claim that a group would have if it were not running. */
 export function unplaced(state: ReadonlyState, claim: PlacementRequest): PlacementRequest {
   const nodes = eligibleNodes(gatherFacts(state, state.groups.get(claim.name)!));
-  return { ...claim, nodes, at: undefined };
+  return { ...claim, nodes, at: undefined, isRooted: false };
 }
 
 /** Whether `node` has had its time to start the group, and has the same constraints as this node. */
