@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { DEADTIME, KEEPALIVE, makeConfig, type Shape } from "./configs.ts";
+import { execute } from "./operator.ts";
 import { World } from "./world.ts";
 
 const PAIR: Shape = { nodes: ["a", "b"], witnesses: [], quorum: "survivor" };
@@ -206,4 +207,16 @@ Deno.test("survivor: the cluster recovers if a node crashes just after its take 
     world.run(5 * DEADTIME);
     world.until("one serves", () => world.serving().length === 1, 10 * DEADTIME);
   }
+});
+
+Deno.test("confirm-off lets a node continue although its pair has never formed", () => {
+  const world = new World({ config: makeConfig({ ...PAIR, volume: false }) });
+  world.start("a");
+  world.run(3 * DEADTIME);
+  assert.equal(execute(world, "a", { type: "confirmOff", node: "b" }), null);
+  world.until("a serves", () => world.owner() === "a", 15 * DEADTIME);
+  world.start("b");
+  world.run(10 * DEADTIME);
+  assert.deepEqual(world.serving(), ["a"]);
+  assert.equal(world.view("b").quorum.votes, 2);
 });

@@ -78,6 +78,8 @@ export function confirmOff(state: ClusterState, pending: PendingCommand, node: s
     // The peer may have decided alone, and would continue alone after its return. A new era ends that.
     return canDecide(state) ? { done: true } : forceQuorum(state, pending);
   }
+  // A pair that has never formed has no list of voters with which one node could continue.
+  if (acceptedCluster(state.acceptor) === null) return forceQuorum(state, pending);
   const lends = fencesForQuorum(state.config) &&
     (record === null || record.solo !== state.self.node);
   if (lends) {
