@@ -8,7 +8,7 @@ import { formatBallot } from "../../src/protocol/ballot.ts";
 import { DEADTIME, KEEPALIVE, makeConfig, type Shape } from "./configs.ts";
 import { constrained, settled } from "./constraint_world.ts";
 import type { Wire } from "./devices.ts";
-import { CHECKED, execute, MODES, runsAndStays, started, submit } from "./operator.ts";
+import { CHECKED, execute, logged, MODES, runsAndStays, started, submit } from "./operator.ts";
 import type { World } from "./world.ts";
 
 const MOVE = { type: "move", group: "web", to: "b" } as const;
@@ -262,4 +262,15 @@ Deno.test("a group does not stop if its successor is lost during the flush", () 
     assert.equal(world.node("a").state!.groups.get("web")!.phase, "running");
     assert.equal(hasLogged(world, "a", "stop")(), false);
   }
+});
+
+Deno.test("colocated groups keep running if their successor is lost, and the move reports it", () => {
+  const world = started(constrained({ app: { togetherWith: ["web"], after: ["web"] } }));
+  world.run(3 * DEADTIME);
+  blockFlushes(world);
+  const id = moveUntilFlush(world);
+  world.crash("b");
+  world.run(5 * DEADTIME);
+  assert.equal(logged(world, "stop"), 0);
+  assert.match(world.node("a").commands.get(id)!, /b has become unreachable, so group web stays/);
 });

@@ -11,6 +11,7 @@ import {
   isPlaced,
   violatedConstraint,
 } from "../groups/placement/colocation.ts";
+import { nodeReports } from "../groups/placement/group_location.ts";
 import { plainChange } from "../groups/record/record_changes.ts";
 import { factsOf, JOINING, type RankedCandidate, rankReceivers } from "../ownership/candidates.ts";
 import { whyLessConnected } from "../ownership/lost_network.ts";
@@ -104,7 +105,7 @@ function awaitTarget(
   record: GroupRecord,
 ): Progress {
   const [{ name }, target] = [group.config, pending.target!];
-  const { failed = null, phase = null } = factsOf(gatherFacts(state, group), target) ?? {};
+  const { alive, failed = null, phase = null } = factsOf(gatherFacts(state, group), target) ?? {};
   if (phase === "stopping") {
     return { done: true, error: `${target} is shutting down, so group ${name} cannot stay on it` };
   }
@@ -125,7 +126,16 @@ function awaitTarget(
       : `another command has since moved group ${name} to ${record.wanted}`;
     return { done: true, error: `the switchover to ${target} was abandoned: ${since}` };
   }
-  return runsAt(state, group) === target ? { done: true } : "waiting";
+  const node = runsAt(state, group);
+  if (node === null || node === target) return node === null ? "waiting" : { done: true };
+  // The owner may still reach a target that this node does not.
+  const hears = state.membership.peers.get(node)?.heartbeat?.network?.hears ?? {};
+  if (alive || Object.hasOwn(hears, target) || nodeReports(state, node, "stopping", group)) {
+    return "waiting";
+  }
+  const error = `${target} has become unreachable, so group ${name} stays on ${node}. The ` +
+    `switchover continues when ${target} returns, unless you run "bascule unmove ${name}"`;
+  return { done: true, error };
 }
 
 /** A take by another node removes the target from the record, and so does `unmove`. */

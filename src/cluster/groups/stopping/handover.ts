@@ -78,11 +78,17 @@ export function driveHandover(state: ClusterState, group: Group): void {
   emit(state, { type: "flush", group: name, epoch: group.epoch });
 }
 
-/** A group with constraints is exempt, because other groups may already have reacted to its move. */
+/**
+ * Other groups may already have reacted to the move of a group with constraints. Such a move is
+ * therefore cancelled only by the loss of the whole node, which cancels theirs too.
+ */
 function hasLostSuccessor(state: ReadonlyState, group: ReadonlyGroup): boolean {
-  if (group.heldStopReason === null || group.constraints.isTied) return false;
-  return rankReceivers(gatherFacts(state, group))
-    .some(({ node, against }) => node === group.handover!.to && against !== null);
+  if (group.heldStopReason === null && group.phase !== "running") return false;
+  const { against, objection } = rankReceivers(gatherFacts(state, group))
+    .find(({ node }) => node === group.handover!.to) ?? {};
+  return group.constraints.isTied
+    ? objection?.code === "unreachable" || objection?.code === "stopping"
+    : group.heldStopReason !== null && Boolean(against);
 }
 
 /** Keeps a group that is still serving, because its successor would not start it. */
