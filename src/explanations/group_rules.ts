@@ -128,7 +128,8 @@ export const DECISION_RULES = {
     "The group's `endpoint` is served again. The event has the measured downtime.",
   ),
   "network-lost": actSoon(
-    "The group is moving, because clients cannot reach its virtual IP address on the active node.",
+    "The group is moving, because clients cannot reach its virtual IP address on the active node. " +
+      "The Primary of a shared volume moves for the sake of the group that uses it.",
     "Repair the network of the node that the group is leaving.",
   ),
   "network-lost-soon": actSoon(

@@ -31,6 +31,8 @@ export interface StatedNetwork {
   readonly hears: Readonly<Record<string, readonly (boolean | null)[]>>;
   /** The list is omitted if there are no faults. */
   readonly faults?: readonly InterfaceFault[];
+  /** The sender has a shared volume, and places its Primary by the networks of its users. */
+  readonly followsUsers?: boolean;
 }
 
 /** Returns the faults that are known to keep clients away from any of these groups. */

@@ -24,7 +24,11 @@ const interfaceFault = object(
 
 /** The key `network`. */
 export const network = object(
-  { hears: map(name, list(orNull(flag))), faults: optional(list(interfaceFault)) },
+  {
+    hears: map(name, list(orNull(flag))),
+    faults: optional(list(interfaceFault)),
+    followsUsers: optional(flag),
+  },
   "drop",
 );
 

@@ -329,3 +329,44 @@ Deno.test("reaching its own virtual IP address does not keep a group on an isola
   new Switch(world).set("a", "blocked");
   movesTo(world, "b");
 });
+
+/** Returns a configuration whose replication fails before the links or the pings do. */
+function impatient(shape: Shape, ties: Parameters<typeof constrained>[0] = {}) {
+  const config = constrained(ties, shape);
+  return { ...config, volumes: config.volumes.map((each) => ({ ...each, timeout: DEADTIME / 2 })) };
+}
+
+Deno.test("a SHRINK waits for the heartbeats to show whether the active node is cut off", () => {
+  const { world, ports } = replicatingCluster(impatient({}));
+  ports.set("a", "blocked");
+  movesTo(world, "b", 4 * DEADTIME);
+});
+
+Deno.test("a SHRINK waits for the ping targets if the client network has no heartbeat link", () => {
+  const partners = [{}, { app: {}, web: { togetherWith: ["app"], ping: [] } }];
+  for (const ties of partners) {
+    for (const [reaching, expected] of [["b", "b"], ["a", "a"], ["ab", "a"]] as const) {
+      const world = settled(impatient({ ping: [GATEWAY] }, ties));
+      const { pingInterval } = world.config.cluster;
+      reachGateway(world, "ab");
+      world.cuts.add("a>b#0").add("b>a#0");
+      world.run(4 * pingInterval);
+      reachGateway(world, reaching);
+      world.run(2 * pingInterval);
+      assert.equal(logged(world, "shrink") > 0, expected === "a");
+      world.run(LONG);
+      assert.equal(world.owner(), expected);
+    }
+  }
+});
+
+Deno.test("a SHRINK does not wait if the client network works, or the peer is silent", () => {
+  const faults = [(it: World) => it.cuts.add("a>b#0"), (it: World) => it.crash("b")];
+  for (const fault of faults) {
+    const world = settled(impatient({ ping: [GATEWAY] }));
+    new Switch(world);
+    reachGateway(world, "ab");
+    fault(world);
+    world.until("the volume is degraded", () => logged(world, "shrink") > 0, 0.8 * DEADTIME);
+  }
+});

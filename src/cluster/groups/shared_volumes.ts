@@ -3,7 +3,7 @@
  * epoch it may write, and tells the Primary whom to admit.
  */
 import { isInstance } from "../../config/constraints/instances.ts";
-import { attachedVolumes, isPrimaryGroup } from "../../config/constraints/shared.ts";
+import { isPrimaryGroup } from "../../config/constraints/shared.ts";
 import { sameIncarnation } from "../../protocol/ballot.ts";
 import {
   type Assignment,
@@ -25,6 +25,7 @@ import {
 import { type Group, isServing, type ReadonlyGroup } from "../state/group_state.ts";
 import { isAlive } from "../state/peer_state.ts";
 import type { Register } from "../state/register_state.ts";
+import { groupsUsing } from "./conditions/followed_users.ts";
 import { evictIfLost } from "./eviction.ts";
 import { handlePrerequisiteRestored, markFailed } from "./failures/failures.ts";
 import { holdsLease } from "./lease/lease.ts";
@@ -87,11 +88,6 @@ export function handleAttachment(state: ClusterState, event: AttachmentEvent): v
   }
   // The lease ends now, so the eviction does not depend on how the stop goes.
   endByForce(state, group);
-}
-
-function groupsUsing(state: ClusterState, volume: string): Group[] {
-  return (state.groupOfVolume.get(volume)?.related ?? []).map((name) => state.groups.get(name)!)
-    .filter(({ config }) => attachedVolumes(config).includes(volume));
 }
 
 function reasonOf(volume: string, fault: AttachmentFault): string {

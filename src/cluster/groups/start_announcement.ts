@@ -6,7 +6,7 @@ import { sameIncarnation } from "../../protocol/ballot.ts";
 import type { GroupRecord } from "../../protocol/messages.ts";
 import { failureText } from "../../protocol/wording.ts";
 import { factsOf } from "../ownership/candidates.ts";
-import { whyLessConnected } from "../ownership/lost_network.ts";
+import { whyLessConnected, whyLessReachable } from "../ownership/lost_network.ts";
 import { type ClusterState, logEvent, type ReadonlyState } from "../state/cluster_state.ts";
 import type { Group, ReadonlyGroup } from "../state/group_state.ts";
 import { gatherFacts } from "./placement/facts.ts";
@@ -56,7 +56,7 @@ function describe(state: ReadonlyState, group: ReadonlyGroup): string | null {
     return failover(
       failed
         ? `the disk of volume ${failed.name} on ${from} failed`
-        : lost ?? `${from} lost its lease`,
+        : whyLessReachable(facts, from, node) ?? `${from} lost its lease`,
     );
   }
   if (before?.standby) return `Switchover: ${moved} because ${from} is in standby mode`;

@@ -28,7 +28,7 @@ import { decideAsResyncSource, type ResyncPlan, resyncPlans } from "./resync_fir
 import { followStop, staysStopped } from "./stopped.ts";
 import { FLAWLESS, requiresPrimary, scoreOf } from "../../config/constraints/check_results.ts";
 import { isInstance } from "../../config/constraints/instances.ts";
-import { leaveLostNetwork, whyLessConnected } from "./lost_network.ts";
+import { leaveLostNetwork, whyLessConnected, whyLessReachable } from "./lost_network.ts";
 
 /**
  * A node that clients cannot reach waits this many more deadtimes. Its take would serve nobody,
@@ -315,10 +315,12 @@ function decideByRank(input: OwnershipInput, record: GroupRecord): Decision {
       known,
     );
   }
+  // After a forced stop, this node could take the group at once, while the others await its lease.
+  const isWorse = sameIncarnation(record.owner, self) ? whyLessReachable : whyLessConnected;
   const forPart = parts.length > 0;
   const patience = rank * input.delayPerRank + (forPart ? input.settleTime : 0) +
     startupAllowance(input, record, first) +
-    (whyLessConnected(input, self.node, first) ? DISCONNECTED_WAIT * input.settleTime : 0);
+    (isWorse(input, self.node, first) ? DISCONNECTED_WAIT * input.settleTime : 0);
   if (input.waitedFor < patience) {
     const waits = rank === 0
       ? wait(

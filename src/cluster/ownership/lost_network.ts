@@ -16,6 +16,23 @@ export function whyLessConnected(
     : null;
 }
 
+/** Like {@link whyLessConnected}, but ping targets decide between equally connected nodes. */
+export function whyLessReachable(
+  input: OwnershipInput,
+  node: string,
+  other: string,
+): string | null {
+  if (lostNetworks(input, node) !== lostNetworks(input, other)) {
+    return whyLessConnected(input, node, other);
+  }
+  const [own, theirs] = [factsOf(input, node), factsOf(input, other)];
+  if (own === undefined || theirs === undefined) return null;
+  const lead = (theirs.reaches ?? 0) - (own.reaches ?? Infinity);
+  return lead > Math.max(0, theirs.rating.penalty - own.rating.penalty)
+    ? `${other} reaches more ping targets`
+    : null;
+}
+
 /** Returns null unless one of `others`, which can all run the group, is better connected. */
 export function leaveLostNetwork(
   input: OwnershipInput,

@@ -32,7 +32,8 @@ export function statedNetwork(state: ReadonlyState): StatedNetwork {
     hears[peer.node] = peer.links.map((_, link) => isHeard(state, peer, link));
   }
   const faults = state.network.faults.get(state.self.node) ?? [];
-  return faults.length === 0 ? { hears } : { hears, faults };
+  const followsUsers = state.config.volumes.some(({ shared }) => shared);
+  return { hears, ...(faults.length > 0 && { faults }), ...(followsUsers && { followsUsers }) };
 }
 
 /** Stores the faults that a peer reports, and remembers when it has recovered from one. */
@@ -82,6 +83,16 @@ export function awaitsVerdict(state: ReadonlyState, own: ClientInterface): boole
   const silence = state.now - outage.silentSince!;
   return pings === "equal" && silence < (PING_MISSES + 1) * state.config.cluster.pingInterval ||
     othersCommunicate(state, own);
+}
+
+/** Whether an interface has exchanged heartbeats with any peer since the given time. */
+export function hasWorkedSince(state: ReadonlyState, own: ClientInterface, since: number): boolean {
+  return reachablePeers(state).some((peer) =>
+    own.links.some((link) =>
+      (peer.links[link]?.lastHeard ?? -Infinity) >= since &&
+      reportsHearing(peer, state.self.node, link)
+    )
+  );
 }
 
 function judge(state: ClusterState, own: ClientInterface): InterfaceFault["fault"] | undefined {

@@ -1,10 +1,11 @@
 /** Derives what the faults of client interfaces mean for the placement of one group. */
-import { disconnections } from "../../../protocol/client_network.ts";
+import { type ClientInterface, disconnections } from "../../../protocol/client_network.ts";
 import type { NetworkFacts } from "../../ownership/input.ts";
 import { knownGroup, type ReadonlyState } from "../../state/cluster_state.ts";
 import type { ReadonlyGroup } from "../../state/group_state.ts";
 import { isAlive } from "../../state/peer_state.ts";
-import { awaitsVerdict, recoveryTime } from "./interface_faults.ts";
+import { followedUsers } from "./followed_users.ts";
+import { recoveryTime } from "./interface_faults.ts";
 
 /** An outage that is shorter than this many milliseconds, or than deadtime, moves no group. */
 const LONGEST_FLAP = 2000;
@@ -39,18 +40,17 @@ export function networkFacts(
   };
 }
 
-/** Whether a local interface of the group has fallen silent, and may soon prove to be isolated. */
-export function mayBeCutOff(state: ReadonlyState, group: ReadonlyGroup): boolean {
+/** The local interfaces through which the clients of a group arrive. */
+export function watchedInterfaces(state: ReadonlyState, group: ReadonlyGroup): ClientInterface[] {
   const names = watchedGroups(state, group);
-  return state.network.interfaces.some((each) =>
-    each.groups.some((name) => names.includes(name)) && awaitsVerdict(state, each)
-  );
+  return state.network.interfaces.filter(({ groups }) => groups.some((it) => names.includes(it)));
 }
 
-/** Colocated groups move together, so each of them needs the networks of all. */
+/** Colocated groups need the networks of each other, and a Primary needs those of its users. */
 function watchedGroups(state: ReadonlyState, group: ReadonlyGroup): string[] {
   if (hasOlderCandidate(state, group)) return [];
-  return group.constraints.partners.filter((name) => {
+  const served = [group, ...followedUsers(state, group)];
+  return served.flatMap(({ constraints }) => constraints.partners).filter((name) => {
     const each = state.groups.get(name)!;
     return each.config.onNetworkLoss === undefined && !knownGroup(state, each)?.stopped;
   });

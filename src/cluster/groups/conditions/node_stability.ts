@@ -7,6 +7,7 @@ import { type Rating, ratingOf } from "../../../config/constraints/check_results
 import { type ClusterState, knownCluster, type ReadonlyState } from "../../state/cluster_state.ts";
 import type { Group, ReadonlyGroup } from "../../state/group_state.ts";
 import { isAlive, type ReadonlyPeer } from "../../state/peer_state.ts";
+import { rankingConfig } from "./followed_users.ts";
 
 /** Counts the ping targets that a node reaches. Returns null until all of them have a result. */
 export function reachOf(
@@ -35,7 +36,7 @@ export function peerRating(
  * node.
  */
 export function watchNodes(state: ClusterState, group: Group): void {
-  const { ping } = group.config;
+  const { ping } = rankingConfig(state, group);
   const own = reachOf(ping, state.reach);
   const { penalty } = ratingOf(group.config, state.reach);
   for (const peer of state.membership.peers.values()) {

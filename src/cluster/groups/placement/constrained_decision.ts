@@ -1,4 +1,5 @@
 /** Applies ordering and colocation constraints to the decision about a group. */
+import { isPrimaryGroup } from "../../../config/constraints/shared.ts";
 import type { Decision } from "../../../protocol/decision.ts";
 import { factsOf, ineligibilityReason } from "../../ownership/candidates.ts";
 import {
@@ -24,6 +25,7 @@ import {
   violatedConstraint,
   withConstraints,
 } from "./colocation.ts";
+import { decideForPrimary } from "./primary_place.ts";
 import { awaitEarlier, endWaitForEarlier } from "./start_order.ts";
 
 /**
@@ -38,6 +40,7 @@ export function decideWithConstraints(state: ClusterState, group: Group): Decisi
   const input = withNodes(state, group, standing);
   const isExempt = input.adopts || group.servesAsSoleReplica || input.record?.stopped || input.bare;
   if (!group.constraints.isTied || isExempt) return decide(input);
+  if (isPrimaryGroup(group.config.name)) return decideForPrimary(state, group, input);
   if (!isOwner(input)) return asCandidate(state, group, input);
   const hasPlace = input.part === null && isPlaced(state, group);
   return hasPlace ? asOwner(state, group, input) : decide(withConstraints(state, group, input));

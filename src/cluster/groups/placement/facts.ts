@@ -20,6 +20,7 @@ import {
 } from "../../state/cluster_state.ts";
 import { isAdoptable, isServing, type ReadonlyGroup } from "../../state/group_state.ts";
 import { isAlive, isMutuallyReachable, type ReadonlyPeer } from "../../state/peer_state.ts";
+import { rankingConfig } from "../conditions/followed_users.ts";
 import { networkFacts } from "../conditions/network_facts.ts";
 import { heldFor, peerRating, reachOf } from "../conditions/node_stability.ts";
 import { powerRisk } from "../conditions/power_risk.ts";
@@ -220,7 +221,7 @@ export function gatherGroupFacts(state: ReadonlyState, group: ReadonlyGroup): Gr
     ? Math.max(state.registers.get(group.register)?.known?.at ?? now, state.allHeardAt ?? 0)
     : ownerLostSince(state, group, record);
   return {
-    group: group.config,
+    group: rankingConfig(state, group),
     volumes: group.volumes,
     self,
     record,
@@ -279,6 +280,7 @@ function nodeFacts(
   node: string,
   standby: boolean,
 ): NodeFacts {
+  const { ping } = rankingConfig(state, group);
   if (node === state.self.node) {
     return {
       node,
@@ -290,7 +292,7 @@ function nodeFacts(
       calmFor: Infinity,
       failed: statedFailure(state, group),
       unfit: state.unfit ?? undefined,
-      reaches: reachOf(group.config.ping, state.reach),
+      reaches: reachOf(ping, state.reach),
       rating: ratingOf(group.config, state.reach),
       betterFor: 0,
       powerRisk: powerRisk(state, node),
@@ -313,7 +315,7 @@ function nodeFacts(
     calmFor: heldFor(group.healthySince, node, state.now),
     failed: failureOf(peer, group),
     unfit: peer.heartbeat?.unfit,
-    reaches: alive && peer.heartbeat ? reachOf(group.config.ping, peer.heartbeat.reach) : null,
+    reaches: alive && peer.heartbeat ? reachOf(ping, peer.heartbeat.reach) : null,
     rating: peerRating(state, group, peer),
     betterFor: heldFor(group.betterSince, node, state.now),
     powerRisk: powerRisk(state, node),

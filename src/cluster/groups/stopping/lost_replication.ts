@@ -3,15 +3,28 @@
  * heartbeats still arrive on another link. A SHRINK would then disqualify the only node that clients
  * can reach. The writes therefore stay unacknowledged, and the group fails over as after a crash.
  */
-import { rankReceivers } from "../../ownership/candidates.ts";
-import { whyLessConnected } from "../../ownership/lost_network.ts";
+import { PING_MISSES } from "../../../protocol/client_network.ts";
+import { factsOf, rankReceivers } from "../../ownership/candidates.ts";
+import { whyLessConnected, whyLessReachable } from "../../ownership/lost_network.ts";
 import { type ClusterState, logEvent, type ReadonlyState } from "../../state/cluster_state.ts";
 import { type Group, isLeaving, isServing, type ReadonlyGroup } from "../../state/group_state.ts";
 import type { MemberRequest } from "../../state/lifecycle.ts";
-import { recoveryTime } from "../conditions/interface_faults.ts";
-import { mayBeCutOff } from "../conditions/network_facts.ts";
+import { followedUsers, rankingConfig } from "../conditions/followed_users.ts";
+import { awaitsVerdict, hasWorkedSince, recoveryTime } from "../conditions/interface_faults.ts";
+import { watchedInterfaces } from "../conditions/network_facts.ts";
+import { leaderOf } from "../placement/colocation.ts";
 import { gatherFacts } from "../placement/facts.ts";
+import { cannotAttach, onlyUsefulNode } from "../placement/primary_place.ts";
 import { endByForce } from "./stop_group.ts";
+
+/** The node whose replica is about to be removed. */
+interface Target {
+  readonly node: string;
+  /** Why it would serve the clients better, or null if that is not known. */
+  readonly advantage: string | null;
+  /** No other node can run the user of the shared volume. */
+  readonly isNeeded?: boolean;
+}
 
 /** Whether a SHRINK must wait, because the group may be about to move to the replica's node. */
 export function delaysShrink(
@@ -19,9 +32,39 @@ export function delaysShrink(
   group: ReadonlyGroup,
   request: MemberRequest,
 ): boolean {
-  if (state.now - request.at >= recoveryTime(state) + state.config.cluster.pingSettle) return false;
+  const limit = recoveryTime(state) + state.config.cluster.pingSettle + pingTime(state, group);
+  if (state.now - request.at >= limit) return false;
   const target = targetAtStake(state, group, request);
-  return target !== null && (target.advantage !== null || mayBeCutOff(state, group));
+  return target !== null &&
+    (target.advantage !== null || awaitsEvidence(state, group, request, target));
+}
+
+/** The milliseconds after which the results of the group's ping targets show a fault. */
+function pingTime(state: ReadonlyState, group: ReadonlyGroup): number {
+  const { ping } = rankingConfig(state, leaderOf(state, group));
+  return ping.length === 0 ? 0 : (PING_MISSES + 2) * state.config.cluster.pingInterval;
+}
+
+/** Whether the fault that has ended the replication may still prove to affect the clients too. */
+function awaitsEvidence(
+  state: ReadonlyState,
+  group: ReadonlyGroup,
+  request: MemberRequest,
+  target: Target,
+): boolean {
+  const { now, timing: { deadtime, keepalive }, network, membership } = state;
+  const linked = watchedInterfaces(state, group).filter(({ links }) => links.length > 0);
+  if (linked.some((each) => awaitsVerdict(state, each))) return true;
+  const { timeout = 0, shared } = group.volumes.find(({ name }) => name === request.volume) ?? {};
+  // A node that has fallen silent on all links has probably failed itself.
+  const silence = now - membership.peers.get(target.node)!.lastHeard!;
+  if (silence >= Math.max(timeout / 2, 1.5 * keepalive)) return false;
+  const age = now - Math.max(request.at - timeout, group.epochBeganAt);
+  if (shared && target.isNeeded && age < shared.attachTimeout + deadtime) return true;
+  const doubtful = linked.filter((each) => !hasWorkedSince(state, each, request.at - timeout / 2));
+  if (linked.length > 0 && doubtful.length === 0) return false;
+  return age < pingTime(state, group) ||
+    age < deadtime + 3 * keepalive && doubtful.some(({ name }) => !network.outages.has(name));
 }
 
 /** Stops a group by force if it is leaving, and a clean stop would need such a SHRINK. */
@@ -32,22 +75,29 @@ export function endWithoutReplication(state: ClusterState, group: Group): void {
   for (const request of group.memberRequests) {
     const target = targetAtStake(state, group, request);
     if (!target?.advantage) continue;
-    const { config: { name }, epoch } = group;
     const { volume } = request;
-    const text = `Stopping group ${name} by force: ${target.advantage}, and volume ${volume} ` +
-      `cannot be replicated to ${target.node}, which has every acknowledged write`;
-    logEvent(state, "warning", "network-lost", text, { epoch, volume }, { group: name });
-    return endByForce(state, group);
+    // A local user could not reach the next Primary, so its clean stop would hang as well.
+    for (const each of [...followedUsers(state, group).filter(isServing), group]) {
+      const { config: { name }, epoch } = each;
+      const text = `Stopping group ${name} by force: ${target.advantage}, and volume ${volume} ` +
+        `cannot be replicated to ${target.node}, which has every acknowledged write`;
+      logEvent(state, "warning", "network-lost", text, { epoch, volume }, { group: name });
+      endByForce(state, each);
+    }
+    return;
   }
 }
 
-/** Returns the node that can take over only until the request is granted, or null if none can. */
+/**
+ * Returns the node that could serve the clients only until the request is granted, or null if there
+ * is none, or it would serve them worse.
+ */
 function targetAtStake(
   state: ReadonlyState,
   group: ReadonlyGroup,
   { kind, volume, replicaId }: MemberRequest,
-): { readonly node: string; readonly advantage: string | null } | null {
-  if (kind !== "shrink" || state.network.outages.size === 0) return null;
+): Target | null {
+  if (kind !== "shrink") return null;
   if (state.maintenance || state.restart !== null) return null;
   // An asynchronous replica may lack acknowledged writes, which matter more than the outage.
   if (group.volumes.some(({ protocol }) => protocol === "A")) return null;
@@ -55,5 +105,14 @@ function targetAtStake(
   const node = facts.nodes.find(({ replicas }) => replicas[volume]?.replicaId === replicaId)?.node;
   if (node === undefined || node === state.self.node) return null;
   const isAble = rankReceivers(facts).some((each) => each.node === node && each.against === null);
-  return isAble ? { node, advantage: whyLessConnected(facts, state.self.node, node) } : null;
+  const useful = onlyUsefulNode(state, group, facts);
+  if (!isAble || useful?.node === state.self.node) return null;
+  if (useful?.isCutOff) return { node, advantage: cannotAttach(useful) };
+  const leader = gatherFacts(state, leaderOf(state, group));
+  if (whyLessReachable(leader, node, state.self.node) !== null) return null;
+  // If better ping results have not moved the group in their time, something else holds it in place.
+  const isHeld = !isLeaving(group) &&
+    factsOf(leader, node)!.betterFor > leader.pingSettle + state.timing.deadtime;
+  const why = isHeld ? whyLessConnected : whyLessReachable;
+  return { node, advantage: why(leader, state.self.node, node), isNeeded: useful !== null };
 }
