@@ -10,6 +10,7 @@ import { RegisterClients } from "./checks/register_clients.ts";
 import type { RegisterWatch } from "./checks/register_watch.ts";
 import { ReplicaWatch } from "./checks/replica_watch.ts";
 import { checkResourcesRunOnce } from "./checks/resource_watch.ts";
+import { checkStaysOnPrimary } from "./checks/role_watch.ts";
 import type { Guest } from "./machine/guests.ts";
 import type { SplitBrainWatch } from "./checks/split_brain_watch.ts";
 import { SeededRandom } from "./ground/seeded_random.ts";
@@ -79,7 +80,9 @@ export class World {
   adoptions = 0;
   /** The virtual machines, by group. */
   readonly guests = new Map<string, Guest>();
-  /** The nodes whose services or disks have had a fault. */
+  /** The machine whose uplink has failed in a healthy cluster, if no other fault has followed. */
+  severedAlone: Machine | null = null;
+  /** What has had a fault: `NODE` for all its services, `NODE group NAME` or `NODE volume NAME`. */
   readonly harmed = new Set<string>();
   /** The rule names of all events logged so far. */
   readonly rules = new Set<string>();
@@ -156,6 +159,7 @@ export class World {
     checkExplained(who, note);
     this.rules.add(note.rule);
     if (this.options.lasting) this.pair.noted(who, note);
+    if (note.rule === "makes-room") checkStaysOnPrimary(this, who, note.group!);
     if (note.rule === "reunion" && note.group !== undefined) this.survivors?.reunited(note.group);
     this.onNote(who, note);
     if (this.trace === null) return;

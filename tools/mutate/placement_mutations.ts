@@ -8,6 +8,7 @@ type Finder = Pick<Mutation, "seeds" | "theme" | "test">;
 const CHECK_WORLDS: Finder = { seeds: 300, theme: "checks" };
 const INSTANCE_WORLDS: Finder = { seeds: 600, theme: "instances" };
 const CABLE_WORLDS: Finder = { seeds: 100, theme: "cables" };
+const UPLINK_WORLDS: Finder = { seeds: 300, theme: "uplinks" };
 const CHECKS: Finder = { seeds: 1, test: "tests/cluster/checks_test.ts" };
 const CABLES: Finder = { seeds: 1, test: "tests/cluster/client_network_test.ts" };
 const INSTANCES: Finder = { seeds: 1, test: "tests/cluster/instances_test.ts" };
@@ -83,6 +84,27 @@ const ROWS: readonly (readonly [string, Finder, file: string, before: string, af
     "groups/stopping/lost_replication.ts",
     'protocol === "A"',
     "!protocol",
+  ],
+  [
+    "a-shrink-awaits-no-evidence",
+    UPLINK_WORLDS,
+    "groups/stopping/lost_replication.ts",
+    "awaitsEvidence(state, group, request, target)",
+    "false",
+  ],
+  [
+    "a-primary-ignores-its-users",
+    UPLINK_WORLDS,
+    "groups/conditions/followed_users.ts",
+    "hasOlder ? []",
+    "true ? []",
+  ],
+  [
+    "a-partner-draws-to-a-second-primary",
+    { seeds: 100, theme: "roles" },
+    "groups/placement/colocation.ts",
+    "isRooted = mayStay",
+    "isRooted = false",
   ],
 ];
 

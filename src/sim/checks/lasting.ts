@@ -17,11 +17,6 @@ import { attachedVolumes, isPrimaryGroup } from "../../config/constraints/shared
  * fencing and timeouts.
  */
 const PATIENCE = 25;
-/**
- * The allowance for a group that is ordered `after` others, which also waits for their timeouts on
- * each node.
- */
-const PATIENCE_IN_ORDER = 100;
 /** The cluster is at rest when nothing has changed for this many deadtimes. */
 const REST = 6;
 /** A group flaps if it is started or resumed more often than this under the same faults. */
@@ -96,7 +91,7 @@ class GroupWatch {
   /** Returns whether the group is in its required state. `isNew` means that the faults have changed. */
   look(isNew: boolean): boolean {
     const { now, options: { deadtime } } = this.#world;
-    const { name, after } = this.#group;
+    const { name } = this.#group;
     this.#countStarts(isNew);
     if (this.#isMisplaced(isNew)) return false;
     const able = ableToRun(this.#world, this.#group);
@@ -104,8 +99,7 @@ class GroupWatch {
     if (problem === null || isNew) this.#downSince = null;
     if (problem === null) return true;
     this.#downSince ??= now;
-    const patience = after === undefined ? PATIENCE : PATIENCE_IN_ORDER;
-    if (now - this.#downSince < patience * deadtime) return false;
+    if (now - this.#downSince < PATIENCE * deadtime) return false;
     const shown = view(able!.agent!.state, able!.now).groups.find((each) => each.name === name)!;
     throw new Violation(
       "P4",
@@ -151,11 +145,9 @@ class GroupWatch {
       world.sharing.lastAnswer(owner.name, volume) < world.now - 3 * world.options.deadtime
     );
     if (paused !== undefined) return `${name} on ${owner.name} gets no answer from ${paused} (V7)`;
-    const stuck = ownVolumes(this.#group).find((volume) => {
-      const { disk } = owner.agent!.volumes.get(volume)?.plane?.state ?? {};
-      // A Primary without a disk waits for its peer while it does not hear it.
-      return disk !== "Diskless" && world.history(volume).lastWrite < this.#placedAt;
-    });
+    const stuck = ownVolumes(this.#group).find((volume) =>
+      world.history(volume).lastWrite < this.#placedAt
+    );
     return stuck === undefined ? null : `${name} on ${owner.name} accepts no write to ${stuck}`;
   }
 }

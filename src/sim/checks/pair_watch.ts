@@ -81,15 +81,13 @@ export class PairWatch {
 
   /**
    * A node whose data depend on its peer must leave that peer the time to fence first. The order is a
-   * violation only if the peer was able to do so, and to run the group afterwards.
+   * violation only if the peer was able to do so.
    */
   #checkFence(machine: Machine, target: Machine): void {
     const world = this.#world;
     const { deadtime, fenceTrouble } = world.options;
-    const cluster = clusterOf(world);
     if (fenceTrouble > 0 || world.now - this.#unsettledAt < 4 * deadtime) return;
     if (!this.isJoint(target) || target.agent!.state.shutdown || world.survivors !== null) return;
-    if (cluster?.maintenance || cluster?.standby.includes(target.name)) return;
     const holds = (holder: Machine, volumes: GroupRecord["volumes"]) =>
       Object.entries(volumes).every(([name, { upToDate }]) =>
         isGoodReplica(holder, name, upToDate)
@@ -101,8 +99,7 @@ export class PairWatch {
       return;
     }
     const { replicas } = machine.agent!.state;
-    for (const [group, { volumes, stopped }] of records) {
-      if (stopped || target.agent!.state.groups.get(group)?.failures.ban !== null) continue;
+    for (const [, { volumes }] of records) {
       const lost = Object.keys(volumes).find((name) => replicas.get(name)?.disk === "Diskless");
       if (lost === undefined) continue;
       throw new Violation(

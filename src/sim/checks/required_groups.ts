@@ -16,12 +16,18 @@ import type { CheckedWorld } from "./split_brain_watch.ts";
 import type { SharingWatch } from "./sharing_watch.ts";
 import { attachedVolumes, primaryGroupName } from "../../config/constraints/shared.ts";
 import { ownerOf } from "./health.ts";
+import { membersOf } from "./observed.ts";
+import { constraintsOf } from "../../config/constraints/constraints.ts";
+import { isInstance } from "../../config/constraints/instances.ts";
+import { GOOD_READINGS } from "../machine/sensors.ts";
 
 /** A world whose liveness is judged. */
 export interface Watched extends CheckedWorld {
   readonly pair: PairWatch;
   readonly sharing: SharingWatch;
-  /** The nodes whose services or disks have had a fault. */
+  /** The machine whose uplink has failed in a healthy cluster, if no other fault has followed. */
+  readonly severedAlone: Machine | null;
+  /** What has had a fault: `NODE` for all its services, `NODE group NAME` or `NODE volume NAME`. */
   readonly harmed: ReadonlySet<string>;
 }
 
@@ -29,15 +35,27 @@ export interface Watched extends CheckedWorld {
  * Returns a node that could serve the group now, or undefined if the group is not required to run.
  */
 export function ableToRun(world: Watched, group: GroupConfig): Machine | undefined {
-  // A `never_with` constraint may leave no node for the group beside a more important one.
-  if (group.neverWith !== undefined || !isAgreedOn(world, group)) return undefined;
-  const partners = world.file.groups.filter(({ name, togetherWith }) =>
-    name === group.name || group.togetherWith?.includes(name) ||
-    (togetherWith !== undefined && group.togetherWith !== undefined)
+  if (!isAgreedOn(world, group)) return undefined;
+  const { groups } = world.file;
+  const { placed, partners, rivals } = constraintsOf(groups, group.name);
+  // A group yields only to running groups of higher priority.
+  const superiors = groups.filter(({ name }) =>
+    placed.slice(0, placed.indexOf(group.name)).includes(name) && ownerOf(world, name) !== null
   );
   return world.machines.find((machine) =>
-    canDecide(world, machine) && partners.every((each) => canServe(world, machine, each))
+    canDecide(world, machine) && canServe(world, machine, group) &&
+    superiors.every((each) =>
+      ownerOf(world, each.name) === machine
+        ? !rivals.includes(each.name)
+        : !partners.includes(each.name) || canFollow(world, machine, each)
+    )
   );
+}
+
+/** Whether a running group could move to a machine for the sake of a colocated group. */
+function canFollow(world: Watched, machine: Machine, group: GroupConfig): boolean {
+  return group.name !== world.options.follower &&
+    areInContact(world, machine, ownerOf(world, group.name)!) && canServe(world, machine, group);
 }
 
 /** The weights of the group's checks that fail on a machine. A required check weighs Infinity. */
@@ -49,6 +67,7 @@ export function costOfChecks({ sensors }: Machine, { checks = [] }: GroupConfig)
 /** Returns the reason why a group must leave its current machine, or null if it may stay. */
 export function mustLeave(world: Watched, group: GroupConfig, owner: Machine): string | null {
   if (world.options.theme === "cables") return whyUnreachable(world, group, owner);
+  if (world.options.theme === "uplinks") return whySevered(world, owner);
   const cost = costOfChecks(owner, group);
   if (cost === 0 || clusterOf(world)?.maintenance || !hasMajority(world, owner)) return null;
   if (cost === Infinity) return "a required check fails";
@@ -78,6 +97,26 @@ function whyUnreachable(world: Watched, group: GroupConfig, owner: Machine): str
     world.file.groups.every((each) => canServe(world, machine, each))
   );
   return better ? `clients can reach only ${better.name}` : null;
+}
+
+/**
+ * The loss of one uplink must move every group, if anything reveals it. The in-sync set is no excuse,
+ * because the other replica was in sync at the time.
+ */
+function whySevered(world: Watched, owner: Machine): string | null {
+  const { machines, severedAlone, options: { ping, clientLink } } = world;
+  if (owner !== severedAlone || !owner.sensors.readings.severed) return null;
+  const isEvident = isUnplugged(owner) || ping > 0 || clientLink && machines.length > 2;
+  const areOthersWell = machines.every((each) =>
+    each === owner || canonical(each.sensors.readings) === canonical(GOOD_READINGS)
+  );
+  return isEvident && areOthersWell ? "its uplink is the only fault" : null;
+}
+
+/** Whether an injected fault can explain a failure of the group on a machine. */
+function wasHarmed({ harmed }: Watched, { name }: Machine, group: GroupConfig): boolean {
+  return harmed.has(name) || harmed.has(`${name} group ${group.name}`) ||
+    ownVolumes(group).some((volume) => harmed.has(`${name} volume ${volume}`));
 }
 
 function isUnplugged({ sensors }: Machine): boolean {
@@ -126,32 +165,59 @@ function canServe(world: Watched, machine: Machine, group: GroupConfig): boolean
   const cluster = clusterOf(world)!;
   const record = groupRecordOf(world, group.name);
   const own = state.groups.get(group.name);
-  // A first record needs every replica, also the first one of an era.
-  if (record === undefined) return false;
-  if (own === undefined || !group.candidates.includes(machine.name) || record.stopped) return false;
+  // A first record needs the same file on all nodes.
+  const isOtherFile = ({ agent }: Machine) =>
+    agent && agent.state.config.hash !== state.config.hash;
+  if (record === undefined && world.machines.some(isOtherFile)) return false;
+  if (own === undefined || !group.candidates.includes(machine.name) || record?.stopped) {
+    return false;
+  }
   if (cluster.standby.includes(machine.name) || machine.sensors.readings.unfit) return false;
   if (costOfChecks(machine, group) === Infinity) return false;
   // A group that failed on a node without any injected fault is still required to run.
-  if (own.failures.ban !== null && world.harmed.has(machine.name)) return false;
+  if (own.failures.ban !== null && wasHarmed(world, machine, group)) return false;
   // In maintenance mode, no group is started, but running groups must keep running.
-  if (cluster.maintenance && (own.phase !== "running" || own.epoch !== record.epoch)) return false;
+  if (cluster.maintenance && (own.phase !== "running" || own.epoch !== record?.epoch)) return false;
   if (cluster.maintenance && (own.volumeSubset !== null || own.deferredFailure !== null)) {
     return false;
   }
   // Maintenance mode also holds the restart that a push has begun.
   if (cluster.maintenance && machine.agent!.groups.get(group.name)?.isReplacing) return false;
-  if (!attachedVolumes(group).every((volume) => canAttach(world, machine, volume))) return false;
-  const volumes = ownVolumes(group);
-  return volumes.length === Object.keys(record.volumes).length &&
-    volumes.every((name) => isGoodReplica(machine, name, record.volumes[name]?.upToDate ?? []));
+  if (!attachedVolumes(group).every((volume) => canAttach(world, machine, group, volume))) {
+    return false;
+  }
+  // A volume that the record does not list yet has no known members, so it needs every replica.
+  return [...ownVolumes(group), ...Object.keys(record?.volumes ?? {})].every((name) =>
+    isGoodReplica(machine, name, record?.volumes[name]?.upToDate ?? [])
+  );
 }
 
-/** Whether a machine reaches a Primary that has a disk, and the quorum to admit and evict (V7). */
-function canAttach(world: Watched, machine: Machine, volume: string): boolean {
-  const { network } = world;
-  const primary = ownerOf(world, primaryGroupName(volume));
+/** Whether a machine reaches a Primary that can admit and evict (V7), or could become the Primary. */
+function canAttach(world: Watched, machine: Machine, user: GroupConfig, volume: string): boolean {
+  const { network, file } = world;
+  const group = file.groups.find(({ name }) => name === primaryGroupName(volume))!;
+  const primary = ownerOf(world, group.name);
+  if (primary === null || !canDecide(world, primary)) return false;
   const path = network.replicationPath(volume);
-  return primary !== null && canDecide(world, primary) &&
-    primary.agent!.volumes.get(volume)!.plane?.state.disk !== "Diskless" &&
-    network.isOpen(machine, primary, path, true) && network.isOpen(primary, machine, path, true);
+  if (
+    network.isOpen(machine, primary, path, true) && network.isOpen(primary, machine, path, true)
+  ) {
+    return reachesData(world, primary, volume);
+  }
+  // A move for one instance would cut off another.
+  return !isInstance(user.name) && areInContact(world, machine, primary) &&
+    canServe(world, machine, group);
+}
+
+/** Whether a Primary has a disk, or can use that of its peer. */
+function reachesData(world: Watched, primary: Machine, volume: string): boolean {
+  const { network, machines } = world;
+  if (primary.agent!.volumes.get(volume)?.plane?.state.disk !== "Diskless") return true;
+  const path = network.replicationPath(volume);
+  // The group may have to fail over, which maintenance mode prevents.
+  return !clusterOf(world)?.maintenance &&
+    machines.some((peer) =>
+      isGoodReplica(peer, volume, membersOf(world, volume)) &&
+      network.isOpen(peer, primary, path, true) && network.isOpen(primary, peer, path, true)
+    );
 }

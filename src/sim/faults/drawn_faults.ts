@@ -9,7 +9,7 @@
 import { ownVolumes } from "../../config/constraints/volume_sets.ts";
 import { ownerOf, settledVariant } from "../checks/health.ts";
 import type { SeededRandom } from "../ground/seeded_random.ts";
-import { CHECKS, hasNode } from "../ground/configuration.ts";
+import { CHECKS, hasNode, ROLE } from "../ground/configuration.ts";
 import type { FaultName } from "../ground/fault_kinds.ts";
 import { EIO, ENOSPC } from "../hardware/disk.ts";
 import type { Machine } from "../machine/machine.ts";
@@ -255,6 +255,12 @@ const DRAWS: Readonly<Record<FaultName, Draw>> = {
       ];
     });
   },
+  uplink: ({ node, random, during }) => [
+    { fault: "readings", node, severed: true, unplugged: random.is(0.4), for: during(0.1, 8) },
+  ],
+  role: (
+    { node, during },
+  ) => [{ fault: "readings", node, failing: [ROLE.name], for: during(1, 8) }],
   unfit: ({ node, during }) => [{ fault: "readings", node, unfit: true, for: during() }],
   unready: ({ node, during }) => [{ fault: "readings", node, unready: true, for: during() }],
   groupFails: ofOwner(({ node, group, during }) => [

@@ -2,6 +2,7 @@
  * Faults in a machine's services, and in the conditions that its agent measures outside the core.
  */
 import type { GroupRecord } from "../../protocol/messages.ts";
+import { isFaultFree } from "../checks/health.ts";
 import type { Machine } from "../machine/machine.ts";
 import { GOOD_READINGS } from "../machine/sensors.ts";
 import type { World } from "../world.ts";
@@ -17,7 +18,9 @@ type HostFault = Extract<
 /** Carries out the fault on a machine whose agent runs. */
 export function harmHost(world: World, machine: Machine, fault: HostFault, undo: Undo): void {
   const agent = machine.agent!;
-  if (fault.fault !== "readings") world.harmed.add(machine.name);
+  if (fault.fault !== "readings") {
+    world.harmed.add("group" in fault ? `${machine.name} group ${fault.group}` : machine.name);
+  }
   switch (fault.fault) {
     case "serviceDies": {
       const service = agent.groups.get(fault.group)?.services[fault.service];
@@ -28,10 +31,12 @@ export function harmHost(world: World, machine: Machine, fault: HostFault, undo:
       return undo(fault.for, () => machine.ailment[fault.how] = 0);
     case "readings": {
       const { fault: _fault, node: _node, for: duration, ...readings } = fault;
+      if (readings.severed && isFaultFree(world)) world.severedAlone = machine;
       machine.sensors.set(readings);
       const routes = clientInterfaces(agent.state.config, machine.name, world.options)
         .flatMap(({ links }) => links.map((link) => `${machine.name}-*/${link}`));
-      if (readings.unplugged && routes.length > 0) {
+      if (readings.severed) routes.push(`${machine.name}-*/r`);
+      if ((readings.unplugged || readings.severed) && routes.length > 0) {
         disturb(world.network, { fault: "cut", routes, for: duration }, undo);
       }
       return undo(duration, () => machine.sensors.set(GOOD_READINGS));

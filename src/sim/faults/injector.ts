@@ -81,6 +81,7 @@ export class Injector {
     if (!this.#isPossible(fault)) return;
     this.done.push({ at: this.#world.now, ...fault });
     this.#world.say("sim", () => `... ${describeFault(fault)}`);
+    this.#world.severedAlone = null;
     this.#apply(fault);
   }
 
@@ -323,7 +324,7 @@ export class Injector {
   ): void {
     const disk = machine.disks.get(fault.volume);
     if (disk === undefined) return;
-    this.#world.harmed.add(machine.name);
+    this.#world.harmed.add(`${machine.name} volume ${fault.volume}`);
     if (fault.fault === "slowDisk") {
       disk.latency = fault.latency;
       return this.#undo(fault.for, () => disk.latency = [0.05, 0.5]);

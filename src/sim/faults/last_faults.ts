@@ -11,7 +11,7 @@ import { EIO } from "../hardware/disk.ts";
 import type { World } from "../world.ts";
 import type { ScheduleFault } from "./drawn_faults.ts";
 import type { Fault } from "./faults.ts";
-import { CHECKS } from "../ground/configuration.ts";
+import { CHECKS, ROLE } from "../ground/configuration.ts";
 
 /** All three steps are over after this many deadtimes. */
 export const LAST_FAULTS_TIME = 8;
@@ -130,6 +130,10 @@ const failStore: Step = ({ random, node }) => {
   return { fault: "store", node, volume: "data", how, amount: random.next(), for: null };
 };
 
+const severUplink: Step = ({ random, node }) => (
+  { fault: "readings", node, severed: true, unplugged: random.is(0.4), for: null }
+);
+
 /** For each theme, the failures with which half of its worlds end. */
 const TYPICAL_FAILURES: Readonly<Record<string, readonly Step[]>> = {
   pair: [killStandby, stopOwner],
@@ -144,6 +148,8 @@ const TYPICAL_FAILURES: Readonly<Record<string, readonly Step[]>> = {
     cutSomeWays,
     killStandby,
   ],
+  uplinks: [severUplink],
+  roles: [({ node }) => ({ fault: "readings", node, failing: [ROLE.name], for: null })],
   snapshots: [failStore],
   ties: [cutSomeWays],
   volumes: [stopOwner],

@@ -22,6 +22,8 @@ export const CHECKS: readonly CheckUse[] = [{ name: "link" }, { name: "proxy", w
   name: "load",
   weight: 5,
 }];
+/** The check that passes on the primary of a database. */
+export const ROLE: CheckUse = { name: "role", expect: "one" };
 /** Without a layout, each group has one address, by its position in this list. */
 const ADDRESSED = [...GROUPS, "aux", "app", "batch"];
 
@@ -108,6 +110,7 @@ function simulatedGroup(
     ping: pingTargets(options),
     resources: resources.map((each) => simulatedResource(each, name, options)),
     ...(options.checks && name === "web" && { checks: CHECKS }),
+    ...(options.follower === name && { checks: [ROLE] }),
     candidates: nodes ??
       Array.from({ length: hasVolume ? replicas : runners }, (_, i) => `n${i + 1}`),
   };

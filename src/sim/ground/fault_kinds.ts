@@ -12,6 +12,8 @@ export const THEMED_FAULTS = [
   "check",
   "store",
   "cable",
+  "uplink",
+  "role",
 ] as const;
 
 /** All kinds of fault that can be generated randomly. */

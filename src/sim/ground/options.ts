@@ -123,6 +123,8 @@ export interface Options {
   readonly ping: number;
   /** Whether group web has a required check and two weighted ones. */
   readonly checks: boolean;
+  /** The group whose required check has `expect = "one"`, or an empty string. */
+  readonly follower: string;
   /** Link 0 uses the interface of the virtual IP addresses. */
   readonly clientLink: boolean;
   /** Whether the volumes of the layout are shared. */
@@ -190,6 +192,7 @@ export const DEFAULT_OPTIONS: Options = {
   failureTimeout: 60,
   ping: 0,
   checks: false,
+  follower: "",
   clientLink: false,
   shared: false,
   storeSlots: 0,

@@ -22,6 +22,9 @@ export const THEMES = [
   "snapshots",
   "cables",
   "remnants",
+  "uplinks",
+  "roles",
+  "guarded",
 ] as const;
 
 /** The subject of a world. */
@@ -133,6 +136,38 @@ const SKETCHES: Readonly<Record<Theme, (random: SeededRandom) => Sketch>> = {
     failback: random.pick(["never", "now"] as const),
     always: ["cable"],
     sometimes: [...OUTAGES, "move", "standby", "restart", "pause", "maintenance"],
+  }),
+  uplinks: (random) => {
+    const shared = random.is(0.6);
+    return {
+      layout: shared ? random.pick([WEB, "web@n2=data,job1,ip1"]) : WEB,
+      shared,
+      hotBlocks: 8,
+      links: 2,
+      clientLink: random.is(0.5),
+      ping: random.pick([0, 2, 2]),
+      ...(random.is(0.2) ? FENCING : { runners: random.pick([2, 2, 3]), guards: random.is(0.3) }),
+      ties: random.pick(["", "", "app:togetherWith:web", "web:togetherWith:app"]),
+      failback: random.pick(["never", "now"] as const),
+      sometimes: ["uplink", "kill", "move", "restart", "replicationCut"],
+    };
+  },
+  roles: (random) => ({
+    layout: `${random.pick([WEB, NO_VOLUME, NO_VOLUME])};app@n2=ip2`,
+    follower: "app",
+    ties: random.pick(["", "app:togetherWith:web", "app:togetherWith:web", "web:togetherWith:app"]),
+    ...(random.is(0.2) ? FENCING : { runners: random.pick([2, 2, 3]), guards: random.is(0.3) }),
+    failback: random.pick(["never", "now", "now"] as const),
+    always: ["role"],
+    sometimes: [...OUTAGES, "standby", "restart"],
+  }),
+  guarded: (random) => ({
+    layout: random.pick([WEB, WEB, TWO_VOLUMES, ...WEB_AND_APP]),
+    ...(random.is(0.2) && FENCING),
+    guards: true,
+    edits: random.pick([1, 2]),
+    always: ["restart"],
+    sometimes: ["kill", "isolate", "pairCut", "move"],
   }),
   instances: (random) => ({
     layout: `${random.pick([WEB, NO_VOLUME])};proxy@${random.pick(["*", "*", "n2"])}=job2`,

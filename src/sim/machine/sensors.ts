@@ -4,6 +4,7 @@
  * agent process.
  */
 import type { ClusterEffect, ClusterEvent, PastFailure } from "../../protocol/events.ts";
+import { PING_MISSES } from "../../protocol/client_network.ts";
 import { pingTargets } from "../ground/configuration.ts";
 import type { Host } from "./host.ts";
 import { resultKey } from "../../config/constraints/check_results.ts";
@@ -17,6 +18,8 @@ export interface Readings {
   readonly failing: readonly string[];
   /** The interfaces with virtual IP addresses have lost their carrier. */
   readonly unplugged: boolean;
+  /** The path to the clients, the ping targets and the other replica is cut. */
+  readonly severed: boolean;
   /** The node may run no group, as with a required watchdog that cannot be armed. */
   readonly unfit: boolean;
   /** A program of its groups is missing. That is reported and decides nothing. */
@@ -28,6 +31,7 @@ export const GOOD_READINGS: Readings = {
   unreachable: 0,
   failing: [],
   unplugged: false,
+  severed: false,
   unfit: false,
   unready: false,
 };
@@ -39,6 +43,8 @@ export class Sensors {
   barred: PastFailure | null = null;
   /** The agent whose checks have had their first results. */
   #checked: Host["agent"] = null;
+  /** The time from which the pinger has missed enough replies to report a severed path. */
+  #pingsFailAt = 0;
 
   constructor(machine: Host) {
     this.#machine = machine;
@@ -66,6 +72,11 @@ export class Sensors {
     const before = this.readings;
     this.readings = { ...before, ...change };
     this.#machine.onMain(() => this.#tell(before));
+    if (this.readings.severed === before.severed) return;
+    const { schedule, config: { cluster: { pingInterval } } } = this.#machine.world;
+    const delay = (before.severed ? 1 : PING_MISSES + 0.5) * pingInterval;
+    this.#pingsFailAt = schedule.now + delay;
+    schedule.after(delay, () => this.#machine.onMain(() => this.#tellResults()));
   }
 
   /** Answers an effect that prepares a planned move. */
@@ -82,8 +93,10 @@ export class Sensors {
   }
 
   #tellResults(): void {
-    const { agent, world: { options } } = this.#machine;
-    const { unreachable, failing } = this.readings;
+    const { agent, world: { options, schedule } } = this.#machine;
+    const { severed, failing } = this.readings;
+    const isCut = severed && schedule.now >= this.#pingsFailAt;
+    const unreachable = isCut ? options.ping : this.readings.unreachable;
     if (agent === null) return;
     const groups = agent === this.#checked ? agent.state.config.groups : [];
     const results = [

@@ -1,0 +1,75 @@
+/** The Primary of a shared volume goes where the group that uses it can serve clients. */
+import assert from "node:assert/strict";
+import { ownerOf } from "../../src/sim/checks/health.ts";
+import type { Options } from "../../src/sim/ground/options.ts";
+import { SharedWorld } from "./shared_world.ts";
+
+/** The Primary is on n1, to which it would also fail back. */
+function cluster(userOn: string, options: Partial<Options> = {}): SharedWorld {
+  const shape = { runners: 2, witnesses: 1, links: 2, think: 200, failback: "now" } as const;
+  return new SharedWorld(`web@${userOn}=data,job1,ip1`, { ...shape, ...options });
+}
+
+function settlesOn(shared: SharedWorld, node: string): void {
+  const { world } = shared;
+  const isThere = (group: string) => ownerOf(world, group)?.name === node;
+  shared.until(() => ["web", "@data"].every(isThere) ? null : `the groups are not on ${node}`);
+  shared.served(node);
+  const { starts } = world;
+  world.schedule.run(world.now + 10_000);
+  assert.equal(world.starts, starts);
+  world.history("data").check();
+}
+
+const SIGNS = { carrier: {}, heartbeats: { clientLink: true }, pings: { ping: 1 } };
+
+for (const [sign, options] of Object.entries(SIGNS)) {
+  Deno.test(`a Primary leaves a node that has lost its uplink, as shown by its ${sign}`, () => {
+    for (const userOn of ["n1", "n2"]) {
+      const shared = cluster(userOn, options);
+      const unplugged = sign === "carrier";
+      shared.injector.inject({
+        fault: "readings",
+        node: "n1",
+        severed: true,
+        unplugged,
+        for: null,
+      });
+      settlesOn(shared, "n2");
+    }
+  });
+}
+
+function ban(shared: SharedWorld, node: string, next: string): void {
+  shared.injector.inject({ fault: "groupFails", node, group: "web", for: null });
+  shared.served(next);
+}
+
+Deno.test("a Primary moves to the only node of its user, if that node cannot attach", () => {
+  const shared = cluster("n1");
+  ban(shared, "n1", "n2");
+  shared.injector.inject({ fault: "cut", routes: ["n1-n2/r"], for: null });
+  settlesOn(shared, "n2");
+});
+
+Deno.test("a Primary stays with a user that cannot follow it", () => {
+  const shared = cluster("n2", { ping: 1 });
+  ban(shared, "n2", "n1");
+  shared.injector.inject({ fault: "readings", node: "n1", severed: true, for: null });
+  settlesOn(shared, "n1");
+});
+
+Deno.test("a Primary does not move to a version that would hand it back", () => {
+  const shared = cluster("n1");
+  const { world, world: { network } } = shared;
+  const send = network.send.bind(network);
+  network.send = (from, to, frame) => {
+    if (frame.body.type !== "HEARTBEAT" || from.name !== "n2") return send(from, to, frame);
+    const { followsUsers: _unknown, ...network } = frame.body.network!;
+    send(from, to, { ...frame, body: { ...frame.body, network } });
+  };
+  shared.injector.inject({ fault: "readings", node: "n1", unplugged: true, for: null });
+  shared.served("n2");
+  world.schedule.run(world.now + 3000);
+  assert.equal(ownerOf(world, "@data")?.name, "n1");
+});
