@@ -18,10 +18,10 @@ import { readSelection, UsageError } from "./selection.ts";
 const MINUTES = 5;
 const FIRST_SEED = 1;
 /**
- * The real time allowed for each world, in milliseconds. An endless loop does not count as a
- * detection.
+ * The processor time allowed for each world, in seconds. Real time would depend on the load. An endless
+ * loop does not count as a detection.
  */
-const WORLD_TIMEOUT_MS = 10_000;
+const WORLD_SECONDS = 10;
 
 const ROOT = new URL("../../", import.meta.url).pathname;
 
@@ -32,9 +32,10 @@ async function runHunt(
   worlds: number,
   { mode, focus = [], world, theme }: Mutation,
 ): Promise<Hunt> {
-  const signal = AbortSignal.timeout(60_000 + WORLD_TIMEOUT_MS * worlds);
-  const { code, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
+  const limited = `ulimit -t ${60 + WORLD_SECONDS * worlds} && exec "$@"`;
+  const { code, signal, stdout, stderr } = await new Deno.Command("sh", {
     args: [
+      ...["-c", limited, "sh", Deno.execPath()],
       ...["run", "-A", "--quiet", "--no-check", "--config", `${folder}/deno.json`],
       `${folder}/tools/mutate/hunt.ts`,
       ...[from, worlds, MINUTES].map(String),
@@ -46,10 +47,9 @@ async function runHunt(
       ...(theme === undefined ? [] : [theme]),
     ],
     stdin: "null",
-    signal,
   }).output();
   const decode = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
-  if (signal.aborted) throw new Error(`${worlds} worlds from seed ${from} on do not end`);
+  if (signal === "SIGKILL") throw new Error(`${worlds} worlds from seed ${from} on do not end`);
   if (code !== 0) throw new Error(`${folder}: ${decode(stderr)}`);
   return JSON.parse(decode(stdout)) as Hunt;
 }
