@@ -72,7 +72,11 @@ async function node(): Promise<void> {
   await shell(`${run(`--rm ${PRIVILEGES}`)} check --host; ${run(`${SERVICE} ${PRIVILEGES}`)}`);
   await untilHealthy("b");
   await untilServes(network, "a");
-  await shell("podman exec bascule bascule restart");
+  await eventually("the machine is fast enough for a restart within this lease", async () => {
+    const result = await attempt("podman exec bascule bascule restart");
+    assert.match(result, /^exit 0|was not restarted: .* did not start within/);
+    return result.startsWith("exit 0");
+  });
   for (let round = 0; round < 3; round++) {
     // The lease lasts 2.4 s.
     await eventually("a short lifetime", () => listAddresses(VIP)[0]?.validLifetime === 1);

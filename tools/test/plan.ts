@@ -74,14 +74,16 @@ const TOGETHER = [
 ];
 /** Files that together take longer than this are divided, so that no job ends alone on one core. */
 const MOST_SECONDS_TOGETHER = 150;
-const WIDTHS: Readonly<Record<string, number>> = {
-  // The demo counts as three jobs, because load could exceed its deadtime of one second. Without
-  // root, its agents have no real-time priority.
-  "tests/demo/demo_test.ts": 3,
-  "tests/demo/options_test.ts": 3,
-  // This test counts as two jobs, because its three virtual machines keep two cores busy.
-  "tests/lab/cluster_test.ts": 2,
-};
+/** The files that count as several jobs. */
+const WIDTHS: readonly (readonly [files: RegExp, width: number])[] = [
+  // Load could exceed the demo's deadtime of one second. Without root, its agents have no real-time
+  // priority.
+  [/^tests\/demo\/(demo|options)_test/, 3],
+  // Each of these keeps a core busy with emulated guests or with whole hosts. Four of them at once
+  // would make each other's programs start too late.
+  [/^tests\/(lab\/cluster|vm\/uefi|platform\/scenarios|compose\/failover|e2e\/soak)_test/, 2],
+  [/^tests\/apply\/(cluster|disturbances|random_edits|recovery)_test/, 2],
+];
 
 function setOf(file: string): TestSet {
   if (ALWAYS_QUICK.includes(file) || !(NEVER_QUICK.test(file) || file in SECONDS)) return "quick";
@@ -145,7 +147,7 @@ export function jobsOf(files: readonly string[], set: TestSet): Job[] {
   return parts.sort((one, other) => seconds(other) - seconds(one)).map((files) => ({
     files,
     computes: COMPUTES.test(files[0]!),
-    width: WIDTHS[files[0]!] ?? 1,
+    width: WIDTHS.find(([pattern]) => pattern.test(files[0]!))?.[1] ?? 1,
     onlyLong: set === "long" && !files.some(isShortened),
   }));
 }
