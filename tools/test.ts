@@ -47,13 +47,16 @@ const CAN_UNSHARE =
 
 /**
  * With automatic process groups, Linux divides the processors among sessions, and `nice` has an effect
- * only within one session (sched(7)). Each job therefore has a session of its own. Otherwise all jobs
- * together would get no more time than one daemon that a test has started.
+ * only within one session (sched(7)). Each job therefore has a session with a priority of its own. It
+ * is below that of the programs that agents start, because those have the tightest deadlines.
  */
-const LOW_PRIORITY = [
-  ...["nice", "-n", "10", "sh", "-c"],
-  ...['{ echo 10 >/proc/self/autogroup; } 2>/dev/null; exec "$@"', "sh"],
-];
+function priorityOf({ computes }: Job): string[] {
+  const script = `{ echo ${computes ? 15 : 5} >/proc/self/autogroup; } 2>/dev/null; exec "$@"`;
+  return [...computes ? ["nice", "-n", "10"] : [], "sh", "-c", script, "sh"];
+}
+
+/** Above this load average for each core, a further job only slows the others down. */
+const OVERLOAD = 4;
 
 /** The state shared by all jobs of a test run. */
 interface Run {
@@ -72,11 +75,11 @@ function print(text: string): void {
 }
 
 function start(job: Job, { hidden }: Run): Deno.ChildProcess {
-  const { files, computes, tests, onlyLong, visible } = job;
+  const { files, tests, onlyLong, visible } = job;
   const paths = files.length === 1 ? files : ["tests/together.ts", "--", ...files];
   const filter = tests ? ["--filter", filterFor(tests)] : onlyLong ? ["--filter", LONG_PREFIX] : [];
   const mounts = hidden && visible ? hidden.wrapper(visible) : CAN_UNSHARE ? OWN_MOUNTS : [];
-  const wrappers = [...computes ? LOW_PRIORITY : [], ...mounts];
+  const wrappers = [...priorityOf(job), ...mounts];
   return new Deno.Command("sh", {
     // The shell merges standard error into standard output, which keeps the order of their lines.
     args: ["-c", 'exec "$@" 2>&1', "sh", ...wrappers, ...DENO_TEST, ...filter, ...paths],
@@ -123,9 +126,11 @@ async function runRound(jobs: readonly Job[], run: Run): Promise<Job[]> {
     const seconds = String(Math.round(printedAt / 1000)).padStart(4);
     print(`${seconds} s  ${next.size} of ${jobs.length} jobs done, ${run.report.progress}\n`);
   };
+  const mostJobs = () =>
+    Deno.loadavg()[0]! > OVERLOAD * navigator.hardwareConcurrency ? 1.5 * cores : Infinity;
   await Promise.all([
     runInOrder(jobs.filter(({ computes }) => computes), cores, runOne),
-    runInOrder(jobs.filter(({ computes }) => !computes), 2 * cores, runOne),
+    runInOrder(jobs.filter(({ computes }) => !computes), 2 * cores, runOne, mostJobs),
   ]);
   return jobs.flatMap((job) => next.get(job)!);
 }

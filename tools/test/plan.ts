@@ -3,7 +3,7 @@
  *
  * There are two kinds of test files. Some only compute, in simulated time, so their result does not
  * depend on the load. They run at a low priority, one process per core. All others spend most of
- * their time waiting for real timers and processes. They run at normal priority, two per core.
+ * their time waiting for real timers and processes. They run two per core, or fewer in an overload.
  * Within each kind, the longest files start first.
  *
  * @module
@@ -157,11 +157,14 @@ export async function runInOrder(
   jobs: readonly Job[],
   capacity: number,
   run: (job: Job) => Promise<void>,
+  mostJobs = () => Infinity,
 ): Promise<void> {
   const running = new Set<Promise<void>>();
   let used = 0;
   for (const job of jobs) {
-    while (used > 0 && used + job.width > capacity) await Promise.race(running);
+    while (used > 0 && (used + job.width > capacity || running.size >= mostJobs())) {
+      await Promise.race(running);
+    }
     used += job.width;
     const ended: Promise<void> = run(job).then(() => {
       used -= job.width;
