@@ -46,6 +46,7 @@ async function workersAfterFailure(Worker: new () => StuckWorker): Promise<numbe
     const init = { config, node: "alpha", keys: () => ({ active: 1, keys: new Map() }) };
     const volumes = new Volumes(init as unknown as VolumesInit, {
       attachment() {},
+      orphaned() {},
       report() {},
       ask() {},
       note() {},

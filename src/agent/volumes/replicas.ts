@@ -250,7 +250,7 @@ export class Replicas {
       this.#reattach(managed, worker, report);
     };
     worker.onAsk = (ask) => this.#asked(managed, ask);
-    worker.onOrphaned = (clients) => this.#events.orphaned?.(clients);
+    worker.onOrphaned = (clients) => this.#events.orphaned(clients);
     worker.onNote = (note) => this.#logRateLimited(note);
     worker.onFatal = (reason, cause) => this.#failed(managed, reason, cause);
     if (managed.record) worker.sendCommand(managed.record);

@@ -16,7 +16,7 @@ export interface VolumeEvents {
    */
   ask(volume: string, ask: VolumeMessage): void;
   /** These clients of an export do not know that their connections have ended. */
-  orphaned?(clients: readonly ConnectionEnds[]): void;
+  orphaned(clients: readonly ConnectionEnds[]): void;
   /** A relay reports to the cluster core. */
   attachment(event: AttachmentEvent): void;
   /** Writes an event to the process log and the event log. */

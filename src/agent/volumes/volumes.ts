@@ -37,6 +37,7 @@ export class Volumes {
     this.replicas = new Replicas(init, {
       report: (volume, report) => events.report(volume, report),
       note: (note) => events.note(note),
+      orphaned: (clients) => events.orphaned(clients),
       ready: (volume) => this.attachments.of(volume)?.follow(),
       ask: (volume, ask) => {
         if (ask.type === "snapshotWanted") void this.snapshots.wanted(volume, ask);
