@@ -86,7 +86,7 @@ function hasSingleCopy({ volumes }: GroupRecord): boolean {
 /** Whether the peer has a replica of the group that has failed or is out of date. */
 function peerLacksData(state: ReadonlyState, group: ReadonlyGroup, peer: ReadonlyPeer): boolean {
   const volumes = knownGroup(state, group)?.volumes ?? {};
-  return state.config.volumes.some(({ name, replicas }) =>
+  return group.volumes.some(({ name, replicas }) =>
     replicas.length > 1 && Object.hasOwn(volumes, name) && state.replicas.has(name) &&
     (volumes[name]!.upToDate.length === 1 || peer.heartbeat?.replicas[name]?.disk === "Diskless")
   );
