@@ -25,6 +25,11 @@ const WORLD_SECONDS = 10;
 
 const ROOT = new URL("../../", import.meta.url).pathname;
 
+/** The arguments with which a shell runs Deno, and kills it after this much processor time. */
+function denoWithin(seconds: number): string[] {
+  return ["-c", `ulimit -t ${seconds} && exec "$@"`, "sh", Deno.execPath()];
+}
+
 /** Simulates worlds with the copy of the source tree in `folder`. */
 async function runHunt(
   folder: string,
@@ -32,10 +37,9 @@ async function runHunt(
   worlds: number,
   { mode, focus = [], world, theme }: Mutation,
 ): Promise<Hunt> {
-  const limited = `ulimit -t ${60 + WORLD_SECONDS * worlds} && exec "$@"`;
   const { code, signal, stdout, stderr } = await new Deno.Command("sh", {
     args: [
-      ...["-c", limited, "sh", Deno.execPath()],
+      ...denoWithin(60 + WORLD_SECONDS * worlds),
       ...["run", "-A", "--quiet", "--no-check", "--config", `${folder}/deno.json`],
       `${folder}/tools/mutate/hunt.ts`,
       ...[from, worlds, MINUTES].map(String),
@@ -56,11 +60,10 @@ async function runHunt(
 
 /** Runs a test file in the tree in `folder`, and reports the first test that fails. */
 async function runTests(folder: string, file: string): Promise<Hunt> {
-  const { stdout } = await new Deno.Command(Deno.execPath(), {
-    args: ["test", "-A", "--no-check", "--fail-fast", file],
+  const { stdout } = await new Deno.Command("sh", {
+    args: [...denoWithin(30 * WORLD_SECONDS), "test", "-A", "--no-check", "--fail-fast", file],
     cwd: folder,
     env: { NO_COLOR: "1", BASCULE_FULL: "1" },
-    signal: AbortSignal.timeout(30 * WORLD_TIMEOUT_MS),
   }).output();
   const said = new TextDecoder().decode(stdout);
   const [crash = null] = PROGRAMMING_ERROR.exec(said) ?? [];
