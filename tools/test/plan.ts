@@ -79,9 +79,11 @@ const WIDTHS: readonly (readonly [files: RegExp, width: number])[] = [
   // Load could exceed the demo's deadtime of one second. Without root, its agents have no real-time
   // priority.
   [/^tests\/demo\/(demo|options)_test/, 3],
+  // Its firmware boots on an emulated processor, which needs a core of its own.
+  [/^tests\/vm\/uefi_test/, 3],
   // Each of these keeps a core busy with emulated guests or with whole hosts. Four of them at once
   // would make each other's programs start too late.
-  [/^tests\/(lab\/cluster|vm\/uefi|platform\/scenarios|compose\/failover|e2e\/soak)_test/, 2],
+  [/^tests\/(lab\/cluster|platform\/scenarios|compose\/failover|e2e\/soak)_test/, 2],
   [/^tests\/apply\/(cluster|disturbances|random_edits|recovery)_test/, 2],
 ];
 
