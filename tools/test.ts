@@ -47,13 +47,13 @@ const CAN_UNSHARE =
 
 /**
  * With automatic process groups, Linux divides the processors among sessions, and `nice` has an effect
- * only within one session (sched(7)). Each job therefore has a session with a priority of its own. It
- * is below that of the programs that agents start, because those have the tightest deadlines.
+ * only within one session (sched(7)). Each job therefore has a session of its own, and this lowers the
+ * priority of the whole session.
  */
-function priorityOf({ computes }: Job): string[] {
-  const script = `{ echo ${computes ? 15 : 5} >/proc/self/autogroup; } 2>/dev/null; exec "$@"`;
-  return [...computes ? ["nice", "-n", "10"] : [], "sh", "-c", script, "sh"];
-}
+const LOW_PRIORITY = [
+  ...["nice", "-n", "10", "sh", "-c"],
+  ...['{ echo 15 >/proc/self/autogroup; } 2>/dev/null; exec "$@"', "sh"],
+];
 
 /** Above this load average for each core, a further job only slows the others down. */
 const OVERLOAD = 4;
@@ -75,11 +75,11 @@ function print(text: string): void {
 }
 
 function start(job: Job, { hidden }: Run): Deno.ChildProcess {
-  const { files, tests, onlyLong, visible } = job;
+  const { files, computes, tests, onlyLong, visible } = job;
   const paths = files.length === 1 ? files : ["tests/together.ts", "--", ...files];
   const filter = tests ? ["--filter", filterFor(tests)] : onlyLong ? ["--filter", LONG_PREFIX] : [];
   const mounts = hidden && visible ? hidden.wrapper(visible) : CAN_UNSHARE ? OWN_MOUNTS : [];
-  const wrappers = [...priorityOf(job), ...mounts];
+  const wrappers = [...computes ? LOW_PRIORITY : [], ...mounts];
   return new Deno.Command("sh", {
     // The shell merges standard error into standard output, which keeps the order of their lines.
     args: ["-c", 'exec "$@" 2>&1', "sh", ...wrappers, ...DENO_TEST, ...filter, ...paths],
