@@ -38,7 +38,7 @@ Deno.test("the lookups of many names leave most of the thread pool free", async 
 });
 
 Deno.test("a request to a known name succeeds while no lookup ends", async () => {
-  // Breaks when a request resolves the name by itself.
+  // Breaks when a request bypasses the resolver.
   await using server = Deno.serve(
     { hostname: "127.0.0.1", port: 0, onListen() {} },
     () => new Response(),

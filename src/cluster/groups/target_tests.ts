@@ -111,7 +111,7 @@ export function afterTargetTest(
   if (to === undefined || !AUTOMATIC.includes(why.rule)) return decision;
   if (isUnderWay(group.migration.departure)) return decision;
   const moves = movesWith(state, { group, to }, { leaves: true });
-  // A node repeats a failed test by itself.
+  // A node repeats a failed test automatically.
   const known = verdictOf(moves, moves.map((move) => knownFailure(state, move) ?? ""));
   const since = Math.max(group.epochBeganAt, state.now - TEST_TIMEOUT_MS);
   const verdict = known === "passed" ? testTargets(state, moves, since) : known;
