@@ -64,6 +64,10 @@ const TABLE = {
     "The active node exchanges no heartbeats on the network of a virtual IP address, and the " +
       "cluster cannot tell which node is cut off.",
   ),
+  "connections-unhandled": warning(
+    "A node cannot list or copy the connections of a virtual IP address, or notify their clients. " +
+      "A failure to reset connections is only informational.",
+  ),
   "maintenance": planned(
     LIMITS.work,
     "Maintenance mode is on, so no group is started, stopped or moved.",

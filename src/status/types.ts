@@ -56,7 +56,11 @@ export interface StatusDocument {
   readonly groups: readonly GroupStatus[];
   readonly volumes: readonly VolumeStatus[];
   /** The client connections in the list of the reporting node, and in its copies of other lists. */
-  readonly connections?: { readonly listed: number; readonly copied: number };
+  readonly connections?: {
+    readonly listed: number;
+    readonly copied: number;
+    readonly failures?: readonly ConnectionFailure[];
+  };
   /** The scheduling policy of the reporting agent. */
   readonly scheduling?: "real-time" | "ordinary";
   /** Absent if the reporting node has no watchdog or is not a candidate for any group. */
@@ -421,4 +425,10 @@ export interface RemovedKey {
    * admitted.
    */
   readonly refused: boolean;
+}
+
+/** A step in the handling of client connections that is failing on the reporting node. */
+export interface ConnectionFailure {
+  readonly step: "list" | "copy" | "reset" | "notify";
+  readonly reason: string;
 }

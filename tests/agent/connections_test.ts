@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { Failures } from "../../src/agent/connections/failures.ts";
 import { ListSession, MAX_CONNECTIONS } from "../../src/agent/connections/list_session.ts";
 import { type AddressState, Tracker } from "../../src/agent/connections/tracker.ts";
 import { addressKey, connectionKey } from "../../src/base/connection_key.ts";
@@ -151,4 +152,17 @@ Deno.test("unchanged counters cause no scan, and the list is bounded", async () 
   assert.equal(node.tracker.hasNone(), false);
   for (let n = 0; n <= MAX_CONNECTIONS; n++) node.tracker.lists.add(`${n}`, 1);
   assert.deepEqual([node.tracker.lists.own.size, node.overflows], [MAX_CONNECTIONS, 1]);
+});
+
+Deno.test("a failure lasts until the step succeeds for the same address, or for an hour", () => {
+  const notes = [];
+  const failures = new Failures("a", (note) => notes.push(note));
+  const began = performance.now();
+  for (const address of ["::1", "::2"]) failures.failed("notify", "filtered", address);
+  failures.attempted("notify", began, "::1");
+  failures.attempted("notify", Infinity, "::2");
+  assert.deepEqual(failures.current(), [{ step: "notify", reason: "filtered" }]);
+  assert.deepEqual(failures.current(performance.now() + 3600_000), []);
+  failures.attempted("notify", Infinity, "::1");
+  assert.deepEqual([failures.current(), notes.length], [[], 1]);
 });

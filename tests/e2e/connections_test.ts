@@ -2,16 +2,22 @@
 import assert from "node:assert/strict";
 import { LONG_DEADTIME, VIRTUAL_ADDRESS } from "./cluster.ts";
 import { e2eTest, must } from "./network.ts";
+import type { Node } from "./node.ts";
 import { PORT, type Scene, VIRTUAL_IPV6, WAITING, withScene } from "./waiting.ts";
 
 const TOOLS = ["/usr/bin/python3", "nft", "ss"];
 const IPV6 = `{ kind = "ip", address = "${VIRTUAL_IPV6}/64" }`;
+const LINK_LOCAL = '{ kind = "ip", address = "fe80::10/64", interface = "eth0" }';
 /** The ports that the nodes forward to a container and to another machine. */
 const [PUBLISHED, FORWARDED] = [8000, 9000];
 
 /** A stop that waited for a client would outlast the test. */
 function addService(scene: Scene): void {
   scene.serve({ service: [...WAITING, "serve", `${PORT}`] }, 'stop_timeout = "200s"');
+}
+
+async function reports(node: Node, problem: string): Promise<boolean> {
+  return (await node.status())!.health!.problems.some(({ id }) => id === problem);
 }
 
 async function addIpv6(scene: Scene): Promise<void> {
@@ -72,20 +78,31 @@ e2eTest(
   "after a power cut, waiting clients are notified through routers and firewalls",
   TOOLS,
   () =>
-    withScene({ resources: [IPV6], spare: true }, async (scene, cluster) => {
+    withScene({ resources: [IPV6, LINK_LOCAL], spare: true }, async (scene, cluster) => {
       addService(scene);
       await addIpv6(scene);
       await addRouterAndFirewalls(scene);
       await addTranslations(scene);
       await cluster.start();
+      // This rule drops the datagrams whose magic is "BSCC".
+      await scene.shell(
+        "beta",
+        `nft 'table ip lists { chain in { type filter hook input priority 0
+        udp dport 6940 @th,64,32 0x42534343 drop; }; }'`,
+      );
       const forwarded = await scene.connect(VIRTUAL_ADDRESS, FORWARDED);
       const clients = await Promise.all([
         scene.connect(),
         scene.connect(VIRTUAL_IPV6),
+        scene.connect("fe80::10%eth0"),
         scene.connect(VIRTUAL_ADDRESS, PORT, "spare"),
         scene.connect(VIRTUAL_ADDRESS, PUBLISHED),
       ]);
-      await scene.hasCopied(cluster.beta, 5);
+      const isBehind = () => reports(cluster.witness, "connections-unhandled:alpha:copy");
+      await cluster.until("the missing copy is reported", isBehind);
+      await scene.shell("beta", "nft delete table ip lists");
+      await cluster.until("the copy is no longer reported", async () => !await isBehind());
+      await scene.hasCopied(cluster.beta, 6);
       await scene.hasCopied(cluster.witness, 0);
       await scene.shell(
         "beta",
@@ -93,13 +110,15 @@ e2eTest(
         tcp sport ${PUBLISHED} drop; }; }'`,
       );
       await cluster.alpha.powerCut();
-      await cluster.until("beta reports its firewall", () =>
-        cluster.beta.log.includes("export-left-clients"));
+      const isReported = () => reports(cluster.witness, "connections-unhandled:beta:notify");
+      await cluster.until("the firewall of beta is reported", isReported);
+      assert.match(cluster.beta.log, /export-left-clients/);
       await scene.shell("beta", "nft delete table ip out");
       for (const client of clients) {
         await scene.prints(client, "reset by peer");
       }
       await scene.isAnswered(forwarded);
+      await cluster.until("the problem has ended", async () => !await isReported());
     }),
 );
 

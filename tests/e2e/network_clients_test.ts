@@ -1,7 +1,7 @@
 /** Tests remote clients that send nothing while they wait for a reply. */
 import assert from "node:assert/strict";
 import { type Cluster, VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";
-import { e2eTest } from "./network.ts";
+import { e2eTest, must } from "./network.ts";
 
 const PORT = 10809;
 
@@ -35,7 +35,7 @@ async function endsWith(cluster: Cluster, happens: () => Promise<unknown>): Prom
 
 e2eTest(
   "a silent client is disconnected by a switchover, a power cut and a partition",
-  ["bash"],
+  ["bash", "nft"],
   () =>
     withCluster({
       export: (network) =>
@@ -43,6 +43,9 @@ e2eTest(
         `allow = ["${network.address("client", 0)}"] }`,
     }, async (cluster) => {
       const { alpha, beta, network } = cluster;
+      // This firewall drops a plain tickle ACK, which lies outside the window.
+      const chain = "chain input { type filter hook input priority 0; ct state invalid drop; }";
+      await must(network.on("client", ["nft", `table inet firewall { ${chain}; }`]));
       await cluster.start();
       // In a switchover, the connection must be closed before the address is removed.
       await endsWith(cluster, () => alpha.bascule("move", "web", "beta"));

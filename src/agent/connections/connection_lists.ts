@@ -18,6 +18,8 @@ interface ListEvents {
 export class ConnectionLists {
   /** Called when there is something new to send. */
   onChange = () => {};
+  /** Returns the reachable nodes that do not receive the changes. */
+  behind = (): string[] => [];
   readonly #own = new Map<ConnectionKey, number>();
   readonly #peers = new Map<string, { incarnation: number; session: ListSession }>();
   readonly #events: ListEvents;

@@ -6,6 +6,7 @@
  * - `tracker.ts` lists the connections, and decides which clients have lost theirs.
  * - `connection_lists.ts` and `list_session.ts` keep the lists of all nodes.
  * - `tickler.ts` notifies the clients.
+ * - `failures.ts` remembers which of these steps fail.
  * - This file connects them to the kernel, the configuration and the event log.
  *
  * No decision of the cluster depends on any of this, and a failure never prevents a stop.
@@ -32,6 +33,7 @@ import { shared } from "../../os/process/turns.ts";
 import type { LogEvent } from "../../protocol/messages.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import type { ConnectionLists } from "./connection_lists.ts";
+import { Failures } from "./failures.ts";
 import { addressesIn, GroupConnections } from "./group_connections.ts";
 import { MAX_CONNECTIONS } from "./list_session.ts";
 import { Tickler } from "./tickler.ts";
@@ -40,8 +42,6 @@ import { every } from "../../os/process/periodic.ts";
 
 /** The default of `drain_timeout`, in milliseconds. */
 const DRAIN_TIMEOUT = 500;
-/** A warning is not repeated within this many milliseconds. */
-const WARNING_INTERVAL = 24 * 3600_000;
 const CLOSE_TIMEOUT_MS = 1000;
 const LEFTOVER_INTERVAL_MS = 5000;
 
@@ -58,7 +58,7 @@ export class Connections {
   #groupOf = new Map<AddressKey, string>();
   readonly #groups = new Map<string, GroupConnections>();
   readonly #work = new Set<Promise<void>>();
-  readonly #warnedAt = new Map<string, number>();
+  readonly #failures: Failures;
   /** The addresses for the next listing, which all groups that stop together share. */
   #wanted = new Set<AddressKey>();
   readonly #listing = shared(() => this.#listWanted(), 0);
@@ -70,16 +70,17 @@ export class Connections {
       return group === undefined || this.#ports.runsElsewhere?.(group) === true;
     },
     lost: (key) => this.#tickler.add(key),
-    overflowed: () => this.#warn("list", `there are more than ${MAX_CONNECTIONS}`),
+    overflowed: () => this.#failures.failed("list", `there are more than ${MAX_CONNECTIONS}`),
   });
   readonly #tickler = new Tickler({
     isOpen: (key) => this.#tracker.isOpen(key),
     sent: (address, clients) => {
       const text = `${this.#node} sent tickle ACKs for ${count(clients, "former connection")} to ` +
         `${address}, so that waiting clients reconnect`;
-      this.#note("info", "clients-notified", text, this.#groupOf.get(addressKey(address)));
+      this.#note("clients-notified", text, this.#groupOf.get(addressKey(address)));
     },
-    failed: (error) => this.#warn("notify", errorMessage(error)),
+    completed: (address, began) => this.#failures.attempted("notify", began, address),
+    failed: (address, error) => this.#failures.failed("notify", errorMessage(error), address),
   });
   readonly #endRounds = every(LEFTOVER_INTERVAL_MS, () => {
     for (const [name, group] of this.#groups) {
@@ -90,6 +91,7 @@ export class Connections {
   constructor(config: Config, node: string, ports: ConnectionsPorts) {
     this.#node = node;
     this.#ports = ports;
+    this.#failures = new Failures(node, (note) => ports.note(note));
     this.follow(this.#config = config);
   }
 
@@ -100,7 +102,13 @@ export class Connections {
   get status(): Pick<StatusDocument, "connections"> {
     const { own, copies } = this.lists;
     const copied = copies.reduce((sum, { size }) => sum + size, 0);
-    return this.#groupOf.size === 0 ? {} : { connections: { listed: own.size, copied } };
+    const failures = this.#failures.current();
+    const behind = this.lists.behind();
+    if (behind.length > 0) {
+      failures.push({ step: "copy", reason: `no answer from ${listed(behind)}` });
+    }
+    const connections = { listed: own.size, copied, ...(failures.length > 0 && { failures }) };
+    return this.#groupOf.size === 0 ? {} : { connections };
   }
 
   /** Applies a configuration. This must precede the stops that the configuration causes. */
@@ -133,15 +141,16 @@ export class Connections {
         );
       },
       supervise: (work) => {
-        const ended = work.catch((error) => this.#warn("reset", errorMessage(error)))
+        const ended = work.catch((error) => this.#failures.failed("reset", errorMessage(error)))
           .finally(() => this.#work.delete(ended));
         this.#work.add(ended);
         return ended;
       },
       reset: (addresses, connections, waited) => {
+        this.#failures.attempted("reset", performance.now());
         const text = `${count(connections, "connection")} to ${listed(addresses)}`;
         const wait = waited > 0 ? ` after waiting ${formatMilliseconds(waited)} for requests` : "";
-        this.#note("info", "connections-reset", `${this.#node} reset ${text}${wait}`, group);
+        this.#note("connections-reset", `${this.#node} reset ${text}${wait}`, group);
       },
     });
     this.#groups.set(group, connections);
@@ -153,7 +162,7 @@ export class Connections {
     try {
       for (const { local, peer } of clients) this.#tickler.add(connectionKey(local, peer));
     } catch (error) {
-      this.#warn("notify", errorMessage(error));
+      this.#failures.failed("notify", errorMessage(error));
     }
   }
 
@@ -166,10 +175,12 @@ export class Connections {
   }
 
   async #scan(visit: (key: ConnectionKey) => void): Promise<boolean> {
-    const failed = (error: unknown) => (this.#warn("list", errorMessage(error)), false);
+    const failed = (error: unknown) => (this.#failures.failed("list", errorMessage(error)), false);
+    const began = performance.now();
     const isListed = await visitSockets(visit).then(() => true, failed);
     // A kernel that cannot list these must not prevent the tracking of sockets.
     if (hasTrackedConnections()) await visitTranslated(visit).catch(failed);
+    this.#failures.attempted("list", began);
     return isListed;
   }
 
@@ -182,29 +193,8 @@ export class Connections {
     return found;
   }
 
-  #warn(step: keyof typeof FAILURES, reason: string): void {
-    if (performance.now() - (this.#warnedAt.get(step) ?? -Infinity) < WARNING_INTERVAL) return;
-    this.#warnedAt.set(step, performance.now());
-    const [rule, text] = FAILURES[step];
-    this.#note("warning", rule, `${this.#node} ${text}: ${reason}`);
-  }
-
-  #note(level: LogEvent["level"], rule: Rule, text: string, group?: string): void {
-    this.#ports.note({ level, rule, node: this.#node, ...(group && { group }), text, known: {} });
+  #note(rule: Rule, text: string, group?: string): void {
+    const node = this.#node;
+    this.#ports.note({ level: "info", rule, node, ...(group && { group }), text, known: {} });
   }
 }
-
-const FAILURES = {
-  list: [
-    "connections-unhandled",
-    "cannot list all connections to its virtual IP addresses, so clients may hang after a failover",
-  ],
-  reset: [
-    "connections-unhandled",
-    "cannot reset the connections to a virtual IP address, so they may delay the stop of a service",
-  ],
-  notify: [
-    "export-left-clients",
-    "cannot notify the clients of the previous active node, so they may hang until they time out",
-  ],
-} as const;

@@ -20,6 +20,8 @@ export const MAX_CONNECTIONS = 200_000;
 const PACE = 10;
 /** The time before a batch is repeated, in milliseconds. It doubles with each repetition. */
 const RETRY = { first: 100, longest: 1000 } as const;
+/** A batch that has been sent this often, which takes about 15 s, is not just delayed by loss. */
+const STALLED_AFTER = 18;
 
 /** Both directions between two agents. */
 export class ListSession {
@@ -32,6 +34,7 @@ export class ListSession {
   #batch = 0;
   #applied = 0;
   #seq = 0;
+  #attempts = 0;
   #sentAt = -Infinity;
   #pause: number = PACE;
   #mustAnswer = false;
@@ -50,6 +53,10 @@ export class ListSession {
     return this.#mustAnswer ? -Infinity : this.#batchDueAt();
   }
 
+  get isStalled(): boolean {
+    return this.#attempts >= STALLED_AFTER;
+  }
+
   /** The fragments to send now. */
   next(now: number): Fragment[] {
     if (now < this.dueAt()) return [];
@@ -57,6 +64,7 @@ export class ListSession {
     if (hasBatch) {
       if (this.#inFlight.length === 0) this.#fillBatch();
       this.#sentAt = now;
+      this.#attempts++;
       this.#pause = Math.min(Math.max(2 * this.#pause, RETRY.first), RETRY.longest);
     }
     this.#mustAnswer = false;
@@ -69,7 +77,9 @@ export class ListSession {
     const whole = this.#reassembly.add(fragment, 0);
     const message = whole && decodeChanges(whole.bytes);
     if (message === null) return [];
-    if (message.applied === this.#batch) [this.#inFlight, this.#pause] = [[], PACE];
+    if (message.applied === this.#batch) {
+      [this.#inFlight, this.#pause, this.#attempts] = [[], PACE, 0];
+    }
     this.#mustAnswer ||= message.batch > 0;
     if (message.batch <= this.#applied) return [];
     this.#applied = message.batch;

@@ -24,7 +24,9 @@ interface TicklerPorts {
   /** Whether the connection works on this node, so that its client must be left alone. */
   isOpen(key: ConnectionKey): boolean;
   sent(address: string, clients: number): void;
-  failed(error: unknown): void;
+  /** A round that began at this time has reached clients. */
+  completed(address: string, began: number): void;
+  failed(address: string, error: unknown): void;
 }
 
 /** Runs the rounds of all addresses. Only one round sends at a time. */
@@ -45,7 +47,7 @@ export class Tickler {
     const waiting = this.#waiting.get(address);
     if (waiting === undefined) {
       this.#waiting.set(address, new Set([key]));
-      this.#run(address).catch(this.#ports.failed);
+      this.#run(address).catch((error) => this.#ports.failed(formatIp(keyBytes(address)), error));
     } else if (waiting.size < MAX_CONNECTIONS) waiting.add(key);
   }
 
@@ -67,10 +69,12 @@ export class Tickler {
     for (const delay of PAUSES) {
       if (delay > 0) await pause(delay, signal);
       if (signal.aborted) return;
+      const began = performance.now();
       const round = this.#sending.then(() => this.#round(address, [...connections]));
       this.#sending = round.catch(() => {});
       const sent = await round;
       if (delay === 0 && sent > 0) this.#ports.sent(address, sent);
+      if (sent > 0) this.#ports.completed(address, began);
     }
   }
 
@@ -88,7 +92,7 @@ export class Tickler {
       try {
         if (sources.filter((from) => sendTickleAcks(from, batch)).length > 0) sent += batch.length;
       } catch (error) {
-        this.#ports.failed(error);
+        this.#ports.failed(address, error);
       }
     });
     return sent;

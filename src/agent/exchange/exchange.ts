@@ -65,6 +65,10 @@ export class Exchange {
     const { state } = this.#parts = parts;
     this.#lists = lists;
     lists.onChange = () => this.#wakeAt(this.#clock.now());
+    lists.behind = () =>
+      this.#listRecipients().filter((peer) =>
+        (this.#closed || lists.sessionWith(peer).isStalled) && !this.#isOnlySerial(peer)
+      ).map(({ node }) => node);
     const { self, config: { paths } } = state;
     const own = new NodeLog(self.node);
     own.restore(asLogged(journal.newest(KEPT)), this.#clock.now());
@@ -237,10 +241,14 @@ export class Exchange {
     if (!isAlive(peer)) return "unreachable";
     if (peer.heartbeat !== null && peer.heartbeat.exchange === undefined) return "unsupported";
     if (this.#sessionWith(peer).isCurrent(now)) return "current";
+    return this.#isOnlySerial(peer) ? "serial" : "behind";
+  }
+
+  #isOnlySerial(peer: ReadonlyPeer): boolean {
     const { links = [] } = this.#parts.state.config.nodes.find(({ name }) => name === peer.node) ??
       {};
     const working = links.filter((_, index) => peer.links[index]?.up);
-    return working.length > 0 && working.every((link) => "device" in link) ? "serial" : "behind";
+    return working.length > 0 && working.every((link) => "device" in link);
   }
 
   #unstored(): NodeLog[] {

@@ -75,6 +75,8 @@ export function findingsOf(document: StatusDocument): Finding[] {
     ...volumes.flatMap(snapshotFindings),
     ...volumes.flatMap(backupFindings),
     ...crashFindings(document),
+    ...(document.connections?.failures ?? [])
+      .map(({ step, reason }) => found("connections-unhandled", step, reason)),
     // The output of a hook may be secret, so it is not sent.
     ...(document.hooks ?? []).filter(({ failure }) => failure !== null)
       .map(({ name, event }) => found("hook-failed", name, event)),

@@ -19,6 +19,7 @@ import { recurringProblems } from "./recurring_problems.ts";
 import { Survey } from "./survey.ts";
 import type { ClusterHealth, Problem, Readiness, Verdict } from "../health_types.ts";
 import { volumeProblems } from "./volume_problems.ts";
+import { connectionProblems } from "./connection_problems.ts";
 import { networkProblems } from "./network_problems.ts";
 import { endpointProblems } from "./endpoint_problems.ts";
 
@@ -40,6 +41,7 @@ export function healthOf(document: StatusDocument): ClusterHealth {
     ...membership,
     ...nodeProblems(survey),
     ...networkProblems(survey),
+    ...connectionProblems(survey),
     ...pathProblems(survey),
     ...fenceProblems(survey),
     ...powerProblems(survey),
