@@ -33,6 +33,11 @@ const BOOT_SHARE = 1 / 3;
 /** The interval at which a missing interface is polled, in milliseconds. */
 const INTERFACE_PAUSE = 200;
 /**
+ * How often a health check adds a missing address. A network manager that reloads removes it several
+ * times within milliseconds, which is no reason to restart the group.
+ */
+const RESTORE_ATTEMPTS = 5;
+/**
  * With a virtual MAC address, the metric keeps the node's traffic on its own interface. Switches then
  * see that MAC address only in announcements, and would forget it without periodic ones.
  */
@@ -206,9 +211,10 @@ export class IpKind implements ResourceKind {
     }
     if (!on.up) return { state: "failed", reason: `interface ${on.name} is down` };
     const { index, name } = this.#link?.on ?? on;
-    if (addressPresent(address, index)) return { state: "running" };
-    // A network manager may just have removed the address, which is no reason to restart the group.
-    this.#keeper.restore();
+    for (let attempt = 0; attempt < RESTORE_ATTEMPTS; attempt++) {
+      if (addressPresent(address, index)) return { state: "running" };
+      this.#keeper.restore();
+    }
     if (!addressPresent(address, index) && !this.#keeper.awaitsRenewal(this.#context.guard)) {
       return { state: "stopped", reason: `${address} is not on ${name}` };
     }
