@@ -31,6 +31,8 @@ cp ../id var/root/.ssh/id_ed25519
 cp ../id.pub var/root/.ssh/authorized_keys
 echo "* $(cat ../id.pub)" >var/root/.ssh/known_hosts
 echo 'HostKey /var/root/.ssh/id_ed25519' >etc/ssh/sshd_config
+# The default key exchange takes more processor time than the command that follows it.
+echo 'KexAlgorithms ecdh-sha2-nistp256' >>etc/ssh/sshd_config
 for target in sysinit basic multi-user shutdown; do
   printf '[Unit]\\nDefaultDependencies=no\\n' >units/$target.target
 done
