@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { SingleUseClient } from "../../src/os/net/http_request.ts";
-import { readResponse } from "../../src/os/net/http_response.ts";
+import { exchange } from "../../src/os/net/http_exchange.ts";
 import { Resolver, resolver } from "../../src/os/net/resolver.ts";
 import { withFullPool } from "./full_pool.ts";
 
@@ -52,15 +52,16 @@ Deno.test("a request to a known name succeeds while no lookup ends", async () =>
   await resolver.current("localhost");
 });
 
-async function parsed(text: string, step: number): Promise<string> {
-  let rest = Buffer.from(text.replaceAll("\n", "\r\n"));
-  const { status, body } = await readResponse({
+async function parsed(text: string, step: number, failure?: Error): Promise<string> {
+  let rest = Buffer.from(text.replaceAll("\n", "\r\n").replaceAll("<LF>", "\n"));
+  const { status, body } = await exchange({
+    write: (bytes) => Promise.resolve(bytes.length),
     read(into) {
       const count = rest.copy(into, 0, 0, step);
       rest = rest.subarray(count);
-      return Promise.resolve(count || null);
+      return failure && count === 0 ? Promise.reject(failure) : Promise.resolve(count || null);
     },
-  });
+  }, {});
   return `${status} ${Buffer.concat(await Array.fromAsync(body ?? []))}`;
 }
 
@@ -71,6 +72,7 @@ Deno.test("a response is read in every framing, and a damaged one is rejected", 
     [`${chunked}2;x=y\nab\nA\n0123456789\n0\n\n`]: "200 ab0123456789",
     "HTTP/1.1 103 Hints\nContent-Length: 0\n\nHTTP/1.0 503\n\nabc": "503 abc",
     "HTTP/1.1 204 No Content\n\nabc": "204 ",
+    "HTTP/1.1 200 OK<LF>A: b<LF><LF>abc": "200 abc",
   };
   const truncated = ["", ok, `${ok}Content-Length: 4\n\nabc`, `${chunked}2\nab\n`];
   const invalid = [
@@ -82,8 +84,13 @@ Deno.test("a response is read in every framing, and a damaged one is rejected", 
   for (const step of [1, 1000]) {
     for (const [text, is] of Object.entries(valid)) assert.equal(await parsed(text, step), is);
     for (const text of truncated) await assert.rejects(parsed(text, step), /was closed/);
-    for (const text of invalid) await assert.rejects(parsed(text, step), /valid HTTP/);
+    for (const text of invalid) await assert.rejects(parsed(text, step), /valid HTTP|was closed/);
   }
+  // Breaks when a timeout or a reset completes a body that has no length.
+  await assert.rejects(parsed(`${ok}\nabc`, 1000, new Error("cancelled")), /cancelled/);
+  // Breaks when a server that ends TLS without notice loses its complete response.
+  const long = `${ok}Content-Length: 200000\n\n${"a".repeat(200_000)}`;
+  assert.equal((await parsed(long, 16_000, new Error("no close_notify"))).length, 200_004);
   for (const endless of ["a", "a: b\n"]) {
     await assert.rejects(parsed(ok + endless.repeat(50_000), 1000), /valid HTTP/);
   }

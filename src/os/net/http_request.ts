@@ -4,10 +4,9 @@
  * would bypass the agent's resolver.
  */
 import { unlessAborted } from "../process/timers.ts";
-import { writeAll } from "../write_all.ts";
 import { connectTo } from "./connect.ts";
 import { defaultProxy, hostOf, type HttpProxy } from "./http_proxy.ts";
-import { type HttpResponse, readResponse } from "./http_response.ts";
+import { exchange, type HttpResponse } from "./http_exchange.ts";
 import { resolver } from "./resolver.ts";
 
 /** How a server is reached and verified. */
@@ -109,15 +108,12 @@ async function send(
   const fields = {
     host,
     "user-agent": "bascule",
-    ...(method !== "CONNECT" && { accept: "*/*", connection: "close" }),
-    // `Headers` rejects a value with a line break.
+    ...(method === "CONNECT" ? { connection: "keep-alive" } : { accept: "*/*" }),
     ...Object.fromEntries(new Headers(headers)),
     ...(body !== undefined && { "content-length": encode(body).length }),
     ...(login && { "proxy-authorization": `Basic ${encode(login).toBase64()}` }),
   };
-  const head = Object.entries(fields).map(([name, value]) => `${name}: ${value}\r\n`).join("");
-  await writeAll(connection, encode(`${method} ${target} HTTP/1.1\r\n${head}\r\n${body ?? ""}`));
-  return await readResponse(connection);
+  return await exchange(connection, { method, path: target, headers: fields }, body);
 }
 
 /** The runtime reads `no_proxy` when it creates a client, and applies it even to an explicit proxy. */
