@@ -5,7 +5,7 @@ import type { Config, ResourceConfig } from "../../src/config/types.ts";
 import type { Heartbeat } from "../../src/protocol/messages.ts";
 import { DEADTIME, makeConfig } from "./configs.ts";
 import { constrained, places, settled } from "./constraint_world.ts";
-import { edited, execute, logged, reason, started } from "./operator.ts";
+import { edited, execute, logged, reason, started, submit } from "./operator.ts";
 import type { World } from "./world.ts";
 
 const MOVE = { type: "move", group: "web" } as const;
@@ -103,5 +103,20 @@ Deno.test("a target with an older version is judged by its periodic test", () =>
     world.node("b").sensors.set({ unready });
     world.run(DEADTIME);
     assert.match(String(execute(world, "a", MOVE)), unready ? /would fail/ : /^null$/);
+  }
+});
+
+Deno.test("a postponed failback does not keep a group from following its partner", () => {
+  // Breaks when web has stopped, and waits forever for mail to leave the same node.
+  for (const cause of ["failure", "force"]) {
+    const world = settled(constrained({ mail: { togetherWith: ["web"] } }, { failback: "now" }));
+    execute(world, "w", STANDBY);
+    world.node("a").sensors.set({ unready: true });
+    world.run(DEADTIME);
+    execute(world, "w", { ...STANDBY, on: false });
+    assert.equal(places(world), "b b");
+    if (cause === "force") submit(world, "w", { ...MOVE, force: true });
+    else world.event("b", { type: "failed", group: "web", reason: "it has exited" });
+    assert.equal(places(world), "a a", cause);
   }
 });

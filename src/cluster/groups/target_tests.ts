@@ -110,6 +110,10 @@ export function afterTargetTest(
   const { to, why } = decision;
   if (to === undefined || !AUTOMATIC.includes(why.rule)) return decision;
   if (isUnderWay(group.migration.departure)) return decision;
+  // Another group may already have stopped, and be waiting for this one to follow or make room.
+  const mustLeave = isPlaced(state, group) &&
+    computePlacement(state, group).get(group.config.name) !== state.self.node;
+  if (mustLeave) return decision;
   const moves = movesWith(state, { group, to }, { leaves: true });
   // A node repeats a failed test automatically.
   const known = verdictOf(moves, moves.map((move) => knownFailure(state, move) ?? ""));
