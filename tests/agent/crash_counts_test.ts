@@ -3,6 +3,8 @@ import { RestartCounts } from "../../src/agent/groups/restart_counts.ts";
 import { CrashRecord } from "../../src/agent/state/crash_record.ts";
 import type { LogEvent } from "../../src/protocol/messages.ts";
 import { DEADTIME, makeConfig } from "../cluster/configs.ts";
+import { constrained, places, settled } from "../cluster/constraint_world.ts";
+import type { World } from "../cluster/world.ts";
 import { execute, started } from "../cluster/operator.ts";
 
 const DAY = 24 * 3600_000;
@@ -120,5 +122,44 @@ Deno.test("the ban after an interrupted start lasts only while another node can 
       else execute(world, "w", { type: "cleanup", group: "web" });
       world.until("a runs the group", () => world.owner() === "a", 5 * DEADTIME);
     }
+  }
+});
+
+function interruptStart(world: World, failures = 1): void {
+  world.crash("a");
+  const past = { group: "web", reason: "crash", failures, cleanups: 0, isTentative: true };
+  world.node("a").sensors.barred = past;
+  world.start("a");
+  world.run(6 * DEADTIME);
+}
+
+Deno.test("the ban after an interrupted start keeps no constrained group down", () => {
+  // Breaks when web takes the only node of its rival, or leaves the only node of its partner.
+  for (const [key, only] of [["togetherWith", "a"], ["neverWith", "b"]] as const) {
+    const mail = { [key]: ["web"], candidates: [only], prefer: [] };
+    const world = settled(constrained({ mail }));
+    interruptStart(world);
+    assert.equal(places(world), `a ${only}`);
+  }
+});
+
+Deno.test("the ban after an interrupted start ends if clients reach no other node", () => {
+  const world = started(makeConfig({ ping: ["192.0.2.1"] }));
+  interruptStart(world);
+  for (const node of ["a", "b"]) {
+    world.event(node, { type: "reach", targets: { "192.0.2.1": node === "a" } });
+  }
+  world.until("a runs the group", () => world.owner() === "a", 10 * DEADTIME);
+});
+
+Deno.test("the ban after an interrupted start awaits a resync only the second time", () => {
+  // Breaks when one crash keeps the group down for a whole resync, or a crash loop never ends.
+  for (const [failures, owner] of [[1, "a"], [2, "b"]] as const) {
+    const world = started(makeConfig({ failureTimeout: 600_000 }));
+    world.crash("b");
+    world.run(4 * DEADTIME);
+    world.start("b");
+    interruptStart(world, failures);
+    world.until(`${owner} runs the group`, () => world.owner() === owner, 10 * DEADTIME);
   }
 });

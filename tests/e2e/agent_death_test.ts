@@ -216,6 +216,8 @@ e2eTest(
       await cluster.createVolumes();
       for (const node of cluster.nodes) node.start();
       await cluster.until("alpha is starting the group", () => existsSync(mark));
+      // If beta needed a resync, alpha would get a second attempt.
+      await cluster.until("beta is in sync", () => alpha.log.includes("on beta is in sync"));
       await alpha.kill();
       alpha.start();
       await cluster.waitForOwner(beta);

@@ -38,6 +38,7 @@ import { warmUpAhead } from "./warm_up.ts";
 import { afterPush } from "./transition/volume_changes.ts";
 import { driveHandover, successorAtShutdown, successorFor } from "./stopping/handover.ts";
 import { afterTargetTest } from "./target_tests.ts";
+import { banCausesOutage } from "./tentative_ban.ts";
 
 /** Applies all rules to one group. */
 export function driveGroup(state: ClusterState, group: Group): void {
@@ -60,7 +61,7 @@ function followClusterState(state: ClusterState, group: Group): void {
   followRecord(state, group);
   orderReplicas(state, group);
   retryWithEarlier(state, group);
-  clearFailure(state, group);
+  clearFailure(state, group, banCausesOutage(state, group));
   warmUpAhead(state, group);
 }
 

@@ -11,10 +11,9 @@ import {
   type ClusterState,
   knownGroup,
   logEvent,
-  type ReadonlyState,
   requestHeartbeat,
 } from "../../state/cluster_state.ts";
-import type { Group, ReadonlyGroup } from "../../state/group_state.ts";
+import type { Group } from "../../state/group_state.ts";
 
 /** The maximum length of a ban, as a multiple of `failure_timeout`. */
 const MAX_BAN_FACTOR = 16;
@@ -66,12 +65,6 @@ export function restoreBan(state: ClusterState, past: PastFailure): void {
   group.failures.ban = { ...group.failures.ban!, cleanups, isTentative };
 }
 
-/** A restarted agent needs up to `deadtime` to learn which other nodes could run the group. */
-function blocksLastNode(state: ReadonlyState, group: ReadonlyGroup, ban: Ban): boolean {
-  if (!ban.isTentative || state.now - ban.at < state.timing.deadtime) return false;
-  return state.quorumSince === null || group.placement.decision.why.rule === "no-candidate";
-}
-
 /**
  * Shortens a ban because the missing prerequisite is available again. The ban ends immediately
  * after a first failure, and later after each further one. A ban that requires a cleanup remains.
@@ -92,7 +85,7 @@ export function handlePrerequisiteRestored(state: ClusterState, name: string): v
  * Lifts a ban that has expired or was cleaned up, and resets the failure count after
  * `failure_timeout` without a failure.
  */
-export function clearFailure(state: ClusterState, group: Group): void {
+export function clearFailure(state: ClusterState, group: Group, endsEarly: boolean): void {
   const { name, failureTimeout } = group.config;
   const record = knownGroup(state, group);
   const cleanups = record?.cleanups ?? 0;
@@ -112,7 +105,7 @@ export function clearFailure(state: ClusterState, group: Group): void {
   }
   if (cleanups > failed.cleanups) {
     forgetGroupFailures(group);
-  } else if (state.now >= failed.until || blocksLastNode(state, group, failed)) {
+  } else if (state.now >= failed.until || endsEarly) {
     group.failures.ban = null;
     group.failures.countedSince = state.now;
     const text = `Group ${name} may run on ${state.self.node} again: the ban expired after ` +
