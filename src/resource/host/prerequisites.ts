@@ -7,8 +7,11 @@ import type { ResourceContext } from "../kind.ts";
 import type { Earlier } from "../preflight.ts";
 import { createResource } from "../runner/resource.ts";
 
-/** How long the checks of one resource may take, in milliseconds. */
-const TIMEOUT_MS = 10_000;
+/**
+ * How long the checks of one resource may take, in milliseconds. A timeout is not reported, so a move
+ * must give up first: it would take the silence for a pass.
+ */
+const TIMEOUT_MS = { usual: 10_000, beforeMove: 40_000 } as const;
 
 /** The parts of a resource's context that the caller knows, and that allow more checks. */
 export type Known =
@@ -45,7 +48,8 @@ export function refusalOf(
   const before = KIND_TRAITS[resource.kind].provides === "network" ? own : [...providers, ...own];
   const mounts = [...before, resource].flatMap((one) => one.kind === "mount" ? [one.path] : []);
   const context = { ...idleContext(node), ...known, mounts };
-  return withTimeout(TIMEOUT_MS, async (signal) => {
+  const timeout = known.isBeforeMove ? TIMEOUT_MS.beforeMove : TIMEOUT_MS.usual;
+  return withTimeout(timeout, async (signal) => {
     try {
       if (providesVolume(resource.kind)) return null;
       await createResource(resource, context).preflight(before, signal);

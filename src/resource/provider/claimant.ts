@@ -17,8 +17,8 @@ import { apiOf, whyNoAccess } from "./access.ts";
 import { type ProviderApi, Refusal } from "./api.ts";
 import { Pace } from "./pace.ts";
 
-/** Milliseconds for a test of the access. Both are below the timeouts of their callers. */
-const PATIENCE = { preflight: 8000, ready: 4000 } as const;
+/** Milliseconds for a test of the access. All are below the timeouts of their callers. */
+const PATIENCE = { preflight: 8000, beforeMove: 25_000, ready: 4000 } as const;
 /** These polls last until the periodic preflight has run. */
 const SUCCESSOR_POLLS = { count: 300, pause: 250 } as const;
 const START_POLL_MS = 20;
@@ -114,7 +114,8 @@ export class Claimant {
   }
 
   /** Rejects if this node could not claim the address. */
-  async preflight(patience: number = PATIENCE.preflight): Promise<void> {
+  async preflight(patience?: number): Promise<void> {
+    patience ??= this.#context.isBeforeMove ? PATIENCE.beforeMove : PATIENCE.preflight;
     if (this.#context.runsElsewhere?.()) ledHere.set(this.#key, false);
     const why = await whyNoAccess(this.#resource, this.#context, patience);
     if (why !== null) throw new MissingPrerequisite(why);
