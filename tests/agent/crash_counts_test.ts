@@ -155,7 +155,7 @@ Deno.test("the ban after an interrupted start ends if clients reach no other nod
 Deno.test("the ban after an interrupted start awaits a resync only the second time", () => {
   // Breaks when one crash keeps the group down for a whole resync, or a crash loop never ends.
   for (const [failures, owner] of [[1, "a"], [2, "b"]] as const) {
-    const world = started(makeConfig({ failureTimeout: 600_000 }));
+    const world = started(makeConfig());
     world.crash("b");
     world.run(4 * DEADTIME);
     world.start("b");

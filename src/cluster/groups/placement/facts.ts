@@ -174,7 +174,10 @@ export function statedFailure(state: ReadonlyState, group: ReadonlyGroup): Group
  * Whether the group is idle and its volumes are Secondary, so that even a resource that failed to
  * stop cannot write to them.
  */
-function isReleased(state: ReadonlyState, { phase, volumes }: ReadonlyGroup): boolean {
+function isReleased(state: ReadonlyState, group: ReadonlyGroup): boolean {
+  const { phase, volumes, volumeSubset } = group;
+  // A take for a resync followed such a release, and must not disqualify its own source.
+  if (volumeSubset !== null && ["taken", "starting", "running"].includes(phase)) return true;
   return phase === "idle" &&
     volumes.every(({ name }) => state.replicas.get(name)?.role === "Secondary");
 }
