@@ -74,6 +74,16 @@ function print(text: string): void {
   writeAllSync(Deno.stdout, bytes);
 }
 
+let accounted = 0;
+
+/** The processor time of the children that have ended since the last call (proc_pid_stat(5)). */
+function processorSeconds(): number {
+  const fields = Deno.readTextFileSync("/proc/self/stat").split(") ").at(-1)!.split(" ");
+  const before = accounted;
+  accounted = (Number(fields[13]) + Number(fields[14])) / 100;
+  return accounted - before;
+}
+
 function start(job: Job, { hidden }: Run): Deno.ChildProcess {
   const { files, computes, tests, onlyLong, visible } = job;
   const paths = files.length === 1 ? files : ["tests/together.ts", "--", ...files];
@@ -103,12 +113,13 @@ async function runJob(job: Job, run: Run): Promise<Job[]> {
   const read = child.stdout.pipeThrough(new TextDecoderStream())
     .pipeTo(sink, { signal: abandon.signal }).catch(() => {});
   const { code } = await child.status;
+  const used = `# ${processorSeconds().toFixed(1)} s of processor time`;
   const timer = setTimeout(() => abandon.abort(), OUTPUT_PATIENCE);
   await read;
   clearTimeout(timer);
   running.delete(child);
   const heading = `# ${((performance.now() - began) / 1000).toFixed(1)} s: ${job.files.join(" ")}`;
-  Deno.writeTextFileSync(run.log, `${heading}\n${output.text}\n`, { append: true });
+  Deno.writeTextFileSync(run.log, `${heading}\n${used}\n${output.text}\n`, { append: true });
   print(run.report.add(job, output.text, code));
   return followUps(job, output.text);
 }
