@@ -5,6 +5,7 @@
  */
 import assert from "node:assert/strict";
 import { must, run } from "../e2e/network.ts";
+import { Program, WAITING } from "../e2e/waiting.ts";
 import { basculeExecutable } from "../executable.ts";
 import { keepLogs } from "../failure_logs.ts";
 import { longIf } from "../long.ts";
@@ -39,6 +40,7 @@ links = ["udp://10.0.0.2:6941"]
 prefer = ["node1", "node2"]
 resources = [
   { kind = "compose", name = "shop", engine = "${engine}", files = ["${folder}/compose.yaml"] },
+  "ip:10.0.0.10/24",
 ]
 `;
 
@@ -67,15 +69,30 @@ async function boot(name: string, engine: string, folder: string) {
   };
 }
 
-async function connect(...pids: string[]): Promise<void> {
-  const ends = pids.map((pid) => ["name", "link0", "netns", pid]);
-  await must(["ip", "link", "add", ...ends[0]!, "type", "veth", "peer", ...ends[1]!]);
+/** Connects the nodes to a switch, which is also the client's machine. It prints its pid. */
+async function startSwitch(...pids: string[]): Promise<Program> {
+  const script = `ip link add lan up type bridge; ip address add 10.0.0.100/24 dev lan
+    for pid; do ip link add to$pid up master lan type veth peer name link0 netns $pid; done
+    echo $$; exec cat`;
+  const lan = new Program(["unshare", "--net", "sh", "-ec", script, "sh", ...pids]);
+  await until("the switch works", () => lan.output !== "");
+  return lan;
+}
+
+/** Returns a client of the published port that has been answered, and now only waits. */
+async function waitingClient(lan: Program): Promise<Program> {
+  const enter = ["nsenter", "-t", lan.output.trim(), "-n"];
+  const client = new Program([...enter, ...WAITING, "connect", "10.0.0.10", "7000"]);
+  await client.send("hello");
+  await until("the container answers", () => client.output !== "");
+  assert.equal(client.output, "hello");
+  return client;
 }
 
 async function play(engine: string, folder: string): Promise<void> {
   await using one = await boot("node1", engine, folder);
   await using two = await boot("node2", engine, folder);
-  await connect(one.pid, two.pid);
+  await using lan = await startSwitch(one.pid, two.pid);
   const join = (host: number) => `ip address add 10.0.0.${host}/24 dev link0; ip link set link0 up`;
   const shows = (pattern: RegExp, node = two) =>
     until(`${pattern}`, async () => pattern.test((await node.bascule("status")).stdout), 1_000);
@@ -104,8 +121,12 @@ async function play(engine: string, folder: string): Promise<void> {
   assert.equal(await pids(), before);
 
   for (const [fault, repair] of FAULTS) {
+    await using client = await waitingClient(lan);
+    const status = async () => JSON.parse((await two.bascule("status --json")).stdout);
+    await until("node2 knows a client", async () => (await status()).connections.copied > 0, 500);
     await one.sh(fault);
     await runsOn("node2");
+    await until("the client notices the failover", () => client.output.includes("ended"));
     if (engine === "docker") await one.sh("systemctl restart docker");
     await one.sh(repair);
     await until("node1 has no container", async () => await one.sh(`${engine} ps -q`) === "", 500);
@@ -134,7 +155,8 @@ for (const engine of ENGINES) {
       await Deno.symlink(Deno.realPathSync(await basculeExecutable()), `${folder}/bascule`);
       await must([`${folder}/bascule`, "config", "key", `${folder}/key`]);
       await Deno.writeTextFile(`${folder}/bascule.toml`, configuration(folder, engine));
-      writeStack(folder);
+      const serve = "nc -ll -p 7000 -e /bin/cat & exec sh /shared/service web";
+      writeStack(folder, { web: { command: ["sh", "-c", serve], ports: ["7000:7000"] } });
       await play(engine, folder);
     } catch (cause) {
       const logs = ["node1", "node2"].map((node) => `${folder}/${node}.log`);

@@ -54,7 +54,7 @@ systemctl start dbus.socket dbus.service
 
 mkdir -p /run/image/bin
 cp /bin/busybox /run/image/bin/
-for name in sh sleep test cat; do ln -s busybox /run/image/bin/$name; done
+for name in sh sleep test cat nc; do ln -s busybox /run/image/bin/$name; done
 tar -c -f /run/image.tar -C /run/image .
 "$engine" import /run/image.tar localhost/shop:1 >/run/import.log 2>&1 || { cat /run/import.log && exit 1; }
 echo "$BASCULE_SYSTEMD" >&3
