@@ -169,3 +169,16 @@ Deno.test("a migrated guest does not stay paused while an earlier group starts",
   world.until("the guest has moved", () => guest.runsOn[0] === "b", DEADTIME);
   assert.deepEqual([guest.boots, logged(world, "out-of-order")], [1, 0]);
 });
+
+// Breaks when the command promises that the move continues, although the failure withdraws it.
+Deno.test("a move whose target is lost during the migration reports that migration", () => {
+  for (const node of ["a", "w"]) {
+    const { world, guest } = withGuest();
+    guest.failsAt = "never-converges";
+    const id = submit(world, node, MOVE);
+    untilSending(world);
+    world.cut("b", ["a", "w"]);
+    world.run(5 * DEADTIME);
+    assert.match(world.node(node).commands.get(id)!, /failed, so the group stays on a/);
+  }
+});

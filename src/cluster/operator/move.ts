@@ -115,12 +115,13 @@ function awaitTarget(
       `explain ${name}" for details`;
     return { done: true, error };
   }
+  // A migration that fails withdraws the move. Its reason may arrive before or after that record.
+  const departure = departureOf(state, group);
+  const isMigrating = departure?.to === target && isUnderWay(departure);
+  const failure = departure?.to === target ? migrationError(state, group, pending) : null;
   if (record.wanted !== target) {
-    // The reason for a failure may arrive after the record that withdraws the move.
-    const departure = departureOf(state, group);
-    if (departure?.to === target && isUnderWay(departure)) return "waiting";
-    const error = departure?.to === target ? migrationError(state, group, pending) : null;
-    if (error !== null) return { done: true, error };
+    if (isMigrating) return "waiting";
+    if (failure !== null) return { done: true, error: failure };
     const since = record.wanted === undefined
       ? whyWithdrawn(state, group, record, target)
       : `another command has since moved group ${name} to ${record.wanted}`;
@@ -128,6 +129,7 @@ function awaitTarget(
   }
   const node = runsAt(state, group);
   if (node === null || node === target) return node === null ? "waiting" : { done: true };
+  if (isMigrating || failure !== null) return "waiting";
   // The owner may still reach a target that this node does not.
   const hears = state.membership.peers.get(node)?.heartbeat?.network?.hears ?? {};
   if (alive || Object.hasOwn(hears, target) || nodeReports(state, node, "stopping", group)) {
