@@ -1,5 +1,6 @@
 /** A simulated cluster with a shared volume under load. n1 and n2 have the replicas, and n3 has none. */
 import assert from "node:assert/strict";
+import type { Config } from "../../src/config/types.ts";
 import { healthProblem, ownerOf } from "../../src/sim/checks/health.ts";
 import { Injector } from "../../src/sim/faults/injector.ts";
 import { simulatedConfig } from "../../src/sim/ground/configuration.ts";
@@ -18,13 +19,14 @@ export class SharedWorld {
   /** The mounts at the beginning. */
   readonly mounts: readonly Mount[];
 
-  constructor(layout: string, more: Partial<Options> = {}) {
+  constructor(layout: string, more: Partial<Options> = {}, edit = (config: Config) => config) {
     const options: Options = {
       ...DEFAULT_OPTIONS,
       ...{ keepalive: 250, deadtime: 1000, runners: 3, witnesses: 0, power: "many", guards: true },
       ...{ shared: true, layout, think: 60, hotBlocks: 8, ...more },
     };
-    const world = this.world = buildWorld(options, simulatedConfig(options), null);
+    const world = this.world = buildWorld(options, edit(simulatedConfig(options)), null);
+    world.file = world.variants[0] = edit(world.file);
     this.injector = new Injector(world);
     for (const machine of world.machines) machine.start();
     for (const { clients } of buildClients(world)) clients[0]!.start();

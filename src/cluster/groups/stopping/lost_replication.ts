@@ -6,7 +6,12 @@
 import { PING_MISSES } from "../../../protocol/client_network.ts";
 import { factsOf, rankReceivers } from "../../ownership/candidates.ts";
 import { whyLessConnected, whyLessReachable } from "../../ownership/lost_network.ts";
-import { type ClusterState, logEvent, type ReadonlyState } from "../../state/cluster_state.ts";
+import {
+  type ClusterState,
+  type GroupIn,
+  logEvent,
+  type ReadonlyState,
+} from "../../state/cluster_state.ts";
 import { type Group, isLeaving, isServing, type ReadonlyGroup } from "../../state/group_state.ts";
 import type { MemberRequest } from "../../state/lifecycle.ts";
 import { followedUsers, rankingConfig } from "../conditions/followed_users.ts";
@@ -33,7 +38,8 @@ export function delaysShrink(
   request: MemberRequest,
 ): boolean {
   const limit = recoveryTime(state) + state.config.cluster.pingSettle + pingTime(state, group);
-  if (state.now - request.at >= limit) return false;
+  const attachTime = group.volumes[0]?.shared?.attachTimeout ?? 0;
+  if (state.now - request.at >= limit + attachTime) return false;
   const target = targetAtStake(state, group, request);
   return target !== null &&
     (target.advantage !== null || awaitsEvidence(state, group, request, target));
@@ -76,8 +82,7 @@ export function endWithoutReplication(state: ClusterState, group: Group): void {
     const target = targetAtStake(state, group, request);
     if (!target?.advantage) continue;
     const { volume } = request;
-    // A local user could not reach the next Primary, so its clean stop would hang as well.
-    for (const each of [...followedUsers(state, group).filter(isServing), group]) {
+    for (const each of withLocalUsers(state, group)) {
       const { config: { name }, epoch } = each;
       const text = `Stopping group ${name} by force: ${target.advantage}, and volume ${volume} ` +
         `cannot be replicated to ${target.node}, which has every acknowledged write`;
@@ -86,6 +91,14 @@ export function endWithoutReplication(state: ClusterState, group: Group): void {
     }
     return;
   }
+}
+
+/** A local user could not reach the next Primary, so its clean stop would hang as well. */
+function withLocalUsers<State extends ReadonlyState>(
+  state: State,
+  group: GroupIn<State>,
+): GroupIn<State>[] {
+  return [...followedUsers(state, group).filter(isServing), group];
 }
 
 /**
@@ -100,7 +113,8 @@ function targetAtStake(
   if (kind !== "shrink") return null;
   if (state.maintenance || state.restart !== null) return null;
   // An asynchronous replica may lack acknowledged writes, which matter more than the outage.
-  if (group.volumes.some(({ protocol }) => protocol === "A")) return null;
+  const endangered = withLocalUsers(state, group).flatMap(({ volumes }) => volumes);
+  if (endangered.some(({ protocol }) => protocol === "A")) return null;
   const facts = gatherFacts(state, group);
   const node = facts.nodes.find(({ replicas }) => replicas[volume]?.replicaId === replicaId)?.node;
   if (node === undefined || node === state.self.node) return null;
