@@ -152,7 +152,7 @@ export function createCluster(init: ClusterInit): ClusterState {
   // Delay the first read randomly, so that nodes that start together do not compete.
   const tables = createRegisters(init, nextBetween(random, 0, keepalive / 2), acceptor);
   return {
-    config: startingConfig(config, accepted, init.files?.quorum),
+    config: startingConfig(config, accepted, init.files),
     self: { node, incarnation },
     speaks,
     timing: createTiming(config.cluster),

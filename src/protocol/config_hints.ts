@@ -1,6 +1,6 @@
 /** The heartbeat fields that report a node's running configuration and its configuration file. */
 import type { Cause } from "../base/causes.ts";
-import type { QuorumMode } from "../config/types.ts";
+import type { FenceMethod, QuorumMode } from "../config/types.ts";
 
 /** A summary of the pushed configuration, for nodes that do not have the file. */
 export interface PushedGroups {
@@ -37,6 +37,16 @@ export interface FileMemory {
   readonly remnants?: readonly Reservation[];
   /** The effective quorum mode. See `voters/pair_growth.ts`. */
   readonly quorum?: QuorumMode;
+  /** Present only while a pair waits for its third voter. */
+  readonly pair?: PairSettings;
+}
+
+/** The settings of a two-node cluster that a file for mode `majority` need not have. */
+export interface PairSettings {
+  readonly fenceDelay: number;
+  readonly bootAlone: boolean;
+  /** By node. */
+  readonly fences: Readonly<Record<string, readonly FenceMethod[]>>;
 }
 
 /** A condition that only the affected node can see. It is for display and affects no decision. */

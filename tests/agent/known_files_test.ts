@@ -28,3 +28,24 @@ withDirectory("a damaged file does not keep the agent from starting", async (sta
     assert.deepEqual(new KnownFiles(state).read(), { ran: [], reservations: [] });
   }
 });
+
+withDirectory(
+  "the fence methods of a pair are stored, and only their owner can read them",
+  async (state) => {
+    const agent = {
+      agent: "/usr/sbin/fence_ipmilan",
+      parameters: { ip: "192.0.2.1", lanplus: "" },
+      parameterFiles: { password: "/etc/bascule/ipmi" },
+      action: "off",
+      timeout: 60_000,
+      monitorInterval: 1000,
+    } as const;
+    const fences = { a: [agent, { devices: [agent] }, { command: ["off"], timeout: 100 }], w: [] };
+    const memory = { ran: [], reservations: [], pair: { fenceDelay: 0, bootAlone: false, fences } };
+    const files = new KnownFiles(state);
+    files.keep(memory);
+    await files.close();
+    assert.deepEqual(structuredClone(files.read()), memory);
+    assert.equal(Deno.statSync(`${state}/known-files.json`).mode! & 0o077, 0);
+  },
+);

@@ -52,6 +52,7 @@ for (const mode of ["fencing", "survivor"] as const) {
       awaitMajority(world);
       world.run(4 * DEADTIME);
       world.watch = null;
+      assert.equal(world.node(owner).knownFiles.pair, undefined);
       world.cut(owner, [other, "w"]);
       world.until(`${other} serves`, () => world.owner() === other, 2 * DEADTIME);
       world.run(3 * DEADTIME);
@@ -67,8 +68,11 @@ for (const mode of ["fencing", "survivor"] as const) {
       1,
       0,
     ]);
+    const { nodes, cluster } = world.node("b").state!.config;
     world.crash("b");
     world.start("b");
+    assert.deepEqual(world.node("b").state!.config.nodes, nodes);
+    assert.deepEqual(world.node("b").state!.config.cluster, cluster);
     world.run(world.config.cluster.initdead);
     assert.equal(world.view("b").quorum.mode, mode);
     world.crash("a");

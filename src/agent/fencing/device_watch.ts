@@ -31,7 +31,7 @@ export class DeviceWatch {
     this.#ports = ports;
     const isWitness = nodes.some(({ name, witness }) => name === self && witness);
     for (const { name: node, fence } of nodes.filter(({ name }) => name !== self && !isWitness)) {
-      // An agent that restarts while its pair waits for a third voter may have no method any more.
+      // A pair has no stored methods if a restart, and not a push, has applied the file without them.
       const isPartner = cluster.quorum === "fencing" &&
         nodes.slice(0, 2).some(({ name }) => name === node);
       if (isPartner && fence.length === 0) {

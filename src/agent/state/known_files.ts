@@ -3,10 +3,22 @@
  * that it has run, and the reservations of its voter. No decision waits for this file to be
  * written.
  */
-import { QUORUM_MODES } from "../../config/types.ts";
+import { type FenceMethod, QUORUM_MODES } from "../../config/types.ts";
 import type { FileMemory } from "../../protocol/config_hints.ts";
 import { reservation } from "../../wire/messages.ts";
-import { list, name, object, oneOf, optional, ShapeError } from "../../wire/shape.ts";
+import {
+  count,
+  flag,
+  list,
+  map,
+  name,
+  object,
+  oneOf,
+  optional,
+  type Shape,
+  ShapeError,
+  text,
+} from "../../wire/shape.ts";
 import { LazyFile } from "../../os/disk/lazy_file.ts";
 
 const FILE = "known-files.json";
@@ -14,11 +26,31 @@ const FILE = "known-files.json";
 const EARLIER_FILE = "seen-push";
 /** A take changes the reservations. Its vote reaches the disk first. */
 const DELAY_MS = 10;
+const string = text(0, Infinity);
+const command = object({ command: list(string), timeout: count }, "drop");
+const agent = object({
+  agent: string,
+  parameters: map(name, string),
+  parameterFiles: map(name, string),
+  action: oneOf("off", "reboot"),
+  timeout: count,
+  monitorInterval: count,
+}, "drop");
+const devices = object({ devices: list(agent) }, "drop");
+const method: Shape<FenceMethod> = (value, path) => {
+  const has = (key: string) => Object.hasOwn(value ?? {}, key);
+  return (has("devices") ? devices : has("agent") ? agent : command)(value, path);
+};
+const pair = object(
+  { fenceDelay: count, bootAlone: flag, fences: map(name, list(method)) },
+  "drop",
+);
 const shape = object({
   ran: list(name),
   reservations: list(reservation),
   remnants: optional(list(reservation)),
   quorum: optional(oneOf(...QUORUM_MODES)),
+  pair: optional(pair),
 }, "drop");
 
 export class KnownFiles {

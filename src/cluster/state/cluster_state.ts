@@ -4,6 +4,7 @@ import { constraintsOf, relatedGroups } from "../../config/constraints/constrain
 import { attachedVolumes } from "../../config/constraints/shared.ts";
 import type { Config } from "../../config/types.ts";
 import type { Rule } from "../../explanations/rules.ts";
+import { needsMajority } from "./quorum_policy.ts";
 import type { FileMemory, Reservation } from "../../protocol/config_hints.ts";
 import type { ClusterEffect } from "../../protocol/events.ts";
 import type {
@@ -276,14 +277,21 @@ export function enterPhase(state: ClusterState, phase: AgentPhase): void {
   requestHeartbeat(state);
 }
 
+/** Whether a pair keeps its previous mode, although its file specifies `majority`. */
+export function awaitsThirdVoter({ config, pushed }: ReadonlyState): boolean {
+  return needsMajority(pushed) && !needsMajority(config);
+}
+
 /** Has the agent store what the next run must know about configuration files. */
 export function rememberFiles(state: ClusterState): void {
   const reservations = state.acceptor.reservations.map(({ until: _until, ...reservation }) =>
     reservation
   );
-  const { ran, config: { cluster: { quorum } } } = state;
+  const { ran, config: { nodes, cluster: { quorum, fenceDelay, bootAlone } } } = state;
+  const fences = Object.fromEntries(nodes.map(({ name, fence }) => [name, fence]));
+  const pair = awaitsThirdVoter(state) && { pair: { fenceDelay, bootAlone, fences } };
   const remnants = state.remnants.filter(({ node }) => node !== state.self.node);
-  const memory = { ran, reservations, quorum, ...(remnants.length > 0 && { remnants }) };
+  const memory = { ran, reservations, quorum, ...pair, ...(remnants.length > 0 && { remnants }) };
   emit(state, { type: "rememberFiles", memory });
 }
 

@@ -7,9 +7,10 @@
  * decides alone. The new list therefore never competes with a node that decides alone.
  */
 import type { Config, QuorumMode } from "../../config/types.ts";
+import type { FileMemory } from "../../protocol/config_hints.ts";
 import type { ClusterRecord } from "../../protocol/messages.ts";
 import { decidesAlone, otherVoter } from "../register/pair_quorum.ts";
-import type { ReadonlyState } from "../state/cluster_state.ts";
+import { awaitsThirdVoter, type ReadonlyState } from "../state/cluster_state.ts";
 import { needsMajority } from "../state/quorum_policy.ts";
 
 type VoterList = Pick<ClusterRecord, "voters" | "solo" | "dropped">;
@@ -44,15 +45,18 @@ export function withEffectiveMode(file: Config, list: VoterList | null, previous
   return { ...file, nodes, cluster: { ...file.cluster, quorum, fenceDelay, bootAlone } };
 }
 
-/** Returns the configuration with which an agent starts, given the mode of its previous process. */
+/** Returns the configuration with which an agent starts, given what its previous process stored. */
 export function startingConfig(
   file: Config,
   accepted: ClusterRecord | null,
-  quorum: QuorumMode = file.cluster.quorum,
+  { quorum = file.cluster.quorum, pair }: Partial<FileMemory> = {},
 ): Config {
   // An accepted change of the voters may not have been chosen.
   const list = accepted && { ...accepted, voters: accepted.former ?? accepted.voters };
-  return withEffectiveMode(file, list, { ...file, cluster: { ...file.cluster, quorum } });
+  const { fenceDelay, bootAlone } = pair ?? file.cluster;
+  const cluster = { ...file.cluster, quorum, fenceDelay, bootAlone };
+  const nodes = file.nodes.map((node) => ({ ...node, fence: pair?.fences[node.name] ?? [] }));
+  return withEffectiveMode(file, list, { ...file, cluster, nodes });
 }
 
 /**
@@ -71,6 +75,6 @@ export function isPairReady(state: ReadonlyState, record: ClusterRecord): boolea
 }
 
 /** Returns the running file, with the settings that a pair keeps until its third voter has joined. */
-export function effectiveSettings({ config, pushed }: ReadonlyState): Config {
-  return needsMajority(pushed) && !needsMajority(config) ? config : pushed;
+export function effectiveSettings(state: ReadonlyState): Config {
+  return awaitsThirdVoter(state) ? state.config : state.pushed;
 }
