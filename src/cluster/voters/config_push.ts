@@ -6,7 +6,9 @@
  * applies none of it until the restart. The groups are prepared by
  * `groups/transition/transition.ts`, and the voters follow according to `voter_change.ts`.
  */
+import { writtenName } from "../../config/constraints/instances.ts";
 import type { Config, NodeConfig } from "../../config/types.ts";
+import { identityOf } from "../../protocol/layout.ts";
 import type { ClusterRecord } from "../../protocol/messages.ts";
 import { changeMembers, forgetReplicas } from "../liveness.ts";
 import { ownEra } from "../register/era.ts";
@@ -161,9 +163,32 @@ export function pushRefusal(state: ReadonlyState, config: Config): string | null
     }
   }
   return config.nodes.some(({ name }) => name === state.self.node)
-    ? versionRefusal(state, config)
+    ? versionRefusal(state, config) ?? renameRefusal(state, config)
     : `${state.self.node} is not in the new configuration. Run "bascule config push" on a node ` +
       "that remains in the cluster";
+}
+
+/** A stop is recorded under the name of the group, so the group would start under another name. */
+export function renameRefusal(state: ReadonlyState, config: Config): string | null {
+  // A node that has missed the push must be able to follow it.
+  if (knownCluster(state)?.config === config.hash) return null;
+  const added = config.groups.filter(({ name }) => !state.groups.has(name));
+  for (const [name, group] of state.groups) {
+    if (!knownGroup(state, group)?.stopped || config.groups.some((it) => it.name === name)) {
+      continue;
+    }
+    const own = group.config.resources.map(identityOf);
+    const heir = added.find(({ resources }) =>
+      resources.some((it) => own.includes(identityOf(it)))
+    );
+    if (heir === undefined) continue;
+    const [before, after] = [writtenName(name), writtenName(heir.name)];
+    // Instances come and go with their nodes.
+    if (before === after) continue;
+    return `group ${before} is stopped, and its resources would start in the new group ${after}. ` +
+      `Run "bascule start ${before}" first, or remove ${before} now and add ${after} when it may start`;
+  }
+  return null;
 }
 
 /** Older versions, which report no `timing`, cannot change `deadtime` or `quorum` while running. */
