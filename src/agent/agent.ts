@@ -367,7 +367,7 @@ export class Agent {
       enforceLeases: (on, isFinal) => void this.#groups.enforceLeases(on, isFinal),
       config: (config) => this.#follow(config),
       prepare: (effect) => {
-        if (effect.type === "trim") this.#groups.trim(effect.group, effect.next);
+        if (effect.type === "trim") this.#groups.trim(effect.group, effect.next, effect.resumes);
         else this.#volumes.replicas.openAhead(effect.config);
       },
       shutdownDone: () => void this.#close(),

@@ -293,8 +293,16 @@ export type ClusterEffect =
   | { readonly type: "config"; readonly config: Config }
   /** Open the new replicas of a configuration that is about to be applied. Null closes them again. */
   | { readonly type: "openAhead"; readonly config: Config | null }
-  /** Stop the resources that cannot continue in the group's next definition. Null undoes this. */
-  | { readonly type: "trim"; readonly group: string; readonly next: GroupConfig | null }
+  /**
+   * Stop the resources that cannot continue in the group's next definition. Null undoes this. With
+   * `resumes`, the lost volumes have stopped, so the remaining resources may start again.
+   */
+  | {
+    readonly type: "trim";
+    readonly group: string;
+    readonly next: GroupConfig | null;
+    readonly resumes?: boolean;
+  }
   | MigrationEffect
   | { readonly type: "shutdownDone" }
   | SharingEffect

@@ -156,3 +156,32 @@ Deno.test("the suggested remedy restarts a group whose node failed before an add
   });
   assert.notEqual(stranded.length, 0);
 });
+
+Deno.test("a stopped group cannot be renamed, but it can be removed", () => {
+  // Breaks when a rename starts services on a volume that an administrator is repairing.
+  const cluster = new LiveCluster("majority", ONE);
+  assert.equal(execute(cluster.world, "a", { type: "stop", group: "web" }), null);
+  assert.match(cluster.push("www=data,db,app")!, /web is stopped.*start in the new group www/);
+  assert.equal(cluster.push("two=job"), null);
+});
+
+Deno.test("a group that loses a volume does not wait for the slow stop of another group", () => {
+  const [from, to] = ["web=data,db;two=logs,job", "web=db;two=job"];
+  for (const outcome of ["finish", "undo", "crash"]) {
+    const cluster = new LiveCluster("majority", from);
+    const { world } = cluster;
+    assert.equal(execute(world, "a", { type: "move", group: "two", to: "b" }), null);
+    const slow = world.node("b").agent!.groups.get("two")!;
+    const trim = slow.trim.bind(slow);
+    slow.trim = (...args) => {
+      slow.trim = trim;
+      world.node("b").world.schedule.after(2 * DEADTIME, () => trim(...args));
+    };
+    cluster.beginPush(to);
+    world.run(DEADTIME);
+    assert.ok(cluster.serves("web=db", 0.5));
+    if (outcome === "crash") world.crash("a");
+    if (outcome === "undo") cluster.beginPush(from);
+    cluster.assertServes(outcome === "undo" ? "web=data,db" : to, outcome);
+  }
+});

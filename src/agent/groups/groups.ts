@@ -161,10 +161,10 @@ export class Groups {
   }
 
   /** Stops the resources that cannot continue in a group's next definition. Null undoes this. */
-  trim(group: string, next: GroupConfig | null): void {
+  trim(group: string, next: GroupConfig | null, resumes = false): void {
     const managed = this.#expect(group);
     const { config, runner } = managed;
-    const resources = keptResources(config.resources, (next ?? config).resources);
+    const resources = keptResources(config.resources, (next ?? config).resources, resumes);
     managed.trimmed = config.resources.filter(({ id }) => resources.every((it) => it.id !== id));
     runner.follow({ ...config, resources });
   }

@@ -21,6 +21,8 @@ export class TransitionState {
   waitsFor: string | null = null;
   /** The local groups that have stopped some resources, each with the hash of the target. */
   readonly trimmed = new Map<string, string>();
+  /** Those of them that run their remaining resources again. */
+  readonly resumed = new Set<string>();
   /** By volume: the group and epoch from whose record this agent has last removed it. */
   readonly dropped = new Map<string, string>();
 }

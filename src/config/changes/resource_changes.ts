@@ -21,8 +21,16 @@ export function firstChanged(before: Resources, after: Resources): number | null
 /**
  * The resources that keep running during a change: those before the first difference, and all
  * volumes that stay in the group, because a volume depends on no other resource.
+ *
+ * @param resumes all of `after` may run, provided that none of it is new or changed
  */
-export function keptResources(before: Resources, after: Resources): ResourceConfig[] {
+export function keptResources(
+  before: Resources,
+  after: Resources,
+  resumes = false,
+): ResourceConfig[] {
+  const isPresent = (one: ResourceConfig) => before.some((it) => canonical(it) === canonical(one));
+  if (resumes && after.every(isPresent)) return [...after];
   const from = firstChanged(before, after) ?? Infinity;
   return before.filter(({ id, kind }, index) =>
     index < from || providesVolume(kind) && after.some((each) => each.id === id)

@@ -339,7 +339,7 @@ export class Agent {
       case "openAhead":
         return this.#openVolumes(effect.config ?? this.#config);
       case "trim":
-        return this.#group(effect.group).trim(effect.next);
+        return this.#group(effect.group).trim(effect.next, effect.resumes);
       case "shutdownDone":
         machine.guards.runs = null;
         return this.#close();

@@ -157,11 +157,11 @@ export class GroupShell {
   }
 
   /** Stops the resources that cannot continue in the next definition. Null undoes this. */
-  trim(next: GroupConfig | null): void {
+  trim(next: GroupConfig | null, resumes = false): void {
     const whole = this.#whole;
     this.#replace({
       ...whole,
-      resources: keptResources(whole.resources, (next ?? whole).resources),
+      resources: keptResources(whole.resources, (next ?? whole).resources, resumes),
     });
   }
 

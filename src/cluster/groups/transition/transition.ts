@@ -72,6 +72,9 @@ export function prepareGroups(
     transition.waitsFor = obstacle ??
       (first ? `the change of group ${first.group.config.name}` : null);
     if (obstacle === null) stopResources(state, unready, target);
+    if (obstacle === null && unready.length > 0) {
+      for (const each of all) if (!unready.includes(each)) resume(state, each, target);
+    }
   }
   restoreTrimmed(state);
   const isCurrent = transition.trimmed.values().every((hash) => hash === target?.hash);
@@ -146,9 +149,23 @@ function stopResources(state: ClusterState, unready: readonly Affected[], target
       leave(state, group, `the pushed configuration ${step.next ? "changes" : "removes"} it`);
     } else if (!state.transition.trimmed.has(name)) {
       state.transition.trimmed.set(name, target.hash);
+      state.transition.resumed.delete(name);
       emit(state, { type: "trim", group: name, next: step.next! });
     }
   }
+}
+
+/**
+ * Restarts a group without its lost volumes while other groups are still stopping. A new or changed
+ * resource must wait for the target, because reservations follow the running configuration.
+ */
+function resume(state: ClusterState, { group, step }: Affected, target: Config): void {
+  const { trimmed, resumed } = state.transition;
+  const { name } = group.config;
+  if (trimmed.get(name) !== target.hash || resumed.has(name) || !isSteady(group)) return;
+  if (isUnsettled(state, group) || !holdsLease(state, group) || state.restart !== null) return;
+  resumed.add(name);
+  emit(state, { type: "trim", group: name, next: step.next!, resumes: true });
 }
 
 /** The users of a removed shared volume need its Primary for their own stop. */
