@@ -45,7 +45,7 @@ import type { Config } from "../config/types.ts";
 import { checkDurable } from "./checks/durable.ts";
 import { checkIdentical, healthProblem, planesOf } from "./checks/health.ts";
 import { History } from "./checks/history.ts";
-import { checkUnderLastingFaults } from "./checks/lasting.ts";
+import { checkUnderLastingFaults, watchReadiness } from "./checks/lasting.ts";
 import { RegisterWatch } from "./checks/register_watch.ts";
 import { SplitBrainWatch } from "./checks/split_brain_watch.ts";
 import { Client } from "./client.ts";
@@ -267,14 +267,15 @@ function runPhases(world: World, injector: Injector, faults: readonly TimedFault
     if (options.edits > 0) planEdits(world, later);
   } else injector.play(faults);
   scheduleDurabilityChecks(world);
+  if (options.lasting) watchReadiness(world);
   schedule.run(options.duration);
   adversaries.stop();
   administrator.stop();
   if (options.lasting) {
     if (faults === null) drawLastFaults(world, later);
-    schedule.run(schedule.now + LAST_FAULTS_TIME * options.deadtime);
-    world.fences.repaired = true;
-    checkUnderLastingFaults(world);
+    const lead = LAST_FAULTS_TIME * options.deadtime;
+    schedule.after(lead, () => world.fences.repaired = true);
+    checkUnderLastingFaults(world, lead);
   }
   // The repair is followed by resyncs, whose snapshots should be read too.
   if (snapshots !== null) schedule.after(2 * options.deadtime, () => snapshots.stop());

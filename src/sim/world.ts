@@ -3,6 +3,7 @@ import type { LogEvent } from "../protocol/messages.ts";
 import type { Config, NodeConfig } from "../config/types.ts";
 import { InSyncWatch } from "./checks/in_sync_watch.ts";
 import { ConsensusWatch } from "./checks/consensus_watch.ts";
+import { Harms } from "./checks/harms.ts";
 import type { History } from "./checks/history.ts";
 import { OrderWatch } from "./checks/order_watch.ts";
 import { PairWatch } from "./checks/pair_watch.ts";
@@ -82,8 +83,7 @@ export class World {
   readonly guests = new Map<string, Guest>();
   /** The machine whose uplink has failed in a healthy cluster, if no other fault has followed. */
   severedAlone: Machine | null = null;
-  /** What has had a fault: `NODE` for all its services, `NODE group NAME` or `NODE volume NAME`. */
-  readonly harmed = new Set<string>();
+  readonly harms: Harms = new Harms(this);
   /** The rule names of all events logged so far. */
   readonly rules = new Set<string>();
   /**

@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import type { ClusterEvent } from "../../src/protocol/events.ts";
 import type { TimedFault } from "../../src/sim/faults/faults.ts";
 import { DEFAULT_OPTIONS, type Options } from "../../src/sim/ground/options.ts";
+import { drawThemed } from "../../src/sim/ground/themes.ts";
 import type { Machine } from "../../src/sim/machine/machine.ts";
 import { simulate } from "../../src/sim/simulation.ts";
 import type { World } from "../../src/sim/world.ts";
@@ -38,6 +39,18 @@ function ignore({ agent }: Machine, ignores: (event: ClusterEvent) => boolean): 
   agent!.dispatch = (event) => ignores(event) ? undefined : dispatch(event);
 }
 
+/** Drops every PREPARE from now on, so that no register can be read or changed. */
+function blockTakes({ network }: World): void {
+  const send = network.send.bind(network);
+  network.send = (from, to, frame) =>
+    frame.body.type === "PREPARE" ? undefined : send(from, to, frame);
+}
+
+/** Bans a group from a node without an injected fault. */
+function failOn(world: World, node: string, group: string): void {
+  world.machine(node).agent!.dispatch({ type: "failed", group, reason: "planted" });
+}
+
 const kill = (node: string): TimedFault => ({ at: LATER, fault: "kill", node, down: null });
 const cut = (route: string, at = LATER): TimedFault => ({
   at,
@@ -48,12 +61,7 @@ const cut = (route: string, at = LATER): TimedFault => ({
 
 Deno.test("P4 is violated if a group stays down although a majority works", () => {
   assert.equal(violationOf({}, [kill("n1")]), null);
-  const found = violationOf({}, [kill("n1")], (world) => {
-    ignore(
-      world.machine("w1"),
-      (event) => event.type === "frame" && event.frame.body.type === "PREPARE",
-    );
-  });
+  const found = violationOf({}, [kill("n1")], blockTakes);
   assert.match(found!, /^P4: no node runs web from \d+ to \d+ ms, although n2 could serve it/);
 });
 
@@ -205,4 +213,85 @@ Deno.test("an edit is applied at once or is refused, as diffConfigs decides", ()
   const refused = afterPush("web@n1=data,job1;app@n2=job2,ip2,ip1");
   assert.deepEqual(refused.active, before);
   assert.match(refused.answer!, /^the push was refused: ip:192.0.2.101 moves from groups.web/);
+});
+
+const PLAIN = { layout: "web@n1=job1,ip1", volumes: 0 };
+
+Deno.test("neither restarts nor slightly slow votes excuse an outage", () => {
+  const restarts = [1, 2, 3, 4, 5, 6].map((nth): TimedFault => (
+    { at: LATER + 8000 * nth, fault: "kill", node: "w1", down: 500 }
+  ));
+  const slow = { at: LATER, fault: "slowVotes", node: "n2", latency: [20, 50], for: null } as const;
+  const found = violationOf(PLAIN, [kill("n1"), slow, ...restarts], blockTakes);
+  assert.match(found!, /^P4: no node runs web from 12\d{3} to 3\d{4} ms/);
+});
+
+Deno.test("a ban is not excused by a fault that is long over, or by that of another group", () => {
+  const faults: TimedFault[] = [
+    { at: 3000, fault: "ail", node: "n2", how: "fails", share: 1, for: 100 },
+    kill("n1"),
+    { at: 15_000, fault: "groupFails", node: "n2", group: "app", for: null },
+  ];
+  const options = { ...PLAIN, layout: `${PLAIN.layout};app@n2=ip2` };
+  const found = violationOf(options, faults, (world) => {
+    world.schedule.after(6000, () => failOn(world, "n2", "web"));
+  });
+  assert.match(found!, /^P4: no node runs web .* n2 shows failed/);
+});
+
+Deno.test("P4 is violated if a group with never_with stays down although a node is free", () => {
+  const options = { ...PLAIN, ties: "batch:neverWith:web" };
+  const found = violationOf(options, [], (world) => {
+    failOn(world, "n2", "batch");
+    // The groups change places after the first failure.
+    world.schedule.after(4000, () => failOn(world, "n1", "batch"));
+  });
+  assert.match(found!, /^P4: no node runs batch .* although n1 could serve it/);
+});
+
+Deno.test("P4 is violated if a renamed group stays down although both replicas are reachable", () => {
+  const found = violationOf({ edits: 1 }, push("www@n1=data,job1,ip1"), (world) => {
+    world.onNote = (_, { rule }) => rule === "config" ? blockTakes(world) : undefined;
+  });
+  assert.match(found!, /^P4: no node runs www/);
+});
+
+Deno.test("P4 is violated if a node of a pair does not become able to take over", () => {
+  const restart = { at: LATER, fault: "kill", node: "n2", down: 100 } as const;
+  const found = violationOf({ ...PLAIN, ...FENCING }, [restart], blockTakes);
+  assert.match(found!, /^P4: n2 could not take over/);
+});
+
+Deno.test("P4 is violated if a survivor waits for a decision that was never made", () => {
+  const found = violationOf({ ...PLAIN, mode: "survivor", witnesses: 0 }, [kill("n1")], (world) => {
+    world.machine("n2").agent!.state.pair.reported.set("group:web", 99);
+  });
+  assert.match(found!, /^P4: no node runs web .* although n2 could serve it/);
+});
+
+Deno.test("a node that was joint only in an earlier era need not continue alone", () => {
+  assert.equal(simulate(drawThemed("era", 3789019082)).violation, null);
+});
+
+Deno.test("P4 is violated if a node without its uplink keeps a group or drops the other replica", () => {
+  const uplinks = { theme: "uplinks", links: 2, ping: 1 } as const;
+  const sever = { at: LATER, fault: "readings", node: "n1", severed: true, for: null } as const;
+  const faults = [sever, { ...kill("w1"), at: LATER + 1 }];
+  const blind = (world: World) => ignore(world.machine("n1"), ({ type }) => type === "reach");
+  assert.equal(violationOf(uplinks, faults), null);
+  assert.match(violationOf(uplinks, faults, blind)!, /^P4: n1 has lost its uplink, but marks/);
+  const stay = { ...uplinks, layout: PLAIN.layout };
+  assert.match(violationOf(stay, faults, blind)!, /^P4: web stays on n1 .* reach only n2/);
+  assert.match(violationOf(stay, [sever], blind)!, /^P4: web stays on n1 .* the only fault/);
+});
+
+Deno.test("a failback that draws a group away from its primary is reported", () => {
+  const options = { ...PLAIN, follower: "app", ties: "app:togetherWith:web" };
+  const found = violationOf(options, [], (world) => {
+    const why = { rule: "failback", text: "planted", known: {} } as const;
+    const { placement } = world.machine("n1").agent!.state.groups.get("web")!;
+    placement.decision = { action: "release", why };
+    world.note("n1", { ...why, level: "info", rule: "makes-room", group: "app" });
+  });
+  assert.match(found!, /^role: app leaves the primary on n1, because web fails back/);
 });

@@ -60,6 +60,20 @@ export function isClearCut({ machines, network, now }: Observed): boolean {
     );
 }
 
+/** Whether something hangs, fails at random, or is slow enough to exceed a timeout. */
+export function isObstructed({ machines, network, now, options }: Observed): boolean {
+  const tolerable = options.keepalive / 2;
+  return !network.isSteady ||
+    machines.some(({ agent, main, worker, voteDisk, ailment, disks }) =>
+      agent !== null && (
+        Math.max(main.heldUntil, worker.heldUntil) > now ||
+        (voteDisk.latency?.[1] ?? 0) > tolerable ||
+        ailment.fails + ailment.hangs + ailment.lies > 0 ||
+        disks.values().some(({ hangs, latency }) => hangs || latency[1] > tolerable)
+      )
+    );
+}
+
 /** Whether a machine's replica of a volume works and holds all that these members acknowledged. */
 export function isGoodReplica(
   machine: Machine,

@@ -7,16 +7,22 @@ import { view } from "../../cluster/view.ts";
 import { ownVolumes } from "../../config/constraints/volume_sets.ts";
 import type { GroupConfig } from "../../config/types.ts";
 import { Violation } from "../ground/violation.ts";
-import { areInContact, clusterOf, hasMajority, isClearCut } from "./contact.ts";
+import type { Machine } from "../machine/machine.ts";
+import { areInContact, clusterOf, hasMajority, isClearCut, isObstructed } from "./contact.ts";
 import { ableToRun, mustLeave, type Watched } from "./required_groups.ts";
+import { ShrinkWatch } from "./shrink_watch.ts";
 import { isRetired, ownerOf } from "./health.ts";
 import { attachedVolumes, isPrimaryGroup } from "../../config/constraints/shared.ts";
 
-/**
- * The number of deadtimes for which a group that could run may be down. It covers `initdead`,
- * fencing and timeouts.
- */
-const PATIENCE = 25;
+/** The deadtimes for which a group that could run may be down. They add up where they apply. */
+const PATIENCE = {
+  /** An operation that a fault interrupts: the timeouts of a volume and a stop, a lease and a start. */
+  always: 10,
+  /** Four turns of `fence_delay`. */
+  fencing: 8,
+  /** `attach_timeout`, or the wait for a group on an unresponsive node. */
+  constraints: 5,
+} as const;
 /** The cluster is at rest when nothing has changed for this many deadtimes. */
 const REST = 6;
 /** A group flaps if it is started or resumed more often than this under the same faults. */
@@ -24,25 +30,45 @@ const MOST_STARTS = 5;
 /** Deadtimes after which faults that were meant to end have ended, and the cluster must be at rest. */
 const LIMIT = 200;
 
+/** The deadtimes between two looks at the cluster. */
+const STEP = 1 / 8;
+
+/** Starts the checkers that must follow a world from its beginning. */
+export function watchReadiness(world: Watched): void {
+  const { schedule, options: { deadtime, theme } } = world;
+  const shrinks = theme === "uplinks" ? new ShrinkWatch(world) : null;
+  const look = () => {
+    world.pair.look();
+    shrinks?.look();
+    schedule.after(STEP * deadtime, look);
+  };
+  look();
+}
+
 /**
- * Runs the simulation until the cluster is stable. Throws a `Violation` if liveness is violated
- * meanwhile.
+ * Runs the simulation through its last faults, which take `lead` milliseconds, and then until the
+ * cluster is stable. Throws a `Violation` if liveness is violated meanwhile.
  */
-export function checkUnderLastingFaults(world: Watched): void {
+export function checkUnderLastingFaults(world: Watched, lead: number): void {
   const { schedule, options: { deadtime } } = world;
-  const began = world.now;
-  const watches = world.file.groups.map((group) => new GroupWatch(world, group));
+  const began = world.now + lead;
+  let { file } = world;
+  let watches = file.groups.map((group) => new GroupWatch(world, group));
   let [faults, places, changedAt] = ["", "", began];
   while (world.now - changedAt < REST * deadtime) {
-    schedule.run(world.now + deadtime / 8);
+    schedule.run(world.now + STEP * deadtime);
+    if (file !== world.file) watches = world.file.groups.map((it) => new GroupWatch(world, it));
     const [faultsNow, placesNow] = [
       describeFaults(world),
       watches.map(({ place }) => place).join(),
     ];
-    const isNew = faultsNow !== faults || !isClearCut(world);
-    const waiting = watches.filter((watch) => !watch.look(isNew));
-    if (isNew || placesNow !== places || waiting.length > 0) changedAt = world.now;
-    [faults, places] = [faultsNow, placesNow];
+    const isNew = faultsNow !== faults;
+    const isRestless = isNew || world.now <= began + STEP * deadtime || !isClearCut(world);
+    const mayFailToFence = world.now <= began && world.options.fenceTrouble > 0;
+    const elapsed = mayFailToFence || isObstructed(world) ? 0 : STEP;
+    const waiting = watches.filter((watch) => !watch.look(isNew, isRestless, elapsed));
+    if (isRestless || placesNow !== places || waiting.length > 0) changedAt = world.now;
+    [file, faults, places] = [world.file, faultsNow, placesNow];
     if (world.now - began < LIMIT * deadtime) continue;
     throw new Violation("flapping", `the cluster does not stabilize within ${LIMIT} × deadtime`);
   }
@@ -60,22 +86,32 @@ function describeFaults(world: Watched): string {
   ]));
 }
 
+/** Whether an agent may still wait for a node that it has not heard since its start. */
+function isBooting({ agent, now }: Machine): boolean {
+  const { allHeardAt, startedAt, config } = agent!.state;
+  return allHeardAt === null && now - startedAt < config.cluster.initdead;
+}
+
 /** Checks the liveness of one group. */
 class GroupWatch {
   readonly #world: Watched;
   readonly #group: GroupConfig;
-  /** The time since which the group has been down although it could run. */
-  #downSince: number | null = null;
+  readonly #patience: number;
+  /** The current outage, with the deadtimes of it in which a node could have served the group. */
+  #outage: { readonly since: number; avoidable: number; initdead: number } | null = null;
   /** The time since which the group has stayed on its node under the current faults. */
   #placedAt = 0;
-  /** The time since which the group has run on a node that checks or a lost network rule out. */
-  #misplacedSince: number | null = null;
+  /** The deadtimes for which the group has run on a node that checks or a lost network rule out. */
+  #misplacedFor = 0;
   #place = "";
   #starts = 0;
 
   constructor(world: Watched, group: GroupConfig) {
     this.#world = world;
     this.#group = group;
+    const { mode, shared, ties } = world.options;
+    this.#patience = PATIENCE.always + (mode === "fencing" ? PATIENCE.fencing : 0) +
+      (shared || ties !== "" ? PATIENCE.constraints : 0);
   }
 
   /** The nodes that have started the group, each with its epoch and whether it is frozen. */
@@ -88,42 +124,48 @@ class GroupWatch {
     }).join(" and ");
   }
 
-  /** Returns whether the group is in its required state. `isNew` means that the faults have changed. */
-  look(isNew: boolean): boolean {
-    const { now, options: { deadtime } } = this.#world;
+  /**
+   * Returns whether the group is in its required state.
+   *
+   * @param isNew the faults have changed
+   * @param isRestless further starts are not flapping, because the faults are not steady
+   * @param elapsed the deadtimes since the last look in which the cluster could make progress
+   */
+  look(isNew: boolean, isRestless: boolean, elapsed: number): boolean {
+    const world = this.#world;
     const { name } = this.#group;
+    if (isRestless) this.#starts = 0;
     this.#countStarts(isNew);
-    if (this.#isMisplaced(isNew)) return false;
-    const able = ableToRun(this.#world, this.#group);
-    const problem = able === undefined ? null : this.#problem();
-    if (problem === null || isNew) this.#downSince = null;
-    if (problem === null) return true;
-    this.#downSince ??= now;
-    if (now - this.#downSince < PATIENCE * deadtime) return false;
-    const shown = view(able!.agent!.state, able!.now).groups.find((each) => each.name === name)!;
+    const problem = this.#problem();
+    if (problem === null) this.#outage = null;
+    if (this.#isMisplaced(elapsed)) return false;
+    const able = problem === null ? undefined : ableToRun(world, this.#group);
+    if (able === undefined) return true;
+    const outage = this.#outage ??= { since: world.now, avoidable: 0, initdead: 0 };
+    outage.avoidable += elapsed;
+    if (isBooting(able)) outage.initdead = world.file.cluster.initdead / world.options.deadtime;
+    if (outage.avoidable < this.#patience + outage.initdead) return false;
+    const shown = view(able.agent!.state, able.now).groups.find((each) => each.name === name)!;
     throw new Violation(
       "P4",
-      `${problem} from ${this.#downSince.toFixed(0)} to ${now.toFixed(0)} ms, although ` +
-        `${able!.name} could serve it; ${able!.name} shows ${shown.state}: ${shown.why.why.text}`,
+      `${problem} from ${outage.since.toFixed(0)} to ${world.now.toFixed(0)} ms, although ` +
+        `${able.name} could serve it; ${able.name} shows ${shown.state}: ${shown.why.why.text}`,
     );
   }
 
-  #isMisplaced(isNew: boolean): boolean {
-    const { now, options: { deadtime } } = this.#world;
+  #isMisplaced(elapsed: number): boolean {
     const { name } = this.#group;
     const owner = ownerOf(this.#world, name);
     const why = owner && mustLeave(this.#world, this.#group, owner);
-    if (!why || isNew) this.#misplacedSince = null;
+    this.#misplacedFor = why ? this.#misplacedFor + elapsed : 0;
     if (!why) return false;
-    this.#downSince = null;
-    if (now - (this.#misplacedSince ??= now) < PATIENCE * deadtime) return true;
+    if (this.#misplacedFor < this.#patience) return true;
     throw new Violation("P4", `${name} stays on ${owner.name} although ${why}`);
   }
 
   #countStarts(isNew: boolean): void {
     const { place } = this;
     const { now } = this.#world;
-    if (isNew) this.#starts = 0;
     if (isNew || place !== this.#place) this.#placedAt = now;
     if (place !== this.#place && place !== "") this.#starts++;
     this.#place = place;

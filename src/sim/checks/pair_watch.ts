@@ -4,12 +4,16 @@
  */
 import { ownVolumes } from "../../config/constraints/volume_sets.ts";
 import type { GroupRecord, LogEvent } from "../../protocol/messages.ts";
+import { ownEra } from "../../cluster/register/era.ts";
 import { view } from "../../cluster/view.ts";
 import { Violation } from "../ground/violation.ts";
 import type { Agent } from "../machine/agent.ts";
 import type { Machine } from "../machine/machine.ts";
-import { areInContact, clusterOf, isClearCut, isGoodReplica } from "./contact.ts";
+import { areInContact, clusterOf, hasMajority, isClearCut, isGoodReplica } from "./contact.ts";
 import type { CheckedWorld } from "./split_brain_watch.ts";
+
+/** The deadtimes of contact after which both nodes must be joint, whatever they report. */
+const JOINING = 3;
 
 /** A planned stop that began while both nodes were in contact. */
 interface Departure {
@@ -19,8 +23,10 @@ interface Departure {
 
 export class PairWatch {
   readonly #world: CheckedWorld;
-  /** The agent processes that have at some point read every record together with their peer. */
-  readonly #joint = new WeakSet<Agent>();
+  /** The agent processes that may continue alone, each with the era in which it became able to. */
+  readonly #joint = new WeakMap<Agent, number>();
+  /** The two agent processes, and the time since which they have been in undisturbed contact. */
+  #together = { runs: "", since: 0 };
   #departure: Departure | null = null;
   /**
    * The last time at which something was slow, a fence failed or a node became joint. Fencing races
@@ -41,15 +47,35 @@ export class PairWatch {
     const isSettled = isClearCut(world);
     if (!isSettled || rule === "joint" || rule === "fence-failed") this.#unsettledAt = world.now;
     if (!isSettled || !world.network.isIntact) this.#forgetDeparture();
-    if (rule === "joint") this.#joint.add(machine.agent);
+    if (rule === "joint") this.#joint.set(machine.agent, ownEra(machine.agent.state));
     if (rule === "shutdown") this.#departs(machine, peer);
     if (rule === "fence") this.#checkFence(machine, peer);
   }
 
-  /** Whether the present run of a machine has been joint, and its peer has not decided alone since. */
+  /** Must be called several times per deadtime. */
+  look(): void {
+    const world = this.#world;
+    const { machines, now, options: { mode, deadtime } } = world;
+    if (mode === "majority") return;
+    const { era = 0, voters = [] } = clusterOf(world) ?? {};
+    const isCalm = voters.length === 2 && isClearCut(world) &&
+      machines.every((each) => hasMajority(world, each) && !each.agent!.state.shutdown);
+    const runs = [era, ...machines.map(({ agent }) => agent?.state.self.incarnation)].join();
+    if (!isCalm || runs !== this.#together.runs) this.#together = { runs, since: now };
+    if (now - this.#together.since < JOINING * deadtime) return;
+    const late = machines.find((each) => !this.isJoint(each));
+    if (late === undefined) return;
+    throw new Violation(
+      "P4",
+      `${late.name} could not take over at ${now.toFixed(0)} ms, although it has been in contact ` +
+        `with its peer for ${JOINING} × deadtime`,
+    );
+  }
+
+  /** Whether a machine's agent has been joint in this era, and its peer has not decided alone since. */
   isJoint({ agent, name }: Machine): boolean {
-    const solo = clusterOf(this.#world)?.solo ?? name;
-    return agent !== null && solo === name && this.#joint.has(agent);
+    const { solo = name, era = 0 } = clusterOf(this.#world) ?? {};
+    return agent !== null && solo === name && this.#joint.get(agent) === era;
   }
 
   /**
@@ -60,7 +86,18 @@ export class PairWatch {
     const { leaver, heir } = this.#departure ?? {};
     const inherits = heir === machine.agent && leaver?.machine.agent === null &&
       leaver.exitedCleanly && this.#world.options.mode === "fencing";
-    return inherits || this.isJoint(machine);
+    return (inherits || this.isJoint(machine)) && !this.#isBehind(machine);
+  }
+
+  /** A survivor that knows of a missed decision takes nothing. The peer's disk must confirm it. */
+  #isBehind(machine: Machine): boolean {
+    const { pair, acceptor: { accepted } } = machine.agent!.state;
+    const peer = this.#world.machines.find((each) => each !== machine)!;
+    return pair.behind &&
+      peer.voterLog.some((vote) =>
+        vote.kind === "accept" &&
+        vote.proposal.value.version > (accepted.get(vote.register)?.proposal.value.version ?? 0)
+      );
   }
 
   /**

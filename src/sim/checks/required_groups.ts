@@ -4,6 +4,7 @@
  * any documented reason. Nothing is required where the manual promises nothing, for example while
  * configuration files disagree about a group.
  */
+import { isDeepStrictEqual } from "node:util";
 import { ownVolumes } from "../../config/constraints/volume_sets.ts";
 import type { ClusterRecord } from "../../protocol/messages.ts";
 import { canonical } from "../../config/syntax/canonical.ts";
@@ -15,6 +16,7 @@ import type { PairWatch } from "./pair_watch.ts";
 import type { CheckedWorld } from "./split_brain_watch.ts";
 import type { SharingWatch } from "./sharing_watch.ts";
 import { attachedVolumes, primaryGroupName } from "../../config/constraints/shared.ts";
+import type { Harms } from "./harms.ts";
 import { ownerOf } from "./health.ts";
 import { membersOf } from "./observed.ts";
 import { constraintsOf } from "../../config/constraints/constraints.ts";
@@ -27,8 +29,7 @@ export interface Watched extends CheckedWorld {
   readonly sharing: SharingWatch;
   /** The machine whose uplink has failed in a healthy cluster, if no other fault has followed. */
   readonly severedAlone: Machine | null;
-  /** What has had a fault: `NODE` for all its services, `NODE group NAME` or `NODE volume NAME`. */
-  readonly harmed: ReadonlySet<string>;
+  readonly harms: Harms;
 }
 
 /**
@@ -100,23 +101,38 @@ function whyUnreachable(world: Watched, group: GroupConfig, owner: Machine): str
 }
 
 /**
- * The loss of one uplink must move every group, if anything reveals it. The in-sync set is no excuse,
- * because the other replica was in sync at the time.
+ * The loss of an uplink must move every group, if anything reveals it. If it is the only fault, the
+ * in-sync set is no excuse, because the other replica was in sync at the time.
  */
 function whySevered(world: Watched, owner: Machine): string | null {
-  const { machines, severedAlone, options: { ping, clientLink } } = world;
-  if (owner !== severedAlone || !owner.sensors.readings.severed) return null;
-  const isEvident = isUnplugged(owner) || ping > 0 || clientLink && machines.length > 2;
-  const areOthersWell = machines.every((each) =>
-    each === owner || canonical(each.sensors.readings) === canonical(GOOD_READINGS)
-  );
-  return isEvident && areOthersWell ? "its uplink is the only fault" : null;
+  const { machines, severedAlone } = world;
+  if (!isEvidentlySevered(world, owner)) return null;
+  if (owner === severedAlone && machines.every((each) => each === owner || isWell(each))) {
+    return "its uplink is the only fault";
+  }
+  const better = machines.find((each) => isRefuge(world, owner, each));
+  return better ? `clients can reach only ${better.name}` : null;
 }
 
-/** Whether an injected fault can explain a failure of the group on a machine. */
-function wasHarmed({ harmed }: Watched, { name }: Machine, group: GroupConfig): boolean {
-  return harmed.has(name) || harmed.has(`${name} group ${group.name}`) ||
-    ownVolumes(group).some((volume) => harmed.has(`${name} volume ${volume}`));
+/** Whether a machine has lost its uplink, and its carrier, its pings or the heartbeats show that. */
+export function isEvidentlySevered(world: Watched, machine: Machine): boolean {
+  const { machines, network, options: { ping, clientLink } } = world;
+  if (!machine.sensors.readings.severed) return false;
+  if (isUnplugged(machine) || ping > 0) return true;
+  const others = machines.filter((each) => each !== machine);
+  return clientLink && others.length > 1 &&
+    others.every((one) => one.agent && others.every((other) => network.isOpen(one, other, 0)));
+}
+
+/** Whether an owner could hand all groups over to a machine that has no fault of its own. */
+export function isRefuge(world: Watched, owner: Machine, machine: Machine): boolean {
+  return isWell(machine) && areInContact(world, owner, machine) && hasMajority(world, owner) &&
+    !clusterOf(world)!.maintenance && canDecide(world, machine) &&
+    world.file.groups.every((each) => canServe(world, machine, each));
+}
+
+function isWell({ sensors }: Machine): boolean {
+  return isDeepStrictEqual(sensors.readings, GOOD_READINGS);
 }
 
 function isUnplugged({ sensors }: Machine): boolean {
@@ -124,11 +140,12 @@ function isUnplugged({ sensors }: Machine): boolean {
 }
 
 /** Whether every node has the same resources and nodes for the group, in its file and in its agent. */
-function isAgreedOn(world: Watched, { name, resources, candidates }: GroupConfig): boolean {
+function isAgreedOn(world: Watched, group: GroupConfig): boolean {
+  const { name, resources, candidates } = group;
   const agrees = ({ groups }: Config) =>
     groups.some((each) =>
-      each.name === name &&
-      canonical([each.resources, each.candidates]) === canonical([resources, candidates])
+      each === group || each.name === name &&
+        canonical([each.resources, each.candidates]) === canonical([resources, candidates])
     );
   const pushed = world.variants.find(({ hash }) => hash === clusterOf(world)?.config);
   return agrees(pushed ?? world.variants[0]!) &&
@@ -143,9 +160,7 @@ function canDecide(world: Watched, machine: Machine): boolean {
   if (agent === null || agent.state.shutdown) return false;
   if (!voters.some((voter) => voter.node === name && voter.voterId === voterId)) return false;
   if (hasMajority(world, machine, (voter) => isFilled(world, voter))) return true;
-  // A survivor that knows of decisions that it has missed takes nothing.
-  return world.options.mode !== "majority" && world.pair.mayGoOnAlone(machine) &&
-    !agent.state.pair.behind;
+  return world.options.mode !== "majority" && world.pair.mayGoOnAlone(machine);
 }
 
 /** A voter that has just been admitted cannot stand in for another before it holds every record. */
@@ -175,7 +190,7 @@ function canServe(world: Watched, machine: Machine, group: GroupConfig): boolean
   if (cluster.standby.includes(machine.name) || machine.sensors.readings.unfit) return false;
   if (costOfChecks(machine, group) === Infinity) return false;
   // A group that failed on a node without any injected fault is still required to run.
-  if (own.failures.ban !== null && wasHarmed(world, machine, group)) return false;
+  if (world.harms.explainsBan(machine, group)) return false;
   // In maintenance mode, no group is started, but running groups must keep running.
   if (cluster.maintenance && (own.phase !== "running" || own.epoch !== record?.epoch)) return false;
   if (cluster.maintenance && (own.volumeSubset !== null || own.deferredFailure !== null)) {
@@ -186,10 +201,32 @@ function canServe(world: Watched, machine: Machine, group: GroupConfig): boolean
   if (!attachedVolumes(group).every((volume) => canAttach(world, machine, group, volume))) {
     return false;
   }
-  // A volume that the record does not list yet has no known members, so it needs every replica.
-  return [...ownVolumes(group), ...Object.keys(record?.volumes ?? {})].every((name) =>
-    isGoodReplica(machine, name, record?.volumes[name]?.upToDate ?? [])
+  return ownVolumes(group).every((name) =>
+    record?.volumes[name] === undefined
+      ? canIntroduce(world, machine, name)
+      : isGoodReplica(machine, name, record.volumes[name].upToDate)
+  ) && !mayRunAlone(world, machine, group);
+}
+
+/** A volume that the group's record does not list needs every replica, so that they can be compared. */
+function canIntroduce(world: Watched, machine: Machine, volume: string): boolean {
+  if (world.survivors?.hadSplitBrain(volume)) return false;
+  const replicas = world.machines.filter(({ disks }) => disks.has(volume));
+  const areComparable = replicas.every((each) =>
+    areInContact(world, machine, each) && each.disks.get(volume)!.failing === 0 &&
+    each.agent!.state.config.hash === machine.agent!.state.config.hash
   );
+  return areComparable && isGoodReplica(machine, volume, membersOf(world, volume));
+}
+
+/** Whether an unreachable owner needs no lease, as the only member for volumes that the group has lost. */
+function mayRunAlone(world: Watched, machine: Machine, group: GroupConfig): boolean {
+  const { owner, volumes = {} } = groupRecordOf(world, group.name) ?? {};
+  const sets = Object.entries(volumes);
+  return !!owner && !areInContact(world, machine, world.machine(owner.node)) && sets.length > 0 &&
+    sets.every(([name, { upToDate }]) =>
+      upToDate.length === 1 && !ownVolumes(group).includes(name)
+    );
 }
 
 /** Whether a machine reaches a Primary that can admit and evict (V7), or could become the Primary. */

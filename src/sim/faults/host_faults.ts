@@ -18,8 +18,8 @@ type HostFault = Extract<
 /** Carries out the fault on a machine whose agent runs. */
 export function harmHost(world: World, machine: Machine, fault: HostFault, undo: Undo): void {
   const agent = machine.agent!;
-  if (fault.fault !== "readings") {
-    world.harmed.add("group" in fault ? `${machine.name} group ${fault.group}` : machine.name);
+  if ("group" in fault) {
+    world.harms.add(`${machine.name} group ${fault.group}`, "down" in fault ? fault.down : 0);
   }
   switch (fault.fault) {
     case "serviceDies": {
@@ -27,6 +27,7 @@ export function harmHost(world: World, machine: Machine, fault: HostFault, undo:
       return machine.onMain(() => service?.die());
     }
     case "ail":
+      world.harms.add(machine.name, fault.for);
       machine.ailment[fault.how] = fault.share;
       return undo(fault.for, () => machine.ailment[fault.how] = 0);
     case "readings": {

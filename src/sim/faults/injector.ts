@@ -324,7 +324,7 @@ export class Injector {
   ): void {
     const disk = machine.disks.get(fault.volume);
     if (disk === undefined) return;
-    this.#world.harmed.add(`${machine.name} volume ${fault.volume}`);
+    this.#world.harms.add(`${machine.name} volume ${fault.volume}`, fault.for);
     if (fault.fault === "slowDisk") {
       disk.latency = fault.latency;
       return this.#undo(fault.for, () => disk.latency = [0.05, 0.5]);

@@ -1,0 +1,40 @@
+/** Remembers when faults were injected into services and disks, to judge whether they explain a ban. */
+import { ownVolumes } from "../../config/constraints/volume_sets.ts";
+import type { GroupConfig } from "../../config/types.ts";
+import type { Environment } from "../ground/environment.ts";
+import type { Machine } from "../machine/machine.ts";
+
+/** The deadtimes after the end of a fault in which a timeout may still reveal it. */
+const AFTERMATH = 5;
+
+export class Harms {
+  readonly #world: Environment;
+  readonly #all: { readonly what: string; readonly from: number; readonly until: number }[] = [];
+
+  constructor(world: Environment) {
+    this.#world = world;
+  }
+
+  /**
+   * Records a fault that begins now. A duration of null is permanent.
+   *
+   * @param what `NODE` for all its services, `NODE group NAME` or `NODE volume NAME`
+   */
+  add(what: string, duration: number | null): void {
+    const { now, options: { deadtime } } = this.#world;
+    this.#all.push({ what, from: now, until: now + (duration ?? Infinity) + AFTERMATH * deadtime });
+  }
+
+  /** Whether the group is banned from a machine, and a fault was in effect when the ban began. */
+  explainsBan({ name, agent, now, rate }: Machine, group: GroupConfig): boolean {
+    const ban = agent!.state.groups.get(group.name)?.failures.ban;
+    if (!ban) return false;
+    // The added millisecond covers rounding in the conversion from the machine's clock.
+    const at = this.#world.now - (now - ban.at) / rate + 1;
+    const volumes = ownVolumes(group).map((volume) => `${name} volume ${volume}`);
+    const causes = [name, `${name} group ${group.name}`, ...volumes];
+    return this.#all.some(({ what, from, until }) =>
+      causes.includes(what) && from <= at && at <= until
+    );
+  }
+}
