@@ -109,7 +109,8 @@ const TABLE = {
   "link-dependent": warning("A heartbeat link leads through an address that a third node holds."),
   "link-mtu": warning("Only short packets arrive over a heartbeat link."),
   "ping-failed": warning(
-    "A node cannot reach a ping target. The problem is critical if nothing answers an active node.",
+    "A node cannot reach a ping target. The problem is critical if nothing answers an active node, " +
+      "or if the targets answer only nodes that cannot take over.",
   ),
   "check-failing": warning("A named check fails on a node."),
   "check-passes-nowhere": warning("A check with `expect` passes on no reachable node."),

@@ -40,3 +40,13 @@ Deno.test("a node that is cut off is neither a failover target nor an observer",
   assert.match(ids(pair("node2", "heard", { endpoint })), /^DOWN endpoint-down/);
   assert.match(ids(pair("node2", "silent", { endpoint })), /^DEGRADED .*endpoint-unverified/);
 });
+
+Deno.test("a group is down if its ping targets answer only a node that cannot take over", () => {
+  // Breaks when a cut that only the pings reveal is reported as a mere degradation.
+  const candidates = (reaches: number) => [
+    { node: "node1", against: null, reaches: 0, of: 1 },
+    { node: "node2", against: "has no up-to-date replica", reaches, of: 1 },
+  ];
+  assert.match(ids(pair("node1", "heard", { candidates: candidates(1) })), /^DOWN ping-failed/);
+  assert.doesNotMatch(ids(pair("node1", "heard", { candidates: candidates(0) })), /^DOWN/);
+});

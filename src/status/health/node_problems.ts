@@ -1,6 +1,6 @@
 /** The problems of reachable nodes and of the heartbeat links between them. */
 import { listed } from "../../base/format.ts";
-import type { NodeStatus } from "../types.ts";
+import type { GroupStatus, NodeStatus } from "../types.ts";
 import { checkProblems } from "./check_problems.ts";
 import { clockProblems } from "./clock_problems.ts";
 import { manual, problem, remedy, restart, run } from "./problem.ts";
@@ -134,20 +134,31 @@ function hostProblems({ name, stopping, unfit, voteTime = 0 }: NodeStatus): Prob
   return found;
 }
 
+/**
+ * Whether the group's ping targets answer only nodes to which it cannot move. Any other difference is
+ * brief, and also arises when the nodes notice the failure of a target one after another.
+ */
+function isStranded({ online }: Survey, { owner, candidates = [] }: GroupStatus): boolean {
+  const answered = candidates.filter(({ node, reaches }) =>
+    reaches && online.some(({ name }) => name === node)
+  );
+  return candidates.some(({ node, reaches }) => node === owner && reaches === 0) &&
+    answered.length > 0 && answered.every(({ against }) => against !== null);
+}
+
 function failingPings(survey: Survey, { name, reach = {} }: NodeStatus): Problem[] {
   const lost = Object.keys(reach).filter((target) => !reach[target]);
   if (lost.length === 0) return [];
   const stops = survey.document.groups.filter((group) =>
-    group.owner === name && survey.isActive(group) && reachesNothing(survey, name, group) &&
+    group.owner === name && survey.isActive(group) &&
+    (reachesNothing(survey, name, group) || isStranded(survey, group)) &&
     !(group.endpoint?.state === "up" && !group.endpoint.observers.includes(name))
   ).map((group) => group.name);
   return [problem("ping-failed", "node", name, {
     summary: `${name} cannot ping ${listed(lost)}`,
     consequence: stops.length === 0
       ? "Groups prefer a node that reaches more of their ping targets"
-      : `No node answers on the client network either, so clients probably cannot reach ${
-        listed(stops)
-      }`,
+      : `Clients probably cannot reach ${listed(stops)}`,
     ...(stops.length > 0 && { severity: "critical", stops }),
     remedies: [remedy("Repair the network", manual(name, `Check the route to ${listed(lost)}`))],
   })];
