@@ -12,6 +12,7 @@ import { BINDING_BYTES, BINDING_OFFSETS, BLOCK_BYTES, LOG_OFFSET } from "../volu
 import { newestSuperblock } from "../volume/disk/superblock.ts";
 import { count, flag, list, map, object, optional, text } from "../wire/shape.ts";
 import { readAt } from "./disk_content.ts";
+import { readMetadataAt } from "./metadata_reader.ts";
 import { diskIdentity } from "./identity.ts";
 
 const bindingShape = object({
@@ -73,7 +74,7 @@ export function encodeBinding(binding: Binding): [offset: number, bytes: Uint8Ar
 
 /** Returns null if there is no binding, or if an older version has opened the replica since. */
 export function readBinding(metaDisk: string): Binding | null {
-  const head = readAt(metaDisk, 0, LOG_OFFSET);
+  const head = readMetadataAt(metaDisk, 0, LOG_OFFSET);
   const [found, binding] = [newestSuperblock(head), newestCopy(head)];
   if (found.error !== undefined || binding?.replicaId !== found.superblock.replicaId) return null;
   return found.superblock.bound || binding.since === found.sequence ? binding : null;
@@ -87,7 +88,7 @@ export function bind(
   { disk, metaDisk }: { readonly disk: string; readonly metaDisk: string },
   { samples, finding }: { samples?: readonly Sample[]; finding?: Binding["finding"] } = {},
 ): Binding {
-  const head = readAt(metaDisk, 0, LOG_OFFSET);
+  const head = readMetadataAt(metaDisk, 0, LOG_OFFSET);
   const found = newestSuperblock(head);
   if (found.error !== undefined) throw new Error(`${metaDisk} has no superblock: ${found.error}`);
   const before = newestCopy(head);

@@ -19,7 +19,8 @@ import {
   statDisk,
   WrongDisk,
 } from "./disk.ts";
-import { readAt, signaturesOf } from "./disk_content.ts";
+import { signaturesOf } from "./disk_content.ts";
+import { readMetadataAt } from "./metadata_reader.ts";
 import { DurableSuperblocks } from "./durable_superblocks.ts";
 import { holdersOf, inUseText } from "./holders.ts";
 import { type DiskIdentity, diskIdentity } from "./identity.ts";
@@ -112,7 +113,7 @@ export function lockReplica(
     const watch = () => fds[fds.push(openWritebackWatch(disk.fd)) - 1]!;
     const watchFds = io === "buffered" ? [watch(), watch()] as const : [] as const;
     const metaStart = startOfRegion(location, stateFile);
-    const proof = requireProof(subject, readAt(metaPath, metaStart, LOG_OFFSET));
+    const proof = requireProof(subject, readMetadataAt(metaPath, metaStart, LOG_OFFSET));
     const metadata = readRegion(metaPath, metaStart, location);
     const newest = newestSuperblock(metadata);
     const { superblock: found = location } = newest;
@@ -273,7 +274,7 @@ function refuseHeld(subject: Subject): void {
   if (holders.length === 0) return;
   try {
     const metaPath = metaDisk === "internal" ? disk : metaDisk;
-    const head = readAt(metaPath, startOfRegion(location, stateFile), LOG_OFFSET);
+    const head = readMetadataAt(metaPath, startOfRegion(location, stateFile), LOG_OFFSET);
     const found = newestSuperblock(head);
     const reason = `the agent found ${disk} in use (${holders[0]!.what})`;
     if (found.error === undefined && found.superblock.volume === volume) {
@@ -309,7 +310,7 @@ export function startOfRegion(location: ReplicaLocation, stateFile: ReplicaState
   const { volume, disk, metaDisk, size } = location;
   if (metaDisk !== "internal") return 0;
   const sizes = [size, ...stateFile.sizes];
-  const start = locateRegion(volume, sizes, (offset) => readAt(disk, offset, LOG_OFFSET));
+  const start = locateRegion(volume, sizes, (offset) => readMetadataAt(disk, offset, LOG_OFFSET));
   return start ?? internalMetadataOffset(size);
 }
 
@@ -339,11 +340,11 @@ function readRegion(
   start: number,
   location: ReplicaLocation,
 ): Uint8Array<ArrayBuffer> {
-  const beginning = readAt(path, start, LOG_OFFSET);
+  const beginning = readMetadataAt(path, start, LOG_OFFSET);
   const newest = newestSuperblock(beginning);
   if (newest.superblock !== undefined) {
     const { size, alExtents, maxPeers } = newest.superblock;
-    return readAt(path, start, geometry(size, alExtents, maxPeers).bytes);
+    return readMetadataAt(path, start, geometry(size, alExtents, maxPeers).bytes);
   }
   // If the superblocks exist but are damaged, any signatures belong to the volume's own content.
   const never = newest.error === NO_MAGIC;

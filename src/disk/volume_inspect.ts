@@ -15,7 +15,7 @@ import {
 import { locateRegion } from "../volume/disk/locate.ts";
 import { newestSuperblock } from "../volume/disk/superblock.ts";
 import { DiskError, statDisk } from "./disk.ts";
-import { readAt } from "./disk_content.ts";
+import { readMetadataAt } from "./metadata_reader.ts";
 import { ReplicaStateFile } from "./replica_state_file.ts";
 
 /** The state of a replica according to its superblock. */
@@ -88,7 +88,7 @@ export function readReplica(
 
 function readRegion(path: string, start: number): Uint8Array {
   try {
-    return readAt(path, start, SUPERBLOCK_OFFSETS[1] + META_PAGE_BYTES);
+    return readMetadataAt(path, start, SUPERBLOCK_OFFSETS[1] + META_PAGE_BYTES);
   } catch (error) {
     throw new DiskError(
       `cannot read ${path}: ${errorMessage(error)}. Run this ` +

@@ -7,7 +7,7 @@ import { newestSuperblock } from "../volume/disk/superblock.ts";
 import { bind } from "./binding.ts";
 import { ChangeDetector, type FoundSuperblock } from "./change_detector.ts";
 import { checkSize, lockDisk, releaseDisk } from "./disk.ts";
-import { readAt } from "./disk_content.ts";
+import { readMetadataAt } from "./metadata_reader.ts";
 import { diskIdentity } from "./identity.ts";
 import { examine, type Proof, type Subject } from "./proof.ts";
 import { startOfRegion } from "./replica_disk.ts";
@@ -73,7 +73,7 @@ function headOf({ location, stateFile }: Subject): Uint8Array {
     // Opening a named pipe would block.
     const { isFile, isBlockDevice } = Deno.statSync(path);
     if (isFile || isBlockDevice) {
-      return readAt(path, startOfRegion(location, stateFile), LOG_OFFSET);
+      return readMetadataAt(path, startOfRegion(location, stateFile), LOG_OFFSET);
     }
   } catch {
     // The command reports a missing or unreadable disk when it opens that disk.

@@ -17,6 +17,7 @@ import {
   readLog,
 } from "../../src/volume/disk/log_format.ts";
 import { encodeSuperblock } from "../../src/volume/disk/superblock.ts";
+import { readMetadataAt } from "../../src/disk/metadata_reader.ts";
 import { FULL } from "../size.ts";
 
 const SIZE = 128 * 1024 * 1024;
@@ -177,4 +178,35 @@ Deno.test("metadata with the wrong volume name, log size or layout version is re
     /version 7, but this version of bascule reads/,
   );
   assert.equal(internalMetadataOffset(SIZE), SIZE);
+});
+
+/** Reads a region from a disk on which the sectors at these offsets are unreadable. */
+function readAround(bytes: Uint8Array, bad: readonly number[]): Uint8Array {
+  return readMetadataAt("disk", 0, LAYOUT.bytes, (_path, from, length) => {
+    if (bad.some((at) => at >= from && at < from + length)) throw new Error("medium error");
+    return bytes.slice(from, from + length);
+  });
+}
+
+// Breaks when one sector keeps a replica closed, or when a lost transaction passes for a torn one.
+Deno.test("an unreadable sector in any page loses no superblock, extent or dirty block", () => {
+  for (const transactions of [1, 3, 8, 9]) {
+    const { bytes, extents } = region(transactions);
+    const { superblock } = readMetadata(bytes, EXPECTED);
+    for (let at = 0; at < bytes.length; at += META_PAGE_BYTES) {
+      const found = readMetadata(readAround(bytes, [at]), EXPECTED);
+      const dirty = found.bitmaps[0]!;
+      assert.deepEqual(found.superblock, superblock);
+      assert.ok(dirty.has(31_000), `offset ${at}`);
+      if (dirty.count < LAYOUT.blocks) assert.deepEqual(found.logExtents, extents, `offset ${at}`);
+    }
+  }
+});
+
+Deno.test("a disk with no readable superblock or with many unreadable pages reports its error", () => {
+  const { bytes } = region(3);
+  assert.throws(() => readAround(bytes, SUPERBLOCK_OFFSETS), /medium error/);
+  const many = Array.from({ length: 9 }, (_, page) => (1 + page) * META_PAGE_BYTES);
+  assert.throws(() => readAround(bytes, many), /medium error/);
+  assert.throws(() => readMetadata(readAround(bytes.subarray(0, -1), [0]), EXPECTED), /truncated/);
 });
