@@ -2,7 +2,7 @@
 import { NBD_STATE } from "../nbd/mod.ts";
 import type { Engine } from "../os/io/engine.ts";
 import { ERRNO } from "../os/errno.ts";
-import { dirtyBytes, isCachedAndClean } from "../os/disk/files.ts";
+import { dirtyBytes, isCachedAndClean, restoreReadahead } from "../os/disk/files.ts";
 import { Slab } from "../os/memory.ts";
 import { RequestKind } from "../volume/types.ts";
 import { allocationOf } from "../disk/disk.ts";
@@ -305,6 +305,7 @@ export class DiskIo {
     if (operation.proves) this.completions++;
     if (operation.proves && operation.kind === RequestKind.Read) this.readCompletions++;
     if (errno !== 0 && operation.kind !== RequestKind.Read) this.#files.sectors?.abandon();
+    if (errno !== 0) restoreReadahead(this.#files.dataFd);
     this.#free.push(operation);
     if (pool === this.#meta) this.#startWaitingMeta();
     else this.#stats.disk(operation.kind, operation.since);

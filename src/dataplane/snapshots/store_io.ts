@@ -1,4 +1,5 @@
 /** Carries out the operations of the snapshot layer, without ever waiting for the store. */
+import { restoreReadahead } from "../../os/disk/files.ts";
 import type { Fault } from "../../base/causes.ts";
 import { reformattedAs } from "../../disk/signatures.ts";
 import { randomBytes } from "node:crypto";
@@ -84,7 +85,11 @@ export class StoreFile implements StoreIo {
 
   readData(offset: number, length: number, at: number, done: Done): void {
     const { fd, writeback } = this.#data;
-    this.#plane.engine.read(fd, this.#slab, at, length, offset, this.#tag(length, done, writeback));
+    const tag = this.#tag(length, (errno) => {
+      if (errno !== 0) restoreReadahead(fd);
+      done(errno);
+    }, writeback);
+    this.#plane.engine.read(fd, this.#slab, at, length, offset, tag);
   }
 
   read(offset: number, length: number, at: number, done: Done): void {

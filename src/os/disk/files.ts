@@ -57,7 +57,13 @@ export function dirtyBytes(fd: number, position: number, length: number): number
   return (cacheState[2]! + cacheState[4]!) * PAGE_SIZE;
 }
 
+const FADV_NORMAL = 0;
 const FADV_DONTNEED = 4;
+
+/** Linux reduces the readahead of a descriptor at each read error, and never raises it again. */
+export function restoreReadahead(fd: number): void {
+  libc.posix_fadvise(fd, 0, 0, FADV_NORMAL);
+}
 
 /**
  * Drops the file's cached pages, so that reads come from the disk. Pages whose writeback failed
