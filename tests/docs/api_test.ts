@@ -50,7 +50,13 @@ Deno.test("the API reference lists exactly the metrics that exist, with types an
 const SECTIONS: Readonly<Record<string, readonly string[]>> = {
   "Events": ["JournalEntry"],
   "Events of all nodes": ["MergedLog", "MergedEvent", "LogSource"],
-  "Status document": ["StatusDocument", "FileStatus", "RemovedKey", "HookStatus"],
+  "Status document": [
+    "StatusDocument",
+    "FileStatus",
+    "RemovedKey",
+    "HookStatus",
+    "ConnectionFailure",
+  ],
   "Health": ["ClusterHealth", "Readiness", "SingleFailure"],
   "Problems": ["Problem", "Subject", "Remedy", "Step"],
   "Quorum": ["QuorumStatus"],
