@@ -397,21 +397,6 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     await kind.stop(never(), false);
   },
 
-  async "a health check fails only if the address keeps disappearing"() {
-    let removals = 0;
-    const log = (level: string) => {
-      if (level === "warning" && removals-- > 0) removeAddress("10.9.0.5");
-    };
-    const kind = new IpKind(config("10.9.0.5", 24), testContext({ addressLifetime: 3_600, log }));
-    await kind.start(never());
-    for (const [count, state] of [[2, "running"], [100, "stopped"]] as const) {
-      removals = count;
-      removeAddress("10.9.0.5");
-      assert.equal((await kind.monitor(never())).state, state);
-    }
-    await kind.stop(never(), false);
-  },
-
   async "an interface is chosen by subnet or name, and must exist and be up"() {
     const start = (change: Partial<IpResource>, address = "10.9.0.5") =>
       new IpKind(config(address, 24, change), testContext(), () => Infinity).start(never());

@@ -80,7 +80,7 @@ scenario("outgoing connections prefer the node's own IPv6 address to a virtual o
 scenario("every start waits while another machine has the IPv4 address");
 scenario("every start waits while another machine has the IPv6 address");
 scenario("a manually removed address is added again, with a warning");
-scenario("a health check fails only if the address keeps disappearing");
+scenario("a health check fails only if the address keeps disappearing", "repeated_removal.ts");
 scenario("an interface is chosen by subnet or name, and must exist and be up");
 scenario("a start shortly after a boot waits for its interface to appear");
 scenario("the cleanup removes a previous agent's addresses, but not the machine's own");
