@@ -81,6 +81,7 @@ export const SUBLAYERS: Readonly<Record<string, readonly string[]>> = {
   ],
   "src/volume": [
     "layer_types.ts",
+    "integrity_types.ts",
     "types.ts",
     "join_state.ts",
     "last_flush.ts",
@@ -94,6 +95,7 @@ export const SUBLAYERS: Readonly<Record<string, readonly string[]>> = {
     "history",
     "requests",
     "size",
+    "integrity",
     "copying",
     "target",
     "source",

@@ -48,7 +48,7 @@ interface Forwarded<Link> extends RelayRequest {
 /** The part of a volume's report that matters to attachments. */
 export type ServedState = Pick<
   VolumeReport,
-  "role" | "epoch" | "size" | "frozen" | "continuity" | "disk" | "store"
+  "role" | "epoch" | "size" | "frozen" | "continuity" | "disk" | "store" | "integrity"
 >;
 
 /** Each turn of the data plane calls `tick`, then passes its events, and then calls `turn`. */
@@ -230,7 +230,7 @@ export class Admission<Link> {
   get #isReadable(): boolean {
     const volume = this.#volume;
     return volume?.disk === "UpToDate" && !volume.frozen && !volume.store?.rollingBack &&
-      volume.epoch > this.#unreadableEpoch;
+      !volume.integrity?.lost.length && volume.epoch > this.#unreadableEpoch;
   }
 
   get #roster(): Roster | null {

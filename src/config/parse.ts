@@ -180,9 +180,11 @@ function quorumOf(cluster: TomlTable | undefined): QuorumMode | undefined {
 function hash(checked: Omit<Config, "file" | "hash" | "paths">, volumes: VolumeSet): string {
   const shared = {
     ...checked,
-    volumes: checked.volumes.map((volume) =>
-      volumes.declared.get(volume.name)?.defaultExport ? { ...volume, export: null } : volume
-    ),
+    volumes: checked.volumes.map(({ verify: { every, repair }, ...volume }) => ({
+      ...volume,
+      verify: { every, repair },
+      ...(volumes.declared.get(volume.name)?.defaultExport && { export: null }),
+    })),
     groups: checked.groups.map((group) => ({
       ...group,
       resources: group.resources.map((each) =>

@@ -309,10 +309,12 @@ export type SplitBrainPolicy =
 /** The keys `verify` and `verify_repair` of a volume. */
 export interface VerifySettings {
   /**
-   * The milliseconds between scheduled verifications. With the default, null, they run only on
-   * demand.
+   * The milliseconds between scheduled verifications. Null means that the default schedule
+   * applies, unless `never` is set.
    */
   readonly every: number | null;
+  /** The hash omits this, because released versions hash `"never"` like a missing key. */
+  readonly never?: true;
   /** Whether scheduled verifications repair the differing blocks. The default is false. */
   readonly repair: boolean;
 }

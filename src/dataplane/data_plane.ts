@@ -48,6 +48,7 @@ import { ATTACHMENT_BYTES, AttachmentServer } from "./attachments/server.ts";
 import { FIRST_ATTACHED_REQUEST, OWN_FLUSH } from "../attachment/admission_types.ts";
 import { ReplicaRecorder } from "./replica_recorder.ts";
 import { exemptFromWriteback } from "../os/process/scheduling.ts";
+import { SealFile } from "./seal_file.ts";
 
 /** Opens a volume. Tests can substitute their own implementation. */
 export type OpenVolume = (io: VolumeIo, init: VolumeInit, metadata: Uint8Array) => Volume;
@@ -64,6 +65,7 @@ export class DataPlane extends PlaneBuffers implements VolumeIo, ExportHost, Rep
   readonly engine: Engine;
   readonly operations: Operations;
   readonly stats: IoStats;
+  readonly seals: SealFile;
   readonly #init: WorkerInit;
   readonly #post: (message: WorkerMessage) => void;
   readonly #lease: LeaseCell;
@@ -120,7 +122,8 @@ export class DataPlane extends PlaneBuffers implements VolumeIo, ExportHost, Rep
     const places = diskFiles(replica, init.io);
     this.#disk = new ReplicaIo(this, replica, places, (tag, errno) => this.#slot.done(tag, errno));
     this.#watch = new DiskWatch(this.#disk, init.disk, (...said) => this.note(...said));
-    const data = { fd: places.dataFd, writeback: this.#disk.writeback };
+    this.seals = new SealFile(this, init.state, init.volume);
+    const data = { fd: places.dataFd, mediumFd: places.mediumFd, writeback: this.#disk.writeback };
     this.#slot = new LayerSlot(init, { plane: this, links: this.#links, data, post });
     this.#exports = new ExportServer(this, exportSettings(init, this.#replica));
     this.#commands = new CommandReceiver(engine, this.operations, init.orders, {
@@ -174,6 +177,7 @@ export class DataPlane extends PlaneBuffers implements VolumeIo, ExportHost, Rep
       this.#slot.volume.reportDiskStall(this.#watch.check(this.#now));
       this.#exports.tick(this.#watch.slow);
       this.#disk.tick();
+      this.seals.tick();
     }
     if (this.#endBy !== null && this.stats.running >= this.#endBy) {
       this.note("warning", "end-unclean", "the disk was too slow to record a clean shutdown");
@@ -277,6 +281,7 @@ export class DataPlane extends PlaneBuffers implements VolumeIo, ExportHost, Rep
   end(timeout: number): void {
     const stuck = this.engine.destroy(timeout, this.operations.discard);
     this.#replica.close(stuck > 0);
+    this.seals.close();
     // If operations are still outstanding, leak the memory, because the kernel may write to it.
     if (stuck > 0) return;
     this.#disk.free();
@@ -287,8 +292,8 @@ export class DataPlane extends PlaneBuffers implements VolumeIo, ExportHost, Rep
 
   // The disk methods of `VolumeIo`.
 
-  read(tag: number, offset: number, length: number, buffer: number, at: number): void {
-    this.#disk.read(tag, offset, length, buffer, at);
+  read(tag: number, offset: number, length: number, buffer: number, at: number, raw = false): void {
+    this.#disk.read(tag, offset, length, buffer, at, raw);
   }
 
   write(
@@ -423,7 +428,8 @@ export class DataPlane extends PlaneBuffers implements VolumeIo, ExportHost, Rep
   allocation(offset: number, length: number, extents: Uint32Array, most: number): number {
     // If the local disk does not have the data, report the range as allocated instead of asking the
     // peer.
-    const isHere = this.#report?.disk === "UpToDate" || this.#report?.disk === "Consistent";
+    const { disk, integrity } = this.#report ?? {};
+    const isHere = (disk === "UpToDate" || disk === "Consistent") && !integrity?.lost.length;
     return this.#disk.allocation(isHere, offset, length, extents, most);
   }
 

@@ -2,7 +2,12 @@
 import { NBD_STATE } from "../nbd/mod.ts";
 import type { Engine } from "../os/io/engine.ts";
 import { ERRNO } from "../os/errno.ts";
-import { dirtyBytes, isCachedAndClean, restoreReadahead } from "../os/disk/files.ts";
+import {
+  dirtyBytes,
+  dropCleanPages,
+  isCachedAndClean,
+  restoreReadahead,
+} from "../os/disk/files.ts";
 import { Slab } from "../os/memory.ts";
 import { RequestKind } from "../volume/types.ts";
 import { allocationOf } from "../disk/disk.ts";
@@ -20,6 +25,7 @@ const ZERO_BYTES = 1 << 20;
 /** The size of the buffer pool for metadata writes. */
 const META_BYTES = 8 << 20;
 const META_PIECE = 1 << 20;
+const PAGE = 4096;
 /**
  * The minimum length for sendfile(2). Shorter replies are copied, so that several can be sent
  * together.
@@ -31,6 +37,8 @@ export interface DiskFiles {
   readonly dataFd: number;
   /** See `WritebackWatch`. */
   readonly watchFd?: number | undefined;
+  /** See `LockedReplica.mediumFd`. */
+  readonly mediumFd?: number | undefined;
   /** Whether `dataFd` is a block device. */
   readonly block: boolean;
   /** Whether I/O on `dataFd` goes through the page cache. */
@@ -172,15 +180,25 @@ export class DiskIo {
   }
 
   /** See `VolumeIo.read`. */
-  read(tag: number, offset: number, length: number, buffer: number, bufferOffset: number): void {
+  read(
+    tag: number,
+    offset: number,
+    length: number,
+    buffer: number,
+    bufferOffset: number,
+    fromMedium = false,
+  ): void {
     const operation = this.#begin(tag, RequestKind.Read, length, this.#pool, buffer);
     const at = this.#pool.offset(buffer) + bufferOffset;
     const { slab } = this.#pool;
     if (this.#parts !== null && !this.#parts.isAligned(offset, length, at)) {
       return this.#parts.read(offset, slab.bytes.subarray(at, at + length), operation);
     }
+    const { dataFd, mediumFd, buffered } = this.#files;
+    const bypasses = fromMedium && buffered && (offset | length | at) % PAGE === 0;
+    if (bypasses && mediumFd === undefined) dropCleanPages(dataFd, offset, length);
     const engineTag = this.#operations.begin(operation, 0);
-    this.#engine.read(this.#files.dataFd, slab, at, length, offset, engineTag);
+    this.#engine.read(bypasses ? mediumFd ?? dataFd : dataFd, slab, at, length, offset, engineTag);
   }
 
   /** See `VolumeIo.write`. */

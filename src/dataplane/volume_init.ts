@@ -17,6 +17,7 @@ import type { Fatal, WorkerInit } from "./control/messages.ts";
 import type { DiskFiles } from "./disk_io.ts";
 import type { ReplicationSettings } from "./peers/settings.ts";
 import type { AttachmentServer } from "./attachments/server.ts";
+import { unreadablePages } from "../disk/metadata_reader.ts";
 
 const SOCKET_CALLS = ["socket", "setsockopt", "bind", "listen"];
 
@@ -84,7 +85,8 @@ export function diskFiles(replica: ReplicaDisk, io: "direct" | "buffered"): Disk
   const buffered = io === "buffered";
   const zeroing = { fastZero, fastZeroAllocated, zeroUnit };
   const metadata = { metaFd, metaStart, superblocks };
-  return { dataFd, watchFd, block, buffered, alignment, sectors, ...metadata, ...zeroing };
+  const fds = { dataFd, watchFd, mediumFd: replica.mediumFd };
+  return { ...fds, block, buffered, alignment, sectors, ...metadata, ...zeroing };
 }
 
 /**
@@ -116,6 +118,8 @@ export function volumeInit(init: WorkerInit, replica: ReplicaDisk, now: number):
     onIoError: init.onIoError,
     diskTimeout: init.diskTimeout,
     peers: init.peers.map((peer) => peer.node),
+    probesDisk: true,
+    unreadablePages: unreadablePages(replica.metadata),
     bootId: init.bootId,
     volatileCache: replica.disk.volatileCache,
     cacheLost: replica.lostCache,

@@ -84,7 +84,7 @@ export function volumeAtEnd(path: string, size: number): string | null {
       const bytes = piece.subarray(0, fill(file, at, piece));
       for (let page = 0; page + META_PAGE_BYTES <= bytes.length; page += META_PAGE_BYTES) {
         if (bytes[page] !== 0x42) continue;
-        const { superblock } = decodeSuperblock(bytes.subarray(page, page + META_PAGE_BYTES));
+        const { superblock } = decodeSuperblock(bytes.subarray(page));
         if (superblock !== undefined) return superblock.volume;
       }
     }

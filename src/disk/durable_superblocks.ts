@@ -2,8 +2,8 @@
  * The superblocks that are durable on a replica's disk. They are kept in memory, because reading them
  * back from a hung disk would block the thread, which other volumes may share.
  */
-import { LOG_OFFSET, META_PAGE_BYTES, SUPERBLOCK_OFFSETS } from "../volume/disk/layout.ts";
-import { decodeSuperblock } from "../volume/disk/superblock.ts";
+import { LOG_OFFSET, SUPERBLOCK_OFFSETS } from "../volume/disk/layout.ts";
+import { decodeSuperblock, SUPERBLOCK_BYTES } from "../volume/disk/superblock.ts";
 
 /** Positions are byte offsets in the file that holds the metadata, which move when the volume grows. */
 export class DurableSuperblocks {
@@ -12,13 +12,13 @@ export class DurableSuperblocks {
   /** Begins with the `metadata` that were read at position `start`. */
   constructor(start: number, metadata: Uint8Array) {
     for (const offset of SUPERBLOCK_OFFSETS) {
-      this.written(start + offset, metadata.subarray(offset, offset + META_PAGE_BYTES));
+      this.written(start + offset, metadata.subarray(offset, offset + SUPERBLOCK_BYTES));
     }
   }
 
   /** Must be told of every write of metadata that has become durable. */
   written(position: number, bytes: Uint8Array): void {
-    if (bytes.length !== META_PAGE_BYTES || decodeSuperblock(bytes).error !== undefined) return;
+    if (bytes.length > SUPERBLOCK_BYTES || decodeSuperblock(bytes).error !== undefined) return;
     this.#pages.set(position, new Uint8Array(bytes));
   }
 

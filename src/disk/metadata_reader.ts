@@ -11,6 +11,15 @@ const MOST_UNREADABLE = 8;
  */
 const DAMAGED = Uint8Array.from({ length: META_PAGE_BYTES }, (_, at) => 1 + (at >> 9));
 
+/** Counts the pages that {@linkcode readMetadataAt} could not read. */
+export function unreadablePages(region: Uint8Array): number {
+  let pages = 0;
+  for (let at = 0; at < region.length; at += META_PAGE_BYTES) {
+    if (DAMAGED.every((byte, i) => region[at + i] === byte)) pages++;
+  }
+  return pages;
+}
+
 /**
  * Reads the beginning of the metadata region at `start`, including both superblocks. An unreadable page
  * appears as a page with a wrong checksum, which every part of the format survives. The error is thrown

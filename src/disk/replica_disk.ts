@@ -1,6 +1,6 @@
 /** Opens, locks and reads the disk and the metadata of a replica. */
 import { errorMessage } from "../base/errors.ts";
-import { diskSize, dropPageCache } from "../os/disk/files.ts";
+import { diskSize, dropPageCache, openUncached } from "../os/disk/files.ts";
 import { openWritebackWatch } from "../os/disk/writeback.ts";
 import { geometry, internalMetadataOffset, LOG_OFFSET } from "../volume/disk/layout.ts";
 import { locateRegion } from "../volume/disk/locate.ts";
@@ -41,6 +41,8 @@ export interface LockedReplica {
   readonly metaFd: number;
   /** With buffered I/O, the descriptors through which two threads detect a failed writeback. */
   readonly watchFds: readonly [plane: number, relay: number] | readonly [];
+  /** With buffered I/O, a descriptor that reads past the page cache, if the disk allows that. */
+  readonly mediumFd?: number | undefined;
   /** The byte offset of the metadata in `metaFd`. */
   readonly metaStart: number;
   /** The whole metadata region. */
@@ -112,6 +114,8 @@ export function lockReplica(
     // A watch sees an earlier error only if no flush has reported it yet.
     const watch = () => fds[fds.push(openWritebackWatch(disk.fd)) - 1]!;
     const watchFds = io === "buffered" ? [watch(), watch()] as const : [] as const;
+    const mediumFd = io === "buffered" ? openUncached(disk.fd) : undefined;
+    if (mediumFd !== undefined) fds.push(mediumFd);
     const metaStart = startOfRegion(location, stateFile);
     const proof = requireProof(subject, readMetadataAt(metaPath, metaStart, LOG_OFFSET));
     const metadata = readRegion(metaPath, metaStart, location);
@@ -122,7 +126,8 @@ export function lockReplica(
     const identity = diskIdentity(location.disk);
     const { lostCache } = proof;
     const records = newest.error === undefined ? record(subject, newest, proof) : { verdict: {} };
-    return { disk, identity, metaFd, watchFds, metaStart, metadata, size, lostCache, ...records };
+    const files = { disk, metaFd, mediumFd, watchFds };
+    return { ...files, identity, metaStart, metadata, size, lostCache, ...records };
   } catch (error) {
     fds.forEach(releaseDisk);
     throw error;
@@ -242,8 +247,8 @@ export function openReplicaDisk(
 }
 
 /** The descriptors that a locked replica holds. */
-export function descriptorsOf({ disk, metaFd, watchFds }: LockedReplica): number[] {
-  return [...new Set([...watchFds, disk.fd, metaFd])];
+export function descriptorsOf({ disk, metaFd, mediumFd, watchFds }: LockedReplica): number[] {
+  return [...new Set([...watchFds, mediumFd ?? disk.fd, disk.fd, metaFd])];
 }
 
 /** Records the state of a cleanly closed disk, and unlocks the disk. */

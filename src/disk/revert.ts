@@ -76,6 +76,8 @@ export function revertReplica(
     update(replica, metaPath, {
       inconsistent: false,
       clean: true,
+      // These writes have bypassed the seals.
+      scrubFrom: undefined,
       rollback: source.label.rollback,
     });
     if (replica.binding) bind(own);

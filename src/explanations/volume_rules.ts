@@ -47,8 +47,9 @@ export const REPLICA_RULES = {
     "Check the other node's disk and the replication network.",
   ),
   "resync-incomplete": actNow(
-    "Some blocks cannot be read on the Primary, so the other replica cannot become up to date.",
-    "Rewrite these blocks by restoring the affected files, or replace the disk after a switchover.",
+    "Some blocks cannot be read on the Primary, so the other replica cannot become up to date " +
+      "yet. They are tried again, and are then recorded as lost.",
+    "Check the disk of the Primary, and run `bascule health`.",
   ),
   "split-brain": actNow(
     "Split brain: both nodes ran the group, or both replicas were written independently. If the " +
@@ -91,12 +92,12 @@ export const REPLICA_RULES = {
     "If blocks differ, run `bascule health`, which shows how to keep the data of either node.",
   ),
   "verify-differs": actSoon(
-    "A block differs between the replicas.",
+    "A block differs between the replicas, and no checksum shows which version is right.",
     "Check the disks and memory of both nodes to find the damaged replica. `bascule health` " +
       "shows how to keep the data of the other one.",
   ),
   "difference-repaired": actSoon(
-    "A resync has overwritten the blocks that a verification found to differ.",
+    "The blocks that differed between the replicas have been overwritten.",
     "Check the disks and memory of both nodes. `bascule snapshot list VOLUME` and " +
       "`bascule backup list VOLUME` show the copies that may contain the damage.",
   ),
@@ -140,11 +141,21 @@ export const DISK_RULES = {
   "disk-room": informational("The file system has free space again, and writes have resumed."),
   "read-error": actSoon(
     "Some blocks cannot be read from the disk. The other replica is used for them where possible.",
-    "Run `bascule volume verify VOLUME --repair`, and consider replacing the disk.",
+    "Run `bascule volume verify VOLUME`, and consider replacing the disk.",
   ),
   "read-repaired": actSoon(
     "An unreadable block was rewritten from the other replica.",
     "Consider replacing the disk.",
+  ),
+  "corruption-repaired": actSoon(
+    "A disk returned wrong data without an error. A checksum proved the other replica right, and " +
+      "the blocks were rewritten from it.",
+    "Check the disk, the controller and the memory of that node. If it has been the active node, " +
+      "clients may have read the wrong data.",
+  ),
+  "data-lost": actNow(
+    "No up-to-date replica can read a block. Reads of that block fail until it is overwritten.",
+    "Run `bascule health`, which shows how to find and restore the affected file.",
   ),
   "unreadable": actNow(
     "No replica can read a block, so a client received an I/O error.",

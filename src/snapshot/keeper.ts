@@ -12,6 +12,7 @@ import { stamped } from "./provenance.ts";
 import { SnapshotReader } from "./reader.ts";
 import { Store, type StoreHost } from "./store.ts";
 import type { Outcome, StoreIo } from "./types.ts";
+import { Lending } from "./lending.ts";
 
 /** The longest delay of a write, whatever the volume's timeout is. All times are milliseconds. */
 const MAX_DELAY_MS = 10_000;
@@ -32,6 +33,8 @@ export class Keeper implements StoreHost {
   readonly node: string;
   readonly io: StoreIo;
   readonly gate = new WriteGate(() => this.store);
+  readonly lending: Lending = new Lending(this);
+  readonly borrow = this.lending.borrow.bind(this.lending);
   port!: LayerPort;
   store: Store;
   reader: SnapshotReader;
@@ -73,7 +76,7 @@ export class Keeper implements StoreHost {
     this.useTimeout(init.timeout);
     this.#onChange = onChange;
     this.store = new Store(this);
-    this.reader = new SnapshotReader(this.store);
+    this.reader = new SnapshotReader(this.store, this);
   }
 
   /** The state of the local store. */
@@ -140,6 +143,7 @@ export class Keeper implements StoreHost {
     const clock = this.clock += elapsed;
     this.#now = now;
     this.review();
+    this.lending.review();
     if (clock - gate.cutSince > patience / 2) gate.endCut("earlier writes did not finish in time");
     if (clock - gate.heldSince >= patience) {
       store.fail(`copying to the store delayed a write for ${patience / 1000} s`);
@@ -261,7 +265,7 @@ export class Keeper implements StoreHost {
     }
     this.#arrears = this.#copied = 0;
     this.store = new Store(this);
-    this.reader = new SnapshotReader(this.store);
+    this.reader = new SnapshotReader(this.store, this);
     this.store.open();
   }
 }

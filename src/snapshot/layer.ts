@@ -7,6 +7,7 @@
  * - `keeper.ts` enforces the time limits, and `coordinator.ts` talks to the other replica.
  * - `safeguard.ts` takes the snapshot before a resync, and `rollback.ts` returns to a snapshot.
  * - `provenance.ts` relates the snapshots to generations and to repairs.
+ * - `lending.ts` fetches unreadable blocks from the snapshots of the other replica.
  * - `request_hold.ts` lets several volumes be cut at one moment.
  * - This file inserts them between the data plane and the volume, in both directions.
  *
@@ -199,6 +200,7 @@ export class SnapshotLayer implements Volume {
 
   control(peer: number, message: ControlMessage): void {
     this.#provenance.review();
+    if (this.#keeper.lending.receive(message)) return;
     if (!this.#coordinator.receive(message)) this.#volume.control(peer, message);
   }
 
@@ -308,8 +310,9 @@ export class SnapshotLayer implements Volume {
         beforeRepair: (proceed) => this.#safeguard.requestForRepair(proceed),
         peerMayHaveSnapshots: () => this.#coordinator.peer?.snapshots.length !== 0,
       },
-      write: (tag, offset, length, buffer, at, durable) => {
-        if (!keeper.gate.admits(offset, length)) {
+      write: (tag, offset, length, buffer, at, durable, restores) => {
+        if (restores) io.write(tag, offset, length, buffer, at, durable, true);
+        else if (!keeper.gate.admits(offset, length)) {
           holdWrite(tag, offset, length, buffer, at, durable);
         } else io.write(tag + CHANGES, offset, length, buffer, at, durable);
       },
@@ -355,6 +358,7 @@ export class SnapshotLayer implements Volume {
 
 function passedThrough(io: VolumeIo) {
   return {
+    seals: io.seals,
     read: io.read.bind(io),
     flush: io.flush.bind(io),
     writeMeta: io.writeMeta.bind(io),

@@ -64,12 +64,19 @@ export class Medium {
   }
 
   /** Reads the part of a chunk between two offsets of the volume. An error does not fail the store. */
-  readChunk(chunk: number, from: number, end: number, buffer: number, onError: () => void): Step {
+  readChunk(
+    chunk: number,
+    from: number,
+    end: number,
+    buffer: number,
+    onError: () => void,
+    fromMedium = false,
+  ): Step {
     const start = chunk * CHUNK_BYTES;
     const offset = Math.max(start, from - from % PAGE_BYTES);
     const length = Math.min(start + CHUNK_BYTES, Math.ceil(end / PAGE_BYTES) * PAGE_BYTES) - offset;
     const at = buffer * CHUNK_BYTES + offset - start;
-    return this.#step((done) => this.#io.readData(offset, length, at, done), onError);
+    return this.#step((done) => this.#io.readData(offset, length, at, done, fromMedium), onError);
   }
 
   /** Waits until the file or device has been opened. */

@@ -2,8 +2,9 @@
 import { CHUNK_BYTES } from "./format.ts";
 import type { Steps } from "./medium.ts";
 import { ALL_BLOCKS } from "./slot_table.ts";
-import type { Store } from "./store.ts";
+import type { Store, StoreHost } from "./store.ts";
 import { BATCH_CHUNKS, READ_CHUNKS } from "./types.ts";
+import { combinedSum } from "../volume/disk/seals.ts";
 
 /** Receives a chunk, which is valid only during the call, or null if it cannot be read. */
 export type ChunkReceiver = (data: Uint8Array | null) => void;
@@ -14,26 +15,37 @@ interface Read {
   readonly from: number;
   readonly end: number;
   readonly done: ChunkReceiver;
+  readonly heals: boolean;
 }
 
 /** The reads from one store. */
 export class SnapshotReader {
   readonly #store: Store;
+  readonly #host: StoreHost;
   readonly #buffers = Array.from({ length: READ_CHUNKS }, (_, i) => BATCH_CHUNKS + i);
   readonly #queue: Read[] = [];
   readonly #unanswered = new Set<Read>();
 
-  constructor(store: Store) {
+  constructor(store: Store, host: StoreHost) {
+    this.#host = host;
     this.#store = store;
   }
 
   /**
    * Reads a chunk within the snapshot with this id. Its bytes are valid only between the volume's
-   * offsets `from` and `end`. `done` may be called before this returns.
+   * offsets `from` and `end`. `done` may be called before this returns. With `heals`, the read waits
+   * for the repair of a chunk that is unreadable or does not match its seal.
    */
-  read(id: string, chunk: number, done: ChunkReceiver, from = 0, end = Infinity): void {
+  read(
+    id: string,
+    chunk: number,
+    done: ChunkReceiver,
+    from = 0,
+    end = Infinity,
+    heals = true,
+  ): void {
     if (this.#store.failure !== null) return done(null);
-    const read = { id, chunk, from, end, done };
+    const read = { id, chunk, from, end, done, heals };
     this.#unanswered.add(read);
     this.#queue.push(read);
     const buffer = this.#buffers.pop();
@@ -71,15 +83,42 @@ export class SnapshotReader {
     this.#buffers.push(buffer);
   }
 
-  *#reading({ id, chunk, from, end }: Read, buffer: number): Steps<boolean> {
+  /** Reads from the volume's disk. Returns false if the data is unreadable or known to be wrong. */
+  *#readingDisk(read: Read, size: number, buffer: number, isRetry: boolean): Steps<boolean> {
+    const [{ medium }, { port, io }, { chunk }] = [this.#store, this.#host, read];
+    const start = chunk * CHUNK_BYTES;
+    const stop = Math.min(start + CHUNK_BYTES, port.size());
+    const isListed = port.damageIn(start, CHUNK_BYTES) !== null;
+    // The seal of a chunk with known damage would withhold the intact blocks too.
+    const isSealed = !isListed && port.isSealed(chunk);
+    const from = isSealed ? start : Math.max(start, read.from);
+    const end = isSealed ? stop : Math.min(stop, read.end, size);
+    let isGood = true;
+    yield medium.readChunk(chunk, from, end, buffer, () => isGood = false, isRetry);
+    if (!isGood && !isRetry && !isListed) port.readFailed(chunk);
+    if (!isGood || !isSealed) return isGood && port.damageIn(from, end - from) !== "void";
+    const sum = combinedSum(io.sums(medium.buffer(buffer).subarray(0, stop - start)));
+    yield (next) =>
+      port.sealOf(chunk, (seal) => {
+        isGood = seal === null || seal === sum;
+        next();
+      });
+    return isGood;
+  }
+
+  *#reading(read: Read, buffer: number): Steps<boolean> {
+    const { id, chunk } = read;
     const { medium, table, ready } = this.#store;
     const snapshot = ready.find(({ label }) => label.id === id);
     if (snapshot === undefined) return false;
     let slot = table.find(chunk, snapshot.serial);
     let isReadable = true;
     if (slot < 0) {
-      const limit = Math.min(end, snapshot.label.size);
-      yield medium.readChunk(chunk, from, limit, buffer, () => isReadable = false);
+      isReadable = yield* this.#readingDisk(read, snapshot.label.size, buffer, !read.heals);
+      if (!isReadable && read.heals && table.find(chunk, snapshot.serial) < 0) {
+        yield (next) => this.#host.port.heal(chunk, next);
+        isReadable = yield* this.#readingDisk(read, snapshot.label.size, buffer, true);
+      }
       // The chunk may have been preserved and overwritten during the read.
       slot = table.find(chunk, snapshot.serial);
     }

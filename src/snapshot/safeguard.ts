@@ -12,7 +12,7 @@ const TIMEOUT_MS = 10_000;
 interface Waiting {
   readonly kind: string;
   readonly since: number;
-  readonly proceed: () => void;
+  readonly callbacks: (() => void)[];
   hasBegun: boolean;
 }
 
@@ -21,6 +21,8 @@ export class Safeguard {
   readonly #keeper: Keeper;
   #waiting: Waiting | null = null;
   #isTaking = false;
+  /** Each chunk of a repair asks for the snapshot, which is worthless once the first has passed. */
+  #attempted = "";
 
   constructor(keeper: Keeper) {
     this.#keeper = keeper;
@@ -35,13 +37,20 @@ export class Safeguard {
   request(discards: boolean, proceed: () => void): void {
     if (!discards && !this.#keeper.io.beforeResync) return proceed();
     const kind = discards ? BEFORE_DISCARD : BEFORE_RESYNC;
-    this.#waiting = { kind, since: this.#keeper.clock, proceed, hasBegun: false };
+    this.#waiting = { kind, since: this.#keeper.clock, callbacks: [proceed], hasBegun: false };
     this.review();
   }
 
   /** See `LayerHooks.beforeRepair`. */
   requestForRepair(proceed: () => void): void {
-    this.#waiting = { kind: BEFORE_REPAIR, since: this.#keeper.clock, proceed, hasBegun: false };
+    const waiting = this.#waiting;
+    if (waiting?.kind === BEFORE_REPAIR) return void waiting.callbacks.push(proceed);
+    this.#waiting = {
+      kind: BEFORE_REPAIR,
+      since: this.#keeper.clock,
+      callbacks: [proceed],
+      hasBegun: false,
+    };
     this.review();
   }
 
@@ -64,7 +73,10 @@ export class Safeguard {
     const suffix = kind === BEFORE_REPAIR ? port.history().overwritten : id.slice(-6);
     const name = kind === BEFORE_RESYNC ? kind : `${kind}-${suffix}`;
     // An interrupted repair already has its snapshot.
-    if (kind === BEFORE_REPAIR && store.has(name)) return this.#proceed(waiting);
+    if (kind === BEFORE_REPAIR && (store.has(name) || name === this.#attempted)) {
+      return this.#proceed(waiting);
+    }
+    this.#attempted = name;
     waiting.hasBegun = this.#isTaking = true;
     const label = { id, name, kind, at: port.wall(), frozen: false, size: port.size() };
     // The resync replaces the replica's `rollback` field, which a revert must restore with the data.
@@ -75,8 +87,8 @@ export class Safeguard {
     });
   }
 
-  #proceed({ proceed }: Waiting): void {
+  #proceed({ callbacks }: Waiting): void {
     this.#waiting = null;
-    proceed();
+    for (const proceed of callbacks) proceed();
   }
 }

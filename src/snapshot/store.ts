@@ -10,7 +10,14 @@
 import type { Cause, Fault } from "../base/causes.ts";
 import type { LayerPort } from "../volume/layer_types.ts";
 import type { SnapshotLabel, StoreReport } from "../wire/snapshot_frames.ts";
-import { CHUNK_BYTES, MAX_SNAPSHOTS, slotOffset, slotsIn, type StoreHeader } from "./format.ts";
+import {
+  CHUNK_BYTES,
+  MAX_SNAPSHOTS,
+  PAGE_BYTES,
+  slotOffset,
+  slotsIn,
+  type StoreHeader,
+} from "./format.ts";
 import { Medium, type Step, type Steps } from "./medium.ts";
 import { BEFORE_DISCARD, BEFORE_RESYNC } from "./names.ts";
 import { isSuspect } from "./provenance.ts";
@@ -31,6 +38,8 @@ export interface StoreHost {
   readonly volume: string;
   readonly io: StoreIo;
   readonly port: LayerPort;
+  /** See `Lending.borrow`. */
+  borrow(ids: readonly string[], offset: number, done: (data: Uint8Array | null) => void): void;
   /** Up to `most` different chunks that writes are waiting for. */
   wanted(most: number): number[];
   /** Waiting writes may be able to proceed. */
@@ -353,17 +362,42 @@ export class Store {
     yield chunks.map((chunk, i) =>
       medium.readChunk(chunk, 0, this.#extent, i, () => unreadable.push(chunk))
     );
-    for (const chunk of unreadable) {
+    for (const [i, chunk] of chunks.entries()) {
+      const isVoid = this.#host.port.damageIn(chunk * CHUNK_BYTES, CHUNK_BYTES) === "void";
+      if (!isVoid && (!unreadable.includes(chunk) || (yield* this.#salvaging(chunk, i)))) continue;
       const text = `the disk cannot be read at offset ${chunk * CHUNK_BYTES}`;
-      this.dropReaders(chunk, -1, { cause: "disk-io", text });
+      return this.dropReaders(chunk, -1, { cause: "disk-io", text });
     }
-    if (unreadable.length > 0) return;
     const slots = chunks.map((chunk, i) => table.reserve(chunk, serial, medium.buffer(i)));
     this.copied += slots.length;
     yield medium.writeSlots(table, slots);
     yield medium.writeEntries(table, slots);
     for (const slot of slots) table.publish(slot);
     this.#host.progressed();
+  }
+
+  /** Reads a chunk block by block, and borrows the unreadable blocks. Returns whether it is whole. */
+  *#salvaging(chunk: number, buffer: number): Steps<boolean> {
+    const [{ medium, table }, host, start] = [this, this.#host, chunk * CHUNK_BYTES];
+    const ids = this.#snapshots.filter(({ serial }) => table.find(chunk, serial) < 0)
+      .map(({ label }) => label.id);
+    host.port.readFailed(chunk);
+    host.port.heal(chunk);
+    for (let at = start; at < Math.min(start + CHUNK_BYTES, this.#extent); at += PAGE_BYTES) {
+      let isMissing = false;
+      yield medium.readChunk(chunk, at, at + PAGE_BYTES, buffer, () => isMissing = true, true);
+      if (!isMissing) continue;
+      if (host.port.damageIn(at, PAGE_BYTES) !== null) return false;
+      yield (next) =>
+        host.borrow(ids, at, (data) => {
+          isMissing = data === null;
+          // After a failure, the memory may belong to the next store.
+          if (data !== null && this.failure === null) medium.buffer(buffer).set(data, at - start);
+          next();
+        });
+      if (isMissing) return false;
+    }
+    return true;
   }
 
   #drop(snapshots: readonly Snapshot[], why: Fault): void {

@@ -33,8 +33,10 @@ export interface StoreIo {
   readonly memory: Uint8Array;
   /** Calls `done`, possibly at once, when `bytes` and `unusable` are known. */
   whenOpened(done: Done): void;
-  /** Reads from the volume's disk. */
-  readData(offset: number, length: number, at: number, done: Done): void;
+  /** Reads from the volume's disk. See `VolumeIo.read`. */
+  readData(offset: number, length: number, at: number, done: Done, fromMedium?: boolean): void;
+  /** The checksums of these blocks, as `VolumeIo.sums` computes them. */
+  sums(blocks: Uint8Array): Uint32Array;
   /** Reads from the store. */
   read(offset: number, length: number, at: number, done: Done): void;
   /** Writes to the store. The data is durable when the write is done. */

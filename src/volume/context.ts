@@ -20,6 +20,8 @@ import { Callbacks } from "./tags.ts";
 import { TaskQueue } from "./task_queue.ts";
 import type { ReplicaCommand, VolumeInit, VolumeIo, VolumeTuning } from "./types.ts";
 import type { Rule } from "../explanations/rules.ts";
+import { DamageList } from "./disk/damage_list.ts";
+import { Seals } from "./disk/seals.ts";
 
 /** The errno for a request to a replica that is not Primary. */
 export const ESHUTDOWN = 108;
@@ -56,6 +58,10 @@ export class VolumeContext {
   /** The blocks that the peer may be missing. A volume without a peer has a bitmap too. */
   readonly bitmap: DirtyBitmap;
   readonly bitmapWriter: BitmapWriter;
+  readonly damage: DamageList;
+  readonly seals: Seals;
+  /** Whether the version of the last connected peer has the messages about damaged blocks. */
+  peerHeals = false;
   /** Limits the rate of resyncs and verifications, to protect the latency of clients. */
   readonly pace: ResyncThrottle;
   /** Why the replicas are not connected. */
@@ -142,6 +148,8 @@ export class VolumeContext {
    * writes.
    */
   opened = false;
+  /** Whether the replica is closed or closing. Further work would invalidate the `clean` flag. */
+  closed = false;
   /** The callbacks of `whenDrained` that are waiting for local I/O to finish. */
   #drainCallbacks: (() => void)[] = [];
   #dataIo = 0;
@@ -181,6 +189,17 @@ export class VolumeContext {
     );
     this.bitmap = metadata.bitmaps[PEER] ?? new DirtyBitmap(metadata.layout, PEER);
     this.bitmapWriter = new BitmapWriter(this.writeMetadata, this.lock, this.bitmap);
+    this.seals = new Seals(this.bitmap.stamps, io.seals);
+    this.damage = new DamageList(metadata.superblock.annex, (annex, done) => {
+      this.changed = true;
+      if (this.failure === null) this.superblock.update({ annex }, done);
+      else done();
+    });
+  }
+
+  /** Whether background work may use the disk. */
+  get isUsable(): boolean {
+    return this.opened && !this.closed && this.failure === null;
   }
 
   /**
@@ -358,6 +377,19 @@ export class VolumeContext {
     this.changed = true;
     this.tasks.end();
     this.onFailure();
+  }
+
+  /** Adds to a counter of the disk. It is stored within a second. */
+  countErrors(counter: "readErrors" | "corruptBlocks" | "repairedBlocks", added = 1): void {
+    const { errors } = this.damage;
+    const lastErrorAt = counter === "repairedBlocks" ? errors.lastErrorAt : this.wallClock;
+    this.damage.errors = { ...errors, [counter]: errors[counter] + added, lastErrorAt };
+  }
+
+  /** Counts and logs a read error of the local disk. */
+  readFailed(text: string, known: Readonly<Record<string, number>> = {}): void {
+    this.countErrors("readErrors");
+    this.logEvent("warning", "read-error", text, known);
   }
 
   /** Logs an event of this volume. */

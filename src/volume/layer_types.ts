@@ -32,7 +32,7 @@ export interface LayerHooks {
    * `discards` is true if the resync discards the replica's changes after a split brain.
    */
   beforeResync(discards: boolean, proceed: () => void): void;
-  /** A resync will overwrite the blocks that a verification found to differ. */
+  /** A repair will overwrite blocks that a verification found to differ. */
   beforeRepair(proceed: () => void): void;
   /** Whether a write may use space in the store of the other replica. */
   peerMayHaveSnapshots(): boolean;
@@ -74,6 +74,18 @@ export interface LayerPort {
   history(): DataHistory;
   /** See `Superblock.copied`. */
   setCopied(copied: Copied | undefined, done?: () => void): void;
+  /** The worst entry of the damage list for a range of bytes. See `disk/damage_list.ts`. */
+  damageIn(offset: number, length: number): "void" | "listed" | null;
+  /** Whether the extent of a chunk is sealed. Seals and snapshots have chunks of the same size. */
+  isSealed(chunk: number): boolean;
+  /** Looks up the checksum of a sealed chunk. `done` may be called at once. */
+  sealOf(chunk: number, done: (sum: number | null) => void): void;
+  /** Counts and logs a failed read of a chunk. */
+  readFailed(chunk: number): void;
+  /** Has a chunk examined and repaired. That waits for all writes to the chunk. */
+  heal(chunk: number, done?: () => void): void;
+  /** Whether the peer is connected, and can be asked for the blocks of its snapshots. */
+  peerLends(): boolean;
   /** Flushes the disk. */
   flush(done: () => void): void;
   /** Logs an event of the volume. */

@@ -1,4 +1,4 @@
-/** Carries out operator commands: connect, disconnect, discard, accept, verify and resize. */
+/** Carries out operator commands: connect, disconnect, discard, accept, verify, repair and resize. */
 
 import { PEER, type VolumeContext } from "./context.ts";
 import type { Walks } from "./copying/walks.ts";
@@ -9,6 +9,8 @@ import type { Resizing } from "./size/resizing.ts";
 import type { SourceLink } from "./source/source_link.ts";
 import type { TargetLink } from "./target/target_link.ts";
 import type { VolumeOperation } from "./types.ts";
+import type { RepairOrder } from "./integrity_types.ts";
+import type { Upkeep } from "./upkeep.ts";
 
 /** The components that operator commands act on. */
 export interface OperateParts {
@@ -16,6 +18,7 @@ export interface OperateParts {
   readonly target: TargetLink;
   readonly walks: Walks;
   readonly resizing: Resizing;
+  readonly upkeep: Upkeep;
 }
 
 /**
@@ -23,17 +26,37 @@ export interface OperateParts {
  */
 export function runOperatorCommand(
   context: VolumeContext,
-  { source, target, walks, resizing }: OperateParts,
-  what: VolumeOperation,
+  parts: OperateParts,
+  { what, ...order }: { readonly what: VolumeOperation } & RepairOrder,
   done: (error: string | null) => void,
 ): void {
-  const { disconnection, superblock, init, role } = context;
+  const [{ damage }, { resizing, upkeep }] = [context, parts];
+  if (what === "clear-errors") {
+    damage.errors = { ...damage.errors, lastErrorAt: 0 };
+    damage.commit();
+    return damage.whenStored(() => context.failure === null && done(null));
+  }
+  if (what === "repair" && (context.role === "Primary" || !context.hasPeer)) {
+    const refusal = upkeep.repair(order);
+    context.changed = true;
+    return done(refusal);
+  }
   if (what === "resize") {
     resizing.retry();
     return done(null);
   }
   if (what === "accept") return acceptChange(context, done);
   if (!context.hasPeer) return done("this command needs two replicas, but the volume has only one");
+  runWithPeer(context, parts, what, done);
+}
+
+function runWithPeer(
+  context: VolumeContext,
+  { source, target, walks }: OperateParts,
+  what: VolumeOperation,
+  done: (error: string | null) => void,
+): void {
+  const { disconnection, superblock, init, role } = context;
   const peer = init.peers[PEER]!;
   const primary = role === "Primary";
   context.changed = true;
@@ -80,7 +103,7 @@ export function runOperatorCommand(
       return done(
         what === "verify-cancel"
           ? walks.verify.cancel()
-          : walks.verify.begin(what === "verify-repair"),
+          : walks.verify.begin(what === "verify-repair" ? "own" : null, true),
       );
   }
 }

@@ -12,6 +12,7 @@ import type { Resizing } from "./size/resizing.ts";
 import type { SourceLink } from "./source/source_link.ts";
 import type { TargetLink } from "./target/target_link.ts";
 import type { PeerReport, VolumeReport } from "./types.ts";
+import type { Upkeep } from "./upkeep.ts";
 
 /** The state of the local replica, with the names that DRBD uses. */
 export function diskState(context: VolumeContext): DiskState {
@@ -40,15 +41,16 @@ export interface ReportedParts {
   readonly walks: Walks;
   readonly resizing: Resizing;
   readonly writes: WritePath;
+  readonly upkeep: Upkeep;
 }
 
 export function volumeReport(
   context: VolumeContext,
-  { log, source, target, walks: { resync, verify }, resizing: { report: growth }, writes }:
+  { log, source, target, walks: { resync, verify }, resizing: { report: growth }, writes, upkeep }:
     ReportedParts,
 ): VolumeReport {
   const own = context.superblock.durable;
-  const { init } = context;
+  const { init, damage } = context;
   const soleValid = own.sole !== null && own.sole === context.superblock.value.sole &&
     (own.sole.bootId === init.bootId || init.soleBoot) && own.changed === undefined;
   const primary = context.role === "Primary";
@@ -74,7 +76,8 @@ export function volumeReport(
     pending: own.pending,
     ...(own.lineage !== "" && { lineage: own.lineage }),
     ...(own.verified && { verified: own.verified }),
-    ...(own.audit?.differs && context.hasPeer && { differs: true }),
+    ...((own.audit?.differs || damage.hasDisputes) && context.hasPeer && { differs: true }),
+    integrity: upkeep.report,
     ...(own.discard === true && { discard: true }),
     ...(context.disconnection.standAloneReason !== null &&
       { standAlone: context.disconnection.standAloneReason }),
@@ -91,7 +94,7 @@ export function volumeReport(
       node,
       connection: primary ? source.connection : target.connection,
       disk: primary ? source.peerDisk : target.peerDisk,
-      outOfSyncBytes: context.bitmap.count * BLOCK_BYTES,
+      outOfSyncBytes: (context.bitmap.count + (primary ? damage.disputedBlocks : 0)) * BLOCK_BYTES,
       ...(primary && source.connection === "Connecting" &&
         context.disconnection.linkError !== null &&
         { why: context.disconnection.linkError }),

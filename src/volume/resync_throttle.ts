@@ -101,6 +101,11 @@ export class ResyncThrottle {
     this.#ceiling = bytesPerSecond;
   }
 
+  /** Whether clients have completed requests recently. */
+  get hasClients(): boolean {
+    return this.#limit !== Infinity;
+  }
+
   /** The batch size and concurrency to use now. */
   get batchLimits(): BatchLimits {
     return this.#limit === Infinity ? IDLE : BUSY;

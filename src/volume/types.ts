@@ -21,6 +21,8 @@ import type { BlockSums } from "../wire/block_frames.ts";
 import type { ControlMessage, SplitView } from "../wire/link_frames.ts";
 import type { DataHeader } from "../wire/replication.ts";
 import type { LayerCommand, LayerHooks, SnapshotsReport } from "./layer_types.ts";
+import type { VerifyResult } from "../wire/audit.ts";
+import type { IntegrityReport, RepairOrder, SealStore } from "./integrity_types.ts";
 
 /** Index of a buffer of the data plane; -1 for none. */
 export type BufferHandle = number;
@@ -51,17 +53,20 @@ export type ConnectionState =
 export interface VolumeIo {
   /** Present if the disk operations pass through the snapshot layer. */
   readonly layer?: LayerHooks;
-  /** Reads from the data area of the local disk. */
+  /** Without it, no extent is sealed. */
+  readonly seals?: SealStore | undefined;
+  /** Reads from the data area of the local disk. `fromMedium` bypasses the page cache. */
   read(
     tag: number,
     offset: number,
     length: number,
     buffer: BufferHandle,
     bufferOffset: number,
+    fromMedium?: boolean,
   ): void;
   /**
    * Writes to the data area. With `durable` (FUA), the write completes only when it is on stable
-   * storage.
+   * storage. A write that `restores` damaged blocks does not change the content of the volume.
    */
   write(
     tag: number,
@@ -70,6 +75,7 @@ export interface VolumeIo {
     buffer: BufferHandle,
     bufferOffset: number,
     durable: boolean,
+    restores?: boolean,
   ): void;
   /**
    * Deallocates a range of the data area. It must read as zeroes afterwards, although NBD does not
@@ -183,10 +189,11 @@ export interface VolumeReport extends ReplicaReport {
    * Whether an operator has allowed this replica to be overwritten with the other replica's data.
    */
   readonly discard?: boolean;
-  /** The last verification that this replica completed as Primary. */
+  /** The last verification that either replica completed as Primary. */
   readonly verified?: VerifyResult;
   /** A verification has found a difference that has not been repaired. */
   readonly differs?: boolean;
+  readonly integrity?: IntegrityReport;
   /** Why the local disk is no longer used. */
   readonly failure?: string;
   readonly failureCause?: Cause;
@@ -239,17 +246,7 @@ export interface SplitBrain {
   readonly peer: SplitView;
 }
 
-/** The result of a verification. */
-export interface VerifyResult {
-  /** When the verification finished, in milliseconds since 1970. */
-  readonly at: number;
-  /** The number of blocks that differed. */
-  readonly differing: number;
-  /** Whether a resync was started to copy the differing blocks to the Secondary. */
-  readonly repaired: boolean;
-  /** Blocks that could not be read on the Primary, and so were not compared. */
-  readonly unread?: number;
-}
+export type { VerifyResult };
 
 /** The progress of a resync or a verification. */
 export interface WalkProgress {
@@ -312,6 +309,8 @@ export const VOLUME_OPERATIONS = [
   "verify",
   "verify-repair",
   "verify-cancel",
+  "repair",
+  "clear-errors",
   "resize",
 ] as const;
 /** One of {@linkcode VOLUME_OPERATIONS}. */
@@ -359,7 +358,7 @@ export type ReplicaCommand =
   /** No volume of the group has writes of its own on this node: the replica may be overwritten. */
   | { readonly type: "giveWay" }
   /** An operator command, which is answered by `operated`. */
-  | { readonly type: "operate"; readonly id: number; readonly what: VolumeOperation }
+  | { readonly type: "operate"; readonly id: number; readonly what: VolumeOperation } & RepairOrder
   /** Only for a volume with the snapshot layer, which answers by `operated`. */
   | { readonly type: "snapshot"; readonly id: number } & LayerCommand
   /** The volume has left its group. The versions of the next group's records are unrelated. */
@@ -411,6 +410,10 @@ export interface VolumeInit {
    * failed.
    */
   readonly diskTimeout: number;
+  /** Whether the disk is read periodically, so that its failure is noticed without clients. */
+  readonly probesDisk?: boolean;
+  /** The pages of the metadata that could not be read. */
+  readonly unreadablePages?: number;
   /** The nodes of the other replicas. Arguments named `peer` are indexes into this list. */
   readonly peers: readonly string[];
   /** The Linux boot id, which distinguishes a restart of the agent from a reboot. */

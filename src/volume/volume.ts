@@ -3,8 +3,9 @@
  *
  * Each folder depends only on earlier ones: `disk/` (metadata), `history/` (which replica is out of
  * date, and which may be Primary), `requests/` (client requests and the activity log), `size/`
- * (resizing), `copying/` (resync and verification), `target/` and `source/` (the Secondary's and
- * the Primary's ends of the link), and `roles/` (promotion and demotion).
+ * (resizing), `integrity/` (the repair of damaged blocks), `copying/` (resync and verification),
+ * `target/` and `source/` (the Secondary's and the Primary's ends of the link), and `roles/`
+ * (promotion and demotion).
  *
  * The data plane calls the methods below one at a time, and carries out the calls that they make on
  * {@linkcode VolumeIo}. No method of `VolumeIo` may call back into the volume before it has
@@ -53,9 +54,10 @@ import type {
   RequestKind,
   VolumeInit,
   VolumeIo,
-  VolumeOperation,
   VolumeReport,
 } from "./types.ts";
+import { Healer } from "./integrity/healer.ts";
+import { Upkeep } from "./upkeep.ts";
 
 /** One node's replica of one volume. Times are milliseconds of one monotonic clock. */
 export interface Volume {
@@ -183,10 +185,11 @@ class VolumeMachine implements Volume {
     }, metadata.logSequence);
     this.#source = new SourceLink(context, table);
     this.#lastWrite = new LastWrite(context, this.#source);
-    this.#reads = new ReadPath(context, table, this.#requests, this.#source);
-    this.#writes = new WritePath(context, log, this.#requests, this.#source);
+    const healer = this.#newHealer();
+    this.#reads = new ReadPath(context, table, this.#requests, this.#source, healer);
+    this.#writes = new WritePath(context, table, log, this.#requests, this.#source, healer);
     this.#flushes = new FlushPath(context, table, log, this.#requests, this.#source);
-    this.#walks = new Walks(context, table, this.#walkHost());
+    this.#walks = new Walks(context, table, this.#walkHost(log, healer));
     this.#detachment = new Detachment(context, this.#source, {
       table,
       log,
@@ -222,14 +225,7 @@ class VolumeMachine implements Volume {
       target: this.#target,
       detachment: this.#detachment,
     });
-    this.#parts = {
-      log,
-      source: this.#source,
-      target: this.#target,
-      walks: this.#walks,
-      resizing: this.#resizing,
-      writes: this.#writes,
-    };
+    this.#parts = this.#reportedParts(log);
     context.onFailure = () => this.#roles.diskFailed();
     io.layer?.bind(layerPort(context, this.#parts));
     this.#roles.open(metadata);
@@ -296,7 +292,7 @@ class VolumeMachine implements Volume {
   accepted(peer: number): void {
     this.#checkPeer(peer);
     this.#source.replaced();
-    if (this.#roles.closed) this.#context.io.hangUp(peer);
+    if (this.#context.closed) this.#context.io.hangUp(peer);
     else this.#target.accepted();
     this.#reportIfChanged();
   }
@@ -331,6 +327,8 @@ class VolumeMachine implements Volume {
       case "SYNCREADY":
       case "DETACHED":
       case "UNREADABLE":
+      case "STAMPED":
+      case "HEAL":
       case "JOINED":
       case "PONG":
         this.#source.control(message);
@@ -342,7 +340,7 @@ class VolumeMachine implements Volume {
   }
 
   handleCommand(command: ReplicaCommand): void {
-    if (command.type === "operate") this.#operate(command.id, command.what);
+    if (command.type === "operate") this.#operate(command);
     else if (command.type === "resize") this.#resizing.setConfiguredSize(command.size);
     else if (command.type === "peer") this.#context.renamePeer(command.node);
     else if (command.type === "tune") this.#context.tune(command.settings);
@@ -374,6 +372,8 @@ class VolumeMachine implements Volume {
     this.#writes.tick();
     this.#detachment.tick();
     this.#resizing.tick();
+    this.#parts.upkeep.tick();
+    if (context.serving && context.isUsable && !context.draining) this.#parts.log.tick(context.now);
     const dirty = context.bitmap.count;
     const { resync, verify } = this.#walks;
     const progressed = resync.active || verify.active || this.#target.busy ||
@@ -397,13 +397,15 @@ class VolumeMachine implements Volume {
   }
 
   /** Queues an operator command behind any pending role changes. */
-  #operate(id: number, what: VolumeOperation): void {
+  #operate({ id, ...order }: Extract<ReplicaCommand, { type: "operate" }>): void {
     const context = this.#context;
     const answer = (error: string | null) =>
       context.io.sendToCluster({ type: "operated", id, error });
     context.tasks.add(
       (done) => {
-        runOperatorCommand(context, this.#parts, what, (error) => {
+        runOperatorCommand(context, this.#parts, order, (error) => {
+          // The caller may read the status as soon as it has the answer.
+          if (order.what === "repair") this.#reportIfChanged();
           answer(error);
           done();
         });
@@ -412,7 +414,28 @@ class VolumeMachine implements Volume {
     );
   }
 
-  #walkHost(): WalksHost {
+  #newHealer(): Healer {
+    const source = this.#source;
+    return new Healer(this.#context, this.#table, {
+      session: () => source.streaming ? source.session : 0,
+      isActive: () => this.#roles.replicates,
+      sendAudit: () => source.recordChanged(),
+      unblocked: (op) => this.#requests.unblocked(op),
+    });
+  }
+
+  #reportedParts(log: ActivityLog): ReportedParts {
+    const [source, target, walks] = [this.#source, this.#target, this.#walks];
+    const upkeep = new Upkeep(this.#context, {
+      ...walks,
+      source,
+      target,
+      requests: this.#requests,
+    });
+    return { log, source, target, walks, upkeep, resizing: this.#resizing, writes: this.#writes };
+  }
+
+  #walkHost(log: ActivityLog, healer: Healer): WalksHost {
     const source = this.#source;
     return {
       sendFrame: (op, kind, flags, head) => source.sendFrame(op, kind, flags, head),
@@ -424,7 +447,10 @@ class VolumeMachine implements Volume {
       },
       recordChanged: () => source.recordChanged(),
       repair: () => source.repair(),
-      scrub: (offset, length) => this.#requests.scrub(offset, length),
+      healer,
+      sendSeal: (extent, sums) =>
+        source.sendControl({ type: "SEAL", session: source.session, extent, sums: [...sums] }),
+      retire: (extent) => log.retire(extent),
     };
   }
 
@@ -439,6 +465,7 @@ class VolumeMachine implements Volume {
     if (op.writes) this.#writes.start(op);
     else if (op.kind === OpKind.Read) this.#reads.start(op);
     else if (isWalk(op)) this.#walks.start(op);
+    else if (op.kind === OpKind.Heal) this.#walks.healer.start(op);
     else this.#flushes.start(op);
   }
 
@@ -452,7 +479,7 @@ class VolumeMachine implements Volume {
       else if (op.kind === OpKind.Read) this.#reads.localDone(op, errno);
       else if (isWalk(op)) this.#walks.localDone(op, errno);
       else this.#flushes.localDone(op, errno);
-    } else if (errno !== 0) {
+    } else if (errno !== 0 && op.kind !== OpKind.Verify) {
       this.#context.fail("an I/O request failed during the demotion", errno);
     }
     this.#context.dataIoEnded();

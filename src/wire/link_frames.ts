@@ -1,8 +1,9 @@
 /** The types of the messages that two replicas exchange on a replication link. */
-import type { Audit } from "./audit.ts";
+import type { Audit, VerifyResult } from "./audit.ts";
 import type { ReplicationProtocol } from "../config/types.ts";
 import type { SnapshotMessage } from "./snapshot_frames.ts";
 import type { AttachmentMessage } from "./attachment_frames.ts";
+import type { Damage, IntegrityMessage } from "./integrity_frames.ts";
 
 /** Data frames of the replication link. The codec is `wire/replication.ts`. */
 export const enum FrameKind {
@@ -74,6 +75,8 @@ export type ControlMessage =
     readonly protocol: ReplicationProtocol;
     /** Only for a shared volume, see the superblock. */
     readonly continuity?: string;
+    /** Both ends support the messages about damaged blocks. */
+    readonly heals?: boolean;
     /** The ID that the Primary generated for this session. */
     readonly session: number;
   }
@@ -100,6 +103,8 @@ export type ControlMessage =
     /** No volume of its group has acknowledged a write since `generations.bitmap`. */
     readonly givesWay?: boolean;
     readonly audit?: Audit;
+    /** Present unless the replica's list is empty. */
+    readonly damage?: Damage;
     /** The superblock's `mark`, by which an old copy of a disk is detected. */
     readonly mark?: number;
     readonly session: number;
@@ -161,6 +166,7 @@ export type ControlMessage =
     readonly generation: string;
     readonly upToDate: readonly string[];
     readonly audit?: Audit;
+    readonly verified?: VerifyResult;
     /** The new `mark` for the replica to store in its superblock. */
     readonly mark?: number;
   }
@@ -170,7 +176,7 @@ export type ControlMessage =
    */
   | { readonly type: "DETACH"; readonly session: number; readonly epoch: number }
   | { readonly type: "DETACHED"; readonly session: number }
-  /** Replica → Primary: the READ with this sequence number failed on the replica's disk. */
+  /** Replica → Primary: a READ, SUMS or partial write has met an unreadable block. */
   | { readonly type: "UNREADABLE"; readonly session: number; readonly seq: number }
   /**
    * Primary → replica: grow to `size` bytes, with zeroes from offset `from`, which is the Primary's
@@ -194,5 +200,6 @@ export type ControlMessage =
   | { readonly type: "NO_HOLES" }
   /** Primary → replica, handled by the data plane: the Primary's TCP clients. */
   | { readonly type: "CLIENTS"; readonly clients: readonly ClientEnds[] }
+  | IntegrityMessage
   | AttachmentMessage
   | SnapshotMessage;

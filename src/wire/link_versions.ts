@@ -9,10 +9,11 @@
  * - 5: NO_HOLES, and periodic renewal of encryption keys.
  * - 6: optional authentication of each frame.
  * - 7: the messages about snapshots, which only a replica with a snapshot store sends.
+ * - 8: the damage list, seals, and the repair of single blocks in both directions.
  */
 
 /** The range of replication protocol versions that this program supports. */
-export const LINK_VERSIONS = { oldest: 1, newest: 7 } as const;
+export const LINK_VERSIONS = { oldest: 1, newest: 8 } as const;
 
 /** The first version with CLIENTS. */
 export const CLIENTS_SINCE = 4;
@@ -28,3 +29,6 @@ export const PROOFS_SINCE = 6;
 
 /** The first version with the messages about snapshots. */
 export const SNAPSHOTS_SINCE = 7;
+
+/** The first version with the messages about damaged blocks. */
+export const HEALING_SINCE = 8;

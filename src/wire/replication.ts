@@ -8,7 +8,8 @@
  *  0     4   magic "BSRP"
  *  4     1   protocol version, 1
  *  5     1   kind: 0 control, else a FrameKind
- *  6     2   flags: 1 = FUA, 2 = only compare (SUMS); others must be 0
+ *  6     2   flags: 1 = FUA, 2 = only compare (SUMS, READ), 4 to 16 = a repair (WRITE),
+ *            32 = a partial write that can be repeated; others must be 0
  *  8     4   session ID, from the HELLO of the Primary
  * 12     4   seq: chosen by the asking side, echoed in the answer
  * 16     8   offset in the volume, bytes, at most 2^53 - 1
@@ -24,7 +25,7 @@
  * not, so their codec neither allocates nor throws: an error is a value, and ends the connection.
  */
 import { crc32 } from "node:zlib";
-import { auditShape } from "./audit.ts";
+import { auditShape, verifiedShape } from "./audit.ts";
 import { MAX_BATCH_BLOCKS, MAX_HEAD_BYTES } from "./block_frames.ts";
 import { type ControlMessage, FrameKind, type SplitView } from "./link_frames.ts";
 import {
@@ -43,6 +44,7 @@ import {
 } from "./shape.ts";
 import { SNAPSHOT_SHAPES } from "./snapshot_frames.ts";
 import { ATTACHMENT_SHAPES } from "./attachment_frames.ts";
+import { damageShape, INTEGRITY_SHAPES, REPAIR_FLAGS } from "./integrity_frames.ts";
 
 /** The size of a frame header. */
 export const REPLICATION_HEADER_BYTES = 64;
@@ -63,8 +65,10 @@ export const MAX_CONTROL_PAYLOAD = 64 * 1024;
 export const MAX_DIRTY_NUMBERS = 4096;
 /** The header flag that requires a write to be durable before it is acknowledged. */
 export const FLAG_FUA = 1;
-/** The header flag that marks a SUMS frame as part of a verify, which must not change any data. */
+/** The header flag of a SUMS or READ frame that must read the medium and change no data. */
 export const FLAG_COMPARE = 2;
+/** The header flag of a write that may be answered by UNREADABLE if it covers a part of a block. */
+export const FLAG_PARTIAL = 32;
 
 /** The empty head, for kinds of frames that have none. */
 export const NO_HEAD: Uint8Array = new Uint8Array(0);
@@ -207,8 +211,7 @@ export function decodeHeader(
     if (view.getUint32(at + i) !== 0) return "flags";
   }
   if (high >= 0x20_0000) return "length";
-  const allowed = header.kind === FrameKind.Sums ? FLAG_COMPARE : FLAG_FUA;
-  if ((header.flags & ~allowed) !== 0) return "flags";
+  if ((header.flags & ~allowedFlags(header.kind)) !== 0) return "flags";
   if (header.kind === CONTROL_KIND) {
     return header.payload === 0 || header.payload > MAX_CONTROL_PAYLOAD ||
         header.length !== header.payload
@@ -237,6 +240,12 @@ export function decodeHeader(
     : header.length !== 0
     ? "length"
     : undefined;
+}
+
+function allowedFlags(kind: number): number {
+  if (kind === FrameKind.Sums) return FLAG_COMPARE;
+  if (kind === FrameKind.Read) return FLAG_FUA | FLAG_COMPARE;
+  return FLAG_FUA | FLAG_PARTIAL | (kind === FrameKind.Write ? REPAIR_FLAGS : 0);
 }
 
 /** Computes the CRC-32 in JavaScript, which is faster than a call to zlib for so few bytes. */
@@ -324,6 +333,7 @@ const SHAPES: { readonly [T in ControlMessage["type"]]: Shape<ControlMessage> } 
     primarySince: optional(count),
     protocol: oneOf("A", "B", "C"),
     continuity: optional(hexId),
+    heals: optional(flag),
     session: count,
   }, "drop"),
   WELCOME: object({
@@ -341,6 +351,7 @@ const SHAPES: { readonly [T in ControlMessage["type"]]: Shape<ControlMessage> } 
     primarySince: optional(count),
     discard: optional(flag),
     givesWay: optional(flag),
+    damage: optional(damageShape),
     audit: optional(auditShape),
     mark: optional(count),
     session: count,
@@ -375,6 +386,7 @@ const SHAPES: { readonly [T in ControlMessage["type"]]: Shape<ControlMessage> } 
     epoch: count,
     generation: hexId,
     upToDate: ids,
+    verified: optional(verifiedShape),
     audit: optional(auditShape),
     mark: optional(count),
   }, "drop"),
@@ -389,6 +401,7 @@ const SHAPES: { readonly [T in ControlMessage["type"]]: Shape<ControlMessage> } 
   }, "drop"),
   PING: object({ type: oneOf("PING"), session: count }, "drop"),
   PONG: object({ type: oneOf("PONG"), session: count }, "drop"),
+  ...INTEGRITY_SHAPES,
   ...SNAPSHOT_SHAPES,
   ...ATTACHMENT_SHAPES,
   NO_HOLES: object({ type: oneOf("NO_HOLES") }, "drop"),

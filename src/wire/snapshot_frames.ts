@@ -74,6 +74,15 @@ export type SnapshotMessage =
   }
   /** From the Primary: asks for a reply once `rollback` of its last STORE is in the superblock. */
   | { readonly type: "ROLLBACK"; readonly id: string }
+  /** Asks for one block of any of these snapshots. */
+  | {
+    readonly type: "BORROW";
+    readonly seq: number;
+    readonly ids: readonly string[];
+    readonly offset: number;
+  }
+  /** The reply to BORROW, with the block in hexadecimal. */
+  | { readonly type: "LENT"; readonly seq: number; readonly data: string | null }
   /** The reply to the message with this id. */
   | { readonly type: "SNAPSHOTTED"; readonly id: string; readonly problem: string | null };
 
@@ -134,6 +143,8 @@ export const SNAPSHOT_SHAPES = {
     "drop",
   ),
   ROLLBACK: object({ type: oneOf("ROLLBACK"), id }, "drop"),
+  BORROW: object({ type: oneOf("BORROW"), seq: count, ids: list(id), offset: count }, "drop"),
+  LENT: object({ type: oneOf("LENT"), seq: count, data: orNull(text(8192, 8192)) }, "drop"),
   SNAPSHOTTED: object(
     { type: oneOf("SNAPSHOTTED"), id, problem: orNull(text(0, TEXT_MAX)) },
     "drop",

@@ -189,8 +189,9 @@ function readProtection(reader: TableReader): Pick<VolumeConfig, "encrypt" | "au
 }
 
 function readVerify(reader: TableReader): VolumeConfig["verify"] {
-  const every = reader.optional("verify", verifyInterval)?.value ?? null;
-  return { every, repair: reader.optional("verify_repair", boolean)?.value ?? false };
+  const every = reader.optional("verify", verifyInterval)?.value;
+  const repair = reader.optional("verify_repair", boolean)?.value ?? false;
+  return { every: every ?? null, repair, ...(every === null && { never: true }) };
 }
 
 /**

@@ -16,6 +16,8 @@ import type { BufferPool } from "../memory/buffers.ts";
 import type { Operations } from "../memory/operations.ts";
 import type { Replication } from "../peers/replication.ts";
 import type { WritebackWatch } from "../writeback_watch.ts";
+import { blockSums } from "../block_sums.ts";
+import { PAGE_BYTES } from "../../snapshot/format.ts";
 
 /**
  * The maximum number of concurrent operations on the store. If the store hangs, each may occupy one
@@ -34,6 +36,8 @@ export interface PlaneParts {
 /** The disk from which snapshots read their unchanged chunks. */
 export interface ReplicaData {
   readonly fd: number;
+  /** See `LockedReplica.mediumFd`. */
+  readonly mediumFd: number | undefined;
   readonly writeback: WritebackWatch;
 }
 
@@ -83,13 +87,17 @@ export class StoreFile implements StoreIo {
     else done(0);
   }
 
-  readData(offset: number, length: number, at: number, done: Done): void {
-    const { fd, writeback } = this.#data;
+  sums(blocks: Uint8Array): Uint32Array {
+    return blockSums(blocks, 0, blocks.length / PAGE_BYTES).crcs;
+  }
+
+  readData(offset: number, length: number, at: number, done: Done, fromMedium = false): void {
+    const { fd, mediumFd = fd, writeback } = this.#data;
     const tag = this.#tag(length, (errno) => {
       if (errno !== 0) restoreReadahead(fd);
       done(errno);
     }, writeback);
-    this.#plane.engine.read(fd, this.#slab, at, length, offset, tag);
+    this.#plane.engine.read(fromMedium ? mediumFd : fd, this.#slab, at, length, offset, tag);
   }
 
   read(offset: number, length: number, at: number, done: Done): void {

@@ -94,6 +94,19 @@ export function openDisk(path: string, options: OpenDiskOptions = {}): number {
   return check(libc.open(cString(path), openFlags(options), 0), "open", path);
 }
 
+/** Opens the disk of `fd` again for direct reads of whole pages, unless it does not support them. */
+export function openUncached(fd: number): number | undefined {
+  if (sectorSize(fd) > 4096) return undefined;
+  const flags = openFlags({ readOnly: true, direct: true });
+  const opened = libc.open(cString(`/proc/self/fd/${fd}`), flags, 0);
+  return opened < 0 ? undefined : opened;
+}
+
+/** Drops the clean pages of a range from the page cache, without waiting for the disk. */
+export function dropCleanPages(fd: number, offset: number, length: number): void {
+  libc.posix_fadvise(fd, offset, length, FADV_DONTNEED);
+}
+
 /** The flags of open(2) for these options. */
 export function openFlags({ readOnly, direct, exclusive }: OpenDiskOptions): number {
   return (readOnly ? O_RDONLY : O_RDWR) | O_CLOEXEC | (direct ? O_DIRECT : 0) |

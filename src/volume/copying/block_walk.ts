@@ -18,7 +18,7 @@ import { FrameKind } from "../../wire/link_frames.ts";
 import { FLAG_COMPARE } from "../../wire/replication.ts";
 import type { VolumeContext } from "../context.ts";
 import { BLOCK_BYTES } from "../disk/layout.ts";
-import type { ResyncThrottle } from "../resync_throttle.ts";
+import type { BatchLimits, ResyncThrottle } from "../resync_throttle.ts";
 import { type Op, OpKind, OpState, type OpTable, PeerState } from "../requests/operations.ts";
 import { makeTag, TagKind } from "../tags.ts";
 import type { WalkProgress } from "../types.ts";
@@ -92,7 +92,8 @@ export abstract class BlockWalk {
   /** Starts as many batches as the rate limit allows. */
   tick(): void {
     if (!this.#active) return;
-    const waits = this.#inFlight === 0 && !this.#starved && !this.pace.allows(this.context.now);
+    const waits = this.#inFlight === 0 && !this.#starved &&
+      (this.limits.window === 0 || !this.pace.allows(this.context.now));
     if (waits || !this.context.serving) this.#progressAt = this.context.running;
     this.startBatches();
   }
@@ -105,7 +106,7 @@ export abstract class BlockWalk {
 
   /** Reads the blocks of a batch, once no overlapping write is in progress. */
   start(op: Op): void {
-    if (!this.#isCurrent(op)) {
+    if (!this.isCurrent(op)) {
       this.end(op);
       return;
     }
@@ -114,11 +115,12 @@ export abstract class BlockWalk {
     let at = 0;
     // Copy these fields first, because a failed disk may end the batch from within `io.read`.
     const { runs, buffer } = op;
+    const fromMedium = op.kind === OpKind.Verify;
     for (let i = 0; i < runs.length; i += 2) {
       const length = runs[i + 1]! * BLOCK_BYTES;
       this.context.dataIoBegan();
       const tag = makeTag(TagKind.Operation, op.index);
-      this.context.io.read(tag, runs[i]! * BLOCK_BYTES, length, buffer, at);
+      this.context.io.read(tag, runs[i]! * BLOCK_BYTES, length, buffer, at, fromMedium);
       at += length;
     }
   }
@@ -129,7 +131,7 @@ export abstract class BlockWalk {
     if (errno !== 0) op.errno = errno;
     if (op.reads > 0) return;
     op.localDone = true;
-    if (!this.#isCurrent(op)) this.end(op);
+    if (!this.isCurrent(op)) this.end(op);
     else if (op.errno !== 0) this.unreadable(op, op.errno);
     else this.read(op, this.context.io.sums(op.buffer, op.blocks));
   }
@@ -168,6 +170,10 @@ export abstract class BlockWalk {
       this.context.io.release(op.buffer);
       op.buffer = -1;
     }
+  }
+
+  protected get limits(): BatchLimits {
+    return this.pace.batchLimits;
   }
 
   /** Whether there are blocks for another batch. */
@@ -211,7 +217,7 @@ export abstract class BlockWalk {
   protected startBatches(): void {
     const { now, io } = this.context;
     while (this.#active && !this.#starved && this.hasMoreBlocks() && this.pace.allows(now)) {
-      const { blocks: maxBlocks, window } = this.pace.batchLimits;
+      const { blocks: maxBlocks, window } = this.limits;
       if (this.#inFlight >= window) break;
       const buffer = io.acquire(maxBlocks * BLOCK_BYTES);
       if (buffer < 0) {
@@ -262,7 +268,8 @@ export abstract class BlockWalk {
     this.table.free(op);
   }
 
-  #isCurrent(op: Op): boolean {
+  /** Whether a batch belongs to the running pass. */
+  protected isCurrent(op: Op): boolean {
     return this.#active && op.asOf === this.#pass;
   }
 
@@ -275,6 +282,7 @@ export abstract class BlockWalk {
     op.length = (runs[last]! + runs[last + 1]! - runs[0]!) * BLOCK_BYTES;
     op.buffer = buffer;
     op.asOf = this.#pass;
+    op.startedAt = this.context.now;
     this.#inFlight++;
     this.pace.started(op.blocks * BLOCK_BYTES);
     if (this.table.enter(op)) this.start(op);

@@ -6,9 +6,10 @@
  * compared and the rest is sent directly. Bits are cleared only after the peer has flushed, so a
  * lost session or a power failure of the peer leaves them set.
  *
- * Blocks that the Primary cannot read stay dirty, and all other blocks are copied. The peer stays
- * out of the in-sync set until a client overwrites those blocks or a later attempt reads them. The
- * disk is considered failed only if many blocks are unreadable.
+ * Disputed blocks are skipped. A block that the Primary cannot read is tried again at the end, and is
+ * then recorded as lost on both replicas, so that the peer can join. The peer's copy is not used,
+ * because it may lack an acknowledged write. An older peer cannot record the loss, and stays out of
+ * the in-sync set. The disk is considered failed only if many blocks are unreadable.
  */
 
 import type { BlockSums, Runs } from "../../wire/block_frames.ts";
@@ -18,6 +19,9 @@ import type { ResyncThrottle } from "../resync_throttle.ts";
 import { type Op, OpKind, OpState, type OpTable, PeerState } from "../requests/operations.ts";
 import type { WalkProgress } from "../types.ts";
 import { BlockWalk, type WalkHost } from "./block_walk.ts";
+import { Copies } from "../../wire/integrity_frames.ts";
+import { recordLoss } from "../history/differences.ts";
+import { probeDisk } from "../integrity/medium.ts";
 
 /**
  * The peer is asked to flush after this many blocks (8 MiB), so that its disk writes continuously
@@ -65,6 +69,8 @@ export class Resync extends BlockWalk {
    * When the unreadable blocks were last tried. Null as long as other blocks remain to be copied.
    */
   #stuckAt: number | null = null;
+  /** Whether other blocks were readable when this round of retries began. */
+  #diskWorks = false;
 
   constructor(context: VolumeContext, table: OpTable, pace: ResyncThrottle, host: ResyncHost) {
     super(context, table, pace, host, OpKind.Resync);
@@ -82,6 +88,7 @@ export class Resync extends BlockWalk {
     this.#sinceSample = 0;
     this.#singleReads = [];
     this.#unreadable.clear();
+    this.#diskWorks = false;
     this.#stuckAt = null;
     this.beginPass(this.context.bitmap.count);
     this.startBatches();
@@ -111,7 +118,7 @@ export class Resync extends BlockWalk {
     if (this.stuck && busy) this.#stuckAt = now;
     else if (this.stuck && now - this.#stuckAt! >= RETRY_EVERY) {
       this.#stuckAt = now;
-      this.#singleReads = [...this.#unreadable];
+      this.#retry();
     }
     super.tick();
   }
@@ -173,17 +180,15 @@ export class Resync extends BlockWalk {
     const { context } = this;
     const what = `reading ${op.length} bytes at offset ${op.offset} failed`;
     if (op.blocks > 1) {
-      // The error does not identify the bad block, so read each block of the batch separately.
-      for (let i = 0; i < op.runs.length; i += 2) {
-        for (let n = 0; n < op.runs[i + 1]!; n++) this.#singleReads.push(op.runs[i]! + n);
-      }
+      // The error does not identify the bad block.
+      this.#split(op);
     } else if (this.#unreadable.has(op.runs[0]!)) {
-      // This block has already been reported.
+      if (this.#diskWorks && this.#giveUp(op)) return;
     } else if (this.#unreadable.size < MAX_UNREADABLE) {
       this.#unreadable.add(op.runs[0]!);
       const text = `${context.node} cannot read block ${op.runs[0]}, so that block remains out ` +
         `of sync on ${context.peerNode}`;
-      context.logEvent("error", "read-error", text, { block: op.runs[0]!, errno });
+      context.readFailed(text, { block: op.runs[0]!, errno });
     } else {
       this.end(op);
       return context.fail(`${what}, after ${MAX_UNREADABLE} other unreadable blocks`, errno, true);
@@ -193,6 +198,7 @@ export class Resync extends BlockWalk {
   }
 
   protected read(op: Op, sums: BlockSums): void {
+    if (!this.context.damage.isEmpty && this.#withhold(op)) return;
     if (op.blocks === 1) this.#unreadable.delete(op.runs[0]!);
     // A small batch is always compared, because it is either a sample or cheap to compare.
     const compares = op.blocks <= SAMPLE_BLOCKS || !this.#differing || sums.zeroes.includes(1);
@@ -217,6 +223,8 @@ export class Resync extends BlockWalk {
 
   protected checkCompletion(): void {
     if (!this.active || this.#checkpoint !== null) return;
+    // A dirty bit protects a lost block until its entry is durable.
+    if (!this.context.damage.isStored) return;
     const last = this.inFlight === 0 && !this.hasMoreBlocks();
     if (!last && this.#copiedBlocks < CHECKPOINT_BLOCKS) return;
     if (this.#copied.length === 0) {
@@ -245,6 +253,52 @@ export class Resync extends BlockWalk {
     if (this.#equal === null) return true;
     if (!this.#differing || ++this.#sinceSample < SAMPLE_EVERY) return false;
     this.#sinceSample = 0;
+    return true;
+  }
+
+  /** An outage of the whole disk must not be recorded as a loss of blocks. */
+  #retry(): void {
+    probeDisk(this.context, (result) => {
+      this.#diskWorks = result === "works";
+      if (this.stuck) this.#singleReads = [...this.#unreadable];
+    });
+  }
+
+  /** Queues each block of a batch as a batch of its own. */
+  #split({ runs }: Op): void {
+    for (let i = 0; i < runs.length; i += 2) {
+      for (let n = 0; n < runs[i + 1]!; n++) this.#singleReads.push(runs[i]! + n);
+    }
+  }
+
+  /** Takes over a batch with a disputed or void block, which must not be copied. */
+  #withhold(op: Op): boolean {
+    const [{ damage }, { runs }] = [this.context, op];
+    const isListed = (first: number, i: number) =>
+      i % 2 === 0 &&
+      (damage.isDisputed(first, first + runs[i + 1]!) ||
+        damage.isVoid(first, first + runs[i + 1]!));
+    if (!runs.some(isListed)) return false;
+    if (op.blocks === 1 && !damage.isVoid(runs[0]!)) this.copied(op);
+    else if (op.blocks > 1 || !this.#giveUp(op)) {
+      if (op.blocks > 1) this.#split(op);
+      else this.#unreadable.add(runs[0]!);
+      this.end(op);
+    }
+    this.startBatches();
+    return true;
+  }
+
+  /** Finishes the batch of one block by making the peer's copy void, if that can be recorded. */
+  #giveUp(op: Op): boolean {
+    const [{ context }, block] = [this, op.runs[0]!];
+    const { damage, peerHeals } = context;
+    if (!peerHeals || !recordLoss(context, block, damage.copiesOf(block) & Copies.Own)) {
+      return false;
+    }
+    damage.commit();
+    this.#unreadable.delete(block);
+    this.copied(op);
     return true;
   }
 
@@ -285,9 +339,10 @@ export class Resync extends BlockWalk {
     this.#stuckAt = context.now;
     context.changed = true;
     const blocks = this.#unreadable.size;
-    const text = `the resync cannot finish, because ${context.node} cannot read ${blocks} of its ` +
+    const text =
+      `the resync cannot finish yet, because ${context.node} cannot read ${blocks} of its ` +
       `blocks. ${context.peerNode} remains out of sync and cannot take over until these ` +
-      "blocks are overwritten or become readable";
+      "blocks have been read, overwritten or recorded as lost";
     context.logEvent("error", "resync-incomplete", text, { blocks });
   }
 

@@ -1,36 +1,45 @@
 /**
- * Online verification: both replicas compare the checksums of all blocks while clients keep
- * working.
+ * A verification, or scrub: both replicas read their medium and compare the checksums of all blocks
+ * while clients keep working.
  *
- * Blocks that differ become dirty. The status shows them as out of sync, and the next resync copies
- * them. That resync starts immediately with `repair`, or if the Secondary could not read some
- * blocks, because the Primary may then hold the only copy. Blocks that an earlier verification
- * marked dirty are compared like all others. Progress is saved in the superblock periodically, so
- * little work is repeated after an interruption or a restart.
+ * Equal extents are sealed, and all other chunks are passed to the healer. Progress is saved in the
+ * superblock periodically, so little work is repeated after an interruption or a restart.
  */
 
 import type { Audit } from "../../wire/audit.ts";
-import { blocksOf, type BlockSums, type Runs } from "../../wire/block_frames.ts";
+import type { BlockSums, Runs } from "../../wire/block_frames.ts";
 import type { VolumeContext } from "../context.ts";
 import { BLOCK_BYTES } from "../disk/layout.ts";
-import { nextPeriod, withDifference } from "../history/differences.ts";
-import type { ResyncThrottle } from "../resync_throttle.ts";
+import { concludeRepair, nextPeriod } from "../history/differences.ts";
+import type { BatchLimits, ResyncThrottle } from "../resync_throttle.ts";
 import { type Op, OpKind, OpState, type OpTable } from "../requests/operations.ts";
-import { BlockWalk, selectBlocks, type WalkHost } from "./block_walk.ts";
+import { BlockWalk, type WalkHost } from "./block_walk.ts";
+import { CHUNK_BLOCKS } from "../disk/seals.ts";
+import type { Healer } from "../integrity/healer.ts";
+import { nextScrubAt } from "../integrity/scrub_schedule.ts";
+import { Sealing, type SealingHost } from "../integrity/sealing.ts";
+import type { Side } from "../integrity/verdicts.ts";
 
 /** The interval at which progress is saved in the superblock, in milliseconds. */
 const SAVE_INTERVAL_MS = 10_000;
+const SCHEDULE_MS = 100;
+const GENTLE: BatchLimits = { blocks: 256, window: 1 };
+const RESTING: BatchLimits = { blocks: 256, window: 0 };
+/**
+ * While clients are active, each batch is followed by a rest that is a multiple of its duration, up
+ * to `longest` milliseconds. Few requests then meet a batch, whatever the hardware is.
+ */
+const REST = { factor: 9, longest: 1000 } as const;
 
 /** The parts of the replication link that a verification uses. */
-export interface VerifyHost extends WalkHost {
+export interface VerifyHost extends WalkHost, SealingHost {
   /** Whether the peer is connected, is in the in-sync set and is not being resynchronized. */
   readonly verifiable: boolean;
   /** Starts a resync of the dirty blocks. */
   repair(): void;
   /** Sends the audit to the peer, together with the record. */
   recordChanged(): void;
-  /** Reads a range. Unreadable data is fetched from the peer and rewritten locally. */
-  scrub(offset: number, length: number): void;
+  readonly healer: Healer;
 }
 
 /** Compares all blocks with those of the peer. */
@@ -41,24 +50,38 @@ export class Verify extends BlockWalk {
   #savedAt = 0;
   /** Whether the pass has ended and its dirty bits are being written to disk. */
   #finishing = false;
-  /** Whether the Secondary could not read some blocks, which must therefore be resynchronized. */
-  #peerHasBadBlocks = false;
+  readonly #sealing: Sealing;
+  /** The chunks of this pass that the healer has not finished, by their first block. */
+  #healing = new Set<number>();
+  /** The side that an administrator has chosen for differences without evidence. */
+  #keep: Side | null = null;
+  /** Whether an administrator is waiting for the result. */
+  #isManual = false;
+  #restUntil = 0;
+  #scheduleAt = 0;
+  /** `DamageList.overflows` at block 0, or -1 if an earlier agent began the verification. */
+  #overflows = -1;
   /** The period in which this verification began, or 0 if an earlier agent began it. */
   #begunIn = 0;
 
   constructor(context: VolumeContext, table: OpTable, pace: ResyncThrottle, host: VerifyHost) {
     super(context, table, pace, host, OpKind.Verify);
     this.#host = host;
+    this.#sealing = new Sealing(context, host);
   }
 
   /** Starts a verification from block 0. Returns null, or the reason why it cannot start. */
-  begin(repair: boolean): string | null {
+  begin(keep: Side | null, isManual: boolean): string | null {
     const { superblock, init, node, peerNode } = this.context;
     if (this.active || this.#finishing) return "a verification is already running";
     if (!this.#host.verifiable) {
       return `cannot verify, because the replica on ${peerNode} is disconnected or out of sync. ` +
         `Check "bascule volume status ${init.name}"`;
     }
+    const repair = keep === "own";
+    this.#keep = keep;
+    this.#isManual = isManual;
+    this.#overflows = this.context.damage.overflows;
     superblock.update({ verify: { block: 0, differing: 0, repair } });
     const text = `verification started: comparing all blocks on ${node} and ${peerNode}`;
     this.context.logEvent("info", "verify-begin", text, { repair });
@@ -74,7 +97,8 @@ export class Verify extends BlockWalk {
       return "no verification is running";
     }
     this.stop();
-    this.context.superblock.update({ verify: null });
+    // Without a new start of the schedule, a scrub that is due would begin again at once.
+    this.context.superblock.update({ verify: null, scrubFrom: this.context.wallClock });
     this.context.logEvent("info", "verify-end", "an operator cancelled the verification");
     this.context.changed = true;
     return null;
@@ -89,14 +113,6 @@ export class Verify extends BlockWalk {
     this.#saveProgress();
     this.halt();
     this.context.changed = true;
-  }
-
-  /**
-   * Handles UNREADABLE: the Secondary cannot read some blocks of a batch. Its DIFFERS reply lists
-   * them.
-   */
-  handlePeerUnreadable(seq: number): void {
-    if (this.table.bySeq(seq)?.kind === OpKind.Verify) this.#peerHasBadBlocks = true;
   }
 
   override abandon(): void {
@@ -114,22 +130,24 @@ export class Verify extends BlockWalk {
       return;
     }
     if (!this.#host.verifiable) return;
-    if (this.#peerHasBadBlocks && this.inFlight === 0) {
-      // The pass was stopped early, so repair the Secondary's unreadable blocks now. If the session
-      // was lost, the resync of the new session has already done that.
-      this.#peerHasBadBlocks = false;
-      if (context.bitmap.count > 0) return this.#host.repair();
-    }
-    const { verify, verified, primarySince } = context.superblock.value;
+    const { verify } = context.superblock.value;
     if (verify) {
       context.logEvent("info", "verify-resume", `verification resumed at block ${verify.block}`);
-      this.#startAt(verify.block);
-    } else if (context.init.verify.every !== null) {
-      const last = verified?.at ?? primarySince ?? 0;
-      if (context.wallClock - last >= context.init.verify.every) {
-        this.begin(context.init.verify.repair);
-      }
+      if (verify.repair) this.#keep = "own";
+      this.#startAt(verify.block - verify.block % CHUNK_BLOCKS);
+    } else if (context.now >= this.#scheduleAt) {
+      this.#scheduleAt = context.now + SCHEDULE_MS;
+      const { every, repair } = context.init.verify;
+      // With an older peer, the next resync would overwrite any difference that a scrub finds.
+      if (every === null && !context.peerHeals) return;
+      if (context.wallClock < (nextScrubAt(context) ?? Infinity)) return;
+      this.begin(every !== null && repair ? "own" : null, false);
     }
+  }
+
+  protected override get limits(): BatchLimits {
+    if (this.#healing.size > 0 || this.context.now < this.#restUntil) return RESTING;
+    return this.#isManual && !this.pace.hasClients ? super.limits : GENTLE;
   }
 
   protected hasMoreBlocks(): boolean {
@@ -137,55 +155,57 @@ export class Verify extends BlockWalk {
   }
 
   protected nextBatch(maxBlocks: number): Runs {
-    const first = this.#cursor;
-    this.#cursor = Math.min(first + maxBlocks, this.context.layout.blocks);
+    // Only the growth of a volume can leave the cursor within a chunk.
+    const first = this.#cursor - this.#cursor % CHUNK_BLOCKS;
+    this.#cursor = Math.min(first - first % maxBlocks + maxBlocks, this.context.layout.blocks);
+    this.#sealing.reading(first);
     return [first, this.#cursor - first];
   }
 
-  /** Counts the batch as unverified, and tries to repair it with the peer's data. */
   protected unreadable(op: Op, errno: number): void {
-    const text = `${this.context.node} cannot read ${op.blocks} blocks starting at block ` +
-      `${op.batch[0]}, so they were not verified`;
-    this.context.logEvent("error", "read-error", text, { block: op.batch[0]!, errno });
-    const { superblock } = this.context;
-    const { verify } = superblock.value;
-    if (verify) {
-      const unread = (verify.unread ?? 0) + op.blocks;
-      superblock.update({ verify: { ...verify, unread } });
-    }
-    this.done += op.blocks;
-    const { offset, length } = op;
-    this.end(op);
-    this.#host.scrub(offset, length);
-    this.startBatches();
+    const [{ context }, block] = [this, op.batch[0]!];
+    const text = `${context.node} cannot read some of ${op.blocks} blocks, starting at ${block}`;
+    context.readFailed(text, { block, errno });
+    this.compared(op, new Uint8Array(op.blocks).fill(1));
   }
 
   protected read(op: Op, sums: BlockSums): void {
     this.sendChecksums(op, sums, true);
   }
 
-  protected compared(op: Op, differs: Uint8Array, equal: number): void {
-    const { superblock, bitmap } = this.context;
-    const { verify } = superblock.value;
+  protected compared(op: Op, differs: Uint8Array): void {
+    if (!this.isCurrent(op)) return this.end(op);
+    const [{ damage, now }, first] = [this.context, op.batch[0]!];
     this.done += op.blocks;
     this.pace.done(op.blocks * BLOCK_BYTES);
-    if (equal < op.blocks && verify) {
-      const runs = selectBlocks(op.runs, differs);
-      for (let i = 0; i < runs.length; i += 2) bitmap.set(runs[i]!, runs[i + 1]!);
-      const differing = verify.differing + blocksOf(runs);
-      const audit = withDifference(superblock.value.audit);
-      const isNews = audit !== superblock.value.audit;
-      superblock.update({ verify: { ...verify, differing }, audit });
-      // Without its dirty blocks, the difference would count as repaired after a crash.
-      if (isNews) this.context.bitmapWriter.flush(() => this.#sendAudit());
-      this.context.changed = true;
-      if (verify.differing === 0) {
-        const { node, peerNode } = this.context;
-        const text = `verification found that block ${runs[0]} differs on ${node} and ${peerNode}`;
-        this.context.logEvent("error", "verify-differs", text);
-      }
+    if (this.pace.hasClients) {
+      this.#restUntil = now + Math.min(REST.longest, REST.factor * (now - op.startedAt));
     }
+    const suspects = [];
+    for (let i = 0; i < op.blocks; i += CHUNK_BLOCKS) {
+      const isListed = !damage.isEmpty && damage.lists(first + i, first + i + CHUNK_BLOCKS);
+      if (isListed || differs.subarray(i, i + CHUNK_BLOCKS).includes(1)) suspects.push(first + i);
+    }
+    if (suspects.length === 0) this.#sealing.equal(first, op.sums!.crcs);
+    else this.#sealing.failed(first);
+    for (const block of suspects) this.#healing.add(block);
     this.end(op);
+    for (const block of suspects) this.#heal(block);
+  }
+
+  #heal(block: number): void {
+    const [healing, { superblock }] = [this.#healing, this.context];
+    this.#host.healer.examine(block, block + 1, (verdicts) => {
+      const { verify } = superblock.value;
+      if (healing !== this.#healing || !this.active || !verify) return;
+      if (verdicts === null) return this.stop();
+      healing.delete(block);
+      const lost = verdicts.filter(({ is }) => is === "lost").length;
+      const found = verdicts.filter(({ is }) => is !== "intact").length;
+      const [differing, unread] = [verify.differing + found - lost, (verify.unread ?? 0) + lost];
+      if (found > 0) superblock.update({ verify: { ...verify, differing, unread } });
+      this.startBatches();
+    }, () => this.#keep);
   }
 
   protected copied(op: Op): void {
@@ -193,7 +213,9 @@ export class Verify extends BlockWalk {
   }
 
   protected checkCompletion(): void {
-    if (this.active && this.inFlight === 0 && !this.hasMoreBlocks()) this.#finish();
+    if (this.active && this.inFlight + this.#healing.size === 0 && !this.hasMoreBlocks()) {
+      this.#finish();
+    }
   }
 
   /** Only snapshots and their copies need to be related to a verification that finds nothing. */
@@ -210,6 +232,8 @@ export class Verify extends BlockWalk {
 
   #startAt(block: number): void {
     this.#cursor = block;
+    this.#healing = new Set();
+    this.#sealing.reset();
     this.#savedAt = this.context.now;
     this.context.changed = true;
     this.beginPass(this.context.layout.blocks);
@@ -218,12 +242,12 @@ export class Verify extends BlockWalk {
   }
 
   /**
-   * Saves the block from which to resume, after the dirty bits of all earlier blocks are durable.
+   * Saves the block from which to resume, after the stamps of all earlier blocks are durable.
    */
   #saveProgress(): void {
     const { superblock, bitmapWriter } = this.context;
     this.#savedAt = this.context.now;
-    let block = this.#cursor;
+    let block = Math.min(this.#cursor, ...this.#healing);
     for (const op of this.table.ops) {
       if (op.kind === OpKind.Verify && op.state !== OpState.Free) {
         block = Math.min(block, op.batch[0] ?? block);
@@ -236,32 +260,40 @@ export class Verify extends BlockWalk {
   }
 
   #finish(): void {
-    const { superblock, bitmap, bitmapWriter, wallClock, node, peerNode } = this.context;
+    const { superblock, bitmap, bitmapWriter, damage, wallClock, node, peerNode } = this.context;
     const { verify } = superblock.value;
     this.halt();
     this.context.changed = true;
     if (!verify) return;
     const { differing, repair, unread = 0 } = verify;
-    const copying = (repair || this.#peerHasBadBlocks) && bitmap.count > 0;
-    this.#peerHasBadBlocks = false;
+    // Differences are dirty blocks if they were found together with an older version.
+    const copying = repair && bitmap.count > 0;
+    if (damage.overflows === this.#overflows) damage.markComplete();
+    damage.commit();
+    const repaired = differing > 0 && !damage.hasDisputes && (copying || bitmap.count === 0);
     this.#finishing = true;
     bitmapWriter.flush(() => {
       this.#finishing = false;
       superblock.update({
         verify: null,
-        verified: { at: wallClock, differing, repaired: copying && differing > 0, unread },
+        verified: { at: wallClock, differing, repaired, unread },
       });
       const checked = Math.max(this.#begunIn, superblock.value.audit?.checked ?? 0);
+      if (this.#host.verifiable) concludeRepair(this.context);
       if (unread === 0) this.#beginPeriod({ checked });
-      const level = differing + unread > 0 ? "error" : "info";
-      const found = differing > 0
-        ? `${differing} blocks differ on ${node} and ${peerNode}`
-        : `the replicas on ${node} and ${peerNode} are identical`;
-      const left = unread > 0 ? `, not counting ${unread} blocks that ${node} cannot read` : "";
-      const fix = differing > 0 && !copying
-        ? `. Either replica may be the damaged one, and the next resync keeps the data of the ` +
-          `active node. Run "bascule health" now, which shows how to keep either side`
-        : "";
+      this.#sendAudit();
+      const level = unread > 0 || differing > 0 && !repaired
+        ? "error"
+        : repaired
+        ? "warning"
+        : "info";
+      const found = differing === 0
+        ? `the replicas on ${node} and ${peerNode} are identical`
+        : repaired
+        ? `${differing} blocks differed on ${node} and ${peerNode}, and are repaired`
+        : `${differing} blocks differ on ${node} and ${peerNode}`;
+      const left = unread > 0 ? `, not counting ${unread} blocks that neither node can read` : "";
+      const fix = level === "error" ? '. Run "bascule health", which shows what to do' : "";
       const text = `verification finished: ${found}${left}${fix}`;
       this.context.logEvent(level, "verify-done", text, { differing, repair });
       if (copying && this.#host.verifiable) this.#host.repair();

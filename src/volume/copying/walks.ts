@@ -12,8 +12,10 @@ export type WalksHost = ResyncHost & VerifyHost;
 export class Walks {
   readonly resync: Resync;
   readonly verify: Verify;
+  readonly healer: WalksHost["healer"];
 
   constructor(context: VolumeContext, table: OpTable, host: WalksHost) {
+    this.healer = host.healer;
     this.resync = new Resync(context, table, context.pace, host);
     this.verify = new Verify(context, table, context.pace, host);
   }
@@ -35,6 +37,7 @@ export class Walks {
   bufferFree(): void {
     this.resync.bufferFree();
     this.verify.bufferFree();
+    this.healer.review();
   }
 
   start(op: Op): void {
@@ -68,6 +71,7 @@ export class Walks {
   abandon(): void {
     this.resync.abandon();
     this.verify.abandon();
+    this.healer.abandon();
   }
 }
 

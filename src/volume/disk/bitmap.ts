@@ -10,7 +10,8 @@
  *  4     4   CRC-32 of the page with this field as zero
  *  8     4   peer
  * 12     4   page
- * 16   112   zero
+ * 16    93   the stamps of the extents (stamps.ts)
+ * 109   19   zero
  * 128 3968   bits: block b of the page is bit (b mod 32) of big-endian word (b div 32)
  * ```
  *
@@ -23,15 +24,19 @@ import {
   BITMAP_PAGE_BLOCKS,
   BITMAP_PAGE_HEADER,
   bitmapPageOffset,
+  BLOCK_BYTES,
   type Geometry,
   META_PAGE_BYTES,
 } from "./layout.ts";
+import { Stamps } from "./stamps.ts";
 
 const MAGIC = 0x424d4150;
 const PAGE_WORDS = BITMAP_PAGE_BLOCKS / 32;
 
 /** The blocks that one peer may lack. Blocks are numbered from 0. */
 export class DirtyBitmap {
+  /** A dirty block may differ between the replicas, so it breaks the seal of its extent. */
+  readonly stamps: Stamps;
   #layout: Geometry;
   readonly #peer: number;
   #words: Uint32Array;
@@ -46,6 +51,7 @@ export class DirtyBitmap {
     this.#peer = peer;
     this.#words = new Uint32Array(layout.bitmapPages * PAGE_WORDS);
     this.#changed = new Uint8Array(layout.bitmapPages);
+    this.stamps = new Stamps(layout.bitmapPages, (page) => this.#touch(page * PAGE_WORDS));
   }
 
   /**
@@ -59,12 +65,13 @@ export class DirtyBitmap {
     changed.set(this.#changed);
     this.#words = words;
     this.#changed = changed;
+    this.stamps.grow(this.#layout.size, layout.bitmapPages);
     this.#layout = layout;
   }
 
   /** The memory usage in bytes. */
   get memory(): number {
-    return this.#words.byteLength + this.#changed.byteLength;
+    return this.#words.byteLength + this.#changed.byteLength + this.stamps.memory;
   }
 
   /** The number of dirty blocks. */
@@ -98,6 +105,7 @@ export class DirtyBitmap {
       const before = this.#words[at]!;
       const after = (before | bits) >>> 0;
       if (after === before) continue;
+      this.stamps.remove(at * 32 * BLOCK_BYTES, 1);
       this.#words[at] = after;
       this.#count += countBits(after) - countBits(before);
       this.#touch(at);
@@ -160,6 +168,7 @@ export class DirtyBitmap {
     view.setUint32(0, MAGIC);
     view.setUint32(8, this.#peer);
     view.setUint32(12, page);
+    this.stamps.encode(page, view);
     const from = page * PAGE_WORDS;
     for (let i = 0; i < PAGE_WORDS; i++) {
       view.setUint32(BITMAP_PAGE_HEADER + 4 * i, this.#words[from + i]!);
@@ -185,6 +194,7 @@ export class DirtyBitmap {
       this.set(first, blocks);
       return false;
     }
+    this.stamps.load(page, view);
     const from = page * PAGE_WORDS;
     for (let i = 0; i < PAGE_WORDS; i++) {
       const rest = blocks - 32 * i;
@@ -201,6 +211,7 @@ export class DirtyBitmap {
     if (first < 0 || end > this.#layout.blocks) {
       throw new Error(`blocks ${first} to ${end} are outside a volume of ${this.#layout.blocks}`);
     }
+    if (dirty) this.stamps.remove(first * BLOCK_BYTES, blocks * BLOCK_BYTES);
     let block = first;
     while (block < end) {
       const at = wordOf(block);

@@ -7,8 +7,10 @@
  *
  * ```
  * 0        superblock, copy 0: 4 KiB (superblock.ts)
+ * 4 KiB    its annex (annex.ts)
  * 8 KiB    on a meta_disk: binding, copy 0: 8 KiB (disk/binding.ts)
  * 32 KiB   superblock, copy 1
+ * 36 KiB   its annex
  * 40 KiB   on a meta_disk: binding, copy 1
  * 64 KiB   activity log: a ring of 4 KiB transactions (log_format.ts)
  *          then one dirty bitmap per peer: 4 KiB pages (bitmap.ts)

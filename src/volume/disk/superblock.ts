@@ -18,7 +18,7 @@
  * are stored in the additions, which older versions ignore when reading and drop when writing.
  */
 import { crc32 } from "node:zlib";
-import { type Audit, auditShape } from "../../wire/audit.ts";
+import { type Audit, auditShape, verifiedShape } from "../../wire/audit.ts";
 import type { Generations } from "../../wire/link_frames.ts";
 import {
   count,
@@ -34,6 +34,7 @@ import {
 import { type Copied, copiedShape } from "../../wire/snapshot_frames.ts";
 import type { VerifyResult } from "../types.ts";
 import { LAYOUT_VERSION, META_PAGE_BYTES, SUPERBLOCK_OFFSETS } from "./layout.ts";
+import { type Annex, decodeAnnex, encodeAnnex } from "./annex.ts";
 
 /** The persistent state of a replica. A change must be durable before anything relies on it. */
 export interface Superblock {
@@ -147,6 +148,13 @@ export interface Superblock {
   readonly overwritten?: number | undefined;
   /** See `snapshot/provenance.ts`. */
   readonly copied?: Copied | undefined;
+  /**
+   * The wall-clock time from which the next scrub is scheduled. An older program drops it, and so
+   * voids the stamps that it does not maintain.
+   */
+  readonly scrubFrom?: number | undefined;
+  /** It is stored in the next page, and the additions hold its checksum. */
+  readonly annex?: Annex | undefined;
 }
 
 /** The maximum length of {@linkcode Superblock.changed}. */
@@ -164,12 +172,16 @@ export interface VerifyState {
   /** The number of differing blocks found so far. */
   readonly differing: number;
   readonly repair: boolean;
-  /** The number of blocks that the local disk could not read. */
+  /** The number of blocks that neither replica could read. */
   readonly unread?: number;
 }
 
 const MAGIC = "BASCULE\0";
 const HEADER_BYTES = 32;
+/** The size of a copy with its annex. */
+export const SUPERBLOCK_BYTES = 2 * META_PAGE_BYTES;
+/** Stated while a block is lost, because an older program would return its outdated content. */
+const VERSION_WITH_LOSS = 2;
 
 const id = text(0, 128);
 const shape = object({
@@ -202,9 +214,7 @@ const shape = object({
       object({ block: count, differing: count, repair: flag, unread: optional(count) }, "refuse"),
     ),
   ),
-  verified: optional(
-    object({ at: count, differing: count, repaired: flag, unread: optional(count) }, "refuse"),
-  ),
+  verified: optional(verifiedShape),
   growing: optional(count),
   vacated: optional(object({ offset: count, bytes: count }, "refuse")),
 }, "refuse");
@@ -220,12 +230,14 @@ const ADDITIONS = {
   audit: optional(auditShape),
   overwritten: optional(count),
   copied: optional(copiedShape),
+  scrubFrom: optional(count),
+  annex: optional(count),
 };
 const additionsShape = object(ADDITIONS, "drop");
 
 /**
- * Encodes one 4 KiB copy. Throws if the content does not fit, which the limits on the fields
- * prevent.
+ * Encodes one copy and any annex. Throws if the content does not fit, which the limits on the
+ * fields prevent.
  */
 export function encodeSuperblock(superblock: Superblock, sequence: number): Uint8Array {
   const first: Record<string, unknown> = {};
@@ -233,6 +245,8 @@ export function encodeSuperblock(superblock: Superblock, sequence: number): Uint
   for (const [key, value] of Object.entries(superblock)) {
     (key in ADDITIONS ? added : first)[key] = value;
   }
+  const annex = superblock.annex && encodeAnnex(superblock.annex);
+  added.annex = annex && crc32(annex);
   const content = new TextEncoder().encode(JSON.stringify(first));
   const additions = new TextEncoder().encode(JSON.stringify(added));
   const bytes = content.length + additions.length;
@@ -242,16 +256,17 @@ export function encodeSuperblock(superblock: Superblock, sequence: number): Uint
     if (changed) return encodeSuperblock({ ...superblock, changed }, sequence);
     throw new Error(`a superblock of ${bytes} bytes does not fit ${META_PAGE_BYTES}`);
   }
-  const page = new Uint8Array(META_PAGE_BYTES);
+  const page = new Uint8Array(annex ? SUPERBLOCK_BYTES : META_PAGE_BYTES);
   const view = new DataView(page.buffer);
   for (let i = 0; i < 8; i++) page[i] = MAGIC.charCodeAt(i);
-  view.setUint32(8, LAYOUT_VERSION);
+  view.setUint32(8, superblock.annex?.damage.lost.length ? VERSION_WITH_LOSS : LAYOUT_VERSION);
   view.setBigUint64(16, BigInt(sequence));
   view.setUint32(24, content.length);
   view.setUint32(28, additions.length);
   page.set(content, HEADER_BYTES);
   page.set(additions, HEADER_BYTES + content.length);
-  view.setUint32(12, crc32(page));
+  view.setUint32(12, crc32(page.subarray(0, META_PAGE_BYTES)));
+  if (annex) page.set(annex, META_PAGE_BYTES);
   return page;
 }
 
@@ -272,7 +287,9 @@ export function decodeSuperblock(page: Uint8Array): SuperblockCopy {
   const copy = page.slice(0, META_PAGE_BYTES);
   const view = new DataView(copy.buffer);
   const version = view.getUint32(8);
-  if (version !== LAYOUT_VERSION) return { error: `layout version ${version}`, version };
+  if (version !== LAYOUT_VERSION && version !== VERSION_WITH_LOSS) {
+    return { error: `layout version ${version}`, version };
+  }
   const stated = view.getUint32(12);
   view.setUint32(12, 0);
   if (crc32(copy) !== stated) return { error: "wrong checksum" };
@@ -287,8 +304,12 @@ export function decodeSuperblock(page: Uint8Array): SuperblockCopy {
     JSON.parse(new TextDecoder().decode(copy.subarray(from, to)));
   try {
     const first = shape(parse(HEADER_BYTES, end), "superblock");
-    const additions = added === 0 ? {} : additionsShape(parse(end, end + added), "superblock");
-    return { superblock: { ...first, ...additions }, sequence: Number(sequence) };
+    const json = added === 0 ? {} : parse(end, end + added);
+    const { annex: sum, ...additions } = additionsShape(json, "superblock");
+    const next = page.subarray(META_PAGE_BYTES, SUPERBLOCK_BYTES);
+    if (sum !== undefined && sum !== crc32(next)) return { error: "wrong checksum of the annex" };
+    const annex = sum !== undefined && { annex: decodeAnnex(next) };
+    return { superblock: { ...first, ...additions, ...annex }, sequence: Number(sequence) };
   } catch (error) {
     if (error instanceof ShapeError || error instanceof SyntaxError) {
       return { error: error.message };
@@ -311,7 +332,7 @@ export interface SuperblockCopies {
 /** Decodes both copies of the superblock in a metadata region. */
 export function readSuperblocks(region: Uint8Array): SuperblockCopies {
   const [one, other] = SUPERBLOCK_OFFSETS;
-  const copy = (at: number) => decodeSuperblock(region.subarray(at, at + META_PAGE_BYTES));
+  const copy = (at: number) => decodeSuperblock(region.subarray(at, at + SUPERBLOCK_BYTES));
   const [first, second] = [copy(one), copy(other)];
   return isNewer(second, first)
     ? { newest: second, overwriteOrder: [one, other] }

@@ -2,8 +2,11 @@
  * Records the differences that verifications find, and their repair. The audit changes only within a
  * session, after the replicas have exchanged it, so the one with the higher period is the newer one.
  */
-import type { Audit } from "../../wire/audit.ts";
+import type { Audit, VerifyResult } from "../../wire/audit.ts";
 import type { VolumeContext } from "../context.ts";
+import { BLOCK_BYTES } from "../disk/layout.ts";
+import type { Copies, Damage } from "../../wire/integrity_frames.ts";
+import { clipped } from "../disk/damage_list.ts";
 
 const FIRST: Audit = { period: 0, checked: 0, differs: false, doubts: [] };
 /** Beyond this number, the oldest ranges are merged. */
@@ -41,27 +44,79 @@ export function learnAudit({ superblock }: VolumeContext, audit: Audit | undefin
 }
 
 /**
- * Handles SYNC. Returns whether a difference is known, whose dirty blocks any resync overwrites.
+ * Handles SYNC. Returns whether the resync may overwrite a known difference, which is so unless the
+ * damage list protects all of it.
  */
 export function expectRepair(context: VolumeContext, told: Audit | undefined): boolean {
   learnAudit(context, told);
   const { audit } = context.superblock.value;
-  if (!audit?.differs) return false;
+  const { disputed, unlisted } = context.damage.value;
+  if (!audit?.differs || disputed.length > 0 && !unlisted) return false;
   // An older Primary will not report the repair, but it sends no cut before the resync has ended.
   context.superblock.update({ overwritten: audit.period, audit: told ? audit : repaired(audit) });
   return true;
 }
 
-/** Called by a connected Primary. A known difference is repaired when no dirty block remains. */
-export function concludeRepair(context: VolumeContext): void {
-  const { superblock, bitmap, failure, node, peerNode, init, io } = context;
+/** Adopts the result of a verification that the Primary has led, so that a failover keeps it. */
+export function learnResult({ superblock }: VolumeContext, verified?: VerifyResult): void {
+  if (verified === undefined || verified.at === superblock.value.verified?.at) return;
+  superblock.update({ verified, verify: null });
+}
+
+/** Called by a connected Primary. Returns true if the last known difference has just ended. */
+export function concludeRepair(context: VolumeContext): boolean {
+  const { superblock, bitmap, damage, node, peerNode, init, io } = context;
   const { audit } = superblock.value;
-  if (!audit?.differs || bitmap.count > 0 || failure !== null) return;
+  if (!audit?.differs || bitmap.count > 0 || damage.hasDisputes) return false;
   superblock.update({ audit: repaired(audit) });
-  const copies = `. The earlier snapshots on ${peerNode} and the backups since the previous ` +
-    `verification may contain the damage. "bascule backup list ${init.name}" names those backups. ` +
-    `If ${peerNode} had the correct data, look for its before-repair snapshot with ` +
-    `"bascule snapshot list ${init.name}"`;
-  const text = `the blocks that differed on ${peerNode} were overwritten with the data of ${node}`;
+  const copies = ". Earlier snapshots, and the backups since the previous verification, may " +
+    `contain the damage. "bascule backup list ${init.name}" names those backups. If the wrong ` +
+    `side was kept, look for a before-repair snapshot with "bascule snapshot list ${init.name}"`;
+  const text = `the blocks that differed on ${node} and ${peerNode} have been overwritten`;
   context.logEvent("warning", "difference-repaired", io.layer ? text + copies : text);
+  return true;
+}
+
+/** Records in the audit that a block differs, and that no evidence shows which side is right. */
+export function recordDoubt(context: VolumeContext, block: number): void {
+  const { superblock, node, peerNode } = context;
+  if (superblock.value.audit?.differs) return;
+  superblock.update({ audit: withDifference(superblock.value.audit) });
+  const text = `block ${block} differs on ${node} and ${peerNode}, and no checksum shows which ` +
+    "is right";
+  context.logEvent("error", "verify-differs", text, { block });
+}
+
+/** Protects a differing block. An older peer knows a difference only as a dirty block. */
+export function recordDispute(context: VolumeContext, block: number): void {
+  if (context.peerHeals) return context.damage.dispute(block);
+  context.bitmap.set(block, 1);
+  context.bitmapWriter.flush(() => {});
+}
+
+/** Records a block that no replica can supply. Returns false if the list is full. */
+export function recordLoss(context: VolumeContext, block: number, copies?: Copies): boolean {
+  const isKnown = context.damage.lostIn(block, block + 1).length > 0;
+  if (!context.damage.lose(block, copies)) return false;
+  const offset = block * BLOCK_BYTES;
+  const text = `block ${block} at offset ${offset} is lost, because no up-to-date replica can ` +
+    'read it. "bascule health" shows how to find and restore its file';
+  if (!isKnown) context.logEvent("error", "data-lost", text, { block, offset });
+  return true;
+}
+
+/**
+ * Turns the disputed blocks into dirty ones, except those that the peer lists in `kept`. This is for
+ * a peer whose data has been replaced or discarded, or whose version knows no disputes.
+ */
+export function waiveDisputes({ damage, bitmap, layout }: VolumeContext, kept?: Damage): void {
+  const gaps = [0, 0, ...kept?.disputed ?? [], layout.blocks];
+  for (let i = 0; i + 2 < gaps.length; i += 2) {
+    const [first, end] = [gaps[i]! + gaps[i + 1]!, gaps[i + 2]!];
+    const runs = clipped(damage.value.disputed, first, end);
+    for (let n = 0; n < runs.length; n += 2) bitmap.set(runs[n]!, runs[n + 1]!);
+    damage.endDispute(first, end);
+  }
+  if (bitmap.count === layout.blocks) damage.markComplete();
+  damage.commit();
 }

@@ -4,7 +4,8 @@
  * An extent is entered durably before its first write, local or replicated. It may leave the log
  * when a flush after its last write has succeeded locally and on the connected peer. If the peer is
  * not connected, the written blocks become dirty bits, which are durable before the extent leaves.
- * Extents stay until their slot is needed, so frequently written extents cost nothing. One flush
+ * Frequently written extents stay, and so cost nothing. Idle ones are retired, because the resync
+ * after a crash overwrites all logged extents without evidence of which side is right. One flush
  * makes all idle extents replaceable, so random writes beyond the log need one flush for many
  * extents.
  */
@@ -35,6 +36,9 @@ const enum SlotState {
 }
 
 const MAP_WORDS = EXTENT_BLOCKS / 32;
+/** An extent is retired if it has not been written for this many sweeps of the log. */
+const IDLE_SWEEPS = 5;
+const SWEEP_MS = 60_000;
 
 /** The callbacks from the activity log to the rest of the volume. */
 export interface LogHost {
@@ -86,6 +90,11 @@ export class ActivityLog {
   readonly #waitingForTicket: Op[] = [];
   readonly #waitingForSlot: Op[] = [];
   #flushing = false;
+  /** The slots to empty unless they are written again, each with its `#lastDone`. */
+  readonly #retiring = new Map<number, number>();
+  /** The values of `clock` at the last sweeps. */
+  readonly #sweeps: number[] = [];
+  #sweepAt = 0;
 
   /** An empty log; `sequence` is that of the newest transaction on the disk. */
   constructor(context: VolumeContext, host: LogHost, sequence: number) {
@@ -159,6 +168,47 @@ export class ActivityLog {
     if (this.#waitingForSlot.length > 0) this.#requestFlush();
   }
 
+  /** Removes an extent from the log soon, unless it is written meanwhile. */
+  retire(extent: number): void {
+    const slot = this.#slotOf[extent] ?? -1;
+    if (slot >= 0) this.#retiring.set(slot, this.#lastDone[slot]!);
+  }
+
+  /** Retires idle extents. It must be called only on a Primary whose disk works. */
+  tick(now: number): void {
+    if (now >= this.#sweepAt) this.#sweep(now);
+    if (this.#retiring.size === 0 || this.#writing || this.#flushing || this.#lock.isMoving) return;
+    this.#emptyRetired();
+  }
+
+  #emptyRetired(): void {
+    const batch: number[] = [];
+    let isUnflushed = false;
+    for (const [slot, lastDone] of this.#retiring) {
+      const isIdle = this.#inFlight[slot] === 0 && this.#lastDone[slot] === lastDone;
+      if (isIdle && this.#state[slot] === SlotState.Unstable) isUnflushed = true;
+      else this.#retiring.delete(slot);
+      if (!isIdle || this.#state[slot] !== SlotState.Stable) continue;
+      this.#stable--;
+      this.#slotOf[this.#table[slot]!] = -1;
+      this.#table[slot] = LOG_EMPTY;
+      this.#state[slot] = SlotState.Free;
+      this.#free.push(slot);
+      if (batch.push(slot) === LOG_UPDATES_MAX) break;
+    }
+    if (isUnflushed) this.#requestFlush();
+    if (batch.length === 0) return;
+    this.#writing = true;
+    this.#lock.share(() => this.#writeTransaction(batch, 0));
+  }
+
+  #sweep(now: number): void {
+    this.#sweepAt = now + SWEEP_MS;
+    if (this.#sweeps.push(this.#clock) <= IDLE_SWEEPS) return;
+    const asOf = this.#sweeps.shift()!;
+    this.#table.forEach((extent, slot) => this.#lastDone[slot]! <= asOf && this.retire(extent));
+  }
+
   /** Whether an operation is waiting for a free slot. */
   get starved(): boolean {
     return this.#waitingForSlot.length > 0;
@@ -220,6 +270,7 @@ export class ActivityLog {
     this.#free.length = 0;
     for (let slot = slots - 1; slot >= 0; slot--) this.#free.push(slot);
     this.#stable = 0;
+    this.#retiring.clear();
     this.#updates = [];
     this.#openCount = 0;
     this.#waitingForTicket.length = 0;
@@ -410,6 +461,10 @@ export class ActivityLog {
       this.#openTicket++;
       this.#openCount = 0;
     }
+    this.#writeTransaction(batch, ticket);
+  }
+
+  #writeTransaction(batch: readonly number[], ticket: number): void {
     const sequence = ++this.#sequence;
     encodeTransaction(this.#layout, sequence, this.#table, batch, this.#page);
     this.#write(logTransactionOffset(this.#layout, sequence), this.#page, () => {

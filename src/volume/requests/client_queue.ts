@@ -8,7 +8,11 @@
 import { EINVAL, ESHUTDOWN, type VolumeContext } from "../context.ts";
 import { FirstWrite } from "../history/own_writes.ts";
 import { type BufferHandle, RequestKind } from "../types.ts";
-import { CLIENT_OPS, type Op, OpKind, OpState, type OpTable } from "./operations.ts";
+import { CLIENT_OPS, type Op, OpKind, OpState, type OpTable, PeerState } from "./operations.ts";
+import { BLOCK_BYTES } from "../disk/layout.ts";
+
+/** The id of a request that the volume makes itself. */
+export const NO_CLIENT = -1;
 
 interface Queued {
   id: number;
@@ -94,20 +98,30 @@ export class Requests {
     this.#begin(id, kind, offset, length, fua, buffer, bufferOffset);
   }
 
-  /**
-   * Starts an internal read, so that unreadable data in the range is fetched from the peer and
-   * rewritten. Does nothing if no buffer or operation is free.
-   */
-  scrub(offset: number, length: number): void {
-    if (this.#table.clients >= CLIENT_OPS) return;
-    const buffer = this.#context.io.acquire(length);
-    if (buffer < 0) return;
-    const op = this.#table.acquire(OpKind.Read, -1, offset, length);
-    if (op === null) return this.#context.io.release(buffer);
-    op.answered = true;
-    op.buffer = buffer;
-    op.bufferOffset = 0;
-    if (this.#table.enter(op)) this.unblocked(op);
+  /** Writes zeroes as a client would, unless a client overwrites the block first. */
+  zeroLostBlock(block: number): void {
+    if (this.#context.draining) return;
+    this.request(
+      NO_CLIENT,
+      RequestKind.ZeroAllocated,
+      block * BLOCK_BYTES,
+      BLOCK_BYTES,
+      true,
+      -1,
+      0,
+    );
+  }
+
+  /** Unlocks the range of a request, and returns a function that starts the request again. */
+  suspend(op: Op): () => void {
+    const { generation } = op;
+    this.#table.leave(op, this.#unblockedCallback);
+    op.state = OpState.Blocked;
+    op.peer = PeerState.None;
+    return () => {
+      if (op.generation !== generation || op.answered) return;
+      if (op.kind === OpKind.Flush || this.#table.enter(op)) this.unblocked(op);
+    };
   }
 
   /**
@@ -125,11 +139,15 @@ export class Requests {
     if (op.writes) {
       this.#context.wroteAt = this.#context.now;
       this.#firstWrite.finished();
+      if (!this.#context.damage.isSettled && !op.answered) {
+        // The request continues as a flush, which makes the damage list durable on all members.
+        op.kind = OpKind.Flush;
+        return this.#context.damage.whenStored(this.suspend(op));
+      }
     }
     const request = op.request;
     const answered = op.answered;
-    if (request < 0) this.#context.io.release(op.buffer);
-    else if (op.kind !== OpKind.Flush) {
+    if (op.kind !== OpKind.Flush) {
       this.#context.pace.recordLatency(this.#context.now - op.startedAt);
     }
     this.#table.free(op);
@@ -141,10 +159,9 @@ export class Requests {
   /** Frees a client's operation and answers the request with an error. */
   refuse(op: Op, errno: number): void {
     this.#table.leave(op, this.#unblockedCallback);
-    const { request, buffer } = op;
+    const { request } = op;
     this.#table.free(op);
-    if (request < 0) this.#context.io.release(buffer);
-    else this.#context.io.answer(request, errno);
+    this.#reply(request, errno);
     this.#startQueued();
     if (this.#context.draining && this.drained) this.#onDrained();
   }
@@ -152,7 +169,7 @@ export class Requests {
   /** Answers a request with success, or holds the reply back while the volume is frozen. */
   answer(request: number): void {
     if (this.#context.serving && !this.#firstWrite.isUnrecorded) {
-      this.#context.io.answer(request, 0);
+      this.#reply(request, 0);
     } else this.#held.push(request);
   }
 
@@ -168,7 +185,7 @@ export class Requests {
     if (this.#held.length > 0 && !this.#firstWrite.isUnrecorded) {
       const held = this.#held;
       this.#held = [];
-      for (const request of held) this.#context.io.answer(request, 0);
+      for (const request of held) this.#reply(request, 0);
     }
     if (this.#ready.length > 0) {
       const ready = this.#ready;
@@ -181,7 +198,6 @@ export class Requests {
 
   /** Fails all requests with ESHUTDOWN, because the replica is no longer Primary. */
   abandon(): void {
-    const io = this.#context.io;
     const queue = this.#queue;
     const held = this.#held;
     const head = this.#head;
@@ -191,21 +207,17 @@ export class Requests {
     this.#ready = [];
     this.#wasServing = false;
     this.#firstWrite.abandon();
-    for (const request of held) io.answer(request, ESHUTDOWN);
+    for (const request of held) this.#reply(request, ESHUTDOWN);
     for (const op of this.#table.ops) {
       if (op.state === OpState.Free || !op.isClientKind || op.answered) continue;
       op.answered = true;
-      io.answer(op.request, ESHUTDOWN);
+      this.#reply(op.request, ESHUTDOWN);
     }
-    for (let i = head; i < queue.length; i++) io.answer(queue[i]!.id, ESHUTDOWN);
+    for (let i = head; i < queue.length; i++) this.#reply(queue[i]!.id, ESHUTDOWN);
   }
 
-  /** Frees the buffers of internal reads. Called after `abandon`, once no I/O is outstanding. */
-  releaseReads(): void {
-    for (const op of this.#table.ops) {
-      if (op.state === OpState.Free || op.kind !== OpKind.Read || op.request >= 0) continue;
-      this.#context.io.release(op.buffer);
-    }
+  #reply(request: number, errno: number): void {
+    if (request !== NO_CLIENT) this.#context.io.answer(request, errno);
   }
 
   readonly #unblockedCallback = (op: Op): void => this.unblocked(op);

@@ -43,6 +43,7 @@ export class FlushPath {
   start(op: Op): void {
     op.state = OpState.Running;
     op.asOf = this.#log.clock;
+    op.ticket = this.#context.damage.ticket;
     op.covers = this.#context.lastFlush.changes;
     if (op.isClientKind) this.#context.io.began?.(op.request);
     this.#flushLocally(op);
@@ -136,6 +137,7 @@ export class FlushPath {
     const everywhere = others.length === 0 ||
       (peerHas && others.length === 1 && others[0] === this.#link.peerId);
     if (!everywhere) return;
+    this.#context.damage.flushed(op.ticket);
     if (logged && (peerHas || !hasPeer)) this.#log.flushed(op.asOf, true);
     if (this.#internal !== null && this.#internal.op === op) {
       const { done } = this.#internal;

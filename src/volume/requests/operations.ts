@@ -31,6 +31,8 @@ export const enum OpKind {
   Resync = 8,
   /** Compares some blocks with the peer's. */
   Verify = 9,
+  /** Examines and repairs a chunk on both replicas. */
+  Heal = 10,
 }
 
 const NO_RUNS: Runs = [];
@@ -45,12 +47,18 @@ export const enum OpState {
   Running = 3,
 }
 
-/** The stage of a read: from the local disk, from the peer, or repairing the local disk. */
+/** The stage of a read: from the local disk or from the peer. */
 export const enum ReadSource {
   Disk = 0,
   Peer = 1,
-  /** The data from the peer is being written to the local disk. */
-  Repair = 2,
+}
+
+/** Whether the healer may still save a client's request that meets an unreadable block. */
+export const enum Rescue {
+  Possible = 0,
+  /** The write has failed on a replica. */
+  Needed = 1,
+  None = 2,
 }
 
 /** The progress of an operation on the peer. */
@@ -85,7 +93,10 @@ export class Op {
   /** The offset of the current chunk, relative to `offset`. */
   chunkOffset = 0;
   chunkLength = 0;
-  /** The activity log transaction that must be durable before the write starts. */
+  /**
+   * The activity log transaction that must be durable before the write starts. For a flush, see
+   * `DamageList.ticket`.
+   */
   ticket = 0;
   localDone = false;
   /** Whether the outstanding local I/O is the flush that implements FUA for a TRIM or ZERO. */
@@ -96,6 +107,7 @@ export class Op {
   sentAt = 0;
   /** Whether no reply is due: the operation is internal, or was answered early under protocol A. */
   answered = false;
+  rescue: Rescue = Rescue.Possible;
   /** Used only by reads. */
   source: ReadSource = ReadSource.Disk;
   /**
@@ -190,7 +202,6 @@ export class OpTable {
     op.buffer = -1;
     op.bufferOffset = 0;
     op.fua = false;
-    op.order = ++this.#order;
     op.blockers = 0;
     op.chunkOffset = 0;
     op.chunkLength = 0;
@@ -204,6 +215,7 @@ export class OpTable {
     op.runs = NO_RUNS;
     op.sums = null;
     op.errno = 0;
+    op.rescue = Rescue.Possible;
     op.source = ReadSource.Disk;
     if (op.isClientKind) this.clients++;
     return op;
@@ -224,6 +236,7 @@ export class OpTable {
         blockers++;
       }
     }
+    op.order = ++this.#order;
     op.lockIndex = held.length;
     held.push(op);
     op.blockers = blockers;
@@ -291,6 +304,19 @@ export class OpTable {
       if (state === OpState.Running && peer === PeerState.Sent) oldest = Math.min(oldest, sentAt);
     }
     return oldest;
+  }
+
+  /**
+   * Whether every frame from before `sent` only tests the peer's medium, and no request from before
+   * `begun` is blocked. The first time is the running time.
+   */
+  awaitsOnlyScrub(sent: number, begun: number): boolean {
+    return this.ops.every(({ state, peer, sentAt, kind, isClientKind, startedAt }) =>
+      state === OpState.Blocked
+        ? !isClientKind || startedAt >= begun
+        : state !== OpState.Running || peer !== PeerState.Sent || sentAt >= sent ||
+          kind === OpKind.Verify || kind === OpKind.Heal
+    );
   }
 
   /** The sequence number for the operation's frames, which the peer echoes in its replies. */

@@ -1,8 +1,8 @@
 /**
  * Reads on a Primary. They use the local disk, after overlapping writes have finished everywhere.
  *
- * Data that the local disk cannot read is fetched from the peer, if the peer has it, and rewritten
- * locally. After the local disk is detached, all reads go to the peer. A read that only a
+ * Data that the local disk cannot read is fetched from the peer, if the peer has it, and is then
+ * repaired. After the local disk is detached, all reads go to the peer. A read that only a
  * disconnected member could serve waits for that member. The client sees an error only if no
  * replica can read the data.
  */
@@ -10,20 +10,28 @@ import { FrameKind } from "../../wire/link_frames.ts";
 import { MAX_DATA_PAYLOAD } from "../../wire/replication.ts";
 import { Detach, EIO, PEER, type VolumeContext } from "../context.ts";
 import { diskErrorText } from "../disk/disk_error.ts";
-import { BLOCK_BYTES } from "../disk/layout.ts";
 import { makeTag, TagKind } from "../tags.ts";
 import type { BufferHandle } from "../types.ts";
 import type { Requests } from "./client_queue.ts";
-import { type Op, OpState, type OpTable, PeerState, ReadSource } from "./operations.ts";
-import type { Replication } from "./write.ts";
+import { type Op, OpState, type OpTable, PeerState, ReadSource, Rescue } from "./operations.ts";
+import type { Healing, Replication } from "./write.ts";
+import { blockSpan } from "../disk/damage_list.ts";
 
 export class ReadPath {
   readonly #context: VolumeContext;
   readonly #table: OpTable;
   readonly #requests: Requests;
   readonly #link: Replication;
+  readonly #healer: Healing;
 
-  constructor(context: VolumeContext, table: OpTable, requests: Requests, link: Replication) {
+  constructor(
+    context: VolumeContext,
+    table: OpTable,
+    requests: Requests,
+    link: Replication,
+    healer: Healing,
+  ) {
+    this.#healer = healer;
     this.#context = context;
     this.#table = table;
     this.#requests = requests;
@@ -33,7 +41,10 @@ export class ReadPath {
   /** Starts a read once no overlapping write is in progress. */
   start(op: Op): void {
     op.state = OpState.Running;
-    if (this.#context.detach !== Detach.No) {
+    const { detach, damage } = this.#context;
+    if (
+      detach !== Detach.No || !damage.isEmpty && damage.isVoid(...blockSpan(op.offset, op.length))
+    ) {
       this.#fromPeer(op);
       return;
     }
@@ -46,24 +57,19 @@ export class ReadPath {
       op.length,
       op.buffer,
       op.bufferOffset,
+      // The page cache may fail a readable block together with its unreadable neighbours.
+      op.rescue === Rescue.None,
     );
   }
 
-  /** Handles the completion of the local read, or of the write that repairs the range. */
+  /** Handles the completion of the local read. */
   localDone(op: Op, errno: number): void {
     const context = this.#context;
-    if (op.source === ReadSource.Repair) {
-      if (errno !== 0) {
-        context.fail(`rewriting ${op.length} bytes at offset ${op.offset} failed`, errno);
-      }
-      this.#done(op);
-      return;
-    }
     if (errno !== 0) {
       const what =
         `${context.node} cannot read ${op.length} bytes at offset ${op.offset} and requests ` +
         "them from the other replica";
-      context.logEvent("warning", "read-error", `${what}: ${diskErrorText(errno)}`, {
+      context.readFailed(`${what}: ${diskErrorText(errno)}`, {
         offset: op.offset,
         bytes: op.length,
         errno,
@@ -80,12 +86,9 @@ export class ReadPath {
    */
   abandonLocalIo(op: Op): void {
     if (op.source === ReadSource.Peer) return;
-    if (op.source === ReadSource.Repair) return this.#done(op);
-    if (op.request >= 0) {
-      const buffer = this.#context.io.replaceBuffer(op.request);
-      if (buffer < 0) return this.#requests.refuse(op, EIO);
-      op.buffer = buffer;
-    }
+    const buffer = this.#context.io.replaceBuffer(op.request);
+    if (buffer < 0) return this.#requests.refuse(op, EIO);
+    op.buffer = buffer;
     this.#fromPeer(op);
   }
 
@@ -103,18 +106,16 @@ export class ReadPath {
     }
     io.copy(buffer, 0, op.buffer, op.bufferOffset + at, length);
     io.release(buffer);
-    op.frames--;
-    if (op.frames > 0) return true;
-    op.peer = PeerState.Answered;
-    if (this.#context.failure !== null) this.#done(op);
-    else this.#repair(op);
+    this.#frameEnded(op);
     return true;
   }
 
-  /** Fails a read because the peer cannot read the range either. */
+  /** Handles the reply that the peer cannot read a part of the range either. */
   unreadable(seq: number): void {
     const op = this.#pendingPeerRead(seq);
-    if (op !== null) this.#refuse(op);
+    if (op === null) return;
+    op.errno = EIO;
+    this.#frameEnded(op);
   }
 
   /** Continues a waiting read after the in-sync set or the session has changed. */
@@ -130,21 +131,22 @@ export class ReadPath {
   }
 
   #fromPeer(op: Op): void {
-    const { others, detach, bitmap } = this.#context;
+    const { others, detach, bitmap, damage } = this.#context;
     const { streaming, peerId } = this.#link;
     op.source = ReadSource.Peer;
     op.peer = PeerState.None;
     if (detach === Detach.Asked) return;
     const member = others.length === 1 && others[0] === peerId;
     if (others.length === 0) {
-      this.#refuse(op);
+      this.#rescue(op);
     } else if (streaming && member && detach !== Detach.No) {
       this.#sendRead(op);
     } else if (streaming && member) {
-      // Fail if the range is dirty. Waiting for the resync could deadlock, because it may be
+      // Waiting for the resync of a dirty range could deadlock, because the resync may be
       // blocked by a write that waits for this read.
-      const dirty = bitmap.next(Math.floor(op.offset / BLOCK_BYTES));
-      if (dirty >= 0 && dirty * BLOCK_BYTES < op.offset + op.length) this.#refuse(op);
+      const [first, end] = blockSpan(op.offset, op.length);
+      const dirty = bitmap.next(first);
+      if (dirty >= 0 && dirty < end || damage.lists(first, end)) this.#rescue(op);
       else this.#sendRead(op);
     }
     // Otherwise the other member is disconnected. The read waits until it reconnects or is removed.
@@ -154,6 +156,7 @@ export class ReadPath {
     const { io, running, header } = this.#context;
     op.peer = PeerState.Sent;
     op.sentAt = running;
+    op.errno = 0;
     op.frames = Math.ceil(op.length / MAX_DATA_PAYLOAD);
     const seq = this.#table.seqOf(op);
     for (let at = 0; at < op.length; at += MAX_DATA_PAYLOAD) {
@@ -163,29 +166,29 @@ export class ReadPath {
     }
   }
 
-  /**
-   * Writes the peer's data to the local disk. This needs no activity log entry, because the content
-   * does not change, even if the write is torn. An unaligned range is first read again as whole
-   * blocks, because a partial write would make the disk read the rest of the bad block.
-   */
-  #repair(op: Op): void {
-    const context = this.#context;
-    const { offset, length } = op;
-    if (offset % BLOCK_BYTES !== 0 || length % BLOCK_BYTES !== 0) {
-      this.#done(op);
-      const end = Math.ceil((offset + length) / BLOCK_BYTES) * BLOCK_BYTES;
-      for (let at = offset - offset % BLOCK_BYTES; at < end; at += MAX_DATA_PAYLOAD) {
-        this.#requests.scrub(at, Math.min(MAX_DATA_PAYLOAD, end - at));
-      }
-      return;
-    }
-    op.source = ReadSource.Repair;
-    const text = `repairing ${op.length} bytes at offset ${op.offset} on ${context.node} ` +
-      `with the data of ${context.peerNode}`;
-    context.logEvent("info", "read-repaired", text);
-    context.dataIoBegan();
-    const tag = makeTag(TagKind.Operation, op.index);
-    context.io.write(tag, op.offset, op.length, op.buffer, op.bufferOffset, true);
+  /** Neither replica can supply the whole range, but each block may be readable on one of them. */
+  #rescue(op: Op): void {
+    const { damage, failure } = this.#context;
+    if (op.rescue === Rescue.None || failure !== null) return this.#refuse(op);
+    const [first, end] = blockSpan(op.offset, op.length);
+    const resume = this.#requests.suspend(op);
+    this.#healer.examine(first, end, (verdicts) => {
+      if (op.answered) return;
+      if (verdicts === null) return resume();
+      op.rescue = Rescue.None;
+      if (damage.lostIn(first, end).length > 0) this.#refuse(op);
+      else resume();
+    });
+  }
+
+  #frameEnded(op: Op): void {
+    op.frames--;
+    if (op.frames > 0) return;
+    op.peer = PeerState.Answered;
+    if (op.errno !== 0) return this.#rescue(op);
+    // The healer rewrites only the unreadable blocks, because the peer may be wrong about others.
+    if (this.#context.failure === null) this.#healer.examine(...blockSpan(op.offset, op.length));
+    this.#done(op);
   }
 
   #done(op: Op): void {
@@ -197,8 +200,8 @@ export class ReadPath {
     this.#context.logEvent(
       "error",
       "unreadable",
-      `no replica can read ${op.length} bytes at offset ${op.offset}` +
-        (op.request < 0 ? "" : ", so the client receives an I/O error"),
+      `no replica can read ${op.length} bytes at offset ${op.offset}, so the client receives ` +
+        "an I/O error",
     );
     this.#requests.refuse(op, EIO);
   }

@@ -10,12 +10,14 @@
  * {@linkcode ASYNC_BYTES}.
  */
 
-import { Detach, ENOSPC, EOPNOTSUPP, type VolumeContext } from "../context.ts";
+import { Detach, EIO, ENOSPC, EOPNOTSUPP, type VolumeContext } from "../context.ts";
 import { BLOCK_BYTES } from "../disk/layout.ts";
 import { makeTag, TagKind } from "../tags.ts";
 import type { ActivityLog } from "./activity_log.ts";
-import type { Requests } from "./client_queue.ts";
-import { type Op, OpKind, OpState, PeerState } from "./operations.ts";
+import { NO_CLIENT, type Requests } from "./client_queue.ts";
+import { type Op, OpKind, OpState, type OpTable, PeerState, Rescue } from "./operations.ts";
+import { blockSpan } from "../disk/damage_list.ts";
+import { partialBlocks, PartialWrites } from "./partial_writes.ts";
 
 /** The maximum size of one chunk of a request. A chunk spans at most 9 extents. */
 export const CHUNK_BYTES = 32 * 1024 * 1024;
@@ -42,9 +44,20 @@ export interface Replication {
    * Sends the current chunk of a write, or a FLUSH. Sets `op.peer`, `op.frames` and `op.sentAt`.
    */
   send(op: Op): void;
+  /** Ends the session. The next one begins with a resync of the dirty blocks. */
+  close(why: string): void;
+}
+
+/** The interface through which requests use the healer. Null reports an interruption. */
+export interface Healing {
+  /** Examines and repairs the blocks from `first` to before `end`. */
+  examine(first: number, end: number, done?: (verdicts: readonly unknown[] | null) => void): void;
+  /** Copies a block to a replica that cannot read it. The caller must exclude writes to it. */
+  restore(block: number, done: (isUsable: boolean | null) => void): void;
 }
 
 export class WritePath {
+  readonly partial: PartialWrites;
   readonly #context: VolumeContext;
   readonly #log: ActivityLog;
   readonly #requests: Requests;
@@ -59,24 +72,67 @@ export class WritePath {
 
   constructor(
     context: VolumeContext,
+    table: OpTable,
     log: ActivityLog,
     requests: Requests,
     link: Replication,
+    healer: Healing,
   ) {
     this.#context = context;
     this.#log = log;
     this.#requests = requests;
     this.#link = link;
+    this.partial = new PartialWrites(context, table, {
+      restore: (block, done) => healer.restore(block, done),
+      start: (op) => requests.unblocked(op),
+      repeat: (op) => {
+        op.state = OpState.Log;
+        this.logged(op);
+      },
+      refuse: (op) => {
+        this.#markDirty(op);
+        if (context.detach === Detach.No) log.release(op);
+        context.lastFlush.invalidate();
+        if (link.streaming) link.close("a write to a part of a lost block has failed");
+        requests.refuse(op, EIO);
+      },
+    });
   }
 
   /** Starts a write, TRIM or ZERO once no overlapping operation is in progress. */
   start(op: Op): void {
-    const { lastFlush, init } = this.#context;
+    const { lastFlush, init, damage, bitmap } = this.#context;
+    if (this.partial.delays(op)) return;
+    if ((!damage.isEmpty || op.request === NO_CLIENT) && !this.#admitNearDamage(op)) {
+      return this.#requests.refuse(op, EIO);
+    }
+    bitmap.stamps.remove(op.offset, op.length);
+    if (op.offset % BLOCK_BYTES === 0 && op.length % BLOCK_BYTES === 0) op.rescue = Rescue.None;
     // Never add FUA under protocol A, where a write waits for the peer only if the client requests
     // it.
     if (lastFlush.beginWrite() && init.protocol !== "A" && this.#link.isPeerInSync) op.fua = true;
     op.chunkOffset = 0;
     this.#startChunk(op);
+  }
+
+  /** A write to a listed block becomes durable, because it is about to replace the entry. */
+  #admitNearDamage(op: Op): boolean {
+    const { damage } = this.#context;
+    const [first, end] = blockSpan(op.offset, op.length);
+    op.fua ||= damage.lists(first, end);
+    if (op.request === NO_CLIENT) return damage.lostIn(first, end).length > 0;
+    // The block would stay void, so the client could not read what it has written.
+    return !partialBlocks(op.offset, op.length).some((block) => damage.isVoid(block));
+  }
+
+  /** Removes the blocks that a request has overwritten from the damage list. */
+  #overwroteDamage(op: Op): void {
+    const { damage } = this.#context;
+    const end = op.offset + op.chunkOffset + op.chunkLength;
+    damage.remove(Math.ceil(op.offset / BLOCK_BYTES), Math.floor(end / BLOCK_BYTES));
+    // A resync must deliver a write that the peer has missed, even if it covers a part of a block.
+    if (op.peer !== PeerState.Answered) damage.endDispute(...blockSpan(op.offset, end - op.offset));
+    damage.commit();
   }
 
   /** Submits the current chunk, once its extents are durable in the activity log. */
@@ -127,8 +183,9 @@ export class WritePath {
     return this.#isFullLogged && this.#context.failure === null;
   }
 
-  /** Retries the writes that failed because the disk was full. */
+  /** Retries the writes that have met a full disk or an unreadable block. */
   tick(): void {
+    this.partial.tick();
     if (this.#full.length === 0 || this.#context.now < this.#retryAt) return;
     const full = this.#full;
     this.#full = [];
@@ -178,7 +235,11 @@ export class WritePath {
       this.#waitForSpace(op);
       return;
     }
-    if (errno !== 0) {
+    if (errno === EIO && op.rescue !== Rescue.None && !op.flushing && context.failure === null) {
+      const text = `${context.node} cannot write a part of the block at offset ${op.offset}`;
+      context.readFailed(text, { offset: op.offset, errno });
+      op.rescue = Rescue.Needed;
+    } else if (errno !== 0) {
       context.fail(`writing ${op.length} bytes at offset ${op.offset} failed`, errno);
     } else if (this.#isFullLogged && this.#full.length === 0) {
       this.#isFullLogged = false;
@@ -215,6 +276,12 @@ export class WritePath {
     this.progress(op);
   }
 
+  /** Handles the reply that one frame of the operation has met an unreadable block. */
+  unreadable(op: Op): void {
+    op.rescue = Rescue.Needed;
+    this.acknowledged(op);
+  }
+
   /** Marks the write as unsent after its session was lost. */
   lost(op: Op): void {
     if (op.peer !== PeerState.Sent) return;
@@ -237,12 +304,14 @@ export class WritePath {
       return;
     }
     if (!this.isOnAllMembers(op)) return;
+    if (op.rescue === Rescue.Needed) return this.partial.add(op);
     if (op.peer === PeerState.None) this.#markDirty(op);
     this.#chunkDone(op);
   }
 
   /** Resets the state after a forced demotion. */
   abandon(): void {
+    this.partial.reset();
     this.#asyncBytes = 0;
     this.#full = [];
     this.#isFullLogged = false;
@@ -265,6 +334,7 @@ export class WritePath {
   }
 
   #chunkDone(op: Op): void {
+    if (!this.#context.damage.isEmpty) this.#overwroteDamage(op);
     if (this.#context.detach === Detach.No) this.#log.release(op);
     op.chunkOffset += op.chunkLength;
     if (op.chunkOffset < op.length) return this.#startChunk(op);
@@ -276,7 +346,8 @@ export class WritePath {
   #answerEarly(op: Op): void {
     const { init, detach } = this.#context;
     if (init.protocol !== "A" || op.answered || op.fua || detach !== Detach.No) return;
-    if (op.chunkOffset + op.chunkLength < op.length) return;
+    if (op.chunkOffset + op.chunkLength < op.length || op.rescue === Rescue.Needed) return;
+    if (!this.#context.damage.isSettled) return;
     const { others } = this.#context;
     if (others.some((one) => one !== this.#link.peerId)) return;
     if (this.#asyncBytes + op.length > ASYNC_BYTES) return;

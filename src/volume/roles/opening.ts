@@ -32,6 +32,14 @@ export function openReplica(context: VolumeContext, log: ActivityLog, metadata: 
   }
   if (hasPeer && found.untracked === true) bitmap.fill();
   if (init.changed !== undefined) bitmap.fill();
+  const { scrubFrom = context.wallClock } = found;
+  const areSealsKept = found.scrubFrom !== undefined && hasPeer &&
+    context.io.seals?.isNew === false;
+  if (!areSealsKept) bitmap.stamps.remove(0, layout.size);
+  if (init.unreadablePages) {
+    const text = `${init.node} cannot read ${init.unreadablePages} of its pages of metadata`;
+    context.readFailed(text);
+  }
   if (metadata.damage.length > 0) {
     const text = `part of the metadata on ${init.node} is damaged. The affected blocks are ` +
       "treated as out of sync";
@@ -44,8 +52,9 @@ export function openReplica(context: VolumeContext, log: ActivityLog, metadata: 
       const { bootId, node, watch, bound } = init;
       const { logFrom } = log;
       const begun = { clean: false, bootId, node, watch, bound, store, logFrom, untracked };
+      const kept = { rollback, copied, scrubFrom };
       superblock.update(
-        { ...begun, ...storage, ...changeFound(context), rollback, copied, growing: undefined },
+        { ...begun, ...storage, ...changeFound(context), ...kept, growing: undefined },
         () => {
           const doubt = init.isPlausible ? `. ${init.changed}, so all blocks will be compared` : "";
           context.logEvent("info", "open", `opened the replica on ${node}${doubt}`, {

@@ -55,21 +55,12 @@ export class Roles {
   #leaving = false;
   /** Whether the last demotion was clean. */
   #lastClean = true;
-  #closed = false;
   /** The steps of demotions that are waiting in the task queue. */
   #queuedSteps = 0;
 
   constructor(context: VolumeContext, parts: RoleParts) {
     this.#context = context;
     this.#parts = parts;
-  }
-
-  /**
-   * Whether the replica is closed or closing. No session may start, because it would invalidate the
-   * `clean` flag.
-   */
-  get closed(): boolean {
-    return this.#closed;
   }
 
   /** Whether a forced demotion is in progress, so that I/O completions must be ignored. */
@@ -218,6 +209,7 @@ export class Roles {
     this.#parts.source.stop();
     this.#parts.target.close();
     this.#parts.requests.abandon();
+    this.#parts.writes.partial.reset();
   }
 
   #promote(command: Promote, done: () => void): void {
@@ -226,7 +218,7 @@ export class Roles {
       context.io.sendToCluster({ type: "promoted", epoch: command.epoch });
       return done();
     }
-    const unfit = context.role === "Primary" || this.#closed
+    const unfit = context.role === "Primary" || context.closed
       ? "its replica is already Primary or is being closed"
       : promotionError(context, command);
     if (unfit !== null) {
@@ -343,9 +335,8 @@ export class Roles {
 
   #finishDemotion(clean: boolean, done: () => void): void {
     const context = this.#context;
-    const { walks, table, log, requests } = this.#parts;
+    const { walks, table, log } = this.#parts;
     walks.abandon();
-    requests.releaseReads();
     table.reset();
     log.reset();
     context.bitmapWriter.flush(() => {
@@ -422,7 +413,8 @@ export class Roles {
 
   #close(done: () => void): void {
     const context = this.#context;
-    this.#closed = true;
+    context.closed = true;
+    context.damage.commit();
     this.ensureSecondary("the volume is being closed", () => {
       this.#parts.target.close();
       context.whenDrained(() =>

@@ -3,10 +3,10 @@
  * with the same sequence number.
  */
 import { FrameKind } from "../../wire/link_frames.ts";
-import { FLAG_FUA, MAX_DATA_PAYLOAD } from "../../wire/replication.ts";
+import { FLAG_FUA, FLAG_PARTIAL, MAX_DATA_PAYLOAD } from "../../wire/replication.ts";
 import { PEER, type VolumeContext } from "../context.ts";
 import { BLOCK_BYTES } from "../disk/layout.ts";
-import { type Op, OpKind, type OpTable, PeerState } from "../requests/operations.ts";
+import { type Op, OpKind, type OpTable, PeerState, Rescue } from "../requests/operations.ts";
 
 /** Sends the current chunk of a write, or a FLUSH, and marks the operation as sent. */
 export function sendOperation(
@@ -18,7 +18,10 @@ export function sendOperation(
   const { io, header } = context;
   const seq = table.seqOf(op);
   const kind = op.frameKind;
-  const flags = op.fua && op.writes ? FLAG_FUA : 0;
+  // A write that protocol A has acknowledged early has no buffer from which to repeat it.
+  const isRepeatable = op.rescue !== Rescue.None && context.peerHeals &&
+    (op.fua || context.init.protocol !== "A");
+  const flags = op.writes ? (op.fua ? FLAG_FUA : 0) | (isRepeatable ? FLAG_PARTIAL : 0) : 0;
   op.peer = PeerState.Sent;
   op.sentAt = context.running;
   op.frames = 1;

@@ -10,7 +10,7 @@
 import type { ControlMessage } from "../../wire/link_frames.ts";
 import { Detach, type VolumeContext } from "../context.ts";
 import type { Walks } from "../copying/walks.ts";
-import { concludeRepair, statedAudit } from "../history/differences.ts";
+import { statedAudit } from "../history/differences.ts";
 import { sharedWithPeer } from "../history/generations.ts";
 import {
   type Op,
@@ -135,7 +135,7 @@ export class Joining {
       const agreed = this.isPeerCurrent && bitmap.count === 0;
       if (agreed && generations !== own) superblock.update({ generations });
     }
-    concludeRepair(this.#context);
+    const { verified } = superblock.value;
     link.sendControl({
       type: "RECORD",
       session: link.session,
@@ -143,6 +143,7 @@ export class Joining {
       generation: own.current,
       upToDate,
       mark: superblock.durable.mark ?? 0,
+      ...(verified && { verified }),
       ...statedAudit(this.#context),
     });
     this.join();

@@ -5,7 +5,7 @@
 import type { ControlMessage } from "../../wire/link_frames.ts";
 import { PEER, type VolumeContext } from "../context.ts";
 import type { Superblock } from "../disk/superblock.ts";
-import { learnAudit, statedAudit } from "../history/differences.ts";
+import { learnAudit, statedAudit, waiveDisputes } from "../history/differences.ts";
 import { trackedFrom } from "../history/generations.ts";
 import { afterSplitBrain } from "../history/split_brain.ts";
 import { decideSync, type SyncDecision } from "../history/sync_decision.ts";
@@ -62,6 +62,11 @@ export class ResyncHandshake {
   /** The replica id from the last WELCOME, or an empty string. */
   get peerId(): string {
     return this.#peerId;
+  }
+
+  /** The damage that the peer listed at the start of the session. */
+  get peerDamage(): Welcome["damage"] {
+    return this.#welcome?.damage;
   }
 
   /** Whether the peer's replica is Inconsistent. */
@@ -201,6 +206,9 @@ export class ResyncHandshake {
     if (verdict === "full") bitmap.set(0, layout.blocks);
     if ((welcome.mark ?? 0) > (own.mark ?? 0)) superblock.update({ mark: welcome.mark! });
     learnAudit(context, welcome.audit);
+    if (verdict === "full" || discarded || !context.peerHeals) {
+      waiveDisputes(context, welcome.damage);
+    }
     const known = { ...host.logFacts(), verdict, reason, dirtyBlocks: bitmap.count };
     const text = resyncText(context, decision) + discarded;
     context.logEvent("info", "sync-decision", text, known);

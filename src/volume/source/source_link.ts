@@ -19,6 +19,8 @@ import { Joining, type JoiningLink } from "./joining.ts";
 import { ResyncHandshake } from "./resync_handshake.ts";
 import { Redial } from "./redial.ts";
 import type { SourceParts } from "./source_parts.ts";
+import { HEALING_SINCE } from "../../wire/link_versions.ts";
+import { DamageExchange } from "./damage_exchange.ts";
 
 /** The first version of the replication protocol that supports a diskless Primary. */
 const VERSION_DETACH = 2;
@@ -45,6 +47,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
   readonly #table: OpTable;
   readonly #joining: Joining;
   #parts: SourceParts | null = null;
+  #damage!: DamageExchange;
   #state: LinkState = LinkState.Down;
   #session = 0;
   #sessions = 0;
@@ -72,6 +75,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
    */
   bind(parts: SourceParts): void {
     this.#parts = parts;
+    this.#damage = new DamageExchange(this.#context, this.#table, this, parts);
   }
 
   get session(): number {
@@ -156,6 +160,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
     const { io, superblock, init, layout, bitmap, epoch } = this.#context;
     if (this.#state !== LinkState.Dialing) return io.hangUp(PEER);
     this.#state = LinkState.Greeting;
+    this.#context.peerHeals = version >= HEALING_SINCE;
     this.#sessions = (this.#sessions + 1) >>> 0 || 1;
     this.#session = this.#sessions;
     this.#receivedAt = this.#context.running;
@@ -173,6 +178,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
       dirtyBlocks: bitmap.count,
       storage: own.storage,
       protocol: init.protocol,
+      heals: this.#context.peerHeals,
       ...(own.continuity !== undefined && { continuity: own.continuity }),
       session: this.#session,
     });
@@ -216,11 +222,6 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
       case "DETACHED":
         this.#detached();
         break;
-      case "UNREADABLE":
-        if (this.#state !== LinkState.Up) break;
-        this.#get.reads.unreadable(message.seq);
-        this.#get.walks.verify.handlePeerUnreadable(message.seq);
-        break;
       case "JOINED":
         if (this.#state === LinkState.Up && this.#joining.joined(message.epoch)) {
           this.#handshake.joined();
@@ -228,6 +229,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
         }
         break;
       default:
+        if (this.streaming) this.#damage.control(message);
     }
   }
 
@@ -247,6 +249,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
    */
   #acknowledged(op: Op, kind: FrameKind, head: Uint8Array): boolean {
     const { writes, flushes, walks } = this.#get;
+    if (op.kind === OpKind.Heal) return walks.healer.replied(op, kind, true);
     if (op.kind !== OpKind.Checkpoint && isWalk(op)) return walks.acknowledged(op, kind, head);
     if (kind !== (op.writes ? FrameKind.Wrote : FrameKind.Flushed)) return false;
     if (op.kind === OpKind.Checkpoint) walks.resync.checkpointed(op);
@@ -263,9 +266,11 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
     }
     this.#receivedAt = this.#context.running;
     this.#redial.acknowledged();
-    if (!this.#get.reads.data(seq, offset, length, buffer)) {
-      this.close("the peer sent data that was not requested");
-    }
+    const [op, { reads, walks: { healer } }] = [this.#table.bySeq(seq), this.#get];
+    const isExpected = op?.kind === OpKind.Heal
+      ? healer.data(op, length, buffer)
+      : reads.data(seq, offset, length, buffer);
+    if (!isExpected) this.close("the peer sent data that was not requested");
   }
 
   send(op: Op): void {
@@ -442,6 +447,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
       ...this.logFacts(),
       dirtyBlocks: context.bitmap.count,
     });
+    this.#damage.begin(this.#handshake.peerDamage);
     this.#resend();
   }
 
@@ -482,10 +488,15 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
       this.#context.logEvent("warning", "resync-stalled", text, known);
       return this.close("the resync made no progress");
     }
-    const { now, running, init: { timeout } } = this.#context;
+    const { now, running, init: { timeout, diskTimeout } } = this.#context;
     if (now < this.#watchAt) return;
     this.#watchAt = now + timeout / CHECKS_PER_TIMEOUT;
-    if (this.#table.unansweredSince >= running - timeout) return;
+    const waited = running - this.#table.unansweredSince;
+    if (waited <= timeout) return;
+    // A disk may retry a bad sector for many seconds, which matters only if a client waits for it.
+    if (waited < diskTimeout && this.#table.awaitsOnlyScrub(running - timeout, now - timeout)) {
+      return;
+    }
     this.close(`a request was not acknowledged for ${timeout / 1000} s (timeout)`);
   }
 }

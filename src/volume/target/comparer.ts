@@ -10,6 +10,7 @@ import { selectBlocks } from "../copying/block_walk.ts";
 import { BLOCK_BYTES } from "../disk/layout.ts";
 import { makeTag, TagKind } from "../tags.ts";
 import type { BufferHandle } from "../types.ts";
+import type { LateErrors } from "./late_errors.ts";
 
 /** The state of one SUMS frame that is being processed. */
 interface Comparison {
@@ -35,6 +36,7 @@ interface Comparison {
 export interface ComparerHost {
   /** The number of the current connection. Work for an earlier connection is not answered. */
   readonly link: number;
+  readonly lateErrors: LateErrors;
   /**
    * Sends UNREADABLE, so that the Primary knows that the following DIFFERS results from a read
    * error.
@@ -94,7 +96,9 @@ export class Comparer {
       entry.buffer = io.acquire(blocksOf(entry.runs) * BLOCK_BYTES);
       if (entry.buffer < 0) return;
       this.#waiting.shift();
-      this.#read(index, entry);
+      entry.unreadable = this.#host.lateErrors.includes(...spanOf(entry.runs));
+      if (entry.unreadable) this.#compareBlocks(index, entry);
+      else this.#read(index, entry);
     }
   }
 
@@ -106,6 +110,7 @@ export class Comparer {
       // Unreadable blocks are reported as different, because overwriting them repairs a bad sector.
       if (!entry.unreadable) this.#noteUnreadable(entry, errno);
       entry.unreadable = true;
+      if (entry.link !== this.#host.link) this.#host.lateErrors.add(...spanOf(entry.runs));
     } else if (errno !== 0) {
       if (entry.pendingIo === 0) this.#drop(index);
       this.#context.fail("zeroing blocks during a resync failed", errno);
@@ -121,15 +126,16 @@ export class Comparer {
     }
   }
 
-  #read(index: number, { runs, buffer }: Comparison): void {
-    const { io } = this.#context;
+  #read(index: number, { runs, buffer, compareOnly }: Comparison): void {
+    const { io, bitmap } = this.#context;
     const tag = makeTag(TagKind.Compared, index);
     this.#entries[index]!.pendingIo = runs.length / 2;
     let at = 0;
     for (let i = 0; i < runs.length; i += 2) {
       const length = runs[i + 1]! * BLOCK_BYTES;
       this.#context.dataIoBegan();
-      io.read(tag, runs[i]! * BLOCK_BYTES, length, buffer, at);
+      io.read(tag, runs[i]! * BLOCK_BYTES, length, buffer, at, compareOnly);
+      if (!compareOnly) bitmap.stamps.remove(runs[i]! * BLOCK_BYTES, length);
       at += length;
     }
   }
@@ -179,7 +185,7 @@ export class Comparer {
     const { node, peerNode } = this.#context;
     const text = `${node} cannot read some blocks, starting at block ${runs[0]}. They will ` +
       `be copied from ${peerNode}`;
-    this.#context.logEvent("error", "read-error", text, { block: runs[0]!, errno });
+    this.#context.readFailed(text, { block: runs[0]!, errno });
   }
 
   #answer(index: number, { seq, runs, sums, equal }: Comparison, head: Uint8Array): void {
@@ -194,4 +200,9 @@ export class Comparer {
     this.#entries[index] = null;
     this.#free.push(index);
   }
+}
+
+/** The offset and the length, in bytes, of the range that includes all runs. */
+function spanOf(runs: Runs): [number, number] {
+  return [runs[0]! * BLOCK_BYTES, (runs.at(-2)! + runs.at(-1)! - runs[0]!) * BLOCK_BYTES];
 }

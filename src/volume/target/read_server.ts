@@ -4,12 +4,16 @@
  */
 import { FrameKind } from "../../wire/link_frames.ts";
 import { PEER, type VolumeContext } from "../context.ts";
+import { type DataHeader, FLAG_COMPARE } from "../../wire/replication.ts";
+import { blockSpan } from "../disk/damage_list.ts";
+import type { LateErrors } from "./late_errors.ts";
 
 interface PendingRead {
   readonly session: number;
   readonly seq: number;
   readonly offset: number;
   readonly length: number;
+  readonly fromMedium: boolean;
 }
 
 export class ReadServer {
@@ -18,15 +22,23 @@ export class ReadServer {
   readonly #session: () => number;
   /** The requests that are waiting for a buffer. */
   #waiting: PendingRead[] = [];
+  readonly #lateErrors: LateErrors;
 
-  constructor(context: VolumeContext, session: () => number) {
+  constructor(context: VolumeContext, session: () => number, lateErrors: LateErrors) {
+    this.#lateErrors = lateErrors;
     this.#context = context;
     this.#session = session;
   }
 
   /** Handles READ. The caller has checked that the range is within the volume. */
-  read(session: number, seq: number, offset: number, length: number): void {
-    this.#waiting.push({ session, seq, offset, length });
+  read({ session, seq, offset, length, flags }: DataHeader): void {
+    const { io, damage } = this.#context;
+    const fromMedium = (flags & FLAG_COMPARE) !== 0;
+    const isVoid = !damage.isEmpty && damage.isVoid(...blockSpan(offset, length));
+    if (isVoid || fromMedium && this.#lateErrors.includes(offset, length)) {
+      return io.sendControl(PEER, { type: "UNREADABLE", session, seq });
+    }
+    this.#waiting.push({ session, seq, offset, length, fromMedium });
     this.bufferFree();
   }
 
@@ -39,28 +51,28 @@ export class ReadServer {
     }
   }
 
-  #start({ session, seq, offset, length }: PendingRead): boolean {
+  #start({ session, seq, offset, length, fromMedium }: PendingRead): boolean {
     const context = this.#context;
     const { io } = context;
     const buffer = io.acquire(length);
     if (buffer < 0) return false;
     const tag = context.callbacks.tag((errno) => {
-      if (session === this.#session()) {
-        if (errno === 0) {
-          const header = context.header.of(FrameKind.Data, session, seq, offset, length);
-          io.sendData(PEER, header, buffer, 0);
-        } else {
-          const text = `${context.node} cannot read the ${length} bytes at offset ${offset} that ` +
-            `${context.peerNode} requested`;
-          context.logEvent("error", "read-error", text, { offset, errno });
-          io.sendControl(PEER, { type: "UNREADABLE", session, seq });
-        }
+      if (errno !== 0 && !context.damage.lists(...blockSpan(offset, length))) {
+        const text = `${context.node} cannot read the ${length} bytes at offset ${offset} that ` +
+          `${context.peerNode} requested`;
+        context.readFailed(text, { offset, errno });
       }
+      if (session !== this.#session()) {
+        if (errno !== 0) this.#lateErrors.add(offset, length);
+      } else if (errno === 0) {
+        const header = context.header.of(FrameKind.Data, session, seq, offset, length);
+        io.sendData(PEER, header, buffer, 0);
+      } else io.sendControl(PEER, { type: "UNREADABLE", session, seq });
       io.release(buffer);
       context.dataIoEnded();
     });
     context.dataIoBegan();
-    io.read(tag, offset, length, buffer, 0);
+    io.read(tag, offset, length, buffer, 0, fromMedium);
     return true;
   }
 }

@@ -4,11 +4,12 @@
  */
 import { decodeRuns, type Runs } from "../../wire/block_frames.ts";
 import { FrameKind } from "../../wire/link_frames.ts";
-import { type DataHeader, FLAG_FUA } from "../../wire/replication.ts";
-import { EOPNOTSUPP, type VolumeContext } from "../context.ts";
+import { type DataHeader, FLAG_FUA, FLAG_PARTIAL } from "../../wire/replication.ts";
+import { EIO, EOPNOTSUPP, type VolumeContext } from "../context.ts";
 import { BLOCK_BYTES, type Geometry } from "../disk/layout.ts";
 import { makeTag, TagKind } from "../tags.ts";
 import type { BufferHandle } from "../types.ts";
+import type { LateErrors } from "./late_errors.ts";
 
 /** The maximum number of frames being applied at once. A correct Primary stays far below it. */
 const RECEIVED_MAX = 65_536;
@@ -23,6 +24,8 @@ class Received {
   length = 0;
   buffer: BufferHandle = -1;
   fua = false;
+  /** See `requests/partial_writes.ts`. */
+  isRepeatable = false;
   flushing = false;
   ordinal = 0;
   /** The number of outstanding I/O requests. */
@@ -44,6 +47,9 @@ interface Barrier {
 export interface ReceivedHost {
   /** The number of the current connection. Frames of an earlier connection are not acknowledged. */
   readonly link: number;
+  readonly lateErrors: LateErrors;
+  /** Replies that a frame has met an unreadable block. */
+  unreadable(seq: number): void;
   /** Acknowledges a frame that has been applied. */
   acknowledge(kind: FrameKind, seq: number, length: number): void;
 }
@@ -97,6 +103,7 @@ export class ReceivedFrames {
     received.length = length;
     received.buffer = buffer;
     received.fua = (flags & FLAG_FUA) !== 0;
+    received.isRepeatable = (flags & FLAG_PARTIAL) !== 0;
     received.flushing = false;
     received.ordinal = ++this.#ordinal;
     this.#inFlight++;
@@ -122,7 +129,11 @@ export class ReceivedFrames {
     }
     received.left--;
     if (received.left === 0) this.#finish(received);
-    if (errno !== 0) {
+    if (errno === EIO && received.isRepeatable && !received.flushing) {
+      const { offset } = received;
+      const text = `${this.#context.node} cannot write a part of the block at offset ${offset}`;
+      this.#context.readFailed(text, { offset, errno });
+    } else if (errno !== 0) {
       const range = `${received.length} replicated bytes at offset ${received.offset}`;
       this.#context.fail(`writing ${range} failed`, errno);
       return;
@@ -132,7 +143,8 @@ export class ReceivedFrames {
     if (received.left > 0 || received.link !== this.#host.link) return;
     if (this.#context.failure !== null) return;
     this.#inFlight--;
-    this.#host.acknowledge(received.kind, received.seq, received.length);
+    if (errno !== 0) this.#host.unreadable(received.seq);
+    else this.#host.acknowledge(received.kind, received.seq, received.length);
     this.#pass(received.ordinal);
   }
 
@@ -165,7 +177,7 @@ export class ReceivedFrames {
     const tag = makeTag(TagKind.Received, received.index);
     if (runs === null) {
       received.left = 1;
-      this.#context.dataIoBegan();
+      this.#changing(offset, length);
       if (kind === FrameKind.Write) io.write(tag, offset, length, buffer, 0, fua);
       else if (kind === FrameKind.Trim) io.discard(tag, offset, length);
       else io.zero(tag, offset, length, kind === FrameKind.ZeroAllocated);
@@ -175,10 +187,16 @@ export class ReceivedFrames {
     let at = 0;
     for (let i = 0; i < runs.length; i += 2) {
       const bytes = runs[i + 1]! * BLOCK_BYTES;
-      this.#context.dataIoBegan();
+      this.#changing(runs[i]! * BLOCK_BYTES, bytes);
       io.write(tag, runs[i]! * BLOCK_BYTES, bytes, buffer, at, false);
       at += bytes;
     }
+  }
+
+  #changing(offset: number, length: number): void {
+    this.#context.bitmap.stamps.remove(offset, length);
+    this.#host.lateErrors.forget(offset, length);
+    this.#context.dataIoBegan();
   }
 
   #finish(received: Received): void {

@@ -10,7 +10,7 @@ import { type ControlMessage, FrameKind } from "../../wire/link_frames.ts";
 import { type DataHeader, FLAG_COMPARE } from "../../wire/replication.ts";
 import { PEER, type VolumeContext } from "../context.ts";
 import { BLOCK_BYTES } from "../disk/layout.ts";
-import { learnAudit } from "../history/differences.ts";
+import { learnAudit, learnResult, waiveDisputes } from "../history/differences.ts";
 import { sameList } from "../history/record_update.ts";
 import { splitViewOf } from "../disconnect_reason.ts";
 import type { BufferHandle, ConnectionState, WalkProgress } from "../types.ts";
@@ -21,6 +21,9 @@ import { ReadServer } from "./read_server.ts";
 import { ReceivedFrames, withinVolume } from "./received_frames.ts";
 import { prepareSync, type Sync } from "./sync_preparation.ts";
 import { welcomeOf } from "./welcome.ts";
+import { REPAIR_FLAGS } from "../../wire/integrity_frames.ts";
+import { LateErrors } from "./late_errors.ts";
+import { RepairServer } from "./repair_server.ts";
 
 /** The status shows a verification for this many milliseconds after its last SUMS frame. */
 const VERIFY_SHOWN = 1500;
@@ -70,13 +73,17 @@ export class TargetLink {
   /** The Primary's replica id. */
   #sourceId = "";
   readonly #reads: ReadServer;
+  readonly lateErrors: LateErrors;
+  readonly repairs: RepairServer;
 
   constructor(context: VolumeContext, host: TargetHost) {
     this.#context = context;
     this.#host = host;
     this.#comparer = new Comparer(context, this);
     this.#frames = new ReceivedFrames(context, this);
-    this.#reads = new ReadServer(context, () => this.#ready ? this.#session : 0);
+    this.lateErrors = new LateErrors(context);
+    this.#reads = new ReadServer(context, () => this.followedSession, this.lateErrors);
+    this.repairs = new RepairServer(context, () => this.followedSession, this.lateErrors);
   }
 
   get link(): number {
@@ -153,6 +160,7 @@ export class TargetLink {
   tick(): void {
     const { running, init } = this.#context;
     if (this.#connected && running - this.#receivedAt > 2 * init.timeout) this.close();
+    this.repairs.tick();
   }
 
   /** Handles a control message from the Primary. */
@@ -183,12 +191,14 @@ export class TargetLink {
         break;
       case "RECORD":
         learnAudit(this.#context, message.audit);
+        learnResult(this.#context, message.verified);
         this.#record(message);
         break;
       case "RESIZE":
         this.#resize(message.from, message.size);
         break;
       default:
+        this.repairs.control(message);
     }
   }
 
@@ -206,14 +216,17 @@ export class TargetLink {
       return;
     }
     if (kind === FrameKind.Read && buffer < 0 && length > 0 && offset + length <= layout.size) {
-      this.#reads.read(session, seq, offset, length);
+      this.#reads.read(header);
       return;
     }
     if (kind === FrameKind.Sums) {
       this.#compare(header, head);
       return;
     }
-    if (!this.#frames.handle(header, buffer, head)) {
+    const isRepair = (header.flags & REPAIR_FLAGS) !== 0;
+    if (
+      isRepair ? !this.repairs.write(header, buffer) : !this.#frames.handle(header, buffer, head)
+    ) {
       if (buffer >= 0) io.release(buffer);
       this.#refuse(`an invalid message (type ${kind}, ${length} bytes at offset ${offset})`);
     }
@@ -335,6 +348,7 @@ export class TargetLink {
               if (connection === this.#link && this.#connected) {
                 this.#sourceId = hello.replicaId;
                 this.#epoch = hello.epoch;
+                context.peerHeals = hello.heals === true;
                 this.#welcome(hello.session);
               }
               done();
@@ -350,6 +364,7 @@ export class TargetLink {
     this.#session = session;
     this.#open = true;
     context.changed = true;
+    if (!context.peerHeals) waiveDisputes(context);
     this.#send(welcomeOf(context, session));
     sendDirty(context, session);
   }
@@ -466,12 +481,11 @@ export class TargetLink {
   #flush(seq: number): void {
     const session = this.#session;
     const link = this.#link;
-    this.#frames.barrier(() => {
-      this.#context.flushDisk(() => {
-        if (link !== this.#link) return;
-        const { io, header } = this.#context;
-        io.sendData(PEER, header.of(FrameKind.Flushed, session, seq));
-      });
-    });
+    const context = this.#context;
+    const reply = () => {
+      if (link !== this.#link) return;
+      context.io.sendData(PEER, context.header.of(FrameKind.Flushed, session, seq));
+    };
+    this.#frames.barrier(() => context.flushDisk(() => context.damage.whenStored(reply)));
   }
 }

@@ -23,6 +23,7 @@ export function welcomeOf(context: VolumeContext, session: number): ControlMessa
     ...consentOf(context),
     ...(own.mark !== undefined && { mark: own.mark }),
     ...statedAudit(context),
+    ...(!context.damage.isEmpty && { damage: context.damage.value }),
     session,
   };
 }

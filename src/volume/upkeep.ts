@@ -1,0 +1,176 @@
+/** The periodic work and the administrator's decisions that keep the data of a volume intact. */
+import type { Runs } from "../wire/block_frames.ts";
+import { Copies } from "../wire/integrity_frames.ts";
+import { EIO, type VolumeContext } from "./context.ts";
+import type { Verify } from "./copying/verify.ts";
+import { clipped } from "./disk/damage_list.ts";
+import { EXTENT_BYTES } from "./disk/layout.ts";
+import { concludeRepair } from "./history/differences.ts";
+import type { Healer } from "./integrity/healer.ts";
+import { probeDisk } from "./integrity/medium.ts";
+import { DAY, nextScrubAt, scrubInterval } from "./integrity/scrub_schedule.ts";
+import type { Side } from "./integrity/verdicts.ts";
+import type { IntegrityReport, RepairOrder } from "./integrity_types.ts";
+import type { Requests } from "./requests/client_queue.ts";
+import type { SourceLink } from "./source/source_link.ts";
+import type { TargetLink } from "./target/target_link.ts";
+
+/** All times are milliseconds. */
+const ROUND = 500;
+const PROBE_EVERY = 30_000;
+/** Lost blocks are tried again at growing intervals, because each attempt may block the disk. */
+const RETRY = { first: 10_000, longest: 3_600_000 } as const;
+/** A disk is no longer reported after this time without an error. */
+const ERRORS_EXPIRE = 30 * DAY;
+/** The blocks that are passed to the healer at once. */
+const PORTION = 256;
+
+interface Parts {
+  readonly healer: Healer;
+  readonly verify: Verify;
+  readonly requests: Requests;
+  readonly source: SourceLink;
+  readonly target: TargetLink;
+}
+
+export class Upkeep {
+  readonly #context: VolumeContext;
+  readonly #parts: Parts;
+  #roundAt = 0;
+  #probeAt: number;
+  #retry = { at: 0, delay: RETRY.first as number, session: 0 };
+  /** The administrator's decisions that are being carried out. */
+  #orders = 0;
+  #reported = "";
+
+  constructor(context: VolumeContext, parts: Parts) {
+    this.#context = context;
+    this.#parts = parts;
+    this.#probeAt = context.init.probesDisk ? context.now + PROBE_EVERY : Infinity;
+  }
+
+  get report(): IntegrityReport {
+    const context = this.#context;
+    const { damage, bitmap, layout, wallClock, superblock, role } = context;
+    const [{ disputed, unlisted }, { lastErrorAt }] = [damage.value, damage.errors];
+    const due = nextScrubAt(context);
+    return {
+      ...damage.errors,
+      failing: lastErrorAt > 0 && wallClock - lastErrorAt < ERRORS_EXPIRE,
+      lost: damage.lostIn(),
+      disputed,
+      unlisted,
+      repairing: this.#parts.healer.isBusy || this.#orders > 0,
+      coveredBytes: Math.min(layout.size, bitmap.stamps.count * EXTENT_BYTES),
+      nextScrubAt: due,
+      overdue: due !== null && role === "Primary" && !this.#parts.verify.active &&
+        wallClock - Math.max(due, superblock.value.primarySince ?? 0) > scrubInterval(context)!,
+    };
+  }
+
+  tick(): void {
+    const context = this.#context;
+    const { now, damage, bitmap: { stamps } } = context;
+    this.#parts.healer.review();
+    if (context.failure !== null) damage.endWaiting();
+    if (now < this.#roundAt || !context.isUsable) return;
+    this.#roundAt = now + ROUND;
+    damage.commit();
+    // On a Primary, the activity log covers a broken seal, and the scrub saves the new ones.
+    if (stamps.hasChanged && context.role === "Secondary") {
+      stamps.hasChanged = false;
+      context.bitmapWriter.flush(() => {});
+    }
+    if (now >= this.#probeAt) this.#probe();
+    if (context.serving && !context.draining) this.#reviewDamage();
+    const report = JSON.stringify(this.report);
+    if (report !== this.#reported && this.#reported !== "") context.changed = true;
+    this.#reported = report;
+  }
+
+  /** Has the chunk of a block examined, in either role. `done` is called whatever the result is. */
+  heal(block: number, done?: () => void): void {
+    const { role, draining } = this.#context;
+    if (role === "Primary" && !draining) this.#parts.healer.examine(block, block + 1, done);
+    else this.#parts.target.repairs.ask(block, done ?? (() => {}));
+  }
+
+  /** Begins to carry out an order on the Primary. Returns null, or the reason for refusing it. */
+  repair({ keep, zero, block }: RepairOrder): string | null {
+    const { damage, node, peerNode, peerHeals, serving, draining, init } = this.#context;
+    const { source, verify, requests } = this.#parts;
+    const [first, end] = block === undefined ? [0, Infinity] : [block, block + 1];
+    const side = keep === node ? "own" : keep === peerNode ? "peer" : null;
+    if (!serving || draining) return `${node} is not serving the volume`;
+    if (keep !== undefined && side === null) return `${keep} has no replica of the volume`;
+    if (block !== undefined && !damage.lists(block)) return `block ${block} is not damaged`;
+    if (side !== null && !source.verifiable) {
+      return `the replica on ${peerNode} is disconnected or out of sync. Check "bascule volume ` +
+        `status ${init.name}"`;
+    }
+    if (side !== null && !peerHeals) return `upgrade bascule on ${peerNode} first`;
+    if (side !== null && block === undefined && damage.value.unlisted) {
+      const refusal = verify.begin(side, true);
+      if (refusal !== null) return refusal;
+    }
+    const lost = () => damage.lostIn(first, end).flatMap((each) => [each, 1]);
+    const choice = (each: number) => first <= each && each < end ? side : null;
+    const finish = () => void this.#orders--;
+    this.#orders++;
+    // The examination comes first, because a correct copy may have become readable.
+    this.#examineAll([...clipped(damage.value.disputed, first, end), ...lost()], choice, (ok) => {
+      if (!ok || side === null && !zero) return finish();
+      for (const each of damage.lostIn(first, end)) {
+        if (side === null) requests.zeroLostBlock(each);
+        else damage.lose(each, side === "own" ? Copies.Own : Copies.Peer);
+      }
+      damage.commit();
+      this.#examineAll(lost(), choice, finish);
+    });
+    return null;
+  }
+
+  #examineAll(runs: Runs, choice: (block: number) => Side | null, done: (ok: boolean) => void) {
+    const [first, blocks, ...rest] = runs;
+    if (first === undefined || blocks === undefined) return done(true);
+    if (blocks > PORTION) rest.unshift(first + PORTION, blocks - PORTION);
+    this.#parts.healer.examine(first, first + Math.min(blocks, PORTION), (verdicts) => {
+      if (verdicts === null) done(false);
+      else this.#examineAll(rest, choice, done);
+    }, choice);
+  }
+
+  #reviewDamage(): void {
+    const [context, { healer, source, verify }] = [this.#context, this.#parts];
+    if (healer.isBusy || this.#orders > 0) return;
+    if (source.verifiable && !verify.active && concludeRepair(context)) source.recordChanged();
+    const [lost, session] = [context.damage.lostIn(), source.verifiable ? source.session : 0];
+    const isNew = session !== 0 && session !== this.#retry.session;
+    if (lost.length > 0 && !isNew && context.now < this.#retry.at) return;
+    const delay = lost.length === 0 ? RETRY.first : Math.min(2 * this.#retry.delay, RETRY.longest);
+    // A block that ends each session must not be tried again in every new one.
+    const isTooSoon = context.now < this.#retry.at && this.#retry.session !== 0;
+    this.#retry = { at: context.now + delay, delay, session };
+    if (!isTooSoon) { for (const block of lost) healer.examine(block, block + 1); }
+  }
+
+  /** Nothing else would notice the death of a disk that no client uses. */
+  #probe(): void {
+    const context = this.#context;
+    this.#probeAt = Infinity;
+    probeDisk(context, (result, failed) => {
+      this.#probeAt = context.now + PROBE_EVERY;
+      const text = `the periodic test read from the disk of ${context.node} failed`;
+      const { upToDate, replicaId } = context.superblock.value;
+      const isSpare = context.role === "Secondary" && upToDate.some((id) => id !== replicaId);
+      // Giving up any other disk could stop a service that would have outlasted a short outage.
+      if (result === "dead" && isSpare) context.fail(text, EIO, true);
+      else if (result === "dead") context.readFailed(text);
+      for (const block of result === "works" ? failed : []) {
+        if (context.damage.lists(block)) continue;
+        context.readFailed(text, { block });
+        this.heal(block);
+      }
+    });
+  }
+}
