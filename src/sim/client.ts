@@ -9,6 +9,7 @@ import { RequestKind } from "../volume/types.ts";
 import type { SeededRandom } from "./ground/seeded_random.ts";
 import type { DataPlane } from "./machine/data_plane.ts";
 import type { World } from "./world.ts";
+import { intended } from "./hardware/block_values.ts";
 
 /** One client that reads and writes a simulated volume. */
 export class Client {
@@ -64,7 +65,9 @@ export class Client {
       if (this.#stopped) return;
       const plane = this.#serving();
       if (plane === null) return this.#next();
-      const kind = this.#random.is(this.#world.options.writes)
+      const { now, options: { writes, seals, duration } } = this.#world;
+      // Seals need rare writes, but the checks under lasting faults need frequent ones.
+      const kind = this.#random.is(seals && now > duration ? 0.5 : writes)
         ? RequestKind.Write
         : this.#random.is(0.8)
         ? RequestKind.Read
@@ -139,7 +142,7 @@ export class Client {
           // writes must still be correct.
           if (errno === 0 && !(what === "read" && plane.machine.stale)) {
             this.#observeSize(plane.state.size, sizeBefore, where);
-            if (what === "read") operation.value = values[0]!;
+            if (what === "read") operation.value = intended(values[0]!);
             history.end(operation, world.now);
             if (write) world.replicas.acknowledged(plane, block, value, operation.began);
           }

@@ -13,6 +13,7 @@
  * - `checks/replica_watch.ts`: replicas contain the acknowledged writes.
  * - `checks/durable.ts`: the state that a power loss at any moment would leave.
  * - `checks/snapshot_watch.ts`: snapshots are exact or gone, and their stores do not stop writes.
+ * - `checks/integrity_watch.ts` and `scrub_ending.ts`: damage is repaired, and does not spread.
  * - `checks/health.ts`: the cluster becomes healthy again.
  * - `world.ts`: each group has one owner, and events are well formed.
  * - `ending.ts`: the remaining nodes recover from a permanent fault.
@@ -75,6 +76,7 @@ import { Machine } from "./machine/machine.ts";
 import { type Trace, World } from "./world.ts";
 import { SharedClient } from "./shared_client.ts";
 import { SnapshotUser } from "./snapshot_user.ts";
+import { endDamage, endSlowErrors } from "./scrub_ending.ts";
 
 /** The result and statistics of one simulation. */
 export interface Outcome {
@@ -267,10 +269,12 @@ function runPhases(world: World, injector: Injector, faults: readonly TimedFault
     if (options.edits > 0) planEdits(world, later);
   } else injector.play(faults);
   scheduleDurabilityChecks(world);
+  if (options.seals) world.integrity.start();
   if (options.lasting) watchReadiness(world);
   schedule.run(options.duration);
   adversaries.stop();
   administrator.stop();
+  endSlowErrors(world);
   if (options.lasting) {
     if (faults === null) drawLastFaults(world, later);
     const lead = LAST_FAULTS_TIME * options.deadtime;
@@ -307,6 +311,7 @@ function recover(world: World, injector: Injector, volumes: readonly VolumeClien
     return waiting > 0 ? `${waiting} requests are not answered` : healthProblem(world);
   });
   for (const { name, clients: [client], blocks } of volumes) {
+    if (options.seals) endDamage(world, name);
     if (world.file.volumes.some((each) => each.name === name)) readAll(world, client!, blocks);
   }
   world.survivors?.check();

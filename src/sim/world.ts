@@ -25,6 +25,7 @@ import type { Fences } from "./machine/fences.ts";
 import type { Machine } from "./machine/machine.ts";
 import { SharingWatch } from "./checks/sharing_watch.ts";
 import { SnapshotWatch } from "./checks/snapshot_watch.ts";
+import { IntegrityWatch } from "./checks/integrity_watch.ts";
 
 /** Matches the traces of a missing or unformatted value in a logged event. */
 const MEANINGLESS = /\bundefined\b|\bNaN\b|\[object /;
@@ -68,6 +69,7 @@ export class World {
   readonly replicas: ReplicaWatch;
   readonly sharing: SharingWatch = new SharingWatch(this);
   readonly snapshots: SnapshotWatch = new SnapshotWatch(this);
+  readonly integrity: IntegrityWatch = new IntegrityWatch(this);
   readonly pair: PairWatch = new PairWatch(this);
   fences!: Fences;
   /**
@@ -104,7 +106,7 @@ export class World {
     this.variants = variantsOf(config, options);
     this.file = this.variants[0]!;
     this.groupNames = new Set(config.groups.map(({ name }) => name));
-    this.replicas = new ReplicaWatch(this, this.inSync, this.sharing);
+    this.replicas = new ReplicaWatch(this, this.inSync, this.sharing, this.integrity);
     const named = new Map(
       this.variants.flatMap(({ nodes }) => nodes).map((node) => [node.name, node]),
     );

@@ -24,6 +24,7 @@ const REACHES: Readonly<Record<Theme, readonly Rule[]>> = {
   cables: ["interface-down", "network-lost"],
   uplinks: ["network-lost", "connectivity"],
   roles: ["check-required"],
+  sick: ["read-repaired", "corruption-repaired", "verify-differs", "data-lost"],
   guarded: ["config"],
   instances: ["instance-waits"],
   shared: ["attached", "evicted", "attachment-awaited"],

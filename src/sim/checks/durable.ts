@@ -13,6 +13,7 @@ import type { Disk } from "../hardware/disk.ts";
 import type { Machine } from "../machine/machine.ts";
 import type { InSyncWatch } from "./in_sync_watch.ts";
 import type { CheckedWorld } from "./split_brain_watch.ts";
+import { damageOn } from "./stored_damage.ts";
 
 /**
  * Throws a `Violation` of P5 if the state on disk would not allow recovery from a power loss now.
@@ -83,7 +84,8 @@ interface Replica {
 }
 
 /**
- * Checks that every block that differs is marked in the activity log or a bitmap of either replica.
+ * Checks that every block that differs is marked in the activity log or a bitmap of either replica,
+ * or is listed as void or disputed.
  */
 function checkDifferencesMarked(
   volume: string,
@@ -101,6 +103,11 @@ function checkDifferencesMarked(
     const [here, there] = [one.disk.cache[block], other.disk.cache[block]];
     if (
       here === there || isMarkedDirty(one.metadata, block) || isMarkedDirty(other.metadata, block)
+    ) continue;
+    if (
+      [one, other].some(({ disk }) =>
+        damageOn(disk).isVoid(block) || damageOn(disk).isDisputed(block)
+      )
     ) continue;
     throw new Violation(
       "P5",

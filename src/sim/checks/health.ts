@@ -8,6 +8,8 @@ import type { DataPlane } from "../machine/data_plane.ts";
 import type { Machine } from "../machine/machine.ts";
 import { membersOf, type Observed } from "./observed.ts";
 import type { CheckedWorld } from "./split_brain_watch.ts";
+import { BLOCK_BYTES } from "../../volume/disk/layout.ts";
+import { blocksOf } from "../../wire/block_frames.ts";
 
 /**
  * Returns the machine whose core reports the group as running and that really runs all of it, or
@@ -74,7 +76,7 @@ export function healthProblem(world: CheckedWorld): string | null {
     // Diverged replicas stay disconnected until an administrator resolves the split brain.
     if (world.survivors?.hasSplitBrain(plane.volume)) continue;
     const { name } = plane.machine;
-    const { role, disk, unclean, peers, size } = plane.state;
+    const { role, disk, unclean, peers, size, integrity } = plane.state;
     if (disk !== "UpToDate") return `the replica of ${plane.volume} on ${name} is ${disk}`;
     if (unclean) return `the replica of ${plane.volume} on ${name} may be missing writes`;
     const { configuredSize: wanted } = plane.disk.place;
@@ -84,7 +86,11 @@ export function healthProblem(world: CheckedWorld): string | null {
     if (role !== "Primary" || peers.length === 0) continue;
     const { connection, outOfSyncBytes } = peers[0]!;
     if (connection !== "Connected") return `${plane.volume} on ${name} is ${connection}`;
-    if (outOfSyncBytes > 0) return `${outOfSyncBytes} bytes of ${plane.volume} are out of sync`;
+    // Disputed blocks wait for an administrator.
+    const disputed = world.options.seals ? blocksOf(integrity!.disputed) * BLOCK_BYTES : 0;
+    if (outOfSyncBytes > disputed) {
+      return `${outOfSyncBytes} bytes of ${plane.volume} are out of sync`;
+    }
   }
   return null;
 }

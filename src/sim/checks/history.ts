@@ -49,6 +49,8 @@ export class History {
   readonly #writes: Operation[] = [];
   /** By block: the writes, in the order of their acknowledgements. */
   readonly #acknowledged = new Map<number, Operation[]>();
+  /** By block: the time from which its content is no longer guaranteed. */
+  readonly #waived = new Map<number, number>();
   readonly #losses: number[] = [];
   readonly #promotions: { readonly at: number; readonly run: unknown }[] = [];
   readonly #permittedLoss: "nothing" | "power" | "failover";
@@ -118,6 +120,20 @@ export class History {
     this.size = Math.max(size, this.size);
   }
 
+  /** The value that the last acknowledged write to a block has replaced, if that was a write. */
+  previousValue(block: number): number | undefined {
+    return this.#acknowledged.get(block)?.at(-2)?.value;
+  }
+
+  /** Exempts later reads of a damaged block from the checks. */
+  waive(block: number, now: number): void {
+    if (!this.isWaived(block)) this.#waived.set(block, now);
+  }
+
+  isWaived(block: number): boolean {
+    return this.#waived.has(block);
+  }
+
   /** Blocks in which writes were acknowledged. */
   get written(): Iterable<number> {
     return this.#acknowledged.keys();
@@ -151,6 +167,7 @@ export class History {
     { began, ended }: Pick<Operation, "began" | "ended">,
     where: string,
   ): void {
+    if (this.isWaived(block)) return;
     const found = this.#writes[value];
     if (found?.block === block && found.began > ended) {
       throw new Violation("S3", `${where} contains a later write: ${describe(found)}`);
@@ -191,7 +208,8 @@ export class History {
         continue;
       }
       // An unanswered read does not constrain the history.
-      if (operation.what === "read" && operation.ended === Infinity) continue;
+      const until = this.#waived.get(operation.block) ?? Infinity;
+      if (operation.what === "read" && operation.ended >= until) continue;
       const list = blocks.get(operation.block);
       if (list === undefined) blocks.set(operation.block, [operation]);
       else list.push(operation);

@@ -10,6 +10,7 @@ import { Violation } from "../ground/violation.ts";
 import type { Disk } from "../hardware/disk.ts";
 import type { OpenReplica } from "../machine/plane_host.ts";
 import type { Observed } from "./observed.ts";
+import { isExcused } from "./stored_damage.ts";
 
 /** Checks the disks of all replicas that are members of an in-sync set. */
 export class InSyncWatch {
@@ -84,7 +85,7 @@ export class InSyncWatch {
     for (const block of history.written) {
       const value = disk.cache[block]!;
       const missed = history.missed(block, value);
-      if (missed === null) continue;
+      if (missed === null || isExcused(this.#world, volume, disk, block)) continue;
       const keeper = others.find(({ cache, metadata }) =>
         cache[block] === missed.value && newestSuperblock(metadata).superblock?.unclean === false
       );

@@ -10,13 +10,19 @@ import { LineageWatch } from "./lineage_watch.ts";
 import { membersOf, recordOf } from "./observed.ts";
 import type { CheckedWorld } from "./split_brain_watch.ts";
 import type { SharingWatch } from "./sharing_watch.ts";
+import { isExcused } from "./stored_damage.ts";
+import type { IntegrityWatch } from "./integrity_watch.ts";
 
 export class ReplicaWatch implements ReplicaObserver {
   readonly #world: CheckedWorld;
   readonly #inSync: InSyncWatch;
   readonly #sharing: SharingWatch;
+  readonly #integrity: IntegrityWatch;
   readonly #lineages = new LineageWatch();
-  /** Null where it would be wrong: protocol A may lose writes, and copied disks bypass replication. */
+  /**
+   * Null where it would be wrong: protocol A may lose writes, copied disks bypass replication, and a
+   * lost block is never replicated.
+   */
   readonly #divergence: DivergenceWatch | null;
   /** For each volume, the last in-sync set whose members were checked in all written blocks. */
   readonly #checkedMembers = new Map<string, readonly string[]>();
@@ -26,12 +32,18 @@ export class ReplicaWatch implements ReplicaObserver {
    */
   #diskFailed = false;
 
-  constructor(world: CheckedWorld, inSync: InSyncWatch, sharing: SharingWatch) {
+  constructor(
+    world: CheckedWorld,
+    inSync: InSyncWatch,
+    sharing: SharingWatch,
+    integrity: IntegrityWatch,
+  ) {
+    this.#integrity = integrity;
     this.#sharing = sharing;
     this.#world = world;
     this.#inSync = inSync;
-    const { lasting, protocol } = world.options;
-    this.#divergence = lasting && protocol !== "A" ? new DivergenceWatch(world) : null;
+    const { lasting, protocol, seals } = world.options;
+    this.#divergence = lasting && protocol !== "A" && !seals ? new DivergenceWatch(world) : null;
   }
 
   /**
@@ -52,6 +64,7 @@ export class ReplicaWatch implements ReplicaObserver {
     if (shared) this.#sharing.promoted(replica, epoch);
     else this.#world.history(replica.volume).promoted(now, replica);
     this.#lineages.promoted(replica);
+    this.#integrity.promoted(replica.volume);
     if (survivors !== null) return survivors.promoted(replica, epoch);
     this.#checkPromoted(replica, epoch);
     this.#inSync.promoted(replica, epoch);
@@ -60,6 +73,7 @@ export class ReplicaWatch implements ReplicaObserver {
   /** Checks the replicas after a write that started at `began` has been acknowledged. */
   acknowledged(plane: DataPlane, block: number, value: number, began: number): void {
     const { survivors } = this.#world;
+    this.#integrity.acknowledged(plane.volume, block, began);
     this.#divergence?.acknowledged(plane.volume, value);
     if (survivors === null) this.#checkMembers(plane.volume, block, began);
     else survivors.acknowledged(plane, plane.state.epoch, block, value);
@@ -77,12 +91,13 @@ export class ReplicaWatch implements ReplicaObserver {
   }
 
   /**
-   * Checks that a verify finds no differences, unless a disk has failed or a split brain is
-   * permitted.
+   * Checks that a verify finds no differences, unless a disk has failed, blocks may rot or a split
+   * brain is permitted.
    */
   reported(node: string, { verified }: VolumeReport): void {
     const differing = verified?.differing ?? 0;
     if (differing === 0 || this.#diskFailed || this.#world.survivors !== null) return;
+    if (this.#world.options.seals) return;
     throw new Violation(
       "replicas",
       `a verification on ${node} found ${differing} differing blocks`,
@@ -122,7 +137,7 @@ export class ReplicaWatch implements ReplicaObserver {
         if (disk?.replicaId !== id) continue;
         // The disk was restored from a backup while the acknowledgement was in flight.
         if (this.#inSync.isRestored(disk, began)) continue;
-        for (const each of blocks) history.checkHeld(each, disk.cache[each]!, `member ${name}`);
+        for (const each of blocks) this.#checkHeld(volume, disk, each, `member ${name}`);
       }
     }
   }
@@ -135,7 +150,12 @@ export class ReplicaWatch implements ReplicaObserver {
     if ((recordOf(this.#world, volume)?.epoch ?? 0) > epoch) return;
     const history = this.#world.history(volume);
     for (const block of history.written) {
-      history.checkHeld(block, disk.cache[block]!, `the new Primary on ${name}`);
+      this.#checkHeld(volume, disk, block, `the new Primary on ${name}`);
     }
+  }
+
+  #checkHeld(volume: string, disk: OpenReplica["disk"], block: number, where: string): void {
+    if (isExcused(this.#world, volume, disk, block)) return;
+    this.#world.history(volume).checkHeld(block, disk.cache[block]!, where);
   }
 }

@@ -3,7 +3,7 @@
  * checked here. The others are left to `store_watch.ts`.
  */
 import type { Done, StoreIo } from "../../snapshot/types.ts";
-import type { VolumeIo } from "../../volume/types.ts";
+import type { VolumeIo, VolumeReport } from "../../volume/types.ts";
 import type { Volume } from "../../volume/volume.ts";
 import { Violation } from "../ground/violation.ts";
 import type { Disk } from "../hardware/disk.ts";
@@ -17,11 +17,16 @@ import type {
 import { type Change, type Image, StoreWatch } from "./store_watch.ts";
 import type { CheckedWorld } from "./split_brain_watch.ts";
 import { tap, tapped, tappedWrites } from "./taps.ts";
+import { intended } from "../hardware/block_values.ts";
+import type { IntegrityWatch } from "./integrity_watch.ts";
 
 /** More milliseconds than this between two ticks mean that the thread was paused. */
 const LONGEST_TICK = 200;
 
-type Watched = CheckedWorld & { readonly replicas: ReplicaObserver };
+type Watched = CheckedWorld & {
+  readonly replicas: ReplicaObserver;
+  readonly integrity: IntegrityWatch;
+};
 
 /** When the Primary received the order for a snapshot, and when it answered. */
 interface Order {
@@ -57,14 +62,18 @@ export class SnapshotWatch implements SnapshotObserver {
     const open = (io: VolumeIo) => opening.open(this.#reportingWrites(replica, opening, io));
     if (opening.store === null) return watch.open({ ...opening, open });
     const orders = new Map<number, Order>();
+    const pending = { store: 0, disk: 0 };
     const io = tapped(opening.io, {
       sendToCluster: (ask) => {
         const order = ask.type === "operated" && ask.error === null && orders.get(ask.id);
         if (order) order.ended = this.#world.now;
       },
     });
-    const pending = { store: 0, disk: 0 };
-    const volume = watch.open({ ...opening, open, io, store: counted(opening.store, pending) });
+    const store = counted(opening.store, pending);
+    // A block that is being borrowed has the same time limit as an operation of the store.
+    tap(store, "send", ({ type }) => type === "BORROW" && pending.store++);
+    const volume = watch.open({ ...opening, open, io, store });
+    tap(volume, "control", (_, { type }) => type === "LENT" && pending.store--);
     tap(volume, "handleCommand", (order) => {
       if (order.type !== "snapshot" || order.what !== "cut") return;
       const times = { began: this.#world.now, ended: Infinity };
@@ -76,14 +85,21 @@ export class SnapshotWatch implements SnapshotObserver {
   }
 
   /** Begins to read and check a chunk of a snapshot. It must be called on the replica's thread. */
-  verify(replica: StoringReplica, id: string, chunk: number): void {
+  verify(
+    replica: StoringReplica & { readonly state: VolumeReport },
+    id: string,
+    chunk: number,
+  ): void {
     const { volume, machine: { name } } = replica;
     const order = this.#orders.get(id);
+    const { options, integrity } = this.#world;
+    const checkRot = options.seals ? integrity.snapshotCheck(replica) : null;
     this.of(replica)!.verify(id, chunk, (block, value) => {
+      checkRot?.(block, value);
       // Where two nodes may serve, the writes of clients do not form one history.
       if (order === undefined || this.#world.survivors !== null) return;
       const where = `snapshot ${id} of ${volume} on ${name}`;
-      this.#world.history(volume).checkSnapshot(block, value, order, where);
+      this.#world.history(volume).checkSnapshot(block, intended(value), order, where);
     });
   }
 
@@ -97,6 +113,9 @@ export class SnapshotWatch implements SnapshotObserver {
     if (!this.#images.has(volume)) this.#images.set(volume, new Map());
     const known = this.#stores.get(disk.store!);
     const watch = known?.watch ?? new StoreWatch(disk.store!, this.#images.get(volume)!);
+    const { integrity } = this.#world;
+    watch.wasListed = (block) => integrity.wasListed(volume, block);
+    watch.mayWithhold = (chunk) => integrity.wasHarmed(volume, chunk);
     if (known?.disk !== disk) watch.bypass(0);
     this.#stores.set(disk.store!, { watch, disk });
     return watch;

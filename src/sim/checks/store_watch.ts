@@ -14,6 +14,7 @@ import { Violation } from "../ground/violation.ts";
 import { type StoreDisk, valuesOf } from "../hardware/store_disk.ts";
 import type { Opening } from "../machine/plane_host.ts";
 import { tap, tapped, tappedWrites } from "./taps.ts";
+import { intended } from "../hardware/block_values.ts";
 
 /** The blocks in a chunk. */
 export const CHUNK_BLOCKS = CHUNK_BYTES / BLOCK_BYTES;
@@ -39,6 +40,10 @@ export class StoreWatch {
   readonly submitted = new Map<number, Change>();
   /** The number of chunks that were read and found to be correct. */
   verified = 0;
+  /** Whether a block has ever been lost or disputed, so that the replicas may differ in it. */
+  wasListed: (block: number) => boolean = () => false;
+  /** Whether damage to the disks explains that a chunk is withheld. */
+  mayWithhold: (chunk: number) => boolean = () => false;
   readonly #common: Map<string, Image>;
   #run!: Opening;
   /** The snapshots that were reported, and not reported as lost or deleted, by name. */
@@ -105,7 +110,7 @@ export class StoreWatch {
     layer.readChunk(id, chunk, (data) => {
       const label = layer.snapshots.find((each) => each.id === id);
       if (data === null) {
-        if (label === undefined || errors !== this.#readErrors) return;
+        if (label === undefined || errors !== this.#readErrors || this.mayWithhold(chunk)) return;
         throw this.#violation("S4", id, `is listed, but chunk ${chunk} cannot be read`);
       }
       if (label === undefined) throw this.#violation("S1", id, "can be read although it is gone");
@@ -113,7 +118,7 @@ export class StoreWatch {
         const block = chunk * CHUNK_BLOCKS + i;
         inspect?.(block, value);
         const expected = this.images.get(id)!.get(block) ?? 0;
-        if (value === expected) return;
+        if (intended(value) === expected) return;
         throw this.#violation("S1", id, `has ${value} instead of ${expected} in block ${block}`);
       });
       this.verified++;
@@ -187,7 +192,9 @@ export class StoreWatch {
       if (this.#promised.has(name)) continue;
       this.#promised.set(name, label);
       const image = this.images.get(id)!;
-      const [block] = differences(image, this.#common.get(id) ?? image, size);
+      const block = differences(image, this.#common.get(id) ?? image, size).find((each) =>
+        !this.wasListed(each)
+      );
       if (block !== undefined) {
         throw this.#violation("S2", id, `differs from the other replica's in block ${block}`);
       }

@@ -1,6 +1,7 @@
 /** Lets a checker see the calls between production objects, which have no hooks for that. */
 import { BLOCK_BYTES } from "../../volume/disk/layout.ts";
 import type { VolumeIo } from "../../volume/types.ts";
+import { intended } from "../hardware/block_values.ts";
 
 /** Receives the arguments of a method, just before the method runs. */
 export type Listener<Method> = Method extends (...all: infer All) => unknown
@@ -48,7 +49,7 @@ export function tappedWrites(
   const zeroes = (bytes: number) => new Int32Array(Math.ceil(bytes / BLOCK_BYTES));
   return tapped(io, {
     write(tag, offset, length, handle, at) {
-      const values = zeroes(length).map((_, i) => buffer(handle)[at / BLOCK_BYTES + i]!);
+      const values = zeroes(length).map((_, i) => intended(buffer(handle)[at / BLOCK_BYTES + i]!));
       listen(tag, offset / BLOCK_BYTES, values);
     },
     zero: (tag, offset, length) => listen(tag, offset / BLOCK_BYTES, zeroes(length)),

@@ -35,6 +35,8 @@ const CRITICAL_EVENTS = new Set([
   "snapshot-dropped",
   "store-failed",
 ]);
+/** Further critical events of the worlds with seals. */
+const DAMAGE_EVENTS = new Set(["read-error", "data-lost", "verify-differs", "corruption-repaired"]);
 /** The faults that can be injected at a critical moment. Such a fault is called an ambush. */
 const AMBUSHES: readonly FaultName[] = [
   "kill",
@@ -137,7 +139,8 @@ class Adversary {
     const random = this.#random;
     if (this.#over) return;
     if (rule === "take" && random.is(options.ambush / 2)) this.#killVoter(machine);
-    if (!CRITICAL_EVENTS.has(rule) || !random.is(options.ambush)) return;
+    const isCritical = CRITICAL_EVENTS.has(rule) || options.seals && DAMAGE_EVENTS.has(rule);
+    if (!isCritical || !random.is(options.ambush)) return;
     const allowed = AMBUSHES.filter((name) => this.#weights.has(name));
     if (allowed.length === 0) return;
     // Sometimes heal the network, so that a node presumed dead returns while its group is being

@@ -15,6 +15,7 @@ import { EIO, ENOSPC } from "../hardware/disk.ts";
 import type { Machine } from "../machine/machine.ts";
 import type { World } from "../world.ts";
 import type { Fault } from "./faults.ts";
+import { drawBadSector, drawRepair, drawRot } from "./block_faults.ts";
 
 /** The target of a fault, and the context for choosing its details. */
 interface FaultContext {
@@ -163,6 +164,12 @@ const DRAWS: Readonly<Record<FaultName, Draw>> = {
   diskUnreadable: ofReplica(({ node, volume, during }) => [
     { fault: "diskError", node, volume, errno: EIO, reads: true, for: during() },
   ]),
+  lostWriteback: ofReplica(({ node, volume, during }) => [
+    { fault: "diskError", node, volume, errno: EIO, writeback: true, for: during() },
+  ]),
+  badSector: ofReplica(drawBadSector),
+  rot: ofReplica(drawRot),
+  repair: ofReplica(drawRepair),
   diskHang: ofReplica(({ node, volume, during }) => [
     { fault: "diskHang", node, volume, for: during(0.5, 12) },
   ]),

@@ -9,6 +9,7 @@
  */
 import type { OperatorCommand } from "../../protocol/operator_command.ts";
 import type { Readings } from "../machine/sensors.ts";
+import type { RepairOrder } from "../../volume/integrity_types.ts";
 
 /** A duration in milliseconds, or null if the fault lasts until it is explicitly repaired. */
 export type Duration = number | null;
@@ -94,7 +95,7 @@ export type Fault =
   }
   /**
    * Disk operations fail. EIO affects all operations, or only reads if `reads` is set. ENOSPC
-   * affects only writes.
+   * affects only writes. With `writeback`, the fault begins with the loss of cached writes.
    */
   | {
     readonly fault: "diskError";
@@ -102,7 +103,32 @@ export type Fault =
     readonly volume: string;
     readonly errno: number;
     readonly reads?: true;
+    readonly writeback?: true;
     readonly for: Duration;
+  }
+  /** Reads of a block fail after `delay`, until it is written. The final repair leaves it bad. */
+  | {
+    readonly fault: "badSector";
+    readonly node: string;
+    readonly volume: string;
+    readonly block: number;
+    readonly delay: number;
+    readonly for: Duration;
+  }
+  /** A block that is equal and durable on all disks silently takes this value on one of them. */
+  | {
+    readonly fault: "rot";
+    readonly node: string;
+    readonly volume: string;
+    readonly block: number;
+    readonly value: number;
+  }
+  /** An administrator decides about a lost or disputed block. */
+  | {
+    readonly fault: "repair";
+    readonly node: string;
+    readonly volume: string;
+    readonly order: RepairOrder & { readonly block: number };
   }
   /** The disk completes no operation until the fault ends. */
   | {
@@ -294,6 +320,9 @@ export const FAULT_NAMES: ReadonlySet<string> = new Set<Fault["fault"]>([
   "groupFails",
   "selfFence",
   "store",
+  "badSector",
+  "rot",
+  "repair",
 ]);
 
 /** A fault and when it happens. */

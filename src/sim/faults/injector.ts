@@ -20,6 +20,7 @@ import { isRestoreDetectable, mayLoseVoterState, originalOf } from "./state_loss
 import { disturb } from "./network_faults.ts";
 import { changeDisk, isOutdated } from "./replaced_disks.ts";
 import { harmStore } from "./store_faults.ts";
+import { harmBlock, orderRepair } from "./block_faults.ts";
 
 /** The number of deadtimes from the end of the fault phase to the last repair. */
 export const REPAIR_TIME = 12;
@@ -191,12 +192,6 @@ export class Injector {
         return machine.release();
       case "freeze":
         return machine.freeze(fault.for);
-      case "slowDisk":
-      case "diskError":
-      case "diskHang":
-        return this.#applyDiskFault(machine, fault);
-      case "store":
-        return harmStore(machine, fault, this.#undo);
       case "slowVotes":
         machine.voteDisk.latency = fault.latency;
         return this.#undo(fault.for, () => machine.voteDisk.latency = null);
@@ -219,6 +214,24 @@ export class Injector {
       case "groupFails":
       case "selfFence":
         return harmHost(this.#world, machine, fault, this.#undo);
+      default:
+        return this.#harmStorage(machine, fault);
+    }
+  }
+
+  #harmStorage(machine: Machine, fault: Fault): void {
+    switch (fault.fault) {
+      case "slowDisk":
+      case "diskError":
+      case "diskHang":
+        return this.#applyDiskFault(machine, fault);
+      case "store":
+        return harmStore(machine, fault, this.#undo);
+      case "badSector":
+      case "rot":
+        return harmBlock(this.#world, fault, this.#undo);
+      case "repair":
+        return orderRepair(this.#world, fault.node, fault.volume, fault.order);
       case "diskLoss":
       case "diskCopy":
       case "diskBackup":
@@ -333,6 +346,9 @@ export class Injector {
     else {
       disk.failing = fault.errno;
       disk.onlyReads = fault.reads === true;
+      this.#world.integrity.diskFails(disk);
+      const plane = this.#world.planeOf(machine.name, fault.volume);
+      if (fault.writeback) plane?.turn(() => plane.loseWriteback(fault.errno));
     }
     this.#undo(fault.for, () => {
       if (fault.fault === "diskHang") disk.hangs = false;

@@ -248,9 +248,6 @@ export function hasNode({ nodes }: Config, name: string): boolean {
   return nodes.some((node) => node.name === name);
 }
 
-/** Milliseconds between verifies of a volume. */
-const VERIFY_EVERY = 90_000;
-
 function simulatedVolume(
   name: string,
   index: number,
@@ -276,7 +273,7 @@ function simulatedVolume(
     alExtents: "auto",
     resync: DEFAULT_RESYNC,
     // Verify without repairing, because any difference is a violation.
-    verify: { every: VERIFY_EVERY, repair: false },
+    verify: { every: options.scrubEvery, repair: false },
     afterSplitBrain,
     // These host names give replication a network separate from the heartbeat links.
     replicas: nodes.map((node) => ({

@@ -14,6 +14,10 @@ export const THEMED_FAULTS = [
   "cable",
   "uplink",
   "role",
+  "badSector",
+  "rot",
+  "lostWriteback",
+  "repair",
 ] as const;
 
 /** All kinds of fault that can be generated randomly. */

@@ -131,6 +131,10 @@ export interface Options {
   readonly shared: boolean;
   /** The capacity of each snapshot store in chunks, or 0 if the replicas have no stores. */
   readonly storeSlots: number;
+  /** Whether the replicas seal extents and probe their disks. Damage to single blocks needs this. */
+  readonly seals: boolean;
+  /** The time between two scrubs. */
+  readonly scrubEvery: number;
   readonly bootAlone: boolean;
   readonly afterSplitBrain: SplitBrainPolicy;
 }
@@ -196,6 +200,8 @@ export const DEFAULT_OPTIONS: Options = {
   clientLink: false,
   shared: false,
   storeSlots: 0,
+  seals: false,
+  scrubEvery: 90_000,
   bootAlone: false,
   afterSplitBrain: "disconnect",
 };

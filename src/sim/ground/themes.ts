@@ -25,6 +25,7 @@ export const THEMES = [
   "uplinks",
   "roles",
   "guarded",
+  "sick",
 ] as const;
 
 /** The subject of a world. */
@@ -212,12 +213,38 @@ const SKETCHES: Readonly<Record<Theme, (random: SeededRandom) => Sketch>> = {
     always: ["fuse"],
     sometimes: ["kill", "power", "replicationCut", "sessionReset", "slowDisk", "move"],
   }),
+  sick: sickDisks,
   volumes: (random) => ({
     layout: random.pick([TWO_VOLUMES, TWO_VOLUMES, TWO_VOLUMES, ...TWO_GROUPS]),
     slowStart: random.pick([0, 2, 2]),
     sometimes: [...OUTAGES, "move", "replicationCut", "sessionReset", "maintenance", "standby"],
   }),
 };
+
+/** The faults last long enough for probes of the disks, and for a resync to record a loss. */
+function sickDisks(random: SeededRandom): Sketch {
+  const blocks = random.pick([40, 100, 100, 1100]);
+  const replication: FaultName[] = ["replicationCut", "sessionReset", "slowDisk", "move", "power"];
+  const disks: FaultName[] = ["lostWriteback", "diskUnreadable", "diskHang", "diskLoss", "grow"];
+  return {
+    layout: WEB,
+    seals: true,
+    duration: 50_000,
+    scrubEvery: random.pick([2000, 4000, 12_000]),
+    blocks,
+    hotBlocks: random.pick([3, 12]),
+    depth: 2,
+    writes: random.pick([0.03, 0.15, 0.6]),
+    storeSlots: blocks <= 100 && random.is(0.4) ? 48 : 0,
+    protocol: random.pick(["A", "C", "C", "C"] as const),
+    power: random.pick(["none", "many"] as const),
+    diskTimeout: random.pick([0, 4]),
+    metaDisk: random.pick(["internal", DEFAULT_OPTIONS.metaDisk]),
+    faultInterval: random.pick([500, 1500]),
+    always: random.pick<FaultName[]>([["badSector"], ["rot"], ["badSector", "rot"]]),
+    sometimes: ["kill", "fuse", "shutdown", "isolate", "repair", ...replication, ...disks],
+  };
+}
 
 /** The replicas diverge, and one of them is discarded in the end. */
 function splitBrains(random: SeededRandom): Sketch {

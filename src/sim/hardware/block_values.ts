@@ -5,6 +5,28 @@ import { type BlockSums, DIGEST_BYTES } from "../../wire/block_frames.ts";
 /** The number of distinct checksums. It is small so that collisions are frequent. */
 const SUMS = 5;
 
+/** Seals trust a checksum, so the worlds that have them use one that never collides. */
+export const EXACT_SUMS = 2 ** 32;
+/** Only values below this can rot. Those from here to twice as much stand for noise. */
+export const NOISE = 2 ** 15;
+
+/**
+ * A value that the volume sees as `appearance`, which must not be 0. It keeps the value that was
+ * written for the checkers, wherever it is copied.
+ */
+export function rotten(written: number, appearance: number): number {
+  return ~(appearance * NOISE + written);
+}
+
+/** The value that was written to a block, even if it has rotted since. */
+export function intended(value: number): number {
+  return value < -NOISE ? ~value % NOISE : value;
+}
+
+function apparent(value: number): number {
+  return value < -NOISE ? Math.floor(~value / NOISE) : value;
+}
+
 /** Anything that holds one number for each block. */
 export interface BlockValues {
   [block: number]: number;
@@ -19,7 +41,7 @@ export function valueSums(
   const crcs = new Uint32Array(blocks);
   const zeroes = new Uint8Array(blocks);
   for (let i = 0; i < blocks; i++) {
-    const value = values[i]!;
+    const value = apparent(values[i]!);
     crcs[i] = (value >>> 0) % kinds;
     zeroes[i] = value === 0 ? 1 : 0;
   }
@@ -34,7 +56,7 @@ export function valueDigest(values: Readonly<BlockValues>, picks: Uint8Array): U
     let state = (word + 1) * 0x9e37_79b9;
     for (let i = 0; i < picks.length; i++) {
       if (picks[i] === 0) continue;
-      state = Math.imul(state ^ values[i]!, 0x85eb_ca6b);
+      state = Math.imul(state ^ apparent(values[i]!), 0x85eb_ca6b);
       state = Math.imul(state ^ (state >>> 13), 0xc2b2_ae35);
     }
     view.setUint32(word, state >>> 0);

@@ -9,6 +9,7 @@ import { BLOCK_BYTES } from "../../volume/disk/layout.ts";
 import { SeededRandom } from "../ground/seeded_random.ts";
 import type { MetadataPlace } from "./metadata_place.ts";
 import type { StoreDisk } from "./store_disk.ts";
+import { Surface } from "./surface.ts";
 
 /** The number of bytes that a disk writes atomically during a power failure. */
 const SECTOR = 512;
@@ -33,11 +34,14 @@ export type Complete = (failed?: boolean) => void;
 
 /** A replica's disk, whose content survives restarts of the agent. */
 export class Disk {
-  /** The block values that reads return, including unflushed writes. */
+  /** The block values that were written, including unflushed writes. */
   cache: Int32Array;
   /** The block values on stable storage. */
   stable: Int32Array;
   readonly place: MetadataPlace;
+  readonly surface = new Surface();
+  /** The checksums of the sealed extents, which the node stores outside this disk. */
+  readonly sealRecords = new Map<number, Uint32Array>();
   /** The snapshot store of the replica, which is another disk of the same machine. */
   store: StoreDisk | null = null;
   /**
@@ -113,10 +117,16 @@ export class Disk {
     this.place.lengthen(blocks * BLOCK_BYTES, metadata);
   }
 
-  /** Returns the errno with which this kind of operation fails now, or 0. */
-  errnoOf(what: "read" | "write" | "flush"): number {
+  /** Returns the errno with which an operation that reads these blocks fails now, or 0. */
+  errnoOf(what: "read" | "write" | "flush", first = 0, blocks = 0): number {
+    if (this.surface.badAmong(first, blocks)) return EIO;
     const spared = this.failing === ENOSPC ? what !== "write" : this.onlyReads && what !== "read";
     return spared ? 0 : this.failing;
+  }
+
+  /** The value that a successful read returns. */
+  at(block: number): number {
+    return this.surface.rot.get(block) ?? this.cache[block]!;
   }
 
   get hangs(): boolean {
@@ -130,7 +140,7 @@ export class Disk {
     if (!hangs) { for (const answer of held) answer(); }
   }
 
-  /** Ends all faults of this disk and of its store. */
+  /** Ends all faults of this disk and of its store, except for the damage to single blocks. */
   repair(): void {
     this.latency = [0.05, 0.5];
     this.failing = 0;
@@ -144,9 +154,10 @@ export class Disk {
     else this.#held.push(answer);
   }
 
-  /** Returns a random latency for the next operation. */
-  delay(): number {
-    return this.#random.between(this.latency[0], this.latency[1]);
+  /** Returns a random latency for the next operation, which reads these blocks. */
+  delay(first = 0, blocks = 0): number {
+    return this.#random.between(this.latency[0], this.latency[1]) +
+      (this.surface.badAmong(first, blocks)?.delay ?? 0);
   }
 
   /**
@@ -158,10 +169,10 @@ export class Disk {
       const write = ++this.#writes;
       for (let i = 0; i < values.length; i++) {
         if (partly && this.#random.is(0.5)) continue;
-        this.cache[first + i] = values[i]!;
+        const value = this.cache[first + i] = this.surface.store(first + i, values[i]!);
         this.place.overwrite(first + i);
         this.#written[first + i] = write;
-        if (durable || !this.#volatile) this.#keep(first + i, values[i]!, write);
+        if (durable || !this.#volatile) this.#keep(first + i, value, write);
       }
     };
     const entry: Interrupted = {
@@ -209,9 +220,14 @@ export class Disk {
       if (this.#written[block] === this.#kept[block] || !may(block) || this.#random.is(0.3)) {
         continue;
       }
-      this.cache[block] = this.stable[block]!;
-      this.#written[block] = this.#kept[block]!;
+      this.#revert(block);
     }
+  }
+
+  #revert(block: number): void {
+    this.cache[block] = this.stable[block]!;
+    this.#written[block] = this.#kept[block]!;
+    this.surface.rot.delete(block);
   }
 
   #keep(block: number, value: number, write: number): void {
@@ -263,8 +279,7 @@ export class Disk {
     for (let block = 0; block < this.cache.length; block++) {
       const value = this.cache[block]!;
       if (value !== this.stable[block] && this.#random.is(0.6)) {
-        this.cache[block] = this.stable[block]!;
-        this.#written[block] = this.#kept[block]!;
+        this.#revert(block);
       } else {
         this.#keep(block, value, this.#written[block]!);
       }

@@ -6,7 +6,7 @@ import { CHUNK_BYTES, emptyStore } from "../../snapshot/format.ts";
 import { type Done, MEMORY_BYTES, type StoreIo } from "../../snapshot/types.ts";
 import { BLOCK_BYTES } from "../../volume/disk/layout.ts";
 import type { SeededRandom } from "../ground/seeded_random.ts";
-import { valueSums } from "./block_values.ts";
+import { EXACT_SUMS, valueSums } from "./block_values.ts";
 
 const SECTOR = 512;
 
@@ -96,7 +96,7 @@ export class StoreDisk {
       bytes: this.bytes.length,
       unusable: null,
       memory,
-      sums: (blocks) => valueSums(valuesOf(blocks), blocks.length / BLOCK_BYTES).crcs,
+      sums: (blocks) => valueSums(valuesOf(blocks), blocks.length / BLOCK_BYTES, EXACT_SUMS).crcs,
       readData: (offset, length, at, done) =>
         readBlocks(offset / BLOCK_BYTES, length / BLOCK_BYTES, (values, errno) => {
           const view = new DataView(memory.buffer, at);

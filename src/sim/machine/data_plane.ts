@@ -17,7 +17,7 @@ import type { BlockSums } from "../../wire/block_frames.ts";
 import type { ControlMessage } from "../../wire/link_frames.ts";
 import { type DataHeader, NO_HEAD } from "../../wire/replication.ts";
 import { SeededRandom } from "../ground/seeded_random.ts";
-import { gatherValues, valueDigest, valueSums } from "../hardware/block_values.ts";
+import { EXACT_SUMS, gatherValues, valueDigest, valueSums } from "../hardware/block_values.ts";
 import type { Complete, Disk } from "../hardware/disk.ts";
 import { type DataFrame, End, type Packet } from "../hardware/stream.ts";
 import type { ClientRequest } from "./client_request.ts";
@@ -25,6 +25,7 @@ import type { Listener, MainThread, PlaneHost } from "./plane_host.ts";
 import { Buffers } from "./buffers.ts";
 import { AdmissionPlane } from "./admission_plane.ts";
 import { openWithStore } from "./store_plane.ts";
+import { sealStoreOf } from "./seal_plane.ts";
 
 const BLOCK = 4096;
 /** The value that a failed read leaves in its buffer. No write has this value. */
@@ -33,6 +34,7 @@ const NOTHING_READ = -2;
 /** The data plane of one simulated agent. */
 export class DataPlane implements VolumeIo, Listener {
   readonly machine: PlaneHost;
+  readonly seals: VolumeIo["seals"];
   readonly #shell: MainThread;
   readonly #disk: Disk;
   #volume!: Volume;
@@ -61,6 +63,7 @@ export class DataPlane implements VolumeIo, Listener {
     this.#shell = shell;
     this.machine = machine;
     this.#disk = disk;
+    this.seals = sealStoreOf(this, machine);
     this.attachments = shell.config.shared && new AdmissionPlane(this, shell);
     this.#silence = new StallTimer(machine.world.options.deadtime / 10);
   }
@@ -86,6 +89,7 @@ export class DataPlane implements VolumeIo, Listener {
       diskTimeout: config.diskTimeout ?? DEFAULT_DISK_TIMEOUT,
       peers: config.replicas.map(({ node }) => node).filter((node) => node !== machine.name),
       bootId: machine.bootId,
+      probesDisk: world.options.seals,
       volatileCache: this.#disk.volatileCache,
       cacheLost: this.#disk.lostCache,
       freshStorage: `${machine.name}-${world.random.below(2 ** 32)}`,
@@ -164,6 +168,12 @@ export class DataPlane implements VolumeIo, Listener {
     if (this.attachments) this.turn(() => this.attachments!.reset());
   }
 
+  /** The kernel reports that it has dropped cached writes. It must be called on the volume's thread. */
+  loseWriteback(errno: number): void {
+    this.machine.world.replicas.diskFailed(this, true);
+    this.#volume.writebackFailed(errno);
+  }
+
   #refresh(): void {
     const { epoch, until } = this.#shell.leaseCell;
     if (epoch !== this.#lease.epoch || until !== this.#lease.until) {
@@ -199,12 +209,12 @@ export class DataPlane implements VolumeIo, Listener {
     this.machine.effect();
     const values = this.#buffers.held(buffer);
     const first = offset / BLOCK;
-    this.#operate(tag, (failed) => {
-      const { cache } = this.#disk;
+    const complete: Complete = (failed) => {
       for (let i = 0; i < length / BLOCK; i++) {
-        values[at / BLOCK + i] = failed ? NOTHING_READ : cache[first + i]!;
+        values[at / BLOCK + i] = failed ? NOTHING_READ : this.#disk.at(first + i);
       }
-    }, "read");
+    };
+    this.#operate(tag, complete, "read", false, [first, length / BLOCK]);
   }
 
   write(
@@ -254,17 +264,18 @@ export class DataPlane implements VolumeIo, Listener {
     complete: Complete,
     what: "read" | "write" | "flush",
     flushes = what === "flush",
+    reads: [first?: number, blocks?: number] = [],
   ): void {
     this.#begun++;
     const end = () =>
       this.turn(() => {
         this.#ended++;
-        const errno = this.#disk.errnoOf(what);
+        const errno = this.#disk.errnoOf(what, ...reads);
         complete(errno !== 0);
         if (errno !== 0) this.machine.world.replicas.diskFailed(this, flushes);
         this.#volume.done(tag, errno);
       });
-    this.machine.world.schedule.after(this.#disk.delay(), () => this.#disk.end(end));
+    this.machine.world.schedule.after(this.#disk.delay(...reads), () => this.#disk.end(end));
   }
 
   // The replication connection.
@@ -377,10 +388,10 @@ export class DataPlane implements VolumeIo, Listener {
     }
   }
 
-  // Block checksums. The simulated CRCs deliberately collide often.
+  // Block checksums. The simulated CRCs deliberately collide often, unless there are seals.
 
   sums(buffer: number, blocks: number): BlockSums {
-    return valueSums(this.#buffers.held(buffer), blocks);
+    return valueSums(this.#buffers.held(buffer), blocks, this.seals && EXACT_SUMS);
   }
 
   digest(buffer: number, picks: Uint8Array): Uint8Array {

@@ -64,6 +64,12 @@ export interface SnapshotObserver {
   open(replica: StoringReplica, opening: Opening): Volume;
 }
 
+/** Observes how a volume treats damaged blocks. */
+export interface IntegrityObserver {
+  /** Returns the view of `io` that the volume must use. `buffer` returns the values in a buffer. */
+  watched(replica: OpenReplica, io: VolumeIo, buffer: (handle: number) => Int32Array): VolumeIo;
+}
+
 /** A data plane that accepts connections. */
 export interface Listener extends EndHolder {
   /** Accepts a connection. It is called on the data plane's thread. */
@@ -87,6 +93,7 @@ export interface PlaneWorld extends StreamWorld {
   ): Listener & { readonly attachments: RelayListener | undefined } | null;
   readonly sharing: SharingObserver;
   readonly snapshots: SnapshotObserver;
+  readonly integrity: IntegrityObserver;
 }
 
 /** What a simulated client needs to know about a machine to interpret its replies. */

@@ -15,7 +15,10 @@ interface Plane extends StoringReplica, VolumeIo {
 /** Opens a volume, inside the production snapshot layer if the replica has a store. */
 export function openWithStore(plane: Plane, buffers: Buffers, init: VolumeInit): Volume {
   const { disk: { store, place }, machine: { world } } = plane;
-  const open = (io: VolumeIo) => openVolume(io, init, place.open());
+  const buffer = (handle: number) => buffers.held(handle);
+  const watched = (io: VolumeIo) =>
+    world.options.seals ? world.integrity.watched(plane, io, buffer) : io;
+  const open = (io: VolumeIo) => openVolume(watched(io), init, place.open());
   if (store === null) return open(plane);
   return world.snapshots.open(plane, {
     io: plane,
@@ -23,7 +26,7 @@ export function openWithStore(plane: Plane, buffers: Buffers, init: VolumeInit):
     store: store.isConfigured ? storeIo(plane, buffers, store) : null,
     open,
     blocks: () => plane.disk.cache.entries(),
-    buffer: (handle) => buffers.held(handle),
+    buffer,
   });
 }
 
@@ -43,12 +46,14 @@ function storeIo(plane: Plane, buffers: Buffers, store: StoreDisk): StoreIo {
     },
     readBlocks(first, count, done) {
       const complete = () => {
-        const errno = disk.errnoOf("read");
-        const values = [...disk.cache.subarray(first, first + count)];
+        const errno = disk.errnoOf("read", first, count);
+        const values = [
+          ...disk.cache.subarray(first, first + count).map((_, i) => disk.at(first + i)),
+        ];
         done(errno === 0 ? values : values.fill(GARBAGE), errno);
       };
       // Some reads are overtaken by a copy to the store and by the write that waited for it.
-      const delay = disk.delay() + (random.is(0.1) ? random.between(0, 100) : 0);
+      const delay = disk.delay(first, count) + (random.is(0.1) ? random.between(0, 100) : 0);
       schedule.after(delay, () => disk.end(() => plane.turn(complete)));
     },
     retain: (buffer) => buffers.hold(buffers.held(buffer)),

@@ -21,7 +21,8 @@ export function combinedSum(sums: Uint32Array): number {
   return crc32(new Uint8Array(sums.buffer, sums.byteOffset, sums.byteLength));
 }
 
-function stampOf(sums: Uint32Array): number {
+/** The stamp under which this record counts. */
+export function stampOf(sums: Uint32Array): number {
   return 1 + combinedSum(sums) % STAMP_MAX;
 }
 

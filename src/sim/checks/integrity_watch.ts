@@ -1,0 +1,215 @@
+/**
+ * Checks the handling of damaged blocks while the faults occur. `scrub_ending.ts` checks the result.
+ *
+ * A client may read a rotten block, and a resync may copy one that is not known to differ. The other
+ * checkers therefore see the intended value of such a block, and only this one sees the rot.
+ */
+import { BLOCK_BYTES, EXTENT_BLOCKS } from "../../volume/disk/layout.ts";
+import { CHUNK_BLOCKS, combinedSum, stampOf } from "../../volume/disk/seals.ts";
+import type { VolumeIo, VolumeReport } from "../../volume/types.ts";
+import { Violation } from "../ground/violation.ts";
+import { intended } from "../hardware/block_values.ts";
+import type { Disk } from "../hardware/disk.ts";
+import type { IntegrityObserver, OpenReplica } from "../machine/plane_host.ts";
+import { membersOf, type Observed } from "./observed.ts";
+import { commonStamps, damageOn, disksOf } from "./stored_damage.ts";
+import { tapped } from "./taps.ts";
+
+/** The milliseconds between two checks of the seals. */
+const INTERVAL = 1500;
+
+type Reporting = OpenReplica & { readonly state: VolumeReport };
+
+const chunkOf = (block: number) => Math.floor(block / CHUNK_BLOCKS);
+
+/** What has ever happened to the blocks of one volume. */
+class Past {
+  /** The blocks that were lost or disputed. */
+  readonly listed = new Set<number>();
+  readonly lost = new Set<number>();
+  /** The blocks about which an administrator has decided. */
+  readonly ordered = new Set<number>();
+  /** The chunks with a block that was rotten on both disks, whose seal may describe the rot. */
+  readonly spoiled = new Set<number>();
+  /** The chunks that were written, other than to restore them. */
+  readonly changed = new Set<number>();
+}
+
+export class IntegrityWatch implements IntegrityObserver {
+  readonly #world: Observed;
+  readonly #volumes = new Map<string, Past>();
+  /** The disks that have failed as a whole, so that any of their blocks may have been unreadable. */
+  readonly #failed = new Set<Disk>();
+
+  constructor(world: Observed) {
+    this.#world = world;
+  }
+
+  /** Checks the seals periodically. */
+  start(): void {
+    for (const { name } of this.#world.config.volumes) this.#checkSeals(name);
+    this.#world.schedule.after(INTERVAL, () => this.start());
+  }
+
+  watched(replica: OpenReplica, io: VolumeIo, buffer: (handle: number) => Int32Array): VolumeIo {
+    const past = this.#past(replica.volume);
+    const changes = (offset: number, length: number) => {
+      for (let at = offset; at < offset + length; at += BLOCK_BYTES) {
+        past.changed.add(chunkOf(at / BLOCK_BYTES));
+      }
+    };
+    return tapped(io, {
+      zero: (_, offset, length) => changes(offset, length),
+      write: (_, offset, length, handle, at, _durable, restores = false) => {
+        if (!restores) changes(offset, length);
+        buffer(handle).subarray(at / BLOCK_BYTES, (at + length) / BLOCK_BYTES)
+          .forEach((value, i) =>
+            this.#checkWrite(replica, offset / BLOCK_BYTES + i, value, restores)
+          );
+      },
+      report: (report) => this.#reported(replica, report),
+    });
+  }
+
+  diskFails(disk: Disk): void {
+    this.#failed.add(disk);
+  }
+
+  /** An administrator decides about a block, and may choose outdated data or zeroes if it is lost. */
+  ordered(volume: string, block: number): void {
+    const { ordered, lost } = this.#past(volume);
+    ordered.add(block);
+    if (lost.has(block)) this.#world.history(volume).waive(block, this.#world.now);
+  }
+
+  /** Whether a block has ever been lost or disputed. */
+  wasListed(volume: string, block: number): boolean {
+    return this.#past(volume).listed.has(block);
+  }
+
+  /** Whether a block of this chunk has ever been damaged on either disk. */
+  wasHarmed(volume: string, chunk: number): boolean {
+    const harmed = disksOf(this.#world, volume).flatMap((
+      { surface },
+    ) => [...surface.harmedAt.keys()]);
+    return [...harmed, ...this.#past(volume).listed].map(chunkOf).includes(chunk);
+  }
+
+  /** Whether the seal of a block's chunk, if there is one, describes the acknowledged data. */
+  isSealable(volume: string, block: number): boolean {
+    const { spoiled, ordered } = this.#past(volume);
+    const [one, other] = disksOf(this.#world, volume).map(({ surface }) => surface.rot);
+    for (const [each, value] of one!) if (other?.get(each) === value) spoiled.add(chunkOf(each));
+    return !spoiled.has(chunkOf(block)) && ![...ordered].map(chunkOf).includes(chunkOf(block));
+  }
+
+  /** An entry that outlasts an acknowledged write would hide that write after a failover. */
+  acknowledged(volume: string, block: number, began: number): void {
+    if (!this.wasListed(volume, block)) return;
+    const [disks, members] = [disksOf(this.#world, volume), membersOf(this.#world, volume)];
+    if (disks.some(({ surface }) => (surface.harmedAt.get(block) ?? -1) >= began)) return;
+    for (const disk of disks.filter(({ replicaId }) => members.includes(replicaId))) {
+      const damage = damageOn(disk);
+      if (!damage.isVoid(block) && !damage.isDisputed(block)) continue;
+      const what = `is still listed on ${disk.replicaId} after an acknowledged write`;
+      throw new Violation("damage", `block ${block} of ${volume} ${what}`);
+    }
+  }
+
+  /** A read of a snapshot begins. Returns the check of each value that the read returns. */
+  snapshotCheck(replica: Reporting): (block: number, value: number) => void {
+    const { volume, disk: { surface }, machine } = replica;
+    const isSealed = () => replica.state.integrity!.coveredBytes === replica.state.size;
+    const [{ now }, rot, wasSealed] = [this.#world, new Set(surface.rot.keys()), isSealed()];
+    const { changed, listed } = this.#past(volume);
+    return (block, value) => {
+      // A write preserves its chunk unchecked.
+      if (intended(value) === value || changed.has(chunkOf(block))) return;
+      if (!this.isSealable(volume, block)) return;
+      const isRepaired = !rot.has(block) && surface.harmedAt.get(block)! < now;
+      const isChecked = wasSealed && isSealed() &&
+        ![...listed].map(chunkOf).includes(chunkOf(block));
+      if (!isRepaired && !isChecked) return;
+      const what = `has rot in the ${isRepaired ? "repaired" : "sealed"} block ${block}`;
+      throw new Violation("S1", `a snapshot of ${volume} on ${machine.name} ${what}`);
+    };
+  }
+
+  #past(volume: string): Past {
+    if (!this.#volumes.has(volume)) this.#volumes.set(volume, new Past());
+    return this.#volumes.get(volume)!;
+  }
+
+  #reported({ volume }: OpenReplica, { integrity }: VolumeReport): void {
+    const [past, { lost, disputed }] = [this.#past(volume), integrity!];
+    for (const block of lost) {
+      past.listed.add(block);
+      past.lost.add(block);
+      if (past.ordered.has(block)) this.ordered(volume, block);
+    }
+    for (let i = 0; i < disputed.length; i += 2) {
+      for (let n = 0; n < disputed[i + 1]!; n++) past.listed.add(disputed[i]! + n);
+    }
+  }
+
+  /** A dispute keeps an interrupted write on one side, so that either value may be read from now on. */
+  promoted(volume: string): void {
+    const [one, other] = disksOf(this.#world, volume);
+    for (const block of this.#past(volume).listed) {
+      if (one!.cache[block] === other?.cache[block]) continue;
+      if (!disksOf(this.#world, volume).some((disk) => damageOn(disk).isDisputed(block))) continue;
+      this.#world.history(volume).waive(block, this.#world.now);
+    }
+  }
+
+  #checkWrite(replica: OpenReplica, block: number, value: number, restores: boolean): void {
+    if (intended(value) === value) return;
+    const { volume, disk, disk: { surface }, machine } = replica;
+    const isCorrect = disk.cache[block] === intended(value) && !surface.rot.has(block);
+    const why = isCorrect && this.#protection(replica, block, restores);
+    this.#past(volume).spoiled.add(chunkOf(block));
+    if (!why) return;
+    throw new Violation(
+      "damage",
+      `${machine.name} overwrites the last correct copy of the ${why} block ${block} of ${volume}`,
+    );
+  }
+
+  /** Why no automatic step may overwrite the correct copy of a block, or null. */
+  #protection({ volume, disk }: OpenReplica, block: number, restores: boolean): string | null {
+    const [world, { ordered, lost }] = [this.#world, this.#past(volume)];
+    if (ordered.has(block)) return null;
+    if (disksOf(world, volume).every((each) => damageOn(each).isDisputed(block))) return "disputed";
+    if (!this.isSealable(volume, block)) return null;
+    if (restores && !disk.surface.harmedAt.has(block) && !this.#failed.has(disk)) return "readable";
+    // A checksum proves nothing about a chunk of which a part is missing.
+    if ([...lost].map(chunkOf).includes(chunkOf(block))) return null;
+    return this.isSealed(volume, block) ? "sealed" : null;
+  }
+
+  /** Whether both replicas have the stamp and the checksums of a block's extent. */
+  isSealed(volume: string, block: number): boolean {
+    const extent = Math.floor(block / EXTENT_BLOCKS);
+    const stamp = commonStamps(this.#world, volume).stamps.get(extent);
+    return disksOf(this.#world, volume).map(({ sealRecords }) => sealRecords.get(extent))
+      .every((sums) => sums !== undefined && stampOf(sums) === stamp);
+  }
+
+  #checkSeals(volume: string): void {
+    const { stamps, blocks } = commonStamps(this.#world, volume);
+    for (const { cache, sealRecords, replicaId } of disksOf(this.#world, volume)) {
+      for (const [extent, sums] of sealRecords) {
+        if (stampOf(sums) !== stamps.get(extent)) continue;
+        sums.forEach((sum, chunk) => {
+          const first = extent * EXTENT_BLOCKS + chunk * CHUNK_BLOCKS;
+          if (first >= blocks) return;
+          const values = cache.subarray(first, Math.min(blocks, first + CHUNK_BLOCKS));
+          if (combinedSum(new Uint32Array(values)) === sum) return;
+          if (!this.isSealable(volume, first)) return;
+          const what = `does not match the data that was written to ${replicaId}`;
+          throw new Violation("seal", `the seal of ${volume} at block ${first} ${what}`);
+        });
+      }
+    }
+  }
+}
