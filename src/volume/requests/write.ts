@@ -18,6 +18,7 @@ import { NO_CLIENT, type Requests } from "./client_queue.ts";
 import { type Op, OpKind, OpState, type OpTable, PeerState, Rescue } from "./operations.ts";
 import { blockSpan } from "../disk/damage_list.ts";
 import { partialBlocks, PartialWrites } from "./partial_writes.ts";
+import { Copies } from "../../wire/integrity_frames.ts";
 
 /** The maximum size of one chunk of a request. A chunk spans at most 9 extents. */
 export const CHUNK_BYTES = 32 * 1024 * 1024;
@@ -117,21 +118,23 @@ export class WritePath {
 
   /** A write to a listed block becomes durable, because it is about to replace the entry. */
   #admitNearDamage(op: Op): boolean {
-    const { damage } = this.#context;
+    const { damage, detach } = this.#context;
     const [first, end] = blockSpan(op.offset, op.length);
     op.fua ||= damage.lists(first, end);
     if (op.request === NO_CLIENT) return damage.lostIn(first, end).length > 0;
     // The block would stay void, so the client could not read what it has written.
-    return !partialBlocks(op.offset, op.length).some((block) => damage.isVoid(block));
+    const served = detach === Detach.No ? Copies.Own : Copies.Peer;
+    return partialBlocks(op.offset, op.length).every((block) => damage.copiesOf(block) & served);
   }
 
   /** Removes the blocks that a request has overwritten from the damage list. */
   #overwroteDamage(op: Op): void {
-    const { damage } = this.#context;
+    const { damage, detach } = this.#context;
     const end = op.offset + op.chunkOffset + op.chunkLength;
     damage.remove(Math.ceil(op.offset / BLOCK_BYTES), Math.floor(end / BLOCK_BYTES));
-    // A resync must deliver a write that the peer has missed, even if it covers a part of a block.
-    if (op.peer !== PeerState.Answered) damage.endDispute(...blockSpan(op.offset, end - op.offset));
+    // A resync must deliver a write that a disk has missed, even if it covers a part of a block.
+    const isMissed = op.peer !== PeerState.Answered || detach !== Detach.No;
+    if (isMissed) damage.endDispute(...blockSpan(op.offset, end - op.offset));
     damage.commit();
   }
 

@@ -1,0 +1,67 @@
+/** Damaged blocks that coincide with a second fault. */
+import assert from "node:assert/strict";
+import { RequestKind } from "../../src/volume/types.ts";
+import type { WorldOptions } from "./harness.ts";
+import { Pair } from "./pair.ts";
+
+const { Write } = RequestKind;
+const BLOCK = 17;
+
+function scrub(pair: Pair): void {
+  pair.world.nodes[0].volume!.handleCommand({ type: "operate", id: 1, what: "verify" });
+  pair.settle(1000);
+}
+
+/** The block has rotted on alpha, and a scrub has found that. */
+function disputed(options: WorldOptions = {}): Pair {
+  const pair = Pair.settled({ extents: 1, ...options });
+  pair.world.request(0, Write, BLOCK);
+  pair.settle(20);
+  pair.world.nodes[0].disk.write(BLOCK, 4711, true);
+  scrub(pair);
+  assert.deepEqual(pair.superblock(1).annex!.damage.disputed, [BLOCK, 1]);
+  return pair;
+}
+
+/** Beta has missed a write to the block, which alpha cannot read. */
+function voidOnBeta(options: WorldOptions = {}): Pair {
+  const pair = Pair.settled({ extents: 1, ...options });
+  pair.world.setLink(false);
+  pair.world.request(0, Write, BLOCK);
+  pair.settle(5000);
+  pair.world.nodes[0].disk.badBlocks.add(BLOCK);
+  pair.world.setLink(true);
+  pair.settle(15_000);
+  assert.deepEqual(pair.world.nodes[1].report!.integrity!.lost, [BLOCK]);
+  return pair;
+}
+
+function detachAlpha(pair: Pair): void {
+  pair.world.nodes[0].volume!.writebackFailed(5);
+  pair.settle(500);
+  assert.ok(pair.world.nodes[0].report!.throughPeer);
+}
+
+Deno.test("a partial write of a diskless Primary to a disputed block reaches its disk later", () => {
+  // Breaks when the dispute remains, so that the resync skips an acknowledged write.
+  const pair = disputed({ onIoError: "detach" });
+  detachAlpha(pair);
+  const write = pair.world.request(0, Write, BLOCK, 0.5);
+  pair.settle(100);
+  assert.equal(write.answered, 0);
+  pair.fail(0, false);
+  pair.settle(10_000, [1]);
+  pair.take(1);
+  pair.restart(0);
+  pair.settle(8000);
+  assert.equal(pair.world.nodes[0].disk.get(BLOCK), write.value);
+});
+
+Deno.test("a diskless Primary refuses a partial write to a block that is void on its peer", () => {
+  // Breaks when a write is acknowledged that no replica will ever return.
+  const pair = voidOnBeta({ onIoError: "detach" });
+  detachAlpha(pair);
+  const write = pair.world.request(0, Write, BLOCK, 0.5);
+  pair.settle(100);
+  assert.equal(write.answered, 5);
+});
