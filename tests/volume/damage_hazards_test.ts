@@ -65,3 +65,14 @@ Deno.test("a diskless Primary refuses a partial write to a block that is void on
   pair.settle(100);
   assert.equal(write.answered, 5);
 });
+
+Deno.test("a void copy stays void if the disk drops its repair", () => {
+  // Breaks when the entry is removed, so that a failover would return the outdated content.
+  const pair = voidOnBeta();
+  const [alpha, beta] = pair.world.nodes;
+  alpha.disk.badBlocks.clear();
+  beta.disk.write = () => {};
+  scrub(pair);
+  assert.equal(pair.superblock(1).annex!.damage.lost[0], BLOCK);
+  assert.equal(beta.report!.disk, "Diskless");
+});

@@ -1,7 +1,7 @@
 /** Reads and repairs blocks on the local medium, in either role. */
 import { count } from "../../base/format.ts";
 import { Repair } from "../../wire/integrity_frames.ts";
-import type { VolumeContext } from "../context.ts";
+import { EIO, type VolumeContext } from "../context.ts";
 import { BLOCK_BYTES } from "../disk/layout.ts";
 import type { BufferHandle } from "../types.ts";
 
@@ -47,7 +47,11 @@ export function rewrite(context: VolumeContext, piece: Piece, why: Repair, done:
   const [expected, what] = [sums(), `${count(blocks, "block")} at offset ${offset}`];
   const readBack = (isReadable: boolean) => {
     if (context.failure !== null) return done();
-    if (!isReadable || sums() !== expected) {
+    const isRetained = isReadable && sums() === expected;
+    if (!isRetained && (why === Repair.Outdated || why === Repair.Chosen)) {
+      // The blocks would leave the damage list, and the disk could return their old content.
+      context.fail(`the repair of ${what} was not retained`, EIO);
+    } else if (!isRetained) {
       const text = `the disk of ${node} did not retain the repair of ${what}. Replace that disk`;
       context.readFailed(text, { offset });
     } else if (why !== Repair.Chosen) {
