@@ -76,3 +76,17 @@ Deno.test("a void copy stays void if the disk drops its repair", () => {
   assert.equal(pair.superblock(1).annex!.damage.lost[0], BLOCK);
   assert.equal(beta.report!.disk, "Diskless");
 });
+
+Deno.test("a resync does not void the only readable copy of a disputed block", () => {
+  // Breaks when an unreadable block counts as a missed write although it is disputed.
+  const pair = disputed();
+  pair.world.nodes[0].disk.badBlocks.add(BLOCK);
+  pair.fail(0, false);
+  pair.restart(0);
+  pair.settle(10_000);
+  pair.take(0);
+  pair.settle(15_000);
+  const { lost, disputed: runs } = pair.superblock(1).annex!.damage;
+  assert.deepEqual([lost, runs], [[], [BLOCK, 1]]);
+  assert.equal(pair.dirtyOnDisk(0), 0);
+});

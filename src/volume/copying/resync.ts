@@ -178,6 +178,8 @@ export class Resync extends BlockWalk {
 
   protected unreadable(op: Op, errno: number): void {
     const { context } = this;
+    // A disputed block has missed no write, so the copy of the peer must not become void.
+    if (op.blocks === 1 && this.#withhold(op)) return;
     const what = `reading ${op.length} bytes at offset ${op.offset} failed`;
     if (op.blocks > 1) {
       // The error does not identify the bad block.
@@ -279,8 +281,10 @@ export class Resync extends BlockWalk {
       (damage.isDisputed(first, first + runs[i + 1]!) ||
         damage.isVoid(first, first + runs[i + 1]!));
     if (!runs.some(isListed)) return false;
-    if (op.blocks === 1 && !damage.isVoid(runs[0]!)) this.copied(op);
-    else if (op.blocks > 1 || !this.#giveUp(op)) {
+    if (op.blocks === 1 && !damage.isVoid(runs[0]!)) {
+      this.#unreadable.delete(runs[0]!);
+      this.copied(op);
+    } else if (op.blocks > 1 || !this.#giveUp(op)) {
       if (op.blocks > 1) this.#split(op);
       else this.#unreadable.add(runs[0]!);
       this.end(op);
