@@ -479,7 +479,7 @@ class VolumeMachine implements Volume {
       else if (op.kind === OpKind.Read) this.#reads.localDone(op, errno);
       else if (isWalk(op)) this.#walks.localDone(op, errno);
       else this.#flushes.localDone(op, errno);
-    } else if (errno !== 0 && op.kind !== OpKind.Verify) {
+    } else if (errno !== 0 && op.kind !== OpKind.Read && !isWalk(op)) {
       this.#context.fail("an I/O request failed during the demotion", errno);
     }
     this.#context.dataIoEnded();

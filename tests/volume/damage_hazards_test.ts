@@ -4,7 +4,7 @@ import { RequestKind } from "../../src/volume/types.ts";
 import type { WorldOptions } from "./harness.ts";
 import { Pair } from "./pair.ts";
 
-const { Write } = RequestKind;
+const { Read, Write } = RequestKind;
 const BLOCK = 17;
 
 function scrub(pair: Pair): void {
@@ -89,4 +89,15 @@ Deno.test("a resync does not void the only readable copy of a disputed block", (
   const { lost, disputed: runs } = pair.superblock(1).annex!.damage;
   assert.deepEqual([lost, runs], [[], [BLOCK, 1]]);
   assert.equal(pair.dirtyOnDisk(0), 0);
+});
+
+Deno.test("a read error during a forced demotion does not fail the disk", () => {
+  // Breaks when one slow bad sector costs the whole replica and its snapshots.
+  const pair = Pair.settled({ extents: 1 });
+  const [alpha] = pair.world.nodes;
+  alpha.disk.badBlocks.add(BLOCK);
+  pair.world.request(0, Read, BLOCK);
+  alpha.volume!.handleCommand({ type: "demote", forced: true });
+  pair.settle(100);
+  assert.deepEqual([alpha.report!.role, alpha.report!.failure], ["Secondary", undefined]);
 });
