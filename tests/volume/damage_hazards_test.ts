@@ -101,3 +101,17 @@ Deno.test("a read error during a forced demotion does not fail the disk", () => 
   pair.settle(100);
   assert.deepEqual([alpha.report!.role, alpha.report!.failure], ["Secondary", undefined]);
 });
+
+Deno.test("a lost block that becomes readable and differs is only disputed", () => {
+  // Breaks when the order to zero the lost blocks destroys two readable versions.
+  const pair = disputed();
+  for (const { disk } of pair.world.nodes) disk.badBlocks.add(BLOCK);
+  scrub(pair);
+  const [alpha] = pair.world.nodes;
+  assert.deepEqual(alpha.report!.integrity!.lost, [BLOCK]);
+  for (const { disk } of pair.world.nodes) disk.badBlocks.clear();
+  alpha.volume!.handleCommand({ type: "operate", id: 2, what: "repair", zero: true });
+  pair.settle(1000);
+  assert.equal(alpha.disk.get(BLOCK), 4711);
+  assert.deepEqual(alpha.report!.integrity!.lost, []);
+});

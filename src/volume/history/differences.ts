@@ -5,7 +5,7 @@
 import type { Audit, VerifyResult } from "../../wire/audit.ts";
 import type { VolumeContext } from "../context.ts";
 import { BLOCK_BYTES } from "../disk/layout.ts";
-import type { Copies, Damage } from "../../wire/integrity_frames.ts";
+import { Copies, type Damage } from "../../wire/integrity_frames.ts";
 import { clipped } from "../disk/damage_list.ts";
 
 const FIRST: Audit = { period: 0, checked: 0, differs: false, doubts: [] };
@@ -89,7 +89,12 @@ export function recordDoubt(context: VolumeContext, block: number): void {
 
 /** Protects a differing block. An older peer knows a difference only as a dirty block. */
 export function recordDispute(context: VolumeContext, block: number): void {
-  if (context.peerHeals) return context.damage.dispute(block);
+  const { damage } = context;
+  // A block that has become readable again must not be zeroed together with the lost ones.
+  const isFound = damage.lostIn(block, block + 1).length > 0 &&
+    damage.copiesOf(block) === Copies.Both;
+  if (isFound) damage.remove(block);
+  if (context.peerHeals) return damage.dispute(block);
   context.bitmap.set(block, 1);
   context.bitmapWriter.flush(() => {});
 }
