@@ -1,7 +1,8 @@
 /** Damaged blocks that coincide with a second fault. */
 import assert from "node:assert/strict";
 import { RequestKind } from "../../src/volume/types.ts";
-import type { WorldOptions } from "./harness.ts";
+import { FrameKind } from "../../src/wire/link_frames.ts";
+import { isFrame, type Request, type WorldOptions } from "./harness.ts";
 import { Pair } from "./pair.ts";
 
 const { Read, Write } = RequestKind;
@@ -114,4 +115,23 @@ Deno.test("a lost block that becomes readable and differs is only disputed", () 
   pair.settle(1000);
   assert.equal(alpha.disk.get(BLOCK), 4711);
   assert.deepEqual(alpha.report!.integrity!.lost, []);
+});
+
+Deno.test("a partial write to a bad sector that awaits its resync does not fail the disk", () => {
+  // Breaks when the write is repeated although the block could not be restored on the target.
+  const pair = Pair.settled({ extents: 1 });
+  const { world, world: { nodes: [, beta] } } = pair;
+  world.setLink(false);
+  world.request(0, Write, 0, 64);
+  pair.settle(5000);
+  beta.disk.badBlocks.add(40);
+  const writes: Request[] = [];
+  world.onDeliver = (_, message) => {
+    if (!isFrame(message, FrameKind.Sums) || writes.length > 0) return;
+    writes.push(world.request(0, Write, 40, 0.5));
+  };
+  world.setLink(true);
+  pair.settle(8000);
+  assert.equal(writes[0]!.answered, 0);
+  assert.deepEqual([beta.report!.disk, beta.disk.get(40)], ["UpToDate", writes[0]!.value]);
 });

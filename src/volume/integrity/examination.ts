@@ -121,9 +121,11 @@ export class Examination {
       const hasOwn = isReadable && (copies & Copies.Own) !== 0;
       const hasPeer = other[i] === true && (copies & Copies.Peer) !== 0;
       const isCurrent = peer !== null && !wasDirty[i] && !bitmap.has(first + i);
+      // A partial write needs a readable block on the peer, even if a resync has yet to copy it.
+      const obstructs = this.#subject.isMidWrite && other[i] === false;
       return {
         own: hasOwn ? crcs[i]! : null,
-        peer: !isCurrent ? undefined : hasPeer ? crcs[CHUNK_BLOCKS + i]! : null,
+        peer: !isCurrent && !obstructs ? undefined : hasPeer ? crcs[CHUNK_BLOCKS + i]! : null,
         isEqual: hasOwn && hasPeer && digest(i) === digest(CHUNK_BLOCKS + i),
         wasDisputed: damage.isDisputed(first + i),
       };
