@@ -62,6 +62,16 @@ export class WriteGate {
     this.#store().work();
   }
 
+  /** Calls `done` when a write to this range would start or fail, without writing anything. */
+  whenUnshared(offset: number, end: number, since: number, done: () => void): void {
+    if (this.#store().firstUnsaved(offset, end) < 0) return done();
+    const start = () => {
+      this.#running--;
+      done();
+    };
+    this.hold({ offset, end, since, start, refuse: done });
+  }
+
   /** A submitted write has finished. */
   finished(errno: number): void {
     this.#running--;
@@ -97,6 +107,7 @@ export class WriteGate {
       write.start();
       return false;
     });
+    this.#reviewCut();
     store.work();
   }
 

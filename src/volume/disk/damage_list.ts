@@ -156,10 +156,15 @@ export class DamageList {
     if (this.#hasChanged) this.onCommit();
     this.#hasChanged = false;
     this.#storedErrors = this.errors;
+    this.#store({ damage: this.value, errors: this.errors }, this.beginChange());
+  }
+
+  /** The list does not count as stored until the returned function has been called. */
+  beginChange(): () => void {
     this.#writes++;
-    this.#store({ damage: this.value, errors: this.errors }, () => {
-      if (--this.#writes === 0) this.endWaiting();
-    });
+    return () => {
+      if (--this.#writes <= 0) this.endWaiting();
+    };
   }
 
   /** Calls `done` when all committed changes are durable on this replica, or its disk has failed. */

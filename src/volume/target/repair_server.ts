@@ -1,5 +1,5 @@
 /** The Secondary's part in recording and repairing damage. The Primary makes all decisions. */
-import { Repair, REPAIR_FLAGS } from "../../wire/integrity_frames.ts";
+import { type Damage, Repair, REPAIR_FLAGS } from "../../wire/integrity_frames.ts";
 import { type ControlMessage, FrameKind } from "../../wire/link_frames.ts";
 import type { DataHeader } from "../../wire/replication.ts";
 import { PEER, type VolumeContext } from "../context.ts";
@@ -16,6 +16,9 @@ export class RepairServer {
   readonly #lateErrors: LateErrors;
   readonly #asked = new Map<number, { readonly session: number; readonly done: () => void }>();
   #seq = 0;
+  /** The newest list of the Primary, and the number of steps that must precede its adoption. */
+  #told!: Damage;
+  #obstacles = 0;
 
   constructor(context: VolumeContext, session: () => number, lateErrors: LateErrors) {
     this.#context = context;
@@ -39,8 +42,8 @@ export class RepairServer {
 
   /** Handles a message of the current session. */
   control(message: ControlMessage): void {
-    const { damage, seals, bitmap: { stamps }, layout, io } = this.#context;
-    if (message.type === "DAMAGE") damage.adopt(message.damage);
+    const { seals, bitmap: { stamps }, layout, io } = this.#context;
+    if (message.type === "DAMAGE") this.#adopt(message.damage);
     else if (message.type === "HEALED") this.#end(message.seq);
     else if (message.type === "SEAL") {
       const { extent, sums } = message;
@@ -73,6 +76,32 @@ export class RepairServer {
     if (why === Repair.Chosen) keepRejected(context, write);
     else write();
     return true;
+  }
+
+  /**
+   * The Primary may have overwritten a void block while this replica was away. The entry must stay
+   * while snapshots share that block, because nothing else marks its content as outdated.
+   */
+  #adopt(told: Damage): void {
+    const [context, { damage, io: { layer } }] = [this.#context, this.#context];
+    const obstacle = () => {
+      const stored = damage.beginChange();
+      this.#obstacles++;
+      context.dataIoBegan();
+      return () => {
+        if (--this.#obstacles === 0) damage.adopt(this.#told);
+        stored();
+        context.dataIoEnded();
+      };
+    };
+    this.#told = told;
+    const [kept, proceed] = [new Set(told.lost.filter((_, i) => i % 2 === 0)), obstacle()];
+    for (const block of damage.lostIn()) {
+      if (!kept.has(block) && damage.isVoid(block)) {
+        layer?.dropVoid(block * BLOCK_BYTES, obstacle());
+      }
+    }
+    proceed();
   }
 
   #end(seq: number): void {
