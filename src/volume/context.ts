@@ -189,7 +189,7 @@ export class VolumeContext {
     );
     this.bitmap = metadata.bitmaps[PEER] ?? new DirtyBitmap(metadata.layout, PEER);
     this.bitmapWriter = new BitmapWriter(this.writeMetadata, this.lock, this.bitmap);
-    this.seals = new Seals(this.bitmap.stamps, io.seals);
+    this.seals = new Seals(this.bitmap.stamps, io.seals, () => this.layout.blocks);
     this.damage = new DamageList(metadata.superblock.annex, (annex, done) => {
       this.changed = true;
       if (this.failure === null) this.superblock.update({ annex }, done);

@@ -190,16 +190,16 @@ export class IntegrityWatch implements IntegrityObserver {
   /** Whether both replicas have the stamp and the checksums of a block's extent. */
   isSealed(volume: string, block: number): boolean {
     const extent = Math.floor(block / EXTENT_BLOCKS);
-    const stamp = commonStamps(this.#world, volume).stamps.get(extent);
+    const { stamps, blocks } = commonStamps(this.#world, volume);
     return disksOf(this.#world, volume).map(({ sealRecords }) => sealRecords.get(extent))
-      .every((sums) => sums !== undefined && stampOf(sums) === stamp);
+      .every((sums) => sums !== undefined && stampOf(sums, extent, blocks) === stamps.get(extent));
   }
 
   #checkSeals(volume: string): void {
     const { stamps, blocks } = commonStamps(this.#world, volume);
     for (const { cache, sealRecords, replicaId } of disksOf(this.#world, volume)) {
       for (const [extent, sums] of sealRecords) {
-        if (stampOf(sums) !== stamps.get(extent)) continue;
+        if (stampOf(sums, extent, blocks) !== stamps.get(extent)) continue;
         sums.forEach((sum, chunk) => {
           const first = extent * EXTENT_BLOCKS + chunk * CHUNK_BLOCKS;
           if (first >= blocks) return;

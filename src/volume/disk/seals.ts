@@ -21,19 +21,25 @@ export function combinedSum(sums: Uint32Array): number {
   return crc32(new Uint8Array(sums.buffer, sums.byteOffset, sums.byteLength));
 }
 
-/** The stamp under which this record counts. */
-export function stampOf(sums: Uint32Array): number {
-  return 1 + combinedSum(sums) % STAMP_MAX;
+/**
+ * The stamp under which a record counts in a volume of this many blocks. It depends on the length of
+ * the extent, because a crash may keep the growth of a volume and lose the removal of its last stamp.
+ */
+export function stampOf(sums: Uint32Array, extent: number, blocks: number): number {
+  const missing = Math.max(0, (extent + 1) * EXTENT_BLOCKS - blocks);
+  return 1 + (combinedSum(sums) + missing) % STAMP_MAX;
 }
 
 /** The seals of one replica. */
 export class Seals {
   readonly #stamps: Stamps;
   readonly #store: SealStore | undefined;
+  readonly #stampOf: (sums: Uint32Array, extent: number) => number;
   /** The record that was loaded last. A backup reads the chunks of an extent in order. */
   #recent: { extent: number; stamp: number; sums: Uint32Array } | null = null;
 
-  constructor(stamps: Stamps, store: SealStore | undefined) {
+  constructor(stamps: Stamps, store: SealStore | undefined, blocks: () => number) {
+    this.#stampOf = (sums, extent) => stampOf(sums, extent, blocks());
     this.#stamps = stamps;
     this.#store = store;
   }
@@ -41,7 +47,7 @@ export class Seals {
   /** Seals an extent whose chunks have these checksums now. */
   add(extent: number, sums: Uint32Array): void {
     if (this.#store === undefined) return;
-    this.#stamps.set(extent, stampOf(sums));
+    this.#stamps.set(extent, this.#stampOf(sums, extent));
     this.#store.save(extent, sums, () => this.#stamps.set(extent, 0));
   }
 
@@ -52,8 +58,8 @@ export class Seals {
     if (stamp === 0 || this.#store === undefined) return done(null);
     if (recent?.extent === extent && recent.stamp === stamp) return done(recent.sums[index]!);
     this.#store.load(extent, (sums) => {
-      if (sums !== null && stampOf(sums) === this.#stamps.of(extent)) {
-        this.#recent = { extent, stamp: stampOf(sums), sums };
+      if (sums !== null && this.#stampOf(sums, extent) === this.#stamps.of(extent)) {
+        this.#recent = { extent, stamp: this.#stampOf(sums, extent), sums };
         return done(sums[index]!);
       }
       // A backup now copies the extent unchecked. Without the seal, any damage that is found later
