@@ -38,7 +38,7 @@ export class Upkeep {
   readonly #parts: Parts;
   #roundAt = 0;
   #probeAt: number;
-  #retry = { at: 0, delay: RETRY.first as number, session: 0 };
+  #retry = { at: 0, delay: RETRY.first as number, session: 0, wasEarly: false };
   /** The administrator's decisions that are being carried out. */
   #orders = 0;
   #reported = "";
@@ -144,14 +144,14 @@ export class Upkeep {
     const [context, { healer, source, verify }] = [this.#context, this.#parts];
     if (healer.isBusy || this.#orders > 0) return;
     if (source.verifiable && !verify.active && concludeRepair(context)) source.recordChanged();
-    const [lost, session] = [context.damage.lostIn(), source.verifiable ? source.session : 0];
-    const isNew = session !== 0 && session !== this.#retry.session;
-    if (lost.length > 0 && !isNew && context.now < this.#retry.at) return;
-    const delay = lost.length === 0 ? RETRY.first : Math.min(2 * this.#retry.delay, RETRY.longest);
-    // A block that ends each session must not be tried again in every new one.
-    const isTooSoon = context.now < this.#retry.at && this.#retry.session !== 0;
-    this.#retry = { at: context.now + delay, delay, session };
-    if (!isTooSoon) { for (const block of lost) healer.examine(block, block + 1); }
+    const [lost, { now }, retry] = [context.damage.lostIn(), context, this.#retry];
+    const session = source.verifiable ? source.session : retry.session;
+    // A returning peer may have the blocks. Its turn is limited, because an attempt may end a session.
+    const hasReturned = session !== retry.session && !retry.wasEarly;
+    if (lost.length > 0 && now < retry.at && !hasReturned) return;
+    const delay = lost.length === 0 ? RETRY.first : Math.min(2 * retry.delay, RETRY.longest);
+    this.#retry = { at: now + delay, delay, session, wasEarly: lost.length > 0 && now < retry.at };
+    for (const block of lost) healer.examine(block, block + 1);
   }
 
   /** Nothing else would notice the death of a disk that no client uses. */

@@ -56,9 +56,13 @@ Deno.test("a resync uses the store only for the blocks that differ", () => {
 /** The ways in which a difference is repaired, and the node whose data each of them keeps. */
 const REPAIRS: Record<string, readonly [number, (replicas: Replicas) => void]> = {
   "verify --repair": [0, (replicas) => replicas.operate("verify-repair")],
-  "a move": [1, (replicas) => replicas.move()],
-  "a failover": [1, (replicas) => replicas.crash(1)],
-  "a restart of the passive node": [0, ({ pair }) => (pair.fail(1, false), pair.restart(1))],
+  "keeping the active node": [0, (replicas) => replicas.operate("repair", 0, { keep: "alpha" })],
+  "keeping the passive node": [1, (replicas) => replicas.operate("repair", 0, { keep: "beta" })],
+  "a choice that follows a failover": [0, (replicas) => {
+    replicas.crash(1);
+    replicas.synchronize();
+    replicas.operate("repair", 1, { keep: "alpha" });
+  }],
 };
 
 for (const [way, [kept, repair]] of Object.entries(REPAIRS)) {
@@ -77,5 +81,26 @@ for (const [way, [kept, repair]] of Object.entries(REPAIRS)) {
     assert.deepEqual(snapshots.map(({ kind }) => kind), ["before-repair"]);
     const block = await replicas.source(1 - kept, snapshots[0]!, undefined).read(5 * 4096, 4096);
     assert.deepEqual(block, bytesOf([values[1 - kept]!]));
+  });
+}
+
+for (const way of ["a read", "a scrub", "a write to it", "a write beside it"]) {
+  Deno.test(`a snapshot keeps an unreadable block that is met by ${way}`, async () => {
+    const replicas = new Replicas(1);
+    const { nodes } = replicas.pair.world;
+    const values = [replicas.write(5), replicas.write(6)];
+    const label = { id: "s", name: "s", at: 0, kind: "manual", frozen: false };
+    assert.equal(replicas.order({ what: "cut", label }), null);
+    for (const { disk, index } of nodes) {
+      disk.write(5 + index, 4711, true);
+      disk.badBlocks.add(5 + index);
+    }
+    if (way === "a scrub") replicas.operate("verify");
+    else if (way !== "a read") replicas.write(way === "a write to it" ? 5 : 9);
+    for (const { disk, index } of nodes) {
+      const source = replicas.source(index, replicas.report(index).store!.snapshots[0]!, undefined);
+      assert.deepEqual(await source.read(5 * 4096, 2 * 4096), bytesOf(values));
+      assert.equal(disk.badBlocks.size, 0);
+    }
   });
 }

@@ -259,7 +259,7 @@ Deno.test("an unreadable block is fetched from the peer and rewritten locally", 
     pair.settle(200);
     assert.equal(read.answered, 0);
     assert.deepEqual(pair.world.dataOf(read), new Array(300).fill(write.value));
-    assert.deepEqual(written, [1 << 20, 300 * 4096 - (1 << 20)]);
+    assert.deepEqual(written.slice(0, 2), [1 << 20, 300 * 4096 - (1 << 20)]);
     alpha.disk.readError = 0;
     assert.equal(alpha.disk.get(50), write.value, "it was not written back");
     assert.equal(alpha.report!.disk, "UpToDate");
@@ -409,10 +409,10 @@ Deno.test("a resync skips unreadable blocks, and finishes once they are overwrit
   const rewrite = pair.world.request(0, Write, 1003, 2);
   pair.settle(11_000);
   assert.equal(rewrite.answered, 0);
-  assert.equal(alpha.report!.peers[0]!.outOfSyncBytes, 4096);
+  assert.deepEqual(alpha.report!.integrity!.lost, [1400]);
   // The remaining block becomes readable, and a retry copies it.
   alpha.disk.badBlocks.clear();
-  pair.settle(15_000);
+  pair.settle(21_000);
   assert.equal(alpha.report!.peers[0]!.connection, "Connected");
   assert.equal(pair.cluster.register.upToDate.length, 2);
   for (let block = 1000; block < 1600; block++) {

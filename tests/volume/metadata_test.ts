@@ -116,8 +116,8 @@ Deno.test("unusable metadata is refused with an explanation", () => {
     /both superblocks are damaged.*volume create/,
   );
   assert.throws(
-    read(change((bytes) => SUPERBLOCK_OFFSETS.forEach((at) => bytes[at + 11] = 2))),
-    /layout version 2, but .* reads only layout version 1/,
+    read(change((bytes) => SUPERBLOCK_OFFSETS.forEach((at) => bytes[at + 11] = 3))),
+    /layout version 3, but .* reads only layout version 1/,
   );
   assert.throws(read(good, { ...EXPECTED, volume: "www" }), /replica of volume data/);
   assert.throws(read(good, { ...EXPECTED, size: 4096 }), /has 536870912 bytes.*cannot shrink/);

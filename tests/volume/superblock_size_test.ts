@@ -11,6 +11,7 @@ import {
 import { MAX_SUSPECT_RANGES } from "../../src/volume/history/differences.ts";
 import { HISTORY_LENGTH } from "../../src/volume/history/generations.ts";
 import { MAX_SIGHTINGS, type Sighting } from "../../src/wire/copy_memory.ts";
+import { DAMAGE_LIMITS } from "../../src/wire/integrity_frames.ts";
 
 const [id, digest, name, bootId] = ["f".repeat(16), "f".repeat(8), "n".repeat(64), "b".repeat(36)];
 /** A counter that has grown once a minute for 190 years, and a time in milliseconds. */
@@ -69,6 +70,15 @@ const LARGEST: Required<Superblock> = {
     doubts: Array(MAX_SUSPECT_RANGES).fill({ from: slow, to: slow }),
   },
   overwritten: slow,
+  scrubFrom: fast,
+  annex: {
+    damage: {
+      lost: Array(DAMAGE_LIMITS.lost).fill([blocks - 1, 3]).flat(),
+      disputed: Array(DAMAGE_LIMITS.disputed).fill([0, blocks]).flat(),
+      unlisted: true,
+    },
+    errors: { readErrors: fast, corruptBlocks: slow, repairedBlocks: 1, lastErrorAt: fast },
+  },
   copied: {
     backup: ids(MAX_COPIED),
     offsite: ids(MAX_COPIED),
@@ -83,4 +93,10 @@ Deno.test("the largest superblock fits its page, and loses only the end of an ex
   const { superblock } = decodeSuperblock(encodeSuperblock(LARGEST, 1));
   assert.match(superblock!.changed!, /^盘+$/);
   assert.deepEqual({ ...superblock, changed: LARGEST.changed }, LARGEST);
+});
+
+Deno.test("a copy with a torn annex is invalid, and one with a lost block has a newer version", () => {
+  const copy = encodeSuperblock(LARGEST, 1);
+  assert.deepEqual([copy[11], encodeSuperblock({ ...LARGEST, annex: undefined }, 1)[11]], [2, 1]);
+  assert.match(decodeSuperblock(copy.fill(0, 4608, 5120)).error!, /annex/);
 });

@@ -42,22 +42,21 @@ Deno.test("a verification of identical replicas reports no difference and sends 
 // Block 230 was never written, so it is zero on alpha.
 const CORRUPTED = [0, 17, 18, 230, 4095];
 
-Deno.test("a verification without repair marks differing blocks dirty but does not copy them", () => {
+Deno.test("a verification without repair records differing blocks, and no resync copies them", () => {
   const pair = corrupted(CORRUPTED);
   const [alpha, beta] = pair.world.nodes;
   assert.equal(verify(pair, false), null);
   pair.settle(3000);
   assert.equal(alpha.report!.verified!.differing, CORRUPTED.length);
   assert.equal(alpha.report!.peers[0]!.outOfSyncBytes, CORRUPTED.length * 4096);
-  assert.equal(pair.dirtyOnDisk(0), CORRUPTED.length, "durably");
+  assert.deepEqual(pair.superblock(1).annex!.damage.disputed, [0, 1, 17, 2, 230, 1, 4095, 1]);
   assert.equal(beta.disk.get(17), 4711);
-  // The resync of the next session repairs the blocks.
   pair.world.setLink(false);
   pair.settle(100);
   pair.world.setLink(true);
   pair.settle(4000);
-  assert.equal(alpha.report!.peers[0]!.outOfSyncBytes, 0);
-  for (const block of CORRUPTED) assert.equal(beta.disk.get(block), alpha.disk.get(block));
+  assert.equal(alpha.report!.peers[0]!.connection, "Connected");
+  for (const block of CORRUPTED) assert.equal(beta.disk.get(block), 4711);
 });
 
 Deno.test("each verification finds the same differences until one of them repairs the blocks", () => {
@@ -127,7 +126,7 @@ Deno.test("a verification resumes after a lost link and a restart of the Primary
   assert.equal(pair.world.nodes[0].report!.verified!.differing, 1);
 });
 
-Deno.test("unreadable blocks count as differing on the Secondary, and as unverified on the Primary", () => {
+Deno.test("blocks that only one replica can read count as differing", () => {
   for (const index of [0, 1]) {
     const pair = corrupted([]);
     const [alpha, beta] = pair.world.nodes;
@@ -138,9 +137,8 @@ Deno.test("unreadable blocks count as differing on the Secondary, and as unverif
     disk.readError = 0;
     pair.settle(4000);
     const { differing, unread } = alpha.report!.verified!;
-    if (index === 0) assert.equal(differing, 0, "unverified blocks do not count as differing");
-    else assert.ok(differing >= 32, `what cannot be read differs: ${differing} blocks`);
-    assert.equal(unread! > 0, index === 0, "unverified blocks are counted");
+    assert.ok(differing >= 32, `what cannot be read differs: ${differing} blocks`);
+    assert.equal(unread, 0);
     assert.equal(alpha.report!.disk, "UpToDate");
     assert.equal(beta.report!.disk, "UpToDate");
     assert.equal(alpha.report!.peers[0]!.outOfSyncBytes, 0);
@@ -159,7 +157,7 @@ Deno.test("a verification repairs the Primary's unreadable blocks with the Secon
   pair.settle(4000);
   assert.equal(disk.badBlocks.size, 0);
   assert.equal(disk.get(17), value);
-  assert.ok(pair.world.nodes[0].report!.verified!.unread! >= 2);
+  assert.equal(pair.world.nodes[0].report!.verified!.differing, 2);
   assert.equal(verify(pair, false), null);
   pair.settle(4000);
   const { differing, unread } = pair.world.nodes[0].report!.verified!;
@@ -174,16 +172,14 @@ Deno.test("a verification rewrites the Secondary's unreadable blocks even withou
     const pair = corrupted([]);
     const [alpha, beta] = pair.world.nodes;
     const { version } = pair.cluster.register;
-    beta.disk.readError = 5;
+    beta.disk.badBlocks.add(17);
     let asked = 0;
     pair.world.filter = (_, message) =>
       !cancelled || !isFrame(message, FrameKind.Sums) || ++asked === 1;
     assert.equal(verify(pair, false), null);
     pair.settle(40);
     assert.ok(beta.notes.some(({ rule }) => rule === "read-error"));
-    beta.disk.readError = 0;
     if (cancelled) {
-      assert.ok(alpha.report!.peers[0]!.outOfSyncBytes > 0);
       alpha.volume!.handleCommand({ type: "operate", id: 99, what: "verify-cancel" });
       pair.world.filter = () => true;
     }
@@ -191,14 +187,13 @@ Deno.test("a verification rewrites the Secondary's unreadable blocks even withou
     assert.equal(alpha.report!.peers[0]!.outOfSyncBytes, 0);
     assert.equal(alpha.report!.peers[0]!.connection, "Connected");
     assert.equal(pair.cluster.register.version, version, "it never leaves the set");
-    assert.ok(alpha.notes.some(({ rule }) => rule === "resync-done"));
+    assert.equal(beta.disk.badBlocks.size, 0);
     if (!cancelled) assert.equal(alpha.report!.verified!.repaired, true);
   }
 });
 
-Deno.test("a peer that leaves the in-sync set during or after a verification is resynchronized and rejoins", () => {
-  // Breaks when the dirty blocks wait for a new session, which never starts because the peer stays
-  // connected.
+Deno.test("a peer that leaves the in-sync set during or after a verification rejoins", () => {
+  // Breaks when the peer waits for a new session, which never starts because it stays connected.
   for (const finished of [false, true]) {
     const pair = corrupted(CORRUPTED);
     const [alpha, beta] = pair.world.nodes;
@@ -214,9 +209,7 @@ Deno.test("a peer that leaves the in-sync set during or after a verification is 
     pair.world.filter = () => true;
     pair.settle(4000);
     assert.deepEqual(register.upToDate, ["aaaaaaaa", "bbbbbbbb"]);
-    if (finished) {
-      for (const block of CORRUPTED) assert.equal(beta.disk.get(block), alpha.disk.get(block));
-    }
+    assert.deepEqual([alpha.report!.differs, beta.disk.get(17)], [true, 4711]);
   }
 });
 

@@ -121,6 +121,7 @@ export class Growth {
       const committed = () => {
         context.layout = larger;
         context.bitmap.grow(larger);
+        if (context.bitmap.stamps.count > 0) context.bitmapWriter.flush(() => {});
         this.#log.grow(larger);
         context.changed = true;
         context.logEvent(

@@ -71,7 +71,7 @@ export class Replicas {
     this.until("the resync", () =>
       [0, 1].every((index) => {
         const { disk, peers: [peer] } = this.report(index);
-        return disk === "UpToDate" && peer!.disk === disk && peer!.outOfSyncBytes === 0;
+        return disk === "UpToDate" && peer!.disk === disk && !peer!.resync;
       }));
   }
 
@@ -90,8 +90,8 @@ export class Replicas {
   }
 
   /** Runs an administrator's command. A verification runs to its end. */
-  operate(what: VolumeOperation, index = this.primary): void {
-    this.pair.world.nodes[index]!.volume!.handleCommand({ type: "operate", id: 0, what });
+  operate(what: VolumeOperation, index = this.primary, order = {}): void {
+    this.pair.world.nodes[index]!.volume!.handleCommand({ type: "operate", id: 0, what, ...order });
     this.until(what, () => !this.report().peers[0]!.verify);
   }
 
