@@ -433,7 +433,8 @@ export class Agent {
     this.#ended.reject(error);
   }
 
-  #fileChanged({ found, problem, differences: { restart, refused } }: FileState): void {
+  #fileChanged({ found, problem, rescheduled, differences: { restart, refused } }: FileState) {
+    if (rescheduled) this.#volumes.replicas.reschedule(rescheduled);
     if (found !== null) this.#init.secrets.learn(found);
     const news = changeMessage(this.#init.node.name, this.#init.config.file, { found, problem });
     if (news !== null) this.#note(problem === null ? "info" : "warning", "config-file", news);

@@ -19,6 +19,8 @@ const INTERVAL = 1000;
 export interface FileState {
   /** The configuration in the file, or null if it is invalid or equal to the running one. */
   readonly found: Config | null;
+  /** The file, if it differs only by `verify = "never"`. No push can carry that change. */
+  readonly rescheduled?: Config;
   readonly differences: Differences;
   /** The first error in the file, or null if the file is valid. */
   readonly problem: string | null;
@@ -71,7 +73,10 @@ export class ConfigFile {
       differences: found === null ? NONE : diffConfigs(this.#running, found, this.#node),
       problem: worst === undefined ? null : formatProblem(file, worst),
     };
-    if (before.found?.hash !== found?.hash || before.problem !== this.#state.problem) {
+    if (config?.hash === hash && schedulesOf(config) !== schedulesOf(this.#running)) {
+      this.#running = { ...this.#running, volumes: config.volumes };
+      this.#changed({ ...this.#state, rescheduled: config });
+    } else if (before.found?.hash !== found?.hash || before.problem !== this.#state.problem) {
       this.#changed(this.#state);
     }
     return this.#state;
@@ -84,6 +89,10 @@ export class ConfigFile {
   #poll(): void {
     if (stampOf(this.#running.file) !== this.#stamp) this.read();
   }
+}
+
+function schedulesOf({ volumes }: Config): string {
+  return volumes.map(({ verify }) => verify.never).join();
 }
 
 /**

@@ -62,7 +62,10 @@ export class Requests {
   /** Carries out a command. Resolves to an error message, or to null on success. */
   async command(command: AgentCommand): Promise<string | null> {
     const { state, groups, volumes, file, note } = this.#parts;
-    if (command.type === "volume") return volumes.operate(command.volume, command.what);
+    if (command.type === "volume") {
+      const { type: _, volume, what, ...order } = command;
+      return volumes.operate(volume, what === "repair" ? { what, ...order } : what);
+    }
     if (command.type === "snapshot") {
       return volumes.snapshots.command(command, (name) => rollbackObstacle(state, volumes, name));
     }

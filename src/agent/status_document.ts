@@ -314,6 +314,7 @@ function volumeStatus(
     ...(report.split !== undefined && { split: report.split }),
     ...(report.discard !== undefined && { discard: report.discard }),
     ...(report.verified !== undefined && { verified: report.verified }),
+    ...(report.integrity !== undefined && { integrity: report.integrity }),
     ...(report.differs && { differs: true }),
     ...(report.store !== undefined && { store: report.store }),
   };

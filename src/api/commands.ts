@@ -2,8 +2,19 @@
 import type { OperatorCommand } from "../protocol/operator_command.ts";
 import { SHUTDOWN_ACTIONS } from "../protocol/shutdown_plan.ts";
 import { VOLUME_OPERATIONS, type VolumeOperation } from "../volume/types.ts";
-import { flag, name, object, oneOf, optional, type Shape, text, TEXT_MAX } from "../wire/shape.ts";
+import {
+  count,
+  flag,
+  name,
+  object,
+  oneOf,
+  optional,
+  type Shape,
+  text,
+  TEXT_MAX,
+} from "../wire/shape.ts";
 import { type SnapshotCommand, snapshotCommand } from "../status/snapshot_command.ts";
+import type { RepairOrder } from "../volume/integrity_types.ts";
 
 /** Any command that the API accepts. */
 export type AgentCommand =
@@ -16,7 +27,7 @@ export type AgentCommand =
   | SnapshotCommand;
 
 /** Runs an operation on the local replica of a volume. */
-export interface VolumeCommand {
+export interface VolumeCommand extends RepairOrder {
   readonly type: "volume";
   readonly volume: string;
   readonly what: VolumeOperation;
@@ -77,7 +88,14 @@ const SHAPES: { readonly [T in CommandType]: Shape<AgentCommand & { readonly typ
   forceQuorum: object({ type: oneOf("forceQuorum") }, "refuse"),
   promote: object({ type: oneOf("promote"), group: name }, "refuse"),
   volume: object(
-    { type: oneOf("volume"), volume: name, what: oneOf(...VOLUME_OPERATIONS) },
+    {
+      type: oneOf("volume"),
+      volume: name,
+      what: oneOf(...VOLUME_OPERATIONS),
+      keep: optional(name),
+      zero: optional(flag),
+      block: optional(count),
+    },
     "refuse",
   ),
   snapshot: snapshotCommand,

@@ -57,6 +57,7 @@ const LOADERS: Readonly<Record<string, () => Promise<Command>>> = {
       (await import("./volume/volume_resize.ts")).volumeResizeCommand,
       (await import("./volume/volume.ts")).volumeStatusCommand,
       (await import("./volume/volume_operate.ts")).volumeVerifyCommand,
+      (await import("./volume/volume_repair.ts")).volumeRepairCommand,
       (await import("./volume/volume_operate.ts")).volumeConnectCommand,
       (await import("./volume/volume_operate.ts")).volumeDisconnectCommand,
       (await import("./volume/volume_operate.ts")).volumeDiscardCommand,

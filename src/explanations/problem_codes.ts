@@ -216,6 +216,11 @@ const TABLE = {
   "replication-stopped": warning(
     "A replica makes no attempt to connect, usually after `bascule volume disconnect`.",
   ),
+  "data-lost": critical("No up-to-date replica can read some blocks of a volume."),
+  "disk-errors": warning(
+    "A replica's disk has had read errors or has returned wrong data in the last 30 days.",
+  ),
+  "scrub-overdue": warning("The scheduled scrub of a volume has been due for a whole interval."),
   "replicas-differ": warning("A verification has found blocks that differ between the replicas."),
   "replication-mtu": warning("The replication network does not carry packets of the full size."),
   "replica-out-of-sync": warning("A replica has missed writes, and no resync is running."),

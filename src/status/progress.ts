@@ -8,6 +8,7 @@ import type { WalkProgress } from "../volume/types.ts";
 import { count, formatBytes, formatDuration } from "../base/format.ts";
 import { protectionLines, protectionOf } from "./protection.ts";
 import type { VolumeStatus } from "./types.ts";
+import { integrityLines, integrityOf } from "./integrity.ts";
 
 const BAR_WIDTH = 20;
 
@@ -27,25 +28,21 @@ export function progressLines(volume: VolumeStatus): string[] {
     lines.push(`${name}: last verify ${new Date(verified.at).toISOString()}, ${foundBy(volume)}`);
   }
   const protection = protectionLines(protectionOf(volume), Date.now());
-  return [...lines, ...protection.map((line) => `${name}: ${line}`)];
+  const integrity = integrityLines(integrityOf(volume), Date.now());
+  return [...lines, ...[...integrity, ...protection].map((line) => `${name}: ${line}`)];
 }
 
-function foundBy({ name, peers, verified }: VolumeStatus): string {
+function foundBy({ differs, verified }: VolumeStatus): string {
   const { differing, repaired, unread = 0 } = verified!;
-  const open = peers.some(({ outOfSyncBytes }) => outOfSyncBytes > 0);
   const fix = repaired
     ? ", repaired"
-    : open
-    ? `. If the Primary's data is correct, run "bascule volume verify ${name} --repair" on the ` +
-      "Primary. Otherwise, move the group to the other node"
+    : differs
+    ? '. "bascule health" shows how to choose a side'
     : "";
   const compared = differing === 0
     ? unread === 0 ? "the replicas are identical" : "the compared blocks are identical"
     : `${count(differing, "block")} differed${fix}`;
-  return unread === 0
-    ? compared
-    : `${compared}; ${count(unread, "block")} could not be read on the Primary and could not ` +
-      "be compared (a copy was requested from the other node)";
+  return unread === 0 ? compared : `${compared}; ${count(unread, "block")} could not be read`;
 }
 
 /** Formats progress as `[###---] 50 %, 1.0 GiB of 2.0 GiB, 100 MiB/s, 11 s left`. */

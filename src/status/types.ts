@@ -33,6 +33,7 @@ import type { SharedStatus } from "../attachment/types.ts";
 import type { InterfaceFault } from "../protocol/client_network.ts";
 import type { IoKind, IoStatus } from "./io_status.ts";
 import type { EndpointStatus } from "./endpoints/types.ts";
+import type { IntegrityReport } from "../volume/integrity_types.ts";
 
 export type { ConfigStatus };
 
@@ -374,10 +375,12 @@ export interface VolumeStatus {
    * finished.
    */
   readonly discard?: boolean;
-  /** The result of the last completed verification that this node led. */
+  /** The result of the last completed verification. */
   readonly verified?: VerifyResult;
   /** A verification has found a difference that has not been repaired. */
   readonly differs?: boolean;
+  /** Damaged blocks, the errors of the local disk, and the coverage of the checksums. */
+  readonly integrity?: IntegrityReport;
   /** The snapshots, if the replica has a store. */
   readonly store?: SnapshotsReport;
   readonly backup?: BackupStatus;

@@ -88,6 +88,15 @@ export class Replicas {
     this.#share.follow(most, this.managed.keys());
   }
 
+  /** Applies the schedules of scrubs in a configuration that is otherwise the running one. */
+  reschedule(config: Config): void {
+    for (const { name, verify } of config.volumes) {
+      const managed = this.managed.get(name);
+      const group = groupWithVolume(this.#init.config, name);
+      if (managed !== undefined) this.#tune(managed, { ...managed.config, verify }, group);
+    }
+  }
+
   /** Closes the replicas that the running configuration lacks, and opens the new ones of `next`. */
   openAhead(next: Config | null): void {
     if (this.#closing) return;

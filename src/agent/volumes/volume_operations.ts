@@ -2,9 +2,10 @@
 import { aboutVolume } from "../../base/phrases.ts";
 import type { LayerCommand } from "../../volume/layer_types.ts";
 import type { ReplicaCommand, VolumeMessage, VolumeOperation } from "../../volume/types.ts";
+import type { RepairOrder } from "../../volume/integrity_types.ts";
 
 /** A `LayerCommand` may be given only to a volume that has a snapshot store. */
-export type Operation = VolumeOperation | LayerCommand;
+export type Operation = VolumeOperation | { readonly what: "repair" } & RepairOrder | LayerCommand;
 
 type Operated = Extract<VolumeMessage, { type: "operated" }>;
 
@@ -31,6 +32,7 @@ export class VolumeOperations {
     return new Promise((resolve) => {
       this.#waiting.set(id, { volume, resolve });
       if (typeof what === "string") order({ type: "operate", id, what });
+      else if (what.what === "repair") order({ type: "operate", id, ...what });
       else order({ type: "snapshot", id, ...what });
     });
   }

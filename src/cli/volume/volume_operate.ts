@@ -73,12 +73,12 @@ export const volumeAcceptCommand = defineCommand(
 
 export const volumeVerifyCommand = defineCommand(
   "verify",
-  message`Compare all blocks of both replicas while the volume stays in use. Run this on the active node.`,
+  message`Scrub the volume while it stays in use: compare all blocks of both replicas, and repair those that are unreadable or proven wrong. Run this on the active node.`,
   object({
     volume,
     repair: optional(option("--repair", {
       description:
-        message`Overwrite the differing blocks on the passive node with those of the active node.`,
+        message`Also overwrite all other differing blocks on the passive node with those of the active node.`,
     })),
     cancel: optional(
       option("--cancel", { description: message`Cancel the running verification.` }),

@@ -2,7 +2,7 @@
 import type { Problem } from "../health_types.ts";
 import type { VolumeStatus } from "../types.ts";
 import { copyCommand } from "./backup_problems.ts";
-import { destructive, problem, remedy, run } from "./problem.ts";
+import { confirmed, destructive, problem, remedy, run } from "./problem.ts";
 import type { Survey } from "./survey.ts";
 
 /**
@@ -36,9 +36,11 @@ export function differenceProblems(survey: Survey, volume: VolumeStatus): Proble
 function unrepaired(survey: Survey, volume: VolumeStatus): Problem[] {
   const { name } = volume;
   const group = survey.groupOf(volume);
-  return survey.reports("replicas-differ", name).slice(0, 1).map(({ node }) => {
+  return survey.reports("replicas-differ", name).slice(0, 1).map(({ node, values }) => {
     const active = group?.owner ?? node;
     const other = survey.replicasOf(volume).find((each) => each !== active) ?? "the other node";
+    if (values?.length) return disputed(name, active, other);
+    // An older version takes part, so the differing blocks are merely dirty.
     return problem("replicas-differ", "volume", name, {
       summary: `A verification has found that the replicas of volume ${name} differ`,
       consequence: "One replica is damaged, and snapshots and backups may contain the damage. " +
@@ -60,5 +62,22 @@ function unrepaired(survey: Survey, volume: VolumeStatus): Problem[] {
         ),
       ],
     });
+  });
+}
+
+function disputed(name: string, active: string, other: string): Problem {
+  const repair = `bascule volume repair ${name}`;
+  const keep = (right: string, wrong: string) =>
+    destructive(
+      wrong,
+      `If the data on ${right} is correct, overwrite the differing blocks on ${wrong}`,
+      confirmed(active, "Repair the replica", `${repair} --keep ${right}`),
+    );
+  return problem("replicas-differ", "volume", name, {
+    summary: `The replicas of volume ${name} differ, and no checksum shows which is right`,
+    details: [`"${repair}" on ${active} lists the blocks`],
+    consequence: "One replica is damaged, and snapshots and backups may contain the damage. " +
+      "Clients read the version of the active node, and both versions are kept until you choose",
+    remedies: [keep(active, other), keep(other, active)],
   });
 }

@@ -74,6 +74,7 @@ export function findingsOf(document: StatusDocument): Finding[] {
     ...volumes.flatMap(replicationFindings),
     ...volumes.flatMap(snapshotFindings),
     ...volumes.flatMap(backupFindings),
+    ...volumes.flatMap(upkeepFindings),
     ...crashFindings(document),
     ...(document.connections?.failures ?? [])
       .map(({ step, reason }) => found("connections-unhandled", step, reason)),
@@ -121,7 +122,7 @@ function diskFindings(volume: VolumeStatus): Finding[] {
     ...(fileLost === undefined
       ? []
       : [caused("disk-file-lost", name, fileLost, volume.fileLostCause)]),
-    ...(volume.differs ? [found("replicas-differ", name)] : []),
+    ...damageFindings(volume),
     ...(full ? [found("disk-full", name)] : []),
     ...(unresponsive ? [found("disk-unresponsive", name)] : []),
     ...(split === undefined ? [] : [
@@ -129,6 +130,28 @@ function diskFindings(volume: VolumeStatus): Finding[] {
         ? caused("split-brain", name, DISCARDED, "discarded")
         : caused("split-brain", name, `${blocks} may differ (${split.reason})`),
     ]),
+  ];
+}
+
+/** A difference has values if the damage list holds it. Otherwise it consists of dirty blocks. */
+function damageFindings({ name, differs, integrity }: VolumeStatus): Finding[] {
+  const { lost = [], disputed = [], unlisted } = integrity ?? {};
+  const difference = disputed.length > 0 || unlisted
+    ? valued("replicas-differ", name, [String(disputed[0] ?? "")], "")
+    : found("replicas-differ", name);
+  const blocks = [lost.length, ...lost.slice(0, 3)].map(String);
+  return [
+    ...(lost.length > 0 ? [valued("data-lost", name, blocks)] : []),
+    ...(differs ? [difference] : []),
+  ];
+}
+
+function upkeepFindings({ name, integrity }: VolumeStatus): Finding[] {
+  const { failing, overdue, readErrors, corruptBlocks, repairedBlocks } = integrity ?? {};
+  const counts = [readErrors, corruptBlocks, repairedBlocks].map(String);
+  return [
+    ...(failing ? [valued("disk-errors", name, counts)] : []),
+    ...(overdue ? [found("scrub-overdue", name)] : []),
   ];
 }
 

@@ -9,6 +9,7 @@ import { snapshotProblems } from "./snapshot_problems.ts";
 import { type Report, type Survey, upToDateNames } from "./survey.ts";
 import type { Problem, Remedy } from "../health_types.ts";
 import { isDiskLost, replicaRepair } from "./causes.ts";
+import { damageProblems } from "./damage_problems.ts";
 
 /** Returns the problems of a volume. Only the first cause of missing redundancy is reported. */
 export function volumeProblems(survey: Survey, volume: VolumeStatus): Problem[] {
@@ -24,6 +25,7 @@ export function volumeProblems(survey: Survey, volume: VolumeStatus): Problem[] 
     ...causes,
     ...(causes.length > 0 ? [] : replication(survey, volume)),
     ...survey.reports("disk-file-lost", name).map((each) => fileLost(survey, volume, each)),
+    ...damageProblems(survey, volume),
     ...differenceProblems(survey, volume),
     ...suspensions(survey, volume),
     ...attachmentProblems(survey, volume),

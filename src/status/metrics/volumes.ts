@@ -2,6 +2,7 @@
 import type { IoStatus, LatencyStatus } from "../io_status.ts";
 import type { PeerStatus, VolumeStatus } from "../types.ts";
 import { counter, gauge, type Metrics, type Sample, type Scope, stateSet } from "./metric.ts";
+import { INTEGRITY_METRICS } from "./integrity.ts";
 
 /** Empty buckets are reported too, so that the series do not change between scrapes. */
 const BUCKETS = 27;
@@ -113,6 +114,7 @@ export const VOLUME_METRICS: Metrics = {
     "Bytes that the current resync has finished, or 0 if no resync is running.",
     ({ resync }) => resync?.doneBytes ?? 0,
   ),
+  ...INTEGRITY_METRICS,
   requests_total: counter(REQUESTS, "Number of completed I/O requests.", (io) => io.requests),
   request_errors_total: counter(REQUESTS, "Number of I/O requests that failed.", (io) => io.errors),
   request_bytes_total: counter(

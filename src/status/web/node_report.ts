@@ -7,6 +7,7 @@ import { count, flag, list, name, object, optional } from "../../wire/shape.ts";
 import { protectionOf, protectionShape } from "../protection.ts";
 import type { IoStatus } from "../io_status.ts";
 import type { StatusDocument, VolumeStatus } from "../types.ts";
+import { integrityOf, integrityShape } from "../integrity.ts";
 
 const counters = object({ requests: count, bytes: count, microseconds: count }, "drop");
 
@@ -22,6 +23,7 @@ export const nodeReport = object({
     frozen: flag,
     outOfSyncBytes: count,
     walk: optional(object({ doneBytes: count, totalBytes: count, bytesPerSecond: count }, "drop")),
+    integrity: optional(integrityShape),
     protection: optional(protectionShape),
     attachments: optional(list(object({ node: name, state: name }, "drop"))),
     io: optional(object({ read: counters, write: counters }, "drop")),
@@ -48,7 +50,7 @@ export function reportOf({ groups, volumes }: StatusDocument, at: number): NodeR
 function replicaReport(volume: VolumeStatus): ReplicaReport {
   const { name, role, disk, connection, frozen = false, peers, io, shared } = volume;
   const walk = peers.map(({ resync, verify }) => resync ?? verify).find(Boolean);
-  const protection = protectionOf(volume);
+  const [integrity, protection] = [integrityOf(volume), protectionOf(volume)];
   return {
     name,
     role,
@@ -63,6 +65,7 @@ function replicaReport(volume: VolumeStatus): ReplicaReport {
         bytesPerSecond: whole(walk.bytesPerSecond),
       },
     }),
+    ...(integrity && { integrity }),
     ...(protection && { protection }),
     ...(shared && { attachments: shared.attachments.map(({ node, state }) => ({ node, state })) }),
     ...(io && { io: { read: countersOf(io.read), write: countersOf(io.write) } }),

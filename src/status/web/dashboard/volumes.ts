@@ -4,6 +4,7 @@ import { protectionLines } from "../../protection.ts";
 import { type Element, element } from "../tree.ts";
 import { type Dashboard, replicaOn, type Replication, toneOf } from "./model.ts";
 import { badge, quiet } from "./parts.ts";
+import { integrityLines } from "../../integrity.ts";
 
 /** Describes one volume. */
 export function volumeItem(dashboard: Dashboard, replication: Replication): Element {
@@ -32,11 +33,12 @@ export function volumeItem(dashboard: Dashboard, replication: Replication): Elem
     ),
     ...replicas.map((text) => quiet(text)),
     ...attachments(dashboard, replication),
-    ...nodes.flatMap((node) =>
-      protectionLines(replicaOn(dashboard, node, name)?.protection, dashboard.now).map((line) =>
-        quiet(`${node}: ${line}`)
-      )
-    ),
+    ...nodes.flatMap((node) => {
+      const { integrity, protection } = replicaOn(dashboard, node, name) ?? {};
+      const { now } = dashboard;
+      return [...integrityLines(integrity, now), ...protectionLines(protection, now)]
+        .map((line) => quiet(`${node}: ${line}`));
+    }),
     walk && progress(walk),
   );
 }
