@@ -1,0 +1,69 @@
+"""sick_disk.py MEDIUM FOLDER: serves MEDIUM through FUSE (fuse(4)) as FOLDER/file, without a cache.
+
+FOLDER/bad/OFFSET  The sector at this byte offset is unreadable until it is written. A read fails
+                   after the number of milliseconds in this file.
+FOLDER/offline     Every request fails.
+"""
+import contextlib, ctypes, errno, os, struct, sys, threading
+
+GETATTR, OPEN, READ, WRITE, RELEASE, FSYNC, INIT = 3, 14, 15, 16, 18, 20, 26
+WITHOUT_REPLY = (2, 36, 42)
+ASYNC_DIO, FOPEN_DIRECT_IO = 1 << 15, 1
+medium = os.open(sys.argv[1], os.O_RDWR)
+os.chdir(sys.argv[2])
+
+
+class Unreadable(Exception):
+    """Its argument is the delay of the error in seconds."""
+
+
+def transfer(operation, body):
+    offset, length = struct.unpack_from("=8xQI", body)
+    bad = [f"bad/{name}" for name in os.listdir("bad") if offset <= int(name) < offset + length]
+    if operation == READ:
+        for path in bad:
+            with contextlib.suppress(FileNotFoundError), open(path) as file:
+                raise Unreadable(float(file.read() or 0) / 1000)
+        return os.pread(medium, length, offset)
+    written = os.pwrite(medium, body[40:], offset)
+    for path in bad:
+        with contextlib.suppress(FileNotFoundError):
+            os.unlink(path)
+    return struct.pack("=I4x", written)
+
+
+def answer(operation, body):
+    if operation == INIT:
+        return struct.pack("=4I2HI40x", 7, 31, 0, ASYNC_DIO, 256, 256, 1 << 17)
+    if operation == GETATTR:
+        return struct.pack("=Q8x2Q44x2I20x", 1 << 30, 1, os.fstat(medium).st_size, 0o100600, 1)
+    if operation == OPEN:
+        return struct.pack("=QI4x", 0, FOPEN_DIRECT_IO)
+    if operation == RELEASE:
+        return b""
+    if operation not in (READ, WRITE, FSYNC):
+        raise OSError(errno.ENOSYS, "not supported")
+    if os.path.exists("offline"):
+        raise OSError(errno.EIO, "the disk is offline")
+    return b"" if operation == FSYNC else transfer(operation, body)
+
+
+def reply(unique, error, data=b""):
+    os.write(fuse, struct.pack("=IiQ", 16 + len(data), -error, unique) + data)
+
+
+fuse = os.open("/dev/fuse", os.O_RDWR)
+options = f"fd={fuse},rootmode=100000,user_id=0,group_id=0,allow_other".encode()
+if ctypes.CDLL(None, use_errno=True).mount(b"sick", b"file", b"fuse", 0, options) != 0:
+    sys.exit(os.strerror(ctypes.get_errno()))
+while True:
+    request = os.read(fuse, 1 << 18)
+    _, operation, unique = struct.unpack_from("=IIQ", request)
+    if operation in WITHOUT_REPLY:
+        continue
+    try:
+        reply(unique, 0, answer(operation, request[40:]))
+    except Unreadable as sector:
+        threading.Timer(sector.args[0], reply, (unique, errno.EIO)).start()
+    except OSError as error:
+        reply(unique, error.errno)
