@@ -8,6 +8,7 @@ import type { VolumeInit } from "../volume/types.ts";
 import type { SnapshotLabel } from "../wire/snapshot_frames.ts";
 import { WriteGate } from "./gate.ts";
 import { BEFORE_REPAIR, isCopyKind } from "./names.ts";
+import { metadataResponds } from "./outage.ts";
 import { stamped } from "./provenance.ts";
 import { SnapshotReader } from "./reader.ts";
 import { Store, type StoreHost } from "./store.ts";
@@ -37,7 +38,7 @@ export class Keeper implements StoreHost {
   reader: SnapshotReader;
   /**
    * The clock for the store's time limits. It skips most of a pause of the whole process, so that
-   * the pause does not fail the store.
+   * the pause does not fail the store. It also stops while the replica's disk is being probed.
    */
   clock = 0;
   /** Whether a push has added the store to an open replica. */
@@ -59,6 +60,8 @@ export class Keeper implements StoreHost {
    */
   #arrears = 0;
   #copied = 0;
+  /** The latest probe of the replica's disk, and the start of the wait that caused it. */
+  #probe = { heldSince: -1, isPending: false };
   #reported = { at: 0, used: 0, hung: false };
   /** The failure stays reported during further attempts to open the store, until one succeeds. */
   #failure: { readonly at: number; readonly why: string; readonly cause: Cause } | null = null;
@@ -121,7 +124,7 @@ export class Keeper implements StoreHost {
   review(): void {
     if (this.#isClosed) return;
     if (this.port.hasFailed()) {
-      this.store.fail("the disk of the replica has failed");
+      this.store.fail("the disk of the replica has failed", "disk-io");
       if (Math.min(this.gate.heldSince, this.gate.cutSince) < Infinity) this.gate.refuseAll();
     } else if (!this.#hasStarted && this.port.isOpen()) {
       // It is safe to open the store this late. So far the volume can only have completed a resize,
@@ -136,7 +139,8 @@ export class Keeper implements StoreHost {
     if (this.#isClosed) return;
     const { gate, store } = this;
     const patience = this.#patience;
-    const elapsed = Math.max(0, Math.min(now - this.#now, patience / 2));
+    const isProbing = this.#probe.isPending && !this.port.hasFailed();
+    const elapsed = isProbing ? 0 : Math.max(0, Math.min(now - this.#now, patience / 2));
     const clock = this.clock += elapsed;
     this.#now = now;
     this.review();
@@ -145,6 +149,7 @@ export class Keeper implements StoreHost {
       store.fail(`copying to the store delayed a write for ${patience / 1000} s`);
     }
     this.#limitSlowness(elapsed);
+    if (clock >= gate.heldSince + patience / 4) this.#probeDisk();
     const { pending, finished } = store.medium;
     if (pending === 0 || finished !== this.#progress.finished) {
       this.#progress.at = clock;
@@ -199,6 +204,9 @@ export class Keeper implements StoreHost {
   }
 
   dropped(labels: readonly SnapshotLabel[], { cause, text: why }: Fault): void {
+    // Nothing is written to a failed disk, so the snapshots in the header stay valid. The next
+    // opening loads them, or reports their loss.
+    if (this.port.hasFailed()) return;
     // The header of a failed store still lists the snapshots whose loss was already reported.
     if (this.store.isOpening && this.#droppedTotal > 0) return;
     for (const { name, kind } of labels) {
@@ -246,6 +254,18 @@ export class Keeper implements StoreHost {
     this.#copied = store.copied;
     this.#arrears = Math.max(0, this.#arrears + delay - allowance);
     if (this.#arrears > MAX_DELAY_MS) store.fail("the store is too slow and kept delaying writes");
+  }
+
+  /**
+   * A copy also waits if the replica's disk hangs. Failing the store would then release no write,
+   * because the token has to be removed from that disk first.
+   */
+  #probeDisk(): void {
+    const { heldSince } = this.gate;
+    if (this.#probe.isPending || this.#probe.heldSince === heldSince) return;
+    if (this.store.failure !== null) return;
+    this.#probe = { heldSince, isPending: true };
+    metadataResponds(this.port)(() => this.#probe.isPending = false);
   }
 
   get #isHung(): boolean {

@@ -13,6 +13,7 @@ import type { SnapshotLabel, StoreReport } from "../wire/snapshot_frames.ts";
 import { CHUNK_BYTES, MAX_SNAPSHOTS, slotOffset, slotsIn, type StoreHeader } from "./format.ts";
 import { Medium, type Step, type Steps } from "./medium.ts";
 import { BEFORE_DISCARD, BEFORE_RESYNC } from "./names.ts";
+import { diskResponds } from "./outage.ts";
 import { isSuspect } from "./provenance.ts";
 import { SlotTable } from "./slot_table.ts";
 import { BATCH_CHUNKS, type Outcome, type StoreIo } from "./types.ts";
@@ -353,6 +354,7 @@ export class Store {
     yield chunks.map((chunk, i) =>
       medium.readChunk(chunk, 0, this.#extent, i, () => unreadable.push(chunk))
     );
+    if (unreadable.length > 0) yield diskResponds(this.#host.port);
     for (const chunk of unreadable) {
       const text = `the disk cannot be read at offset ${chunk * CHUNK_BYTES}`;
       this.dropReaders(chunk, -1, { cause: "disk-io", text });

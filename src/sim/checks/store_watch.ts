@@ -74,7 +74,7 @@ export class StoreWatch {
     const { io, init, store } = this.#run = run;
     this.submitted.clear();
     this.layer = null;
-    if (store === null || init.cacheLost) this.#mayLackToken = true;
+    if (store === null) this.#mayLackToken = true;
     if (store === null) return this.#openVolume(io);
     const outer = tapped(io, {
       note: (note) => this.#noted(note),
@@ -168,7 +168,7 @@ export class StoreWatch {
   }
 
   #noted({ rule, text, known: { snapshot, cause } }: LogEvent): void {
-    if (rule === "store-failed") this.#mayLackToken = true;
+    if (rule === "store-failed" && cause !== "disk-io") this.#mayLackToken = true;
     if (rule === "snapshot-dropped" || rule === "snapshot-deleted") {
       this.#promised.delete(String(snapshot));
     } else if (rule !== "store-failed") return;

@@ -19,7 +19,8 @@ export function openReplica(context: VolumeContext, log: ActivityLog, metadata: 
   const lossy = init.volatileCache && (init.cacheLost === true || !found.clean && rebooted);
   const storage = lossy ? { storage: init.freshStorage, unclean: true } : {};
   // Snapshots depend on the unchanged parts of the disk, so they are void if those may differ.
-  const isTracked = context.io.layer !== undefined && init.changed === undefined && !init.cacheLost;
+  // A lost cache cannot affect those parts, which were flushed before the snapshot was recorded.
+  const isTracked = context.io.layer !== undefined && init.changed === undefined;
   const store = isTracked ? found.store : undefined;
   // Only the layer can remove the mark. It must not block the group when a store is added again.
   const rollback = context.io.layer && found.rollback;
