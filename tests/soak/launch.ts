@@ -9,6 +9,7 @@ import { becomes } from "./waiting.ts";
 
 const PROGRAMS = [
   "cc",
+  "filefrag",
   "nft",
   "mkfs.ext4",
   "openssl",

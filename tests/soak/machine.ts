@@ -1,6 +1,7 @@
 /** A node of the soak test as a machine, with a power switch, cables, a disk and a service manager. */
 import { request } from "../../src/api/client.ts";
 import type { StatusDocument } from "../../src/status/types.ts";
+import { SickDisk } from "../dataplane/sick_disk.ts";
 import { must, type Network, run } from "../e2e/network.ts";
 import type { Node } from "../e2e/node.ts";
 import { sh } from "../shell.ts";
@@ -29,6 +30,8 @@ export class Machine {
   readonly directory: string;
   /** The mount point of the file system that disk faults affect. */
   readonly disk: string;
+  /** The device below that file system, once it is mounted. */
+  device!: SickDisk;
   readonly host: Host;
   isOn = false;
   /** The process id of the agent, while the agent is expected to run. */
@@ -120,9 +123,11 @@ export class Machine {
     });
   }
 
-  /** Creates the file system. It disappears with the mount namespace of the test. */
+  /** Creates the file system. It and its device disappear when the process of the test ends. */
   async mountDisk(): Promise<void> {
-    await sh(this.directory, "mkdir disk; mkfs.ext4 -qb4096 ext4 256M; mount -o loop ext4 disk");
+    await sh(this.directory, "mkdir disk; mkfs.ext4 -qb4096 ext4 256M");
+    this.device = await SickDisk.attach(`${this.directory}/ext4`);
+    await must(["mount", this.device.path, this.disk]);
   }
 
   /** Makes all writes to the disk hang. The disk is thawed even if the test is killed. */

@@ -18,7 +18,7 @@ export const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   "docker-compose": ["docker-compose"],
   "docker.io": ["docker", "dockerd", "runc"],
   "dosfstools": ["mkfs.vfat", "mkfs.fat"],
-  "e2fsprogs": ["mkfs.ext4", "mkfs.ext3", "mkfs.ext2", "mke2fs", "e2fsck"],
+  "e2fsprogs": ["mkfs.ext4", "mkfs.ext3", "mkfs.ext2", "mke2fs", "e2fsck", "filefrag"],
   "etcd-server": ["etcd"],
   "faketime": ["faketime"],
   "fdisk": ["sfdisk"],

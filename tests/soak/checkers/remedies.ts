@@ -15,6 +15,8 @@ import { becomes } from "../waiting.ts";
 const REACTION_TIME = 3000;
 /** A remedy is repeated if its problem still exists after this many milliseconds. */
 const RETRY_TIME = 10_000;
+/** The warning about a disk with repaired errors. Only the node with that disk can clear it. */
+const WORN_DISK: string = "disk-errors";
 
 type Work = (machine: Machine, site: Site, subject: string) => Promise<boolean> | boolean;
 
@@ -101,12 +103,19 @@ async function attendTo(
   machine: Machine,
   triedAt: Map<string, number>,
 ): Promise<void> {
-  for (const { id, since, remedies } of machine.status?.health?.problems ?? []) {
+  for (const { id, code, since, remedies } of machine.status?.health?.problems ?? []) {
     if (remedies.length === 0 || Date.now() - Date.parse(since ?? "") < REACTION_TIME) continue;
-    if (Date.now() - (triedAt.get(id) ?? 0) < RETRY_TIME) continue;
+    const key = code === WORN_DISK ? `${id} on ${machine.name}` : id;
+    if (Date.now() - (triedAt.get(key) ?? 0) < RETRY_TIME) continue;
     // An earlier remedy may have resolved or changed the problem.
     const problem = (await machine.ask())?.health?.problems.find((each) => each.id === id);
     if (problem === undefined) continue;
+    // The disk is healthy again, so the administrator clears its errors instead of replacing it.
+    if (code === WORN_DISK) {
+      await runOn(site, machine, `bascule volume repair ${problem.subject.name} --clear-errors`);
+      triedAt.set(key, Date.now());
+      continue;
+    }
     await repair(administrator(site, problem), machine.name).catch((error) => {
       if (!(error instanceof assert.AssertionError)) throw error;
       site.report.log(`the remedy for ${id} was refused`);

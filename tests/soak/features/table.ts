@@ -9,6 +9,7 @@ import { networks } from "./networks.ts";
 import { nodes } from "./nodes.ts";
 import { hooks, keys, monitoring, notifications, power } from "./operations.ts";
 import { provider } from "./provider.ts";
+import { sectors } from "./sectors.ts";
 import { backups, rollbacks, sharing, tls, volumes } from "./volumes.ts";
 
 /** All features. */
@@ -21,6 +22,7 @@ export const FEATURES: readonly Feature[] = [
   placement,
   provider,
   volumes,
+  sectors,
   backups,
   sharing,
   tls,

@@ -9,6 +9,7 @@ import { sh } from "../../shell.ts";
 import { withExport, Writer } from "../clients.ts";
 import type { Feature, Turn } from "../types.ts";
 import { reversible } from "./groups.ts";
+import { mayHaveMetBadSectors } from "./sectors.ts";
 import * as toml from "./toml.ts";
 import { BackupKey } from "../../../src/backup/encryption.ts";
 
@@ -79,6 +80,7 @@ export const volumes: Feature = {
         const replica = `volume ${name} on ${server.name}`;
         const expected = 1024 * toml.numberAfter(site, toml.sizeKey(name));
         assert.equal(size, expected, `${replica} has ${size} bytes instead of ${expected}`);
+        if (verified && mayHaveMetBadSectors(site, name, verified.at)) continue;
         assert.ok(!verified?.differing, `the verification of ${replica} found differences`);
       }
     }
