@@ -24,12 +24,13 @@ export class Catalog {
     return heads;
   }
 
-  /** The backups whose manifest is damaged, or refers to an object that is not present. */
+  /** The backups that are incomplete, have a damaged manifest, or need a missing object. */
   async damaged(ids: readonly number[], present: ObjectSet): Promise<number[]> {
     const [heads, damaged] = [await this.heads(ids), [] as number[]];
     const hasAll = present.isSupersetOf(this.needed);
     for (const [id, head] of heads) {
-      if (head !== null && hasAll) continue;
+      if (head?.lost) damaged.push(id);
+      if (head !== null && (hasAll || head.lost)) continue;
       const manifest = await this.#read(id);
       if (manifest !== undefined && !isComplete(manifest, present)) damaged.push(id);
     }

@@ -1,4 +1,5 @@
 /** Reads and writes the images between which backups and the off-site copy move data. */
+import type { Span } from "./lost.ts";
 import { BackupError, type Extent, RANGE_BYTES } from "./patch.ts";
 
 /** The number of ranges that are processed concurrently, to hide the latency of the network. */
@@ -18,6 +19,8 @@ export interface Image {
 export interface Source extends Pick<Image, "read"> {
   /** Reads what has changed in a range since the previous copy. Null if that is unknown. */
   readonly readChanges: ((offset: number, length: number) => Promise<Extent[]>) | null;
+  /** The unreadable bytes for which zeroes were returned so far. */
+  readonly lost?: readonly Span[];
 }
 
 /** Receives the bytes of the image that have been processed. */

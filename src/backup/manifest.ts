@@ -2,12 +2,16 @@
  * The file that describes one backup. It has a line of JSON, an entry for each range of the volume,
  * and the SHA-256 of everything before. An entry has the number of the range's patches (1 byte), and
  * for each of them its SHA-256 and its uncompressed size (4 bytes, big-endian).
+ *
+ * An incomplete backup has one more byte after the entries. Older versions ignore `lost`, but that
+ * byte makes them treat the backup as damaged.
  */
 import { Buffer } from "node:buffer";
 import { doubtsShape } from "../wire/audit.ts";
 import { concat, encode, uint32 } from "../wire/link_messages.ts";
 import { count, list, name, object, optional } from "../wire/shape.ts";
 import { labelShape } from "../wire/snapshot_frames.ts";
+import { spanShape } from "./lost.ts";
 import { RANGE_BYTES, SUM_BYTES, sumOf } from "./patch.ts";
 
 const REFERENCE_BYTES = SUM_BYTES + 4;
@@ -22,6 +26,8 @@ const headShape = object({
   increments: count,
   /** The periods in which the replicas may have differed, as known when the backup began. */
   doubts: optional(doubtsShape),
+  /** The bytes that were unreadable, and are stored as zeroes. A complete backup has no list. */
+  lost: optional(list(spanShape)),
   /** Present if other volumes of the group are backed up too. See `sets.ts`. */
   group: optional(object({
     volumes: list(name),
@@ -67,7 +73,7 @@ export class Manifest {
       for (const index of manifest.#entries.keys()) {
         manifest.#entries[index] = content.subarray(at, at += 1 + content[at]! * REFERENCE_BYTES);
       }
-      return at === content.length ? manifest : null;
+      return at + trailerOf(head).length === content.length ? manifest : null;
     } catch {
       return null;
     }
@@ -75,7 +81,8 @@ export class Manifest {
 
   /** Returns the content of the manifest file. */
   encode(): Uint8Array {
-    const content = Buffer.concat([encode(`${JSON.stringify(this.head)}\n`), ...this.#entries]);
+    const line = encode(`${JSON.stringify(this.head)}\n`);
+    const content = Buffer.concat([line, ...this.#entries, trailerOf(this.head)]);
     return concat(content, Uint8Array.fromHex(sumOf(content)));
   }
 
@@ -104,4 +111,8 @@ export class Manifest {
       for (const { sum } of this.get(index * RANGE_BYTES)) yield sum;
     }
   }
+}
+
+function trailerOf({ lost }: BackupHead): Uint8Array {
+  return new Uint8Array(lost ? 1 : 0);
 }

@@ -20,6 +20,8 @@ const pruning = object({ keep: count, lineage: optional(name) }, "drop");
 /** The reply to the request HELLO, which the receiver of version 0.2.0 refuses. */
 export interface Features {
   readonly appendOnly: boolean;
+  /** Whether the receiver accepts incomplete backups. */
+  readonly salvage?: boolean;
 }
 
 /** One session with a repository. */
@@ -41,7 +43,7 @@ export class BackupReceiver implements Receiver {
 
   async perform(type: string, argument: unknown, data: Uint8Array): Promise<unknown> {
     const [folder, isAppendOnly] = [this.#folder, this.#isAppendOnly];
-    if (type === "HELLO") return { appendOnly: isAppendOnly } satisfies Features;
+    if (type === "HELLO") return { appendOnly: isAppendOnly, salvage: true } satisfies Features;
     if (type === "OPEN" && folder === null) {
       const wanted = { ...opening(argument, type), isAppendOnly };
       this.#folder = await Folder.open(this.#storageOf(wanted.volume), wanted);

@@ -12,6 +12,7 @@
  * @module
  */
 import { forEachRange, type Image, type Progress, type Source } from "./image.ts";
+import { incompleteText, touches } from "./lost.ts";
 import { type BackupHead, Manifest, type Reference } from "./manifest.ts";
 import { assemble, BackupError, differences, type Extent, unmatched } from "./patch.ts";
 import type { Repository } from "./repository.ts";
@@ -37,12 +38,15 @@ export async function backUp(
   // safe because it compares every range anyway.
   const unfinished = readChanges === null ? await repository.unfinished() : null;
   const manifest = new Manifest(head, usable(unfinished) ?? usable(previous));
-  const lost = await repository.missing(manifest.objects());
+  const missing = await repository.missing(manifest.objects());
   const checkpoint = async () => readChanges === null && await repository.checkpoint(manifest);
   let savedAt = performance.now();
   await forEachRange(size, progress, async (offset, length) => {
     const older = manifest.get(offset);
-    const extents = older.some(({ sum }) => lost.has(sum))
+    // The zeroes of an incomplete backup must not be inherited as unchanged data.
+    const extents = older.some(({ sum }) =>
+        missing.has(sum)
+      ) || touches(previous?.head.lost, offset, length)
       ? null
       : await (readChanges?.(offset, length) ?? compare(repository, source, older, offset, length));
     if (extents?.length === 0) return;
@@ -59,16 +63,22 @@ export async function backUp(
     await checkpoint().catch(() => {});
     throw error;
   });
-  return await repository.commit(manifest);
+  const { lost = [] } = source;
+  return await repository.commit(
+    lost.length > 0 ? new Manifest({ ...head, lost }, manifest) : manifest,
+  );
 }
 
-/** Returns the manifest of a backup whose objects are all present. */
+/** Returns the manifest of a complete backup whose objects are all present. */
 export async function restorable(repository: Repository, id: number): Promise<Manifest> {
   const manifest = await repository.manifest(id);
+  const advice = 'To restore the rest, use "--to FILE --salvage"';
+  const { lost } = manifest.head;
+  if (lost) throw new BackupError(`${incompleteText(id, lost)}. ${advice}`);
   if ((await repository.missing(manifest.objects())).size === 0) return manifest;
   throw new BackupError(
     `backup ${id} cannot be restored, because some of its objects are missing or damaged. ` +
-      'To restore the rest, use "--to FILE --salvage"',
+      advice,
   );
 }
 

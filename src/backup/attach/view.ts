@@ -9,6 +9,7 @@
  */
 import { writeAt } from "../../os/disk/durable_file.ts";
 import { type Image, readFrom } from "../image.ts";
+import { spanText, touches } from "../lost.ts";
 import type { Manifest } from "../manifest.ts";
 import { assemble, BackupError, RANGE_BYTES } from "../patch.ts";
 import type { Repository } from "../repository.ts";
@@ -86,6 +87,10 @@ export class BackupView implements Image, Disposable {
   async #block(block: number): Promise<Uint8Array> {
     const slot = this.#slots.get(block);
     if (slot !== undefined) return readFrom(this.#overlay!, slot * BLOCK, BLOCK);
+    if (touches(this.#manifest.head.lost, block * BLOCK, BLOCK)) {
+      const bytes = spanText({ offset: block * BLOCK, length: BLOCK });
+      throw new BackupError(`bytes ${bytes} were unreadable when the backup was made`);
+    }
     const within = block * BLOCK % RANGE_BYTES;
     return (await this.#range(block * BLOCK - within)).subarray(within, within + BLOCK);
   }

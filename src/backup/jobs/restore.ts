@@ -1,6 +1,7 @@
 /** Restores a backup to a new file, to a block device, or into the volume of a stopped group. */
 import { dirname, resolve } from "node:path";
 import { askStatus } from "../../api/client.ts";
+import { spanText } from "../lost.ts";
 import type { Manifest } from "../manifest.ts";
 import { RANGE_BYTES } from "../patch.ts";
 import type { Repository } from "../repository.ts";
@@ -161,14 +162,19 @@ export async function salvageToFile(
   terminal: Terminal,
   write = restoreToFile,
 ): Promise<void> {
-  const { size } = manifest.head.snapshot;
+  const { snapshot: { size }, lost = [] } = manifest.head;
   const damaged = await damagedRanges(repository, manifest, progressOf(size, terminal));
   for (const offset of damaged) manifest.set(offset, []);
   await write(repository, manifest, path, terminal);
-  if (damaged.length === 0) return;
+  const ranges = damaged.map((offset) => ({
+    offset,
+    length: Math.min(RANGE_BYTES, size - offset),
+  }));
+  const zeroed = [...ranges, ...lost].sort((one, other) => one.offset - other.offset);
+  if (zeroed.length === 0) return;
   throw new CommandError([
     `${path} is INCOMPLETE. These bytes are damaged in the backup, and were replaced with zeroes:`,
-    ...damaged.map((offset) => `${offset} to ${Math.min(size, offset + RANGE_BYTES) - 1}`),
+    ...zeroed.map(spanText),
   ].join("\n"));
 }
 

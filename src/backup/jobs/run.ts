@@ -7,6 +7,7 @@ import { standsIn } from "../../wire/copy_origin.ts";
 import type { Repository } from "../repository.ts";
 import { backUp } from "../transfer.ts";
 import type { Listed } from "../folder.ts";
+import { incompleteText } from "../lost.ts";
 import type { BackupHead } from "../manifest.ts";
 import { lastCompleteSet } from "../sets.ts";
 import { scheduledSet } from "../../config/constraints/volume_sets.ts";
@@ -32,14 +33,15 @@ import { expireBackups } from "./expiry.ts";
  */
 const FULL_EVERY = 30;
 
-type RunOptions = PlaceOptions & Readonly<Record<"ifDue" | "full" | "group", boolean>>;
+type RunOptions = PlaceOptions & Readonly<Record<"ifDue" | "full" | "group" | "salvage", boolean>>;
 
 /** The backup of one volume, whose repository is locked. */
 interface Job extends CopyPlan {
   readonly options: RunOptions;
   /** Lists the backups that are not known to be damaged. */
   intact(): Promise<Listed[]>;
-  copy(source: SnapshotSource, group: BackupHead["group"]): Promise<void>;
+  /** Resolves to the id of the new backup. */
+  copy(source: SnapshotSource, group: BackupHead["group"]): Promise<number>;
   /** Deletes the expired backups, and records the success. */
   finish(isSet: boolean): Promise<void>;
 }
@@ -76,6 +78,7 @@ function backUpAll(options: RunOptions, names: string[], onBegin = () => {}): Pr
     const [jobs, intact] = [[] as Job[], new Map<string, Listed[]>()];
     for (const index of new Set([names.indexOf(options.volume), ...names.keys()])) {
       const place = places[index]!;
+      if (place.salvage) requireSalvage(repositories[index]!);
       const job = await concerning(place, prepare(place, repositories[index]!, jobs.length > 0));
       if (job === null) return;
       jobs.push(job);
@@ -83,22 +86,34 @@ function backUpAll(options: RunOptions, names: string[], onBegin = () => {}): Pr
     }
     const volumes = namesOf(groupOf(jobs[0]!.subject, "backup"));
     let isComplete = false;
+    const losses: string[] = [];
     await withNewSnapshots("backup", jobs, options.terminal, async (sources, isSet) => {
       onBegin();
       for (const [index, job] of jobs.entries()) {
         const group = isSet
           ? { volumes: names, lastSet: lastCompleteSet(intact, job.options.volume) }
           : { volumes };
-        await concerning(
+        const id = await concerning(
           job.options,
           job.copy(sources[index]!, volumes.length > 1 ? group : undefined),
         );
-        job.base = sources[index]!.label;
+        const { label, lost } = sources[index]!;
+        job.base = label;
+        if (lost.length > 0) losses.push(aboutVolume(job.options.volume, incompleteText(id, lost)));
       }
       isComplete = isSet;
     });
+    // An incomplete backup is no success, and must not make any other backup expire.
+    if (losses.length > 0) throw new CommandError(losses.join("\n"));
     for (const job of jobs) await concerning(job.options, job.finish(isComplete));
   });
+}
+
+function requireSalvage({ features }: Repository): void {
+  if (features?.salvage) return;
+  throw new CommandError(
+    "the receiver does not support --salvage. Upgrade bascule on the backup server",
+  );
 }
 
 /** Resolves to null if no backup is due. `isWanted` is true if another volume's backup is due. */
@@ -116,8 +131,8 @@ async function prepare(
   const { memory: { accepted } = {}, unasked } = await requireOwn(options, repository);
   if (unasked) throw unasked;
   const { id, head } = lastOwn(backups, history) ?? {};
-  if (head) await record.update(newestCopy(settings.to, head, accepted));
-  const mayWait = ifDue && !isWanted;
+  if (head && !head.lost) await record.update(newestCopy(settings.to, head, accepted));
+  const mayWait = ifDue && !isWanted && !head?.lost;
   if (mayWait && head && standsIn(head, history) && isRecent(subject, head.snapshot, settings)) {
     await record.update({ damaged: await repository.damaged() });
     options.terminal.printLine(
@@ -143,6 +158,7 @@ async function prepare(
     subject,
     base: head?.snapshot,
     full: full || next >= FULL_EVERY,
+    salvage: options.salvage,
     intact: () => repository.damaged().then((ids) => backups.filter(({ id }) => !ids.includes(id))),
     async copy(source, group) {
       const { label: snapshot, readChanges } = source;
@@ -154,8 +170,10 @@ async function prepare(
       options.terminal.printLine(
         `volume ${volume}: created backup ${id} on ${node}; ${amounts}${remark}`,
       );
-      await record.update(newestCopy(settings.to, { lineage, snapshot }, accepted));
+      if (source.lost.length > 0) await record.update({ damaged: await repository.damaged() });
+      else await record.update(newestCopy(settings.to, { lineage, snapshot }, accepted));
       warnIfUnrecorded((await requireOwn(options, repository)).unrecorded, options.terminal);
+      return id;
     },
     async finish(isSet) {
       if (await mayExpire(subject, options.terminal)) {

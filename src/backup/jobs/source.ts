@@ -1,11 +1,12 @@
 /** Takes the snapshot for a backup or for the off-site copy, and reads it from the local agent. */
 import { randomBytes } from "node:crypto";
 import type { Source } from "../image.ts";
+import { LossFinder, type Span } from "../lost.ts";
 import { labelOfCopy } from "../../wire/copy_origin.ts";
 import { BackupError, type Extent, RANGE_BYTES } from "../patch.ts";
 import { snapshotSocket } from "../../config/sections/snapshots.ts";
-import { NbdConnection } from "../../nbd_client/nbd_connection.ts";
-import type { NbdExtent } from "../../nbd/mod.ts";
+import { NbdConnection, NbdRequestError } from "../../nbd_client/nbd_connection.ts";
+import { NBD_ERROR, type NbdExtent } from "../../nbd/mod.ts";
 import { CHANGED_CONTEXT, type CopyKind } from "../../snapshot/names.ts";
 import { formatBytes } from "../../base/format.ts";
 import { labelShape, type SnapshotLabel } from "../../wire/snapshot_frames.ts";
@@ -21,24 +22,43 @@ export class SnapshotSource implements Source {
   readonly label: SnapshotLabel;
   readonly readChanges: Source["readChanges"];
   readonly #connection: NbdConnection;
+  readonly #openAgain: () => Promise<NbdConnection>;
+  readonly #finder: LossFinder;
   #readBytes = 0;
   #window = { start: -1, changes: Promise.resolve<NbdExtent[]>([]) };
 
-  constructor(label: SnapshotLabel, connection: NbdConnection) {
-    this.label = label;
+  constructor(label: SnapshotLabel, connection: NbdConnection, { subject, salvage }: CopyPlan) {
+    this.label = labelOfCopy(label);
     this.#connection = connection;
+    this.#openAgain = () => openExport(subject, label.name);
+    this.#finder = new LossFinder(this.#attempt.bind(this), subject.volume.name, salvage === true);
     this.readChanges = connection.info.contexts.size === 0 ? null : this.#readChanges.bind(this);
+  }
+
+  get lost(): readonly Span[] {
+    return this.#finder.lost;
   }
 
   read(offset: number, length: number): Promise<Uint8Array> {
     this.#readBytes += length;
-    return this.#connection.read(offset, length).catch(unreadable);
+    return this.#finder.read(offset, length);
   }
 
   /** A human-readable summary of the amounts that were copied. */
   summary(sentBytes: number): string {
     const [read, size, sent] = [this.#readBytes, this.label.size, sentBytes].map(formatBytes);
     return `read ${read} of ${size} and sent ${sent}`;
+  }
+
+  async #attempt(offset: number, length: number): Promise<Uint8Array | null> {
+    try {
+      return await this.#connection.read(offset, length);
+    } catch (error) {
+      if (!(error instanceof NbdRequestError) || error.error !== NBD_ERROR.EIO) unreadable();
+      // A dropped snapshot gives the same error, but it is no longer exported.
+      await (await this.#openAgain().catch(unreadable)).close();
+      return null;
+    }
   }
 
   async #readChanges(offset: number, length: number): Promise<Extent[]> {
@@ -74,6 +94,8 @@ export interface CopyPlan {
   base: SnapshotLabel | undefined;
   /** Whether to read the whole volume, instead of only the changes since `base`. */
   readonly full: boolean;
+  /** Whether unreadable blocks are left out, instead of failing the copy. */
+  readonly salvage?: boolean;
 }
 
 /**
@@ -101,15 +123,13 @@ export async function withNewSnapshots(
   }
   const { name, isSet } = await takeSnapshots(kind, plans.map(({ subject }) => subject), terminal);
   const sources: SnapshotSource[] = [];
-  for (const { subject, subject: { config, volume }, base, full } of plans) {
-    const label = labelOfCopy(labelShape(await localSnapshot(subject, name), "snapshot"));
-    const connection = await NbdConnection.open(
-      snapshotSocket(config.paths.runtime, volume.name),
-      `${volume.name}@${name}`,
-      { contexts: base === undefined || full ? [] : [CHANGED_CONTEXT + base.id] },
-    );
+  for (const plan of plans) {
+    const { subject, base, full } = plan;
+    const label = labelShape(await localSnapshot(subject, name), "snapshot");
+    const contexts = base === undefined || full ? [] : [CHANGED_CONTEXT + base.id];
+    const connection = await openExport(subject, name, contexts);
     cleanup.defer(() => connection.close());
-    sources.push(new SnapshotSource(label, connection));
+    sources.push(new SnapshotSource(label, connection, plan));
   }
   await copy(sources, isSet);
 }
@@ -127,6 +147,11 @@ async function takeSnapshots(kind: CopyKind, members: readonly Subject[], termin
   );
   for (const member of members) await tell(member, kind, name);
   return { name, isSet: false };
+}
+
+function openExport({ config, volume }: Subject, name: string, contexts: string[] = []) {
+  const socket = snapshotSocket(config.paths.runtime, volume.name);
+  return NbdConnection.open(socket, `${volume.name}@${name}`, { contexts });
 }
 
 function unreadable(): never {

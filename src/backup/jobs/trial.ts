@@ -10,6 +10,7 @@ import type { Listed } from "../folder.ts";
 import { exists } from "../image.ts";
 import { NoBackupError } from "../patch.ts";
 import type { Repository } from "../repository.ts";
+import { incompleteText } from "../lost.ts";
 import { damagedRanges } from "../transfer.ts";
 import { withoutVolume } from "../../base/phrases.ts";
 import { TEST_TIMEOUT } from "../../config/sections/restore_trial.ts";
@@ -169,6 +170,7 @@ async function check(
   for (const { place, place: { volume }, repository, backup: { id } } of backups) {
     await warnIfSuspect(repository, { ...place, id });
     const manifest = await concerning(place, repository.manifest(id));
+    if (manifest.head.lost) return incompleteText(id, manifest.head.lost);
     const view = views.use(new BackupView(repository, manifest));
     const fileSystem = await concerning(place, fileSystemOf(view));
     if (fileSystem === undefined && command === undefined) {

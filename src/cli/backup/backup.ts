@@ -20,7 +20,7 @@ import { attachCommands } from "./attach.ts";
 import { runRestore } from "../../backup/jobs/restore.ts";
 import { runBackup } from "../../backup/jobs/run.ts";
 import { supervised } from "../../backup/jobs/scheduled.ts";
-import { listBackups, listSets } from "./list.ts";
+import { listBackups, listSets, printLosses } from "./list.ts";
 import { keyCommand } from "./key.ts";
 import { groupOption } from "../base/options.ts";
 import { cancelCommand } from "./cancel.ts";
@@ -37,6 +37,10 @@ export const backupCommands: readonly Command[] = [
       group: groupOption,
       full: option("--full", {
         description: message`Read the whole volume, not only its changes.`,
+      }),
+      salvage: option("--salvage", {
+        description:
+          message`Leave out unreadable blocks instead of failing. The backup is then marked as incomplete, and the exit code is 1.`,
       }),
       ifDue: option("--if-due", {
         description:
@@ -112,7 +116,9 @@ async function verify(repository: Repository, options: PlaceOptions): Promise<vo
     `volume ${volume}: checked ${count(backups, "backup")} with ${count(objects, "object")}`,
   );
   if (damaged.length === 0) return printLine("All backups are intact.");
-  const heads = (await repository.list()).flatMap(({ head }) => head ?? []);
+  const listed = await repository.list();
+  printLosses(listed);
+  const heads = listed.flatMap(({ head }) => head ?? []);
   const scope = partnersOf(options, heads.slice(-1)).length > 0 ? " --group" : "";
   throw new CommandError(
     `these backups are damaged: ${damaged.join(", ")}. To make an intact one, run ` +

@@ -1,5 +1,6 @@
 /** Prints the backups of a volume. */
 import type { Listed } from "../../backup/folder.ts";
+import { incompleteText } from "../../backup/lost.ts";
 import type { Repository } from "../../backup/repository.ts";
 import { formatBytes } from "../../base/format.ts";
 import { formatTable, printError, printLine } from "../base/output.ts";
@@ -32,10 +33,11 @@ export async function listBackups(
       String(id),
       timeOf(head.snapshot),
       formatBytes(head.snapshot.size),
-      damaged.includes(id) ? "DAMAGED" : consistency(head.snapshot),
+      head.lost ? "INCOMPLETE" : damaged.includes(id) ? "DAMAGED" : consistency(head.snapshot),
     ]
   );
   for (const line of formatTable(["ID", "CREATED", "SIZE", "CONSISTENCY"], rows)) printLine(line);
+  printLosses(backups);
   if (suspects.length > 0) printLine(suspectsText(suspects));
   const pins = backups.filter(({ pinned }) => pinned).map(({ id }) => id);
   if (pins.length > 0) printLine(`These backups are pinned: ${pins.join(", ")}`);
@@ -45,6 +47,11 @@ export async function listBackups(
     );
   }
   remarkOnHistories(backups);
+}
+
+/** Names the bytes that each incomplete backup lacks. */
+export function printLosses(backups: readonly Listed[]): void {
+  for (const { id, head } of backups) if (head?.lost) printLine(incompleteText(id, head.lost));
 }
 
 /** Names the backups that are not in the series of the newest one. */

@@ -55,7 +55,7 @@ export function backupProblems(survey: Survey, volume: VolumeStatus): Problem[] 
         at: node,
         summary: `Some backups of volume ${name} are damaged`,
         details: [detail],
-        consequence: "They cannot be restored",
+        consequence: "They cannot be restored completely",
         remedies: [remedy(
           "Check the repository's disk, and make a new backup. The damaged ones expire as usual",
           backUp(node),
