@@ -11,7 +11,7 @@ import { writeAt } from "../os/disk/durable_file.ts";
 import { BINDING_BYTES, BINDING_OFFSETS, BLOCK_BYTES, LOG_OFFSET } from "../volume/disk/layout.ts";
 import { newestSuperblock } from "../volume/disk/superblock.ts";
 import { count, flag, list, map, object, optional, text } from "../wire/shape.ts";
-import { readAt } from "./disk_content.ts";
+import { tryReadAt } from "./disk_content.ts";
 import { readMetadataAt } from "./metadata_reader.ts";
 import { diskIdentity } from "./identity.ts";
 
@@ -112,11 +112,8 @@ export function bind(
 
 /** Returns null for an unreadable range, which the volume can repair from the other replica. */
 export function sumAt(disk: string, { offset, length }: Range): number | null {
-  try {
-    return crc32(readAt(disk, offset, length));
-  } catch {
-    return null;
-  }
+  const bytes = tryReadAt(disk, offset, length);
+  return bytes && crc32(bytes);
 }
 
 function takeSamples(disk: string, size: number, earlier: readonly Range[]): Sample[] {

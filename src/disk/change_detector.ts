@@ -58,7 +58,8 @@ export const evidenceShape = object({
   /** The disk at a clean close. It is void once the superblock has another sequence number. */
   closed: optional(object({
     sequence: count,
-    digest: text(1, 128),
+    /** Missing if a sector was unreadable. An older version then ignores the file. */
+    digest: optional(text(1, 128)),
     device: text(0, 512),
     writes: count,
   }, "drop")),
@@ -123,6 +124,11 @@ export class ChangeDetector {
     return !lostCache && this.#judgeContent(superblock, closed?.digest) !== null;
   }
 
+  /** Whether the content that {@linkcode disproves} examines is readable. */
+  canCompare({ superblock }: FoundSuperblock): boolean {
+    return this.#digest(superblock.size) !== undefined;
+  }
+
   /** Removes the note of a detected change, once the superblock records that change durably. */
   opened(): void {
     if (this.#read()?.changed === undefined) return;
@@ -138,7 +144,8 @@ export class ChangeDetector {
     // program's write.
     file.syncDataSync();
     const { device, writes } = this.#stampOf(disk, bootId);
-    const closed = { sequence, digest: this.#digest(superblock.size), device, writes };
+    const digest = this.#digest(superblock.size);
+    const closed = { sequence, ...(digest && { digest }), device, writes };
     this.#write({ replicaId: superblock.replicaId, closed });
     Deno.removeSync(this.#watchPath);
   }
@@ -165,24 +172,25 @@ export class ChangeDetector {
 
   #judgeContent({ size, watch }: Superblock, digest: string | undefined): string | null {
     const { disk } = this.#init;
-    try {
-      if (digest !== undefined && digest !== this.#digest(size)) {
-        return `the content of ${disk} has changed since the agent closed it`;
-      }
-      return this.sectors.differs(watch)
-        ? `a file system's superblock on ${disk} has changed since the agent last ran`
-        : null;
-    } catch {
-      // An unreadable block is no evidence, and the volume can repair it from the other replica.
-      return null;
+    const present = digest && this.#digest(size);
+    if (present !== undefined && present !== digest) {
+      return `the content of ${disk} has changed since the agent closed it`;
     }
+    return this.sectors.differs(watch)
+      ? `a file system's superblock on ${disk} has changed since the agent last ran`
+      : null;
   }
 
-  #digest(size: number): string {
+  #digest(size: number): string | undefined {
     const { disk } = this.#init;
     const hash = createHash("sha256");
-    for (const start of contentStarts(disk, size)) {
-      hash.update(readAt(disk, start, Math.min(DIGESTED, size - start)));
+    try {
+      for (const start of contentStarts(disk, size)) {
+        hash.update(readAt(disk, start, Math.min(DIGESTED, size - start)));
+      }
+    } catch {
+      // An unreadable block is no evidence, and the volume can repair it from the other replica.
+      return undefined;
     }
     return hash.digest("hex");
   }

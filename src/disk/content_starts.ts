@@ -14,9 +14,21 @@ const USUAL_STARTS = [0, MIB, 2 * MIB, 16 * MIB];
  */
 const MAX_STARTS = 64;
 
-/** Byte offsets below `size`, ascending: the usual ones, and those of LVM's logical volumes. */
-export function contentStarts(path: string, size: number): number[] {
-  const starts = new Set([...USUAL_STARTS, ...logicalVolumeStarts(path)]);
+/**
+ * Byte offsets below `size`, ascending: the usual ones, and those of LVM's logical volumes. If LVM's
+ * sectors are unreadable, `ifUnreadable` selects between the error and the usual offsets.
+ */
+export function contentStarts(
+  path: string,
+  size: number,
+  ifUnreadable: "throw" | "usual" = "throw",
+): number[] {
+  const starts = new Set(USUAL_STARTS);
+  try {
+    for (const start of logicalVolumeStarts(path)) starts.add(start);
+  } catch (error) {
+    if (ifUnreadable === "throw") throw error;
+  }
   return [...starts].filter((start) => start < size && start % SECTOR === 0)
     .sort((one, other) => one - other).slice(0, MAX_STARTS);
 }

@@ -36,6 +36,15 @@ export function readAt(path: string, offset: number, length: number): Uint8Array
   }
 }
 
+/** Like {@linkcode readAt}, but returns null if the range is unreadable. */
+export function tryReadAt(path: string, offset: number, length: number): Uint8Array | null {
+  try {
+    return readAt(path, offset, length);
+  } catch {
+    return null;
+  }
+}
+
 /** Names the formats whose magic numbers are found on a disk of `size` bytes. */
 export function signaturesOf(path: string, size: number): string[] {
   const head = readAt(path, 0, Math.min(size, HEAD_BYTES));

@@ -81,11 +81,12 @@ function bySamples(
   if (binding === null) return null;
   const relation = relationOf(binding.identity, identity);
   if (relation === "different") return notDescribed(location);
-  const results = compare(location, binding.samples);
+  const compared = compare(location, binding.samples);
+  const results = compared.filter(({ isReadable }) => isReadable);
   const isUnreadable = results.length === 0 && binding.samples.length > 0;
   if (isUnreadable && relation !== "same") return notDescribed(location);
-  // Zeroes can disprove a disk, but any blank disk has them.
-  const telling = results.filter(({ sum, length }) => sum !== sumOfZeroes(length));
+  const telling = results.filter(isTelling);
+  const lacksEvidence = compared.some((sample) => !sample.isReadable && isTelling(sample));
   const pending = binding.since === sequence ? binding.finding : undefined;
   if (results.some(({ matches }) => !matches)) {
     // A thin pool without zeroing changes unwritten blocks when it allocates their neighbours.
@@ -96,12 +97,13 @@ function bySamples(
       return { is: "plausible", why: `blocks of ${disk} that were empty now hold data` };
     }
     // Some hypervisors derive the serial number from the slot, so a new disk may inherit it.
-    return relation === "same" && (superblock.epoch === 0 || resembles(telling))
+    return relation === "same" && (superblock.epoch === 0 || resembles(compared.filter(isTelling)))
       ? { is: "changed", why: `the content of ${disk} is not what the agent last wrote` }
       : notDescribed(location);
   }
   if (relation === "renamed" && telling.length === 0) return notDescribed(location);
   if (pending) return { is: pending.isPlausible ? "plausible" : "changed", why: pending.changed };
+  if (lacksEvidence && relation !== "same") return partlyUnreadable(location);
   const isRecognized = relation === "unknown" && (telling.length > 0 || superblock.clean);
   return relation === "same" || isRecognized || !stateFile.isReplicated
     ? PROVEN
@@ -115,10 +117,16 @@ function compare({ disk, metaDisk }: ReplicaLocation, samples: readonly Sample[]
   return samples.flatMap((sample, index) => {
     const isKept = kept.some(({ offset, sum }) => offset === sample.offset && sum === sample.sum);
     const sum = sums[index];
-    return isKept && sum !== null ? [{ ...sample, matches: sum === sample.sum }] : [];
+    return isKept ? [{ ...sample, isReadable: sum !== null, matches: sum === sample.sum }] : [];
   });
 }
 
+/** Zeroes can disprove a disk, but any blank disk has them. */
+function isTelling({ sum, length }: Sample): boolean {
+  return sum !== sumOfZeroes(length);
+}
+
+/** An unreadable sample counts as a mismatch here, because a resembling disk is overwritten. */
 function resembles(results: ReturnType<typeof compare>): boolean {
   const labels = results.filter(isLabel);
   return labels.length > 0 && labels.every(({ matches }) => matches) ||
@@ -130,11 +138,22 @@ function withoutBinding(subject: Subject, found: FoundSuperblock, relation: Rela
   const { location, stateFile, detector } = subject;
   const isWrong = relation === "different" ||
     relation !== "same" && detector.disproves(found, stateFile.lostCache);
-  return isWrong ? notDescribed(location) : PROVEN;
+  if (isWrong) return notDescribed(location);
+  return relation === "same" || detector.canCompare(found) ? PROVEN : partlyUnreadable(location);
+}
+
+function partlyUnreadable({ disk }: ReplicaLocation): Proof {
+  return { is: "plausible", why: `some of the sectors that identify ${disk} are unreadable` };
 }
 
 function notDescribed({ disk, metaDisk }: ReplicaLocation): Proof {
-  const content = signaturesOf(disk, measure(disk).size).join(" and ");
   const why = `${disk} is not the disk that ${metaDisk} describes`;
-  return { is: "wrong", why: content === "" ? why : `${why}, and holds ${content}` };
+  const { size } = measure(disk);
+  try {
+    const content = signaturesOf(disk, size).join(" and ");
+    return { is: "wrong", why: content === "" ? why : `${why}, and holds ${content}` };
+  } catch {
+    // As a read error, the refusal would lead to the advice to replace a disk with other data.
+    return { is: "wrong", why: `${why}, or too little of it is readable to recognize it` };
+  }
 }

@@ -10,7 +10,7 @@
 import { crc32 } from "node:zlib";
 import { writeAt } from "../os/disk/durable_file.ts";
 import { contentStarts } from "./content_starts.ts";
-import { readAt } from "./disk_content.ts";
+import { tryReadAt } from "./disk_content.ts";
 
 const SECTOR = 512;
 /** From the start of a file system: the superblocks of XFS, of ext2 to ext4, and of btrfs. */
@@ -48,14 +48,16 @@ export class SectorWatch {
     if (id === undefined || table[0] !== this.#boot || table[1] !== crc32(id)) return false;
     for (let row = HEADER; row + ROW <= table.length; row += ROW) {
       const sums = table.subarray(row + 1, row + ROW);
-      if (!sums.includes(UNKNOWN) && !sums.includes(this.#sumAt(table[row]!))) return true;
+      if (sums.includes(UNKNOWN)) continue;
+      const sum = this.#sumAt(table[row]!);
+      if (sum !== UNKNOWN && !sums.includes(sum)) return true;
     }
     return false;
   }
 
   /** Starts from the present content of a volume of `size` bytes. Throws if that fails. */
   begin(id: string, size: number): void {
-    const offsets = contentStarts(this.#disk, size)
+    const offsets = contentStarts(this.#disk, size, "usual")
       .flatMap((start) => SUPERBLOCKS.map((at) => start + at))
       .filter((offset) => offset + SECTOR <= size).sort((one, other) => one - other);
     const rows = offsets.flatMap((offset) => {
@@ -133,7 +135,8 @@ export class SectorWatch {
   }
 
   #sumAt(offset: number): number {
-    return crc32(readAt(this.#disk, offset, SECTOR));
+    const sector = tryReadAt(this.#disk, offset, SECTOR);
+    return sector === null ? UNKNOWN : crc32(sector);
   }
 
   #read(): Float64Array {

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { inspectReplica } from "../../src/admin/apply/host/disk_facts.ts";
 import { prepareDisk } from "../../src/admin/apply/host/disk_work.ts";
+import { encodeBinding, readBinding } from "../../src/disk/binding.ts";
 import { WrongDisk } from "../../src/disk/disk.ts";
 import { relationOf } from "../../src/disk/identity.ts";
 import { openReplicaDisk } from "../../src/disk/replica_disk.ts";
@@ -10,6 +11,8 @@ import { acceptDisk, examineReplica } from "../../src/disk/wrong_disk.ts";
 import { writeAt } from "../../src/os/disk/durable_file.ts";
 import { encodeSuperblock, type Superblock } from "../../src/volume/disk/superblock.ts";
 import { configOf } from "../config/sample.ts";
+import { SICK_DISK_NEEDS, SickDisk } from "../dataplane/sick_disk.ts";
+import { testWith } from "../needs.ts";
 import { sh, testWhere } from "../shell.ts";
 
 function nodeIn(dir: string, { meta = `${dir}/meta`, disk = "disk", hasPeer = true } = {}) {
@@ -170,4 +173,55 @@ testWhere("true", "a copy with internal metadata is compared before it is truste
   assert.equal(on("open").run().isPlausible, false);
   assert.match(await on("disk").holds(), /^unusable.*old copy/);
   assert.throws(on("disk", false).run, /different disk with an old copy/);
+});
+
+/** Defines a test of a replica whose first 4 KiB hold data, and have a bad sector. */
+function sickTest(
+  name: string,
+  options: Parameters<typeof nodeIn>[1],
+  body: (node: ReturnType<typeof nodeIn>, dir: string) => unknown,
+): void {
+  testWith(...SICK_DISK_NEEDS)(name, async () => {
+    await using cleanup = new AsyncDisposableStack();
+    const dir = cleanup.adopt(Deno.makeTempDirSync(), (it) => Deno.remove(it, { recursive: true }));
+    await using disk = await SickDisk.attach(`${dir}/medium`, 8 << 20);
+    await sh(dir, `mkdir state run; ln -s ${disk.path} disk; yes | head -c 4K >disk`);
+    const node = nodeIn(dir, options);
+    node.adopt();
+    node.run();
+    disk.breakSector(1024);
+    disk.dropCache();
+    await body(node, dir);
+  });
+}
+
+for (const [kind, options] of [["internal", { meta: "internal" }], ["external", {}]] as const) {
+  // Breaks when a bad sector keeps the replica closed, or disables the detection of changes.
+  sickTest(
+    `a disk with a bad sector and ${kind} metadata is watched`,
+    options,
+    async (node, dir) => {
+      assert.equal(node.run().changed, undefined);
+      await sh(dir, "echo note | dd of=disk bs=4K seek=99 conv=fsync");
+      const { changed } = node.run({ watch: "fixed" });
+      assert.match(changed!, /was written after/);
+      assert.equal(node.run({ clean: false }).changed, undefined);
+      await sh(dir, "echo note | dd of=disk bs=1M seek=1 conv=fsync");
+      const { detector, ...found } = node.examined();
+      assert.ok(detector.disproves(found, false));
+    },
+  );
+}
+
+// Breaks when the remaining samples, which any blank disk matches, count as proof.
+sickTest("unreadable samples do not prove a disk without a serial number", {}, (node, dir) => {
+  const binding = readBinding(`${dir}/meta`)!;
+  using file = Deno.openSync(`${dir}/meta`, { write: true });
+  writeAt(file, ...encodeBinding({ ...binding, identity: { ...binding.identity, boot: "old" } }));
+  assert.equal(node.run().isPlausible, true);
+});
+
+sickTest("unreadable samples do not let a reused disk be overwritten", {}, async (node, dir) => {
+  await sh(dir, "yes other | head -c 1M | dd of=disk bs=1M seek=1 conv=fsync");
+  assert.throws(node.run, WrongDisk);
 });
