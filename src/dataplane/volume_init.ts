@@ -43,6 +43,7 @@ function workerCause(error: unknown): Cause {
 function reasonOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   if (error.name === "DiskError" || error.name === "OsError") return error.message;
+  if (workerCause(error) === "disk-io") return `the disk cannot be accessed: ${error.message}`;
   return error.stack ?? error.message;
 }
 

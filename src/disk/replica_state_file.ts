@@ -87,9 +87,10 @@ export class ReplicaStateFile {
     const before = this.#read();
     if (found === null || before === null || found.replicaId !== before.replicaId) return false;
     const { volume, disk, metaDisk } = this.#location;
-    const recreate = `To DISCARD the data on ${disk} and resynchronize it from the other node, ` +
-      `run "bascule volume create ${volume} --force". If the other node is permanently lost, ` +
-      `keep the data on ${disk} with "bascule volume create ${volume} --keep-data --force", ` +
+    const recreate = `Only if the other node's replica is UpToDate, DISCARD the data on ${disk} ` +
+      `with "bascule volume create ${volume} --force". If the other node has an old copy too ` +
+      "or is permanently lost, choose the one node with the newest data. On that node, " +
+      `keep the data with "bascule volume create ${volume} --keep-data --force", ` +
       `then run "bascule volume promote ${volume} --force"`;
     if (this.isReplicated && found.sequence < before.sequence) {
       throw new WrongDisk(

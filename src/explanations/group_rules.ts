@@ -244,8 +244,8 @@ export const LIFECYCLE_RULES = {
   ),
   "grow": informational("A replica is in sync again and was added to the in-sync set."),
   "unflushed": actSoon(
-    "The node lost power, so the most recent unflushed writes may have been lost from the " +
-      "disk's cache.",
+    "The node lost power or its disk failed, so the most recent unflushed writes may have been " +
+      "lost from the disk's cache.",
     "Check the data of applications that do not flush their writes.",
   ),
   "copied-replica": actNow(

@@ -127,7 +127,7 @@ e2eTest(
       );
       assert.match(
         await failure(),
-        /permanently lost, .* --keep-data --force", .* promote data --force"$/,
+        /Only if .* UpToDate, DISCARD .* old copy too .* --keep-data --force", .* promote data --force"$/,
       );
       const promote = ["volume", "promote", "data", "--force", "--yes"];
       const closed = await beta.bascule(...promote);

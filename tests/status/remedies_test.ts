@@ -151,3 +151,20 @@ Deno.test("a cause that was guessed from output does not displace the general ad
   const text = advice(group({ failed: { node2: "exited" }, failures }));
   assert.match(text, /^Fix the cause .*bascule logs web.*Free the port/);
 });
+
+Deno.test("the failed disk of a Primary can return without being replaced", () => {
+  const [reuse, replace] = commands(failedBy(new OsError("pwrite", ERRNO.EIO)));
+  assert.match(reuse!, /bascule move web node2.*bascule unmove web$/);
+  assert.doesNotMatch(reuse!, /volume create/);
+  assert.match(replace!, /volume create/);
+});
+
+Deno.test("a read error of the runtime is reported without a stack trace", () => {
+  // The first page of a process is never mapped, so reading it fails with EIO.
+  using memory = Deno.openSync("/proc/self/mem");
+  assert.throws(() => memory.readSync(new Uint8Array(1)), (error) => {
+    assert.equal(fatalOf(error).cause, "disk-io");
+    assert.match(fatalOf(error).reason, /^the disk cannot be accessed: [^\n]+$/);
+    return true;
+  });
+});

@@ -129,15 +129,15 @@ function updateDecision(state: ClusterState, group: Group): Decision {
 
 /**
  * Logs a warning if this node takes the group with a replica that may have lost writes in a power
- * failure.
+ * or disk failure.
  */
 function warnOfLoss(state: ClusterState, group: Group): void {
   const members = knownGroup(state, group)?.volumes ?? {};
   for (const { name } of group.volumes) {
     if (!state.replicas.get(name)?.unclean || (members[name]?.upToDate.length ?? 1) < 2) continue;
     const text =
-      `${state.self.node} lost power, so the most recent unflushed writes to volume ${name} ` +
-      "may be missing";
+      `${state.self.node} had a power or disk failure, so the most recent unflushed writes to ` +
+      `volume ${name} may be missing`;
     logEvent(state, "warning", "unflushed", text, { volume: name }, { group: group.config.name });
   }
 }

@@ -55,7 +55,9 @@ export function replicaIneligibility(
   const isAsGood = others.every((other) =>
     other !== null && (other.replica.unclean || isOldCopyOf(other.replica, replica))
   );
-  return isAsGood ? null : `lost power and may be missing the last writes to volume ${name}`;
+  return isAsGood
+    ? null
+    : `had a power or disk failure and may be missing the last writes to volume ${name}`;
 }
 
 /**

@@ -140,9 +140,18 @@ function diskFailed(
   const away = group?.owner === node && peer !== undefined ? group.name : undefined;
   const isWrong = cause === "wrong-disk" ||
     survey.reports(WRONG_DISK, name).some((each) => each.node === node);
+  const move = away ? [run(node, `Move the group to ${peer}`, `bascule move ${away} ${peer}`)] : [];
+  const unmove = away ? [run(node, "Remove the constraint", `bascule unmove ${away}`)] : [];
+  const reuse = remedy(
+    `If the failure was temporary, move the group. ${node} then resynchronizes its disk`,
+    manual(node, "Check in the kernel log that the disk works again"),
+    ...move,
+    ...unmove,
+  );
+  const mayReturn = away && (cause === "disk-io" || cause === "disk-hung");
   const rebuild = remedy(
     `Replace the disk. The replica is then resynchronized from ${peer}`,
-    ...(away ? [run(node, `Move the group to ${peer}`, `bascule move ${away} ${peer}`)] : []),
+    ...move,
     manual(
       node,
       isWrong
@@ -150,7 +159,7 @@ function diskFailed(
         : "Replace the disk, or remove the unusable backing file",
     ),
     create,
-    ...(away ? [run(node, "Remove the constraint", `bascule unmove ${away}`)] : []),
+    ...unmove,
   );
   const isMissing = cause === "disk-missing";
   const repair = remedy(
@@ -179,7 +188,7 @@ function diskFailed(
       : isWrong && upToDate.length > 0
       ? [correct, ...(peer === undefined ? [] : [rebuild])]
       : peer !== undefined
-      ? [...(isMissing ? [repair] : []), rebuild]
+      ? [...(isMissing ? [repair] : mayReturn ? [reuse] : []), rebuild]
       : upToDate.length > 0
       ? [repair]
       : [repair, remedy("If the volume is new, create its replica", create)],

@@ -110,7 +110,7 @@ export class Detachment {
     const peer = init.peers[PEER]!;
     const what = bitmap.count > 0
       ? `${bitmap.count} of the blocks that were acknowledged before replication`
-      : "the writes that were in its cache when it lost power";
+      : "the writes that were in its cache when its power or its disk failed";
     const text = `the group must fail over, because the disk of ${init.node} failed and ${peer} ` +
       `is missing ${what}`;
     context.logEvent("error", "hand-over", text, { peer, dirtyBlocks: bitmap.count });
