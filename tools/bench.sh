@@ -5,7 +5,7 @@ name=${1-}
 case $name in
 '' | -* | overview | nbd | replication | engine) exec tools/deno run -A tools/bench/main.ts "$@" ;;
 connections | failover | jitter | scale | switchover) file=$name/main.ts ;;
-backups | costs | memory | resync | shared | snapshots | start | terabyte) file=$name.ts ;;
+backups | costs | memory | resync | scrub | shared | snapshots | start | terabyte) file=$name.ts ;;
 al) file=volume_settings.ts ;;
 *)
   echo "There is no benchmark \"$name\". docs/internals/benchmarks.md lists the names." >&2

@@ -149,7 +149,9 @@ export class Life implements Truth {
       replicas.crash(1 - index);
       assert.deepEqual(differs(), [true, true], "the difference was forgotten");
     } else if (index === replicas.primary) replicas.move();
-    else replicas.operate("verify-repair");
+    replicas.synchronize();
+    assert.deepEqual(differs(), [true, true], "a resync has ended the dispute");
+    replicas.operate("verify-repair");
     replicas.synchronize();
     assert.deepEqual(differs(), [false, false], "the repair is not reported");
     [this.isDamaged, this.#badBlock] = [false, -1];
