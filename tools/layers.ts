@@ -50,6 +50,7 @@ export const PURE_FOLDERS: readonly string[] = [
   "volume",
   "snapshot",
   "attachment",
+  "dataplane/speed",
 ];
 
 /** Matches the files of the pure folders, and the files that declare the configuration's types. */
@@ -120,6 +121,6 @@ export const SUBLAYERS: Readonly<Record<string, readonly string[]>> = {
     "apply",
   ],
   "src/backup": ["*", "offsite", "attach", "schedule", "jobs"],
-  "src/dataplane": ["memory", "control", "peers", "clients", "attachments"],
+  "src/dataplane": ["speed", "memory", "control", "peers", "clients", "attachments"],
   "src/sim": ["ground", "hardware", "machine", "checks", "world.ts", "faults"],
 };

@@ -306,6 +306,7 @@ function volumeStatus(
       ? CONNECTIONS[Math.min(...ranks, CONNECTIONS.length - 1)] ?? "StandAlone"
       : "StandAlone",
     peers: report.peers,
+    ...(failure === null && report.slow),
     frozen: report.frozen,
     ...(report.full && { full: true }),
     ...(report.unresponsive && { unresponsive: true }),

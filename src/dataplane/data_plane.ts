@@ -36,14 +36,10 @@ import { Operations } from "./memory/operations.ts";
 import type { ReplicationEvents } from "./peers/link_events.ts";
 import { Replication } from "./peers/replication.ts";
 import { LayerSlot } from "./snapshots/layer_slot.ts";
+import { SpeedWatch } from "./speed_watch.ts";
 import { TurnTimer } from "./turn_timer.ts";
-import {
-  diskFiles,
-  exportSettings,
-  linkSettings,
-  openOrExplain,
-  volumeInit,
-} from "./volume_init.ts";
+import { openOrExplain } from "./open_error.ts";
+import { diskFiles, exportSettings, linkSettings, volumeInit } from "./volume_init.ts";
 import { ATTACHMENT_BYTES, AttachmentServer } from "./attachments/server.ts";
 import { FIRST_ATTACHED_REQUEST, OWN_FLUSH } from "../attachment/admission_types.ts";
 import { ReplicaRecorder } from "./replica_recorder.ts";
@@ -73,6 +69,7 @@ export class DataPlane extends PlaneBuffers implements VolumeIo, ExportHost, Rep
   readonly #watch: DiskWatch;
   readonly #exports: ExportServer;
   readonly #links: Replication;
+  readonly #speed: SpeedWatch;
   readonly #commands: CommandReceiver;
   readonly #timer: TurnTimer;
   readonly #slot: LayerSlot;
@@ -117,6 +114,7 @@ export class DataPlane extends PlaneBuffers implements VolumeIo, ExportHost, Rep
     this.pool.onFree = () => void (this.#buffersFreed = true);
     this.#attachments = init.sharing && new AttachmentServer(this, init.sharing, post);
     this.#links = new Replication(this, linkSettings(init, sockets, this.#attachments), this.#now);
+    this.#speed = new SpeedWatch(this, this.#links, init);
     const places = diskFiles(replica, init.io);
     this.#disk = new ReplicaIo(this, replica, places, (tag, errno) => this.#slot.done(tag, errno));
     this.#watch = new DiskWatch(this.#disk, init.disk, (...said) => this.note(...said));
@@ -171,6 +169,7 @@ export class DataPlane extends PlaneBuffers implements VolumeIo, ExportHost, Rep
     if (this.#now >= this.#housekeepingAt + HOUSEKEEPING) {
       this.#housekeepingAt = this.#now;
       this.#links.tick();
+      if (this.#speed.tick()) this.report(this.#slot.volume.report());
       this.#slot.volume.reportDiskStall(this.#watch.check(this.#now));
       this.#exports.tick(this.#watch.slow);
       this.#disk.tick();
@@ -375,7 +374,7 @@ export class DataPlane extends PlaneBuffers implements VolumeIo, ExportHost, Rep
     this.#exports.resize(report.size);
     if (report.role !== "Primary") this.#exports.stopServing();
     this.#exports.state(report.frozen && !this.#isShared, report.full === true);
-    this.#post({ type: "report", report: this.#links.withPathProblems(report) });
+    this.#post({ type: "report", report: this.#speed.annotate(report) });
   }
 
   sendToCluster(ask: VolumeMessage): void {
@@ -488,6 +487,7 @@ export class DataPlane extends PlaneBuffers implements VolumeIo, ExportHost, Rep
   control(peer: number, message: ControlMessage): void {
     if (message.type === "CLIENTS") this.#exports.network.learn(message.clients);
     else if (message.type === "NO_HOLES") this.#peerMakesHoles = false;
+    else if (message.type === "DISK_TIMES") this.#speed.disk.addPeerWork(message);
     else this.#slot.control(peer, message);
   }
 }

@@ -1,8 +1,7 @@
 /** Opens the volume of a data plane. */
 import { randomBytes } from "node:crypto";
 import { type Cause, causeOf } from "../base/causes.ts";
-import { errorMessage, hasErrorCode } from "../base/errors.ts";
-import { withoutVolume } from "../base/phrases.ts";
+import { hasErrorCode } from "../base/errors.ts";
 import { ChangeDetector } from "../disk/change_detector.ts";
 import { DiskError } from "../disk/disk.ts";
 import type { ReplicaDisk } from "../disk/replica_disk.ts";
@@ -11,7 +10,6 @@ import type { ReplicationAddress } from "../config/types.ts";
 import { closeQuietly, OsError } from "../os/libc.ts";
 import { listenTcp } from "../os/net/sockets.ts";
 import type { VolumeInit } from "../volume/types.ts";
-import type { Volume } from "../volume/volume.ts";
 import type { ExportSettings } from "./clients/export_settings.ts";
 import type { Fatal, WorkerInit } from "./control/messages.ts";
 import type { DiskFiles } from "./disk_io.ts";
@@ -85,18 +83,6 @@ export function diskFiles(replica: ReplicaDisk, io: "direct" | "buffered"): Disk
   const zeroing = { fastZero, fastZeroAllocated, zeroUnit };
   const metadata = { metaFd, metaStart, superblocks };
   return { dataFd, watchFd, block, buffered, alignment, sectors, ...metadata, ...zeroing };
-}
-
-/**
- * Calls `open`, and converts its errors to a `DiskError` without the volume's name, so that they
- * are shown to the operator without a stack trace.
- */
-export function openOrExplain(volume: string, open: () => Volume): Volume {
-  try {
-    return open();
-  } catch (error) {
-    throw new DiskError(withoutVolume(volume, errorMessage(error)), { cause: error });
-  }
 }
 
 export function volumeInit(init: WorkerInit, replica: ReplicaDisk, now: number): VolumeInit {

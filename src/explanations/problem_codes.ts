@@ -217,6 +217,9 @@ const TABLE = {
     "A replica makes no attempt to connect, usually after `bascule volume disconnect`.",
   ),
   "replicas-differ": warning("A verification has found blocks that differ between the replicas."),
+  "disk-slow": warning("The disk of a replica is much slower than the disk of the other replica."),
+  "replication-slow": warning("A replication network is much slower than another configured one."),
+  "replication-lossy": warning("A replication network keeps losing packets."),
   "replication-mtu": warning("The replication network does not carry packets of the full size."),
   "replica-out-of-sync": warning("A replica has missed writes, and no resync is running."),
   "resync-running": planned(

@@ -31,6 +31,13 @@ export const REPLICA_RULES = {
       "used. This event is also logged when large packets work again.",
     "Set the same MTU on all network interfaces and switches along the path.",
   ),
+  "path-degraded": actSoon(
+    "A replication network is slow or loses packets. A better one is used if it is configured.",
+    "Check the cables, link speeds and switch ports on the path.",
+  ),
+  "path-cleared": informational(
+    "A slow or lossy replication network has recovered, or is no longer needed.",
+  ),
   "link-accept": actSoon(
     "A connection from the other replica could not be accepted.",
     "Fix the cause that the message reports.",
@@ -133,6 +140,13 @@ export const DISK_RULES = {
     "Check the kernel log, the disk controller and the cable.",
   ),
   "disk-answers": informational("The disk is responding again."),
+  "disk-slow": actSoon(
+    "The disk is much slower than the disk of the other replica, and delays writes.",
+    "Check the kernel log and the SMART data, and replace the disk if it is failing.",
+  ),
+  "disk-slow-cleared": informational(
+    "A slow disk has recovered, or has not been measured as slow for 10 minutes.",
+  ),
   "disk-full": actNow(
     "The file system that holds the replica is full, so writes are waiting.",
     "Free space on that file system. Writes then resume automatically.",

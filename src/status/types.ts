@@ -15,6 +15,7 @@ import type { Cause, Fault } from "../base/causes.ts";
 import type { ConfigStatus } from "./config_status.ts";
 import type { DiskState, GroupFailure, GroupState, NodeState } from "../protocol/messages.ts";
 import type { Finding } from "../protocol/config_hints.ts";
+import type { DegradedPath, SlowDisk } from "../protocol/slow_parts.ts";
 import type { StatedPower } from "../protocol/power.ts";
 import type { ClusterHealth, HookStatus } from "./health_types.ts";
 import type { ResourceStatus } from "../resource/runner/runner_types.ts";
@@ -347,6 +348,8 @@ export interface VolumeStatus {
   readonly full?: true;
   /** Requests are waiting for a disk that has completed none for 10 s. */
   readonly unresponsive?: true;
+  readonly slowDisk?: SlowDisk;
+  readonly degradedPaths?: readonly DegradedPath[];
   /** The size of the local replica in bytes, or the configured size if there is none. */
   readonly size?: number;
   /** A pending resize, and any problem that delays it. */

@@ -10,6 +10,7 @@
  * @module
  */
 import type { Cause } from "../base/causes.ts";
+import type { SlowParts } from "../protocol/slow_parts.ts";
 import type { LogEvent, ReplicaReport, VolumeRecord } from "../protocol/messages.ts";
 import type {
   ReplicationProtocol,
@@ -202,6 +203,8 @@ export interface VolumeReport extends ReplicaReport {
    */
   readonly throughPeer: boolean;
   readonly peers: readonly PeerReport[];
+  /** Added by the data plane. */
+  readonly slow?: SlowParts;
   /** Added by the snapshot layer. */
   readonly store?: SnapshotsReport;
 }

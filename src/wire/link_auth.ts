@@ -66,6 +66,9 @@ export type { LinkRefusal };
 /** The length of a nonce. A nonce must be cryptographically random and must never be reused. */
 export const NONCE_BYTES = 32;
 
+/** Precedes the name of a peer that connects only to measure a path. No node name contains it. */
+export const TRIAL_PREFIX = "?";
+
 /** A node's cluster keys. An initiator authenticates with the active key. */
 export interface LinkKeys {
   readonly active: number;
@@ -422,7 +425,8 @@ function negotiateProtection(
 
 function admit(peer: string, names: LinkNames): void {
   if (peer === names.node) throw new Refusal("self", `both ends of the link are named ${peer}`);
-  if (!names.peers.includes(peer) && !(names.relays && peer.startsWith(RELAY_PREFIX))) {
+  const isPeer = names.peers.some((name) => peer === name || peer === TRIAL_PREFIX + name);
+  if (!isPeer && !(names.relays && peer.startsWith(RELAY_PREFIX))) {
     throw new Refusal("node", `${names.node} does not expect a connection from ${peer}`);
   }
 }

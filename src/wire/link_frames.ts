@@ -47,6 +47,15 @@ export interface SplitView {
   readonly primarySince: number;
 }
 
+/** The requests of one kind that a disk has completed. Times are in microseconds. */
+export interface DiskTime {
+  readonly requests: number;
+  /** The sum of their latencies. */
+  readonly totalUs: number;
+  /** The time during which at least one of them was outstanding. */
+  readonly busyUs: number;
+}
+
 /** The two endpoints of a client's TCP connection. `local` is the server's end. */
 export interface ClientEnds {
   readonly local: { readonly host: string; readonly port: number };
@@ -192,6 +201,10 @@ export type ControlMessage =
    * it would write zeroes for a TRIM.
    */
   | { readonly type: "NO_HOLES" }
+  /** In both directions, handled by the data plane: the recent work of the sender's disk. */
+  | { readonly type: "DISK_TIMES"; readonly write: DiskTime; readonly flush: DiskTime }
+  /** Test data on a connection that measures a path. The answer has no padding. */
+  | { readonly type: "TRIAL"; readonly padding: string }
   /** Primary → replica, handled by the data plane: the Primary's TCP clients. */
   | { readonly type: "CLIENTS"; readonly clients: readonly ClientEnds[] }
   | AttachmentMessage

@@ -9,10 +9,14 @@
  * - 5: NO_HOLES, and periodic renewal of encryption keys.
  * - 6: optional authentication of each frame.
  * - 7: the messages about snapshots, which only a replica with a snapshot store sends.
+ * - 8: DISK_TIMES and TRIAL, which find slow disks and networks.
  */
 
 /** The range of replication protocol versions that this program supports. */
-export const LINK_VERSIONS = { oldest: 1, newest: 7 } as const;
+export const LINK_VERSIONS = { oldest: 1, newest: 8 } as const;
+
+/** The first version with DISK_TIMES and TRIAL. */
+export const SPEED_SINCE = 8;
 
 /** The first version with CLIENTS. */
 export const CLIENTS_SINCE = 4;

@@ -303,6 +303,8 @@ const runs: Shape<readonly number[]> = (value, path) => {
 
 const endpoint = object({ host: text(1, 64), port: count }, "drop");
 
+const diskTime = object({ requests: count, totalUs: count, busyUs: count }, "drop");
+
 const splitView: Shape<SplitView> = object({
   dirtyBlocks: count,
   lastWrite: count,
@@ -392,6 +394,8 @@ const SHAPES: { readonly [T in ControlMessage["type"]]: Shape<ControlMessage> } 
   ...SNAPSHOT_SHAPES,
   ...ATTACHMENT_SHAPES,
   NO_HOLES: object({ type: oneOf("NO_HOLES") }, "drop"),
+  DISK_TIMES: object({ type: oneOf("DISK_TIMES"), write: diskTime, flush: diskTime }, "drop"),
+  TRIAL: object({ type: oneOf("TRIAL"), padding: text(0, MAX_CONTROL_PAYLOAD) }, "drop"),
   CLIENTS: object({
     type: oneOf("CLIENTS"),
     clients: list(object({ local: endpoint, peer: endpoint }, "drop")),

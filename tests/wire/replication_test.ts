@@ -60,6 +60,12 @@ const MESSAGES: readonly ControlMessage[] = [
   { type: "JOINED", session: 9, epoch: 7 },
   { type: "RECORD", session: 9, epoch: 7, generation: "a1", upToDate: ["q", "r"] },
   { type: "PING", session: 9 },
+  { type: "TRIAL", padding: "AAAA" },
+  {
+    type: "DISK_TIMES",
+    write: { requests: 2, totalUs: 900, busyUs: 500 },
+    flush: { requests: 0, totalUs: 0, busyUs: 0 },
+  },
   { type: "PONG", session: 9 },
   { type: "NO_HOLES" },
   {

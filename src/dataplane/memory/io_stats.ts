@@ -13,6 +13,7 @@
  * @module
  */
 import { RequestKind } from "../../volume/types.ts";
+import { DiskMeter } from "../speed/disk_meter.ts";
 
 /** The kinds of requests that have separate statistics. */
 export const IO_KINDS = ["read", "write", "flush", "trim", "zero"] as const;
@@ -83,6 +84,8 @@ export class IoStats {
    * failure.
    */
   running = 0;
+  /** Valid only in the Worker. */
+  readonly diskMeter: DiskMeter = new DiskMeter();
   readonly #words: Float64Array;
   #last: { sum: number; requests: IoSnapshot["requests"] } | undefined;
   readonly #sentAt = new Float64Array(FRAMES);
@@ -112,6 +115,7 @@ export class IoStats {
   /** Records the latency of a disk operation that began at `since`. */
   disk(kind: RequestKind, since: number): void {
     this.#time(kindIndex(kind), PHASE.disk, since);
+    this.diskMeter.record(kind, since, this.now);
   }
 
   /** Starts timing a frame that is being sent to the peer. */

@@ -2,7 +2,12 @@
 import { randomBytes } from "node:crypto";
 import { systemGcm } from "../../os/crypto/aes_gcm.ts";
 import { FrameProofs } from "../../wire/frame_proofs.ts";
-import { createChallenge, type LinkChallenge, NONCE_BYTES } from "../../wire/link_auth.ts";
+import {
+  createChallenge,
+  type LinkChallenge,
+  NONCE_BYTES,
+  TRIAL_PREFIX,
+} from "../../wire/link_auth.ts";
 import { type Opener, sealsOf } from "../../wire/link_seal.ts";
 import type { FrameSender } from "./frame_sender.ts";
 import type { LinkHost } from "./link_events.ts";
@@ -27,13 +32,14 @@ export class LinkHandshake {
   /** Sends the first message. `peer` is the index of the dialled peer, or -1 for an acceptor. */
   constructor(
     { keys, names }: Pick<LinkHost<never>, "keys" | "names">,
-    peer: number,
+    { peer, isTrial }: { readonly peer: number; readonly isTrial: boolean },
     sender: FrameSender,
   ) {
     const role = peer >= 0 ? "initiator" : "acceptor";
     const peers = peer >= 0 ? [names.peers[peer]!] : names.peers;
+    const node = isTrial ? TRIAL_PREFIX + names.node : names.node;
     const nonce = new Uint8Array(randomBytes(NONCE_BYTES));
-    this.#challenge = createChallenge(role, keys, { ...names, peers }, nonce);
+    this.#challenge = createChallenge(role, keys, { ...names, node, peers }, nonce);
     this.#sender = sender;
     this.#send(this.#challenge.opening);
   }

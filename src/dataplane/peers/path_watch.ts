@@ -1,12 +1,17 @@
 /** Moves an open link to another address or packet size when its path fails or recovers. */
 import type { ReplicationAddress } from "../../config/types.ts";
+import { SPEED_SINCE } from "../../wire/link_versions.ts";
 import type { ReplicationEvents } from "./link_events.ts";
+import type { StartTrial } from "./path_quality.ts";
+import { addressText } from "./peer_paths.ts";
 import type { Peer } from "./peer.ts";
 import type { ReplicaLink } from "./replica_link.ts";
 
 /** The current time, and the timeouts of the sockets. All are in milliseconds. */
 export interface PathHost {
   readonly now: number;
+  /** Whether the speed and the loss of paths are measured. A relay does not measure them. */
+  readonly measuresPaths: boolean;
   readonly tuning: { readonly userTimeout: number; readonly keepalive: number };
 }
 
@@ -20,6 +25,18 @@ export function watchPaths(entry: Peer, host: PathHost, events: ReplicationEvent
   else if (paths.better !== null && host.now - probedAt >= paths.pause) {
     probeAddresses(entry, link, [paths.better], host);
   }
+}
+
+/** Leaves a slow or lossy path if another one is better. Called periodically. */
+export function watchQuality(entry: Peer, now: number, start: StartTrial): void {
+  const { link, paths, quality } = entry;
+  if (link === null || !link.open || !link.initiator) return quality.stop();
+  const best = quality.tick(now, link, start);
+  if (best === paths.current) return;
+  paths.choose(best);
+  entry.link = null;
+  link.close();
+  entry.lost = `the link is switching to the better path to ${addressText(best)}`;
 }
 
 /**
@@ -37,13 +54,21 @@ function probeAddresses(
   entry.probedAt = host.now;
   probe.start(addresses, host.tuning, host.now, (address) => {
     if (entry.link !== link || !link.open || (stalled && !link.stalled)) return;
+    if (!stalled && host.measuresPaths && link.version >= SPEED_SINCE) {
+      if (!entry.quality.judge.requestReturn(host.now)) {
+        // Ask again while the result of the trial is valid, however long the pause has become.
+        if (!entry.quality.judge.faultOf(0)) entry.probedAt = -Infinity;
+        return;
+      }
+    }
+    if (!stalled) paths.choose(address);
     // An address that has just stalled may do so again although it accepts connections, so the
     // others stay preferred.
     if (!stalled || address !== paths.current) paths.markReachable(address);
     if (stalled) handleStall(entry, link, host);
     entry.link = null;
     link.close();
-    const place = `${address.host}:${address.port}`;
+    const place = addressText(address);
     const why = stalled
       ? `the link stalled and is switching to ${place}`
       : `the link is returning to the preferred address ${place}, which is reachable again`;

@@ -3,12 +3,14 @@ import type { ReplicationAddress } from "../../config/types.ts";
 import type { PeerAddress } from "../control/messages.ts";
 import type { PathProbe } from "./path_probe.ts";
 import { MtuProbe } from "./mtu_probe.ts";
+import { PathQuality } from "./path_quality.ts";
 import { PeerPaths } from "./peer_paths.ts";
 import type { ReplicaLink } from "./replica_link.ts";
 
 export interface Peer {
   node: string;
   paths: PeerPaths;
+  quality: PathQuality;
   /** The current link, which is open or still connecting. */
   link: ReplicaLink | null;
   /** The connections that were made ahead of a promotion. Some may have failed or expired. */
@@ -33,9 +35,11 @@ export interface Peer {
 
 /** Creates the state of a disconnected peer. */
 export function createPeer({ node, addresses }: PeerAddress, probe: PathProbe, now: number): Peer {
+  const paths = new PeerPaths(addresses);
   return {
     node,
-    paths: new PeerPaths(addresses),
+    paths,
+    quality: new PathQuality(paths),
     link: null,
     spares: new Map(),
     wanted: false,
@@ -62,6 +66,22 @@ export function movePeer(peer: Peer, { node, addresses }: PeerAddress): void {
   peer.node = node;
   peer.paths = new PeerPaths(addresses, peer.paths.current);
   peer.mtuProbes = createMtuProbes(addresses);
+  resetQuality(peer);
+}
+
+/** Forgets which paths are slow or lossy. */
+export function resetQuality(peer: Peer): void {
+  peer.quality.stop();
+  peer.quality = new PathQuality(peer.paths);
+}
+
+/** Orders the addresses for a round of connection attempts. */
+export function beginAttempts({ paths, spares, quality }: Peer, now: number): void {
+  paths.begin(
+    now,
+    (to) => spares.get(to)?.hasAnswered === true,
+    (index) => quality.judge.penaltyOf(index),
+  );
 }
 
 /** Closes the spare connections, except for one that has become the current link. */

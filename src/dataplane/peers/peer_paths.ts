@@ -13,6 +13,10 @@ const MAX_PAUSE = 600_000;
 /** The stall count of an address is reset after this many milliseconds without a stall. */
 const STALL_EXPIRY_MS = 3_600_000;
 
+export function addressText({ host, port }: ReplicationAddress): string {
+  return `${host}:${port}`;
+}
+
 /** The addresses of one peer, with their recent failures. */
 export class PeerPaths {
   readonly #addresses: readonly ReplicationAddress[];
@@ -25,6 +29,7 @@ export class PeerPaths {
   readonly #stalledAt: number[];
   #untried: number[] = [];
   #current: number;
+  #chosen: ReplicationAddress | undefined;
 
   /**
    * `addresses` is in order of preference and not empty. `used` is the address of an existing link.
@@ -53,9 +58,8 @@ export class PeerPaths {
 
   /** Describes the current address for the log. */
   get text(): string {
-    const { host, port } = this.current;
     const place = this.count > 1 ? `, address ${this.#current + 1} of ${this.count}` : "";
-    return `${host}:${port}${place}`;
+    return addressText(this.current) + place;
   }
 
   /** The preferred address if a different one is in use, and otherwise null. */
@@ -70,13 +74,24 @@ export class PeerPaths {
 
   /**
    * Starts a round of connection attempts. Addresses that have answered in advance come first, and
-   * other addresses with a recent failure come last.
+   * other addresses with a recent failure come last. Among equals, the lowest penalty comes first.
    */
-  begin(now: number, hasAnswered = (_address: ReplicationAddress) => false): void {
+  begin(
+    now: number,
+    hasAnswered = (_address: ReplicationAddress) => false,
+    penaltyOf = (_index: number) => 0,
+  ): void {
     const ranks = this.#addresses.map((address, index) =>
-      hasAnswered(address) ? 0 : now - this.#failedAt[index]! < FAILURE_PENALTY_MS ? 2 : 1
+      address === this.#chosen || hasAnswered(address)
+        ? 0
+        : now - this.#failedAt[index]! < FAILURE_PENALTY_MS
+        ? 2
+        : 1
     );
-    this.#untried = [...ranks.keys()].sort((a, b) => ranks[a]! - ranks[b]! || a - b);
+    this.#untried = [...ranks.keys()].sort((a, b) =>
+      ranks[a]! - ranks[b]! || penaltyOf(a) - penaltyOf(b) || a - b
+    );
+    this.#chosen = undefined;
   }
 
   /**
@@ -88,6 +103,11 @@ export class PeerPaths {
     if (index === undefined) return null;
     this.#current = index;
     return this.current;
+  }
+
+  /** Makes the next round begin with this address. */
+  choose(address: ReplicationAddress): void {
+    this.#chosen = address;
   }
 
   /** Whether the round has addresses that have not been tried. */

@@ -80,8 +80,11 @@ export class ReplicaLink implements Completion {
   version = 0;
   /** The monotonic time, in milliseconds, by which the authentication must finish. */
   readonly deadline: number;
+  /** The socket, which is valid until the link is closed. */
+  readonly fd: number;
+  /** Whether this node opened the connection only to measure its path. */
+  isTrial = false;
   readonly #host: ReplicationHost;
-  readonly #fd: number;
   readonly #slab: Slab;
   readonly #views: Views;
   readonly #base: number;
@@ -126,7 +129,7 @@ export class ReplicaLink implements Completion {
     this.initiator = peer >= 0;
     this.peer = peer;
     this.deadline = deadline;
-    this.#fd = fd;
+    this.fd = fd;
     this.#slab = slab;
     this.#views = new Views(slab.bytes);
     this.#base = base;
@@ -141,7 +144,7 @@ export class ReplicaLink implements Completion {
   connect(sockaddr: Uint8Array): void {
     this.#operations++;
     const tag = this.#host.operations.begin(this, OperationCode.Connect);
-    this.#host.engine.connect(this.#fd, sockaddr, tag);
+    this.#host.engine.connect(this.fd, sockaddr, tag);
   }
 
   /**
@@ -173,8 +176,8 @@ export class ReplicaLink implements Completion {
   /** Starts the authentication handshake on a connected socket. */
   begin(): void {
     this.#phase = Phase.Challenge;
-    doNotPace(this.#fd);
-    this.#handshake = new LinkHandshake(this.#host, this.peer, this.#sender);
+    doNotPace(this.fd);
+    this.#handshake = new LinkHandshake(this.#host, this, this.#sender);
     this.#receive();
   }
 
@@ -187,22 +190,22 @@ export class ReplicaLink implements Completion {
    * Whether repeated TCP retransmissions have gone unacknowledged, which takes at least a second.
    */
   get stalled(): boolean {
-    return this.open && retransmissions(this.#fd) >= STALLED;
+    return this.open && retransmissions(this.fd) >= STALLED;
   }
 
   /** Changes the timeouts of the socket. */
   tune(tuning: Parameters<typeof tuneTcp>[1]): void {
-    tuneTcp(this.#fd, tuning);
+    tuneTcp(this.fd, tuning);
   }
 
   /** Whether TCP is retransmitting, or nothing has been received for `since` milliseconds. */
   isMute(since: number): boolean {
-    return retransmissions(this.#fd) > 0 || receiveIdleMs(this.#fd) >= since;
+    return retransmissions(this.fd) > 0 || receiveIdleMs(this.fd) >= since;
   }
 
   /** The path MTU that the kernel assumes, in bytes. */
   get mtu(): number {
-    return pathMtu(this.#fd);
+    return pathMtu(this.fd);
   }
 
   /** Queues a data frame, which is sent by the next {@linkcode flush} at the latest. */
@@ -235,7 +238,7 @@ export class ReplicaLink implements Completion {
     if (this.#phase === Phase.Closed) return;
     this.#phase = Phase.Closed;
     this.#sender.close();
-    this.#host.engine.close(this.#fd);
+    this.#host.engine.close(this.fd);
     this.#finishIfClosed();
   }
 
@@ -262,20 +265,20 @@ export class ReplicaLink implements Completion {
     if (this.#opener !== null) {
       const tag = operations.begin(this, OperationCode.Receive);
       const at = this.#sealed + this.#sealedEnd;
-      engine.recv(this.#fd, this.#slab, at, RECEIVE_BYTES - this.#sealedEnd, tag);
+      engine.recv(this.fd, this.#slab, at, RECEIVE_BYTES - this.#sealedEnd, tag);
     } else if (this.#phase === Phase.Payload && left >= DIRECT_BYTES) {
       const tag = operations.begin(this, OperationCode.ReceivePayload);
       const to = pool.offset(this.#buffer) + this.#got;
       // Receive the header of the next frame in the same system call.
       const more = REPLICATION_HEADER_BYTES;
-      engine.recvTwo(this.#fd, pool.slab, to, left, this.#slab, this.#base, more, tag);
+      engine.recvTwo(this.fd, pool.slab, to, left, this.#slab, this.#base, more, tag);
     } else {
       const tag = operations.begin(this, OperationCode.Receive);
       const at = this.#base + this.#end;
       // A long payload is usually followed by another. Read only the header, so that the next
       // payload needs no copy.
       const most = this.#payloads ? REPLICATION_HEADER_BYTES : RECEIVE_BYTES;
-      engine.recv(this.#fd, this.#slab, at, most - this.#end, tag);
+      engine.recv(this.fd, this.#slab, at, most - this.#end, tag);
     }
   }
 

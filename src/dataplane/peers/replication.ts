@@ -5,8 +5,9 @@ import type { Engine } from "../../os/io/engine.ts";
 import { ERRNO, errnoText } from "../../os/errno.ts";
 import { Slab } from "../../os/memory.ts";
 import { encodeInetSockaddr, localEndpoint, tcpSocket, tuneTcp } from "../../os/net/sockets.ts";
+import type { DegradedPath } from "../../protocol/slow_parts.ts";
 import type { VolumeReport } from "../../volume/types.ts";
-import type { LinkKeys, LinkNames } from "../../wire/link_auth.ts";
+import { type LinkKeys, type LinkNames, TRIAL_PREFIX } from "../../wire/link_auth.ts";
 import type { ControlMessage } from "../../wire/link_frames.ts";
 import type { DataHeader } from "../../wire/replication.ts";
 import type { PeerAddress } from "../control/messages.ts";
@@ -14,8 +15,17 @@ import type { BufferPool } from "../memory/buffers.ts";
 import type { Completion, Operations } from "../memory/operations.ts";
 import type { ReplicationEvents } from "./link_events.ts";
 import { PathProbe } from "./path_probe.ts";
-import { handleStall, type PathHost, watchPaths } from "./path_watch.ts";
-import { closeSpares, createPeer, movePeer, type Peer } from "./peer.ts";
+import { TRIAL_MS } from "./path_quality.ts";
+import { answerTrial, PathTrial } from "./path_trial.ts";
+import { handleStall, type PathHost, watchPaths, watchQuality } from "./path_watch.ts";
+import {
+  beginAttempts,
+  closeSpares,
+  createPeer,
+  movePeer,
+  type Peer,
+  resetQuality,
+} from "./peer.ts";
 import { LINK_BYTES, ReplicaLink, type ReplicationHost } from "./replica_link.ts";
 import { RELAY_PREFIX } from "../../wire/attachment_frames.ts";
 import type { ReplicationSettings } from "./settings.ts";
@@ -186,6 +196,20 @@ export class Replication implements Completion, ReplicationHost, PathHost {
     return { ...report, peers };
   }
 
+  get measuresPaths(): boolean {
+    return !this.names.node.startsWith(RELAY_PREFIX);
+  }
+
+  /** The paths that have proved slow or lossy. */
+  get degradedPaths(): DegradedPath[] {
+    return this.#peers.flatMap(({ node, quality }) => quality.degradedPaths(node));
+  }
+
+  /** Forgets the `degradedPaths`. */
+  forgetQuality(): void {
+    this.#peers.forEach(resetQuality);
+  }
+
   /** Resumes the links that were waiting for a buffer. */
   bufferFree(): void {
     if (this.#starved.size === 0) return;
@@ -214,7 +238,7 @@ export class Replication implements Completion, ReplicationHost, PathHost {
         entry.lost = null;
         this.#events.disconnected(peer, why);
       }
-      if (entry.wanted) entry.paths.begin(now, (to) => entry.spares.get(to)?.hasAnswered === true);
+      if (entry.wanted) beginAttempts(entry, now);
       if (entry.wanted || entry.triesNextAddress) this.#connect(peer, entry);
     }
   }
@@ -226,7 +250,10 @@ export class Replication implements Completion, ReplicationHost, PathHost {
 
   /** Probes for better addresses and retries failed accepts. Called periodically. */
   tick(): void {
-    for (const entry of this.#peers) watchPaths(entry, this, this.#events);
+    for (const [peer, entry] of this.#peers.entries()) {
+      watchPaths(entry, this, this.#events);
+      if (this.measuresPaths) watchQuality(entry, this.#now, (to) => this.#startTrial(peer, to));
+    }
     this.#listeners.forEach((fd, index) => {
       if (fd >= 0 && !this.#accepting[index]) this.#accept(index);
     });
@@ -269,7 +296,9 @@ export class Replication implements Completion, ReplicationHost, PathHost {
 
   opened(link: ReplicaLink): void {
     if (link.name.startsWith(RELAY_PREFIX)) return this.#settings.relay!(link);
+    if (link.name.startsWith(TRIAL_PREFIX)) return answerTrial(link, this.pool);
     const entry = this.#peers[link.peer]!;
+    if (link.isTrial) return entry.quality.opened(link);
     entry.openedAt = this.#now;
     if (link.initiator) {
       entry.probedAt = this.#now;
@@ -384,6 +413,16 @@ export class Replication implements Completion, ReplicationHost, PathHost {
       entry.paths.recordFailure(this.#now);
       if (entry.paths.hasNext) entry.triesNextAddress = true;
       else entry.lost = errorMessage(error);
+    }
+  }
+
+  #startTrial(peer: number, address: ReplicationAddress): PathTrial | null {
+    if (this.#freeSlots <= FREE_SLOTS) return null;
+    try {
+      return new PathTrial(this.#connectTo(peer, address, TRIAL_MS), this.pool);
+    } catch {
+      // An address for which no socket can be created counts as unreachable.
+      return null;
     }
   }
 

@@ -17,14 +17,21 @@ const LAST_DATA = 52;
 const PATH_MTU = 60;
 /** The offset of `tcpi_rtt`, which is in microseconds. */
 const RTT = 68;
-const BYTES = 104;
+/** The offsets of the counters of the same names. The times are in microseconds. */
+const TOTAL_RETRANS = 100;
+const BYTES_ACKED = 120;
+const DATA_SEGS_OUT = 156;
+const BUSY_TIME = 168;
+const RWND_LIMITED = 176;
+const DSACK_DUPS = 216;
+const BYTES = 220;
 
 /** Returns the beginning of `struct tcp_info`, or null if it is unavailable. */
-function tcpInfo(fd: number): DataView | null {
+function tcpInfo(fd: number, needed = RTT + 4): DataView | null {
   const info = new DataView(new ArrayBuffer(BYTES));
   const length = new Uint32Array([BYTES]);
   const result = libc.getsockopt(fd, IPPROTO_TCP, TCP_INFO, new Uint8Array(info.buffer), length);
-  return result < 0 || length[0]! < RTT + 4 ? null : info;
+  return result < 0 || length[0]! < needed ? null : info;
 }
 
 /** The round-trip time of an established connection in microseconds, or NaN if it is unknown. */
@@ -50,4 +57,21 @@ export function pathMtu(fd: number): number {
 /** The number of consecutive retransmissions that the peer has not acknowledged. */
 export function retransmissions(fd: number): number {
   return tcpInfo(fd)?.getUint8(RETRANSMITS) ?? 0;
+}
+
+/** What a connection has sent since it was opened, or null if the kernel does not count that. */
+export function sentTraffic(
+  fd: number,
+): { bytes: number; packets: number; lostPackets: number; waitedMs: number } | null {
+  const info = tcpInfo(fd, BYTES);
+  if (info === null) return null;
+  const long = (at: number) => Number(info.getBigUint64(at, true));
+  return {
+    bytes: long(BYTES_ACKED),
+    packets: info.getUint32(DATA_SEGS_OUT, true),
+    // A packet that arrived twice was only late (RFC 2883).
+    lostPackets: info.getUint32(TOTAL_RETRANS, true) - info.getUint32(DSACK_DUPS, true),
+    // A full receive window means that the receiver is slow, not the network.
+    waitedMs: (long(BUSY_TIME) - long(RWND_LIMITED)) / 1000,
+  };
 }

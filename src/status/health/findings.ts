@@ -8,6 +8,7 @@ import { causeLines, OUTPUT_LIMITS } from "../../base/cause_lines.ts";
 import { fittedDetail } from "../../wire/fault_shapes.ts";
 import type { Cause } from "../../base/causes.ts";
 import type { Finding } from "../../protocol/config_hints.ts";
+import { degradedPathText, slowDiskText } from "../../protocol/slow_parts.ts";
 import { count, formatBytes } from "../../base/format.ts";
 import type { GroupStatus, LinkStatus, StatusDocument, VolumeStatus } from "../types.ts";
 import type { Code } from "../../explanations/problem_codes.ts";
@@ -74,6 +75,7 @@ export function findingsOf(document: StatusDocument): Finding[] {
     ...volumes.flatMap(replicationFindings),
     ...volumes.flatMap(snapshotFindings),
     ...volumes.flatMap(backupFindings),
+    ...volumes.flatMap((volume) => speedFindings(volume, document.node)),
     ...crashFindings(document),
     ...(document.connections?.failures ?? [])
       .map(({ step, reason }) => found("connections-unhandled", step, reason)),
@@ -157,6 +159,17 @@ function replicationFindings(volume: VolumeStatus): Finding[] {
     }
   }
   return findings;
+}
+
+function speedFindings(volume: VolumeStatus, self: string): Finding[] {
+  const { name, slowDisk, degradedPaths = [] } = volume;
+  return [
+    ...(slowDisk ? [found("disk-slow", name, slowDiskText(self, slowDisk))] : []),
+    ...degradedPaths.map((path) => {
+      const values = [path.peer, path.address, path.inUse ? "used" : "left"];
+      return valued(`replication-${path.fault}`, name, values, degradedPathText(path));
+    }),
+  ];
 }
 
 function attachmentFindings({ name, shared }: VolumeStatus, self: string): Finding[] {

@@ -16,6 +16,7 @@ import { powerProblems } from "./power_problems.ts";
 import { manual, problem, problemText, remedy } from "./problem.ts";
 import { quorumProblems } from "./quorum_problems.ts";
 import { recurringProblems } from "./recurring_problems.ts";
+import { speedProblems } from "./speed_problems.ts";
 import { Survey } from "./survey.ts";
 import type { ClusterHealth, Problem, Readiness, Verdict } from "../health_types.ts";
 import { volumeProblems } from "./volume_problems.ts";
@@ -43,6 +44,7 @@ export function healthOf(document: StatusDocument): ClusterHealth {
     ...networkProblems(survey),
     ...connectionProblems(survey),
     ...pathProblems(survey),
+    ...speedProblems(survey),
     ...fenceProblems(survey),
     ...powerProblems(survey),
     ...recurringProblems(survey),

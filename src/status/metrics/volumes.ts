@@ -87,6 +87,16 @@ export const VOLUME_METRICS: Metrics = {
     "1 if I/O on the volume is frozen on the scraped node, otherwise 0.",
     ({ frozen }) => frozen,
   ),
+  volume_disk_slow: gauge(
+    LOCAL_VOLUMES,
+    "1 if the disk on the scraped node is much slower than the other replica's, otherwise 0.",
+    ({ slowDisk }) => slowDisk !== undefined,
+  ),
+  volume_degraded_paths: gauge(
+    LOCAL_VOLUMES,
+    "Number of slow or lossy replication paths from the scraped node.",
+    ({ degradedPaths = [] }) => degradedPaths.length,
+  ),
   volume_clients: gauge(
     VOLUMES,
     "Number of NBD clients connected to the scraped node.",
