@@ -222,6 +222,9 @@ const TABLE = {
   ),
   "scrub-overdue": warning("The scheduled scrub of a volume has been due for a whole interval."),
   "replicas-differ": warning("A verification has found blocks that differ between the replicas."),
+  "disk-slow": warning("The disk of a replica is much slower than the disk of the other replica."),
+  "replication-slow": warning("A replication network is much slower than another configured one."),
+  "replication-lossy": warning("A replication network keeps losing packets."),
   "replication-mtu": warning("The replication network does not carry packets of the full size."),
   "replica-out-of-sync": warning("A replica has missed writes, and no resync is running."),
   "resync-running": planned(
