@@ -29,7 +29,7 @@ import type {
   WorkerTuning,
 } from "./control/messages.ts";
 import { CommandReceiver } from "./control/command_receiver.ts";
-import { ReplicaIo } from "./replica_io.ts";
+import { holdsAllData, ReplicaIo } from "./replica_io.ts";
 import { DiskWatch } from "./disk_watch.ts";
 import { IoStats } from "./memory/io_stats.ts";
 import { Operations } from "./memory/operations.ts";
@@ -295,14 +295,7 @@ export class DataPlane extends PlaneBuffers implements VolumeIo, ExportHost, Rep
     this.#disk.read(tag, offset, length, buffer, at, raw);
   }
 
-  write(
-    tag: number,
-    offset: number,
-    length: number,
-    buffer: number,
-    at: number,
-    durable: boolean,
-  ): void {
+  write(tag: number, offset: number, length: number, buffer: number, at: number, durable: boolean) {
     this.#disk.write(this.#slot.track(tag), offset, length, buffer, at, durable);
   }
 
@@ -425,11 +418,7 @@ export class DataPlane extends PlaneBuffers implements VolumeIo, ExportHost, Rep
   }
 
   allocation(offset: number, length: number, extents: Uint32Array, most: number): number {
-    // If the local disk does not have the data, report the range as allocated instead of asking the
-    // peer.
-    const { disk, integrity } = this.#report ?? {};
-    const isHere = (disk === "UpToDate" || disk === "Consistent") && !integrity?.lost.length;
-    return this.#disk.allocation(isHere, offset, length, extents, most);
+    return this.#disk.allocation(holdsAllData(this.#report), offset, length, extents, most);
   }
 
   dirty(offset: number, length: number, extents: Uint32Array, most: number): number {

@@ -4,6 +4,13 @@ import { type DiskFiles, DiskIo, type Done } from "./disk_io.ts";
 import type { IoStats } from "./memory/io_stats.ts";
 import { type DiskWriter, SampleGate } from "./sample_gate.ts";
 import type { PlaneParts } from "./snapshots/store_io.ts";
+import type { VolumeReport } from "../volume/types.ts";
+
+/** Whether the holes of the local disk are those of the volume. */
+export function holdsAllData(report: VolumeReport | null): boolean {
+  const { disk, integrity } = report ?? {};
+  return (disk === "UpToDate" || disk === "Consistent") && !integrity?.lost.length;
+}
 
 /** A {@linkcode DiskIo} that maintains the replica's binding, if it has one. */
 export class ReplicaIo extends DiskIo {

@@ -26,7 +26,7 @@ import { type ControlMessage, FrameKind } from "../wire/link_frames.ts";
 import { LINK_VERSIONS } from "../wire/link_versions.ts";
 import { type DataHeader, NO_HEAD } from "../wire/replication.ts";
 import { PEER, VolumeContext } from "./context.ts";
-import { isWalk, Walks, type WalksHost } from "./copying/walks.ts";
+import { isWalk, Walks } from "./copying/walks.ts";
 import { dirtyExtents } from "./disk/dirty_extents.ts";
 import { type Metadata, readMetadata } from "./disk/format.ts";
 import { foreignReplicaError } from "./history/replica_identity.ts";
@@ -58,6 +58,7 @@ import type {
 } from "./types.ts";
 import { Healer } from "./integrity/healer.ts";
 import { Upkeep } from "./upkeep.ts";
+import { healerHost, walksHost } from "./source/hosts.ts";
 
 /** One node's replica of one volume. Times are milliseconds of one monotonic clock. */
 export interface Volume {
@@ -185,11 +186,12 @@ class VolumeMachine implements Volume {
     }, metadata.logSequence);
     this.#source = new SourceLink(context, table);
     this.#lastWrite = new LastWrite(context, this.#source);
-    const healer = this.#newHealer();
+    const host = healerHost(this.#source, this.#requests, () => this.#roles.replicates);
+    const healer = new Healer(context, table, host);
     this.#reads = new ReadPath(context, table, this.#requests, this.#source, healer);
     this.#writes = new WritePath(context, table, log, this.#requests, this.#source, healer);
     this.#flushes = new FlushPath(context, table, log, this.#requests, this.#source);
-    this.#walks = new Walks(context, table, this.#walkHost(log, healer));
+    this.#walks = new Walks(context, table, walksHost(this.#source, this.#requests, log, healer));
     this.#detachment = new Detachment(context, this.#source, {
       table,
       log,
@@ -414,16 +416,6 @@ class VolumeMachine implements Volume {
     );
   }
 
-  #newHealer(): Healer {
-    const source = this.#source;
-    return new Healer(this.#context, this.#table, {
-      session: () => source.streaming ? source.session : 0,
-      isActive: () => this.#roles.replicates,
-      sendAudit: () => source.recordChanged(),
-      unblocked: (op) => this.#requests.unblocked(op),
-    });
-  }
-
   #reportedParts(log: ActivityLog): ReportedParts {
     const [source, target, walks] = [this.#source, this.#target, this.#walks];
     const upkeep = new Upkeep(this.#context, {
@@ -433,25 +425,6 @@ class VolumeMachine implements Volume {
       requests: this.#requests,
     });
     return { log, source, target, walks, upkeep, resizing: this.#resizing, writes: this.#writes };
-  }
-
-  #walkHost(log: ActivityLog, healer: Healer): WalksHost {
-    const source = this.#source;
-    return {
-      sendFrame: (op, kind, flags, head) => source.sendFrame(op, kind, flags, head),
-      send: (op) => source.send(op),
-      resynced: () => source.resynced(),
-      unblocked: (op) => this.#requests.unblocked(op),
-      get verifiable() {
-        return source.verifiable;
-      },
-      recordChanged: () => source.recordChanged(),
-      repair: () => source.repair(),
-      healer,
-      sendSeal: (extent, sums) =>
-        source.sendControl({ type: "SEAL", session: source.session, extent, sums: [...sums] }),
-      retire: (extent) => log.retire(extent),
-    };
   }
 
   #checkPeer(peer: number): void {

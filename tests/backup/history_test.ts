@@ -72,8 +72,9 @@ test("only backups made between the last clean verification and the repair are s
 Deno.test("a resync from a Primary that runs an older version clears a reported difference", () => {
   const replicas = new Replicas(1);
   const { world } = replicas.pair;
-  world.onDeliver = (_, message) =>
-    ["audit", "heals"].forEach((key) => Reflect.deleteProperty(message, key));
+  world.onDeliver = (_, message) => Reflect.deleteProperty(message, "audit");
+  const older = world.nodes[1].volume!;
+  older.connected = older.connected.bind(older, 0, 7);
   world.nodes[0].disk.write(5, 7, true);
   replicas.operate("verify");
   assert.equal(replicas.report(0).differs, true);

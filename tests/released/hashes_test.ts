@@ -58,3 +58,10 @@ Deno.test("the digests of the resources are the released ones", () => {
     "web": ["5ed5c217", "c09d1d60", "96355d30", "c4324091", "e40fcbe3", "e0b0e45c"],
   });
 });
+
+// Breaks when a file that has always disabled scrubs gets a new hash, or gets the default scrubs.
+Deno.test('verify = "never" disables scrubs and keeps the released hash', () => {
+  const text = Deno.readTextFileSync(releasedFile("e5c5532.toml"));
+  const { hash, volumes } = configOf(text.replace('# verify = "never"', 'verify = "never"'));
+  assert.deepEqual([hash, volumes[0]!.verify.never], [HASHES["e5c5532.toml"], true]);
+});

@@ -7,6 +7,7 @@ import type { StatusDocument, VolumeStatus } from "../../src/status/types.ts";
 import { testWith } from "../needs.ts";
 import { sh } from "../shell.ts";
 import { DOCUMENT, ENDPOINT } from "./fixtures.ts";
+import { INTEGRITY } from "./integrity_report.ts";
 
 const latency = (histogram: readonly number[], sum = 0): LatencyStatus => ({
   count: histogram.reduce((all, count) => all + count, 0),
@@ -242,6 +243,7 @@ testWith("promtool")("promtool accepts the format and the name of every metric",
       backup,
       offsite: backup,
       restoreTest,
+      integrity: INTEGRITY,
     })),
   });
   assert.equal(text.match(/^# TYPE /gm)?.length, Object.keys(METRICS).length);

@@ -24,6 +24,7 @@ import { encodeTransaction, LOG_EMPTY, LOG_UPDATES_MAX } from "../disk/log_forma
 import type { RegionLock } from "../disk/region_lock.ts";
 import type { BitmapWriter, WriteMetadata } from "../disk/writer.ts";
 import type { Op } from "./operations.ts";
+import { IdleSlots, SlotSet } from "./log_slots.ts";
 
 const enum SlotState {
   Free = 0,
@@ -36,9 +37,6 @@ const enum SlotState {
 }
 
 const MAP_WORDS = EXTENT_BLOCKS / 32;
-/** An extent is retired if it has not been written for this many sweeps of the log. */
-const IDLE_SWEEPS = 5;
-const SWEEP_MS = 60_000;
 
 /** The callbacks from the activity log to the rest of the volume. */
 export interface LogHost {
@@ -69,9 +67,8 @@ export class ActivityLog {
   readonly #lastDone: Float64Array;
   /** For each slot, 1024 bits that mark the blocks written since the extent was last flushed. */
   readonly #written: Uint32Array;
-  /** The slots in the state `Unstable`. `#unstableAt` holds the index of each slot in this list. */
-  readonly #unstable: number[] = [];
-  readonly #unstableAt: Int32Array;
+  /** The slots in the state `Unstable`. */
+  readonly #unstable: SlotSet;
   readonly #free: number[];
   #stable = 0;
   #hand = 0;
@@ -90,11 +87,7 @@ export class ActivityLog {
   readonly #waitingForTicket: Op[] = [];
   readonly #waitingForSlot: Op[] = [];
   #flushing = false;
-  /** The slots to empty unless they are written again, each with its `#lastDone`. */
-  readonly #retiring = new Map<number, number>();
-  /** The values of `clock` at the last sweeps. */
-  readonly #sweeps: number[] = [];
-  #sweepAt = 0;
+  readonly #retiring = new IdleSlots();
 
   /** An empty log; `sequence` is that of the newest transaction on the disk. */
   constructor(context: VolumeContext, host: LogHost, sequence: number) {
@@ -114,14 +107,14 @@ export class ActivityLog {
     this.#ticket = new Float64Array(slots);
     this.#lastDone = new Float64Array(slots);
     this.#written = new Uint32Array(slots * MAP_WORDS);
-    this.#unstableAt = new Int32Array(slots).fill(-1);
+    this.#unstable = new SlotSet(slots);
     this.#free = Array.from({ length: slots }, (_, i) => slots - 1 - i);
   }
 
   /** The memory usage in bytes. */
   get memory(): number {
     const slots = [this.#table, this.#state, this.#inFlight, this.#ticket, this.#lastDone];
-    const all = [...slots, this.#written, this.#unstableAt, this.#slotOf];
+    const all = [...slots, this.#written, this.#unstable.places, this.#slotOf];
     return all.reduce((sum, { byteLength }) => sum + byteLength, 0);
   }
 
@@ -176,7 +169,7 @@ export class ActivityLog {
 
   /** Retires idle extents. It must be called only on a Primary whose disk works. */
   tick(now: number): void {
-    if (now >= this.#sweepAt) this.#sweep(now);
+    this.#retiring.sweep(now, this.#clock, this.#lastDone);
     if (this.#retiring.size === 0 || this.#writing || this.#flushing || this.#lock.isMoving) return;
     this.#emptyRetired();
   }
@@ -202,13 +195,6 @@ export class ActivityLog {
     this.#lock.share(() => this.#writeTransaction(batch, 0));
   }
 
-  #sweep(now: number): void {
-    this.#sweepAt = now + SWEEP_MS;
-    if (this.#sweeps.push(this.#clock) <= IDLE_SWEEPS) return;
-    const asOf = this.#sweeps.shift()!;
-    this.#table.forEach((extent, slot) => this.#lastDone[slot]! <= asOf && this.retire(extent));
-  }
-
   /** Whether an operation is waiting for a free slot. */
   get starved(): boolean {
     return this.#waitingForSlot.length > 0;
@@ -227,7 +213,7 @@ export class ActivityLog {
    */
   flushed(asOf: number, peerCovered: boolean): void {
     const idle: number[] = [];
-    for (const slot of this.#unstable) {
+    for (const slot of this.#unstable.slots) {
       if (this.#inFlight[slot] === 0 && this.#lastDone[slot]! <= asOf) idle.push(slot);
     }
     for (const slot of idle) {
@@ -242,7 +228,7 @@ export class ActivityLog {
 
   /** Marks as dirty, in memory, all written blocks that are not known to be durable on the peer. */
   markUnflushedDirty(): void {
-    for (const slot of this.#unstable) this.#markDirty(slot);
+    for (const slot of this.#unstable.slots) this.#markDirty(slot);
     for (let slot = 0; slot < this.#layout.logSlots; slot++) {
       if (this.#state[slot] === SlotState.Entering) this.#markDirty(slot);
     }
@@ -265,8 +251,7 @@ export class ActivityLog {
     this.#state.fill(0);
     this.#inFlight.fill(0);
     this.#written.fill(0);
-    this.#unstable.length = 0;
-    this.#unstableAt.fill(-1);
+    this.#unstable.slots.length = 0;
     this.#free.length = 0;
     for (let slot = slots - 1; slot >= 0; slot--) this.#free.push(slot);
     this.#stable = 0;
@@ -291,10 +276,7 @@ export class ActivityLog {
    * the region. No other transaction may be in progress.
    */
   rewrite(done: () => void, left = this.#layout.logRing): void {
-    if (left === 0) {
-      done();
-      return;
-    }
+    if (left === 0) return done();
     const sequence = ++this.#sequence;
     encodeTransaction(this.#layout, sequence, this.#table, [], this.#page);
     this.#write(
@@ -315,7 +297,7 @@ export class ActivityLog {
         this.#state[slot] === SlotState.Unstable && this.#inFlight[slot] === 0 &&
         this.#lastDone[slot]! <= asOf
       ) {
-        this.#setUnstable(slot, false);
+        this.#unstable.delete(slot);
         this.#state[slot] = SlotState.Stable;
         this.#stable++;
       }
@@ -337,7 +319,7 @@ export class ActivityLog {
     if (this.#flushing) return;
     // A flush frees no slot while every extent has a write in progress. The next `release` tries
     // again.
-    const useful = this.#unstable.some((slot) => this.#inFlight[slot] === 0);
+    const useful = this.#unstable.slots.some((slot) => this.#inFlight[slot] === 0);
     if (!useful) return;
     this.#flushing = true;
     this.#host.startLogFlush(this.#clock);
@@ -365,7 +347,7 @@ export class ActivityLog {
       if (this.#state[slot] === SlotState.Stable) {
         this.#state[slot] = SlotState.Unstable;
         this.#stable--;
-        this.#setUnstable(slot, true);
+        this.#unstable.add(slot);
       }
       this.#inFlight[slot]!++;
       ticket = Math.max(ticket, this.#ticket[slot]!);
@@ -425,21 +407,6 @@ export class ActivityLog {
     }
   }
 
-  #setUnstable(slot: number, unstable: boolean): void {
-    if (unstable) {
-      this.#unstableAt[slot] = this.#unstable.length;
-      this.#unstable.push(slot);
-      return;
-    }
-    const last = this.#unstable.pop()!;
-    const place = this.#unstableAt[slot]!;
-    if (last !== slot) {
-      this.#unstable[place] = last;
-      this.#unstableAt[last] = place;
-    }
-    this.#unstableAt[slot] = -1;
-  }
-
   /** Writes one transaction at a time. The extents that are added meanwhile share the next one. */
   #writeNext(): void {
     if (this.#writing || this.#updates.length === 0) return;
@@ -474,7 +441,7 @@ export class ActivityLog {
       for (const slot of batch) {
         if (this.#state[slot] === SlotState.Entering && this.#ticket[slot] === ticket) {
           this.#state[slot] = SlotState.Unstable;
-          this.#setUnstable(slot, true);
+          this.#unstable.add(slot);
         }
       }
       const ready: Op[] = [];

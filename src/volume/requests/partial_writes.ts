@@ -67,7 +67,7 @@ export class PartialWrites {
 
   /** Restores the next block, or continues the writes when all have been restored. */
   tick(): void {
-    if (!this.isBusy || this.#isRestoring || this.#context.stalled) return;
+    if (this.#isRestoring || this.#context.stalled) return;
     const results = this.#results;
     const block = this.#failed.flatMap(edgesOf).find((each) => !results.has(each));
     if (block === undefined) return this.#finish();

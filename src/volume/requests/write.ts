@@ -185,7 +185,7 @@ export class WritePath {
 
   /** Retries the writes that have met a full disk or an unreadable block. */
   tick(): void {
-    this.partial.tick();
+    if (this.partial.isBusy) this.partial.tick();
     if (this.#full.length === 0 || this.#context.now < this.#retryAt) return;
     const full = this.#full;
     this.#full = [];

@@ -21,6 +21,7 @@ import { Redial } from "./redial.ts";
 import type { SourceParts } from "./source_parts.ts";
 import { HEALING_SINCE } from "../../wire/link_versions.ts";
 import { DamageExchange } from "./damage_exchange.ts";
+import { helloOf } from "./hello.ts";
 
 /** The first version of the replication protocol that supports a diskless Primary. */
 const VERSION_DETACH = 2;
@@ -157,31 +158,14 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
    */
   connected(version: number): void {
     this.#linkVersion = version;
-    const { io, superblock, init, layout, bitmap, epoch } = this.#context;
+    const { io } = this.#context;
     if (this.#state !== LinkState.Dialing) return io.hangUp(PEER);
     this.#state = LinkState.Greeting;
     this.#context.peerHeals = version >= HEALING_SINCE;
     this.#sessions = (this.#sessions + 1) >>> 0 || 1;
     this.#session = this.#sessions;
     this.#receivedAt = this.#context.running;
-    const own = superblock.value;
-    this.sendControl({
-      type: "HELLO",
-      volume: init.name,
-      size: layout.size,
-      epoch,
-      lineage: own.lineage,
-      replicaId: own.replicaId,
-      lastWrite: this.#context.lastWrite,
-      primarySince: own.primarySince ?? 0,
-      generations: own.generations,
-      dirtyBlocks: bitmap.count,
-      storage: own.storage,
-      protocol: init.protocol,
-      heals: this.#context.peerHeals,
-      ...(own.continuity !== undefined && { continuity: own.continuity }),
-      session: this.#session,
-    });
+    this.sendControl(helloOf(this.#context, this.#session));
   }
 
   /** Handles a lost connection or a failed attempt to connect. */

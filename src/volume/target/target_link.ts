@@ -10,8 +10,7 @@ import { type ControlMessage, FrameKind } from "../../wire/link_frames.ts";
 import { type DataHeader, FLAG_COMPARE } from "../../wire/replication.ts";
 import { PEER, type VolumeContext } from "../context.ts";
 import { BLOCK_BYTES } from "../disk/layout.ts";
-import { learnAudit, learnResult, waiveDisputes } from "../history/differences.ts";
-import { sameList } from "../history/record_update.ts";
+import { waiveDisputes } from "../history/differences.ts";
 import { splitViewOf } from "../disconnect_reason.ts";
 import type { BufferHandle, ConnectionState, WalkProgress } from "../types.ts";
 import { Comparer } from "./comparer.ts";
@@ -24,6 +23,7 @@ import { welcomeOf } from "./welcome.ts";
 import { REPAIR_FLAGS } from "../../wire/integrity_frames.ts";
 import { LateErrors } from "./late_errors.ts";
 import { RepairServer } from "./repair_server.ts";
+import { learnRecord } from "./record_message.ts";
 
 /** The status shows a verification for this many milliseconds after its last SUMS frame. */
 const VERIFY_SHOWN = 1500;
@@ -190,9 +190,7 @@ export class TargetLink {
         this.#detach();
         break;
       case "RECORD":
-        learnAudit(this.#context, message.audit);
-        learnResult(this.#context, message.verified);
-        this.#record(message);
+        if (learnRecord(this.#context, message)) this.#syncing = false;
         break;
       case "RESIZE":
         this.#resize(message.from, message.size);
@@ -454,19 +452,6 @@ export class TargetLink {
         });
       })
     );
-  }
-
-  #record({ upToDate, mark: told = 0 }: Extract<ControlMessage, { type: "RECORD" }>): void {
-    const { superblock, replicaId } = this.#context;
-    const own = superblock.value;
-    // Never lower the mark. The Primary sends its durable one, which may lag behind a mark that it
-    // has just adopted from this replica.
-    const mark = Math.max(told, own.mark ?? 0);
-    if (!sameList(upToDate, own.upToDate) || mark !== own.mark) {
-      superblock.update({ upToDate, mark });
-    }
-    if (upToDate.includes(replicaId) && !superblock.value.unclean) this.#syncing = false;
-    this.#context.changed = true;
   }
 
   #resize(from: number, size: number): void {
