@@ -306,6 +306,7 @@ function volumeStatus(
       ? CONNECTIONS[Math.min(...ranks, CONNECTIONS.length - 1)] ?? "StandAlone"
       : "StandAlone",
     peers: report.peers,
+    ...(failure === null && report.slow),
     frozen: report.frozen,
     ...(report.full && { full: true }),
     ...(report.unresponsive && { unresponsive: true }),
@@ -314,6 +315,7 @@ function volumeStatus(
     ...(report.split !== undefined && { split: report.split }),
     ...(report.discard !== undefined && { discard: report.discard }),
     ...(report.verified !== undefined && { verified: report.verified }),
+    ...(report.integrity !== undefined && { integrity: report.integrity }),
     ...(report.differs && { differs: true }),
     ...(report.store !== undefined && { store: report.store }),
   };

@@ -29,21 +29,17 @@ import type {
   WorkerTuning,
 } from "./control/messages.ts";
 import { CommandReceiver } from "./control/command_receiver.ts";
-import { ReplicaIo } from "./replica_io.ts";
+import { holdsAllData, ReplicaIo } from "./replica_io.ts";
 import { DiskWatch } from "./disk_watch.ts";
 import { IoStats } from "./memory/io_stats.ts";
 import { Operations } from "./memory/operations.ts";
 import type { ReplicationEvents } from "./peers/link_events.ts";
 import { Replication } from "./peers/replication.ts";
 import { LayerSlot } from "./snapshots/layer_slot.ts";
+import { SpeedWatch } from "./speed_watch.ts";
 import { TurnTimer } from "./turn_timer.ts";
-import {
-  diskFiles,
-  exportSettings,
-  linkSettings,
-  openOrExplain,
-  volumeInit,
-} from "./volume_init.ts";
+import { openOrExplain } from "./open_error.ts";
+import { diskFiles, exportSettings, linkSettings, volumeInit } from "./volume_init.ts";
 import { ATTACHMENT_BYTES, AttachmentServer } from "./attachments/server.ts";
 import { FIRST_ATTACHED_REQUEST, OWN_FLUSH } from "../attachment/admission_types.ts";
 import { ReplicaRecorder } from "./replica_recorder.ts";
@@ -75,6 +71,7 @@ export class DataPlane extends PlaneBuffers implements VolumeIo, ExportHost, Rep
   readonly #watch: DiskWatch;
   readonly #exports: ExportServer;
   readonly #links: Replication;
+  readonly #speed: SpeedWatch;
   readonly #commands: CommandReceiver;
   readonly #timer: TurnTimer;
   readonly #slot: LayerSlot;
@@ -119,6 +116,7 @@ export class DataPlane extends PlaneBuffers implements VolumeIo, ExportHost, Rep
     this.pool.onFree = () => void (this.#buffersFreed = true);
     this.#attachments = init.sharing && new AttachmentServer(this, init.sharing, post);
     this.#links = new Replication(this, linkSettings(init, sockets, this.#attachments), this.#now);
+    this.#speed = new SpeedWatch(this, this.#links, init);
     const places = diskFiles(replica, init.io);
     this.#disk = new ReplicaIo(this, replica, places, (tag, errno) => this.#slot.done(tag, errno));
     this.#watch = new DiskWatch(this.#disk, init.disk, (...said) => this.note(...said));
@@ -174,6 +172,7 @@ export class DataPlane extends PlaneBuffers implements VolumeIo, ExportHost, Rep
     if (this.#now >= this.#housekeepingAt + HOUSEKEEPING) {
       this.#housekeepingAt = this.#now;
       this.#links.tick();
+      if (this.#speed.tick()) this.report(this.#slot.volume.report());
       this.#slot.volume.reportDiskStall(this.#watch.check(this.#now));
       this.#exports.tick(this.#watch.slow);
       this.#disk.tick();
@@ -296,14 +295,7 @@ export class DataPlane extends PlaneBuffers implements VolumeIo, ExportHost, Rep
     this.#disk.read(tag, offset, length, buffer, at, raw);
   }
 
-  write(
-    tag: number,
-    offset: number,
-    length: number,
-    buffer: number,
-    at: number,
-    durable: boolean,
-  ): void {
+  write(tag: number, offset: number, length: number, buffer: number, at: number, durable: boolean) {
     this.#disk.write(this.#slot.track(tag), offset, length, buffer, at, durable);
   }
 
@@ -380,7 +372,7 @@ export class DataPlane extends PlaneBuffers implements VolumeIo, ExportHost, Rep
     this.#exports.resize(report.size);
     if (report.role !== "Primary") this.#exports.stopServing();
     this.#exports.state(report.frozen && !this.#isShared, report.full === true);
-    this.#post({ type: "report", report: this.#links.withPathProblems(report) });
+    this.#post({ type: "report", report: this.#speed.annotate(report) });
   }
 
   sendToCluster(ask: VolumeMessage): void {
@@ -426,11 +418,7 @@ export class DataPlane extends PlaneBuffers implements VolumeIo, ExportHost, Rep
   }
 
   allocation(offset: number, length: number, extents: Uint32Array, most: number): number {
-    // If the local disk does not have the data, report the range as allocated instead of asking the
-    // peer.
-    const { disk, integrity } = this.#report ?? {};
-    const isHere = (disk === "UpToDate" || disk === "Consistent") && !integrity?.lost.length;
-    return this.#disk.allocation(isHere, offset, length, extents, most);
+    return this.#disk.allocation(holdsAllData(this.#report), offset, length, extents, most);
   }
 
   dirty(offset: number, length: number, extents: Uint32Array, most: number): number {
@@ -494,6 +482,7 @@ export class DataPlane extends PlaneBuffers implements VolumeIo, ExportHost, Rep
   control(peer: number, message: ControlMessage): void {
     if (message.type === "CLIENTS") this.#exports.network.learn(message.clients);
     else if (message.type === "NO_HOLES") this.#peerMakesHoles = false;
+    else if (message.type === "DISK_TIMES") this.#speed.disk.addPeerWork(message);
     else this.#slot.control(peer, message);
   }
 }

@@ -1,8 +1,7 @@
 /** Opens the volume of a data plane. */
 import { randomBytes } from "node:crypto";
 import { type Cause, causeOf } from "../base/causes.ts";
-import { errorMessage, hasErrorCode } from "../base/errors.ts";
-import { withoutVolume } from "../base/phrases.ts";
+import { hasErrorCode } from "../base/errors.ts";
 import { ChangeDetector } from "../disk/change_detector.ts";
 import { DiskError } from "../disk/disk.ts";
 import type { ReplicaDisk } from "../disk/replica_disk.ts";
@@ -11,7 +10,6 @@ import type { ReplicationAddress } from "../config/types.ts";
 import { closeQuietly, OsError } from "../os/libc.ts";
 import { listenTcp } from "../os/net/sockets.ts";
 import type { VolumeInit } from "../volume/types.ts";
-import type { Volume } from "../volume/volume.ts";
 import type { ExportSettings } from "./clients/export_settings.ts";
 import type { Fatal, WorkerInit } from "./control/messages.ts";
 import type { DiskFiles } from "./disk_io.ts";
@@ -44,6 +42,7 @@ function workerCause(error: unknown): Cause {
 function reasonOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   if (error.name === "DiskError" || error.name === "OsError") return error.message;
+  if (workerCause(error) === "disk-io") return `the disk cannot be accessed: ${error.message}`;
   return error.stack ?? error.message;
 }
 
@@ -87,18 +86,6 @@ export function diskFiles(replica: ReplicaDisk, io: "direct" | "buffered"): Disk
   const metadata = { metaFd, metaStart, superblocks };
   const fds = { dataFd, watchFd, mediumFd: replica.mediumFd };
   return { ...fds, block, buffered, alignment, sectors, ...metadata, ...zeroing };
-}
-
-/**
- * Calls `open`, and converts its errors to a `DiskError` without the volume's name, so that they
- * are shown to the operator without a stack trace.
- */
-export function openOrExplain(volume: string, open: () => Volume): Volume {
-  try {
-    return open();
-  } catch (error) {
-    throw new DiskError(withoutVolume(volume, errorMessage(error)), { cause: error });
-  }
 }
 
 export function volumeInit(init: WorkerInit, replica: ReplicaDisk, now: number): VolumeInit {

@@ -20,6 +20,7 @@ import {
 } from "./format.ts";
 import { Medium, type Step, type Steps } from "./medium.ts";
 import { BEFORE_DISCARD, BEFORE_RESYNC } from "./names.ts";
+import { diskResponds } from "./outage.ts";
 import { isSuspect } from "./provenance.ts";
 import { SlotTable } from "./slot_table.ts";
 import { BATCH_CHUNKS, type Outcome, type StoreIo } from "./types.ts";
@@ -365,6 +366,7 @@ export class Store {
     for (const [i, chunk] of chunks.entries()) {
       const isVoid = this.#host.port.damageIn(chunk * CHUNK_BYTES, CHUNK_BYTES) === "void";
       if (!isVoid && (!unreadable.includes(chunk) || (yield* this.#salvaging(chunk, i)))) continue;
+      yield diskResponds(this.#host.port);
       const text = `the disk cannot be read at offset ${chunk * CHUNK_BYTES}`;
       return this.dropReaders(chunk, -1, { cause: "disk-io", text });
     }

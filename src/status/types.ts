@@ -15,6 +15,7 @@ import type { Cause, Fault } from "../base/causes.ts";
 import type { ConfigStatus } from "./config_status.ts";
 import type { DiskState, GroupFailure, GroupState, NodeState } from "../protocol/messages.ts";
 import type { Finding } from "../protocol/config_hints.ts";
+import type { DegradedPath, SlowDisk } from "../protocol/slow_parts.ts";
 import type { StatedPower } from "../protocol/power.ts";
 import type { ClusterHealth, HookStatus } from "./health_types.ts";
 import type { ResourceStatus } from "../resource/runner/runner_types.ts";
@@ -33,6 +34,7 @@ import type { SharedStatus } from "../attachment/types.ts";
 import type { InterfaceFault } from "../protocol/client_network.ts";
 import type { IoKind, IoStatus } from "./io_status.ts";
 import type { EndpointStatus } from "./endpoints/types.ts";
+import type { IntegrityReport } from "../volume/integrity_types.ts";
 
 export type { ConfigStatus };
 
@@ -347,6 +349,8 @@ export interface VolumeStatus {
   readonly full?: true;
   /** Requests are waiting for a disk that has completed none for 10 s. */
   readonly unresponsive?: true;
+  readonly slowDisk?: SlowDisk;
+  readonly degradedPaths?: readonly DegradedPath[];
   /** The size of the local replica in bytes, or the configured size if there is none. */
   readonly size?: number;
   /** A pending resize, and any problem that delays it. */
@@ -374,10 +378,12 @@ export interface VolumeStatus {
    * finished.
    */
   readonly discard?: boolean;
-  /** The result of the last completed verification that this node led. */
+  /** The result of the last completed verification. */
   readonly verified?: VerifyResult;
   /** A verification has found a difference that has not been repaired. */
   readonly differs?: boolean;
+  /** Damaged blocks, the errors of the local disk, and the coverage of the checksums. */
+  readonly integrity?: IntegrityReport;
   /** The snapshots, if the replica has a store. */
   readonly store?: SnapshotsReport;
   readonly backup?: BackupStatus;

@@ -73,6 +73,8 @@ Deno.test("a resync from a Primary that runs an older version clears a reported 
   const replicas = new Replicas(1);
   const { world } = replicas.pair;
   world.onDeliver = (_, message) => Reflect.deleteProperty(message, "audit");
+  const older = world.nodes[1].volume!;
+  older.connected = older.connected.bind(older, 0, 7);
   world.nodes[0].disk.write(5, 7, true);
   replicas.operate("verify");
   assert.equal(replicas.report(0).differs, true);

@@ -8,6 +8,7 @@ import { causeLines, OUTPUT_LIMITS } from "../../base/cause_lines.ts";
 import { fittedDetail } from "../../wire/fault_shapes.ts";
 import type { Cause } from "../../base/causes.ts";
 import type { Finding } from "../../protocol/config_hints.ts";
+import { degradedPathText, slowDiskText } from "../../protocol/slow_parts.ts";
 import { count, formatBytes } from "../../base/format.ts";
 import type { GroupStatus, LinkStatus, StatusDocument, VolumeStatus } from "../types.ts";
 import type { Code } from "../../explanations/problem_codes.ts";
@@ -74,6 +75,8 @@ export function findingsOf(document: StatusDocument): Finding[] {
     ...volumes.flatMap(replicationFindings),
     ...volumes.flatMap(snapshotFindings),
     ...volumes.flatMap(backupFindings),
+    ...volumes.flatMap(upkeepFindings),
+    ...volumes.flatMap((volume) => speedFindings(volume, document.node)),
     ...crashFindings(document),
     ...(document.connections?.failures ?? [])
       .map(({ step, reason }) => found("connections-unhandled", step, reason)),
@@ -121,7 +124,7 @@ function diskFindings(volume: VolumeStatus): Finding[] {
     ...(fileLost === undefined
       ? []
       : [caused("disk-file-lost", name, fileLost, volume.fileLostCause)]),
-    ...(volume.differs ? [found("replicas-differ", name)] : []),
+    ...damageFindings(volume),
     ...(full ? [found("disk-full", name)] : []),
     ...(unresponsive ? [found("disk-unresponsive", name)] : []),
     ...(split === undefined ? [] : [
@@ -129,6 +132,28 @@ function diskFindings(volume: VolumeStatus): Finding[] {
         ? caused("split-brain", name, DISCARDED, "discarded")
         : caused("split-brain", name, `${blocks} may differ (${split.reason})`),
     ]),
+  ];
+}
+
+/** A difference has values if the damage list holds it. Otherwise it consists of dirty blocks. */
+function damageFindings({ name, differs, integrity }: VolumeStatus): Finding[] {
+  const { lost = [], disputed = [], unlisted } = integrity ?? {};
+  const difference = disputed.length > 0 || unlisted
+    ? valued("replicas-differ", name, [String(disputed[0] ?? "")], "")
+    : found("replicas-differ", name);
+  const blocks = [lost.length, ...lost.slice(0, 3)].map(String);
+  return [
+    ...(lost.length > 0 ? [valued("data-lost", name, blocks)] : []),
+    ...(differs ? [difference] : []),
+  ];
+}
+
+function upkeepFindings({ name, integrity }: VolumeStatus): Finding[] {
+  const { failing, overdue, readErrors, corruptBlocks, repairedBlocks } = integrity ?? {};
+  const counts = [readErrors, corruptBlocks, repairedBlocks].map(String);
+  return [
+    ...(failing ? [valued("disk-errors", name, counts)] : []),
+    ...(overdue ? [found("scrub-overdue", name)] : []),
   ];
 }
 
@@ -157,6 +182,17 @@ function replicationFindings(volume: VolumeStatus): Finding[] {
     }
   }
   return findings;
+}
+
+function speedFindings(volume: VolumeStatus, self: string): Finding[] {
+  const { name, slowDisk, degradedPaths = [] } = volume;
+  return [
+    ...(slowDisk ? [found("disk-slow", name, slowDiskText(self, slowDisk))] : []),
+    ...degradedPaths.map((path) => {
+      const values = [path.peer, path.address, path.inUse ? "used" : "left"];
+      return valued(`replication-${path.fault}`, name, values, degradedPathText(path));
+    }),
+  ];
 }
 
 function attachmentFindings({ name, shared }: VolumeStatus, self: string): Finding[] {
