@@ -65,9 +65,9 @@ export class Client {
       if (this.#stopped) return;
       const plane = this.#serving();
       if (plane === null) return this.#next();
-      const { now, options: { writes, seals, duration } } = this.#world;
+      const { now, options: { writes, seals, lasting, duration } } = this.#world;
       // Seals need rare writes, but the checks under lasting faults need frequent ones.
-      const kind = this.#random.is(seals && now > duration ? 0.5 : writes)
+      const kind = this.#random.is(seals && lasting && now > duration ? 0.5 : writes)
         ? RequestKind.Write
         : this.#random.is(0.8)
         ? RequestKind.Read

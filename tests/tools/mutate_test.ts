@@ -15,6 +15,7 @@ const QUICK = [
   "read-without-write-back",
   "grant-after-the-vote",
   "lease-from-receipt",
+  "trust-one-stamp",
 ];
 
 Deno.test("the simulator detects mutations that break rules of the protocol", async () => {

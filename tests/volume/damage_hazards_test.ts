@@ -5,7 +5,7 @@ import { FrameKind } from "../../src/wire/link_frames.ts";
 import { isFrame, type Request, type WorldOptions } from "./harness.ts";
 import { Pair } from "./pair.ts";
 
-const { Read, Write } = RequestKind;
+const [Read, Write] = [RequestKind.Read, RequestKind.Write];
 const BLOCK = 17;
 
 function scrub(pair: Pair): void {

@@ -20,6 +20,7 @@ import { SNAPSHOT_MUTATIONS } from "./snapshot_mutations.ts";
 import { VOLUME_MUTATIONS } from "./volume_mutations.ts";
 import { VOTER_MUTATIONS } from "./voter_mutations.ts";
 import { ATTACHMENT_MUTATIONS } from "./attachment_mutations.ts";
+import { INTEGRITY_MUTATIONS } from "./integrity_mutations.ts";
 
 export const MUTATIONS: readonly Mutation[] = [
   ...VOLUME_MUTATIONS,
@@ -41,4 +42,5 @@ export const MUTATIONS: readonly Mutation[] = [
   ...MAINTENANCE_MUTATIONS,
   ...REMNANT_MUTATIONS,
   ...REUNION_MUTATIONS,
+  ...INTEGRITY_MUTATIONS,
 ].sort((one, other) => one.number - other.number);

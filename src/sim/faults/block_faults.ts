@@ -6,6 +6,7 @@ import type { SeededRandom } from "../ground/seeded_random.ts";
 import { NOISE, rotten } from "../hardware/block_values.ts";
 import type { World } from "../world.ts";
 import type { Fault, Undo } from "./faults.ts";
+import { RequestKind } from "../../volume/types.ts";
 
 interface Target {
   readonly world: World;
@@ -85,5 +86,24 @@ export function orderRepair(
   plane?.turn(() => {
     world.integrity.ordered(volume, order.block);
     plane.order({ type: "operate", id: 0, what: "repair", ...order });
+  });
+}
+
+/** Writes the next value as a client does, if the node serves the volume. */
+export function writeBlock(
+  world: World,
+  { node, volume, block }: Fault & { fault: "write" },
+): void {
+  const [plane, history] = [world.planeOf(node, volume), world.history(volume)];
+  if (!plane?.serving) return;
+  plane.turn(() => {
+    const value = history.nextValue();
+    const write = history.begin("write", block, value, false, world.now, node, plane);
+    const answered = (errno: number) => {
+      if (errno !== 0) return;
+      history.end(write, world.now);
+      world.replicas.acknowledged(plane, block, value, write.began);
+    };
+    plane.submit({ kind: RequestKind.Write, first: block, blocks: 1, value, fua: false, answered });
   });
 }

@@ -123,6 +123,14 @@ export type Fault =
     readonly block: number;
     readonly value: number;
   }
+  /** A client writes a block, or an administrator starts a scrub. Directed worlds need their timing. */
+  | {
+    readonly fault: "write";
+    readonly node: string;
+    readonly volume: string;
+    readonly block: number;
+  }
+  | { readonly fault: "scrub"; readonly node: string; readonly volume: string }
   /** An administrator decides about a lost or disputed block. */
   | {
     readonly fault: "repair";
@@ -323,6 +331,8 @@ export const FAULT_NAMES: ReadonlySet<string> = new Set<Fault["fault"]>([
   "badSector",
   "rot",
   "repair",
+  "write",
+  "scrub",
 ]);
 
 /** A fault and when it happens. */

@@ -20,7 +20,7 @@ import { isRestoreDetectable, mayLoseVoterState, originalOf } from "./state_loss
 import { disturb } from "./network_faults.ts";
 import { changeDisk, isOutdated } from "./replaced_disks.ts";
 import { harmStore } from "./store_faults.ts";
-import { harmBlock, orderRepair } from "./block_faults.ts";
+import { harmBlock, orderRepair, writeBlock } from "./block_faults.ts";
 
 /** The number of deadtimes from the end of the fault phase to the last repair. */
 export const REPAIR_TIME = 12;
@@ -215,11 +215,11 @@ export class Injector {
       case "selfFence":
         return harmHost(this.#world, machine, fault, this.#undo);
       default:
-        return this.#harmStorage(machine, fault);
+        return this.#applyToStorage(machine, fault);
     }
   }
 
-  #harmStorage(machine: Machine, fault: Fault): void {
+  #applyToStorage(machine: Machine, fault: Fault): void {
     switch (fault.fault) {
       case "slowDisk":
       case "diskError":
@@ -230,6 +230,14 @@ export class Injector {
       case "badSector":
       case "rot":
         return harmBlock(this.#world, fault, this.#undo);
+      case "write":
+        return writeBlock(this.#world, fault);
+      case "scrub":
+        return machine.agent!.volumes.get(fault.volume)?.order({
+          type: "operate",
+          id: 0,
+          what: "verify",
+        });
       case "repair":
         return orderRepair(this.#world, fault.node, fault.volume, fault.order);
       case "diskLoss":

@@ -24,6 +24,7 @@ export class Surface {
     for (const [block, sector] of this.bad) {
       if (first <= block && block < first + blocks) return sector;
     }
+    return undefined;
   }
 
   /** Takes a write, which may be a copy of a rotten block. Returns the intended value. */

@@ -1,0 +1,125 @@
+/** Mutations of the rules for lost and disputed blocks, their repair, and seals. */
+import type { Mutation } from "./mutation.ts";
+import { SICK_WORLDS } from "./sick_worlds.ts";
+
+type Change = readonly [file: string, before: string, after: string];
+/** A directed world, or a test file in `tests/volume` for a rule that no guarantee of a world needs. */
+type Finder = keyof typeof SICK_WORLDS | `${string}_test.ts`;
+
+const EXAMINATION = "volume/integrity/examination.ts";
+const VERDICTS = "volume/integrity/verdicts.ts";
+const RESYNC = "volume/copying/resync.ts";
+const WRITE = "volume/requests/write.ts";
+
+const TABLE: readonly (readonly [name: string, finder: Finder, ...changes: Change[]])[] = [
+  ["trust-one-stamp", "forgottenBreak", [
+    EXAMINATION,
+    "if (yield this.#peer.compareStamp(this.#extent))",
+    "if (true)",
+  ]],
+  ["write-keeps-seal", "writeAndSwitchover", [
+    WRITE,
+    "bitmap.stamps.remove(op.offset, op.length);",
+    "",
+  ], [
+    "volume/target/received_frames.ts",
+    "this.#context.bitmap.stamps.remove(offset, length);",
+    "",
+  ]],
+  ["dirty-bit-keeps-seal", "writeAndCrashes", [
+    "volume/disk/bitmap.ts",
+    "if (dirty) this.stamps",
+    "if (false) this.stamps",
+  ]],
+  ["seal-despite-write", "writeDuringScrub", [
+    "volume/integrity/sealing.ts",
+    "!bitmap.stamps.isUnchanged(extent)",
+    "false",
+  ]],
+  ["seal-outlasts-growth", "growthAndCrashes", ["volume/disk/seals.ts", " + missing", ""]],
+  ["seal-decides-nothing", "sealedRot", [VERDICTS, "proof !== null", "false"]],
+  ["repair-contradicts-seal", "sealedRotAndBadSector", [VERDICTS, " && !isSealed", ""]],
+  ["retire-before-flush", "scrubAndBlackout", [
+    "volume/requests/activity_log.ts",
+    "if (isUnflushed) this.#requestFlush();",
+    "if (isUnflushed) this.flushed(this.#clock, true);",
+  ]],
+  ["primary-wins-dispute", "disputeAndCrash", [
+    VERDICTS,
+    "(own === null || peer === null) && ",
+    "",
+  ]],
+  ["resync-copies-dispute", "disputeAndCrash", [
+    RESYNC,
+    "damage.isDisputed(first, first + runs[i + 1]!)",
+    "false",
+  ]],
+  ["bad-sector-ends-dispute", "disputeAndBadSector", [VERDICTS, " && !wasDisputed", ""]],
+  ["answer-before-settled", "disputeAndWrite", [
+    "volume/requests/client_queue.ts",
+    "!this.#context.damage.isSettled",
+    "false",
+  ]],
+  ["write-keeps-entry", "disputeAndWrite", [WRITE, "this.#overwroteDamage(op);", "{}"]],
+  ["healer-uses-dirty-block", "voidAndSwitchover", [
+    EXAMINATION,
+    " && !wasDirty[i] && !bitmap.has(first + i)",
+    "",
+  ]],
+  ["healer-uses-void-block", "voidAndSwitchover", [
+    EXAMINATION,
+    " && (copies & Copies.Own) !== 0",
+    "",
+  ]],
+  ["loss-voids-nothing", "voidAndSwitchover", [RESYNC, " & Copies.Own", ""]],
+  ["resync-never-gives-up", "voidAndSwitchover", [RESYNC, "this.#diskWorks && ", "false && "]],
+  ["damage-not-sent", "voidAndSwitchover", [
+    "volume/source/damage_exchange.ts",
+    "!context.peerHeals",
+    "true",
+  ]],
+  ["void-block-read", "voidAndSwitchover", ["volume/requests/read.ts", "!damage.isEmpty", "false"]],
+  ["void-block-served", "voidAndLostWriteback", [
+    "volume/target/read_server.ts",
+    "!damage.isEmpty",
+    "false",
+  ]],
+  ["void-block-resynced", "voidAndLostWriteback", [
+    RESYNC,
+    "damage.isVoid(first, first + runs[i + 1]!)",
+    "false",
+  ]],
+  ["void-block-in-snapshot", "voidUnderSnapshots", ["snapshot/reader.ts", '!== "void"', '!== ""']],
+  ["void-block-preserved", "voidUnderSnapshots", ["snapshot/store.ts", '=== "void"', '=== ""']],
+  ["snapshot-outlasts-void", "voidUnderSnapshots", [
+    "volume/target/repair_server.ts",
+    "!kept.has(block)",
+    "false",
+  ]],
+  ["repair-passes-gate", "rotUnderSnapshots", ["snapshot/layer.ts", "if (restores)", "if (false)"]],
+  ["snapshot-ignores-seal", "rotUnderSnapshots", ["snapshot/reader.ts", "seal === sum", "true"]],
+  ["partial-write-fails-disk", "healing_test.ts", [WRITE, "errno === EIO && ", "false && "]],
+  ["late-error-forgotten", "healing_test.ts", [
+    "volume/target/late_errors.ts",
+    "now < e.until",
+    "false",
+  ]],
+  ["idle-disk-not-probed", "healing_test.ts", [
+    "volume/upkeep.ts",
+    "now >= this.#probeAt",
+    "false",
+  ]],
+];
+
+/** The mutations of the handling of damaged blocks. */
+export const INTEGRITY_MUTATIONS: readonly Mutation[] = TABLE.map((
+  [name, finder, ...changes],
+  index,
+) => ({
+  number: 1201 + index,
+  name,
+  ...finder in SICK_WORLDS
+    ? { seeds: 6, world: SICK_WORLDS[finder as keyof typeof SICK_WORLDS] }
+    : { seeds: 1, test: `tests/volume/${finder}` },
+  patches: changes.map(([file, before, after]) => ({ file: `src/${file}`, before, after })),
+}));
