@@ -60,6 +60,8 @@ export class VolumeContext {
   readonly bitmapWriter: BitmapWriter;
   readonly damage: DamageList;
   readonly seals: Seals;
+  /** The number of consecutive repairs that could not be read back. */
+  futileRepairs = 0;
   /** Whether the version of the last connected peer has the messages about damaged blocks. */
   peerHeals = false;
   /** Limits the rate of resyncs and verifications, to protect the latency of clients. */

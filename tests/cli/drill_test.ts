@@ -173,3 +173,8 @@ Deno.test("an HTTP probe follows redirects, as in version 0.2.0", async () => {
   );
   assert.equal(await probeOf(`http://127.0.0.1:${server.addr.port}/`)(), false);
 });
+
+Deno.test("a running scrub does not prevent a drill", () => {
+  const volumes = [{ ...VOLUME, connection: "VerifySource" } as const];
+  assert.deepEqual(drillBlockers({ ...HEALTHY, volumes }, GROUP), []);
+});

@@ -77,12 +77,12 @@ Deno.test("the status shows a verify, its last result, a failed disk and a disco
   const open = [{ ...VOLUME.peers[0]!, outOfSyncBytes: 8192 }];
   const found = { at: 0, differing: 2, repaired: false, unread: 32 };
   assert.match(
-    progressLines({ ...VOLUME, peers: open, verified: found })[0]!,
-    /2 blocks differed\. .* "bascule volume verify data --repair" .* other node; 32 blocks /,
+    progressLines({ ...VOLUME, peers: open, differs: true, verified: found })[0]!,
+    /2 blocks differed\. "bascule health" shows how to choose a side; 32 blocks /,
   );
   assert.match(
     progressLines({ ...VOLUME, verified: { ...found, differing: 0 } })[0]!,
-    /Z, the compared blocks are identical; 32 blocks could not be read on the Primary and /,
+    /Z, the compared blocks are identical; 32 blocks could not be read$/,
   );
   assert.match(shown({ split: SPLIT, discard: true }), /changes on node1 have been marked/);
   assert.match(shown({ standAlone: "disconnected" }), /stopped\.\s+disconnected[^]*volume connect/);

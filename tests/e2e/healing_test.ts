@@ -158,7 +158,7 @@ long(e2eTest)(
       }
       await cluster.until("the problems have ended", async () =>
         !/data-lost|disk-errors|replicas-differ/.test(
-          JSON.stringify((await beta.status()).problems),
+          JSON.stringify((await beta.status())!.health!.problems),
         ));
 
       cluster.reconfigure(["[volumes.data]", '[volumes.data]\nverify = "never"']);

@@ -253,3 +253,10 @@ Deno.test("a dead disk is noticed without clients, and one bad sector is only re
   assert.deepEqual(it.nodes.map(({ report }) => report!.disk), ["UpToDate", "Diskless"]);
   assert.equal(it.nodes[0].report!.integrity!.failing, true);
 });
+
+Deno.test("a disk that retains no repair is given up", () => {
+  const it = new DamagedPair();
+  it.nodes[0].disk.readError = EIO;
+  it.operate("verify");
+  assert.deepEqual([it.nodes[0].report!.disk, it.read(0, 2048)], ["Diskless", [GOOD]]);
+});

@@ -113,7 +113,9 @@ function volumeBlockers(
   if (waiting) return [`the attachment of volume ${name} on ${waiting.node} is ${waiting.state}`];
   // A witness has no local replica, and lists all replicas as peers.
   const own = role === "Unknown" ? 0 : 1;
-  if (own > 0 && connection !== "Connected") return [`volume ${name} is ${connection}`];
+  // A scrub may last for days, and does not hinder a failover.
+  const isConnected = connection === "Connected" || connection.startsWith("Verify");
+  if (own > 0 && !isConnected) return [`volume ${name} is ${connection}`];
   if (own > 0 && disk !== "UpToDate") return [`volume ${name} is ${disk} on ${node}`];
   const missing = peers.length + own - upToDate.length;
   if (missing <= 0) return [];

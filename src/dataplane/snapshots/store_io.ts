@@ -37,7 +37,7 @@ export interface PlaneParts {
 export interface ReplicaData {
   readonly fd: number;
   /** See `LockedReplica.mediumFd`. */
-  readonly mediumFd: number | undefined;
+  readonly mediumFd?: number | undefined;
   readonly writeback: WritebackWatch;
 }
 

@@ -28,6 +28,9 @@ export function readPiece(context: VolumeContext, piece: Piece, done: (ok: boole
   context.io.read(tracked(context, (errno) => done(errno === 0)), offset, length, buffer, at, true);
 }
 
+/** Without a limit, a scrub would rewrite all of a disk that accepts writes but reads nothing. */
+const MOST_FUTILE_REPAIRS = 100;
+
 const REASONS = {
   [Repair.Unreadable]: "its disk could not read them",
   [Repair.Corrupt]: "its disk returned data that did not match the checksum",
@@ -48,9 +51,12 @@ export function rewrite(context: VolumeContext, piece: Piece, why: Repair, done:
   const readBack = (isReadable: boolean) => {
     if (context.failure !== null) return done();
     const isRetained = isReadable && sums() === expected;
+    context.futileRepairs = isRetained ? 0 : context.futileRepairs + 1;
     if (!isRetained && (why === Repair.Outdated || why === Repair.Chosen)) {
       // The blocks would leave the damage list, and the disk could return their old content.
       context.fail(`the repair of ${what} was not retained`, EIO);
+    } else if (context.futileRepairs > MOST_FUTILE_REPAIRS) {
+      context.fail(`${context.futileRepairs} repairs in a row were not retained`, EIO, true);
     } else if (!isRetained) {
       const text = `the disk of ${node} did not retain the repair of ${what}. Replace that disk`;
       context.readFailed(text, { offset });

@@ -164,8 +164,8 @@ export class Joining {
     if (context.failure !== null || context.resumed) return;
     const member = upToDate.includes(link.peerId);
     const { verify } = link.walks;
-    if (bitmap.count > 0 || verify.active || verify.inFlight > 0) {
-      // Blocks that a verification marks dirty are copied in the next session. A member can wait
+    if (bitmap.count > 0 || !context.peerHeals && (verify.active || verify.inFlight > 0)) {
+      // With an older peer, a verification marks blocks dirty for the next session. A member can wait
       // for that, but any other replica needs a new session now.
       if (!member) link.close(`${context.peerNode} fell out of sync during a verification`);
       return;
