@@ -7,7 +7,7 @@ export const LONG_FILES: Readonly<Record<string, number>> = {
   "src/os/io/engine_base.ts": 420,
   "src/os/io/io_uring_engine.ts": 420,
   "src/resource/runner/runner.ts": 430,
-  "src/sim/machine/data_plane.ts": 420,
+  "src/sim/machine/data_plane.ts": 410,
   "src/volume/source/source_link.ts": 430,
   "src/volume/target/target_link.ts": 420,
   "tests/cli/cli_test.ts": 420,

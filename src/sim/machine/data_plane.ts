@@ -3,7 +3,6 @@
  * connections, as the volume's Worker runs it. A payload is one number per block.
  */
 import type { LogEvent } from "../../protocol/messages.ts";
-import { DEFAULT_DISK_TIMEOUT } from "../../config/types.ts";
 import { StallTimer } from "../../volume/stall_timer.ts";
 import {
   type ReplicaCommand,
@@ -26,6 +25,7 @@ import { Buffers } from "./buffers.ts";
 import { AdmissionPlane } from "./admission_plane.ts";
 import { openWithStore } from "./store_plane.ts";
 import { sealStoreOf } from "./seal_plane.ts";
+import { volumeInit } from "./volume_init.ts";
 
 const BLOCK = 4096;
 /** The value that a failed read leaves in its buffer. No write has this value. */
@@ -70,32 +70,8 @@ export class DataPlane implements VolumeIo, Listener {
 
   /** Opens the volume, on its thread. */
   open(): void {
-    const { machine, machine: { world } } = this;
-    const { config } = this.#shell;
-    this.#volume = openWithStore(this, this.#buffers, {
-      name: config.name,
-      node: machine.name,
-      size: this.#disk.place.configuredSize,
-      internalMetadata: this.#disk.place.internal,
-      protocol: config.protocol,
-      soleBoot: config.soleBoot,
-      timeout: config.timeout,
-      resync: config.resync,
-      verify: config.verify,
-      afterSplitBrain: config.afterSplitBrain,
-      survivor: world.options.mode === "survivor",
-      wallClock: machine.world.now,
-      onIoError: config.onIoError,
-      diskTimeout: config.diskTimeout ?? DEFAULT_DISK_TIMEOUT,
-      peers: config.replicas.map(({ node }) => node).filter((node) => node !== machine.name),
-      bootId: machine.bootId,
-      probesDisk: world.options.seals,
-      volatileCache: this.#disk.volatileCache,
-      cacheLost: this.#disk.lostCache,
-      freshStorage: `${machine.name}-${world.random.below(2 ** 32)}`,
-      sessionSeed: world.random.below(2 ** 31),
-      now: machine.now,
-    });
+    const init = volumeInit(this.#shell.config, this.machine, this.#disk);
+    this.#volume = openWithStore(this, this.#buffers, init);
     this.#tickLater();
   }
 
