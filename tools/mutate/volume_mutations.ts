@@ -65,8 +65,8 @@ export const VOLUME_MUTATIONS: readonly Mutation[] = [
       after: "    if (!link.streaming || at ===",
     }, {
       file: JOINING,
-      before: "    if (bitmap.count > 0 || verify.active || verify.inFlight > 0) {",
-      after: "    if (verify.active || verify.inFlight > 0) {",
+      before: "bitmap.count > 0 || !context.peerHeals",
+      after: "!context.peerHeals",
     }],
   },
   {
