@@ -42,6 +42,8 @@ export class Upkeep {
   /** The administrator's decisions that are being carried out. */
   #orders = 0;
   #reported = "";
+  /** Whether a report has shown a repair, which may begin and end between two rounds. */
+  #hasShownRepair = false;
 
   constructor(context: VolumeContext, parts: Parts) {
     this.#context = context;
@@ -54,13 +56,14 @@ export class Upkeep {
     const { damage, bitmap, layout, wallClock, superblock, role } = context;
     const [{ disputed, unlisted }, { lastErrorAt }] = [damage.value, damage.errors];
     const due = nextScrubAt(context);
+    this.#hasShownRepair ||= this.#isRepairing;
     return {
       ...damage.errors,
       failing: lastErrorAt > 0 && wallClock - lastErrorAt < ERRORS_EXPIRE,
       lost: damage.lostIn(),
       disputed,
       unlisted,
-      repairing: this.#parts.healer.isBusy || this.#orders > 0,
+      repairing: this.#isRepairing,
       coveredBytes: Math.min(layout.size, bitmap.stamps.count * EXTENT_BYTES),
       nextScrubAt: due,
       overdue: due !== null && role === "Primary" && !this.#parts.verify.active &&
@@ -68,11 +71,19 @@ export class Upkeep {
     };
   }
 
+  get #isRepairing(): boolean {
+    return this.#parts.healer.isBusy || this.#orders > 0;
+  }
+
   tick(): void {
     const context = this.#context;
     const { now, damage, bitmap: { stamps } } = context;
     this.#parts.healer.review();
     if (context.failure !== null) damage.endWaiting();
+    if (this.#hasShownRepair && !this.#isRepairing) {
+      this.#hasShownRepair = false;
+      context.changed = true;
+    }
     if (now < this.#roundAt || !context.isUsable) return;
     this.#roundAt = now + ROUND;
     damage.commit();
@@ -142,7 +153,7 @@ export class Upkeep {
 
   #reviewDamage(): void {
     const [context, { healer, source, verify }] = [this.#context, this.#parts];
-    if (healer.isBusy || this.#orders > 0) return;
+    if (this.#isRepairing) return;
     if (source.verifiable && !verify.active && concludeRepair(context)) source.recordChanged();
     const [lost, { now }, retry] = [context.damage.lostIn(), context, this.#retry];
     const session = source.verifiable ? source.session : retry.session;
