@@ -1,6 +1,6 @@
 /** Tests how an administrator's repairs and scrubs end, and what they report. */
 import assert from "node:assert/strict";
-import { DamagedPair } from "./damaged_pair.ts";
+import { DamagedPair, GOOD, ROT } from "./damaged_pair.ts";
 
 Deno.test("the end of a repair that changes nothing is reported", () => {
   // Breaks when only the periodic comparison sends a report, so that the command waits for ever.
@@ -10,4 +10,19 @@ Deno.test("the end of a repair that changes nothing is reported", () => {
   it.pair.settle(2000);
   it.operate("repair");
   assert.equal(it.nodes[0].report!.integrity!.repairing, false);
+});
+
+Deno.test("an interrupted scrub forgets its chosen side once the other node has served", () => {
+  // Breaks when a failback, perhaps weeks later, overwrites a dispute that has arisen since.
+  const it = new DamagedPair();
+  it.nodes[0].volume!.handleCommand({ type: "operate", id: 0, what: "verify-repair" });
+  it.pair.world.setLink(false);
+  it.pair.settle(10);
+  it.failOver();
+  it.revive();
+  it.rot(0, 2000);
+  it.failOver();
+  it.revive();
+  it.until("the resumed scrub", () => it.nodes[0].report!.verified !== undefined);
+  assert.deepEqual([it.values(2000), it.integrity().disputed], [[ROT, GOOD], [2000, 1]]);
 });

@@ -117,6 +117,7 @@ export class Verify extends BlockWalk {
 
   override abandon(): void {
     this.stop();
+    this.#keep = null;
     super.abandon();
   }
 

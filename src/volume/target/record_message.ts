@@ -13,6 +13,8 @@ export function learnRecord(
   learnResult(context, verified);
   const { superblock, replicaId } = context;
   const own = superblock.value;
+  // The choice of this replica does not apply to differences that arise while the peer serves.
+  if (own.verify?.repair) superblock.update({ verify: { ...own.verify, repair: false } });
   // Never lower the mark. The Primary sends its durable one, which may lag behind a mark that it
   // has just adopted from this replica.
   const mark = Math.max(told, own.mark ?? 0);
