@@ -2,7 +2,7 @@
  * Keeps the checksums of sealed extents in the state directory. The record of extent n begins at byte
  * 256 × n. The file is never flushed, because a record counts only if it matches its stamp.
  */
-import { statfsSync } from "node:fs";
+import { existsSync, statfsSync } from "node:fs";
 import { openDisk } from "../os/disk/files.ts";
 import { closeQuietly } from "../os/libc.ts";
 import { Slab } from "../os/memory.ts";
@@ -37,6 +37,7 @@ export class SealFile implements SealStore {
   #allowedBytes = 0;
   #busyTicks: number | null = null;
   #isClosed = false;
+  #lastSaved = Infinity;
 
   constructor(plane: PlaneParts, directory: string, volume: string) {
     this.#plane = plane;
@@ -57,6 +58,9 @@ export class SealFile implements SealStore {
   }
 
   save(extent: number, sums: Uint32Array, failed: () => void): void {
+    // The extents of one scrub mostly ascend, so the file is rarely looked up.
+    if (extent <= this.#lastSaved && this.#busyTicks === null) this.#closeIfDeleted();
+    this.#lastSaved = extent;
     if (!this.#makeRoom((extent + 1) * RECORD_BYTES)) return failed();
     this.#queue.push({ extent, sums, done: (stored) => stored === null && failed() });
     this.#startNext();
@@ -73,6 +77,13 @@ export class SealFile implements SealStore {
     this.#isClosed = true;
     if (this.#fd >= 0) closeQuietly(this.#fd);
     if (this.#busyTicks === null) this.#slab.free();
+  }
+
+  /** Records that are written to a deleted file would be lost at the next restart. */
+  #closeIfDeleted(): void {
+    if (this.#fd < 0 || existsSync(this.#path)) return;
+    closeQuietly(this.#fd);
+    this.#fd = -1;
   }
 
   #makeRoom(bytes: number): boolean {
