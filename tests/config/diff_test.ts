@@ -271,3 +271,8 @@ Deno.test("a running pair can change to majority, but not back or to the other t
     /add that node first/,
   );
 });
+
+Deno.test("a changed schedule of scrubs is shown in words", () => {
+  const { live } = differences([['"20GiB"', '"20GiB"\nverify = "never"']]);
+  assert.deepEqual(live, ['volumes.data.verify was "monthly (default)", becomes "never"']);
+});

@@ -93,7 +93,11 @@ export class Replicas {
     for (const { name, verify } of config.volumes) {
       const managed = this.managed.get(name);
       const group = groupWithVolume(this.#init.config, name);
-      if (managed !== undefined) this.#tune(managed, { ...managed.config, verify }, group);
+      if (managed === undefined || managed.config.verify.never === verify.never) continue;
+      this.#tune(managed, { ...managed.config, verify }, group);
+      const text = `scheduled scrubs are now ${verify.never ? "disabled" : "enabled"} on ` +
+        `${this.#init.node}, because ${config.file} has changed`;
+      this.#note(managed, "info", "config", text);
     }
   }
 

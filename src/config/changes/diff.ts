@@ -7,7 +7,7 @@
 
 import { formatNetwork } from "../values/address.ts";
 import { discreetUrl } from "../sections/notify.ts";
-import { verifyWord } from "../sections/resync.ts";
+import { writtenVerify } from "../sections/resync.ts";
 import type { Change, Differences, GroupChange } from "./change.ts";
 import { formatBrief, formatChange } from "./change_text.ts";
 import { changesSharing, firstChanged, keptResources } from "./resource_changes.ts";
@@ -368,7 +368,7 @@ const DURATION =
 function asWritten(key: string, value: unknown): unknown {
   if (typeof value === "number" && DURATION.test(key)) return formatDuration(value);
   if (typeof value === "number" && /^(size|rateMax)$/.test(key)) return formatSize(value);
-  if (key === "verify") return verifyWord(value) ?? value;
+  if (key === "verify") return writtenVerify(value);
   if (key === "failback" && typeof value === "object") {
     return formatDuration((value as { after: number }).after);
   }

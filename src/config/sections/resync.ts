@@ -7,7 +7,7 @@
 import type { Problems } from "../syntax/problem.ts";
 import { choice, duration, fail, integer, type Reader, readTable, size } from "../syntax/schema.ts";
 import type { TomlTable } from "../syntax/toml.ts";
-import type { ResyncSettings, SplitBrainPolicy } from "../types.ts";
+import type { ResyncSettings, SplitBrainPolicy, VerifySettings } from "../types.ts";
 import { formatSize } from "../syntax/units.ts";
 
 /**
@@ -41,8 +41,16 @@ export const verifyInterval: Reader<number | null> = (value, problems) => {
 };
 
 /** The value of the key `verify` that specifies this interval. */
-export function verifyWord(interval: unknown): string | undefined {
+function verifyWord(interval: unknown): string | undefined {
   return Object.entries(INTERVALS).find(([, each]) => each === interval)?.[0];
+}
+
+/** Describes the keys `verify` and `verify_repair` of a volume, or `verify` of a copy. */
+export function writtenVerify(value: unknown): unknown {
+  if (!(value instanceof Object)) return verifyWord(value) ?? value;
+  const { every, never, repair } = value as VerifySettings;
+  const word = every === null && !never ? "monthly (default)" : verifyWord(every);
+  return `${word}${repair ? ", with verify_repair" : ""}`;
 }
 
 /** Reads the `resync` table of a volume, and applies the defaults. */
