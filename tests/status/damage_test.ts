@@ -13,7 +13,7 @@ Deno.test("a lost block is a critical problem that names its offset and the way 
   const { code, severity, details, remedies } = first(volume({ integrity: INTEGRITY }));
   assert.deepEqual([code, severity], ["data-lost", "critical"]);
   assert.match(details![0]!, /^block 5 at byte offset 20480, .*, and more$/);
-  assert.match(JSON.stringify(remedies), /icheck 5 6 7.*repair data --zero/);
+  assert.match(JSON.stringify(remedies), /icheck 5 6 7.*--keep NODE.*repair data --zero/);
 });
 
 Deno.test("repaired errors and an overdue scrub degrade the verdict", () => {

@@ -35,6 +35,12 @@ function lostData(survey: Survey, volume: VolumeStatus): Problem[] {
     const active = survey.groupOf(volume)?.owner ?? node;
     const repair = `bascule volume repair ${name}`;
     const places = blocks.map((block) => `block ${block} at byte offset ${block * BLOCK_BYTES}`);
+    const hasPeer = survey.replicasOf(volume).length > 1;
+    const olderCopy = manual(
+      active,
+      "If the blocks were lost while a replica was out of sync, that replica may have older " +
+        `content. To use it instead of zeroes, run "${repair} --keep NODE" with its node`,
+    );
     return problem("data-lost", "volume", name, {
       summary: `No up-to-date replica can read ${count(total, "block")} of volume ${name}`,
       details: [places.join(", ") + (total > blocks.length ? ", and more" : "")],
@@ -42,7 +48,9 @@ function lostData(survey: Survey, volume: VolumeStatus): Problem[] {
         "overwritten. All other data is served normally",
       remedies: [
         remedy(
-          "Bring back any replica that is offline, because it may have the blocks",
+          hasPeer
+            ? "Bring back any replica that is offline, because it may have the blocks"
+            : "Check the disk and its connection, because the errors may be temporary",
           run(active, "Try the blocks again, and list those that remain lost", repair),
         ),
         destructive(
@@ -54,6 +62,7 @@ function lostData(survey: Survey, volume: VolumeStatus): Problem[] {
               `"debugfs -R 'ncheck INODE' DEVICE". On any file system, "find DIRECTORY -xdev ` +
               '-type f -exec cat {} + >/dev/null" names the files that cannot be read',
           ),
+          ...(hasPeer ? [olderCopy] : []),
           confirmed(active, "Replace the lost blocks with zeroes", `${repair} --zero`),
           manual(active, "Restore those files from a backup"),
         ),
