@@ -71,9 +71,7 @@ async function runRepair(options: RepairOptions): Promise<number> {
   let left = await repair(directory, name, scope);
   if (zero ? left.lost.length > 0 : keep !== undefined && damageLines(left).length > 0) {
     for (const line of damageLines(left)) printLine(line);
-    if (!zero && left.lost.length > 0) {
-      printLine(`The copy of a lost block on ${keep} may lack acknowledged writes.`);
-    }
+    for (const line of warningLines(options, left)) printLine(line);
     const other = listed(nodes.filter((node) => node !== keep));
     confirm(
       zero
@@ -92,7 +90,7 @@ async function runRepair(options: RepairOptions): Promise<number> {
     `volume ${name}: ${lines.length > 0 ? "damage remains" : `${subject} lost or disputed`}`,
   );
   for (const line of lines) printLine(line);
-  if (lines.length > 0) printLine('"bascule health" shows how to resolve it.');
+  if (lines.length > 0) printLine(adviceLine(options, left));
   return lines.length > 0 ? EXIT.failed : EXIT.done;
 }
 
@@ -112,7 +110,39 @@ function checkUsage({ volume, keep, zero, block, clearErrors }: RepairOptions, n
 }
 
 /** `isUnlisted` is also true for a difference that an older version has recorded. */
-type Remaining = Pick<IntegrityReport, "lost" | "disputed"> & { readonly isUnlisted: boolean };
+type Remaining = Pick<IntegrityReport, "lost" | "disputed"> & {
+  readonly isUnlisted: boolean;
+  /** The node whose replica is disconnected or out of sync. */
+  readonly absent: string | undefined;
+};
+
+type Choice = Pick<RepairOptions, "keep" | "zero">;
+
+/** What an administrator must know before lost blocks are overwritten. */
+export function warningLines({ keep }: Choice, { lost, absent }: Remaining): string[] {
+  if (lost.length === 0) return [];
+  if (keep !== undefined) {
+    return [
+      `The copy of a lost block on ${keep} may lack acknowledged writes. If that disk has ` +
+      "been replaced, the copy is arbitrary data.",
+    ];
+  }
+  return absent === undefined ? [] : [
+    `Warning: the replica on ${absent} is disconnected or out of sync, and may still have these ` +
+    "blocks. The zeroes will overwrite its copies too. If possible, bring it back first.",
+  ];
+}
+
+/** Explains why damage remains. */
+export function adviceLine({ keep, zero }: Choice, { lost, absent }: Remaining): string {
+  if (zero && lost.length === 0) return "--zero does not change disputed blocks. Use --keep NODE.";
+  if (absent !== undefined) {
+    return `The replica on ${absent} is disconnected or out of sync. Check "bascule health".`;
+  }
+  if (keep === undefined) return '"bascule health" shows how to resolve it.';
+  return `${keep} could not supply these blocks, probably because its disk cannot read them. Keep ` +
+    "the other node's version, or use --zero for lost blocks. Then restore the affected files.";
+}
 
 /** Sends an order, waits for its end, and returns the damage that remains within its scope. */
 async function repair(directory: string, volume: string, order: RepairOrder): Promise<Remaining> {
@@ -140,6 +170,7 @@ async function repair(directory: string, volume: string, order: RepairOrder): Pr
       lost: lost.filter((block) => first <= block && block < end),
       disputed: clipped(disputed, first, end),
       isUnlisted: isWhole && (unlisted || isDirty === true),
+      absent: status.peers.find(({ disk }) => disk !== "UpToDate")?.node,
     };
   }
 }
