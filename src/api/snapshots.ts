@@ -21,7 +21,7 @@ export interface Inventory {
   /** The oldest snapshot comes first. */
   readonly snapshots: readonly (SnapshotLabel & {
     readonly nodes: readonly string[];
-    /** The nodes on which the snapshot may hold damage that was later repaired. */
+    /** The nodes on which the snapshot lacks a block, or may hold damage that was later repaired. */
     readonly suspectOn?: readonly string[];
   })[];
   readonly stores: readonly (Omit<StoreReport, "snapshots"> & { readonly node: string })[];

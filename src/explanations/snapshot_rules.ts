@@ -16,6 +16,11 @@ export const SNAPSHOT_RULES = {
     "Check with `bascule snapshot list` whether the other node still has it. Use a larger or " +
       "faster store, or keep fewer snapshots.",
   ),
+  "snapshot-incomplete": actSoon(
+    "A snapshot on this node lacks a block that no replica could supply. Its other data can be " +
+      "read, but a rollback to it is refused on this node.",
+    "Run `bascule health`, and take a new snapshot when no block is lost.",
+  ),
   "snapshot-hook": actSoon(
     "A command that runs before or after a snapshot has failed, or the freeze has.",
     "Check that the application has resumed its work, and correct the command.",

@@ -7,7 +7,7 @@ import type { LayerPort, SnapshotsReport } from "../volume/layer_types.ts";
 import type { VolumeInit } from "../volume/types.ts";
 import type { SnapshotLabel } from "../wire/snapshot_frames.ts";
 import { WriteGate } from "./gate.ts";
-import { BEFORE_REPAIR, isCopyKind } from "./names.ts";
+import { isCopyKind } from "./names.ts";
 import { metadataResponds } from "./outage.ts";
 import { stamped } from "./provenance.ts";
 import { SnapshotReader } from "./reader.ts";
@@ -219,10 +219,8 @@ export class Keeper implements StoreHost {
       this.port.note("warning", "snapshot-dropped", text, { snapshot: name, cause });
       // A store that is configured again still lists the snapshots that its removal voided.
       if (this.isNewlyConfigured && this.store.isOpening) continue;
-      // Two kinds of loss are not kept for the status. Without the base of a copy, the next copy
-      // merely reads more. The snapshot before a repair is bound to be lost if the repaired blocks
-      // are unreadable.
-      if (!isCopyKind(kind) && kind !== BEFORE_REPAIR) this.#lastDrop = text;
+      // The status ignores the base of a copy, because the next copy merely reads more without it.
+      if (!isCopyKind(kind)) this.#lastDrop = text;
     }
   }
 

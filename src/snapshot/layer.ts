@@ -308,8 +308,7 @@ export class SnapshotLayer implements Volume {
         bind: (port) => keeper.port = port,
         beforeResync: (discards, proceed) => this.#safeguard.request(discards, proceed),
         beforeRepair: (proceed) => this.#safeguard.requestForRepair(proceed),
-        dropVoid: (offset, done) =>
-          keeper.gate.whenUnshared(offset, offset + 1, keeper.clock, done),
+        unshare: (offset, done) => keeper.gate.whenUnshared(offset, offset + 1, keeper.clock, done),
         peerMayHaveSnapshots: () => this.#coordinator.peer?.snapshots.length !== 0,
       },
       write: (tag, offset, length, buffer, at, durable, restores) => {

@@ -32,17 +32,18 @@ export function stamped(label: SnapshotLabel, history: DataHistory): SnapshotLab
 
 /**
  * Whether a repair has overwritten the replica since this snapshot. Its chunks in the store are in
- * doubt too, because they may have been preserved after the damage occurred.
+ * doubt too, because they may have been preserved after the damage occurred. A snapshot with a gap
+ * has the mark in its stored label.
  */
-export function isSuspect({ period = 0 }: SnapshotLabel, { overwritten = -1 }: DataHistory) {
-  return period <= overwritten;
+export function isSuspect(label: SnapshotLabel, { overwritten = -1 }: DataHistory) {
+  return label.suspect === true || (label.period ?? 0) <= overwritten;
 }
 
 /** Why a suspect snapshot is not rolled back to, and what to do instead. */
 export function suspectText(name: string, node: string): string {
-  return `snapshot ${name} on ${node} may contain damage that was later repaired on that node. ` +
-    "Move the group to the other node and use the snapshot there, or attach the snapshot to " +
-    "check and copy its data";
+  return `snapshot ${name} on ${node} may contain damage from the disk of that node. ` +
+    "Attach the snapshot to check and copy its data, or move the group to the other node if " +
+    '"bascule snapshot list" reports no damage there';
 }
 
 /** The part of the report by which commands judge the copies at a destination. */

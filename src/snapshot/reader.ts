@@ -1,5 +1,6 @@
 /** Reads the chunks of snapshots while the volume is being written. */
 import { CHUNK_BYTES } from "./format.ts";
+import { hasGapIn } from "./gaps.ts";
 import type { Steps } from "./medium.ts";
 import { ALL_BLOCKS } from "./slot_table.ts";
 import type { Store, StoreHost } from "./store.ts";
@@ -62,8 +63,15 @@ export class SnapshotReader {
       ready.find(({ label }) => label.id === id)
     );
     if (older === undefined || newer === undefined) return () => ALL_BLOCKS;
+    // The write to a void block has never passed this store. The block may be a gap by now.
+    const { port } = this.#host;
+    const hasVoid = port.damageIn(0, port.size()) === "void";
+    const mayLackWrite = (chunk: number) =>
+      hasVoid && port.damageIn(chunk * CHUNK_BYTES, CHUNK_BYTES) === "void" ||
+      newer.label.suspect && table.find(chunk, newer.serial) >= 0;
     return (chunk) =>
-      Math.min((chunk + 1) * CHUNK_BYTES, newer.label.size) > older.label.size
+      Math.min((chunk + 1) * CHUNK_BYTES, newer.label.size) > older.label.size ||
+        mayLackWrite(chunk)
         ? ALL_BLOCKS
         : table.writtenBetween(chunk, older.serial, newer.serial);
   }
@@ -125,7 +133,11 @@ export class SnapshotReader {
     if (slot >= 0) yield medium.readSlot(table, slot, buffer);
     if (snapshot.state !== "ready") return false;
     if (slot < 0) return isReadable;
-    if (table.matches(slot, medium.buffer(buffer))) return true;
+    const [data, start] = [medium.buffer(buffer), chunk * CHUNK_BYTES];
+    if (table.matches(slot, data)) return true;
+    if (table.matches(slot, data, true)) {
+      return !hasGapIn(data, read.from - start, Math.min(read.end, snapshot.label.size) - start);
+    }
     this.#store.dropReaders(chunk, slot, {
       cause: "store-damaged",
       text: "data in the store is damaged",

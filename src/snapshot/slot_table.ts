@@ -98,16 +98,16 @@ export class SlotTable {
     return mask;
   }
 
-  /** Whether this is the data that was written to the slot. */
-  matches(slot: number, data: Uint8Array): boolean {
-    return crc32(data) === this.#sums[slot];
+  /** Whether this is the data that was written to the slot, with or without gaps (`gaps.ts`). */
+  matches(slot: number, data: Uint8Array, hasGaps = false): boolean {
+    return sumOf(data, hasGaps) === this.#sums[slot];
   }
 
   /** Takes a free slot, which must exist. Its entry is not found until it is published. */
-  reserve(chunk: number, serial: number, data: Uint8Array): number {
+  reserve(chunk: number, serial: number, data: Uint8Array, hasGaps = false): number {
     const slot = this.#serials.indexOf(0, this.#firstFree);
     this.#firstFree = slot + 1;
-    this.#set(slot, chunk, serial, crc32(data));
+    this.#set(slot, chunk, serial, sumOf(data, hasGaps));
     this.#written[slot] = 0;
     return slot;
   }
@@ -212,4 +212,8 @@ export class SlotTable {
   #bucket(chunk: number): number {
     return chunk % this.#heads.length;
   }
+}
+
+function sumOf(data: Uint8Array, hasGaps: boolean): number {
+  return hasGaps ? ~crc32(data) >>> 0 : crc32(data);
 }

@@ -1,5 +1,5 @@
 /**
- * The snapshots of one replica. A snapshot is either exact or gone:
+ * The snapshots of one replica. A read of a snapshot is either exact or fails:
  *
  * - A chunk is overwritten only after its copy, and then the entry for the copy, are durable.
  * - A snapshot enters the header only after the volume's disk has been flushed.
@@ -8,19 +8,11 @@
  *   is removed from the superblock before any write bypasses the store.
  */
 import type { Cause, Fault } from "../base/causes.ts";
-import type { LayerPort } from "../volume/layer_types.ts";
 import type { SnapshotLabel, StoreReport } from "../wire/snapshot_frames.ts";
-import {
-  CHUNK_BYTES,
-  MAX_SNAPSHOTS,
-  PAGE_BYTES,
-  slotOffset,
-  slotsIn,
-  type StoreHeader,
-} from "./format.ts";
+import { CHUNK_BYTES, MAX_SNAPSHOTS, slotOffset, slotsIn, type StoreHeader } from "./format.ts";
+import { type SalvageHost, salvaging } from "./gaps.ts";
 import { Medium, type Step, type Steps } from "./medium.ts";
 import { BEFORE_DISCARD, BEFORE_RESYNC } from "./names.ts";
-import { diskResponds } from "./outage.ts";
 import { isSuspect } from "./provenance.ts";
 import { SlotTable } from "./slot_table.ts";
 import { BATCH_CHUNKS, type Outcome, type StoreIo } from "./types.ts";
@@ -28,19 +20,16 @@ import { BATCH_CHUNKS, type Outcome, type StoreIo } from "./types.ts";
 /** A snapshot for which chunks are being preserved. */
 export interface Snapshot {
   readonly serial: number;
-  readonly label: SnapshotLabel;
+  label: SnapshotLabel;
   state: "cut" | "flushed" | "ready" | "deleted";
   /** The callback to call when the snapshot's creation or deletion has finished. */
   waiter: Outcome | null;
 }
 
 /** What a store needs from the rest of the layer. */
-export interface StoreHost {
+export interface StoreHost extends SalvageHost {
   readonly volume: string;
   readonly io: StoreIo;
-  readonly port: LayerPort;
-  /** See `Lending.borrow`. */
-  borrow(ids: readonly string[], offset: number, done: (data: Uint8Array | null) => void): void;
   /** Up to `most` different chunks that writes are waiting for. */
   wanted(most: number): number[];
   /** Waiting writes may be able to proceed. */
@@ -173,12 +162,9 @@ export class Store {
     this.work();
   }
 
-  /** Drops the snapshots that read a chunk from this slot, or from the disk if the slot is -1. */
+  /** Drops the snapshots that read a chunk from this slot. */
   dropReaders(chunk: number, slot: number, why: Fault): void {
-    this.#drop(
-      this.#snapshots.filter(({ serial }) => this.table.find(chunk, serial) === slot),
-      why,
-    );
+    this.#drop(this.#readers(chunk, slot), why);
   }
 
   /** Drops all snapshots without using the store again. Writes proceed once the token is gone. */
@@ -363,43 +349,44 @@ export class Store {
     yield chunks.map((chunk, i) =>
       medium.readChunk(chunk, 0, this.#extent, i, () => unreadable.push(chunk))
     );
+    const gaps = new Map<number, number>();
     for (const [i, chunk] of chunks.entries()) {
       const isVoid = this.#host.port.damageIn(chunk * CHUNK_BYTES, CHUNK_BYTES) === "void";
-      if (!isVoid && (!unreadable.includes(chunk) || (yield* this.#salvaging(chunk, i)))) continue;
-      yield diskResponds(this.#host.port);
-      const text = `the disk cannot be read at offset ${chunk * CHUNK_BYTES}`;
-      return this.dropReaders(chunk, -1, { cause: "disk-io", text });
+      if (unreadable.includes(chunk)) this.#host.port.readFailed(chunk);
+      else if (!isVoid) continue;
+      const ids = this.#readers(chunk, -1).map(({ label }) => label.id);
+      const salvage = { chunk, buffer: i, extent: this.#extent, ids };
+      const gap = yield* salvaging(this.#host, medium, salvage);
+      if (gap >= 0) gaps.set(chunk, gap);
     }
-    const slots = chunks.map((chunk, i) => table.reserve(chunk, serial, medium.buffer(i)));
+    const slots = chunks.map((chunk, i) =>
+      table.reserve(chunk, serial, medium.buffer(i), gaps.has(chunk))
+    );
     this.copied += slots.length;
     yield medium.writeSlots(table, slots);
+    // Only now may a header overwrite the buffers.
+    for (const [chunk, gap] of gaps) yield* this.#markingIncomplete(chunk, gap);
     yield medium.writeEntries(table, slots);
     for (const slot of slots) table.publish(slot);
     this.#host.progressed();
   }
 
-  /** Reads a chunk block by block, and borrows the unreadable blocks. Returns whether it is whole. */
-  *#salvaging(chunk: number, buffer: number): Steps<boolean> {
-    const [{ medium, table }, host, start] = [this, this.#host, chunk * CHUNK_BYTES];
-    const ids = this.#snapshots.filter(({ serial }) => table.find(chunk, serial) < 0)
-      .map(({ label }) => label.id);
-    host.port.readFailed(chunk);
-    host.port.heal(chunk);
-    for (let at = start; at < Math.min(start + CHUNK_BYTES, this.#extent); at += PAGE_BYTES) {
-      let isMissing = false;
-      yield medium.readChunk(chunk, at, at + PAGE_BYTES, buffer, () => isMissing = true, true);
-      if (!isMissing) continue;
-      if (host.port.damageIn(at, PAGE_BYTES) !== null) return false;
-      yield (next) =>
-        host.borrow(ids, at, (data) => {
-          isMissing = data === null;
-          // After a failure, the memory may belong to the next store.
-          if (data !== null && this.failure === null) medium.buffer(buffer).set(data, at - start);
-          next();
-        });
-      if (isMissing) return false;
+  /** The mark is durable before the gap is, so that no rollback begins that cannot finish. */
+  *#markingIncomplete(chunk: number, offset: number): Steps {
+    const fresh = this.#readers(chunk, -1)
+      .filter(({ label }) => !label.suspect && offset < label.size);
+    if (fresh.length === 0) return;
+    for (const snapshot of fresh) {
+      const { name } = snapshot.label = { ...snapshot.label, suspect: true };
+      const text = `snapshot ${name} lacks the unreadable block at offset ${offset}`;
+      this.#host.port.note("warning", "snapshot-incomplete", text, { snapshot: name, offset });
     }
-    return true;
+    this.#host.changed();
+    yield* this.#saving();
+  }
+
+  #readers(chunk: number, slot: number): Snapshot[] {
+    return this.#snapshots.filter(({ serial }) => this.table.find(chunk, serial) === slot);
   }
 
   #drop(snapshots: readonly Snapshot[], why: Fault): void {

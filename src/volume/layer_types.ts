@@ -34,8 +34,8 @@ export interface LayerHooks {
   beforeResync(discards: boolean, proceed: () => void): void;
   /** A repair will overwrite blocks that a verification found to differ. */
   beforeRepair(proceed: () => void): void;
-  /** Durably drops the snapshots that share the void block at this offset. `done` may run at once. */
-  dropVoid(offset: number, done: () => void): void;
+  /** Records the void block at this offset as a gap in the snapshots. `done` may run at once. */
+  unshare(offset: number, done: () => void): void;
   /** Whether a write may use space in the store of the other replica. */
   peerMayHaveSnapshots(): boolean;
 }

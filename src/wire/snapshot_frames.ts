@@ -22,7 +22,7 @@ export interface SnapshotLabel {
   readonly generation?: string;
   /** Whether the replica had already left `generation`, but had no writes of its own since then. */
   readonly apart?: boolean;
-  /** Only in the report of one replica: the snapshot may hold damage that was repaired there. */
+  /** On this replica, the snapshot lacks a block or may hold damage that was later repaired. */
   readonly suspect?: boolean;
 }
 

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { adviceLine, warningLines } from "../../src/cli/volume/volume_repair.ts";
 
-const LOST = { lost: [5], disputed: [], isUnlisted: false, absent: undefined, hasStore: false };
+const LOST = { lost: [5], disputed: [], isUnlisted: false, absent: undefined };
 const DISPUTED = { ...LOST, lost: [], disputed: [5, 1] };
 const ZERO = { keep: undefined, zero: true };
 
@@ -15,9 +15,4 @@ Deno.test("a choice that has no effect is explained", () => {
   // Breaks when the command refers to the health report, which recommends the same command.
   assert.match(adviceLine({ keep: "a", zero: false }, DISPUTED), /^a could not supply/);
   assert.match(adviceLine(ZERO, DISPUTED), /Use --keep/);
-});
-
-Deno.test("the loss of snapshots is announced before lost blocks are overwritten", () => {
-  assert.match(warningLines(ZERO, { ...LOST, hasStore: true })[0]!, /snapshot .* DROPPED/);
-  assert.deepEqual(warningLines({ keep: "a", zero: false }, { ...DISPUTED, hasStore: true }), []);
 });

@@ -90,7 +90,8 @@ const TABLE: readonly (readonly [name: string, finder: Finder, ...changes: Chang
     "false",
   ]],
   ["void-block-in-snapshot", "voidUnderSnapshots", ["snapshot/reader.ts", '!== "void"', '!== ""']],
-  ["void-block-preserved", "voidUnderSnapshots", ["snapshot/store.ts", '=== "void"', '=== ""']],
+  ["void-block-preserved", "voidUnderSnapshots", ["snapshot/store.ts", "(!isVoid)", "(true)"]],
+  ["gap-returned", "voidUnderSnapshots", ["snapshot/store.ts", "gaps.has(chunk)", "false"]],
   ["snapshot-outlasts-void", "voidUnderSnapshots", [
     "volume/target/repair_server.ts",
     "!kept.has(block)",

@@ -4,7 +4,9 @@ import type { TimedFault } from "../../src/sim/faults/faults.ts";
 import type { Mutation } from "./mutation.ts";
 
 const STORE = "snapshot/store.ts";
-const SLOTS = "    yield medium.writeSlots(table, slots);\n";
+const SLOTS = "    yield medium.writeSlots(table, slots);\n" +
+  "    // Only now may a header overwrite the buffers.\n" +
+  "    for (const [chunk, gap] of gaps) yield* this.#markingIncomplete(chunk, gap);\n";
 const ENTRIES = "    yield medium.writeEntries(table, slots);\n";
 const PUBLISH =
   "    for (const slot of slots) table.publish(slot);\n    this.#host.progressed();\n";

@@ -142,7 +142,7 @@ async function list(subject: Subject, json: boolean): Promise<number> {
 }
 
 function damageText(name: string, nodes: readonly string[]): string {
-  return `snapshot ${name} on ${nodes.join(" and ")} may contain damage that was later repaired`;
+  return `snapshot ${name} on ${nodes.join(" and ")} may contain damage from the disk`;
 }
 
 /** Volumes that lack the snapshot are skipped, so that the command can be repeated. */

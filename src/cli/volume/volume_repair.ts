@@ -114,29 +114,20 @@ type Remaining = Pick<IntegrityReport, "lost" | "disputed"> & {
   readonly isUnlisted: boolean;
   /** The node whose replica is disconnected or out of sync. */
   readonly absent: string | undefined;
-  readonly hasStore: boolean;
 };
 
 type Choice = Pick<RepairOptions, "keep" | "zero">;
 
 /** What an administrator must know before lost blocks are overwritten. */
-export function warningLines({ keep }: Choice, { lost, absent, hasStore }: Remaining): string[] {
+export function warningLines({ keep }: Choice, { lost, absent }: Remaining): string[] {
   if (lost.length === 0) return [];
-  const snapshots = hasStore
-    ? [
-      "Warning: every snapshot that shares a lost block is DROPPED, on all nodes. Copy any files " +
-      "that you need from the snapshots first.",
-    ]
-    : [];
   if (keep !== undefined) {
     return [
-      ...snapshots,
       `The copy of a lost block on ${keep} may lack acknowledged writes. If that disk has ` +
       "been replaced, the copy is arbitrary data.",
     ];
   }
-  return absent === undefined ? snapshots : [
-    ...snapshots,
+  return absent === undefined ? [] : [
     `Warning: the replica on ${absent} is disconnected or out of sync, and may still have these ` +
     "blocks. The zeroes will overwrite its copies too. If possible, bring it back first.",
   ];
@@ -180,7 +171,6 @@ async function repair(directory: string, volume: string, order: RepairOrder): Pr
       disputed: clipped(disputed, first, end),
       isUnlisted: isWhole && (unlisted || isDirty === true),
       absent: status.peers.find(({ disk }) => disk !== "UpToDate")?.node,
-      hasStore: status.store !== undefined,
     };
   }
 }

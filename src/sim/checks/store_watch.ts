@@ -53,6 +53,8 @@ export class StoreWatch {
   /** Whether the token may have been removed since the store was last open. */
   #mayLackToken = false;
   #readErrors = 0;
+  /** The chunks that may have gaps, because a read from the disk has failed. */
+  readonly #unreadChunks = new Set<number>();
 
   /** The replicas of a volume share `common`, which receives the images of reported snapshots. */
   constructor(store: StoreDisk, common: Map<string, Image>) {
@@ -111,6 +113,7 @@ export class StoreWatch {
       const label = layer.snapshots.find((each) => each.id === id);
       if (data === null) {
         if (label === undefined || errors !== this.#readErrors || this.mayWithhold(chunk)) return;
+        if (label.suspect && this.#unreadChunks.has(chunk)) return;
         throw this.#violation("S4", id, `is listed, but chunk ${chunk} cannot be read`);
       }
       if (label === undefined) throw this.#violation("S1", id, "can be read although it is gone");
@@ -151,6 +154,7 @@ export class StoreWatch {
       readData: (offset, length, at, done) =>
         store.readData(offset, length, at, (errno) => {
           if (errno !== 0) this.#readErrors++;
+          if (errno !== 0) this.#unreadChunks.add(Math.floor(offset / CHUNK_BYTES));
           done(errno);
         }),
     };

@@ -6,6 +6,7 @@
  * superblock periodically, so little work is repeated after an interruption or a restart.
  */
 
+import { count } from "../../base/format.ts";
 import type { Audit } from "../../wire/audit.ts";
 import type { BlockSums, Runs } from "../../wire/block_frames.ts";
 import type { VolumeContext } from "../context.ts";
@@ -291,9 +292,13 @@ export class Verify extends BlockWalk {
       const found = differing === 0
         ? `the replicas on ${node} and ${peerNode} are identical`
         : repaired
-        ? `${differing} blocks differed on ${node} and ${peerNode}, and are repaired`
-        : `${differing} blocks differ on ${node} and ${peerNode}`;
-      const left = unread > 0 ? `, not counting ${unread} blocks that neither node can read` : "";
+        ? `${
+          count(differing, "block")
+        } differed on ${node} and ${peerNode}, and the repair is complete`
+        : `the replicas on ${node} and ${peerNode} differ in ${count(differing, "block")}`;
+      const left = unread > 0
+        ? `, not counting ${count(unread, "block")} that neither node can read`
+        : "";
       const fix = level === "error" ? '. Run "bascule health", which shows what to do' : "";
       const text = `verification finished: ${found}${left}${fix}`;
       this.context.logEvent(level, "verify-done", text, { differing, repair });

@@ -98,7 +98,7 @@ export class RepairServer {
     const [kept, proceed] = [new Set(told.lost.filter((_, i) => i % 2 === 0)), obstacle()];
     for (const block of damage.lostIn()) {
       if (!kept.has(block) && damage.isVoid(block)) {
-        layer?.dropVoid(block * BLOCK_BYTES, obstacle());
+        layer?.unshare(block * BLOCK_BYTES, obstacle());
       }
     }
     proceed();
