@@ -15,6 +15,7 @@ import {
   refused,
   snapshot,
   SNAPSHOT_TOOLS,
+  snapshotUri,
   waitForProblem,
   waitForStores,
 } from "./snapshots.ts";
@@ -131,6 +132,7 @@ long(e2eTest)(
         [],
       );
 
+      await snapshot(alpha, "create", "kept");
       disks[0].rot(2 * MIB);
       for (const disk of disks) [disk.breakSector(3 * MIB), disk.dropCache()];
       await scrub(cluster);
@@ -153,7 +155,13 @@ long(e2eTest)(
       await must(alpha.command(..."volume repair data --keep beta --yes".split(" ")));
       truth.fill(0, 3 * MIB, 3 * MIB + BLOCK);
       await assertMedia();
+      assert.match(await snapshot(alpha, "list"), /kept on alpha and beta may contain damage/);
       for (const node of [alpha, beta]) {
+        const read = (at: number) =>
+          must(["qemu-io", "-rfraw", `-cread -v ${at} 8`, snapshotUri(node, "kept")]);
+        await assert.rejects(read(3 * MIB));
+        const beside = truth.slice(3 * MIB + BLOCK).slice(0, 8).toHex();
+        assert.match((await read(3 * MIB + BLOCK)).replaceAll(" ", ""), new RegExp(beside));
         await must(node.command("volume", "repair", "data", "--clear-errors"));
       }
       await cluster.until("the problems have ended", async () =>

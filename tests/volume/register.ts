@@ -335,7 +335,8 @@ export class History {
       for (const block of request.blocks) {
         const open = this.open.get(block)!;
         if (open.delete(request.value)) {
-          this.truth.set(block, request.value);
+          // Overlapping writes take effect in the order of arrival, whichever is answered first.
+          this.truth.set(block, Math.max(request.value, this.truth.get(block)!));
           this.served.get(block)!.add(request.value);
         } else if (!this.served.get(block)!.has(request.value) && !this.lossy) {
           this.violations.push(
@@ -403,10 +404,28 @@ export class History {
     if (value > this.flushed.get(block)!) this.flushed.set(block, value);
   }
 
+  /**
+   * A write that all members have can wait for the damage list before it is answered. Once a read has
+   * returned its data, it must survive as if it had been acknowledged.
+   */
+  #noteVisible(block: number, value: number): void {
+    const { world: { nodes }, register: { upToDate } } = this.#cluster;
+    const open = this.open.get(block)!;
+    if (!open.has(value) || value < this.truth.get(block)!) return;
+    if (!nodes.some(({ notes }) => notes.some(({ rule }) => rule === "data-lost"))) return;
+    const members = nodes.filter(({ replicaId }) => upToDate.includes(replicaId));
+    if (members.some(({ disk }) => disk.get(block) !== value)) return;
+    this.truth.set(block, value);
+    for (const each of open) {
+      if (each <= value && open.delete(each)) this.served.get(block)!.add(each);
+    }
+  }
+
   #checkRead(request: Request): void {
     const data = this.#cluster.world.dataOf(request);
     request.blocks.forEach((block, i) => {
       const found = data[i]!;
+      this.#noteVisible(block, found);
       if (found !== this.truth.get(block) && !this.lossy) {
         this.violations.push(
           `read of block ${block} found ${found}, acknowledged is ${this.truth.get(block)}`,

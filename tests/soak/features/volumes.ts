@@ -80,7 +80,7 @@ export const volumes: Feature = {
         const replica = `volume ${name} on ${server.name}`;
         const expected = 1024 * toml.numberAfter(site, toml.sizeKey(name));
         assert.equal(size, expected, `${replica} has ${size} bytes instead of ${expected}`);
-        if (verified && mayHaveMetBadSectors(site, name, verified.at)) continue;
+        if (verified?.repaired && mayHaveMetBadSectors(site, name, verified.at)) continue;
         assert.ok(!verified?.differing, `the verification of ${replica} found differences`);
       }
     }
