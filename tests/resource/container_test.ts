@@ -7,6 +7,7 @@ import { ContainerKind } from "../../src/resource/kinds/container.ts";
 import { findingsOf } from "../../src/resource/host/findings.ts";
 import { healthCheckTime } from "../../src/resource/kinds/container_engine.ts";
 import { forRunner } from "../../src/resource/runner/resource.ts";
+import { Child } from "../../src/resource/process/child.ts";
 import { MissingPrerequisite } from "../../src/resource/process/prerequisite_watch.ts";
 import {
   eventually,
@@ -189,6 +190,13 @@ withDirectory("the guard freezes and ends a container that a daemon runs", async
 
 withDirectory("a failed container is explained by the output of its last run", async (dir) => {
   const config = engine(dir, `logs) echo "fatal: db://a:b@c" >&2 ;; container) is exited 0 ;;`);
+  // The resource does not wait for a command that it kills, but the kill must not outlast the test.
+  await using kills = new AsyncDisposableStack();
+  const { kill } = Child.prototype;
+  kills.defer(() => void (Child.prototype.kill = kill));
+  Child.prototype.kill = function () {
+    return kills.adopt(kill.call(this), (killed) => killed);
+  };
   const lines = new Set<string>();
   const context = testContext({ printed: (_, line) => void lines.add(line) });
   const kind = new ContainerKind(config, context);
