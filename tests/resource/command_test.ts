@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import type { CommandResource } from "../../src/config/types.ts";
 import { sleep } from "../../src/os/process/timers.ts";
 import { runCommand } from "../../src/resource/process/child.ts";
+import { markedProcesses } from "../../src/resource/process/marked.ts";
 import { CommandKind } from "../../src/resource/kinds/command.ts";
 import {
   eventually,
@@ -274,6 +275,23 @@ withDirectory(
     assert.deepEqual(await kind.stop(never(), false), { clean: true });
   },
 );
+
+withDirectory("a stop command is not mistaken for the service by a late scan", async (dir) => {
+  // Breaks when the exit of the stop command counts as proof that the service has ended.
+  const commands = config({
+    start: sh(`echo $$ >${dir}/starting; ${untilHeard(dir)}`),
+    stop: sh(`[ ! -e ${dir}/heard ] || sleep 1; exit 1`),
+    status: sh("exit 1"),
+  });
+  const kind = new CommandKind(commands, testContext({ instance: dir }));
+  const starting = kind.start(never());
+  await numberIn(`${dir}/starting`);
+  // A scan that many callers have shared delays the next one.
+  await Promise.all(Array.from({ length: 10 }, () => markedProcesses(null, dir)));
+  await Deno.writeTextFile(`${dir}/heard`, "");
+  await starting;
+  await assert.rejects(kind.stop(never(), false), /exited with code 1/);
+});
 
 withDirectory(
   "a forced stop skips the stop command if the service has already stopped",

@@ -64,7 +64,7 @@ export class CommandKind implements ResourceKind {
     }, signal);
     if (!adopted) return;
     this.#begun = true;
-    this.#processes.started();
+    await this.#processes.started();
   }
 
   /**
@@ -89,7 +89,7 @@ export class CommandKind implements ResourceKind {
       const enclosure = this.#context.guard?.enclosure();
       const outlets = outletsOf(this.#context, this.#config.id);
       const { code, text } = await this.#run(this.#config.start, signal, { enclosure, outlets });
-      this.#processes.started();
+      await this.#processes.started();
       if (code !== 0) throw new Error(text);
     } catch (error) {
       if (wasNotRun(error)) this.#begun = begun;
@@ -135,7 +135,7 @@ export class CommandKind implements ResourceKind {
       onLine: (line) => this.#context.log("debug", `${id}: ${line}`),
     });
     if (code === 0) {
-      this.#processes.runs();
+      await this.#processes.runs();
       return { state: "running" };
     }
     if (DEAD.includes(code)) return { state: "failed", dead: true, reason: text };

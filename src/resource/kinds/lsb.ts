@@ -47,9 +47,9 @@ export class LsbKind extends ProbingScriptKind {
     return result;
   }
 
-  protected override adopted(): void {
+  protected override async adopted(): Promise<void> {
     if (this.#processes.epoch === null) this.#processes.starting(this.context.epoch?.());
-    this.#processes.started();
+    await this.#processes.started();
   }
 
   async preflight(before: Earlier): Promise<void> {
@@ -64,14 +64,14 @@ export class LsbKind extends ProbingScriptKind {
   protected async act(action: ScriptAction, signal: AbortSignal): Promise<Outcome> {
     if (action === "start") this.#processes.starting(this.context.epoch?.());
     const { code, text } = await this.run(action, {}, signal);
-    if (action === "start") this.#processes.started();
+    if (action === "start") await this.#processes.started();
     return outcomeOf(code, withMeaning(text, FAILURE[code]));
   }
 
   protected async checkStatus(signal: AbortSignal, _probe: boolean): Promise<Health> {
     const { code, text } = await this.run("status", {}, signal);
     if (code === 0) {
-      this.#processes.runs();
+      await this.#processes.runs();
       return { state: "running" };
     }
     const reason = withMeaning(text, STATUS[code]);

@@ -48,7 +48,7 @@ export abstract class ProbingScriptKind extends ScriptKind {
           await super.start(signal);
         },
       }, signal);
-      if (adopted) this.adopted();
+      if (adopted) await this.adopted();
     });
     if (unit !== undefined) await this.#units.started(await showUnit(unit, signal), signal);
   }
@@ -88,7 +88,7 @@ export abstract class ProbingScriptKind extends ScriptKind {
   }
 
   /** Called when a start has found the service already running. */
-  protected adopted(): void {}
+  protected async adopted(): Promise<void> {}
 
   #unit(): string | undefined {
     return hasSystemd() ? unitOfScript(this.commands()[0]?.[0] ?? "") : undefined;

@@ -16,13 +16,10 @@ import { StartMark } from "./start_mark.ts";
 export class OwnProcesses {
   readonly #id: string;
   readonly #instance: string | undefined;
-  /** The processes seen so far. Scanning takes milliseconds, so starts do not wait for it. */
+  /** The processes seen so far. */
   #seen: Promise<readonly ProcessIdentity[]>;
   #isSettled = true;
-  /**
-   * Under a guard, a status or stop command that runs during a scan can be distinguished from the
-   * service.
-   */
+  /** Only under a guard can the service be distinguished from its status and stop commands. */
   readonly #origin: Origin;
   readonly #mark: StartMark;
   #epoch: number | null;
@@ -58,20 +55,20 @@ export class OwnProcesses {
   }
 
   /** Scans for the service's processes after a start has finished. */
-  started(): void {
+  async started(): Promise<void> {
     this.#isSettled = false;
     this.#seen = this.#seen.then((earlier) => earlier.filter(isRunning));
-    this.#scan();
+    await this.#scan();
   }
 
   /**
    * Scans once more at the first successful status, to include the processes that the service has
    * started since.
    */
-  runs(): void {
+  async runs(): Promise<void> {
     if (this.#isSettled) return;
     this.#isSettled = true;
-    this.#scan();
+    await this.#scan();
   }
 
   /** Whether processes of the service were seen, and all of them have exited. */
@@ -80,13 +77,18 @@ export class OwnProcesses {
     return seen.length > 0 && !seen.some(isRunning) && (await this.#find("any")).length === 0;
   }
 
-  #scan(): void {
+  /**
+   * A scan takes milliseconds, so under a guard it runs in the background. Without a guard, it must
+   * finish before the next command, whose exit would otherwise count as the end of the service.
+   */
+  async #scan(): Promise<void> {
     const found = this.#find(this.#origin).catch(() => []);
     this.#seen = Promise.all([this.#seen, found]).then((all) => {
       const seen = all.flat();
       if (this.#epoch !== null) this.#mark.write({ epoch: this.#epoch, seen });
       return seen;
     });
+    if (this.#origin === "any") await this.#seen;
   }
 
   async #find(origin: Origin): Promise<readonly ProcessIdentity[]> {
