@@ -1,7 +1,13 @@
 /** Mutations of the volume rules for dirty bits, FLUSH, the storage ID, resync and failed disks. */
 
 import type { Mutation } from "./mutation.ts";
-import { AWAY_WITHOUT_POWER, growInDoubt, LOSES_ITS_CACHE, SERVES_FROM_CACHE } from "./worlds.ts";
+import {
+  AWAY_WITHOUT_POWER,
+  BUSY_RESYNC,
+  growInDoubt,
+  LOSES_ITS_CACHE,
+  SERVES_FROM_CACHE,
+} from "./worlds.ts";
 
 const FLUSHES = "src/volume/requests/flush.ts";
 const IN_FLIGHT = "src/volume/requests/operations.ts";
@@ -38,7 +44,8 @@ export const RESYNC_MUTATIONS: readonly Mutation[] = [
   {
     number: 21,
     name: "resync-overtakes-writes",
-    seeds: 300,
+    seeds: 40,
+    world: BUSY_RESYNC,
     patches: [{
       file: "src/volume/copying/block_walk.ts",
       before: "    if (this.table.enter(op)) this.start(op);\n",

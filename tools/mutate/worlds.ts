@@ -49,6 +49,17 @@ export const SLOW_LOG: DirectedWorld = {
   ],
 };
 
+/** Resyncs read the same blocks to which the Primary's slow disk has not yet finished writing. */
+export const BUSY_RESYNC: DirectedWorld = {
+  options: { duration: 70_000, clients: 6, depth: 4, think: 20, writes: 0.9 },
+  faults: [
+    { at: 20_000, fault: "slowDisk", node: "n1", volume: "data", latency: [1, 300], for: 45_000 },
+    ...[20_000, 35_000, 50_000].map((
+      at,
+    ) => ({ at, fault: "kill", node: "n2", down: 7000 } as const)),
+  ],
+};
+
 /** A replica with a slow disk rejoins after a restart. */
 export const SLOW_JOIN: DirectedWorld = {
   options: { clients: 3, think: 100 },
