@@ -219,6 +219,7 @@ export class DiskIo {
   /** See `VolumeIo.flush`. */
   flush(tag: number): void {
     const operation = this.#begin(tag, RequestKind.Flush, 0, null, -1, true);
+    operation.succeeded = this.#files.sectors?.flushing();
     this.writeBehind.forget();
     this.#engine.flush(this.#files.dataFd, this.#operations.begin(operation, 0));
   }
@@ -322,7 +323,7 @@ export class DiskIo {
     const { tag, pool } = operation;
     if (operation.proves) this.completions++;
     if (operation.proves && operation.kind === RequestKind.Read) this.readCompletions++;
-    if (errno !== 0 && operation.kind !== RequestKind.Read) this.#files.sectors?.abandon();
+    if (errno !== 0 && operation.kind !== RequestKind.Read) this.#files.sectors?.failed();
     if (errno !== 0) restoreReadahead(this.#files.dataFd);
     this.#free.push(operation);
     if (pool === this.#meta) this.#startWaitingMeta();

@@ -7,7 +7,7 @@
  * | a digest of the places where file systems begin | after a clean close |
  * | the device's write counter, or the file's modification time | after a clean close |
  * | the device's write counter is above zero | at the first open after a boot |
- * | checksums of superblock sectors, see `sector_watch.ts` | after a crash of the agent |
+ * | checksums of superblock sectors, see `sector_watch.ts` | after a crash of the agent or a disk failure |
  *
  * Missing evidence is never an alarm: older programs leave none, and a power loss destroys some.
  */
@@ -93,8 +93,7 @@ export class ChangeDetector {
 
   /**
    * Checks the locked disk for outside changes before the agent writes to it, and starts watching
-   * it. If `lostCache` is true, the disk may have dropped the agent's writes, so its content proves
-   * nothing.
+   * it. If `lostCache` is true, the disk may have dropped the agent's unflushed writes.
    */
   open(found: FoundSuperblock, lostCache: boolean): Verdict {
     const { superblock } = found;
@@ -167,7 +166,8 @@ export class ChangeDetector {
         return `${disk} was written between the boot and the start of the agent`;
       }
     }
-    return lostCache ? null : this.#judgeContent(superblock, closed?.digest);
+    if (lostCache) return this.#judgeSectors(superblock.watch, lostCache);
+    return this.#judgeContent(superblock, closed?.digest);
   }
 
   #judgeContent({ size, watch }: Superblock, digest: string | undefined): string | null {
@@ -176,7 +176,12 @@ export class ChangeDetector {
     if (present !== undefined && present !== digest) {
       return `the content of ${disk} has changed since the agent closed it`;
     }
-    return this.sectors.differs(watch)
+    return this.#judgeSectors(watch, false);
+  }
+
+  #judgeSectors(watch: string | undefined, lostCache: boolean): string | null {
+    const { disk } = this.#init;
+    return this.sectors.differs(watch, lostCache)
       ? `a file system's superblock on ${disk} has changed since the agent last ran`
       : null;
   }

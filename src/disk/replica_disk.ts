@@ -218,7 +218,10 @@ export function useReplica(
       detector.opened();
       stateFile.save(metadata, identity);
     },
-    cacheLost: () => stateFile.cacheLost(),
+    cacheLost: () => {
+      detector.sectors.failed();
+      stateFile.cacheLost();
+    },
     growing: (size) => stateFile.growing(size),
     grown: (size) => stateFile.save(headAt(size), identity),
     closed: (size) => stateFile.save(closedHead = headAt(size), identity),

@@ -6,19 +6,27 @@
  * The file is in the runtime directory and is never synced, so it is valid in one boot only. It holds
  * 64-bit floats: the checksums of the boot id and of the superblock's `watch`, then for each sector
  * its offset and its checksums before and after the latest write.
+ *
+ * After a failure of the disk, a sector has further rows for all contents since the last flush. The
+ * second float then has a different value, so that older versions ignore the file.
  */
 import { crc32 } from "node:zlib";
 import { writeAt } from "../os/disk/durable_file.ts";
 import { contentStarts } from "./content_starts.ts";
 import { tryReadAt } from "./disk_content.ts";
+import { SectorHistory, UNKNOWN } from "./sector_history.ts";
 
 const SECTOR = 512;
 /** From the start of a file system: the superblocks of XFS, of ext2 to ext4, and of btrfs. */
 const SUPERBLOCKS = [0, 1024, 65536];
 const HEADER = 2;
 const ROW = 3;
-/** In place of a checksum: the sector may hold anything. */
-const UNKNOWN = -1;
+const FLOAT = Float64Array.BYTES_PER_ELEMENT;
+
+/** The second float of a file that was written after a failure. */
+function afterFailure(watchSum: number): number {
+  return -1 - watchSum;
+}
 
 /** The sectors of one replica's disk. */
 export class SectorWatch {
@@ -27,6 +35,8 @@ export class SectorWatch {
   readonly #boot: number;
   #table: Float64Array = new Float64Array(0);
   #file: Deno.FsFile | null = null;
+  #history = new SectorHistory();
+  #hasFailed = false;
 
   /** `path`: of the file with the checksums. */
   constructor(path: string, disk: string, bootId: string) {
@@ -42,17 +52,17 @@ export class SectorWatch {
 
   /**
    * Whether a sector has changed since the agent left it. `id` is the superblock's `watch` field.
+   * If the disk has lost its cache, only a file that was written after that failure is evidence.
    */
-  differs(id: string | undefined): boolean {
+  differs(id: string | undefined, lostCache: boolean): boolean {
     const table = this.#read();
-    if (id === undefined || table[0] !== this.#boot || table[1] !== crc32(id)) return false;
-    for (let row = HEADER; row + ROW <= table.length; row += ROW) {
-      const sums = table.subarray(row + 1, row + ROW);
-      if (sums.includes(UNKNOWN)) continue;
-      const sum = this.#sumAt(table[row]!);
-      if (sum !== UNKNOWN && !sums.includes(sum)) return true;
-    }
-    return false;
+    if (id === undefined || table[0] !== this.#boot) return false;
+    const applies = table[1] === afterFailure(crc32(id)) || !lostCache && table[1] === crc32(id);
+    if (!applies) return false;
+    return Map.groupBy(rowsOf(table), ({ offset }) => offset).entries().some(([offset, rows]) => {
+      const sums = rows.flatMap(({ sums }) => sums);
+      return !sums.includes(UNKNOWN) && ![UNKNOWN, ...sums].includes(this.#sumAt(offset));
+    });
   }
 
   /** Starts from the present content of a volume of `size` bytes. Throws if that fails. */
@@ -71,7 +81,7 @@ export class SectorWatch {
       truncate: true,
       mode: 0o600,
     });
-    writeAt(this.#file, 0, new Uint8Array(table.buffer));
+    this.#write(0, table);
     this.#table = table;
   }
 
@@ -100,37 +110,68 @@ export class SectorWatch {
       const isWhole = bytes !== null && sector >= offset && sector + SECTOR <= end;
       const sum = isWhole ? crc32(bytes.subarray(from, from + SECTOR)) : UNKNOWN;
       // Writes to one sector never overlap, so the previous one has reached the disk.
+      this.#history.overwritten(sector, table[row + 1]!);
       table[row + 1] = table[row + 2]!;
       table[row + 2] = sum;
       this.#store(row);
     }
   }
 
-  /** A write has failed, so the content of the sectors is no longer known. */
-  abandon(): void {
-    if (this.#table.length === 0) return;
-    this.#table = new Float64Array(0);
-    try {
-      this.#file!.truncateSync(HEADER * Float64Array.BYTES_PER_ELEMENT);
-    } catch {
-      // The volume must keep running. At worst, the disk is compared needlessly after a crash.
-    }
+  /** Called before the agent flushes the disk. The result must be called if the flush succeeds. */
+  flushing(): () => void {
+    const flush = this.#history.flushing();
+    return () => {
+      // A failed write has not replaced the earlier content, whatever is flushed later.
+      if (!this.#hasFailed) this.#history.flushed(flush);
+    };
+  }
+
+  /** A write has failed or was lost, so a sector may hold any content since the last flush. */
+  failed(): void {
+    if (this.#hasFailed || this.#file === null) return;
+    this.#hasFailed = true;
+    this.#store(HEADER);
   }
 
   /** Stops watching. The file stays for the next start of the agent. */
   close(): void {
     this.#table = new Float64Array(0);
+    this.#history = new SectorHistory();
+    this.#hasFailed = false;
     this.#file?.close();
     this.#file = null;
   }
 
   #store(row: number): void {
     if (this.#table.length === 0) return;
-    const { buffer, byteOffset, byteLength } = this.#table.subarray(row, row + ROW);
     try {
-      writeAt(this.#file!, byteOffset, new Uint8Array(buffer, byteOffset, byteLength));
+      if (this.#hasFailed) this.#storeHistory();
+      else this.#write(row, this.#table.subarray(row, row + ROW));
     } catch {
-      this.abandon();
+      this.#abandon();
+    }
+  }
+
+  #storeHistory(): void {
+    const rows = rowsOf(this.#table).flatMap(({ offset, sums }) =>
+      [...this.#history.sumsAt(offset), ...sums].flatMap((sum) => [offset, sum, sum])
+    );
+    // The second float comes last, so that a crash never leaves a valid file with missing rows.
+    this.#file!.truncateSync(FLOAT);
+    this.#write(HEADER, Float64Array.from(rows));
+    this.#write(1, Float64Array.of(afterFailure(this.#table[1]!)));
+  }
+
+  #write(index: number, { buffer, byteOffset, byteLength }: Float64Array): void {
+    writeAt(this.#file!, index * FLOAT, new Uint8Array(buffer, byteOffset, byteLength));
+  }
+
+  #abandon(): void {
+    this.#table = new Float64Array(0);
+    try {
+      this.#file!.truncateSync(HEADER * FLOAT);
+    } catch {
+      // The volume must keep running. At worst, the disk is compared needlessly after a crash.
     }
   }
 
@@ -142,9 +183,17 @@ export class SectorWatch {
   #read(): Float64Array {
     try {
       const { buffer, length } = Deno.readFileSync(this.#path);
-      return new Float64Array(buffer, 0, Math.floor(length / Float64Array.BYTES_PER_ELEMENT));
+      return new Float64Array(buffer, 0, Math.floor(length / FLOAT));
     } catch {
       return new Float64Array(0);
     }
   }
+}
+
+function rowsOf(table: Float64Array): { offset: number; sums: number[] }[] {
+  const rows = [];
+  for (let row = HEADER; row + ROW <= table.length; row += ROW) {
+    rows.push({ offset: table[row]!, sums: [...table.subarray(row + 1, row + ROW)] });
+  }
+  return rows;
 }

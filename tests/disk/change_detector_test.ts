@@ -237,7 +237,7 @@ Deno.test("the agent's own writes are not reported as a change, wherever it cras
       },
       (replica) => {
         node.write(replica, 0, filled(7), false);
-        replica.sectors.abandon();
+        replica.sectors.failed();
         node.write(replica, 0, filled(8), false);
       },
       (replica) => {
@@ -254,6 +254,31 @@ Deno.test("the agent's own writes are not reported as a change, wherever it cras
     node.bootId = "the disk lost its cache with the power";
     assert.equal(node.run("close"), "");
   }));
+
+for (const failure of ["a lost cache", "a failed write"]) {
+  Deno.test(`after ${failure}, only content that the agent cannot have left is a change`, () =>
+    withFile((node, disk) => {
+      // Breaks when fsck on a failed disk goes unnoticed, or when an outage alone blocks a replica.
+      const isReported = (found: number, writes = 4) => {
+        node.run("crash", (replica) => {
+          const write = (value: number) => node.write(replica, 0, filled(value), false);
+          [1, 2, 3].forEach(write);
+          const flushed = replica.sectors.flushing();
+          for (let i = 0; i < writes; i++) write(4 + i);
+          flushed();
+          if (failure === "a lost cache") replica.cacheLost();
+          else replica.sectors.failed();
+          replica.sectors.flushing()();
+          write(200);
+        });
+        overwrite(disk, 0, filled(found));
+        return node.run("close") !== "";
+      };
+      // Write 3 may still have been in flight when the flush began.
+      assert.deepEqual([1, 2, 3, 4, 5, 6, 7, 8, 200].filter((found) => isReported(found)), [1, 8]);
+      assert.ok(!isReported(2, 100), "a history that is too long proves nothing");
+    }));
+}
 
 Deno.test("neither an upgrade nor a downgrade followed by an upgrade is reported as a change", () =>
   withFile((node, disk) => {

@@ -112,6 +112,39 @@ e2eTest(
     }),
 );
 
+e2eTest(
+  "snapshots survive a disk outage, unless another program writes to the failed disk",
+  NEEDS,
+  () =>
+    withCluster({ sizeMiB: SIZE / MIB }, async (cluster) => {
+      await using cleanup = new AsyncDisposableStack();
+      const { alpha, beta } = cluster;
+      const { disks: [, disk], client, truth, write, assertMedia } = await start(cluster, cleanup);
+      await snapshot(alpha, "create", "kept");
+      const kept = sumOf(truth);
+      const hasFailed = async () => (await beta.volume())?.disk === "Diskless";
+      const outage = async (meanwhile: () => void) => {
+        // The outage loses these versions of the first superblock.
+        for (let i = 0; i < 4; i++) await write(0, BLOCK);
+        disk.isOffline = true;
+        await client.flush();
+        await cluster.until("beta's disk has failed", hasFailed);
+        meanwhile();
+        disk.isOffline = false;
+        await cluster.waitInSync(alpha);
+        await assertMedia();
+        await waitForStores(cluster, alpha);
+      };
+      await outage(() => {});
+      assert.equal(await digest(beta, "kept"), kept);
+      // Like fsck, this changes the superblock of ext4 and a block that no client has written lately.
+      await outage(() => [1024, 9 * MIB].forEach((offset) => disk.rot(offset)));
+      assert.ok(beta.journal().some(({ rule }) => rule === "disk-changed"));
+      await assert.rejects(digest(beta, "kept"));
+      assert.equal(await digest(alpha, "kept"), kept);
+    }),
+);
+
 long(e2eTest)(
   "an administrator resolves lost and disputed blocks",
   NEEDS,
