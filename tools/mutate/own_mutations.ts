@@ -5,6 +5,7 @@
 
 import type { Mutation } from "./mutation.ts";
 import {
+  BUSY_RELEASE,
   CHURN,
   COPIED_DISK,
   MOVES,
@@ -118,7 +119,8 @@ export const OWN_MUTATIONS: readonly Mutation[] = [
   {
     number: 112,
     name: "release-not-drained",
-    seeds: 200,
+    seeds: 20,
+    world: BUSY_RELEASE,
     patches: [{
       file: "src/volume/roles/roles.ts",
       before: "    if (this.#parts.requests.drained) this.drained();\n    done();\n",

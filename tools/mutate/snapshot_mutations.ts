@@ -87,9 +87,9 @@ function crashes(fault: TimedFault): Finder {
 
 /** The mutations that the worlds of the theme detect too rarely, or not at all. */
 const FINDERS: Readonly<Record<string, Finder>> = {
-  "serial-used-twice": crashes({ ...ON_N2, fault: "slowDisk", latency: [1, 60] }),
   "ready-before-header": crashes({ ...ON_N2, fault: "store", how: "slow", amount: 0.02 }),
   // These need both a write and a crash during one write of a header or of a superblock.
+  "serial-used-twice": { seeds: 1, test: "tests/snapshot/layer_test.ts" },
   "deleted-before-header": { seeds: 1, test: "tests/snapshot/layer_test.ts" },
   "write-before-token-removal": { seeds: 1, test: "tests/snapshot/layer_test.ts" },
   // The simulator performs no rollbacks, and checks only the delay of each single write.

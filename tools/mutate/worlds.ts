@@ -54,9 +54,18 @@ export const BUSY_RESYNC: DirectedWorld = {
   options: { duration: 70_000, clients: 6, depth: 4, think: 20, writes: 0.9 },
   faults: [
     { at: 20_000, fault: "slowDisk", node: "n1", volume: "data", latency: [1, 300], for: 45_000 },
-    ...[20_000, 35_000, 50_000].map((
-      at,
-    ) => ({ at, fault: "kill", node: "n2", down: 7000 } as const)),
+    { at: 20_000, fault: "kill", node: "n2", down: 7000 },
+    { at: 35_000, fault: "kill", node: "n2", down: 7000 },
+    { at: 50_000, fault: "kill", node: "n2", down: 7000 },
+  ],
+};
+
+/** The group moves while many writes to the same blocks are queued for a slow disk. */
+export const BUSY_RELEASE: DirectedWorld = {
+  options: { duration: 50_000, clients: 6, depth: 8, think: 20, writes: 0.9, hotBlocks: 2 },
+  faults: [
+    { at: 20_000, fault: "slowDisk", node: "n1", volume: "data", latency: [1, 300], for: 25_000 },
+    { at: 25_000, fault: "command", node: "n1", command: { type: "move", group: "web" } },
   ],
 };
 
