@@ -29,7 +29,10 @@ export interface Site {
 }
 
 /** Starts the cluster, and runs `body` when node1 is active and both replicas are in sync. */
-export async function withSite(body: (site: Site) => Promise<void>): Promise<void> {
+export async function withSite(
+  body: (site: Site) => Promise<void>,
+  size = "128MiB",
+): Promise<void> {
   const executable = await basculeExecutable();
   const network = await Network.create(HOSTS);
   const states = await network.inMemory("memory");
@@ -39,7 +42,7 @@ export async function withSite(body: (site: Site) => Promise<void>): Promise<voi
   try {
     Deno.writeTextFileSync(script, "exec sleep 3600\n");
     createKeyFile(`${network.directory}/key`);
-    Deno.writeTextFileSync(node1.file, configuration(network, nodes));
+    Deno.writeTextFileSync(node1.file, configuration(network, nodes, size));
     for (const node of [node1, node2]) await must(node.command("volume", "create", "data"));
     for (const node of nodes) node.start();
     await until("the cluster is healthy", async () => {
@@ -64,7 +67,7 @@ export function until(what: string, condition: () => unknown): Promise<void> {
   return poll(what, condition, { timeout: TIMEOUT_MS, interval: 100 });
 }
 
-function configuration(network: Network, nodes: readonly Node[]): string {
+function configuration(network: Network, nodes: readonly Node[], size: string): string {
   const links = ({ name }: Node) =>
     JSON.stringify(([0, 1] as const).map((link) => `udp://${network.address(name, link)}:6940`));
   const replica = ({ name, disk }: Node) =>
@@ -81,7 +84,7 @@ allow = ["${network.address("client", 0)}"]
 ${nodes.map((node) => `[nodes.${node.name}]\nlinks = ${links(node)}`).join("\n")}
 witness = true
 [volumes.data]
-size = "128MiB"
+size = "${size}"
 resync = { rate_max = "4MiB" }
 [volumes.data.replicas]
 ${nodes.slice(0, 2).map(replica).join("\n")}

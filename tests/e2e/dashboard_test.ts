@@ -61,3 +61,24 @@ e2eTest("the witness shows the output of a failed service, and its dashboard sho
       assert.equal(stdout.split(cause).length, 2, stdout);
     }
   }));
+
+e2eTest("the dashboard and the metrics show a scrub, its coverage and its repairs", [
+  "chromium",
+], () =>
+  withSite(async ({ node1, witness, open, url }) => {
+    const page = await open(url(witness));
+    await shown(page, ".replication.good", "data: in sync");
+    await shown(page, "#cluster", "node1: not scrubbed yet");
+    await node1.bascule("volume", "verify", "data");
+    await shown(page, "#cluster", /node1: scrubbed [^,]* ago, checksums cover 100 %/);
+    using disk = Deno.openSync(node1.disk, { write: true });
+    disk.writeSync(Uint8Array.of(1));
+    await node1.bascule("volume", "verify", "data");
+    await shown(page, "#cluster", "node1: 0 read errors, 1 corrupt block, 1 block repaired");
+    await shown(page, ".problem h2", "node1");
+    const own = await open(url(node1));
+    const metrics = await own.evaluate(async () => (await fetch("/metrics")).text());
+    assert.match(metrics, /^bascule_volume_last_scrub_timestamp_seconds\S+ [1-9]/m);
+    assert.match(metrics, /^bascule_volume_checksummed_bytes\S+ 4194304$/m);
+    assert.match(metrics, /^bascule_volume_repaired_blocks_total\S+ 1$/m);
+  }, "4MiB"));
