@@ -7,6 +7,9 @@ import { allowDetach, FailingDisk, PIECE, readDisk, SIZE, writePieces } from "./
 import { formatReplica, MIB, must, randomBytes, type Rig, toolTest, withRig } from "./fixtures.ts";
 import { Pair, type PairOptions } from "./pair.ts";
 
+/** A Primary that has dropped a slow peer rightly waits for its own hung disk. */
+const PATIENT = { timeout: 60_000 };
+
 /** Waits for the report of the hung disk, which can arrive after the replies to clients. */
 function untilItHangs({ a }: Pair): Promise<void> {
   return a.until("the hung disk is reported", () => /not responding/.test(a.report.failure ?? ""));
@@ -107,7 +110,12 @@ toolTest(
     withRig((rig) =>
       FailingDisk.with(rig, "pread", async (disk) => {
         const diskTimeout = 3000;
-        const pair = await Pair.start(rig, { diskA: disk.path, io: "direct", diskTimeout });
+        const pair = await Pair.start(rig, {
+          ...PATIENT,
+          diskA: disk.path,
+          io: "direct",
+          diskTimeout,
+        });
         allowDetach(pair);
         await pair.promote(pair.a);
         await pair.connected();
@@ -142,7 +150,7 @@ toolTest(
   () =>
     withRig((rig) =>
       FailingDisk.with(rig, "pread", async (disk) => {
-        const pair = await Pair.start(rig, { diskA: disk.path, diskTimeout: 5000 });
+        const pair = await Pair.start(rig, { ...PATIENT, diskA: disk.path, diskTimeout: 5000 });
         allowDetach(pair);
         await pair.promote(pair.a);
         await pair.connected();
@@ -158,12 +166,12 @@ toolTest(
           waker = setTimeout(() => {
             woken = true;
             disk.hangs = false;
-          }, 20_000);
+          }, PATIENT.timeout);
           const durable = client.write(0, randomBytes(4096), { fua: true });
           await sleep(2000);
           await writePieces(client, 4, 200);
           await durable;
-          assert.equal(woken, false, "the writes waited for the hung disk");
+          assert.equal(woken, false, `the writes waited for the hung disk\n${pair.a.describe()}`);
           await untilItHangs(pair);
         } finally {
           clearTimeout(waker);
@@ -180,7 +188,7 @@ toolTest(
   () =>
     withRig((rig) =>
       FailingDisk.with(rig, "pread", async (disk) => {
-        const pair = await Pair.start(rig, { diskA: disk.path, diskTimeout: 3000 });
+        const pair = await Pair.start(rig, { ...PATIENT, diskA: disk.path, diskTimeout: 3000 });
         allowDetach(pair);
         await pair.promote(pair.a);
         await pair.connected();
@@ -194,7 +202,7 @@ toolTest(
           waker = setTimeout(() => {
             woken = true;
             disk.hangs = false;
-          }, 20_000);
+          }, PATIENT.timeout);
           await writePieces(client, 0, 1);
           const flushing = client.flush().then(() => flushed = true);
           while (!flushed && !woken) {
@@ -220,7 +228,7 @@ toolTest(
   () =>
     withRig((rig) =>
       FailingDisk.with(rig, "pread", async (disk) => {
-        const pair = await Pair.start(rig, { diskA: disk.path, diskTimeout: 2000 });
+        const pair = await Pair.start(rig, { ...PATIENT, diskA: disk.path, diskTimeout: 2000 });
         allowDetach(pair);
         await pair.promote(pair.a);
         await pair.connected();

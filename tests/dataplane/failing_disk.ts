@@ -6,6 +6,7 @@ import { formatReplica, MIB, must, randomBytes, type Rig } from "./fixtures.ts";
 import type { Pair } from "./pair.ts";
 import { readAt } from "../../src/disk/disk_content.ts";
 import { closeDisk, openDisk } from "../../src/os/disk/files.ts";
+import { pauseProcess } from "../pause.ts";
 import { libc } from "../../src/os/libc.ts";
 
 export const SIZE = 64 * MIB;
@@ -108,7 +109,8 @@ export class FailingDisk {
 
   /** Makes the disk hang or resume. */
   set hangs(silent: boolean) {
-    this.#child.kill(silent ? "SIGSTOP" : "SIGCONT");
+    if (silent) pauseProcess(this.#child.pid);
+    else this.#child.kill("SIGCONT");
   }
 }
 

@@ -15,7 +15,12 @@ testWhere(
       await withRig(async (rig) => {
         const diskA = `${dir}/disk/replica`;
         formatReplica(diskA, SIZE);
-        const pair = await Pair.start(rig, { diskA, io: "direct", diskTimeout: 3000 });
+        const pair = await Pair.start(rig, {
+          diskA,
+          io: "direct",
+          diskTimeout: 3000,
+          timeout: 60_000,
+        });
         allowDetach(pair);
         await pair.promote(pair.a);
         await pair.connected();

@@ -8,6 +8,7 @@ import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { request } from "../../src/api/client.ts";
 import type { JournalEntry } from "../../src/status/journal_entries.ts";
 import type { GroupStatus, StatusDocument, VolumeStatus } from "../../src/status/types.ts";
+import { pauseProcess } from "../pause.ts";
 import { type Network, type Outcome, run } from "./network.ts";
 
 /** The time that an agent may take to hand over its groups and exit, in milliseconds. */
@@ -130,13 +131,8 @@ export class Node {
 
   /** Sends SIGSTOP, to imitate a paused machine. All threads have stopped when this returns. */
   pause(): void {
-    Deno.kill(this.pid, "SIGSTOP");
     this.#paused = true;
-    // A thread on another processor keeps running until the signal reaches it, and could still
-    // reply.
-    for (const deadline = Date.now() + 5000; !allStopped(this.pid);) {
-      if (Date.now() > deadline) throw new Error(`the agent of ${this.name} does not stop`);
-    }
+    pauseProcess(this.pid);
   }
 
   /** Resumes a paused agent with SIGCONT. */
@@ -230,12 +226,4 @@ export class Node {
     if (late) throw new Error(`the agent of ${this.name} did not end on ${signal}`);
     return code;
   }
-}
-
-/** Whether every thread of a process is stopped by a signal, proc_pid_stat(5). */
-function allStopped(pid: number): boolean {
-  return [...Deno.readDirSync(`/proc/${pid}/task`)].every(({ name }) => {
-    const stat = Deno.readTextFileSync(`/proc/${pid}/task/${name}/stat`);
-    return stat.slice(stat.lastIndexOf(")") + 2).startsWith("T");
-  });
 }
