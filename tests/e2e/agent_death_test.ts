@@ -217,10 +217,11 @@ e2eTest(
       for (const node of cluster.nodes) node.start();
       await cluster.until("alpha is starting the group", () => existsSync(mark));
       // If beta needed a resync, alpha would get a second attempt.
-      await cluster.until("beta is in sync", () => alpha.log.includes("on beta is in sync"));
+      await cluster.waitInSync(alpha);
       await alpha.kill();
       alpha.start();
       await cluster.waitForOwner(beta);
-      assert.match(alpha.log, /the agent crashed while the group was starting/);
+      const reason = "the agent crashed while the group was starting";
+      await cluster.until("alpha reports its ban", () => alpha.log.includes(reason));
     }),
 );
