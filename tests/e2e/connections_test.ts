@@ -11,9 +11,14 @@ const LINK_LOCAL = '{ kind = "ip", address = "fe80::10/64", interface = "eth0" }
 /** The ports that the nodes forward to a container and to another machine. */
 const [PUBLISHED, FORWARDED] = [8000, 9000];
 
-/** A stop that waited for a client would outlast the test. */
+/**
+ * A stop that waited for a client would outlast the test. Without the health check, the addresses
+ * could appear before the service listens, and a postponed client would be refused.
+ */
 function addService(scene: Scene): void {
-  scene.serve({ service: [...WAITING, "serve", `${PORT}`] }, 'stop_timeout = "200s"');
+  const health = JSON.stringify(["sh", "-c", `ss -Hltn sport = ${PORT} | grep -q .`]);
+  const keys = `stop_timeout = "200s", health = ${health}`;
+  scene.serve({ service: [...WAITING, "serve", `${PORT}`] }, keys);
 }
 
 async function reports(node: Node, problem: string): Promise<boolean> {

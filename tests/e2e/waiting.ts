@@ -63,7 +63,10 @@ export class Scene {
   }
 
   prints(program: Program, text: string): Promise<void> {
-    return this.cluster.until(`a client prints "${text}"`, () => program.output.includes(text));
+    return this.cluster.until(`a client prints "${text}"`, () => program.output.includes(text))
+      .catch((cause) => {
+        throw new Error(`${cause.message}. It has printed:\n${program.output}`, { cause });
+      });
   }
 
   /** Proves that the client's connection works. */
