@@ -6,7 +6,16 @@
 import assert from "node:assert/strict";
 import { sampledPairs } from "../size.ts";
 import { DEADTIME, makeConfig } from "./configs.ts";
-import { assertRuns, EDITS, holders, renamed, rollOut, watched, withJob } from "./file_edits.ts";
+import {
+  assertRuns,
+  EDITS,
+  holders,
+  renamed,
+  rollOut,
+  watched,
+  withJob,
+  withoutVolume,
+} from "./file_edits.ts";
 import {
   CHECKED,
   execute,
@@ -68,6 +77,23 @@ Deno.test("restarted nodes do not start the resources of an unreachable sole own
   world.run(10 * DEADTIME);
   assert.deepEqual(holders(world, "process:job"), ["a"]);
   assert.match(reason(world, "b", "app"), /b would run process:job a second time, because a has/);
+});
+
+Deno.test("a group runs without its only volume once its sole owner is confirmed to be off", () => {
+  const world = watched(makeConfig());
+  const confirm = (node: string) => execute(world, node, { type: "confirmOff", node: "a" });
+  stopAgent(world, "b");
+  world.run(DEADTIME);
+  world.crash("a");
+  world.start("b");
+  world.run(3 * DEADTIME);
+  assert.match(confirm("b")!, /applies only to/, "the group still needs the data");
+  rollOut(world, withoutVolume(makeConfig()), ["b", "w"]);
+  assert.match(confirm("w")!, /applies only to/);
+  world.run(12 * DEADTIME);
+  assert.match(reason(world, "b", "web"), /cannot rule out.*confirm-off a" on b/);
+  assert.equal(confirm("b"), null);
+  assertRuns(world, withoutVolume(makeConfig()), "after the confirmation");
 });
 
 Deno.test("a sole owner without a quorum does not start a resource that was added to its group", () => {

@@ -26,7 +26,7 @@ export const confirmOffCommand = defineCommand(
     brief: message`Confirm manually that a node is powered off, when fencing has failed.`,
     description:
       `Run this command on the surviving node of a two-node cluster, or on the node that is waiting to
-      take over a group with requires_fence. That node can then take over.
+      take over a group that has requires_fence or has lost its only volume. That node can then take over.
       Warning: if the other node is still running, the result is split brain, and the writes of one
       node will be lost.`,
   },

@@ -37,6 +37,7 @@ import { usePeerVote } from "../voters/fencing.ts";
 import { announcePromotion, isAnnouncing } from "./announced_promotion.ts";
 import { beginEra } from "./new_era.ts";
 import { ensureCurrent, markRecorded, refuse } from "./progress.ts";
+import { isSoleByDropped } from "../ownership/record_volumes.ts";
 
 /**
  * The time in which a newer era with a quorum admits a reachable node, as a multiple of `deadtime`.
@@ -54,8 +55,10 @@ export function confirmOff(state: ClusterState, pending: PendingCommand, node: s
       `${node} is not a peer of ${state.self.node}; the other configured nodes are ${names}`,
     );
   }
+  const orphans = orphansOf(state, node);
   if (
-    needsMajority(state.config) && !state.config.groups.some(({ requiresFence }) => requiresFence)
+    needsMajority(state.config) && orphans.length === 0 &&
+    !state.config.groups.some(({ requiresFence }) => requiresFence)
   ) {
     return refuse(
       "confirm-off applies only to two-node clusters and to groups with requires_fence, and this " +
@@ -64,7 +67,7 @@ export function confirmOff(state: ClusterState, pending: PendingCommand, node: s
     );
   }
   if (isAlive(peer)) return refuse(`${node} is still sending heartbeats, so it is not powered off`);
-  if (needsMajority(state.config)) return confirmForGroups(state, node);
+  if (needsMajority(state.config)) return confirmForGroups(state, peer);
   const record = knownCluster(state);
   if (!pair.joint && volumes.length > 0) {
     return refuse(
@@ -74,6 +77,7 @@ export function confirmOff(state: ClusterState, pending: PendingCommand, node: s
         `${node} has are then lost`,
     );
   }
+  confirmForOrphans(state, peer);
   if (fencesForQuorum(state.config) && !pair.joint) {
     // The peer may have decided alone, and would continue alone after its return. A new era ends that.
     return canDecide(state) ? { done: true } : forceQuorum(state, pending);
@@ -101,16 +105,34 @@ export function confirmOff(state: ClusterState, pending: PendingCommand, node: s
   return { done: true };
 }
 
+/** The groups that this node could run, unless their owner still serves their dropped volumes alone. */
+function orphansOf(state: ClusterState, node: string): Group[] {
+  return [...state.groups.values()].filter((group) => {
+    const record = knownGroup(state, group);
+    return record?.owner?.node === node && isSoleByDropped(record, group.volumes) &&
+      group.config.candidates.includes(state.self.node);
+  });
+}
+
+function confirmForOrphans(state: ClusterState, { node, incarnation }: ReadonlyPeer): void {
+  for (const group of orphansOf(state, node)) {
+    group.lease.confirmedOff = { epoch: knownGroup(state, group)!.epoch, incarnation };
+  }
+}
+
 /** In mode `majority`, the statement stands for the fence that groups on this node are waiting for. */
-function confirmForGroups(state: ClusterState, node: string): Progress {
+function confirmForGroups(state: ClusterState, peer: ReadonlyPeer): Progress {
+  const { node } = peer;
   const epochs = epochsOf(state, node);
-  if (!awaitingFence(state).some(({ config }) => Object.hasOwn(epochs, config.name))) {
+  const waiting = [...awaitingFence(state), ...orphansOf(state, node)];
+  if (!waiting.some(({ config }) => Object.hasOwn(epochs, config.name))) {
     return refuse(
       `no group on ${state.self.node} is waiting for ${node} to be fenced. Run this command on ` +
         'the node that is to take over; "bascule status" names it',
     );
   }
   markFenced(state, epochs);
+  confirmForOrphans(state, peer);
   const text = `An administrator confirmed that ${node} is powered off`;
   logEvent(state, "warning", "confirmed-off", text, {}, { node });
   return { done: true };

@@ -114,6 +114,8 @@ export interface GroupFacts {
    * the group.
    */
   readonly sole: boolean;
+  /** The epoch and the last known run of an owner that an administrator has confirmed to be off. */
+  readonly confirmedOff?: { readonly epoch: number; readonly incarnation: number } | null;
   /**
    * Milliseconds since the owner's lease certainly ended, or null if an owner may still hold a
    * lease.

@@ -72,15 +72,25 @@ function ineligibilityByDroppedVolume(
   node: string,
 ): string | null {
   const { owner, volumes } = record;
-  if (owner === null || owner.node === node || !mayBeSole(record)) return null;
+  if (owner === null || owner.node === node || !isSoleByDropped(record, input.volumes)) return null;
   const names = Object.keys(volumes);
-  if (input.volumes.some(({ name }) => names.includes(name))) return null;
   // An owner that runs this node's file has no such volume any more, and so no mark.
   const facts = input.nodes.find((each) => each.node === owner.node);
   if (facts === undefined || facts.alive && facts.phase !== null && facts.sameConfig) return null;
+  const { epoch, incarnation } = input.confirmedOff ?? {};
+  if (!facts.alive && epoch === record.epoch && incarnation === facts.incarnation) return null;
   return `cannot rule out that ${owner.node} is still running the group without a quorum, as the ` +
     `only node with the data of ${names.join(", ")} (restart the agent on ${owner.node} with ` +
-    "the current configuration file)";
+    `the current configuration file, or if it is powered off, run "bascule confirm-off ${owner.node}" ` +
+    `on ${node})`;
+}
+
+/** Whether the owner may need no lease, because of volumes that the group no longer has. */
+export function isSoleByDropped(
+  record: GroupRecord,
+  kept: readonly { readonly name: string }[],
+): boolean {
+  return mayBeSole(record) && !kept.some(({ name }) => Object.hasOwn(record.volumes, name));
 }
 
 /** Whether the owner may serve under the `sole` mark, which needs no lease. */

@@ -36,6 +36,8 @@ export class LeaseState {
   supersededIn = 0;
   /** The epoch whose owner is confirmed to be powered off, or 0. */
   fencedIn = 0;
+  /** The owner that an administrator has confirmed to be off. A fence would not rule out a reboot. */
+  confirmedOff: { readonly epoch: number; readonly incarnation: number } | null = null;
   /** The recorded owner's agent process if it has been replaced, and when it was last heard. */
   endedRun: { readonly run: NodeIncarnation; readonly at: number } | null = null;
 }

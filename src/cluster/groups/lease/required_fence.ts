@@ -108,4 +108,5 @@ export function markFenced({ groups }: ClusterState, epochs: Epochs): void {
 /** Discards a confirmation, because epochs of different eras cannot be compared. */
 export function forgetFence(group: Group): void {
   group.lease.fencedIn = 0;
+  group.lease.confirmedOff = null;
 }

@@ -236,6 +236,7 @@ export function gatherGroupFacts(state: ReadonlyState, group: ReadonlyGroup): Gr
     part: group.isStoppedWithVolumes ? null : group.volumeSubset,
     bare: group.isStoppedWithVolumes,
     sole: isSole(state, group),
+    confirmedOff: group.lease.confirmedOff,
     freeFor: freeSince === null ? null : now - freeSince,
     waitedFor: group.placement.waiting === null ? 0 : now - group.placement.waiting.since,
     booting: isBooting(state),
