@@ -1,62 +1,10 @@
 import assert from "node:assert/strict";
 import { sleep } from "../../src/os/process/timers.ts";
-import type { GroupRecord, LogEvent } from "../../src/protocol/messages.ts";
 import type { GroupConfig, ResourceConfig } from "../../src/config/types.ts";
-import { GroupRunner } from "../../src/resource/runner/group_runner.ts";
-import type { VolumeControl } from "../../src/resource/kind.ts";
 import { eventually, lives, numberIn, sh, TIMES, withDirectory } from "./fixtures.ts";
 import { watchPauses } from "../../src/os/process/running_time.ts";
 import { standStill } from "../os/stand_still.ts";
-
-interface Stage {
-  readonly runner: GroupRunner;
-  /** The callbacks to the agent and the calls to the volume, in order. */
-  readonly told: string[];
-  readonly notes: LogEvent[];
-}
-
-function record(epoch: number): GroupRecord {
-  return { version: epoch, epoch, owner: { node: "a", incarnation: 1 }, volumes: {} };
-}
-
-function stage(resources: readonly ResourceConfig[], volume: Partial<VolumeControl> = {}): Stage {
-  const told: string[] = [];
-  const notes: LogEvent[] = [];
-  const config: GroupConfig = {
-    name: "web",
-    prefer: [],
-    failback: "never",
-    failureTimeout: Infinity,
-    ping: [],
-    resources,
-    candidates: ["a"],
-  };
-  const runner = new GroupRunner(config, {
-    node: "a",
-    log: (_level, text) => void told.push(text),
-    output: () => undefined,
-    volumes: (name) => ({
-      promote: () => {
-        told.push(`promote ${name}`);
-        return Promise.resolve();
-      },
-      demote: (forced) => {
-        told.push(`demote ${name}${forced ? " by force" : ""}`);
-        return Promise.resolve({ clean: !forced });
-      },
-      health: () => ({ state: "running" }),
-      ...volume,
-    }),
-  }, {
-    started: (epoch) => told.push(`started ${epoch}`),
-    startFailed: (epoch, reason) => told.push(`startFailed ${epoch}: ${reason}`),
-    stopped: (epoch, clean) => told.push(`stopped ${epoch} ${clean ? "clean" : "unclean"}`),
-    failed: (reason) => told.push(`failed: ${reason}`),
-    failureResolved: () => told.push("resolved"),
-    note: (note) => notes.push(note),
-  });
-  return { runner, told, notes };
-}
+import { record, stage } from "./runner_stage.ts";
 
 const VOLUME: ResourceConfig = { kind: "volume", id: "volume:data", ...TIMES, volume: "data" };
 
@@ -410,4 +358,25 @@ withDirectory("a pause of the agent does not count towards the timeout of a star
   await eventually("the end of the start", () => told.length > 0);
   runner.close();
   assert.deepEqual(told, ["started 1"]);
+});
+
+withDirectory("new settings of supervision take effect without a restart", async (dir) => {
+  const status = sh(`[ -e ${dir}/on ] || exit 3; [ ! -e ${dir}/hangs ] || sleep 600`);
+  const slow = { monitorInterval: 600_000, monitorTimeout: 600_000, restarts: 5 };
+  const service = {
+    ...speaker("one", { start: `echo >>${dir}/on`, stop: `mv ${dir}/on ${dir}/off` }),
+    status,
+    ...slow,
+  };
+  const { runner, told } = stage([service]);
+  runner.start(record(1));
+  await eventually("the start", () => told.includes("started 1"));
+  Deno.writeTextFileSync(`${dir}/hangs`, "");
+  const resources = [{ ...service, monitorInterval: 10, monitorTimeout: 100, restarts: 0 }];
+  runner.follow({ name: "web", resources } as GroupConfig);
+  await eventually("the failed check", () => told.some((line) => line.startsWith("failed:")));
+  assert.throws(() => Deno.statSync(`${dir}/off`), Deno.errors.NotFound);
+  runner.stop({ forced: false, epoch: 1 });
+  await eventually("the stop", () => told.includes("stopped 1 clean"));
+  runner.close();
 });

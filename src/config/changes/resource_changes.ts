@@ -1,6 +1,6 @@
 /** Determines which resources of a running group are affected when its resource list changes. */
 import { providesVolume } from "../constraints/kind_traits.ts";
-import type { Config, ResourceConfig } from "../types.ts";
+import type { Config, ResourceBase, ResourceConfig } from "../types.ts";
 import { canonical } from "../syntax/canonical.ts";
 import { isPrimaryGroup } from "../constraints/shared.ts";
 import { isProvided } from "../resource_types.ts";
@@ -49,10 +49,32 @@ export function changesProviders(before: Resources, after: Resources): boolean {
   return was !== is;
 }
 
-/** The settings of a migration or a provider are read at each use, so a change restarts nothing. */
-function textOf(resource: ResourceConfig | undefined): string {
-  if (resource && isProvided(resource)) return canonical({ ...resource, provider: true });
-  return canonical(resource?.kind === "vm" ? { ...resource, migration: null } : resource);
+/** The settings that determine only how a resource is watched, and how long its operations may take. */
+export function supervisionOf(resource: ResourceBase): Required<Omit<ResourceBase, "id">> {
+  const { startTimeout, stopTimeout, monitorInterval, monitorTimeout } = resource;
+  const { fall = 1, rise = 1, restarts, restartWindow } = resource;
+  return {
+    startTimeout,
+    stopTimeout,
+    monitorInterval,
+    monitorTimeout,
+    fall,
+    rise,
+    restarts,
+    restartWindow,
+  };
+}
+
+/** The settings of supervision, migration and providers are read at each use, and restart nothing. */
+function textOf(resource: ResourceConfig | undefined): string | undefined {
+  return resource && canonical({
+    ...resource,
+    ...Object.fromEntries(Object.keys(supervisionOf(resource)).map((key) => [key, null])),
+    // A service without health checks is started differently. For example, systemd restarts it.
+    isMonitored: resource.monitorInterval > 0,
+    ...(isProvided(resource) && { provider: true }),
+    ...(resource.kind === "vm" && { migration: null }),
+  });
 }
 
 /** Whether a volume that both configurations use is shared in only one of them. */

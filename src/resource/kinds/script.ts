@@ -54,16 +54,14 @@ export function outcomeOf(code: number, text: string): Outcome {
  */
 export abstract class ScriptKind implements ResourceKind {
   readonly #id: string;
-  readonly #startTimeout: number;
-  readonly #stopTimeout: number;
+  readonly #limits: ResourceBase;
   /** Whether a start has been attempted, so that there may be something to stop. */
   #begun = false;
   protected readonly context: ResourceContext;
 
-  constructor({ id, startTimeout, stopTimeout }: ResourceBase, context: ResourceContext) {
-    this.#id = id;
-    this.#startTimeout = startTimeout;
-    this.#stopTimeout = stopTimeout;
+  constructor(config: ResourceBase, context: ResourceContext) {
+    this.#id = config.id;
+    this.#limits = config;
     this.context = context;
   }
 
@@ -91,7 +89,7 @@ export abstract class ScriptKind implements ResourceKind {
   }
 
   async start(signal: AbortSignal): Promise<void> {
-    const limit = runningMs() + START_TIMEOUT_SHARE * this.#startTimeout;
+    const limit = runningMs() + START_TIMEOUT_SHARE * this.#limits.startTimeout;
     const begun = this.#begun;
     this.#begun = true;
     const { why, refused, absence } = await this.#try("start", signal);
@@ -112,7 +110,7 @@ export abstract class ScriptKind implements ResourceKind {
   async stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
     if (!forced) await this.#stop(signal);
     else {
-      const config = { id: this.#id, stopTimeout: this.#stopTimeout };
+      const config = { id: this.#id, stopTimeout: this.#limits.stopTimeout };
       const killed = await stopOrKill(config, this.context, signal, async (each) => {
         if (!await this.#isStopped(each).catch(() => false)) await this.#stop(each);
       });

@@ -11,14 +11,14 @@ const TIMEOUT_MS = 1_000;
 export function boundedQuery<T>(
   ask: () => Promise<T>,
   late: T,
-  limit = TIMEOUT_MS,
+  limit: () => number = () => TIMEOUT_MS,
 ): () => Promise<T> {
   let open: Promise<T> | null = null;
   return async () => {
     open ??= ask().finally(() => open = null);
     const patience = new AbortController();
     try {
-      return await Promise.race([open, pause(limit, patience.signal).then(() => late)]);
+      return await Promise.race([open, pause(limit(), patience.signal).then(() => late)]);
     } finally {
       patience.abort();
     }

@@ -26,6 +26,7 @@ import { runningMs } from "../../os/process/running_time.ts";
 import { PrerequisiteWatch } from "../process/prerequisite_watch.ts";
 import { withElapsed } from "../../base/phrases.ts";
 import { StraySearch } from "../strays/stray_search.ts";
+import { retune, tunable } from "./supervision.ts";
 
 /** The states in which a resource has been started, and no start or stop is in progress. */
 const UP = ["running", "suspended", "failed"];
@@ -134,11 +135,15 @@ export class GroupRunner {
    */
   follow(config: GroupConfig): void {
     const changed = firstChanged(this.#config.resources, config.resources);
-    if (changed === null && this.#next === null) return;
     const from = changed ?? config.resources.length;
+    retune(this.#resources.slice(0, from), config.resources);
     const resources = [...this.#resources.slice(0, from), ...this.#createFrom(config, from)];
-    this.#next = { config, resources };
-    this.#feed({ type: "replace", from, resources: forRunner(config, resources, this.#context) });
+    const change = { from, resources: forRunner(config, resources, this.#context) };
+    const replaces = changed !== null || this.#next !== null;
+    if (replaces) this.#next = { config, resources };
+    else this.#config = config;
+    if (replaces) this.#feed({ type: "replace", ...change });
+    this.#feed({ type: "tune", ...change });
   }
 
   /** Applies the values of a new configuration that restart no resource. */
@@ -449,13 +454,14 @@ export class GroupRunner {
   #createFrom(config: GroupConfig, from: number): ResourceKind[] {
     const printed = (id: string, line: string) => this.#evidence.printed(id, line);
     return config.resources.slice(from).map((resource, nth) =>
-      this.#create(resource, {
-        ...contextOf({ ...this.#context, printed }, config, from + nth),
-        note: (rule, text) => this.#note("warning", rule, text, from + nth),
-        epoch: () => this.#startEpoch,
-        settling: () => this.#callbacks.work?.({ action: "settle", id: resource.id }),
-        died: (reason) => this.#feed({ type: "died", resource: from + nth, reason }),
-      })
+      tunable(resource, (own) =>
+        this.#create(own, {
+          ...contextOf({ ...this.#context, printed }, config, from + nth),
+          note: (rule, text) => this.#note("warning", rule, text, from + nth),
+          epoch: () => this.#startEpoch,
+          settling: () => this.#callbacks.work?.({ action: "settle", id: resource.id }),
+          died: (reason) => this.#feed({ type: "died", resource: from + nth, reason }),
+        }))
     );
   }
 

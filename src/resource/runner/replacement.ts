@@ -10,6 +10,21 @@ export function markKept(slots: readonly Slot[], { resources }: Replacement): vo
   }
 }
 
+/** Updates the resources before the first difference. A shorter interval applies at once. */
+export function tuneSlots(
+  slots: readonly Slot[],
+  { from, resources }: Replacement,
+  now: number,
+): void {
+  for (const [index, slot] of slots.slice(0, from).entries()) {
+    const { monitorInterval } = resources[index]!;
+    if (monitorInterval < slot.config.monitorInterval) {
+      slot.nextMonitor = Math.min(slot.nextMonitor, now + monitorInterval);
+    }
+    slot.config = resources[index]!;
+  }
+}
+
 /** Whether a resource need not stop for a replacement. */
 export function keepsRunning({ isKept, state }: Slot): boolean {
   return isKept && state === "running";

@@ -31,7 +31,7 @@ import {
 import { claimRestart, forgetCauses } from "./restart_window.ts";
 import { EffectCollector } from "./effect_collector.ts";
 import * as counts from "./check_counts.ts";
-import { keepsRunning, markKept, newSlots } from "./replacement.ts";
+import { keepsRunning, markKept, newSlots, tuneSlots } from "./replacement.ts";
 
 /** Drives the resources of one group. */
 export class Runner {
@@ -118,6 +118,8 @@ export class Runner {
         return this.#handleStop(now, event.forced);
       case "adopt":
         return this.#slots.forEach((slot) => slot.state = "left");
+      case "tune":
+        return tuneSlots(this.#slots, event, now);
       case "replace":
         this.#replacement = event;
         markKept(this.#slots, event);

@@ -63,6 +63,8 @@ export type RunnerEvent =
   | { readonly type: "adopt" }
   /** Stops the resources from index `from` onwards and replaces them; answered by `replaced`. */
   | ({ readonly type: "replace" } & Replacement)
+  /** Gives the resources before index `from` their new settings, and stops nothing. */
+  | ({ readonly type: "tune" } & Replacement)
   | { readonly type: "suspend" }
   | { readonly type: "resume" }
   /** An administrator has repaired something, so the failed resources are checked at once. */
@@ -132,7 +134,7 @@ export interface Operation {
 
 /** The state that the runner keeps for one resource. */
 export interface Slot {
-  readonly config: RunnerResource;
+  config: RunnerResource;
   state: "stopped" | "left" | "running" | "failed" | "unclean";
   /** The start or stop that is in progress, if any. */
   operation: Operation | null;

@@ -78,10 +78,10 @@ export class VmKind implements ResourceKind {
     this.#watch = new ExitWatch(this, config, context);
     const tend = () =>
       withTimeout(config.monitorTimeout, (limit) => this.#tend(limit)).catch(() => "");
-    this.#ask = boundedQuery(tend, "", config.monitorTimeout / 4);
+    this.#ask = boundedQuery(tend, "", () => config.monitorTimeout / 4);
     this.#firmware = new FirmwareKeeper(config, context);
     const compare = () => withTimeout(config.monitorTimeout, (limit) => this.#updateAudit(limit));
-    this.#compare = boundedQuery(compare, undefined, config.monitorTimeout / 4);
+    this.#compare = boundedQuery(compare, undefined, () => config.monitorTimeout / 4);
   }
 
   inherit(): void {
