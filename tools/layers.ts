@@ -19,18 +19,19 @@ const IMPORTS = {
   attachment: "config protocol wire volume",
   disk: "os config protocol wire volume snapshot",
   resource: "explanations os config protocol nbd_client disk",
+  revisions: "os config wire resource",
   dataplane: "explanations os config protocol wire nbd volume snapshot attachment disk",
   status: "explanations os config protocol cluster wire volume snapshot attachment resource",
   api: "os config protocol wire volume snapshot status",
   import: "config",
   backup: "os config protocol wire nbd nbd_client volume snapshot disk resource status api",
   agent: "explanations os config protocol cluster wire nbd volume snapshot attachment disk " +
-    "resource dataplane status api backup",
-  admin: "os config protocol volume disk resource status api backup agent",
+    "resource revisions dataplane status api backup",
+  admin: "os config protocol volume disk resource revisions status api backup agent",
   sim: "explanations config protocol cluster wire volume snapshot attachment resource",
   demo: "os config nbd_client resource status api",
-  cli: "explanations os config protocol wire volume disk resource status api import backup " +
-    "agent admin sim demo",
+  cli: "explanations os config protocol wire volume disk resource revisions status api import " +
+    "backup agent admin sim demo",
 };
 
 /** The folders that each folder of `src` may import, in addition to `base`. */

@@ -26,7 +26,7 @@ import { type Ending, endingOf } from "./after_shutdown.ts";
 import { AgentError } from "./agent_error.ts";
 import { Alarm } from "./alarm.ts";
 import { type ClusterPorts, ClusterShell } from "./cluster_shell.ts";
-import { changeMessage, ConfigFile, type FileState } from "./config_file.ts";
+import { acceptFile, ConfigFile, type FileState } from "./config_file.ts";
 import { Exchange } from "./exchange/exchange.ts";
 import { FenceRunner } from "./fencing/fence_runner.ts";
 import { Groups } from "./groups/groups.ts";
@@ -197,6 +197,7 @@ export class Agent {
     });
     const started = `Agent started on ${node.name} (cluster ${config.cluster.name})`;
     agent.#note("info", "agent-started", started);
+    init.configs.begin();
     return agent;
   }
 
@@ -294,6 +295,7 @@ export class Agent {
       ...this.#connections.status,
       ...(watchdog && { watchdog }),
       ...this.#stateWatch.status,
+      ...this.#init.configs.status,
     };
   }
 
@@ -379,6 +381,7 @@ export class Agent {
     const { node: { name }, config: first, note } = this.#init;
     if (hasDevice(config, name) && !hasDevice(first, name)) stayResident(config, name, note);
     this.#watchdog.follow(watchdogOf(config, name));
+    this.#init.configs.follow(config);
     this.#fences.follow(config);
     this.health.follow(config);
     this.#reception.links.follow(config);
@@ -404,6 +407,7 @@ export class Agent {
       this.#init.crashes.observe(event);
       if (this.#shell.dispatch(event)) this.#watchdog.stepped(boottimeMs());
       this.#pushes.observe(this.#shell.state);
+      this.#init.configs.observe(this.#shell.state);
       this.#network.observe(this.#shell.state);
       this.#readiness?.observe(event);
       const isLate = boottimeMs() - this.#began > RECORD_TIMEOUT_MS;
@@ -433,13 +437,9 @@ export class Agent {
     this.#ended.reject(error);
   }
 
-  #fileChanged({ found, problem, rescheduled, differences: { restart, refused } }: FileState) {
-    if (rescheduled) this.#volumes.replicas.reschedule(rescheduled);
-    if (found !== null) this.#init.secrets.learn(found);
-    const news = changeMessage(this.#init.node.name, this.#init.config.file, { found, problem });
-    if (news !== null) this.#note(problem === null ? "info" : "warning", "config-file", news);
-    const live = restart.length === 0 && refused.length === 0;
-    this.#dispatch({ type: "file", found: found === null ? null : { config: found, live } });
+  #fileChanged(file: FileState) {
+    if (file.rescheduled) this.#volumes.replicas.reschedule(file.rescheduled);
+    this.#dispatch(acceptFile(this.#init, file));
   }
 
   #note(level: LogEvent["level"], rule: Rule, text: string): void {

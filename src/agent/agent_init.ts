@@ -9,6 +9,7 @@ import type { LogEvent } from "../protocol/messages.ts";
 import type { NoticeCarrier } from "./links/reception.ts";
 import type { Notifications } from "./notify/notifications.ts";
 import type { CrashRecord } from "./state/crash_record.ts";
+import type { ConfigRecorder } from "./state/config_recorder.ts";
 
 export interface AgentInit {
   readonly config: Config;
@@ -23,6 +24,7 @@ export interface AgentInit {
   readonly note: (note: LogEvent) => void;
   readonly alerts: NoticeCarrier & Pick<Notifications, "follow" | "status">;
   readonly crashes: CrashRecord;
+  readonly configs: ConfigRecorder;
   /** The scheduling policy of this process, which the status reports. */
   readonly scheduling: "real-time" | "ordinary";
 }

@@ -11,6 +11,8 @@ import { formatProblem } from "../config/syntax/problem.ts";
 import type { Config } from "../config/types.ts";
 import { stampOf } from "../os/disk/file_stamp.ts";
 import { every } from "../os/process/periodic.ts";
+import type { ClusterEvent } from "../protocol/events.ts";
+import type { AgentInit } from "./agent_init.ts";
 
 /** The interval at which the file is polled, in milliseconds. */
 const INTERVAL = 1000;
@@ -19,6 +21,8 @@ const INTERVAL = 1000;
 export interface FileState {
   /** The configuration in the file, or null if it is invalid or equal to the running one. */
   readonly found: Config | null;
+  /** The text of a valid file. */
+  readonly text?: string | undefined;
   /** The file, if it differs only by `verify = "never"`. No push can carry that change. */
   readonly rescheduled?: Config;
   readonly differences: Differences;
@@ -64,12 +68,13 @@ export class ConfigFile {
   read(): FileState {
     const { file, paths, hash } = this.#running;
     this.#stamp = stampOf(file);
-    const { config, problems } = loadConfig(file, paths);
+    const { config, text, problems } = loadConfig(file, paths);
     const worst = problems.find(({ severity }) => severity === "error");
     const found = config === undefined || config.hash === hash ? null : config;
     const before = this.#state;
     this.#state = {
       found,
+      text,
       differences: found === null ? NONE : diffConfigs(this.#running, found, this.#node),
       problem: worst === undefined ? null : formatProblem(file, worst),
     };
@@ -95,11 +100,27 @@ function schedulesOf({ volumes }: Config): string {
   return volumes.map(({ verify }) => verify.never).join();
 }
 
+/** Logs a change of the file, keeps its secrets and its text, and returns the event for the core. */
+export function acceptFile(
+  { config, node: { name: node }, secrets, configs, note }: AgentInit,
+  { found, text, problem, differences: { restart, refused } }: FileState,
+): ClusterEvent {
+  if (found !== null) {
+    secrets.learn(found);
+    configs.offer(found, text!);
+  }
+  const news = changeMessage(node, config.file, { found, problem });
+  const level = problem === null ? "info" : "warning";
+  if (news !== null) note({ level, rule: "config-file", node, text: news, known: {} });
+  const live = restart.length === 0 && refused.length === 0;
+  return { type: "file", found: found && { config: found, live } };
+}
+
 /**
  * Returns the log message for a changed file, or null if the file matches the running
  * configuration.
  */
-export function changeMessage(
+function changeMessage(
   node: string,
   file: string,
   { found, problem }: Omit<FileState, "differences">,
@@ -110,5 +131,5 @@ export function changeMessage(
   }
   return found &&
     `${file} on ${node} has changed (hash ${found.hash.slice(0, 12)}) and differs from the ` +
-      'running configuration. To apply it, run "bascule config push"';
+      'running configuration. To apply it, run "bascule apply"';
 }

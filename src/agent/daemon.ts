@@ -8,7 +8,7 @@ import { pause } from "../os/process/timers.ts";
 import type { LogEvent } from "../protocol/messages.ts";
 import { copiedVoter } from "../cluster/queries.ts";
 import type { ClusterKeys } from "../config/secrets/key_file.ts";
-import type { Config, NodeConfig } from "../config/types.ts";
+import type { NodeConfig } from "../config/types.ts";
 import { bootId, boottimeMs } from "../os/clock.ts";
 import { type ServiceManager, takeServiceManager } from "../os/process/notify.ts";
 import { stayResident } from "./residence.ts";
@@ -35,6 +35,8 @@ import { watchPauses } from "../os/process/running_time.ts";
 import { CrashRecord } from "./state/crash_record.ts";
 import { trimHeaps } from "../os/process/heap.ts";
 import { reportHangs } from "../os/process/hang_alarm.ts";
+import type { StartConfig } from "../revisions/running_config.ts";
+import { ConfigRecorder } from "./state/config_recorder.ts";
 
 /**
  * Milliseconds for which a restart in place waits for the event log and the alerts to be flushed.
@@ -44,8 +46,7 @@ const RESTART_FLUSH_TIMEOUT_MS = 300;
 const HANG_SECONDS = 15;
 
 /** The parameters of {@linkcode runAgent}. */
-export interface DaemonOptions {
-  readonly config: Config;
+export interface DaemonOptions extends StartConfig {
   readonly node: NodeConfig;
   readonly keys: ClusterKeys;
   readonly logLevel: LogEvent["level"];
@@ -59,9 +60,7 @@ export interface DaemonOptions {
  */
 export async function runAgent(options: DaemonOptions): Promise<void> {
   const { config, node, keys } = options;
-  using _pauses = watchPauses();
-  using _trims = trimHeaps();
-  using _hangs = reportHangs(HANG_SECONDS, hangText(node.name));
+  using _watches = watchProcess(node.name);
   const program = new Program();
   reserveDescriptors();
   reapInherited();
@@ -75,6 +74,8 @@ export async function runAgent(options: DaemonOptions): Promise<void> {
   const stopping = new AbortController();
   const stop = () => {
     stopping.abort();
+    // The stop may end with SIGKILL, and must still count as intended.
+    void state.configs.release();
     notifySystemd(manager, "STOPPING=1");
     agent?.stop();
   };
@@ -90,7 +91,7 @@ export async function runAgent(options: DaemonOptions): Promise<void> {
   let isBlocked = false;
   try {
     using _signals = handleSignals(stop, () => void agent?.readFile());
-    if (!await awaitPowerAtBoot(config.power, outage)) return;
+    if (!await awaitPowerAtBoot(config.power, outage)) return await state.configs.release();
     agent = Agent.start({ config, node, keys, ...state, scheduling, program });
     agent.health.subscribe((_health, document) => state.alerts.observe(document));
     agent.health.subscribe((health) => report.observe(health));
@@ -99,6 +100,7 @@ export async function runAgent(options: DaemonOptions): Promise<void> {
     if (program.stopRequested || signal.aborted) stop();
     const outcome = await agent.ended;
     state.crashes.end();
+    await state.configs.release(outcome !== "parked");
     if (outcome === "parked") {
       // Heartbeats continue during this wait and renew the hold. The wait is short because clients
       // are blocked.
@@ -125,6 +127,14 @@ export async function runAgent(options: DaemonOptions): Promise<void> {
     await close(end);
     if (isBlocked) await releaseUnit(manager);
   }
+}
+
+function watchProcess(node: string): Disposable {
+  const watches = new DisposableStack();
+  watches.use(watchPauses());
+  watches.use(trimHeaps());
+  watches.use(reportHangs(HANG_SECONDS, hangText(node)));
+  return watches;
 }
 
 function handleSignals(stop: () => void, reread: () => void): Disposable {
@@ -182,7 +192,8 @@ function consoleReport(manager: ServiceManager): ConsoleReport {
   });
 }
 
-function openState({ config, node, keys }: DaemonOptions) {
+function openState(options: DaemonOptions) {
+  const { config, node, keys } = options;
   const secrets = new ScriptArguments().learn(config);
   const { state } = config.paths;
   requireOwnState(state, config.cluster.name, keys);
@@ -213,7 +224,8 @@ function openState({ config, node, keys }: DaemonOptions) {
     endLogging();
   };
   const crashes = new CrashRecord(config.paths.runtime, bootId(), boottimeMs);
-  return { voter, journal, alerts, crashes, note, secrets, close };
+  const configs = new ConfigRecorder(options, node.name, note);
+  return { voter, journal, alerts, crashes, configs, note, secrets, close };
 }
 
 /**

@@ -42,10 +42,13 @@ const LOADERS: Readonly<Record<string, () => Promise<Command>>> = {
       (await import("./operate/notify.ts")).notifyTestCommand,
     ]),
   "config": async () =>
-    commandFamily("config", message`Apply the configuration file and manage the cluster key.`, [
+    commandFamily("config", message`Manage the configuration, its revisions and the cluster key.`, [
       (await import("./config/config_key.ts")).configKeyCommand,
       (await import("./config/config_rotate_key.ts")).configRotateKeyCommand,
       (await import("./config/config_push.ts")).configPushCommand,
+      (await import("./config/config_history.ts")).configHistoryCommand,
+      (await import("./config/config_history.ts")).configShowCommand,
+      (await import("./config/config_history.ts")).configDiffCommand,
       (await import("./config/remote_ends.ts")).configReceiveCommand,
       (await import("./config/remote_ends.ts")).configSessionCommand,
     ]),

@@ -20,8 +20,11 @@ import { CommandError, EXIT } from "../base/exit.ts";
 import type { GlobalOptions } from "./base/options.ts";
 import { printError, printLine } from "./base/output.ts";
 import { dryRunSuccessLine } from "../agent/restart/program.ts";
-import { localNode, openConfig } from "../config/selection.ts";
+import { findLocalNode, localNode, refuseFile } from "../config/selection.ts";
 import { SUPPORTED_PROTOCOLS } from "../protocol/versions.ts";
+import { KnownFiles } from "../agent/state/known_files.ts";
+import { loadConfig } from "../config/load.ts";
+import { keptConfig, type StartConfig } from "../revisions/running_config.ts";
 
 export const runCommand = defineCommand(
   "run",
@@ -54,7 +57,8 @@ export interface RunOptions extends GlobalOptions {
  * Exits with code 0 after SIGTERM or SIGINT, and with 1 if the agent could not start or continue.
  */
 export async function runRun(options: RunOptions): Promise<number> {
-  const config = openConfig(options);
+  const start = startConfig(options);
+  const { config } = start;
   const node = localNode(config, options);
   if (options.witness && !node.witness) {
     throw new CommandError(
@@ -92,12 +96,23 @@ export async function runRun(options: RunOptions): Promise<number> {
     return EXIT.done;
   }
   try {
-    await runAgent({ config, node, keys: key.keys, logLevel: options.logLevel ?? "info" });
+    await runAgent({ ...start, node, keys: key.keys, logLevel: options.logLevel ?? "info" });
   } catch (error) {
     if (error instanceof AgentError) throw new CommandError(`bascule: ${error.message}`);
     throw error;
   }
   return EXIT.done;
+}
+
+/** A dry run tests the file, because a restart in place uses the file. */
+function startConfig(options: RunOptions): StartConfig {
+  const { config, text = "", problems } = loadConfig(options.config, options.paths);
+  const lastRun = (state: string) => new KnownFiles(state).read().ran.at(-1);
+  const kept = options.dryRun ? undefined : keptConfig(options, config, lastRun);
+  // The machine may have been renamed, or may have a new key file, since the crash.
+  const isUsable = kept && findLocalNode(kept.config, options) &&
+    checkKeyFile(kept.config.cluster.keyFile).state === "good";
+  return isUsable ? kept : { config: config ?? refuseFile(options.config, problems), text };
 }
 
 /**

@@ -1,7 +1,8 @@
 /** Finds the configuration, the local node and the volume that a command refers to. */
 import { CommandError, EXIT } from "../base/exit.ts";
 import { loadConfig } from "./load.ts";
-import { formatProblem } from "./syntax/problem.ts";
+import { readText } from "./file.ts";
+import { formatProblem, type Problem, Problems } from "./syntax/problem.ts";
 import type { Config, NodeConfig, PathsConfig, VolumeConfig } from "./types.ts";
 
 /** Selects a configuration and one of its nodes. */
@@ -24,9 +25,18 @@ export interface ConfigSelection {
 export function openConfig(options: ConfigSelection): Config {
   if (options.loaded !== undefined) return options.loaded;
   const { config, problems } = loadConfig(options.config, options.paths);
-  if (config !== undefined) return config;
-  const lines = problems.map((problem) => formatProblem(options.config, problem));
-  throw new CommandError(lines.join("\n"), EXIT.usage);
+  return config ?? refuseFile(options.config, problems);
+}
+
+/** Reads a configuration file without validating it. Throws a usage error if it is unreadable. */
+export function openText(file: string): string {
+  const problems = new Problems();
+  return readText(file, problems) ?? refuseFile(file, problems.list());
+}
+
+/** Throws a usage error with one line for each problem of a file. */
+export function refuseFile(file: string, problems: readonly Problem[]): never {
+  throw new CommandError(problems.map((each) => formatProblem(file, each)).join("\n"), EXIT.usage);
 }
 
 /**

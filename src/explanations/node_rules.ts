@@ -198,7 +198,17 @@ export const VOTER_RULES = {
   "config": informational("The node has applied a new configuration."),
   "config-file": actSoon(
     "The configuration file differs from the running configuration, or is no longer valid.",
-    "Run `bascule check` to list any errors, and `bascule config push` to apply the file.",
+    "Run `bascule check` to list any errors, and `bascule apply` to apply the file.",
+  ),
+  "config-kept": actSoon(
+    "The agent has started with the configuration that it last applied, because it had crashed " +
+      "or a push is still waiting. The configuration file is different.",
+    "Run `bascule config diff` to see the difference, and `bascule apply` to apply the file.",
+  ),
+  "config-unrecorded": actSoon(
+    "The agent could not store its configuration, and tries again every minute. Until then, the " +
+      "revision may be missing from the history, and a crash may activate an edit of the file.",
+    "Check the free space and the permissions of the state directory.",
   ),
   "old-file": actNow(
     "The node missed a configuration push that changed a group's addresses or volumes, so it " +

@@ -116,6 +116,9 @@ const TABLE = {
   "check-passes-nowhere": warning("A check with `expect` passes on no reachable node."),
   "check-passes-twice": critical('A check with `expect = "one"` passes on several nodes.'),
   "config-invalid": warning("The configuration file of a node has an error."),
+  "config-intermediate": warning(
+    "`bascule apply` has not completed an edit that needs several stages.",
+  ),
   "config-not-applied": warning(
     "The configuration file of a node differs from the configuration that the node runs.",
   ),

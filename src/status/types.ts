@@ -104,6 +104,8 @@ export interface StatusDocument {
    */
   readonly protocol?: { readonly inForce: number; readonly least: number; readonly newest: number };
   readonly config?: ConfigStatus;
+  /** The node runs a stage of `bascule apply`, and not the configuration that was intended. */
+  readonly intermediate?: true;
   /** The failovers and switchovers that this agent has seen since it started. */
   readonly failovers?: FailoverRecord;
 }

@@ -10,7 +10,6 @@
  * @module
  */
 import { resolve } from "node:path";
-import { permissionProblems } from "../../config/secrets/trust.ts";
 import type { Config, NodeConfig } from "../../config/types.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import type { Interactive, Terminal } from "../../base/terminal.ts";
@@ -18,10 +17,12 @@ import { reasonOf } from "../../os/disk/file_errors.ts";
 import type { ConfigSelection } from "../../config/selection.ts";
 import type { SshOptions } from "../../os/process/ssh.ts";
 import { identifyLocalNode } from "../own_addresses.ts";
-import { checkKey, namedFiles, readForTransfer } from "./named_files.ts";
+import { checkKey, namedFiles, readForTransfer, requireTrusted } from "./named_files.ts";
 import type { FileTransfer } from "./messages.ts";
 import { RemoteNode } from "./remote_node.ts";
 import { lockFolderOf } from "./replacement.ts";
+import { currentAuthor } from "../../revisions/revision.ts";
+import { recordCopy } from "./record_copy.ts";
 
 /** The nodes and files to skip, and the ssh settings. */
 export interface CopyOptions extends ConfigSelection, SshOptions, Interactive {
@@ -70,7 +71,12 @@ export async function copyToNodes(
     const stage = (remote: RemoteNode) =>
       remote.ask({ type: "stage", hash: config.hash, parcels: transfersFor(remote.name) });
     const differing = await onAll(remotes, stage, untouched);
-    if (!options.dryRun) await replaceOnAll(remotes);
+    // Without a difference, the files are no new revision.
+    const author = differing.flat().length > 0 ? currentAuthor() : undefined;
+    if (!options.dryRun) {
+      await replaceOnAll(remotes, author);
+      await recordCopy(config, identifyLocalNode(config, options)?.name, author);
+    }
     for (const [index, paths] of differing.entries()) {
       const news = `${options.dryRun ? "would receive" : "received"} ${paths.join(", ")}`;
       terminal.printLine(
@@ -91,7 +97,7 @@ export async function copyToNodes(
   }
 }
 
-async function replaceOnAll(remotes: readonly RemoteNode[]): Promise<void> {
+async function replaceOnAll(remotes: readonly RemoteNode[], author?: string): Promise<void> {
   const again = "Fix the problem, then run the same command again";
   await onAll(remotes, (remote) => remote.ask({ type: "replace" }), async () => {
     const isBack = await Promise.all(remotes.map((remote) => remote.close()));
@@ -102,7 +108,7 @@ async function replaceOnAll(remotes: readonly RemoteNode[]): Promise<void> {
   });
   await onAll(
     remotes,
-    (remote) => remote.ask({ type: "keep" }),
+    (remote) => remote.ask({ type: "keep", author }),
     () => `All other nodes have the new files, but the configuration was not applied. ${again}`,
   );
 }
@@ -169,8 +175,7 @@ export async function pack(
   );
   const packed: { parcel: FileTransfer; nodes: readonly string[] }[] = [];
   for (const file of named.filter(({ path }) => !excepted.includes(path))) {
-    const [doubt] = permissionProblems({ "a file that is to be copied": file.path });
-    if (doubt?.severity === "error") throw new CommandError(doubt.text, EXIT.usage);
+    requireTrusted(file.path);
     const parcel = await readForTransfer(file);
     if (typeof parcel !== "string") {
       packed.push({ parcel, nodes: file.nodes });

@@ -25,7 +25,9 @@ export type CopyRequest =
   /** No secret is sent until the machine has confirmed that it is this node. */
   | { readonly type: "greet"; readonly node: string; readonly addresses: readonly string[] }
   | { readonly type: "stage"; readonly hash: string; readonly parcels: readonly FileTransfer[] }
-  | { readonly type: "replace" | "keep" | "inspect" }
+  | { readonly type: "replace" | "inspect" }
+  /** With an author, the files become a revision. */
+  | { readonly type: "keep"; readonly author?: string | undefined }
   /** Asks which prerequisite the node is missing to start the group with the new configuration. */
   | { readonly type: "lack"; readonly group: string }
   /**

@@ -14,6 +14,7 @@ import { loadKeys } from "../../config/secrets/key_file.ts";
 import { reasonOf, statIfExists } from "../../os/disk/file_errors.ts";
 import { runToEnd } from "../../os/process/run_program.ts";
 import type { FileTransfer } from "./messages.ts";
+import { permissionProblems } from "../../config/secrets/trust.ts";
 
 /** How long `stat` or the package manager may take. */
 const TIMEOUT_MS = 60_000;
@@ -65,6 +66,12 @@ export async function readForTransfer({ path, kind }: NamedFile): Promise<FileTr
       }. Run this command as root, or skip the file with --except`,
     );
   }
+}
+
+/** Throws if any user could have written a file, which would then run as root on every node. */
+export function requireTrusted(path: string): void {
+  const [doubt] = permissionProblems({ "a file that is to be copied": path });
+  if (doubt?.severity === "error") throw new CommandError(doubt.text, EXIT.usage);
 }
 
 async function belongsToPackage(named: string, config: Config): Promise<boolean> {

@@ -23,6 +23,7 @@ import { WITNESS_INSTANCES } from "../witness_instances.ts";
 import { toInstance } from "./witness_instance.ts";
 import { providersOf } from "../../resource/preflight.ts";
 import { encodeMessage, messagesIn, nextWithin } from "./channel.ts";
+import { recordCopy } from "./record_copy.ts";
 
 /**
  * A sender that is silent for this long is considered dead. This exceeds the time for which the
@@ -72,6 +73,7 @@ class Receiver {
         return [];
       case "keep":
         this.#files.commit();
+        await recordCopy(this.#config!, this.#node, request.author);
         return [];
       case "stageKey":
         this.#stageKey(toInstance([request.parcel])[0]!);

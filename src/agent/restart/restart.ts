@@ -10,10 +10,9 @@ import { errorMessage } from "../../base/errors.ts";
 import { knownCluster, type ReadonlyState } from "../../cluster/queries.ts";
 import { sleep } from "../../os/process/timers.ts";
 import { protocolMismatch } from "../../protocol/versions.ts";
-import { keepsVolumes } from "../../config/changes/resource_changes.ts";
-import type { Config } from "../../config/types.ts";
+import { survivesRestart } from "../../config/changes/restart_kind.ts";
 import type { FileState } from "../config_file.ts";
-import type { Groups, RunningGroup } from "../groups/groups.ts";
+import type { Groups } from "../groups/groups.ts";
 import type { Volumes } from "../volumes/volumes.ts";
 import type { Program } from "./program.ts";
 
@@ -115,29 +114,12 @@ function groupObstacle({ groups, file, state }: RestartParts): string | null {
       return `${name} has no guard because the agent was started without the launcher`;
     }
     if (!guard.isAdoptable) return `not all resources of ${name} are running`;
-    if (!survivesRestart(group, state, next)) {
+    if (!survivesRestart(group.config, state.self.node, state.config, next)) {
       return `the pushed configuration removes ${name} from ${state.self.node} or changes its ` +
         "volumes";
     }
   }
   return null;
-}
-
-function survivesRestart({ config }: RunningGroup, state: ReadonlyState, next: Config): boolean {
-  const { node } = state.self;
-  const after = next.groups.find(({ name }) => name === config.name);
-  if (!after?.candidates.includes(node) || !keepsVolumes(config.resources, after.resources)) {
-    return false;
-  }
-  const placeIn = ({ volumes }: Config, volume: string) => {
-    const { device, replicas = [] } = volumes.find(({ name }) => name === volume) ?? {};
-    const { disk, metaDisk } = replicas.find((replica) => replica.node === node) ?? {};
-    return JSON.stringify([device, disk, metaDisk]);
-  };
-  return config.resources.every((each) =>
-    each.kind !== "volume" && each.kind !== "attachment" ||
-    placeIn(state.config, each.volume) === placeIn(next, each.volume)
-  );
 }
 
 async function park({ volumes, hooks, network }: RestartParts): Promise<void> {

@@ -46,8 +46,8 @@ export function askLine(question: string): string {
  * Writes all of the text. It is not an error if the reader has exited, as in `bascule status | head
  * -1`. If a non-blocking pipe is full, the function waits.
  */
-export function writeText(sink: Sink, text: string): void {
-  const bytes = new TextEncoder().encode(text);
+export function writeText(sink: Sink, text: string | Uint8Array): void {
+  const bytes = typeof text === "string" ? new TextEncoder().encode(text) : text;
   let written = 0;
   let waited = 0;
   while (written < bytes.length) {

@@ -31,10 +31,12 @@ import {
 } from "./cluster_changes.ts";
 import { formatEndpoint } from "../../base/ip.ts";
 import { isProvided } from "../resource_types.ts";
+import { staysConnected } from "./link_changes.ts";
+import { movesOut } from "./moved_resources.ts";
 
 const TWICE =
-  "the resource could start in the new group before it has stopped in the old one; remove it " +
-  'and run "bascule config push", then add it to the new group and push again';
+  "the resource could start in the new group before it has stopped in the old one; run " +
+  '"bascule apply" while all nodes are online, or remove it in one push and add it in the next';
 
 const SHARING =
   "shared cannot change while a group uses the volume; stop the group, remove it or its " +
@@ -146,9 +148,9 @@ function groupsDiffer(
       const { name, key, kind } = change;
       if (key !== "resources" && kind !== "removed") return add("live", change);
       const was = running.groups.find((each) => each.name === name)!;
-      const { next: is, stops } = transitionOf(running, next, was);
-      for (const moved of movesOut(running, next, was, !stops)) {
-        add({ refused: TWICE }, other("groups", moved));
+      const { next: is } = transitionOf(running, next, was);
+      for (const { id, to } of movesOut(running, next, was)) {
+        add({ refused: TWICE }, other("groups", `${id} moves from groups.${name} to groups.${to}`));
       }
       if (is === undefined) return add("live", change);
       const text = (format: typeof formatChange) =>
@@ -184,29 +186,6 @@ function howResourcesDiffer(
     withNames(group).resources.map((one) => ({ ...one, name: one.id }));
   const texts = diffEntries("", byId(before), byId(after)).map(format);
   return texts.join("; ") || `the order becomes ${after.resources.map(({ id }) => id).join(", ")}`;
-}
-
-/**
- * Finds the resources that would move from this group to another, and so could run twice. Volumes
- * are exempt, as are new target groups if this group stops first, because both wait until
- * all agents run the same configuration.
- */
-function movesOut(
-  running: Config,
-  next: Config,
-  { name, resources }: GroupConfig,
-  keepsRunning: boolean,
-): string[] {
-  const isOld = (group: GroupConfig) => running.groups.some(({ name }) => name === group.name);
-  const targets = next.groups.filter((group) => keepsRunning || isOld(group));
-  const has = ({ groups }: Config, group: string, id: string) =>
-    groups.some((each) => each.name === group && each.resources.some((one) => one.id === id));
-  return resources.filter(({ id, kind }) => kind !== "volume" && !has(next, name, id)).flatMap((
-    { id },
-  ) =>
-    targets.filter((to) => has(next, to.name, id) && !has(running, to.name, id))
-      .map((to) => `${id} moves from groups.${name} to groups.${to.name}`)
-  );
 }
 
 function changeOf(running: Config, next: Config, group: GroupConfig): GroupChange[] {
@@ -297,23 +276,6 @@ function nodesDiffer(
       ),
     );
   }
-}
-
-/**
- * Whether a node keeps one link to every other node unchanged at both ends. The nodes apply a push
- * at different times, and need that link to learn of it and to renew their leases in between.
- */
-function staysConnected(running: Config, next: Config, self: string): boolean {
-  const paths = ({ nodes }: Config, peer: string) => {
-    const [own = [], its = []] = [self, peer].map((node) =>
-      nodes.find(({ name }) => name === node)?.links
-    );
-    return new Set(own.slice(0, its.length).map((link, at) => JSON.stringify([link, its[at]])));
-  };
-  return running.nodes.filter(({ name }) => name !== self).every(({ name }) => {
-    const after = paths(next, name);
-    return after.size === 0 || !paths(running, name).isDisjointFrom(after);
-  });
 }
 
 /** A change of a node, volume, group or other named entry. */

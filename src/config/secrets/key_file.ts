@@ -137,10 +137,13 @@ export function loadKeys(path: string): ClusterKeys {
 
 /** Creates a key file with mode 0600 and one random key. Throws if the file already exists. */
 export function createKeyFile(path: string): void {
-  const text =
-    "# The key of a bascule cluster. Copy this file to every node, and keep it secret.\n" +
+  writeNewFile(path, new TextEncoder().encode(newKeyFileText()), 0o600);
+}
+
+/** The content of a key file with a new random key. */
+export function newKeyFileText(): string {
+  return "# The key of a bascule cluster. Copy this file to every node, and keep it secret.\n" +
     `1 ${newKey()}\n`;
-  writeNewFile(path, new TextEncoder().encode(text), 0o600);
 }
 
 /** Atomically adds a random key at the top of a valid key file, and returns its id. */

@@ -19,6 +19,18 @@ export function configProblems(survey: Survey): Problem[] {
     ...differingFiles(survey.document),
     ...survey.reports("hook-failed").map(failedHook),
   ];
+  if (survey.document.intermediate) {
+    found.push(problem("config-intermediate", "cluster", cluster, {
+      summary: 'The cluster runs an intermediate configuration of "bascule apply"',
+      consequence: "The edit is incomplete, and a resource that changes its group may be down",
+      remedies: [
+        remedy(
+          "If the command has ended, complete the edit",
+          run(node, "Continue", "bascule apply"),
+        ),
+      ],
+    }));
+  }
   if (config?.voters) {
     found.push(problem("voters-outdated", "cluster", cluster, {
       summary: config.voters,

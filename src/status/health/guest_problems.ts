@@ -26,7 +26,7 @@ function atRisk({ name, node, detail, cause, values: [id] = [] }: Report): Probl
     ),
     remedy(
       "After another change with virsh, make it last",
-      manual(node, 'Make the same change in the XML file, and run "bascule config push --copy"'),
+      manual(node, 'Make the same change in the XML file, and run "bascule apply"'),
     ),
     remedy("If the XML file is right, apply it", manual(node, `Run "bascule restart ${name}"`)),
   ];

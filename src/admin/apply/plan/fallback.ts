@@ -7,7 +7,8 @@ import { isDeepStrictEqual } from "node:util";
 import { diffConfigs } from "../../../config/changes/diff.ts";
 import { parseConfig } from "../../../config/parse.ts";
 import type { Target } from "../facts.ts";
-import { isTable, type Path, valuesIn, withValue } from "./toml_edit.ts";
+import { isTable, type Path, valuesIn, withValue } from "../../../config/syntax/toml_edit.ts";
+import { movedResources } from "../../../config/changes/moved_resources.ts";
 
 const DISKS = /^volumes\/[^/]+\/(size|replicas\/[^/]+\/(meta_)?disk)$/;
 const QUORUM = /^cluster\/(quorum|fence_delay|boot_alone)$/;
@@ -45,6 +46,8 @@ export function fallbackFor(previous: Target, next: Target, self: string): Targe
     throw error;
   }
   const { config } = parseConfig(text, next.config.file, next.config.paths);
-  if (!config || diffConfigs(next.config, config, self).refused.length > 0) return undefined;
-  return { config, text };
+  if (config === undefined) return undefined;
+  // A resource returns to its group in two stages.
+  const { length } = diffConfigs(next.config, config, self).refused;
+  return length > movedResources(next.config, config).length ? undefined : { config, text };
 }

@@ -1,6 +1,6 @@
 /** Changes single values in TOML text, and preserves the comments and layout of the rest. */
 import { type AST, getStaticTOMLValue, parseTOML } from "toml-eslint-parser";
-import { tomlKey, tomlString } from "../../../base/quote.ts";
+import { tomlKey, tomlString } from "../../base/quote.ts";
 
 /** The keys that lead to a value. */
 export type Path = readonly string[];
@@ -19,6 +19,14 @@ const dotted = (path: Path) => path.map(tomlKey).join(".");
 /** The content of a document. Throws a SyntaxError if it is invalid. */
 export function valuesIn(text: string): Table {
   return getStaticTOMLValue(parse(text));
+}
+
+/** The value that these keys lead to, if there is one. */
+export function valueAt(text: string, path: Path): unknown {
+  return path.reduce<unknown>(
+    (value, key) => isTable(value) ? value[key] : undefined,
+    valuesIn(text),
+  );
 }
 
 /** Whether a value is a table. */

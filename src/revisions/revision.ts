@@ -1,0 +1,90 @@
+/** A revision is a numbered version of the configuration, with the files that it refers to. */
+import { createHash } from "node:crypto";
+import { hostname, userInfo } from "node:os";
+
+/** A script, certificate or secret of a revision, as one node had it. */
+export interface RevisionFile {
+  readonly path: string;
+  /** The result of {@linkcode digestOf}. */
+  readonly digest: string;
+  /** Only scripts are stored, so that a return never brings back a revoked key or certificate. */
+  readonly isStored: boolean;
+  readonly mode: number;
+}
+
+/** Who has made a revision, and how. An agent knows none of this. */
+export interface Provenance {
+  readonly author?: string;
+  /** The draft, as `HOST:PATH`. */
+  readonly source?: string;
+  /** The value of `apply --revision`. */
+  readonly returnsTo?: number;
+  /** The failed revision that this one has replaced automatically. */
+  readonly undoes?: number;
+  /** The text of the final configuration, if this revision is only a stage on the way to it. */
+  readonly goal?: string;
+}
+
+/** The format of the file `revisions/NUMBER.json` in the state directory. */
+export interface Revision extends Provenance {
+  readonly number: number;
+  /** Milliseconds since 1970. Only the numbers determine the order. */
+  readonly time: number;
+  readonly hash: string;
+  readonly text: string;
+  readonly files: readonly RevisionFile[];
+  /** False if the node has received the files, but its agent has never run them. */
+  readonly isApplied: boolean;
+}
+
+const BASE_LINE = /^# This draft is based on revision (\d+)\..*\r?\n/m;
+
+/** The text of a revision, with the line by which `apply` recognizes an outdated draft. */
+export function draftOf({ number, text }: Revision): string {
+  return `# This draft is based on revision ${number}.\n${splitDraft(text).text}`;
+}
+
+/** Separates a draft from the number of the revision that it was made from. */
+export function splitDraft(draft: string): { text: string; base?: number } {
+  const base = BASE_LINE.exec(draft)?.[1];
+  return { text: draft.replace(BASE_LINE, ""), ...(base && { base: Number(base) }) };
+}
+
+/** The SHA-256 hash of a file's content. */
+export function digestOf(content: Uint8Array): string {
+  return createHash("sha256").update(content).digest("hex");
+}
+
+/** The digest of a file in a revision, if the revision has the file. */
+export function digestIn(revision: Revision | undefined, path: string): string | undefined {
+  return revision?.files.find((each) => each.path === path)?.digest;
+}
+
+/** The revisions of the node that has the highest number. */
+export function newestHistory(
+  nodes: readonly { readonly revisions?: readonly Revision[] }[],
+): readonly Revision[] {
+  return nodes.map(({ revisions = [] }) => revisions)
+    .sort((one, other) => (other[0]?.number ?? 0) - (one[0]?.number ?? 0))[0] ?? [];
+}
+
+/** Names a revision in a message. */
+export function titleOf({ number, author }: Revision): string {
+  return `revision ${number}${author === undefined ? "" : ` by ${author}`}`;
+}
+
+/** The person or job that runs this command. */
+export function currentAuthor(): string {
+  const author = Deno.env.get("BASCULE_AUTHOR") ||
+    `${Deno.env.get("SUDO_USER") || userName()}@${hostname()}`;
+  return author.replace(/\p{Cc}/gu, " ");
+}
+
+function userName(): string {
+  try {
+    return userInfo().username;
+  } catch {
+    // The user of a container often has no entry in /etc/passwd.
+    return `${Deno.uid()}`;
+  }
+}

@@ -1,0 +1,122 @@
+/** The store of revisions, the detection of outdated drafts, and the configuration after a crash. */
+import assert from "node:assert/strict";
+import { ConfigRecorder } from "../../src/agent/state/config_recorder.ts";
+import { loadText } from "../../src/config/load.ts";
+import { undoneKeys } from "../../src/revisions/changes.ts";
+import { keptConfig, storeRunningConfig } from "../../src/revisions/running_config.ts";
+import { REVISIONS_KEPT, RevisionStore } from "../../src/revisions/store.ts";
+import { eventually } from "../resource/fixtures.ts";
+
+function fileIn(state: string, seconds: number) {
+  const text = `[cluster]\nname = "web"\nquorum = "survivor"\ndeadtime = "${seconds}s"
+    alert = { command = ["${state}/alert"] }
+    [nodes]\na.links = ["udp://192.0.2.1:6940"]\nb.links = ["udp://192.0.2.2:6940"]`;
+  return { node: "a", text, config: loadText(text, `${state}/bascule.toml`, { state }).config! };
+}
+
+function stateTest(name: string, body: (state: string, store: RevisionStore) => Promise<void>) {
+  Deno.test(name, async () => {
+    const state = Deno.makeTempDirSync({ dir: "/dev/shm", prefix: "bascule-" });
+    await body(state, new RevisionStore(state)).finally(() =>
+      Deno.remove(state, { recursive: true })
+    );
+  });
+}
+
+const shown = async (store: RevisionStore) =>
+  (await store.list()).map(({ number, isApplied, author = "" }) =>
+    `${number} ${isApplied} ${author}`.trim()
+  );
+
+stateTest("a command and the agent record the same change once", async (state, store) => {
+  const [first, second] = [fileIn(state, 1), fileIn(state, 2)];
+  await store.applied(first);
+  await store.received(second, { author: "root@b" }, 5);
+  await store.applied(first);
+  assert.deepEqual(await shown(store), ["5 false root@b", "1 true"]);
+  await Promise.all([store.applied(second), store.applied(second), store.received(second, {}, 5)]);
+  await store.applied(first);
+  assert.deepEqual(await shown(store), ["6 true", "5 true root@b", "1 true"]);
+});
+
+stateTest("damaged revisions and scripts are never returned", async (state, store) => {
+  Deno.writeTextFileSync(`${state}/alert`, "echo");
+  for (const seconds of [1, 2]) await store.applied(fileIn(state, seconds));
+  const { digest } = (await store.list())[0]!.files[0]!;
+  for (const name of ["2.json", `${digest}.script`]) {
+    Deno.truncateSync(`${store.directory}/${name}`, 2);
+  }
+  assert.equal(await store.script(digest), null);
+  await store.applied(fileIn(state, 2));
+  assert.deepEqual(await shown(store), ["3 true", "1 true"]);
+  assert.equal(new TextDecoder().decode((await store.script(digest))!), "echo");
+});
+
+stateTest("old revisions are deleted with the scripts that only they use", async (state, store) => {
+  const file = fileIn(state, 1);
+  for (let number = 1; number <= REVISIONS_KEPT + 2; number++) {
+    Deno.writeTextFileSync(`${state}/alert`, number === 1 ? "old" : "new");
+    await store.received(file, {});
+  }
+  const oldest = (await store.list()).at(-1)!;
+  assert.equal(oldest.number, 3);
+  assert.ok(await store.script(oldest.files[0]!.digest));
+  assert.equal([...Deno.readDirSync(store.directory)].length, REVISIONS_KEPT + 1);
+});
+
+function startWith(state: string, seconds: number | "invalid", lastRun = 1) {
+  const options = { config: `${state}/bascule.toml`, node: "a", paths: { state } };
+  const inFile = seconds === "invalid" ? undefined : fileIn(state, seconds).config;
+  return keptConfig(options, inFile, () => fileIn(state, lastRun).config.hash)?.keptAfter ?? "file";
+}
+
+stateTest(
+  "after a crash, only the configuration that ran last replaces the file",
+  async (state) => {
+    const { config: { file }, text } = fileIn(state, 1);
+    await storeRunningConfig(state, { file, text });
+    assert.deepEqual([1, 2, "invalid"].map((it) => startWith(state, it)), [
+      "file",
+      "crash",
+      "crash",
+    ]);
+    assert.equal(startWith(state, 2, 3), "file", "an older version has run another file since");
+  },
+);
+
+for (const waitsFor of [null, "b"]) {
+  stateTest(
+    `a restart ${waitsFor ? "does not force a waiting push" : "applies the file"}`,
+    async (state, store) => {
+      const recorder = new ConfigRecorder(fileIn(state, 1), "a", ({ text }) => assert.fail(text));
+      const { config, text } = fileIn(state, 2);
+      recorder.begin();
+      recorder.offer(config, text);
+      recorder.observe({ shutdown: null, transition: { waitsFor } });
+      await recorder.release();
+      assert.deepEqual([startWith(state, 2), startWith(state, 3)], [
+        waitsFor ? "waiting-push" : "file",
+        "file",
+      ]);
+      await eventually("the revision", async () => (await store.list()).length === 1);
+      // This waits for the recorder's lock.
+      await store.applied(fileIn(state, 1));
+    },
+  );
+}
+
+Deno.test("a draft is outdated if it sets back the latest change", () => {
+  const cases: [draft: string, history: string[], keys: string][] = [
+    ["a=1\nb=5", ["a=2", "a=1"], "a"],
+    ["a=2\nb=5", ["a=2", "a=1"], ""],
+    ["a=1", ["a=3", "a=2", "a=1"], "a"],
+    ["a=4", ["a=3", "a=2", "a=1"], ""],
+    ["a=1", ["a=1\nt.k=2", "a=1"], "t.k"],
+    ["a=[1,3]", ["a=[1,2]", "a=[1]"], "a"],
+    ["a=[1,2,3]", ["a=[1,2]", "a=[1]"], ""],
+    ["a=1", ['a=1\npaths.state="/s"', "a=1"], ""],
+  ];
+  for (const [draft, history, keys] of cases) {
+    assert.equal(undoneKeys(draft, history).join(), keys, draft);
+  }
+});
