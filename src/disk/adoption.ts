@@ -9,6 +9,8 @@ import { type Disk, DiskError } from "./disk.ts";
 import { readAt, signaturesOf } from "./disk_content.ts";
 import { DRBD_METADATA, HEAD_BYTES } from "./signatures.ts";
 
+const FILE_SYSTEM = /file system$/;
+
 type Place = Pick<Disk, "path" | "size">;
 
 interface Volume {
@@ -62,6 +64,14 @@ export function checkAdoption(
       `${volume.name} has only ${volume.size}. ${enlargement(room - room % BLOCK_BYTES)}. If you ` +
       "are sure that the content fits, add --force to --keep-data",
   );
+}
+
+/** The smallest volume that holds the file system at the start of a disk, or null if it has none. */
+export function fileSystemSize({ path, size }: Place): number | null {
+  const head = readAt(path, 0, HEAD_BYTES);
+  const sizes = signaturesOf(path, size).filter((each) => FILE_SYSTEM.test(each))
+    .flatMap((each) => recordedSize(each, head) ?? []);
+  return sizes.length === 0 ? null : Math.ceil(Math.max(...sizes) / BLOCK_BYTES) * BLOCK_BYTES;
 }
 
 function enlargement(bytes: number): string {

@@ -9,6 +9,7 @@ export interface Holder {
   readonly what: string;
   /** The command that ends this use. */
   readonly release: string;
+  readonly mountPoint?: string;
 }
 
 /**
@@ -33,7 +34,11 @@ function usersOf(directory: string): Holder[] {
   const number = readAttribute(directory, "dev");
   const mounts = parseMountTable(readAttribute("/proc/self", "mountinfo") ?? "")
     .filter((mount) => deviceOf(mount) === number)
-    .map(({ path }) => ({ what: `it is mounted on ${path}`, release: `umount ${path}` }));
+    .map(({ path }) => ({
+      what: `it is mounted on ${path}`,
+      release: `umount ${path}`,
+      mountPoint: path,
+    }));
   return [...mounts, ...namesIn(`${directory}/holders`).map(stackedDevice)];
 }
 

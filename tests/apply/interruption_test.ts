@@ -1,6 +1,6 @@
 /** The planner and the executor against a model: an interruption at every order, and refusals. */
 import assert from "node:assert/strict";
-import { Restored } from "../../src/admin/apply/executor.ts";
+import { Restored } from "../../src/admin/apply/run.ts";
 import { describeInterruptions } from "../../src/admin/apply/steps.ts";
 import { CommandError } from "../../src/base/exit.ts";
 import { Host, Killed, Model } from "./model.ts";
@@ -274,5 +274,22 @@ Deno.test("the plan warns that snapshots are lost with their store", async () =>
   for (const edit of [BASE, text.replace("/var/store", "/var/new")]) {
     model.hosts.a!.file = edit;
     assert.match((await model.apply("a", true)).notes.join(), /volume data on a will be LOST/);
+  }
+});
+
+Deno.test("a cluster that has run is never taken apart because a later run fails", async () => {
+  const unrecorded = fresh();
+  unrecorded.beforeOrder = (order) => {
+    if (order.action === "remember" && order.pending === null) throw new Killed();
+  };
+  await assert.rejects(unrecorded.apply("a"), Killed);
+  const stopped = await edited(BASE, ({ hosts }) => {
+    for (const host of Object.values(hosts)) Object.assign(host, { running: null, service: true });
+  });
+  for (const model of [unrecorded, stopped]) {
+    for (const file of [BASE, WITH_WAL]) {
+      model.hosts.a!.file = file;
+      assert.equal((await model.apply("a", true)).pending.isSetUp, false);
+    }
   }
 });

@@ -1,7 +1,8 @@
 /** A model of three hosts that asserts the safety of every order, and can fail at any request. */
 import assert from "node:assert/strict";
 import { resolve } from "node:path";
-import { execute, prepare } from "../../src/admin/apply/executor.ts";
+import { prepare } from "../../src/admin/apply/course.ts";
+import { execute } from "../../src/admin/apply/run.ts";
 import type { DiskFacts, HostFacts, Pending, Survey, Target } from "../../src/admin/apply/facts.ts";
 import type { Nodes, Ports } from "../../src/admin/apply/ports.ts";
 import type { Order } from "../../src/admin/apply/requests.ts";

@@ -24,7 +24,7 @@ async function obstacleWith(tables: object): Promise<string | null> {
   } as unknown as VolumeConfig;
   const host = { replicas: [{ volume: "data", disk: { holds: "nothing" } }], remembers: [] };
   const copies = await findCopies(
-    { volumes: [volume] } as unknown as Config,
+    { volumes: [volume], groups: [] } as unknown as Config,
     host as unknown as HostFacts,
     [
       {

@@ -1,7 +1,7 @@
 /** Machines with systemd and sshd, on which tests run `bascule apply` as an administrator would. */
 import assert from "node:assert/strict";
 import { shellQuote } from "../../src/base/quote.ts";
-import type { Step } from "../../src/admin/apply/steps.ts";
+import type { Outlook, Step } from "../../src/admin/apply/steps.ts";
 import { withMachines } from "../guides/namespaces.ts";
 import { mustRun, type Site } from "../guides/runner.ts";
 import { testUnless } from "../needs.ts";
@@ -38,6 +38,8 @@ export interface Result {
   readonly code: number;
   readonly outcome: string;
   readonly steps: readonly Step[];
+  readonly outlook: readonly Outlook[];
+  readonly revision: number | null;
   readonly error: string | null;
 }
 
@@ -106,12 +108,19 @@ export class Administrator {
   async killAt(word: string, host = "node1"): Promise<void> {
     await this.sh(host, killScript(word, "/run/log"));
     for (const each of ["node1", "node2", "witness"]) {
-      await this.sh(each, "[ ! -e /etc/bascule ] || flock /etc/bascule true");
+      // A session may be removing the directory, and flock would create a file under its name.
+      await this.sh(each, "flock 9 9</etc/bascule || :");
     }
   }
 
   async refuses(why: RegExp, options = "--yes", host = "node1"): Promise<void> {
     assert.match((await this.apply("refused", options, host)).error!, why);
+  }
+
+  /** The number, state and changes of each revision of a node. */
+  async history(host = "node1"): Promise<string[]> {
+    const { revisions } = JSON.parse(await this.sh(host, "bascule config history --json"));
+    return revisions.map(({ number, state, changes }) => `${number} ${state} ${changes}`.trim());
   }
 
   /** The process ids of the service on both data nodes. */

@@ -13,6 +13,8 @@ import { keepLogs } from "../failure_logs.ts";
 import { type Change, mustRun, type Site } from "./runner.ts";
 
 const BOOT = new URL("machine.sh", import.meta.url).pathname;
+/** One command can wait for the cluster several times. */
+const SCRIPT_TIMEOUT_MS = 180_000;
 const NUMBERS = { node1: 1, node2: 2, witness: 9, client: 100 };
 
 /**
@@ -65,7 +67,14 @@ class Machines implements Site {
     assert.ok(machine, `${host} has no power`);
     const enter = ["nsenter", "-t", `${machine.pid}`, "-m", "-u", "-i", "-n", "-p", "-C"];
     const path = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
-    return run([...enter, "env", "-i", path, "HOME=/var/root", "bash", "-c", script]);
+    return run(
+      [...enter, "env", "-i", path, "HOME=/var/root", "bash", "-c", script],
+      SCRIPT_TIMEOUT_MS,
+    );
+  }
+
+  rootOf(host: string): string {
+    return `/proc/${this.#running.get(host)!.pid}/root`;
   }
 
   connect(host: string, connected: boolean): Promise<void> {

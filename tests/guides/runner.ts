@@ -6,6 +6,8 @@ import { type Step, stepsOf } from "./steps.ts";
 
 /** The machines node1, node2, witness and client. */
 export interface Site {
+  /** The root directory of a running machine, if the test can reach it directly. */
+  rootOf?(host: string): string;
   /** The first two bytes of the addresses of its two networks, such as `10.88`. */
   readonly prefix: string;
   /** How the guide's text must be changed for these machines, apart from its networks. */

@@ -16,6 +16,7 @@ import { Lab, missingLabPrerequisites } from "./lab.ts";
 import { Ledger } from "./ledger.ts";
 import { type Figures, secondsOf, type Trial } from "./trial.ts";
 import { appliedEditsOn } from "./trials/apply.ts";
+import { serverLifeOn } from "./trials/server_life.ts";
 import { PORTABILITY } from "./trials/portability.ts";
 import { ARM_WITNESSES } from "./trials/arm_witness.ts";
 import { DATABASE } from "./trials/database.ts";
@@ -57,6 +58,7 @@ const trialsOn = (debian: Debian) => [
   lifeCycleOn(debian),
   mariadbOn(debian),
   ...appliedEditsOn(debian),
+  serverLifeOn(debian),
   ...guidesOn(debian),
 ];
 const NAMES = Map.groupBy(trialsOn(DEBIAN[12]), ({ plan }) => plan.installed !== undefined);

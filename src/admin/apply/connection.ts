@@ -5,7 +5,7 @@ import { resolved } from "../own_addresses.ts";
 import { lastErrorLine, type SshOptions, startOn } from "../../os/process/ssh.ts";
 import { Channel, Disconnected, logIn, NO_SUCH_COMMAND, type Protocol } from "../remote/channel.ts";
 import { isStandalone } from "./host/programs.ts";
-import { type Greeting, MARK, type Reply, type Request } from "./requests.ts";
+import { type Greeting, MARK, type Reply, type Request, SESSION_LEVEL } from "./requests.ts";
 
 /** A step can include mkfs, or a stop and a start of the agent with five minutes each. */
 const PROTOCOL: Protocol = { mark: MARK, replyTimeoutMs: 900_000, explainEnd };
@@ -33,6 +33,8 @@ type Identity = Omit<Greeting, "action" | "origin">;
 
 /** Its errors do not include the name of the node. */
 export class Connection {
+  /** Whether the session understands every request of this version. */
+  isCurrent = false;
   readonly #channel: Channel<Request, Reply>;
   #pings: ReturnType<typeof setInterval> | undefined;
 
@@ -53,6 +55,7 @@ export class Connection {
     const { name, addresses, bound = [] } = login;
     const identity = { ...login, addresses: await resolved([...addresses, ...bound]) };
     return await logIn(login, `. If ${name} is down, add --without ${name}`, async (host) => {
+      if (login.upgrades) return await this.#upload(host, identity, ssh);
       try {
         const child = startOn(host, ["sh", "-c", RUN_INSTALLED], ssh);
         return await new Connection(child).#greet(identity, "installed");
@@ -75,9 +78,13 @@ export class Connection {
   }
 
   /** Sends a request, and returns its result. */
-  async ask(request: Request): Promise<unknown> {
+  async ask(request: Request, show?: (progress: string) => void): Promise<unknown> {
     this.#channel.send(request);
-    return (await this.#channel.receive()).value;
+    for (;;) {
+      const { value, progress } = await this.#channel.receive();
+      if (progress === undefined) return value;
+      show?.(progress);
+    }
   }
 
   /** Ends the session, which makes the node restore the files that were not kept. */
@@ -90,7 +97,8 @@ export class Connection {
     try {
       // The session speaks first, so that no request is mistaken for a part of the upload.
       await this.#channel.receive();
-      await this.ask({ action: "greet", ...identity, origin });
+      this.isCurrent =
+        Number(await this.ask({ action: "greet", ...identity, origin })) >= SESSION_LEVEL;
     } catch (error) {
       await this.close();
       throw error;

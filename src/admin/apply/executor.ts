@@ -5,23 +5,17 @@
  *
  * @module
  */
-import { parseConfig } from "../../config/parse.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { CommandError } from "../../base/exit.ts";
-import type { Pending, Survey, Target } from "./facts.ts";
-import { isUsed } from "./plan/agents.ts";
-import { makePlan } from "./plan/plan.ts";
-import type { Choices } from "./plan/situation.ts";
+import type { Pending } from "./facts.ts";
+import { type Job, recheck, recordRevision } from "./job.ts";
+import { isCutOff, isUsed } from "./plan/agents.ts";
 import type { Ports } from "./ports.ts";
-import {
-  describeInterruptions,
-  describeStep,
-  type Plan,
-  type Step,
-  STEP_KINDS,
-  unapproved,
-} from "./steps.ts";
-import { GroupFailed, Watch } from "./watch.ts";
+import { checkKeeper, checkStopped } from "./release_checks.ts";
+import { describeStep, type Step, STEP_KINDS } from "./steps.ts";
+import { asHarm, GroupFailed, Watch } from "./watch.ts";
+import { writtenName } from "../../config/constraints/instances.ts";
+import { isStoppedByOperator } from "../../status/health/survey.ts";
 
 const isPreparation = ({ action }: Step) => STEP_KINDS[action] === "preparation";
 /** Heartbeats tell the agents about each other's files, so a refused push is retried this long. */
@@ -29,106 +23,46 @@ const PUSH_RETRY_MS = 15_000;
 /** Milliseconds within which a cleanup reaches every node. */
 const CLEANUP_MS = 10_000;
 
-/** A changed group did not start, and the previous configuration is in effect again. */
-export class Restored extends CommandError {}
-
-/** A plan, and everything that it was made from. */
-export interface Job {
-  readonly target: Target;
-  readonly choices: Choices;
-  readonly survey: Survey;
-  readonly plan: Plan;
-}
-
-/** Inspects the nodes, and plans the way to a configuration. */
-export async function prepare({ nodes }: Ports, target: Target, choices: Choices): Promise<Job> {
-  const survey = await nodes.survey(target);
-  return { target, choices, survey, plan: makePlan(target, survey, choices) };
-}
-
-/** Returns the steps that remain. Throws unless the plan still covers them. */
-export async function recheck(
-  ports: Ports,
-  { target, choices, plan }: Job,
-): Promise<readonly Step[]> {
-  const { obstacles, steps } = (await prepare(ports, target, choices)).plan;
-  if (obstacles.length > 0) throw new CommandError(obstacles.join("\n"));
-  const extra = unapproved(steps, plan.steps);
-  if (extra === undefined) return steps;
-  throw new CommandError(
-    `the plan is out of date. ${extra.node} would now have to ${describeStep(extra)}, which ` +
-      `interrupts ${describeInterruptions(extra) || "no service"}`,
-  );
-}
-
-/**
- * Carries out a plan that has no obstacles.
- *
- * @throws {Restored} if the previous configuration had to be restored
- */
-export async function execute(ports: Ports, job: Job): Promise<void> {
-  try {
-    await new Execution(ports, job).run();
-  } catch (error) {
-    const { previous, guarded } = job.plan.pending;
-    if (!(error instanceof GroupFailed && previous !== null && guarded.includes(error.group))) {
-      throw error;
-    }
-    ports.say(`Restoring the previous configuration, because ${error.message}`);
-    const saved = `Your edit is in ${job.target.config.file}.rejected on ${job.choices.self}`;
-    await ports.nodes.order(job.choices.self, { action: "save-rejected", text: job.target.text });
-    await restore(ports, job, previous).catch((cause) => {
-      if (!(cause instanceof CommandError)) throw cause;
-      throw new CommandError(
-        `${error.message}\nRestoring the previous configuration failed: ${cause.message}\n${saved}`,
-      );
-    });
-    const stopped = job.plan.steps.flatMap((step) =>
-      step.action === "take-over" && step.stops
-        ? [`${step.service} remains stopped and disabled on ${step.node}`]
-        : []
-    );
-    const restored = `The previous configuration was restored. ${saved}`;
-    throw new Restored([error.message, restored, ...stopped].join("\n"));
-  }
-}
-
-async function restore(ports: Ports, failed: Job, text: string): Promise<void> {
-  const { file, paths } = failed.target.config;
-  const target = { config: parseConfig(text, file, paths).config!, text };
-  const choices = { ...failed.choices, adopt: new Map(), ignoreChecks: true };
-  const job = await prepare(ports, target, choices);
-  const { obstacles, steps } = job.plan;
-  if (obstacles.length > 0) throw new CommandError(obstacles.join("\n"));
-  const onDisk = steps.find((step) => "disk" in step);
-  if (onDisk) throw new CommandError(`${onDisk.node} would have to ${describeStep(onDisk)}`);
-  const pending = { ...job.plan.pending, previous: null, guarded: [] };
-  await new Execution(ports, { ...job, plan: { ...job.plan, pending } }, true).run();
-}
-
-class Execution {
+/** The steps towards one configuration. */
+export class Execution {
+  /** Whether this run, or an interrupted one, has begun to take resources from the system. */
+  hasTakenOver: boolean;
+  /** Whether the groups have been seen running with the configuration. */
+  isVerified = false;
   readonly #ports: Ports;
-  readonly #job: Job;
   readonly #watch: Watch;
   /** A failing group keeps moving between nodes, which must not stop its rescue. */
   readonly #isRestoring: boolean;
 
-  constructor(ports: Ports, job: Job, isRestoring = false) {
+  constructor(ports: Ports, readonly job: Job, isRestoring = false) {
     this.#ports = ports;
-    this.#job = job;
+    this.hasTakenOver = job.survey.hosts.some(({ pending }) => pending?.taken?.length);
     this.#watch = new Watch(ports, job.survey);
     this.#isRestoring = isRestoring;
   }
 
-  async run(): Promise<void> {
-    const { steps, pending } = this.#job.plan;
+  /** @param done the number of steps of the same stage that have preceded the plan */
+  async run(done = 0): Promise<void> {
+    const { steps, pending } = this.job.plan;
     const firstNoticeable = steps.find((step) => !isPreparation(step));
     for (const [index, step] of steps.entries()) {
       if (step === firstNoticeable) await this.#commit(pending);
-      this.#ports.say(`[${index + 1}/${steps.length}] ${step.node}: ${describeStep(step)}`);
+      this.#ports.say(
+        `[${done + index + 1}/${done + steps.length}] ${step.node}: ${describeStep(step)}`,
+      );
       await this.#perform(step);
     }
     await this.#remember(null);
+  }
+
+  /** Carries out steps that lead to no configuration, such as those that end a cluster. */
+  async perform(steps: readonly Step[], total = steps.length): Promise<void> {
+    const firstStart = steps.find((step) => "service" in step);
+    for (const [index, step] of steps.entries()) {
+      if (step === firstStart) await checkStopped(this.#ports, this.job, steps);
+      this.#ports.say(`[${index + 1}/${total}] ${step.node}: ${describeStep(step)}`);
+      await this.#perform(step);
+    }
   }
 
   async #perform(step: Step): Promise<void> {
@@ -138,6 +72,13 @@ class Execution {
         return await nodes.order(step.node, { action: "replace-files" });
       case "push":
         return await this.#push(step.node);
+      case "take-over":
+        this.hasTakenOver = true;
+        return await nodes.order(step.node, step);
+      case "check-data":
+        return await checkKeeper(this.#ports, this.job, step.node, step.volumes);
+      case "switch-over":
+        return await this.#switchOver(step);
       case "await-agent":
         return await this.#watch.agent(step.node);
       case "start-agent":
@@ -154,10 +95,7 @@ class Execution {
       case "verify":
         return await this.#verify();
       case "restart-agent":
-        await this.#watch.redundancy(step.interrupts.length > 0);
-        if (step.inPlace) return await this.#restartInPlace(step);
-        await this.#recheck();
-        return await nodes.order(step.node, step);
+        return await this.#restart(step);
       case "grow":
         return await nodes.order(await this.#primaryOf(step.volume), step);
       default:
@@ -168,13 +106,35 @@ class Execution {
   /** If a group has moved since its new volume was formatted, the file system follows it. */
   async #recheck(): Promise<void> {
     if (this.#isRestoring) return;
-    const steps = await recheck(this.#ports, this.#job);
+    const steps = await recheck(this.#ports, this.job);
     if (!steps.some(({ action }) => action === "unformat")) return;
     for (const step of steps.filter((each) => "disk" in each)) {
       this.#ports.say(`The group has moved. ${step.node}: ${describeStep(step)}`);
       await this.#perform(step);
     }
     await this.#recheck();
+  }
+
+  /** A change that harms one node would do the same to the next, so each must recover first. */
+  async #restart(step: Extract<Step, { action: "restart-agent" }>): Promise<void> {
+    if (!isCutOff(await this.#watch.until(() => undefined), step.node)) {
+      await this.#watch.redundancy(step.interrupts.length > 0);
+    }
+    if (step.inPlace) await this.#restartInPlace(step);
+    else {
+      await this.#recheck();
+      await this.#ports.nodes.order(step.node, step).catch(asHarm);
+    }
+    await this.#watch.redundancy(false).catch(asHarm);
+  }
+
+  async #switchOver({ group, to }: Extract<Step, { action: "switch-over" }>): Promise<void> {
+    await this.#watch.redundancy(false);
+    const [status] = await this.#watch.replicasOn(to, group);
+    // An earlier step may have taken the group along.
+    if (status!.groups.find(({ name }) => name === group)?.owner === to) return;
+    await this.#ports.nodes.order(to, { action: "command", command: { type: "move", group, to } });
+    await this.#watch.owner(group, to);
   }
 
   /** An agent refuses to restart while the machine is too busy for its groups to survive that. */
@@ -186,8 +146,10 @@ class Execution {
         return void await nodes.order(step.node, step);
       } catch (error) {
         const after = error instanceof CommandError && await nodes.status(step.node);
-        if (!after || after.incarnation !== incarnation) throw error;
-        return error.message;
+        if (after && after.incarnation === incarnation) return error.message;
+        // A restart that was merely too slow for an adoption is no reason for further restarts.
+        if (error instanceof CommandError) await this.#watch.redundancy(false).catch(asHarm);
+        throw error;
       }
     });
   }
@@ -195,7 +157,7 @@ class Execution {
   async #move({ node, group, to, restarts }: Extract<Step, { action: "move" }>): Promise<void> {
     await this.#watch.redundancy(false);
     await this.#watch.replicasOn(to, group);
-    const steps = await recheck(this.#ports, this.#job);
+    const steps = await recheck(this.#ports, this.job);
     // An earlier step may have taken the group along.
     if (!steps.some((each) => each.action === "move" && each.group === group)) return;
     await this.#ports.nodes.order(
@@ -211,19 +173,25 @@ class Execution {
     await this.#recheck();
     // The record of the failed run stays, so that an interrupted restore can be repeated.
     if (!this.#isRestoring) await this.#remember(pending);
-    for (const { action, node } of this.#job.plan.steps) {
-      if (action === "copy") await this.#ports.nodes.order(node, { action: "keep-files" });
+    const [{ nodes }, { survey, plan }] = [this.#ports, this.job];
+    await recordRevision(this.#ports, this.job);
+    // The agent of version 0.3.0 always starts with the file.
+    for (const { node, status } of survey.hosts.filter(({ revisions }) => revisions)) {
+      if (status === null) await nodes.order(node, { action: "use-file" });
+    }
+    for (const { action, node } of plan.steps) {
+      if (action === "copy") await nodes.order(node, { action: "keep-files" });
     }
   }
 
   async #remember(pending: Pending | null): Promise<void> {
-    for (const { node } of this.#job.survey.hosts) {
+    for (const { node } of this.job.survey.hosts) {
       await this.#ports.nodes.order(node, { action: "remember", pending });
     }
   }
 
   async #push(self: string): Promise<void> {
-    const { target: { config, config: { hash } }, plan: { steps, differences } } = this.#job;
+    const { target: { config, config: { hash } }, plan: { steps, differences } } = this.job;
     const wasDelayed = steps.some(({ action }) => STEP_KINDS[action] === "transition");
     if (wasDelayed && differences.length > 0) await this.#recheck();
     const { nodes, now } = this.#ports;
@@ -250,13 +218,15 @@ class Execution {
   }
 
   async #verify(): Promise<void> {
-    const { target, plan: { pending }, choices } = this.#job;
+    const { target, plan: { pending }, choices } = this.job;
     await this.#watch.configuration(target.config.hash);
     // A group that was down may be banned for a cause that has been removed since.
     const retried = new Set(pending.guarded);
     for (;;) {
       try {
-        await this.#watch.groups(target, pending.groups);
+        await this.#watch.groups(target, pending.groups, choices.provenance?.goal !== undefined);
+        if (await this.#startNewGroups()) await this.#watch.groups(target, pending.groups);
+        this.isVerified = true;
         break;
       } catch (error) {
         if (!(error instanceof GroupFailed) || retried.has(error.group)) throw error;
@@ -267,6 +237,22 @@ class Execution {
     for (const group of pending.groups) {
       if (!pending.guarded.includes(group)) await this.#liftBans(group, choices.self);
     }
+  }
+
+  /** A stop outlives its group, and keeps a new group of that name down. Returns whether one did. */
+  async #startNewGroups(): Promise<boolean> {
+    const before = this.job.survey.hosts.flatMap(({ status }) => status ?? []);
+    if (this.#isRestoring || before.length === 0) return false;
+    const old = before.flatMap(({ groups }) => groups).map(({ name }) => writtenName(name));
+    const stopped = (await this.#watch.until(() => undefined)).flatMap(({ groups }) => groups)
+      .filter((it) => isStoppedByOperator(it) && !old.includes(writtenName(it.name)));
+    for (const group of new Set(stopped.map(({ name }) => name))) {
+      const order = { action: "command", command: { type: "start", group } } as const;
+      await this.#ports.nodes.order(this.job.choices.self, order).catch((error) => {
+        throw error instanceof CommandError ? new GroupFailed(group, error.message) : error;
+      });
+    }
+    return stopped.length > 0;
   }
 
   /**

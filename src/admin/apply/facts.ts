@@ -1,6 +1,9 @@
 /** The state of the nodes, from which `bascule apply` makes its plan. */
 import type { Config } from "../../config/types.ts";
 import type { StatusDocument } from "../../status/types.ts";
+import type { NamedFile } from "../../resource/host/named_files.ts";
+import type { Revision } from "../../revisions/revision.ts";
+import type { HostPort } from "../../base/ip.ts";
 
 /** A configuration together with the text of its file. */
 export interface Target {
@@ -31,10 +34,14 @@ export type DiskFacts =
     readonly isBlank: boolean;
     /** Why the agent will compare the disk with the other replica before it trusts the disk. */
     readonly doubt?: string;
+    /** A resync or a rollback has not finished. */
+    readonly isPartial?: boolean;
   }
   | { readonly holds: "nothing" }
   /** `formatted`: an interrupted run has created the file system, but not the replica. */
   | { readonly holds: "data" | "formatted"; readonly content: string }
+  /** The operating system has mounted the disk where the group will mount the volume. */
+  | { readonly holds: "data"; readonly content: string; readonly isMounted: true }
   | { readonly holds: "unusable"; readonly why: string };
 
 /** One node's side of a volume. */
@@ -56,6 +63,41 @@ export interface CopyFacts {
   readonly found: string | null;
   /** Why the location could not be examined. */
   readonly failure: string | null;
+  /** The newest intact backup for which the group's other new volumes have one of the same moment. */
+  readonly restorable?: ChosenBackup;
+}
+
+/** A backup that `--restore` uses. */
+export interface ChosenBackup {
+  readonly id: number;
+  /** The id of its snapshot, which all backups of a set share. */
+  readonly set: string;
+  readonly time: string;
+  readonly size: number;
+}
+
+/** A local port. */
+export interface Socket extends HostPort {
+  readonly protocol: "UDP" | "TCP";
+}
+
+/** How the installed executable compares with the one that runs the command. */
+export interface UpgradeFacts {
+  /** It is where `apply` installs it, and does not belong to a package. */
+  readonly isOurs: boolean;
+  readonly differs: boolean;
+  /** The agent still runs an earlier executable. */
+  readonly isStale: boolean;
+  readonly version: string;
+}
+
+/** A resource that a run takes from the operating system of a node. */
+export interface Taken {
+  readonly node: string;
+  readonly id: string;
+  readonly wasRunning: boolean;
+  /** The volume that a mounted disk becomes. */
+  readonly volume?: string;
 }
 
 /** A service of a group that the operating system has started, or would start at boot. */
@@ -80,12 +122,18 @@ export interface Pending {
   readonly leaving: readonly Login[];
   /** The ids of the problems that the cluster had before the first attempt. */
   readonly problems: readonly string[];
+  readonly taken?: readonly Taken[];
+  /** The nodes were no cluster when the run began. */
+  readonly isSetUp?: boolean;
 }
 
 /** Everything that the plan needs to know about one node. */
 export interface HostFacts {
   readonly node: string;
   readonly hasProgram: boolean;
+  /** Present only with `--upgrade`. */
+  readonly upgrade?: UpgradeFacts;
+  readonly hasSystemd?: boolean;
   /** The agent's service. It is `manual` without a supported service manager. */
   readonly service: "installed" | "missing" | "manual";
   /** Why the service cannot start or restart the agent of this node. */
@@ -93,6 +141,10 @@ export interface HostFacts {
   /** Null if the agent is not running. */
   readonly status: StatusDocument | null;
   readonly hasVoted: boolean;
+  /** The votes are only those of a setup that was undone. */
+  readonly wasUndone?: boolean;
+  /** The node whose data an unfinished release has proven to be the newest. */
+  readonly keeper?: string | null;
   /** The configured volumes that the state directory has a trace of. */
   readonly remembers: readonly string[];
   /** The texts of the present and of earlier configuration files. */
@@ -100,6 +152,12 @@ export interface HostFacts {
   /** The hashes of the configurations that runs have applied to this node, the latest first. */
   readonly history: readonly string[];
   readonly pending: Pending | null;
+  /** The newest first. This key and the next two are absent up to version 0.3.0. */
+  readonly revisions?: readonly Revision[];
+  /** The hash of the node's configuration file, "invalid", or null if there is no file. */
+  readonly fileHash?: string | null;
+  /** The digests of the node's present scripts, certificates and secrets, by their paths. */
+  readonly digests?: Readonly<Record<string, string>>;
   /** The files that a copy would change. */
   readonly files: readonly string[];
   readonly replicas: readonly ReplicaFacts[];
@@ -109,6 +167,8 @@ export interface HostFacts {
   /** The mount points that contain files and are not mounted. */
   readonly filledMountPoints: readonly string[];
   readonly services: readonly ServiceFacts[];
+  /** The ids of the virtual IP addresses that the operating system has configured. */
+  readonly addresses?: readonly string[];
   /** Whether the start gate of a unit is missing or out of date. Version 0.3.0 has no gates. */
   readonly needsGates?: boolean;
   /** The running resources, other than systemd units, that the node's agent does not know. */
@@ -117,8 +177,27 @@ export interface HostFacts {
   readonly findings: readonly string[];
 }
 
+/** The files and revisions that one node can contribute to a draft. */
+export interface Inventory {
+  readonly node: string;
+  /** The digest is null if the node has no copy that can be sent. */
+  readonly files: readonly (NamedFile & { readonly digest: string | null })[];
+  readonly revisions: readonly Revision[];
+  readonly hasVoted: boolean;
+  /** The permissions of the configuration file, or 0 if there is none. */
+  readonly mode: number;
+}
+
+/** A file that the run distributes, and the node whose present file it is. */
+export interface Incoming {
+  readonly path: string;
+  readonly digest: string;
+  readonly from?: string | undefined;
+}
+
 /** The state of all nodes that are not skipped. */
 export interface Survey {
+  readonly incoming?: readonly Incoming[];
   readonly hosts: readonly HostFacts[];
   /** The removed nodes that ssh reaches, and whose agents are still running. */
   readonly leaving: readonly Login[];

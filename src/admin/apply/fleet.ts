@@ -9,23 +9,46 @@ import { Disconnected } from "../remote/channel.ts";
 import { type CopyOptions, onAll, pack } from "../remote/copy.ts";
 import type { FileTransfer } from "../remote/messages.ts";
 import { Connection } from "./connection.ts";
-import type { HostFacts, Login, Survey, Target } from "./facts.ts";
+import type { HostFacts, Inventory, Login, Survey, Target } from "./facts.ts";
 import type { Nodes } from "./ports.ts";
-import type { Order, Request } from "./requests.ts";
+import type { Order, Probe, Request } from "./requests.ts";
+import type { NamedFile } from "../../resource/host/named_files.ts";
+import { digestOf, type Revision, type RevisionFile } from "../../revisions/revision.ts";
+import { draftFiles, type Shipment } from "./draft_files.ts";
+import type { Draft } from "./plan/situation.ts";
+
+/** The options that determine how the nodes are reached, and which files they receive. */
+export interface FleetOptions extends CopyOptions {
+  readonly files?: string | undefined;
+  readonly upgrade?: boolean;
+}
+
+/** What a run applies, and where that comes from. */
+export interface Origin {
+  readonly target: Target;
+  /** The node on which the command runs. */
+  readonly local: string | undefined;
+  /** Present unless the target is the file of that node. */
+  readonly draft?: Draft;
+  /** The revision whose scripts are restored. */
+  readonly revision?: Revision;
+}
 
 /**
  * The real nodes. Each stays locked against other runs and copies until the fleet is disposed of.
  */
 export class Fleet implements Nodes, AsyncDisposable {
   readonly #config: Config;
-  readonly #options: CopyOptions;
+  readonly #origin: Origin;
+  readonly #options: FleetOptions;
   readonly #members: readonly Login[];
   /** Null for a removed node that cannot be reached. */
   readonly #connections = new Map<string, Connection | null>();
-  readonly #parcels = new Map<Target, (node: string) => FileTransfer[]>();
+  readonly #shipments = new Map<Target, Shipment[]>();
 
-  constructor(config: Config, options: CopyOptions) {
-    this.#config = config;
+  constructor(origin: Origin, options: FleetOptions) {
+    const config = this.#config = origin.target.config;
+    this.#origin = origin;
     this.#options = options;
     this.#members = config.nodes.filter(({ name }) => !options.without.includes(name))
       .map((node) => ({
@@ -36,12 +59,12 @@ export class Fleet implements Nodes, AsyncDisposable {
   }
 
   /** Connects to every node and locks it. */
-  async open(self: string): Promise<void> {
-    const file = resolve(this.#config.file);
+  async open(): Promise<void> {
+    const [file, upgrades] = [resolve(this.#config.file), this.#options.upgrade === true];
     await onAll(this.#members, async (login) => {
-      const connection = login.name === self
-        ? Connection.local({ ...login, file, paths: this.#options.paths })
-        : Connection.remote({ ...login, file, paths: {} }, this.#options, true);
+      const connection = login.name === this.#origin.local
+        ? Connection.local({ ...login, file, upgrades, paths: this.#options.paths })
+        : Connection.remote({ ...login, file, upgrades, paths: {} }, this.#options, true);
       this.#connections.set(login.name, await connection);
     }, () => "Nothing was changed");
     // With a fixed order, one of two simultaneous runs gets all the locks.
@@ -51,7 +74,10 @@ export class Fleet implements Nodes, AsyncDisposable {
   }
 
   async survey(target: Target): Promise<Survey> {
-    const parcelsFor = this.#parcels.get(target) ?? await this.#pack(target);
+    const shipments = this.#shipments.get(target) ?? await this.#pack(target);
+    this.#shipments.set(target, shipments);
+    const parcelsFor = (node: string) =>
+      shipments.filter(({ nodes }) => nodes.includes(node)).map(({ parcel }) => parcel);
     const { hash } = target.config;
     const answers = await onAll(
       this.#members,
@@ -65,7 +91,29 @@ export class Fleet implements Nodes, AsyncDisposable {
     for (const login of removedNodes(target.config, hosts)) {
       if (await this.#runsAgent(login)) leaving.push(login);
     }
-    return { hosts, leaving };
+    const incoming = shipments.map(({ parcel: { path, base64 }, from }) => ({
+      path,
+      digest: digestOf(Uint8Array.fromBase64(base64)),
+      from,
+    }));
+    return { hosts, leaving, incoming };
+  }
+
+  /** The files and revisions that each node has for a configuration. */
+  inventories({ text }: Target): Promise<Inventory[]> {
+    return onAll(this.#members, async ({ name }) => {
+      const connection = this.#connections.get(name)!;
+      if (connection.isCurrent) {
+        return await connection.ask({ action: "inventory", text }) as Inventory;
+      }
+      throw new CommandError(
+        "the installed bascule is too old for drafts and revisions. Upgrade it with --upgrade",
+      );
+    }, () => "No plan can be made without the files of every node");
+  }
+
+  probe(node: string, probe: Probe): Promise<readonly (string | null)[]> {
+    return this.#ask(node, probe) as Promise<(string | null)[]>;
   }
 
   async status(node: string): Promise<StatusDocument | null> {
@@ -87,20 +135,43 @@ export class Fleet implements Nodes, AsyncDisposable {
   }
 
   #ask(node: string, request: Request): Promise<unknown> {
-    return this.#connections.get(node)!.ask(request).catch((cause) => {
+    const show = (progress: string) => this.#options.terminal.printError(`${node}: ${progress}`);
+    return this.#connections.get(node)!.ask(request, show).catch((cause) => {
       if (!(cause instanceof CommandError)) throw cause;
       throw new CommandError(`${node}: ${cause.message}`, cause.exitCode, { cause });
     });
   }
 
   /** The files are read once, so that an edit during the run cannot become a part of it. */
-  async #pack(target: Target): Promise<(node: string) => FileTransfer[]> {
-    const packed = await pack(target.config, this.#options, target.config === this.#config);
+  async #pack(target: Target): Promise<Shipment[]> {
+    const { draft, local, revision, target: main } = this.#origin;
+    const names = this.#members.map(({ name }) => name);
     const base64 = new TextEncoder().encode(target.text).toBase64();
-    const parcelsFor = (node: string) =>
-      packed(node).map((each) => each.kind === "configuration" ? { ...each, base64 } : each);
-    this.#parcels.set(target, parcelsFor);
-    return parcelsFor;
+    if (draft === undefined) {
+      const packed = await pack(target.config, this.#options, target === main);
+      return names.flatMap((node) =>
+        packed(node).map((it) => ({
+          parcel: it.kind === "configuration" ? { ...it, base64 } : it,
+          nodes: [node],
+          from: local!,
+        }))
+      );
+    }
+    const read = (node: string, file: NamedFile, stored?: RevisionFile) =>
+      this.#ask(node, { action: "read", file, stored }) as Promise<FileTransfer>;
+    const { files: directory, except } = this.#options;
+    const sources = {
+      inventories: await this.inventories(target),
+      local,
+      directory,
+      revision,
+      read,
+    };
+    const path = resolve(this.#config.file);
+    // The file may hold passwords. A node never widens the permissions of its own file.
+    const mode = sources.inventories.reduce((all, it) => all | it.mode, 0o600);
+    const parcel = { path, kind: "configuration", base64, mode, folderMode: 0o755 } as const;
+    return [...await draftFiles(sources, except, target === main), { parcel, nodes: names }];
   }
 
   /** The address of a removed node may by now belong to its successor, or to another cluster. */

@@ -1,7 +1,7 @@
 /** The interfaces through which the executor acts. */
 import type { StatusDocument } from "../../status/types.ts";
 import type { Survey, Target } from "./facts.ts";
-import type { Order } from "./requests.ts";
+import type { Order, Probe } from "./requests.ts";
 
 /** The nodes of the cluster. Every method rejects if the connection to a node is lost. */
 export interface Nodes {
@@ -10,6 +10,7 @@ export interface Nodes {
   /** Null while the node's agent does not answer. */
   status(node: string): Promise<StatusDocument | null>;
   order(node: string, order: Order): Promise<void>;
+  probe(node: string, probe: Probe): Promise<readonly (string | null)[]>;
 }
 
 /** The executor's surroundings. */

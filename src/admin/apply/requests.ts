@@ -2,11 +2,16 @@
 import type { AgentCommand } from "../../api/commands.ts";
 import type { PathsConfig } from "../../config/types.ts";
 import type { FileTransfer } from "../remote/messages.ts";
-import type { Login, Pending } from "./facts.ts";
+import type { Login, Pending, Socket } from "./facts.ts";
 import type { HostWork } from "./steps.ts";
+import type { NamedFile } from "../../resource/host/named_files.ts";
+import type { Provenance, RevisionFile } from "../../revisions/revision.ts";
+import type { HostPort } from "../../base/ip.ts";
 
 /** The prefix of every message, which includes the version of this protocol. */
 export const MARK = "bascule-apply-1 ";
+/** The reply to the greeting, which says what a session can do. Version 0.3.0 replies with null. */
+export const SESSION_LEVEL = 2;
 /** The path at which the executable is installed on a node that has none. */
 export const PROGRAM = "/usr/local/bin/bascule";
 
@@ -15,10 +20,24 @@ export type Order =
   | HostWork
   /** The node restores its previous files if the session ends between these two. */
   | { readonly action: "replace-files" | "keep-files" }
+  /** The next agent starts with the file, even if the previous one has crashed. */
+  | { readonly action: "use-file" }
   /** Null records that the configuration has been applied completely. */
   | { readonly action: "remember"; readonly pending: Pending | null }
+  | { readonly action: "record"; readonly number: number; readonly provenance: Provenance }
+  | { readonly action: "name-keeper"; readonly keeper: string }
   | { readonly action: "save-rejected"; readonly text: string }
   | { readonly action: "command"; readonly command: AgentCommand };
+
+/** A test that changes nothing. Its result has a reason or null for each element of its list. */
+export type Probe =
+  | { readonly action: "listen"; readonly sockets: readonly Socket[]; readonly token: string }
+  | {
+    readonly action: "reach";
+    readonly paths: readonly { readonly from: Socket; readonly to: HostPort }[];
+    readonly token: string;
+  }
+  | { readonly action: "find-holders"; readonly ids: readonly string[] };
 
 /** The first request. It has no secrets, because the machine has not confirmed its identity yet. */
 export interface Greeting extends Login {
@@ -26,14 +45,25 @@ export interface Greeting extends Login {
   readonly file: string;
   readonly paths: Partial<PathsConfig>;
   readonly origin: "local" | "installed" | "uploaded";
+  /** The session runs the executable that is to replace the installed one. */
+  readonly upgrades?: boolean;
 }
 
 /** Any request. A `ping` has no reply, and only shows that the sender is alive. */
 export type Request =
   | Order
+  | Probe
   | Greeting
   | { readonly action: "lock" | "status" | "ping" }
+  | { readonly action: "inventory"; readonly text: string }
+  | {
+    readonly action: "read";
+    readonly file: NamedFile;
+    readonly stored?: RevisionFile | undefined;
+  }
   | { readonly action: "survey"; readonly hash: string; readonly parcels: readonly FileTransfer[] };
 
-/** The result of a request, or the reason why it has failed. */
-export type Reply = { readonly value?: unknown } | { readonly refused: string };
+/** The result of a request, or the reason why it has failed. A restore first reports its progress. */
+export type Reply = { readonly value?: unknown; readonly progress?: string } | {
+  readonly refused: string;
+};

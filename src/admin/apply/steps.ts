@@ -1,6 +1,6 @@
 /** The steps of a plan, and how they are shown. */
 import { listed } from "../../base/format.ts";
-import type { Pending } from "./facts.ts";
+import type { ChosenBackup, Pending } from "./facts.ts";
 
 /** The steps that create a replica. */
 export type DiskAction = "create-replica" | "format" | "unformat" | "adopt";
@@ -8,12 +8,21 @@ export type DiskAction = "create-replica" | "format" | "unformat" | "adopt";
 /** A change that one node makes on its own. */
 export type HostWork =
   | { readonly action: "install-program" | "install-unit" }
-  | { readonly action: "start-agent" | "retire-agent" | "gate-units" }
+  | { readonly action: "upgrade-program"; readonly version: string }
+  | { readonly action: "start-agent" | "retire-agent" | "gate-units" | "abandon" }
+  | { readonly action: "give-back" | "hand-over"; readonly service: string }
+  | { readonly action: "forget-cluster"; readonly keepsFile: boolean }
+  | {
+    readonly action: "restore";
+    readonly volume: string;
+    readonly disk: string;
+    readonly backup: ChosenBackup;
+  }
   | { readonly action: "restart-agent"; readonly inPlace: boolean }
   | { readonly action: "create-mount-point"; readonly path: string }
   | { readonly action: "take-over"; readonly service: string; readonly stops: boolean }
   | { readonly action: "create-store" | "grow"; readonly volume: string }
-  | { readonly action: DiskAction; readonly volume: string; readonly disk: string };
+  | { readonly action: DiskAction | "dissolve"; readonly volume: string; readonly disk: string };
 
 /** What a step does. */
 export type Work =
@@ -26,6 +35,8 @@ export type Work =
     readonly to: string;
     readonly restarts: boolean;
   }
+  | { readonly action: "switch-over"; readonly group: string; readonly to: string }
+  | { readonly action: "check-data"; readonly volumes: readonly string[] }
   | { readonly action: "push" }
   | { readonly action: "verify" | "await-agent" };
 
@@ -42,12 +53,21 @@ export const STEP_KINDS: Record<Work["action"], "preparation" | "transition" | "
   "format": "preparation",
   "unformat": "preparation",
   "adopt": "preparation",
+  "restore": "preparation",
   "copy": "preparation",
   "take-over": "transition",
   "start-agent": "transition",
   "await-agent": "transition",
   "retire-agent": "transition",
   "move": "transition",
+  "switch-over": "transition",
+  "upgrade-program": "other",
+  "check-data": "other",
+  "dissolve": "other",
+  "give-back": "other",
+  "hand-over": "other",
+  "forget-cluster": "other",
+  "abandon": "other",
   "gate-units": "other",
   "restart-agent": "other",
   "grow": "other",
@@ -62,7 +82,21 @@ export interface Interruption {
 }
 
 /** One line of a plan. `--json` prints these keys. */
-export type Step = Work & { readonly node: string; readonly interrupts: readonly Interruption[] };
+export type Step = Work & {
+  readonly node: string;
+  readonly interrupts: readonly Interruption[];
+  /** The purpose of the stage that it belongs to, if the run has several. */
+  readonly stage?: string;
+};
+
+/** The state of a group after a run. `--json` prints these keys. */
+export interface Outlook {
+  readonly group: string;
+  readonly node: string | null;
+  readonly failsOverTo: string | null;
+  /** Why the group does not run, or cannot fail over. */
+  readonly reason: string | null;
+}
 
 /** The result of the planner. It must not be carried out if it has obstacles. */
 export interface Plan {
@@ -70,7 +104,15 @@ export interface Plan {
   readonly steps: readonly Step[];
   readonly notes: readonly string[];
   readonly obstacles: readonly string[];
+  readonly outlook: readonly Outlook[];
   readonly pending: Pending;
+  /** The number under which the nodes record the configuration. */
+  readonly revision: number;
+}
+
+/** Whether a return to the previous revision leaves the effect of a step in place. */
+export function isIrreversible({ action }: Work): boolean {
+  return action === "grow" || action === "dissolve" || action === "forget-cluster";
 }
 
 /** Describes a step in the imperative. */
@@ -98,7 +140,27 @@ export function describeStep(step: Work): string {
     case "copy":
       return `write ${listed(step.files)}`;
     case "take-over":
+      if (!step.service.startsWith("systemd:")) {
+        return `take ${step.service} from the operating system`;
+      }
       return `${step.stops ? "stop and disable" : "disable"} ${step.service}`;
+    case "give-back":
+    case "hand-over":
+      return `let the operating system run ${step.service}`;
+    case "upgrade-program":
+      return `replace the bascule executable by version ${step.version}`;
+    case "restore":
+      return `restore backup ${step.backup.id} of ${step.backup.time} to the blank disk ${step.disk} as volume ${step.volume}`;
+    case "switch-over":
+      return `move group ${step.group} to ${step.to}`;
+    case "check-data":
+      return `verify that this node has the newest data of ${listed(step.volumes)}`;
+    case "dissolve":
+      return `erase the metadata of volume ${step.volume}, and keep the data on ${step.disk}`;
+    case "forget-cluster":
+      return `set the cluster state${step.keepsFile ? "" : " and the configuration file"} aside`;
+    case "abandon":
+      return "forget the unfinished setup";
     case "gate-units":
       return "install the start gates, which keep units from starting on a passive node";
     case "start-agent":

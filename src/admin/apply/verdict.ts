@@ -3,7 +3,7 @@ import { problemText } from "../../status/health/problem.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { reportedHealth } from "../../status/health/health.ts";
 import type { Problem } from "../../status/health_types.ts";
-import type { Job } from "./executor.ts";
+import type { Job } from "./job.ts";
 import type { Ports } from "./ports.ts";
 import { TimedOut, Watch } from "./watch.ts";
 

@@ -21,11 +21,19 @@ const LOST_REPLICA = ["disk-failed", "disk-changed", "replica-unavailable"];
 /** A wait has reached its time limit. */
 export class TimedOut extends CommandError {}
 
+/** A node has lost its replica, its links or its agent through the change. */
+export class Harmed extends CommandError {}
+
 /** A new or changed group does not run. */
 export class GroupFailed extends CommandError {
   constructor(readonly group: string, why: string) {
     super(`group ${group} did not start: ${why}`);
   }
+}
+
+/** Rethrows the failure of a step or a wait as the fault of the change. */
+export function asHarm(error: unknown): never {
+  throw error instanceof CommandError ? new Harmed(error.message) : error;
 }
 
 type Statuses = readonly StatusDocument[];
@@ -76,7 +84,7 @@ export class Watch {
   /** Waits until the cluster can do without one agent. With `handsOver`, its groups must move. */
   redundancy(handsOver: boolean): Promise<Statuses> {
     const { now } = this.#ports;
-    let since = now();
+    let [since, harmedAt] = [now(), Infinity];
     return this.until((statuses) => {
       const short = statuses.find(({ quorum }) => !quorum.have || quorum.votes < quorum.expected);
       if (short !== undefined) return `${short.node} does not reach all voters`;
@@ -87,7 +95,16 @@ export class Watch {
       const harm = problemsOf(statuses).find(({ id, code }) =>
         LOST_REPLICA.includes(code) && !problemsOf(this.#before).some((each) => each.id === id)
       );
+      harmedAt = harm === undefined || problemsOf(statuses).some(isResync)
+        ? Infinity
+        : Math.min(harmedAt, now());
+      if (now() - harmedAt > RECONNECT_MS) throw new CommandError(problemText(harm!));
       if (harm !== undefined) return problemText(harm);
+      // A replica that is still opening may yet fail.
+      const opening = statuses.find(({ node, nodes }) =>
+        nodes.some((it) => it.name === node && it.opening)
+      );
+      if (opening !== undefined) return `${opening.node} is opening its replicas`;
       if (problemsOf(statuses).some(isResync)) since = now();
       if (!handsOver || now() - since > RECONNECT_MS) return undefined;
       const behind = statuses.flatMap(({ volumes }) => volumes)
@@ -96,6 +113,41 @@ export class Watch {
         );
       return behind && `the replicas of volume ${behind.name} are not in sync`;
     }, true);
+  }
+
+  /** Waits until a group runs on a node. */
+  async owner(group: string, node: string): Promise<void> {
+    await this.until((all) =>
+      all.every(({ groups }) =>
+          groups.some((it) => it.name === group && it.owner === node && it.state === "running")
+        )
+        ? undefined
+        : `group ${group} is not running on ${node} yet`
+    );
+  }
+
+  /** Waits until all nodes hear each other on their first links. */
+  async firstLink(): Promise<void> {
+    await this.until((all) =>
+      all.flatMap(({ node, nodes }) =>
+        nodes.filter(({ name, links }) => name !== node && links[0]?.up === false)
+          .map(({ name, links }) => `${node} does not hear ${name} at ${links[0]!.address}`)
+      )[0]
+    ).catch(asHarm);
+  }
+
+  /** Waits until every node knows that these replicas of a node are up to date. */
+  async resync(node: string, names: readonly string[]): Promise<void> {
+    await this.until(
+      (all) =>
+        all.flatMap((status) =>
+          status.volumes.filter(({ name, upToDate, disk }) =>
+            names.includes(name) &&
+            (!upToDate.includes(node) || status.node === node && disk !== "UpToDate")
+          ).map(({ name }) => `the replica of volume ${name} on ${node} is not up to date`)
+        )[0],
+      true,
+    );
   }
 
   /** Waits until a node has an up-to-date replica of every volume that a group is serving. */
@@ -127,7 +179,7 @@ export class Watch {
    *
    * @throws {GroupFailed} at the first failure of one of them, or at the time limit
    */
-  async groups({ config }: Target, names: readonly string[]): Promise<void> {
+  async groups({ config }: Target, names: readonly string[], isStage = false): Promise<void> {
     const { now, timeout } = this.#ports;
     const wanted = config.groups.filter(({ name, candidates }) =>
       names.includes(name) && candidates.some((node) => this.#mayRun(node))
@@ -136,7 +188,8 @@ export class Watch {
     // The agent may notice that a service has exited only at a health check.
     const checks = wanted.flatMap(({ resources }) => resources).filter(runsPrograms)
       .map(({ monitorInterval, fall = 1 }) => monitorInterval * fall);
-    const steady = Math.min(STEADY_MS + Math.max(0, ...checks), timeout / 2);
+    // A stage adds no resource, and the service of a moved one is waiting for the next stage.
+    const steady = isStage ? 0 : Math.min(STEADY_MS + Math.max(0, ...checks), timeout / 2);
     let [since, restarts, late] = [now(), 0, ""];
     await this.until((statuses) => {
       if (statuses.some(({ maintenance }) => maintenance)) throw new CommandError(IN_MAINTENANCE);

@@ -27,12 +27,15 @@ import { secretFindings } from "../../backup/secrets.ts";
 import { platformFindings } from "./platform/platform.ts";
 import { providersOf } from "../../resource/preflight.ts";
 import { boundAddressOf } from "../../config/constraints/link_addresses.ts";
+import { isTcpPortTaken } from "../../os/net/sockets.ts";
 
 /** The changes that `bascule apply` is about to make. Checks that depend on them are left out. */
 export interface Planned {
   /** The files that it writes, and the directories that it creates. */
   readonly paths: readonly string[];
   readonly disables: readonly string[];
+  /** The ids of the addresses, mounts and volumes that it takes from the operating system. */
+  readonly takes?: readonly string[];
 }
 
 function awaits({ paths }: Planned, ...needed: (string | undefined)[]): boolean {
@@ -64,12 +67,16 @@ export async function hostFindings(
     ...anywhere,
     ...addresses(config, node),
     ...(hasSocket(config.paths.runtime)
-      ? await takenBesideAgent(config)
+      ? await takenBesideAgent(config, node.name)
       : await takenPorts(config, node)),
     ...await platformFindings(config, node),
     ...await unknownOwners(volumesServedOn(config, node.name)),
     ...disks(config, node.name, planned),
-    ...(await Promise.all(own.map((volume) => exposureOf(volume, node.name)))).flat(),
+    ...(await Promise.all(
+      own.filter(({ name }) => !planned.takes?.includes(`volume:${name}`)).map((volume) =>
+        exposureOf(volume, node.name)
+      ),
+    )).flat(),
     ...own.filter(({ backup }) => !awaits(planned, backup?.keyFile, backup?.credentialsFile))
       .flatMap((volume) => secretFindings(volume, node.name)),
     ...kernelDevices(config, node.name),
@@ -85,13 +92,19 @@ export async function hostFindings(
  * Reports port conflicts while the agent is running. The agent holds all of its ports itself,
  * except for the export ports of its Secondaries.
  */
-async function takenBesideAgent({ paths, volumes }: Config): Promise<string[]> {
+async function takenBesideAgent({ paths, volumes }: Config, node: string): Promise<string[]> {
   const states = (await statusIfRunning(paths.runtime))?.volumes ?? [];
   const mayListen = (volume: string) =>
     states.find(({ name }) => name === volume)?.role !== "Secondary";
+  // The file may already have replaced the port on which the running replica has failed.
+  const isStillTaken = (volume: string) =>
+    volumes.filter(({ name }) => name === volume).flatMap(({ replicas, export: { tcp } }) => [
+      ...replicas.filter((each) => each.node === node).flatMap((own) => [own, ...own.more ?? []]),
+      ...tcp ? [tcp] : [],
+    ]).some(({ host, port }) => isTcpPortTaken(host, port));
   const found = await Promise.all(
     states.map(({ name, failure, failureCause }) =>
-      failureCause === "port-taken"
+      failureCause === "port-taken" && isStillTaken(name)
         ? `volumes.${name}: ${failure}`
         : takenExport(volumes, name, mayListen)
     ),
@@ -161,7 +174,9 @@ async function services(config: Config, node: string, planned: Planned): Promise
     if (!candidates.includes(node)) continue;
     const providers = providersOf(config.groups, name, node);
     for (const [index, resource] of resources.entries()) {
-      if (awaits(planned, ...pathsOf(resource, planned))) continue;
+      if (awaits(planned, ...pathsOf(resource, planned)) || planned.takes?.includes(resource.id)) {
+        continue;
+      }
       const texts = resource.kind === "systemd" && planned.disables.length > 0
         ? await unitFindings(resource, planned.disables)
         : await findingsOf(resource, resources.slice(0, index), node, config, providers);

@@ -5,6 +5,7 @@ import { holdersOf, inUseText, withPartitions } from "../../disk/holders.ts";
 import type { VolumeConfig } from "../../config/types.ts";
 import { runToEnd } from "../../os/process/run_program.ts";
 import { type Identifiers, identifiersIn, parseFstab, refersTo } from "./fstab.ts";
+import { readTextOrEmpty } from "../../os/best_effort.ts";
 
 const FSTAB = "/etc/fstab";
 /** The timeout of blkid and lvm, in milliseconds. */
@@ -29,6 +30,13 @@ export async function exposureOf(volume: VolumeConfig, node: string): Promise<st
   ];
   for (const device of devices) found.push(...await activationFindings(device, volume.name));
   return found.map((text) => `volumes.${volume.name}.replicas.${node}: ${text}`);
+}
+
+/** The lines of fstab that can mount a disk. */
+export async function fstabLinesOf(disk: string): Promise<string[]> {
+  const [text, [device]] = [readTextOrEmpty(FSTAB), await devicesOf(disk)];
+  return parseFstab(text).filter(({ source }) => refersTo(source, disk, device?.identifiers ?? {}))
+    .map(({ line }) => text.split("\n")[line - 1]!);
 }
 
 /** The result is empty if the disk is missing, which another check reports. */

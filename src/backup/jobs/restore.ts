@@ -30,6 +30,8 @@ export interface RestoreOptions extends PlaceOptions {
   readonly group: boolean;
   readonly salvage: boolean;
   readonly yes: boolean;
+  /** The caller restores the backups of the same moment to the other volumes. */
+  readonly isPartOfSet?: boolean;
 }
 
 /** Runs `backup restore`. Nothing is written until all selected backups are approved and checked. */
@@ -41,7 +43,7 @@ export async function runRestore(options: RestoreOptions): Promise<number> {
   if (group && to !== undefined && !(await Deno.stat(to).catch(() => null))?.isDirectory) {
     throw new CommandError("with --group, --to must be an existing directory", EXIT.usage);
   }
-  const selected = (await selectBackups(options))
+  const selected = (options.isPartOfSet ? [options] : await selectBackups(options))
     .map((each) => group && to !== undefined ? { ...each, to: `${to}/${each.volume}.img` } : each);
   using held = new DisposableStack();
   for (const each of selected) await approve(each, held);

@@ -7,30 +7,35 @@
 import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
 import { multiple, optional } from "@optique/core/modifiers";
-import { option } from "@optique/core/primitives";
-import { string } from "@optique/core/valueparser";
+import { argument, option } from "@optique/core/primitives";
+import { integer, string } from "@optique/core/valueparser";
 import { path } from "@optique/run/valueparser";
-import type { Config } from "../../config/types.ts";
 import { pause } from "../../os/process/timers.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { nodeName, volumeName } from "../base/names.ts";
 import { printError, printLine, writeText } from "../base/output.ts";
-import { checkAmong, type CopyOptions } from "../../admin/remote/copy.ts";
-import { execute, prepare, recheck, Restored } from "../../admin/apply/executor.ts";
+import { checkAmong } from "../../admin/remote/copy.ts";
+import { prepare } from "../../admin/apply/course.ts";
+import { isStandalone } from "../../admin/apply/host/programs.ts";
+import { recordRevision, requireApproved } from "../../admin/apply/job.ts";
+import { execute, Restored } from "../../admin/apply/run.ts";
+import { type Subject, subjectOf, type SubjectOptions } from "../../admin/apply/subject.ts";
 import { Fleet } from "../../admin/apply/fleet.ts";
 import type { Choices } from "../../admin/apply/plan/situation.ts";
 import { planLines } from "./plan_text.ts";
-import { describeStep, type Plan } from "../../admin/apply/steps.ts";
+import { describeStep, isIrreversible, type Plan } from "../../admin/apply/steps.ts";
 import { awaitHealth, conclude, currentProblems } from "../../admin/apply/verdict.ts";
-import { identifyLocalNode } from "../../admin/own_addresses.ts";
-import { findVolume, localNode, openConfig } from "../../config/selection.ts";
+import { findVolume } from "../../config/selection.ts";
 import { durationOf, sshOptions, yesOption } from "../base/options.ts";
 import { confirm } from "../base/terminal.ts";
 
 const POLL_MS = 300;
 
-interface ApplyOptions extends CopyOptions {
+interface ApplyOptions extends SubjectOptions {
+  readonly overwrite: boolean;
+  readonly restore: boolean;
+  readonly release: string | undefined;
   readonly yes: boolean | undefined;
   readonly json: boolean;
   readonly adopt: readonly string[];
@@ -57,6 +62,10 @@ export const applyCommand = defineCommand(
       configuration.`,
   },
   object({
+    file: optional(argument(path({ metavar: "FILE" }), {
+      description:
+        message`A draft under any path. With a draft, this machine need not be a node. Default: the local node's configuration file.`,
+    })),
     dryRun: option("--dry-run", {
       description: message`Only print the plan. The exit code is 5 if it has steps.`,
     }),
@@ -65,6 +74,30 @@ export const applyCommand = defineCommand(
       description:
         message`Print the plan and the outcome as JSON, and the progress to standard error.`,
     }),
+    revision: optional(option("--revision", integer({ metavar: "NUMBER", min: 1 }), {
+      description:
+        message`Return to an earlier revision, with its scripts. On a machine that is not a node, FILE serves to find the nodes.`,
+    })),
+    files: optional(
+      option("--files", path({ metavar: "DIR", mustExist: true, type: "directory" }), {
+        description:
+          message`With FILE: take scripts, certificates and keys from this directory, which stands for the root directory of the nodes.`,
+      }),
+    ),
+    overwrite: option("--overwrite", {
+      description: message`Continue despite a conflict with a newer revision or an unapplied edit.`,
+    }),
+    upgrade: option("--upgrade", {
+      description:
+        message`Install this executable on the nodes, and restart their agents one at a time.`,
+    }),
+    restore: option("--restore", {
+      description: message`Fill each new volume from its newest intact backup.`,
+    }),
+    release: optional(option("--release", nodeName, {
+      description:
+        message`End the cluster. This node keeps the data on its plain disks, and runs the services without bascule.`,
+    })),
     adopt: multiple(option("--adopt", string({ metavar: "VOLUME=NODE" }), {
       description:
         message`Keep the data on the disk of NODE as the content of a new volume. May be repeated.`,
@@ -81,7 +114,7 @@ export const applyCommand = defineCommand(
     })),
     ignoreChecks: option("--ignore-checks", {
       description:
-        message`Continue despite the problems that "bascule check --host" reports. Disks are still checked for data.`,
+        message`Continue despite the problems that "bascule check --host" and the tests of ports, addresses and free space report. Disks are still checked for data.`,
     }),
     timeout: optional(option("--timeout", string({ metavar: "DURATION" }), {
       description:
@@ -107,12 +140,18 @@ async function runApply(options: ApplyOptions): Promise<number> {
 
 function jsonOf({ outcome, plan, error }: Report): object {
   // The rest of the plan includes the text of a configuration, which may contain secrets.
-  const { differences = [], steps = [], notes = [], obstacles = [] } = plan ?? {};
+  const { differences = [], steps = [], notes = [], obstacles = [], outlook = [] } = plan ?? {};
   return {
     outcome,
     changed: ["failed", "restored", "applied"].includes(outcome),
     differences,
-    steps: steps.map((step) => ({ ...step, text: describeStep(step) })),
+    steps: steps.map((step) => ({
+      ...step,
+      text: describeStep(step),
+      irreversible: isIrreversible(step),
+    })),
+    outlook,
+    revision: outcome === "applied" && plan!.revision || null,
     notes,
     obstacles,
     error: error ?? null,
@@ -121,12 +160,14 @@ function jsonOf({ outcome, plan, error }: Report): object {
 
 async function apply(options: ApplyOptions, report: Report): Promise<number> {
   const timeout = durationOf("--timeout", options.timeout ?? "5m");
-  const config = openConfig(options);
-  const target = { config, text: Deno.readTextFileSync(config.file) };
-  const choices = choicesOf(config, options);
+  const subject = await subjectOf(options);
+  const { target, remark } = subject;
+  checkCombination(subject, options);
+  const choices = choicesOf(subject, options);
   const say = options.json ? printError : printLine;
-  await using nodes = new Fleet(config, options);
-  await nodes.open(choices.self);
+  if (remark !== undefined) say(`Note: ${remark}.`);
+  await using nodes = new Fleet(subject, options);
+  await nodes.open();
   const ports = { nodes, timeout, say, pause: () => pause(POLL_MS), now: () => performance.now() };
   const job = await prepare(ports, target, choices);
   const { steps, obstacles } = report.plan = job.plan;
@@ -137,24 +178,54 @@ async function apply(options: ApplyOptions, report: Report): Promise<number> {
   for (const line of planLines(job.plan)) say(line);
   report.outcome = steps.length === 0 ? "unchanged" : "pending";
   if (options.dryRun) return steps.length === 0 ? EXIT.done : EXIT.pending;
-  if (steps.length === 0) return conclude(ports, await currentProblems(ports, choices.self));
+  if (steps.length === 0) {
+    // A script may have changed, although no other node needs a copy.
+    await recordRevision(ports, job);
+    return conclude(ports, await currentProblems(ports, choices.self));
+  }
   if (options.yes !== true) {
     await askToContinue();
-    await recheck(ports, job);
+    requireApproved((await prepare(ports, target, choices)).plan, steps);
   }
   report.outcome = "failed";
   await execute(ports, job).catch((error) => {
     if (!(error instanceof CommandError) || error instanceof Restored) throw error;
-    throw new CommandError(`${error.message}\nFix the cause, then run "bascule apply" again`);
+    throw new CommandError(`${error.message}\nFix the cause, then run the same command again`);
   });
   report.outcome = "applied";
-  say("The configuration is applied.");
+  if (options.release !== undefined) {
+    say(
+      `The cluster has ended. ${options.release} runs the services, and bascule can be uninstalled.`,
+    );
+    return EXIT.done;
+  }
+  say(`The configuration is applied as revision ${job.plan.revision}.`);
   return await awaitHealth(ports, job);
 }
 
-function choicesOf(config: Config, options: ApplyOptions): Choices {
-  const self = (identifyLocalNode(config, options) ?? localNode(config, options)).name;
-  const others = config.nodes.map(({ name }) => name).filter((name) => name !== self);
+function checkCombination({ draft, target: { config } }: Subject, options: ApplyOptions): void {
+  const { files, release, upgrade, restore, revision } = options;
+  const keepers = config.nodes.filter(({ witness }) => !witness).map(({ name }) => name);
+  const why = [
+    files !== undefined && !draft && "--files requires a draft",
+    [release, upgrade, restore, revision].filter(Boolean).length > 1 &&
+    "specify only one of --release, --restore, --revision and --upgrade",
+    release !== undefined && !keepers.includes(release) &&
+    `--release: specify one of ${keepers.join(", ")}`,
+    upgrade && !isStandalone() && "--upgrade requires the standalone executable",
+    restore && !config.volumes.some(({ backup }) => backup) &&
+    "--restore: no volume has a backup table",
+  ].find(Boolean);
+  if (why) throw new CommandError(`apply: ${why}`, EXIT.usage);
+}
+
+function choicesOf(
+  { target: { config }, local, draft, provenance }: Subject,
+  options: ApplyOptions,
+): Choices {
+  const names = config.nodes.map(({ name }) => name);
+  const self = local ?? names.find((name) => !options.without.includes(name)) ?? names[0]!;
+  const others = names.filter((name) => name !== self);
   checkAmong("--without", options.without, others);
   for (const name of options.empty) findVolume(config, name);
   const valid = config.volumes.flatMap(({ name, replicas }) =>
@@ -170,7 +241,8 @@ function choicesOf(config: Config, options: ApplyOptions): Choices {
     }
     adopt.set(volume, node);
   }
-  return { self, adopt, empty: options.empty, ignoreChecks: options.ignoreChecks };
+  const { empty, ignoreChecks, overwrite, restore, release } = options;
+  return { self, draft, provenance, adopt, empty, ignoreChecks, overwrite, restore, release };
 }
 
 /** The answer is read asynchronously, because the sessions end if their pings stop. */

@@ -30,6 +30,7 @@ export interface Answers {
   /** Either one path that both servers use, or one path per server. */
   readonly disks: readonly string[];
   readonly size?: string | undefined;
+  readonly metaDisk?: string | undefined;
   readonly mount?: string | undefined;
   readonly services: readonly string[];
   readonly addresses: readonly string[];
@@ -84,9 +85,10 @@ export function combinationErrors(answers: Answers): string[] {
     disks.length > 2 &&
     "--disk: a volume has two replicas. Specify one path for both servers, or one for each",
     disks.length > 0 && size === undefined &&
-    "--size: the size can be detected only from an empty local device. Specify it, for example --size 20GiB",
+    "--size: the size can be detected only from a local device that is empty or has a file system. Specify it, for example --size 20GiB",
     disks.length === 0 && (size ?? mount) !== undefined &&
     "--size and --mount describe a volume, so they require --disk",
+    disks.length === 0 && answers.metaDisk !== undefined && "--meta-disk requires --disk",
     (answers.ping ?? []).length > 0 && groupLines(answers).length === 0 &&
     "--ping applies to a group, so it requires --address, --service or --disk",
   ].filter((gap) => gap !== false);
@@ -181,7 +183,7 @@ function linesOf(answers: Answers): TextWithOption[] {
   ]);
   return [
     ["# This file must be the same on every node."],
-    ['# After a change, run "bascule check" and then "bascule config push --copy".'],
+    ['# After a change, run "bascule apply".'],
     ...from("--cluster", "", "[cluster]", `name = ${tomlString(cluster)}`),
     [`key_file = ${tomlString(join(dirname(answers.file), "key"))}`, "--config"],
     ['keepalive = "200ms"'],
@@ -199,7 +201,7 @@ function linesOf(answers: Answers): TextWithOption[] {
  * The default size is a placeholder, because the disk is validated before the size is asked for.
  */
 function volumeLines(
-  { servers, disks, size = "1GiB", port = DEFAULT_PORT }: Answers,
+  { servers, disks, metaDisk, size = "1GiB", port = DEFAULT_PORT }: Answers,
 ): TextWithOption[] {
   if (disks.length === 0) return [];
   const pair = servers.slice(0, 2).map(machineOf);
@@ -207,6 +209,7 @@ function volumeLines(
   const network = Math.min(...pair.map(({ hosts }) => hosts.length)) - 1;
   const replicas = pair.map(({ name, hosts }, index) =>
     `${tomlKey(name)} = { disk = ${tomlString(disks[index] ?? disks[0]!)}, ` +
+    (metaDisk === undefined ? "" : `meta_disk = ${tomlString(metaDisk)}, `) +
     `address = ${tomlString(endpoint(hosts[network]!, port + 1))} }`
   );
   return [

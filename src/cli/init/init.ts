@@ -28,7 +28,7 @@ import {
 import { fenceAgentOption } from "./fence_option.ts";
 import { interview } from "./interview.ts";
 import { nextSteps } from "./next_steps.ts";
-import { sizeThatFits } from "./own_disk.ts";
+import { neededMetaDisk, sizeThatFits } from "./own_disk.ts";
 import { checkCanCreate, reportMissingPrerequisites, writeFiles } from "./this_machine.ts";
 import { becomeWitness } from "./witness.ts";
 import { gatewayOf } from "../../admin/host_checks/gateway.ts";
@@ -88,7 +88,14 @@ const answerOptions = object({
     text(
       "--size",
       "SIZE",
-      message`The size of the volume. Default: the largest size that fits, if the local device is empty.`,
+      message`The size of the volume. Default: the largest size that fits, if the local device is empty, or the size of its file system.`,
+    ),
+  ),
+  metaDisk: optional(
+    text(
+      "--meta-disk",
+      "PATH",
+      message`A separate file or device for the metadata of the volume. Default: a file in the state directory, if a file system fills the local device.`,
     ),
   ),
   mount: optional(text("--mount", "DIR", message`The mount point of the volume.`)),
@@ -166,9 +173,10 @@ async function runInit(options: InitOptions): Promise<number> {
   checkCanCreate(file);
   const unasked = { ...given, file, paths };
   const asks = Deno.stdin.isTerminal() && !hasAnswers;
-  const answers = asks
+  const sized = asks
     ? interview(unasked)
     : { ...unasked, size: given.size ?? sizeThatFits(unasked) };
+  const answers = { ...sized, metaDisk: sized.metaDisk ?? neededMetaDisk(sized) };
   refuse(combinationErrors(answers));
   refuse(answerErrors(answers).map(([why, option]) => option ? `${option}: ${why}` : why));
   const written = configurationOf(answers);

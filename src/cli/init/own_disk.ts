@@ -6,6 +6,8 @@ import { metadataSize } from "../../volume/disk/layout.ts";
 import { statIfExists } from "../../os/disk/file_errors.ts";
 import { hasOneOf } from "../../admin/own_addresses.ts";
 import { type Answers, machineOf } from "./answers.ts";
+import { DEFAULT_PATHS } from "../../config/values/default_paths.ts";
+import { fileSystemSize } from "../../disk/adoption.ts";
 
 const MIB = 1 << 20;
 
@@ -34,17 +36,32 @@ export function inspectLocalDisk(path: string): InspectedDisk | undefined {
   }
 }
 
-/**
- * Returns the largest volume size that fits on the local device. There is no result unless the
- * device is empty, because existing data may extend to its end.
- */
-export function sizeThatFits({ servers, disks }: Answers): string | undefined {
+function localDevice({ servers, disks }: Answers): InspectedDisk | undefined {
   const own = servers.slice(0, 2)
     .findIndex((text) =>
       hasOneOf(machineOf(text).hosts.flatMap((host) => parseIp(host)?.text ?? []))
     );
   const disk = own < 0 ? undefined : inspectLocalDisk(disks[own] ?? disks[0] ?? "");
-  if (!disk?.block || disk.content !== null || disk.size < MIB) return undefined;
+  return disk?.block ? disk : undefined;
+}
+
+/** A file for the metadata, if the file system on the local device leaves no room for it. */
+export function neededMetaDisk(answers: Answers): string | undefined {
+  const disk = localDevice(answers);
+  const used = disk && fileSystemSize(disk);
+  if (!used || used + metadataSize(used, "auto") <= disk.size) return undefined;
+  return `${answers.paths.state ?? DEFAULT_PATHS.state}/data.meta`;
+}
+
+/**
+ * Returns the size of the file system on the local device, or the largest volume that fits if it is
+ * empty. Other content has no result, because it may extend to the end of the device.
+ */
+export function sizeThatFits(answers: Answers): string | undefined {
+  const disk = localDevice(answers);
+  const used = disk && fileSystemSize(disk);
+  if (used) return formatSize(used);
+  if (disk?.content !== null || disk.size < MIB) return undefined;
   const whole = (bytes: number) => Math.floor(bytes / MIB) * MIB;
   const size = whole(disk.size - metadataSize(whole(disk.size), "auto"));
   return size > 0 ? formatSize(size) : undefined;

@@ -58,7 +58,7 @@ export function nextSteps({ name, host, original, xml }: Adoption): string[] {
     ...files.length > 0
       ? [`Let the group prefer ${host}, which has the ${contentText(files)}.`]
       : [],
-    'Run "bascule check --host", and then "bascule config push --copy".',
+    'Run "bascule check --host", and then "bascule apply".',
   ];
   return ["", `${name} was adopted. Next:`, ...steps.map((step, at) => `  ${at + 1}. ${step}`)];
 }

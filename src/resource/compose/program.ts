@@ -22,7 +22,7 @@ export async function loadProject(config: ComposeResource, signal: AbortSignal):
   for (const file of files) {
     if ((await Deno.stat(file).catch(() => null))?.isFile) continue;
     throw new Error(
-      `cannot find the Compose file ${file}. Create it, or run "bascule config push --copy" on a ` +
+      `cannot find the Compose file ${file}. Create it, or run "bascule apply" on a ` +
         "node that has it",
     );
   }

@@ -187,6 +187,12 @@ function addressFindings(resource: IpResource, node: string): string[] {
   );
 }
 
+/** Whether this machine has a virtual IP address that no agent has added. */
+export function isConfiguredAddress(resource: IpResource, node: string): boolean {
+  return interfacesConfiguredWith(resource.address, MAX_AGENT_LIFETIME, zoneOf(resource, node))
+    .length > 0;
+}
+
 async function exposure(provider: ProviderConfig | undefined, node: string): Promise<string[]> {
   const file = provider?.credentialsFile;
   const info = file === undefined ? null : await Deno.stat(file).catch(() => null);

@@ -85,6 +85,11 @@ export async function assertHealthy(lab: Lab): Promise<void> {
   await lab.until("the verdict is OK", async () => {
     return (await lab.status(lab.a))?.health?.verdict === "OK";
   });
+  await assertCommits(lab);
+}
+
+/** Waits for new commits, and checks that no committed row is missing. */
+export async function assertCommits(lab: Lab): Promise<void> {
   const { length } = await acknowledged(lab.witness);
   await lab.until("rows are committed", async () => {
     return (await acknowledged(lab.witness)).length > length + 3;

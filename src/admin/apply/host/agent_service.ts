@@ -43,6 +43,14 @@ function stateOfScript(): Record<"LoadState" | "ActiveState" | "ExecStart", stri
   };
 }
 
+/** The text that holds the command of the agent's service, or null if there is no service. */
+export async function serviceCommand(): Promise<string | null> {
+  const { LoadState, ExecStart } = hasSystemd()
+    ? await stateOfUnit("bascule.service")
+    : stateOfScript();
+  return LoadState === "not-found" ? null : ExecStart;
+}
+
 /** Finds out whether the service would start an agent for this node with this file. */
 export async function inspectAgentService(
   { file, nodes }: Config,

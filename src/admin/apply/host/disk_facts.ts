@@ -4,7 +4,7 @@ import { basename, dirname, join } from "node:path";
 import { errorMessage } from "../../../base/errors.ts";
 import { shellLine } from "../../../base/quote.ts";
 import type { Config, ReplicaConfig, VolumeConfig } from "../../../config/types.ts";
-import { checkAdoption } from "../../../disk/adoption.ts";
+import { checkAdoption, fileSystemSize } from "../../../disk/adoption.ts";
 import { checkSize, DiskError, lockDisk, releaseDisk } from "../../../disk/disk.ts";
 import {
   beginsBlank,
@@ -27,6 +27,9 @@ import { offsiteImageAt } from "../../../backup/offsite/adoption.ts";
 import type { DiskFacts, ReplicaFacts } from "../facts.ts";
 import { whyUnformattable } from "./file_system.ts";
 import { hasOpened, recall } from "./memory.ts";
+import { mountOf } from "../../../config/groups/mounts.ts";
+import { formatSize } from "../../../config/syntax/units.ts";
+import { holdersOf } from "../../../disk/holders.ts";
 
 /** Records that a disk was blank when a run began to format it. */
 export interface FormatMark {
@@ -66,6 +69,7 @@ function inspectDisk(config: Config, volume: VolumeConfig, replica: ReplicaConfi
   if (examined?.proof.is === "wrong") return inspectWrongDisk(examined, examined.proof.why, disk);
   if (examined?.location.metaDisk === "internal") refuseOldCopy(examined);
   const found = examined?.superblock;
+  if (disk?.block && !found && meta === disk) requireRoomForMetadata(config, volume, disk);
   if (disk?.block && found?.size !== volume.size) {
     checkSize(disk, { ...volume, ...replica, volume: volume.name });
   }
@@ -79,7 +83,10 @@ function inspectDisk(config: Config, volume: VolumeConfig, replica: ReplicaConfi
     const isBlank = beginsBlank(disk, Math.min(found.size, HEAD_BYTES));
     const facts = { holds: "replica", size: found.size, isBlank } as const;
     const doubt = examined.proof.is === "proven" ? {} : { doubt: examined.proof.why };
-    if (found.epoch > 0) return { ...facts, use: "served", ...doubt };
+    const isPartial = found.inconsistent || found.rollback !== undefined;
+    if (found.epoch > 0) {
+      return { ...facts, use: "served", ...doubt, ...(isPartial && { isPartial }) };
+    }
     const isUnopened = !hasOpened(config, volume.name);
     if (found.blank === "no") {
       return { ...facts, use: isUnopened && isAsFormatted() ? "formatted" : "adopted" };
@@ -100,6 +107,9 @@ function inspectDisk(config: Config, volume: VolumeConfig, replica: ReplicaConfi
   }
   if (meta && meta !== disk) requireBlank(meta);
   if (disk === undefined) return { holds: "nothing" };
+  if (isMountedInPlace(config, volume, disk)) {
+    return { holds: "data", content: describeContent(disk) ?? "a file system", isMounted: true };
+  }
   releaseDisk(lockDisk(disk.path, { direct: false }).fd);
   const content = describeContent(disk);
   if (content === null) return { holds: "nothing" };
@@ -107,8 +117,35 @@ function inspectDisk(config: Config, volume: VolumeConfig, replica: ReplicaConfi
   // The remains of an interrupted mkfs cannot be told from data that was written afterwards.
   const erase = disk.block ? ["blkdiscard", "--zeroout", "--force"] : ["truncate", "-s", "0"];
   throw new DiskError(
-    `the formatting of ${disk.path} was interrupted, and it holds ${content}. To DESTROY its ` +
+    `the ${
+      recall(config, `restore-${volume.name}`) ? "restore to" : "formatting of"
+    } ${disk.path} was interrupted, and it holds ${content}. To DESTROY its ` +
       `content, run "${shellLine(...erase, disk.path)}". To keep it, configure a different disk`,
+  );
+}
+
+/** Whether the only use of a disk is a mount of the whole disk, at the place of the volume's mount. */
+function isMountedInPlace({ groups }: Config, { name }: VolumeConfig, disk: Place): boolean {
+  const [first, ...others] = holdersOf(disk.path);
+  const path = mountOf(groups, name)?.path;
+  if (path === undefined || first?.mountPoint !== path) return false;
+  // A file is mounted through a loop device, which is a second holder.
+  const isOnly = others.length === Number(!disk.block) && others.every((it) => !it.mountPoint);
+  return isOnly && fileSystemSize(disk) !== null;
+}
+
+/** No value of `size` suits a file system that fills its disk. */
+function requireRoomForMetadata(
+  { paths }: Config,
+  { name, alExtents }: VolumeConfig,
+  disk: Place,
+): void {
+  const used = fileSystemSize(disk);
+  if (used === null || used + metadataSize(used, alExtents) <= disk.size) return;
+  throw new DiskError(
+    `the file system on ${disk.path} fills the disk, so the metadata does not fit behind it. To ` +
+      `keep that data, set size = "${formatSize(used)}", and add meta_disk = ` +
+      `"${paths.state}/${name}.meta" to the replicas. Otherwise correct the path`,
   );
 }
 

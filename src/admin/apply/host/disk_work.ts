@@ -15,6 +15,12 @@ import type { DiskAction } from "../steps.ts";
 import { digestOf, type FormatMark, inspectReplica } from "./disk_facts.ts";
 import { makeFileSystem } from "./file_system.ts";
 import { makeStateDirectory, remember } from "./memory.ts";
+import { runRestore } from "../../../backup/jobs/restore.ts";
+import type { Interactive } from "../../../base/terminal.ts";
+import type { ConfigSelection } from "../../../config/selection.ts";
+import { statIfExists } from "../../../os/disk/file_errors.ts";
+import type { NodeFile } from "../../../revisions/store.ts";
+import type { ChosenBackup } from "../facts.ts";
 
 /** What a disk must hold, or how its replica must have been used, for each step. */
 const REQUIRED: Readonly<Record<DiskAction, readonly string[]>> = {
@@ -48,6 +54,45 @@ export async function prepareDisk(
   if (action === "unformat") eraseBeginning(volume, replica.disk);
   if (action === "unformat" && replica.metaDisk !== "internal") bind(replica);
   if (!keepData) remember(config, `format-${volume.name}`, null);
+}
+
+/** Restores a backup to a blank disk, and makes that disk the first replica of a new volume. */
+export async function restoreDisk(
+  { config, node }: NodeFile,
+  volume: VolumeConfig,
+  { id, set }: ChosenBackup,
+  options: ConfigSelection & Interactive,
+): Promise<void> {
+  const { name, replicas } = volume;
+  const replica = replicas.find((each) => each.node === node)!;
+  if ((await inspectReplica(config, volume, replica)).disk.holds !== "nothing") {
+    throw new CommandError(`${replica.disk} has changed since the plan was made, and was not used`);
+  }
+  // The mark keeps a later run from adopting a partly restored disk.
+  remember(config, `format-${name}`, { disk: replica.disk, digest: null } satisfies FormatMark);
+  remember(config, `restore-${name}`, set);
+  const isFile = statIfExists(replica.disk)?.isFile;
+  const to = isFile ? Deno.realPathSync(replica.disk) : replica.disk;
+  if (isFile) Deno.removeSync(to);
+  await runRestore({
+    ...options,
+    volume: name,
+    id,
+    to,
+    group: false,
+    salvage: false,
+    yes: true,
+    isPartOfSet: true,
+  }).catch(async (error) => {
+    // The administrator may now restore an older backup to this disk, and adopt it.
+    if ((await inspectReplica(config, volume, replica)).disk.holds === "nothing") {
+      for (const mark of ["format", "restore"] as const) remember(config, `${mark}-${name}`, null);
+    }
+    throw error;
+  });
+  // The survey has compared the size of the backup with that of the volume.
+  createReplica(volume, node, { keepData: true, force: true, offsiteImageAt });
+  remember(config, `format-${name}`, null);
 }
 
 async function format(config: Config, volume: VolumeConfig, disk: string): Promise<void> {

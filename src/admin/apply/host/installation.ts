@@ -36,7 +36,7 @@ async function installScript(program: string, file: string): Promise<void> {
 }
 
 /** A partly written file must not pass as an installation after an interruption. */
-function install(path: string, mode: number, write: (draft: string) => void): void {
+export function install(path: string, mode: number, write: (draft: string) => void): void {
   const draft = `${dirname(path)}/.bascule-new`;
   Deno.mkdirSync(dirname(path), { recursive: true });
   write(draft);

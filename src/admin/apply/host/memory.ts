@@ -8,9 +8,19 @@ import type { Target } from "../facts.ts";
 /**
  * `applied` is the text of the last configuration that worked, `history` the hashes of all such
  * configurations, `pending` the remaining work of a run, and `format-VOLUME` the progress of a new
- * file system.
+ * file system. `taken` is the former state of the resources that a run has taken over, `restore-VOLUME`
+ * the set of a restored backup, and `upgraded` the incarnation of an agent whose executable was replaced.
+ * `HostFacts` describes `undone` and `keeper`.
  */
-type Name = "applied" | "history" | "pending" | `format-${string}`;
+type Name =
+  | "applied"
+  | "history"
+  | "pending"
+  | "undone"
+  | "keeper"
+  | "taken"
+  | "upgraded"
+  | `${"format" | "restore"}-${string}`;
 
 const HISTORY_LENGTH = 100;
 
@@ -48,7 +58,10 @@ export function rememberApplied({ config, text }: Target): void {
   const history = new Set([config.hash, ...recall<string[]>(config, "history") ?? []]);
   remember(config, "applied", text);
   remember(config, "history", [...history].slice(0, HISTORY_LENGTH));
-  for (const { name } of config.volumes) remember(config, `format-${name}`, null);
+  for (const { name } of config.volumes) {
+    remember(config, `format-${name}`, null);
+    remember(config, `restore-${name}`, null);
+  }
 }
 
 /** Whether an agent has ever run on this node. */

@@ -1,4 +1,4 @@
-/** Finds the services that run outside the cluster, and takes their start away from systemd. */
+/** Finds the services that run outside the cluster. */
 import { runsPrograms } from "../../../config/constraints/kind_traits.ts";
 import type { Config, ResourceConfig } from "../../../config/types.ts";
 import { withTimeout } from "../../../os/process/timers.ts";
@@ -13,7 +13,6 @@ import {
 } from "../../../resource/systemd/systemctl.ts";
 import type { StatusDocument } from "../../../status/types.ts";
 import type { ServiceFacts } from "../facts.ts";
-import { runProgram, syncFileSystem } from "./programs.ts";
 
 const TIMEOUT_MS = 60_000;
 
@@ -36,14 +35,14 @@ function unitsOn(config: Config, node: string): Map<string, string> {
 }
 
 /** The enabled ones among a unit and its sockets and timers. */
-async function enabledUnits(state: UnitState): Promise<string[]> {
+export async function enabledUnits(state: UnitState): Promise<string[]> {
   const triggers = await Promise.all(unitsIn(state.TriggeredBy).map(stateOfUnit));
   return [...triggers, state].filter(({ UnitFileState }) => UnitFileState === "enabled")
     .map(({ Id }) => Id);
 }
 
 /** The running services that stop together with a unit, as resource ids. */
-async function dependentsOf(unit: UnitState): Promise<string[]> {
+export async function dependentsOf(unit: UnitState): Promise<string[]> {
   const found = new Map([[unit.Id, unit]]);
   // The loop also visits the entries that it adds.
   for (const each of found.values()) {
@@ -91,17 +90,4 @@ export async function inspectServices(
     disables.push(...enabled);
   }
   return { services, disables };
-}
-
-/** Disables a service at boot, and stops it on request. */
-export async function takeOver(
-  config: Config,
-  node: string,
-  { service, stops }: { readonly service: string; readonly stops: boolean },
-): Promise<void> {
-  const unit = unitsOn(config, node).get(service)!;
-  const enabled = await enabledUnits(await stateOfUnit(unit));
-  if (stops) await runProgram("systemctl", "stop", "--", ...enabled, unit);
-  if (enabled.length > 0) await runProgram("systemctl", "disable", "--", ...enabled);
-  await syncFileSystem("/etc/systemd");
 }

@@ -4,35 +4,38 @@
  * lock.
  */
 import { dirname, resolve } from "node:path";
-import { askAgent } from "../../../api/client.ts";
 import { errorMessage } from "../../../base/errors.ts";
 import { directoryDespiteErrors } from "../../../config/file.ts";
-import { mountOf } from "../../../config/groups/mounts.ts";
 import { parseConfig } from "../../../config/parse.ts";
 import { DEFAULT_PATHS } from "../../../config/values/default_paths.ts";
-import { writeFileAtomically } from "../../../os/disk/durable_file.ts";
-import { toolsOf } from "../../../resource/mount/file_systems.ts";
 import { CommandError, EXIT } from "../../../base/exit.ts";
 import type { Terminal } from "../../../base/terminal.ts";
 import { statIfExists } from "../../../os/disk/file_errors.ts";
 import { checkIdentity, stageFiles } from "../../remote/receive.ts";
 import { lockFolderOf, Replacement } from "../../remote/replacement.ts";
-import { findVolume } from "../../../config/selection.ts";
-import type { HostFacts, Target } from "../facts.ts";
-import { type Greeting, MARK, type Order, PROGRAM, type Reply, type Request } from "../requests.ts";
+import { refuseFile } from "../../../config/selection.ts";
+import type { HostFacts, Inventory, Target } from "../facts.ts";
+import {
+  type Greeting,
+  MARK,
+  type Order,
+  PROGRAM,
+  type Reply,
+  type Request,
+  SESSION_LEVEL,
+} from "../requests.ts";
 import { controlAgent } from "./agent_service.ts";
 import { findCopies } from "./copies.ts";
-import { prepareDisk } from "./disk_work.ts";
 import { installProgram, installUnit } from "./installation.ts";
-import { remember, rememberApplied } from "./memory.ts";
-import { syncFileSystem } from "./programs.ts";
-import { takeOver } from "./services.ts";
 import { agentStatus, surveyHost } from "./survey.ts";
-import { installGates } from "./start_gates.ts";
 import { removeGates } from "../../../resource/systemd/start_gate.ts";
 import { encodeMessage, messagesIn, nextWithin } from "../../remote/channel.ts";
-import { runRestart } from "../../restart/restart.ts";
-import { runVolumeResize } from "../../volume/resize.ts";
+import { stateDirectory } from "../../../revisions/running_config.ts";
+import { readParcel, takeInventory } from "./inventory.ts";
+import { findHolders } from "./addresses.ts";
+import { obey } from "./orders.ts";
+import { PortProbes } from "./port_probes.ts";
+import { inspectUpgrade } from "./upgrade.ts";
 
 /** A sender that has not even sent a ping for this long is considered dead. */
 const IDLE_TIMEOUT_MS = 120_000;
@@ -66,6 +69,7 @@ class Session {
   readonly #greeting: Greeting;
   readonly #terminal: Terminal;
   readonly #files = new Replacement();
+  readonly #probes = new PortProbes();
   #hasProgram: boolean;
   #lock: Deno.FsFile | undefined;
   #target: Target & SurveyRequest | undefined;
@@ -78,7 +82,8 @@ class Session {
     }
     this.#greeting = greeting;
     this.#terminal = terminal;
-    this.#hasProgram = greeting.origin !== "uploaded";
+    this.#hasProgram = greeting.origin !== "uploaded" ||
+      [PROGRAM, "/usr/bin/bascule"].some((it) => greeting.upgrades && statIfExists(it));
   }
 
   handle(request: Request): unknown {
@@ -86,7 +91,11 @@ class Session {
     switch (request.action) {
       case "greet":
       case "ping":
-        return null;
+        return SESSION_LEVEL;
+      case "inventory":
+        return this.#inventory(request.text);
+      case "read":
+        return readParcel(this.#state, request.file, request.stored);
       case "lock":
         // A fresh machine has nothing to lock. Two runs still meet on the nodes that started them.
         if (statIfExists(dirname(file)) !== undefined) this.#lock ??= lockFolderOf(file);
@@ -98,6 +107,14 @@ class Session {
         );
       case "survey":
         return this.#survey(request);
+      case "listen":
+        return this.#probes.listen(request.sockets, request.token);
+      case "reach":
+        return Promise.all(
+          request.paths.map(({ from, to }) => this.#probes.reach(from, to, request.token)),
+        );
+      case "find-holders":
+        return findHolders(this.#target!.config, this.#greeting.name, request.ids);
       case "retire-agent":
         return this.#retire();
       default:
@@ -106,15 +123,25 @@ class Session {
   }
 
   close(): void {
+    this.#probes.close();
     this.#files.undo();
     this.#lock?.close();
   }
 
+  get #state(): string {
+    const { name: node, file: config, paths } = this.#greeting;
+    return resolve(stateDirectory({ config, node, paths }));
+  }
+
+  #inventory(text: string): Promise<Inventory> {
+    const { name, file } = this.#greeting;
+    const { config, problems } = parseConfig(text, file, { state: this.#state });
+    return takeInventory(config ?? refuseFile(file, problems), name);
+  }
+
   async #retire(): Promise<void> {
-    const { file, paths } = this.#greeting;
     await controlAgent("stop");
-    const state = paths.state ?? directoryDespiteErrors(file, "state") ?? DEFAULT_PATHS.state;
-    await removeGates(resolve(state));
+    await removeGates(this.#state);
   }
 
   async #survey(request: SurveyRequest): Promise<HostFacts> {
@@ -130,57 +157,39 @@ class Session {
     this.#target = { ...request, config, text: staged.text };
     const facts = await surveyHost(config, name, staged.paths);
     const copies = await findCopies(config, facts, request.parcels);
-    return { ...facts, copies, hasProgram: this.#hasProgram };
+    const upgrade = this.#greeting.upgrades && this.#hasProgram &&
+      await inspectUpgrade(config, facts.status);
+    return { ...facts, copies, ...(upgrade && { upgrade }), hasProgram: this.#hasProgram };
   }
 
   #obey(order: Order): unknown {
     const { name: node, file, paths, origin } = this.#greeting;
     const { config, text } = this.#target!;
-    const options = { config: file, node, paths, loaded: config, terminal: this.#terminal };
     switch (order.action) {
       case "install-program":
         installProgram();
         return this.#hasProgram = true;
       case "install-unit":
         return installUnit(origin === "uploaded" ? PROGRAM : Deno.execPath(), file);
-      case "create-mount-point":
-        Deno.mkdirSync(order.path, { recursive: true });
-        return syncFileSystem(order.path);
-      case "create-store":
-      case "create-replica":
-      case "format":
-      case "unformat":
-      case "adopt":
-        return prepareDisk(config, findVolume(config, order.volume), node, order.action);
       case "replace-files":
         stageFiles(this.#files, node, this.#target!);
         this.#lock ??= lockFolderOf(file);
         return this.#files.replace();
       case "keep-files":
         return this.#files.commit();
-      case "take-over":
-        return takeOver(config, node, order);
-      case "gate-units":
-        return installGates(config, node);
-      case "start-agent":
-        return controlAgent("start");
-      case "restart-agent":
-        if (!order.inPlace) return controlAgent("restart");
-        return runRestart({ ...options, group: undefined, resource: undefined, disconnect: false });
-      case "grow": {
-        const mount = mountOf(config.groups, order.volume);
-        const filesystem = mount !== undefined && toolsOf(mount.type ?? "ext4") !== undefined;
-        return runVolumeResize({ ...options, volume: order.volume, filesystem });
-      }
-      case "command":
-        return askAgent(config.paths.runtime, "POST", "/v1/command", order.command);
-      case "save-rejected":
-        return writeFileAtomically(`${file}.rejected`, new TextEncoder().encode(order.text));
-      case "remember":
-        if (order.pending === null) rememberApplied({ config, text });
-        return remember(config, "pending", order.pending);
-      default:
-        throw new CommandError("the installed bascule is too old for this step. Upgrade it");
     }
+    // The sender waits for as long as it receives progress. Version 0.3.0 would take it for the reply.
+    const printError = (progress: string) =>
+      this.#terminal.printLine(encodeMessage(MARK, { progress }));
+    const terminal = order.action === "restore"
+      ? { ...this.#terminal, printError }
+      : this.#terminal;
+    return obey(order, { node, config, text }, {
+      config: file,
+      node,
+      paths,
+      loaded: config,
+      terminal,
+    });
   }
 }

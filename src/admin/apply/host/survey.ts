@@ -14,6 +14,13 @@ import { hasOpened, hasVoted, recall, votedVolumes } from "./memory.ts";
 import { inspectMountPoints } from "./mount_points.ts";
 import { findStrays, inspectServices } from "./services.ts";
 import { missingGates } from "./start_gates.ts";
+import { parseConfig } from "../../../config/parse.ts";
+import { readOwnFiles } from "../../../revisions/own_files.ts";
+import { RevisionStore } from "../../../revisions/store.ts";
+import { mountOf } from "../../../config/groups/mounts.ts";
+import { hasSystemd } from "../../../resource/systemd/systemctl.ts";
+import { bootFindings, systemAddresses } from "./addresses.ts";
+import { spaceFindings } from "./free_space.ts";
 
 /** The agent's status, or null if no agent is running. Throws if the agent does not answer. */
 export async function agentStatus(runtime: string): Promise<StatusDocument | null> {
@@ -47,25 +54,54 @@ export async function surveyHost(
   // The checks that these paths postpone are made after the copy, and can still prevent the push.
   const paths = [...files, ...points.missingMountPoints, config.paths.state];
   const own = config.nodes.find(({ name }) => name === node);
-  const findings = await hostFindings(config, own, { paths, disables });
-  const backup = siblingPath(realPath(config.file), "old");
+  const addresses = systemAddresses(config, node);
+  // Only a starting agent removes an address that it has not added.
+  const taken = status === null ? addresses : [];
+  const takes = replicas.filter(({ disk }) => "isMounted" in disk)
+    .flatMap(({ volume }) => [`volume:${volume}`, mountOf(config.groups, volume)!.id])
+    .concat(taken.map(({ id }) => id));
+  const findings = [
+    ...await hostFindings(config, own, { paths, disables, takes }),
+    ...taken.flatMap(bootFindings),
+    ...spaceFindings(config, node),
+  ];
   return {
     node,
     ...await inspectAgentService(config, node, status !== null),
     status,
     hasVoted: hasVoted(config),
+    wasUndone: recall(config, "undone") === true,
+    keeper: recall<string>(config, "keeper"),
     remembers: [...votedVolumes(config), ...lost.map(({ volume }) => volume)],
-    texts: [recall<string>(config, "applied"), readText(config.file), readText(backup)]
-      .flatMap((text) => text ?? []),
+    ...await inspectVersions(config, node),
     history: recall<string[]>(config, "history") ?? [],
     pending: recall<Pending>(config, "pending"),
     files,
     replicas,
     ...points,
     services,
+    addresses: addresses.map(({ id }) => id),
+    hasSystemd: hasSystemd(),
     needsGates: (await missingGates(config, node)).size > 0,
     strays: await findStrays(config, node, status),
     findings,
+  };
+}
+
+async function inspectVersions(
+  config: Config,
+  node: string,
+): Promise<Pick<HostFacts, "texts" | "revisions" | "fileHash" | "digests">> {
+  const revisions = await new RevisionStore(config.paths.state).list();
+  const present = readText(config.file);
+  const backup = readText(siblingPath(realPath(config.file), "old"));
+  const running = revisions.find(({ isApplied }) => isApplied)?.text;
+  const own = await readOwnFiles(config, node);
+  return {
+    texts: [running, recall<string>(config, "applied"), present, backup].flatMap((it) => it ?? []),
+    revisions,
+    fileHash: present?.trim() ? parseConfig(present, config.file).config?.hash ?? "invalid" : null,
+    digests: Object.fromEntries(own.map(({ path, digest }) => [path, digest])),
   };
 }
 
@@ -79,5 +115,7 @@ function checkAgent(status: StatusDocument, { file }: Config, node: string): voi
   }
   const used = status.paths?.config ?? file;
   if (!used.startsWith("/") || realPath(used) === realPath(file)) return;
-  throw new CommandError(`the agent uses ${used}, not ${file}. Make your changes in that file`);
+  throw new CommandError(
+    `the agent uses ${used}, not ${file}. Specify that path with --config. To apply a draft, run "bascule apply FILE"`,
+  );
 }

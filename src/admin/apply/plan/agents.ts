@@ -1,6 +1,6 @@
 /** Plans the starts, restarts and stops of agents. */
 import { listed } from "../../../base/format.ts";
-import { restartKind } from "../../../config/changes/restart_kind.ts";
+import { restartKind, survivesRestart } from "../../../config/changes/restart_kind.ts";
 import { isActiveNode } from "../../../status/health/survey.ts";
 import type { StatusDocument } from "../../../status/types.ts";
 import type { HostFacts } from "../facts.ts";
@@ -13,7 +13,7 @@ export function startSteps(situation: Situation): Step[] {
   const { hosts, status, obstacles } = situation;
   // The other nodes can serve while the command waits for the administrator.
   const rank = ({ service }: HostFacts) => Number(service === "manual");
-  return hosts.filter((host) => host.status === null).sort((a, b) => rank(a) - rank(b)).map(
+  return hosts.filter((host) => host.status === null).sort((a, b) => rank(a) - rank(b)).flatMap(
     (host) => {
       const { node, hasVoted } = host;
       const action = host.service === "manual" ? "await-agent" : "start-agent";
@@ -24,10 +24,13 @@ export function startSteps(situation: Situation): Step[] {
           `${node} has been a voter before. Move voter.log and voter.mark out of its state directory`,
         );
       }
-      return step(node, { action }, [
-        ...uncontrolled(situation, host, host.strays),
-        ...interruptedByReturn(situation, node),
-      ]);
+      return [
+        ...upgradeSteps(host),
+        step(node, { action }, [
+          ...uncontrolled(situation, host, host.strays),
+          ...interruptedByReturn(situation, node),
+        ]),
+      ];
     },
   );
 }
@@ -35,8 +38,12 @@ export function startSteps(situation: Situation): Step[] {
 /** Restarts the agents that cannot take the change while they run, with the active nodes last. */
 export function restartSteps(situation: Situation): Step[] {
   const { hosts, status, obstacles, skipped } = situation;
-  const rank = (node: string) => Number(isActiveNode(status?.groups ?? [], node));
-  const due = hosts.filter(({ node }) => situation.differences(node).restart.length > 0)
+  const rank = (node: string) =>
+    isCutOff(situation.statuses, node) ? -1 : Number(isActiveNode(status?.groups ?? [], node));
+  const due = hosts.filter(({ node, status, upgrade }) =>
+    situation.differences(node).restart.length > 0 ||
+    status && upgrade?.isOurs && (upgrade.differs || upgrade.isStale)
+  )
     .sort((a, b) => rank(a.node) - rank(b.node));
   if (due.length > 0 && skipped.length > 0) {
     obstacles.push(
@@ -45,18 +52,50 @@ export function restartSteps(situation: Situation): Step[] {
     );
   }
   const stopped: string[] = [];
-  return due.map(({ node, status }) => {
+  return due.flatMap((host) => {
+    const { node, status } = host;
     // An agent that needs a restart takes its other changes only then.
     const { live, restart } = situation.differences(node).changes;
     const changes = [...live, ...restart];
-    const inPlace = restartKind(status!.quorum.mode, changes) !== "switchover" &&
+    const inPlace = restartKind(status!.quorum.mode, changes) !== "switchover" && rank(node) >= 0 &&
+      keepsGroups(situation, host) &&
       ![node, ...stopped].some((each) => hasNbdClients(situation.host(each)!.status!));
-    if (inPlace) return step(node, { action: "restart-agent", inPlace });
+    if (inPlace) return [...upgradeSteps(host), step(node, { action: "restart-agent", inPlace })];
     situation.requireStartable(node);
     // The groups of the nodes that were restarted earlier may have moved to this node.
     stopped.push(node);
-    return step(node, { action: "restart-agent", inPlace }, interruptedOn(situation, stopped));
+    return [
+      ...upgradeSteps(host),
+      step(node, { action: "restart-agent", inPlace }, interruptedOn(situation, stopped)),
+    ];
   });
+}
+
+/** Whether a passive node is outside the quorum of the others, which therefore cannot miss it. */
+export function isCutOff(statuses: readonly StatusDocument[], node: string): boolean {
+  return statuses.some(({ quorum }) => quorum.have) &&
+    statuses.every((it) => !isActiveNode(it.groups, node) && (it.node !== node || !it.quorum.have));
+}
+
+/** Applies the rule by which the agent decides whether it can adopt its groups after a restart. */
+function keepsGroups(situation: Situation, { node, status }: HostFacts): boolean {
+  const running = situation.known(status!.config?.running)?.config;
+  return (running?.groups ?? []).every((group) =>
+    !situation.activeGroups.some(({ name, owner }) => name === group.name && owner === node) ||
+    survivesRestart(group, node, running!, situation.config)
+  );
+}
+
+function upgradeSteps({ node, upgrade }: HostFacts): Step[] {
+  if (!upgrade?.isOurs || !upgrade.differs) return [];
+  return [step(node, { action: "upgrade-program", version: upgrade.version })];
+}
+
+/** Names the nodes that `--upgrade` must leave to their package manager. */
+export function upgradeNotes({ hosts }: Situation): string[] {
+  return hosts.filter(({ upgrade }) => upgrade?.isOurs === false).map(({ node }) =>
+    `${node} is NOT upgraded, because its bascule was not installed by this command. Upgrade its package`
+  );
 }
 
 /** An agent refuses to restart in place while it has clients other than its own devices. */

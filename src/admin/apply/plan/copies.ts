@@ -3,7 +3,12 @@
  * off-site copy show that the volume is not new.
  */
 import type { VolumeConfig } from "../../../config/types.ts";
-import type { Situation } from "./situation.ts";
+import { formatSize } from "../../../config/syntax/units.ts";
+import type { CopyFacts } from "../facts.ts";
+import type { Step } from "../steps.ts";
+import type { Side } from "./sides.ts";
+import { type Situation, step } from "./situation.ts";
+import { groupVolumes } from "../../../config/constraints/volume_sets.ts";
 
 const KINDS = ["backup", "offsite"] as const;
 const UNKNOWN = { found: null, failure: "the installed bascule is too old" };
@@ -18,7 +23,7 @@ export function againstEmpty(situation: Situation, volume: VolumeConfig): string
   if (copy !== undefined) {
     const { kind, to, found, node, disk } = copy;
     const recovery = kind === "backup"
-      ? `run "bascule backup restore ${name} ID --to ${disk}" on ${node}`
+      ? `add --restore. To choose an older backup, run "bascule backup restore ${name} ID --to ${disk}" on ${node}`
       : `run "bascule offsite finish" on the remote machine, copy the image to ${disk} on ${node}`;
     return `its disks have no data, but ${to} has ${found}. To recover the data, ${recovery}, ` +
       `and add --adopt ${name}=${node}. ${override}`;
@@ -31,6 +36,39 @@ export function againstEmpty(situation: Situation, volume: VolumeConfig): string
   if (doubt === undefined) return null;
   return `${doubt.node} cannot check whether ${doubt.to} has copies of its data: ` +
     `${doubt.failure}. Make that location accessible. ${override}`;
+}
+
+/** The step that fills a new volume from its newest backup, or why there is none. */
+export function restoreStep(
+  situation: Situation,
+  { name, size, backup }: VolumeConfig,
+  home: Side,
+): Step[] | string {
+  const { node, path, disk } = home;
+  const { restorable, found, failure }: Partial<CopyFacts> = situation.host(node)!.copies
+    ?.find((each) => each.volume === name && each.kind === "backup") ?? UNKNOWN;
+  if (failure) {
+    return `${node} cannot read ${backup!.to}: ${failure}. Make that location accessible`;
+  }
+  if (!found) {
+    return `${backup!.to} has no backups on ${node}. Correct the location, or add --empty ${name}`;
+  }
+  // The backups of a volume that stays empty must not hold the others back to an old set.
+  const isPartial = groupVolumes(situation.config, name).some((other) =>
+    situation.choices.empty?.includes(other.name) &&
+    answersOf(situation, other).some((it) => it.kind === "backup" && it.found)
+  );
+  if (restorable === undefined || isPartial) {
+    return `the volumes of its group cannot all get intact backups of one moment. Run ` +
+      `"bascule backup list ${name} --group", and restore the volumes with "bascule backup restore"`;
+  }
+  if (restorable.size > size) {
+    return `backup ${restorable.id} needs a size of at least ${formatSize(restorable.size)}`;
+  }
+  if (disk.holds !== "nothing") {
+    return `${path} on ${node} is not blank. Erase it, or configure another disk`;
+  }
+  return [step(node, { action: "restore", volume: name, disk: path, backup: restorable })];
 }
 
 /** Explains how a new volume comes to use destinations that already have copies. */

@@ -8,7 +8,7 @@ import { ownVolumes } from "../../../config/constraints/volume_sets.ts";
 import { mountOf } from "../../../config/groups/mounts.ts";
 import type { GroupConfig, VolumeConfig } from "../../../config/types.ts";
 import type { Step } from "../steps.ts";
-import { againstEmpty, copyNotes } from "./copies.ts";
+import { againstEmpty, copyNotes, restoreStep } from "./copies.ts";
 import { interruptedByMove, interruptedOn } from "./interruptions.ts";
 import { diskStep, isKnown, type Side, sidesOf, stateOf } from "./sides.ts";
 import { groupOfVolume, type Situation, step } from "./situation.ts";
@@ -36,7 +36,11 @@ export function create(situation: Situation, volume: VolumeConfig, sides: Side[]
   const group = groupOfVolume(situation.config, volume.name);
   const home = sides.find(({ node }) => group && node === homeOf(situation, group)) ?? seed ??
     sides[0]!;
-  const first = seed && (seed === home || holdsData(seed))
+  const { restore, empty = [] } = situation.choices;
+  const restores = restore && volume.backup && !seed && !empty.includes(volume.name);
+  const first = restores
+    ? restoreStep(situation, volume, home)
+    : seed && (seed === home || holdsData(seed))
     ? adopt(situation, seed, home)
     : format(situation, home, sides);
   if (typeof first === "string") return first;
@@ -48,7 +52,7 @@ export function create(situation: Situation, volume: VolumeConfig, sides: Side[]
   // A volume without a group stays new, and must not obstruct later changes.
   if (steps.length === 0 && group === undefined) return steps;
   situation.notes.push(...copyNotes(situation, volume));
-  return seed && holdsData(seed) ? steps : againstEmpty(situation, volume) ?? steps;
+  return restores || seed && holdsData(seed) ? steps : againstEmpty(situation, volume) ?? steps;
 }
 
 /** Moves each running group whose new volume has its data on another node. */

@@ -2,7 +2,7 @@
  * Combines the facts of all nodes into one picture of the cluster, for the parts of the planner.
  */
 import type { ReportedDifferences } from "../../../config/changes/change.ts";
-import { formatDifferences } from "../../../config/changes/change_text.ts";
+import { formatChange, formatDifferences } from "../../../config/changes/change_text.ts";
 import { diffConfigs } from "../../../config/changes/diff.ts";
 import { groupWithVolume } from "../../../config/constraints/group_transition.ts";
 import { parseConfig } from "../../../config/parse.ts";
@@ -10,15 +10,30 @@ import type { Config, GroupConfig, VolumeConfig } from "../../../config/types.ts
 import type { GroupStatus, StatusDocument } from "../../../status/types.ts";
 import type { HostFacts, Login, Pending, Survey, Target } from "../facts.ts";
 import type { Interruption, Step, Work } from "../steps.ts";
+import { newestHistory, type Provenance, type Revision } from "../../../revisions/revision.ts";
+
+/** A configuration that is not the file of a node. */
+export interface Draft {
+  /** The revision that it was made from, if it says so. */
+  readonly base?: number | undefined;
+}
 
 /** The administrator's choices. */
 export interface Choices {
-  /** The node on which the command runs. */
+  /** The node on which the command runs, or else the first node. */
   readonly self: string;
+  readonly draft?: Draft | undefined;
+  readonly provenance?: Provenance;
+  /** Whether newer revisions and unapplied edits may be overwritten. */
+  readonly overwrite?: boolean;
   /** For each volume to adopt, the node that has its data. */
   readonly adopt: ReadonlyMap<string, string>;
   /** The new volumes that may start empty although they may have copies. */
   readonly empty?: readonly string[];
+  /** Whether new volumes are filled from their backups. */
+  readonly restore?: boolean;
+  /** The node that keeps the data and the services when the cluster ends. */
+  readonly release?: string | undefined;
   readonly ignoreChecks: boolean;
 }
 
@@ -51,7 +66,8 @@ export class Situation {
   readonly unfinished: Pending | undefined;
   readonly #known: readonly Target[];
 
-  constructor(readonly target: Target, { hosts, leaving }: Survey, readonly choices: Choices) {
+  constructor(readonly target: Target, readonly survey: Survey, readonly choices: Choices) {
+    const { hosts, leaving } = survey;
     const config = this.config = target.config;
     this.hosts = hosts;
     this.leaving = leaving;
@@ -69,6 +85,43 @@ export class Situation {
       const parsed = parseConfig(text, config.file, config.paths).config;
       return parsed === undefined ? [] : [{ config: parsed, text }];
     });
+  }
+
+  /** The revisions of the most advanced node that runs the cluster's configuration. */
+  get revisions(): readonly Revision[] {
+    const current = this.status?.config?.pushed ?? this.status?.config?.running;
+    const members = this.hosts.filter(({ status }) => status?.config?.running === current);
+    return newestHistory(members.length > 0 ? members : this.hosts);
+  }
+
+  /** Whether this is the last configuration that worked before a run that has not succeeded. */
+  get isWayBack(): boolean {
+    const { hash } = this.config;
+    const failed = this.host(this.choices.self)?.pending?.hash ?? hash;
+    return failed !== hash && this.hosts.some(({ history }) => history[0] === hash) &&
+      this.hosts.every(({ history }) => history[0] !== failed);
+  }
+
+  /** The configuration from which an unfinished series of stages has started, if there is one. */
+  get beforeStages(): Target | undefined {
+    const applied = this.revisions.filter(({ isApplied }) => isApplied);
+    const text = applied[0]?.goal && applied.find(({ goal }) => goal === undefined)?.text;
+    const config = text && parseConfig(text, this.config.file, this.config.paths).config;
+    return config ? { config, text } : undefined;
+  }
+
+  /** The changed settings, for people. */
+  get changeLines(): string[] {
+    const lines = this.hosts.flatMap(({ node, status }) => {
+      const running = this.known(status?.config?.running)?.config;
+      if (!running) return [...this.differences(node).live, ...this.differences(node).restart];
+      const { live, restart } = diffConfigs(running, this.config, node);
+      // An agent must keep reporting the internal key, which the commands of older versions expect.
+      return [...live, ...restart].map((it) =>
+        formatChange(it.key === "candidates" ? { ...it, key: "nodes" } : it)
+      );
+    });
+    return [...new Set(lines)];
   }
 
   host(node: string): HostFacts | undefined {

@@ -84,7 +84,12 @@ export function volumeNotes(situation: Situation): string[] {
           `snapshots of volume ${volume} on ${node} will be LOST`
         : []
     );
-  return [...gains, ...losses, ...doubts];
+  const left = (situation.status?.volumes ?? [])
+    .filter(({ name }) => situation.config.volumes.every((each) => each.name !== name))
+    .map(({ name }) =>
+      `The data of the removed volume ${name} stays on its disks, and no other volume receives it`
+    );
+  return [...gains, ...losses, ...doubts, ...left];
 }
 
 /** A push grows a volume, but not its file system. */

@@ -1,0 +1,76 @@
+/** Plans a whole run: the intermediate configurations that an edit needs, and then the edit itself. */
+import type { Target } from "./facts.ts";
+import { type Job, planJob } from "./job.ts";
+import { testNetwork } from "./network_trial.ts";
+import { conflicts } from "./plan/conflicts.ts";
+import { interruptedByMove, withDependentUnits } from "./plan/interruptions.ts";
+import { makePlan } from "./plan/plan.ts";
+import { afterMoves, afterStage } from "./plan/prediction.ts";
+import { type Choices, Situation, step } from "./plan/situation.ts";
+import { type Stage, stagesOf } from "./plan/stages.ts";
+import type { Ports } from "./ports.ts";
+import type { Plan, Step } from "./steps.ts";
+
+/** A job whose plan includes the steps of its stages. */
+export interface Course extends Job {
+  /** Empty for a direct change. Otherwise the last stage has the target. */
+  readonly stages: readonly Stage[];
+}
+
+/** Inspects the nodes, plans the run, and tests the ports and addresses that it will begin to use. */
+export async function prepare(ports: Ports, target: Target, choices: Choices): Promise<Course> {
+  const direct = await planJob(ports, target, choices);
+  if (choices.release !== undefined) return { ...direct, stages: [] };
+  const situation = new Situation(target, direct.survey, choices);
+  const stages = stagesOf(situation);
+  const plan = stages.length === 0 ? direct.plan : await planStages(ports, situation, stages);
+  const configs = stages.length === 0 ? [target] : stages.map((it) => it.target);
+  const found = plan.steps.length === 0 || plan.obstacles.length > 0
+    ? []
+    : await testNetwork(ports.nodes, situation, configs.map(({ config }) => config));
+  const key = choices.ignoreChecks || situation.isWayBack ? "notes" : "obstacles";
+  return { ...direct, stages, plan: { ...plan, [key]: [...plan[key], ...found] } };
+}
+
+/** Conflicts are judged once for the whole run, because each stage replaces the files. */
+export function choicesFor(stage: Stage, target: Target, choices: Choices): Choices {
+  if (stage.target === target) return { ...choices, overwrite: true };
+  return { ...choices, overwrite: true, provenance: { ...choices.provenance, goal: target.text } };
+}
+
+async function planStages(
+  { nodes }: Ports,
+  situation: Situation,
+  stages: readonly Stage[],
+): Promise<Plan> {
+  const { target, choices } = situation;
+  const done: (Job & { stage: Stage })[] = [];
+  const steps: Step[] = [];
+  for (const stage of stages) {
+    const own = choicesFor(stage, target, choices);
+    const before = done.reduce(afterStage, await nodes.survey(stage.target));
+    const earlier = new Situation(stage.target, before, own);
+    const moves = stage.moves.map(({ group, to }) => {
+      const active = earlier.activeGroups.find(({ name }) => name === group)!;
+      const work = { action: "switch-over", group, to } as const;
+      return withDependentUnits(
+        earlier,
+        step(active.owner!, work, interruptedByMove(earlier, active)),
+      );
+    });
+    const survey = afterMoves(before, stage);
+    const plan = makePlan(stage.target, survey, own);
+    done.push({ target: stage.target, choices: own, survey, plan, stage });
+    steps.push(...[...moves, ...plan.steps].map((each) => ({ ...each, stage: stage.purpose })));
+  }
+  const all = (key: "notes" | "obstacles") => [...new Set(done.flatMap(({ plan }) => plan[key]))];
+  const last = done.at(-1)!.plan;
+  return {
+    ...last,
+    revision: done[0]!.plan.revision + stages.length - 1,
+    differences: situation.changeLines,
+    steps,
+    notes: all("notes"),
+    obstacles: [...conflicts(situation), ...all("obstacles")],
+  };
+}

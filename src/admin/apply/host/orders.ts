@@ -1,0 +1,108 @@
+/** Carries out the orders that need no state of the session. */
+import { askAgent } from "../../../api/client.ts";
+import { CommandError } from "../../../base/exit.ts";
+import type { Interactive } from "../../../base/terminal.ts";
+import { mountOf } from "../../../config/groups/mounts.ts";
+import { type ConfigSelection, findVolume } from "../../../config/selection.ts";
+import { writeFileAtomically } from "../../../os/disk/durable_file.ts";
+import { toolsOf } from "../../../resource/mount/file_systems.ts";
+import { forgetRunningConfig } from "../../../revisions/running_config.ts";
+import { type NodeFile, RevisionStore } from "../../../revisions/store.ts";
+import { runRestart } from "../../restart/restart.ts";
+import { runVolumeResize } from "../../volume/resize.ts";
+import type { Order } from "../requests.ts";
+import { controlAgent } from "./agent_service.ts";
+import { prepareDisk, restoreDisk } from "./disk_work.ts";
+import { dissolveReplica, forgetCluster } from "./dissolution.ts";
+import { remember, rememberApplied } from "./memory.ts";
+import { handOver } from "./plain_system.ts";
+import { syncFileSystem } from "./programs.ts";
+import { resourcesOn } from "./services.ts";
+import { installGates } from "./start_gates.ts";
+import { agentStatus } from "./survey.ts";
+import { forgetTaken, giveBack, takeOver } from "./take_over.ts";
+import { upgradeProgram } from "./upgrade.ts";
+
+/** `options` are those with which an administrator would run a command on this node. */
+export async function obey(
+  order: Order,
+  file: NodeFile,
+  options: ConfigSelection & Interactive,
+): Promise<unknown> {
+  const { config, config: { paths }, node } = file;
+  switch (order.action) {
+    case "upgrade-program":
+      return upgradeProgram(config, await agentStatus(paths.runtime));
+    case "create-mount-point":
+      Deno.mkdirSync(order.path, { recursive: true });
+      return syncFileSystem(order.path);
+    case "create-store":
+    case "create-replica":
+    case "format":
+    case "unformat":
+    case "adopt":
+      return prepareDisk(config, findVolume(config, order.volume), node, order.action);
+    case "restore":
+      return restoreDisk(file, findVolume(config, order.volume), order.backup, options);
+    case "dissolve":
+      return dissolveReplica(config, findVolume(config, order.volume), node);
+    case "take-over":
+      return takeOver(config, node, order);
+    case "give-back":
+      return giveBack(config, node, order.service);
+    case "hand-over":
+      return handOver(config, node, order.service);
+    case "gate-units":
+      return installGates(config, node);
+    case "start-agent":
+      // A sender of version 0.3.0 has not ordered this.
+      await forgetRunningConfig(paths.state);
+      return controlAgent("start");
+    case "restart-agent":
+      if (order.inPlace) {
+        return runRestart({ ...options, group: undefined, resource: undefined, disconnect: false });
+      }
+      await forgetRunningConfig(paths.state);
+      return controlAgent("restart");
+    case "grow": {
+      const mount = mountOf(config.groups, order.volume);
+      const filesystem = mount !== undefined && toolsOf(mount.type ?? "ext4") !== undefined;
+      return runVolumeResize({ ...options, volume: order.volume, filesystem });
+    }
+    case "command":
+      return askAgent(paths.runtime, "POST", "/v1/command", order.command);
+    default:
+      return keepRecords(order, file);
+  }
+}
+
+async function keepRecords(order: Order, file: NodeFile): Promise<unknown> {
+  const { config, node } = file;
+  const revisions = new RevisionStore(config.paths.state);
+  switch (order.action) {
+    case "save-rejected":
+      return writeFileAtomically(`${config.file}.rejected`, new TextEncoder().encode(order.text));
+    case "use-file":
+      return forgetRunningConfig(config.paths.state);
+    case "record":
+      return revisions.received(file, order.provenance, order.number);
+    case "name-keeper":
+      return remember(config, "keeper", order.keeper);
+    case "remember":
+      for (const name of ["undone", "keeper"] as const) remember(config, name, null);
+      if (order.pending === null) {
+        // An agent of an older version records no revisions.
+        await revisions.applied(file);
+        rememberApplied(file);
+        forgetTaken(config, resourcesOn(config, node).map(({ id }) => id));
+      }
+      return remember(config, "pending", order.pending);
+    case "abandon":
+      remember(config, "undone", true);
+      return remember(config, "pending", null);
+    case "forget-cluster":
+      return forgetCluster(config, order.keepsFile);
+    default:
+      throw new CommandError("the installed bascule is too old for this step. Upgrade it");
+  }
+}

@@ -1,0 +1,56 @@
+/** Plans the way from the present state of the nodes to one configuration. */
+import { CommandError } from "../../base/exit.ts";
+import type { Survey, Target } from "./facts.ts";
+import { makePlan } from "./plan/plan.ts";
+import { releasePlan } from "./plan/release.ts";
+import type { Choices } from "./plan/situation.ts";
+import type { Ports } from "./ports.ts";
+import { describeInterruptions, describeStep, type Plan, type Step, unapproved } from "./steps.ts";
+
+/** A plan, and everything that it was made from. */
+export interface Job {
+  readonly target: Target;
+  readonly choices: Choices;
+  readonly survey: Survey;
+  readonly plan: Plan;
+}
+
+/** Inspects the nodes, and plans the direct way to a configuration. */
+export async function planJob({ nodes }: Ports, target: Target, choices: Choices): Promise<Job> {
+  const survey = await nodes.survey(target);
+  const plan = (choices.release === undefined ? makePlan : releasePlan)(target, survey, choices);
+  return { target, choices, survey, plan };
+}
+
+/** Returns the steps that remain. Throws unless the plan still covers them. */
+export async function recheck(ports: Ports, { target, choices, plan }: Job): Promise<Step[]> {
+  const present = (await planJob(ports, target, choices)).plan;
+  requireApproved(present, plan.steps);
+  return [...present.steps];
+}
+
+/** Throws if a plan has an obstacle, or a step that the administrator has not confirmed. */
+export function requireApproved({ obstacles, steps }: Plan, approved: readonly Step[]): void {
+  if (obstacles.length > 0) throw new CommandError(obstacles.join("\n"));
+  const extra = unapproved(steps, approved);
+  if (extra === undefined) return;
+  throw new CommandError(
+    `the plan is out of date. ${extra.node} would now have to ${describeStep(extra)}, which ` +
+      `interrupts ${describeInterruptions(extra) || "no service"}`,
+  );
+}
+
+/** Records the revision on each node that lacks it. Version 0.3.0 has no revisions. */
+export async function recordRevision(
+  { nodes }: Ports,
+  { survey, plan, choices }: Job,
+): Promise<void> {
+  const order = {
+    action: "record",
+    number: plan.revision,
+    provenance: choices.provenance ?? {},
+  } as const;
+  for (const { node, revisions } of survey.hosts) {
+    if (revisions && revisions[0]?.number !== plan.revision) await nodes.order(node, order);
+  }
+}

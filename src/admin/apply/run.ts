@@ -1,0 +1,148 @@
+/** Carries out the stages of a run, and undoes a run that has harmed a service or a node. */
+import { CommandError } from "../../base/exit.ts";
+import { parseConfig } from "../../config/parse.ts";
+import { choicesFor, type Course, prepare } from "./course.ts";
+import { Execution } from "./executor.ts";
+import { type Job, planJob, requireApproved } from "./job.ts";
+import { giveBackSteps, undoSetUpSteps } from "./plan/release.ts";
+import { Situation } from "./plan/situation.ts";
+import type { Ports } from "./ports.ts";
+import { describeStep, type Step } from "./steps.ts";
+import { GroupFailed, Harmed, Watch } from "./watch.ts";
+
+/** The change has failed, and the previous state is in effect again. */
+export class Restored extends CommandError {}
+
+/**
+ * Carries out a plan that has no obstacles.
+ *
+ * @throws {Restored} if the change had to be undone
+ */
+export async function execute(ports: Ports, course: Course): Promise<void> {
+  if (course.choices.release !== undefined) {
+    return await new Execution(ports, course).perform(course.plan.steps);
+  }
+  const executions: Execution[] = [];
+  try {
+    await travel(ports, course, (job) => {
+      executions.push(new Execution(ports, job));
+      return executions.at(-1)!;
+    });
+  } catch (error) {
+    const current = executions.at(-1);
+    const verified = executions.filter(({ isVerified }) => isVerified).map(({ job }) => job.target);
+    if (!(error instanceof CommandError) || current === undefined) throw error;
+    const hasGap = course.stages.some((it) => it.leavesGap && verified.includes(it.target)) &&
+      !verified.includes(course.target);
+    await undo(ports, course, current, hasGap ? new Harmed(error.message) : error);
+  }
+}
+
+async function travel(ports: Ports, course: Course, begin: (job: Job) => Execution): Promise<void> {
+  const { stages, target, choices, plan, survey } = course;
+  if (stages.length === 0) return await begin(course).run();
+  const watch = new Watch(ports, survey);
+  for (const [index, stage] of stages.entries()) {
+    ports.say(`Stage ${index + 1} of ${stages.length}: ${stage.purpose}`);
+    const own = plan.steps.filter((each) => each.stage === stage.purpose);
+    await new Execution(ports, course).perform(own.slice(0, stage.moves.length), own.length);
+    const job = await planJob(ports, stage.target, choicesFor(stage, target, choices));
+    // The preview can be wrong about the harmless steps of a later stage.
+    const steps = job.plan.steps.filter((each) => "disk" in each || each.interrupts.length > 0);
+    const isRestoring = choices.provenance?.undoes !== undefined;
+    requireApproved({ ...job.plan, steps: isRestoring ? [] : steps }, plan.steps);
+    await begin(job).run(stage.moves.length);
+    if (stage.addsLink) await watch.firstLink();
+    const commands = [
+      ...stage.moves.map(({ group }) => ({ type: "unmove", group } as const)),
+      ...(stage.stops ?? []).map((group) => ({ type: "stop", group } as const)),
+    ];
+    for (const command of commands) {
+      await ports.nodes.order(choices.self, { action: "command", command });
+    }
+    if (stage.fills) await watch.resync(stage.fills.node, stage.fills.volumes);
+  }
+}
+
+async function undo(
+  ports: Ports,
+  { target, choices }: Course,
+  { job, hasTakenOver, isVerified }: Execution,
+  error: CommandError,
+): Promise<never> {
+  const { previous, guarded, taken = [], isSetUp } = job.plan.pending;
+  const stopped = (hasTakenOver && !isVerified ? taken : []).filter(({ wasRunning }) => wasRunning)
+    .map(({ node, id }) => `${id} no longer runs on ${node} outside the cluster`);
+  const attempt = (work: Promise<void>, ...more: string[]) =>
+    work.catch((cause) => {
+      if (!(cause instanceof CommandError)) throw cause;
+      const failure = `Restoring the previous state failed: ${cause.message}`;
+      throw new CommandError([error.message, failure, ...stopped, ...more].join("\n"));
+    });
+  if (isSetUp && stopped.length > 0) {
+    ports.say(`Undoing the setup, because ${error.message}`);
+    await attempt(undoSetUp(ports, job));
+    const stranded = target.config.volumes.filter(({ name }) =>
+      taken.every((it) => it.volume !== name)
+    )
+      .map(({ name }) =>
+        `Whatever was written to volume ${name} stays on its disks, and is not mounted`
+      );
+    throw new Restored(
+      [error.message, "The agents were stopped, and the services run as before", ...stranded].join(
+        "\n",
+      ),
+    );
+  }
+  const isHarm = error instanceof Harmed ||
+    error instanceof GroupFailed && guarded.includes(error.group);
+  if (!isHarm || previous === null) {
+    throw stopped.length === 0 ? error : new CommandError([error.message, ...stopped].join("\n"));
+  }
+  ports.say(`Restoring the previous configuration, because ${error.message}`);
+  const saved = choices.draft
+    ? []
+    : [`Your edit is in ${target.config.file}.rejected on ${choices.self}`];
+  if (!choices.draft) {
+    await ports.nodes.order(choices.self, { action: "save-rejected", text: target.text });
+  }
+  await attempt(restore(ports, job, previous), ...saved);
+  const restored = ["The previous configuration was restored", ...saved].join(". ");
+  const remaining = taken.some(({ volume }) => volume !== undefined) ? stopped : [];
+  throw new Restored([error.message, restored, ...remaining].join("\n"));
+}
+
+async function undoSetUp(ports: Ports, { target, choices, plan }: Job): Promise<void> {
+  const job = await planJob(ports, target, choices);
+  const steps = undoSetUpSteps(new Situation(target, job.survey, choices), plan.pending.taken!);
+  if (typeof steps === "string") throw new CommandError(steps);
+  await new Execution(ports, job).perform(steps);
+}
+
+async function restore(ports: Ports, failed: Job, text: string): Promise<void> {
+  const { target: { config: { file, paths } }, choices: { self, draft, provenance } } = failed;
+  const target = { config: parseConfig(text, file, paths).config!, text };
+  const { author } = provenance ?? {};
+  const course = await prepare(ports, target, {
+    ...{ self, draft, adopt: new Map(), ignoreChecks: true, overwrite: true },
+    provenance: { ...(author && { author }), undoes: failed.plan.revision },
+  });
+  const { obstacles, steps } = course.plan;
+  if (obstacles.length > 0) throw new CommandError(obstacles.join("\n"));
+  const onDisk = steps.find((step) => "disk" in step);
+  if (onDisk) throw new CommandError(`${onDisk.node} would have to ${describeStep(onDisk)}`);
+  await travel(ports, course, (job) => {
+    // A stage on the way back still has the group that has failed.
+    const groups = job.target === target ? job.plan.pending.groups : [];
+    const pending = { ...job.plan.pending, groups, previous: null, guarded: [] };
+    return new Execution(ports, { ...job, plan: { ...job.plan, pending } }, true);
+  });
+  await new Execution(ports, failed).perform(unitsToGiveBack(failed, course));
+}
+
+/** A unit whose file system has become a volume stays stopped, because it would not find its data. */
+function unitsToGiveBack({ plan: { pending: { taken = [] } } }: Job, { target }: Job): Step[] {
+  if (taken.some(({ volume }) => volume !== undefined)) return [];
+  const kept = target.config.groups.flatMap(({ resources }) => resources).map(({ id }) => id);
+  return giveBackSteps(taken.filter(({ id }) => !kept.includes(id)));
+}

@@ -1,0 +1,97 @@
+/** Determines the configuration that a run applies: the local file, a draft or an earlier revision. */
+import { hostname } from "node:os";
+import { resolve } from "node:path";
+import { CommandError, EXIT } from "../../base/exit.ts";
+import { loadText } from "../../config/load.ts";
+import { openText, refuseFile } from "../../config/selection.ts";
+import { findRevision, History } from "../../revisions/history.ts";
+import {
+  currentAuthor,
+  newestHistory,
+  type Provenance,
+  type Revision,
+  splitDraft,
+} from "../../revisions/revision.ts";
+import { RevisionStore } from "../../revisions/store.ts";
+import { identifyLocalNode } from "../own_addresses.ts";
+import type { Target } from "./facts.ts";
+import { Fleet, type FleetOptions, type Origin } from "./fleet.ts";
+import { fallbackFor } from "./plan/fallback.ts";
+
+/** `config` is the path of the file on the nodes, and `file` that of a draft. */
+export interface SubjectOptions extends FleetOptions {
+  readonly file: string | undefined;
+  readonly revision: number | undefined;
+}
+
+/** What to apply, and what its revision will record. */
+export interface Subject extends Origin {
+  readonly provenance: Provenance;
+  /** Tells the administrator if the target differs from what was specified. */
+  readonly remark?: string;
+}
+
+/** Throws a usage error if the configuration is invalid or cannot be found. */
+export async function subjectOf(options: SubjectOptions): Promise<Subject> {
+  if (options.revision !== undefined) return await earlierRevision(options, options.revision);
+  const { file = options.config } = options;
+  const written = openText(file);
+  const { config } = targetOf(written, file, options);
+  const { text, base } = splitDraft(written);
+  const [local, author] = [identifyLocalNode(config, options)?.name, currentAuthor()];
+  const subject = { target: { config, text }, local, provenance: { author } };
+  if (options.file !== undefined && (!local || resolve(file) !== resolve(options.config))) {
+    return {
+      ...subject,
+      draft: { base },
+      provenance: { author, source: `${hostname()}:${resolve(file)}` },
+    };
+  }
+  if (local === undefined) {
+    throw new CommandError(
+      `${file}: this host, ${hostname()}, is not a node of the cluster. To apply the file from ` +
+        `here, run "bascule apply ${file}". If this host is a node, specify its name with --node`,
+      EXIT.usage,
+    );
+  }
+  // Without root privileges, the local session refuses the run with better advice.
+  const revisions = await new RevisionStore(config.paths.state).list().catch(() => []);
+  const { goal } =
+    revisions.find((it) => it.hash === config.hash || it.goal === undefined && it.isApplied) ?? {};
+  if (goal === undefined) return subject;
+  const remark = `${file} is a stage of an interrupted run, which this run continues`;
+  return { ...subject, target: targetOf(goal, file, options), remark };
+}
+
+function targetOf(text: string, origin: string, { config: file, paths }: SubjectOptions): Target {
+  const { config, problems } = loadText(text, file, paths);
+  return { config: config ?? refuseFile(origin, problems), text };
+}
+
+async function earlierRevision(options: SubjectOptions, number: number): Promise<Subject> {
+  const revisions = await revisionsFor(options);
+  const revision = findRevision(revisions, number);
+  const [wanted, current] = [revision, revisions.find((it) => it.isApplied) ?? revision]
+    .map(({ text, number }) => targetOf(text, `revision ${number}`, options)) as [Target, Target];
+  // If the two cannot be combined, the plan names the change that is refused.
+  const target = fallbackFor(wanted, current, current.config.nodes[0]!.name) ?? wanted;
+  const remark =
+    `The present nodes, quorum mode, disks and sizes are kept, although revision ${number} had others`;
+  return {
+    ...{ target, revision, draft: {}, local: identifyLocalNode(target.config, options)?.name },
+    provenance: { author: currentAuthor(), returnsTo: number },
+    ...(target.config.hash !== wanted.config.hash && { remark }),
+  };
+}
+
+/** On a machine that is not a node, the draft serves only to find the nodes. */
+async function revisionsFor(options: SubjectOptions): Promise<readonly Revision[]> {
+  const { file } = options;
+  const target = file === undefined ? undefined : targetOf(openText(file), file, options);
+  if (!target || identifyLocalNode(target.config, options)) {
+    return (await History.open(options)).revisions;
+  }
+  await using fleet = new Fleet({ target, local: undefined, draft: {} }, options);
+  await fleet.open();
+  return newestHistory(await fleet.inventories(target));
+}
