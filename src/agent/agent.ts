@@ -26,7 +26,7 @@ import { type Ending, endingOf } from "./after_shutdown.ts";
 import { AgentError } from "./agent_error.ts";
 import { Alarm } from "./alarm.ts";
 import { type ClusterPorts, ClusterShell } from "./cluster_shell.ts";
-import { acceptFile, ConfigFile, type FileState } from "./config_file.ts";
+import { ConfigFile, type FileState } from "./config_file.ts";
 import { Exchange } from "./exchange/exchange.ts";
 import { FenceRunner } from "./fencing/fence_runner.ts";
 import { Groups } from "./groups/groups.ts";
@@ -62,6 +62,7 @@ import { EndpointWatch } from "./endpoints/endpoint_watch.ts";
 import { hasDevice, stayResident } from "./residence.ts";
 import { Connections } from "./connections/connections.ts";
 import { volumePortsOf } from "./group_volumes.ts";
+import { acceptFile } from "./file_change.ts";
 
 /** A stop that has to wait for an adoption is tried again after this many milliseconds. */
 const STOP_RETRY = 10;

@@ -139,10 +139,9 @@ export class GroupRunner {
     retune(this.#resources.slice(0, from), config.resources);
     const resources = [...this.#resources.slice(0, from), ...this.#createFrom(config, from)];
     const change = { from, resources: forRunner(config, resources, this.#context) };
-    const replaces = changed !== null || this.#next !== null;
-    if (replaces) this.#next = { config, resources };
+    if (changed !== null || this.#next !== null) this.#next = { config, resources };
     else this.#config = config;
-    if (replaces) this.#feed({ type: "replace", ...change });
+    if (this.#next !== null) this.#feed({ type: "replace", ...change });
     this.#feed({ type: "tune", ...change });
   }
 
