@@ -33,7 +33,7 @@ export function endsOf({ nodes, volumes, status }: Config): End[] {
   );
   const replicas = volumes.flatMap(({ name, replicas, export: served }) =>
     replicas.flatMap(({ node, more = [], ...first }) => [
-      ...(replicas.length < 2 ? [] : [first, ...more]).map(({ host, port }, index) => ({
+      ...[first, ...more].map(({ host, port }, index) => ({
         ...tcp(node, `volumes.${name}.replicas.${node}`, { host, port }),
         ...{ network: `volume ${name} ${index}`, reachedAt: { host, port } },
       })),
