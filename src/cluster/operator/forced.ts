@@ -8,7 +8,12 @@ import { createHash } from "node:crypto";
 import type { GroupRecord, Heartbeat } from "../../protocol/messages.ts";
 import { failureText } from "../../protocol/wording.ts";
 import { liftBan } from "../groups/failures/failures.ts";
-import { awaitingFence, epochsOf, markFenced } from "../groups/lease/required_fence.ts";
+import {
+  awaitingFence,
+  epochsOf,
+  markConfirmedOff,
+  markFenced,
+} from "../groups/lease/required_fence.ts";
 import { ownReplicas } from "../groups/placement/facts.ts";
 import { takeChange } from "../groups/record/record_changes.ts";
 import { endByForce } from "../groups/stopping/stop_group.ts";
@@ -114,10 +119,8 @@ function orphansOf(state: ClusterState, node: string): Group[] {
   });
 }
 
-function confirmForOrphans(state: ClusterState, { node, incarnation }: ReadonlyPeer): void {
-  for (const group of orphansOf(state, node)) {
-    group.lease.confirmedOff = { epoch: knownGroup(state, group)!.epoch, incarnation };
-  }
+function confirmForOrphans(state: ClusterState, peer: ReadonlyPeer): void {
+  for (const group of orphansOf(state, peer.node)) markConfirmedOff(state, group, peer);
 }
 
 /** In mode `majority`, the statement stands for the fence that groups on this node are waiting for. */

@@ -105,6 +105,15 @@ export function markFenced({ groups }: ClusterState, epochs: Epochs): void {
   }
 }
 
+/** Records the word of an administrator that the present run of a group's owner has lost power. */
+export function markConfirmedOff(
+  state: ReadonlyState,
+  group: Group,
+  { incarnation }: ReadonlyPeer,
+): void {
+  group.lease.confirmedOff = { epoch: knownGroup(state, group)!.epoch, incarnation };
+}
+
 /** Discards a confirmation, because epochs of different eras cannot be compared. */
 export function forgetFence(group: Group): void {
   group.lease.fencedIn = 0;
