@@ -84,7 +84,12 @@ e2eTest(
         JSON.stringify((await cluster.witness.status())!.health),
       ];
       const stored = await run(["grep", "-rl", "hunter2", cluster.witness.state]);
-      assert.deepEqual([stored.code, stored.stdout], [1, ""]);
+      // Only the private copies of the witness's own configuration file may have the password.
+      const copies = ["revisions/1.json", "running-config.json"].map((name) =>
+        `${cluster.witness.state}/${name}`
+      );
+      assert.deepEqual(stored.stdout.trim().split("\n").sort(), copies);
+      for (const path of copies) assert.equal(Deno.statSync(path).mode! & 0o777, 0o600);
       for (const text of texts) {
         assert.match(text, /heartbeat:Db#1/);
         assert.doesNotMatch(text, /hunter2/);
