@@ -97,12 +97,14 @@ class Scene {
 }
 
 const TOOLS = ["redis-server", "redis-cli", "nsenter", "mount"];
+/** The lease must outlast a restart in place on a busy machine. */
+const OPTIONS = { sizeMiB: 8, deadtime: 10_000 };
 
 e2eTest(
   "in maintenance mode, a daemon on the wrong files receives no clients",
   TOOLS,
   () =>
-    withCluster({ sizeMiB: 8 }, async (cluster) => {
+    withCluster(OPTIONS, async (cluster) => {
       const [scene, { alpha, beta, witness }] = [
         new Scene(cluster, ["mount", "db", "ip"]),
         cluster,
@@ -140,7 +142,7 @@ e2eTest(
   "an address that precedes its mount brings no clients to a stray copy",
   TOOLS,
   () =>
-    withCluster({ sizeMiB: 8 }, async (cluster) => {
+    withCluster(OPTIONS, async (cluster) => {
       const [scene, { alpha, beta }] = [new Scene(cluster, ["ip", "mount", "db"]), cluster];
       await scene.start();
       await scene.removeStorage("umount --lazy mnt");

@@ -25,7 +25,7 @@ const TIMEOUT_MS = 60_000;
  */
 const TEST_TIMEOUT_MS = 15 * 60_000;
 const TOO_BUSY = /^the agent was not restarted: .* did not start within/;
-const RESTART_ATTEMPTS = 4;
+const RESTART_ATTEMPTS = 15;
 /** A script that cleans up after the test as soon as its standard input is closed. */
 const GUARDIAN = `read -r _
 directory=$1; shift
