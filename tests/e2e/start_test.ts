@@ -51,6 +51,11 @@ e2eTest(
       const [peer] = volume.peers;
       assert.deepEqual([peer.node, peer.disk, peer.outOfSyncBytes], ["beta", "UpToDate", 0]);
 
+      // The other nodes learn of the owner from a later heartbeat.
+      for (const node of [beta, witness]) {
+        const knows = async () => (await node.group())?.owner === "alpha";
+        await cluster.until(`${node.name} knows the owner`, knows);
+      }
       const seen = await beta.bascule("status", "--json");
       const [view] = JSON.parse(seen.stdout).volumes;
       assert.deepEqual([view.role, view.disk], ["Secondary", "UpToDate"]);
