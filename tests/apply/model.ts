@@ -91,6 +91,10 @@ export class Model implements Nodes {
     return Promise.resolve(this.#statusOf(node));
   }
 
+  probe(): never {
+    assert.fail("these hosts report no revisions, so they count as too old for network tests");
+  }
+
   order(node: string, order: Order): Promise<void> {
     this.beforeOrder(order);
     const host = this.hosts[node]!;

@@ -120,7 +120,9 @@ export class Administrator {
   /** The number, state and changes of each revision of a node. */
   async history(host = "node1"): Promise<string[]> {
     const { revisions } = JSON.parse(await this.sh(host, "bascule config history --json"));
-    return revisions.map(({ number, state, changes }) => `${number} ${state} ${changes}`.trim());
+    return revisions.map(({ number, state, changes }: Record<string, unknown>) =>
+      `${number} ${state} ${changes}`.trim()
+    );
   }
 
   /** The process ids of the service on both data nodes. */

@@ -372,7 +372,12 @@ withDirectory("new settings of supervision take effect without a restart", async
   runner.start(record(1));
   await eventually("the start", () => told.includes("started 1"));
   Deno.writeTextFileSync(`${dir}/hangs`, "");
-  const resources = [{ ...service, monitorInterval: 10, monitorTimeout: 100, restarts: 0 }];
+  const resources: readonly ResourceConfig[] = [{
+    ...service,
+    monitorInterval: 10,
+    monitorTimeout: 100,
+    restarts: 0,
+  }];
   runner.follow({ name: "web", resources } as GroupConfig);
   await eventually("the failed check", () => told.some((line) => line.startsWith("failed:")));
   assert.throws(() => Deno.statSync(`${dir}/off`), Deno.errors.NotFound);

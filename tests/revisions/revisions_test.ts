@@ -6,6 +6,7 @@ import { undoneKeys } from "../../src/revisions/changes.ts";
 import { keptConfig, storeRunningConfig } from "../../src/revisions/running_config.ts";
 import { REVISIONS_KEPT, RevisionStore } from "../../src/revisions/store.ts";
 import { eventually } from "../resource/fixtures.ts";
+import type { ReadonlyState } from "../../src/cluster/queries.ts";
 
 function fileIn(state: string, seconds: number) {
   const text = `[cluster]\nname = "web"\nquorum = "survivor"\ndeadtime = "${seconds}s"
@@ -75,7 +76,7 @@ stateTest(
   async (state) => {
     const { config: { file }, text } = fileIn(state, 1);
     await storeRunningConfig(state, { file, text });
-    assert.deepEqual([1, 2, "invalid"].map((it) => startWith(state, it)), [
+    assert.deepEqual(([1, 2, "invalid"] as const).map((it) => startWith(state, it)), [
       "file",
       "crash",
       "crash",
@@ -92,7 +93,7 @@ for (const waitsFor of [null, "b"]) {
       const { config, text } = fileIn(state, 2);
       recorder.begin();
       recorder.offer(config, text);
-      recorder.observe({ shutdown: null, transition: { waitsFor } });
+      recorder.observe({ shutdown: null, transition: { waitsFor } } as ReadonlyState);
       await recorder.release();
       assert.deepEqual([startWith(state, 2), startWith(state, 3)], [
         waitsFor ? "waiting-push" : "file",
