@@ -53,6 +53,7 @@ const shape = object({
   pair: optional(pair),
 }, "drop");
 
+/** The file `known-files.json` in the state directory. */
 export class KnownFiles {
   readonly #directory: string;
   readonly #file: LazyFile;
