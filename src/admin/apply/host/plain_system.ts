@@ -1,4 +1,4 @@
-/** Lets the operating system run a mount, a unit or an address by itself, now and after each boot. */
+/** Lets the operating system run a mount, a unit or an address without an agent, also after a boot. */
 import { CommandError } from "../../../base/exit.ts";
 import { isBind } from "../../../config/groups/bind_mounts.ts";
 import type { Config, IpResource, MountResource } from "../../../config/types.ts";
