@@ -135,3 +135,19 @@ Deno.test("a partial write to a bad sector that awaits its resync does not fail 
   assert.equal(writes[0]!.answered, 0);
   assert.deepEqual([beta.report!.disk, beta.disk.get(40)], ["UpToDate", writes[0]!.value]);
 });
+
+Deno.test("a write to a void block is durable on the target of a resync", () => {
+  // Breaks when a power failure restores the outdated content after the entry has been removed.
+  const pair = voidOnBeta({ volatileCache: true });
+  const { world, world: { nodes: [alpha, beta] } } = pair;
+  world.setLink(false);
+  world.request(0, Write, 500);
+  pair.settle(5000);
+  world.diskMay = (node, what) => node === 0 || what !== "disk flush";
+  world.setLink(true);
+  pair.settle(1500);
+  const write = world.request(0, Write, BLOCK);
+  pair.settle(100);
+  assert.equal(alpha.report!.peers[0]!.disk, "Inconsistent");
+  assert.equal(beta.disk.stable.get(BLOCK), write.value);
+});

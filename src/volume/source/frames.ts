@@ -5,6 +5,7 @@
 import { FrameKind } from "../../wire/link_frames.ts";
 import { FLAG_FUA, FLAG_PARTIAL, MAX_DATA_PAYLOAD } from "../../wire/replication.ts";
 import { PEER, type VolumeContext } from "../context.ts";
+import { blockSpan } from "../disk/damage_list.ts";
 import { BLOCK_BYTES } from "../disk/layout.ts";
 import { type Op, OpKind, type OpTable, PeerState, Rescue } from "../requests/operations.ts";
 
@@ -21,7 +22,8 @@ export function sendOperation(
   // A write that protocol A has acknowledged early has no buffer from which to repeat it.
   const isRepeatable = op.rescue !== Rescue.None && context.peerHeals &&
     (op.fua || context.init.protocol !== "A");
-  const flags = op.writes ? (op.fua ? FLAG_FUA : 0) | (isRepeatable ? FLAG_PARTIAL : 0) : 0;
+  const isDurable = op.fua && needsDurableCopy(context, op);
+  const flags = op.writes ? (isDurable ? FLAG_FUA : 0) | (isRepeatable ? FLAG_PARTIAL : 0) : 0;
   op.peer = PeerState.Sent;
   op.sentAt = context.running;
   op.frames = 1;
@@ -38,6 +40,15 @@ export function sendOperation(
     header.of(kind, session, seq, op.offset + from, length, flags);
     io.sendData(PEER, header, op.buffer, op.bufferOffset + from);
   }
+}
+
+/**
+ * Like a FLUSH, FUA concerns only the members. Any other replica cannot take over before JOIN has
+ * flushed its disk, and a durable write would wait there behind the data of the resync. A write to a
+ * listed block must always be durable before the peer removes the entry.
+ */
+function needsDurableCopy({ others, damage }: VolumeContext, op: Op): boolean {
+  return others.length > 0 || damage.lists(...blockSpan(op.offset, op.length));
 }
 
 /**
