@@ -88,6 +88,7 @@ export const SUBLAYERS: Readonly<Record<string, readonly string[]>> = {
     "join_state.ts",
     "last_flush.ts",
     "client_latency.ts",
+    "copy_rate.ts",
     "resync_throttle.ts",
     "tags.ts",
     "task_queue.ts",

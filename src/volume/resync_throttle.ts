@@ -4,11 +4,12 @@
  * Without clients, only the configured ceiling applies. With clients, the limit falls while their
  * requests take more than `latencyFactor` times their baseline latency, and rises otherwise. To
  * measure the baseline, copying pauses briefly every few seconds. The limit never falls below a
- * fraction of the best rate reached, so a resync under load finishes in a predictable time.
+ * fraction of the best sustained rate, so a resync under load finishes in a predictable time.
  */
 
 import type { ResyncSettings } from "../config/types.ts";
 import { ClientLatency } from "./client_latency.ts";
+import { CopyRate } from "./copy_rate.ts";
 
 /** The length of one measurement window, in milliseconds. */
 const WINDOW = 200;
@@ -21,10 +22,10 @@ const PAUSE_EVERY = 20;
 const MAX_PAUSE_WINDOWS = 3;
 /** Clients count as idle if no request has completed for this many milliseconds. */
 const BUSY_FOR = 1000;
-/** The limit never exceeds the best measured rate by more than this factor. */
-const MAX_OVER_BEST = 2;
 /** The lowest value of the adaptive limit, in bytes per second. */
 const MIN_RATE = 4 * 1024 * 1024;
+/** Its highest value. It rises while nothing is copied, so a short resync runs at full speed. */
+const MAX_RATE = 16 * 1024 ** 3;
 /** The size of the token bucket, in milliseconds of copying at the limit. */
 const BURST = 50;
 const SLOWER = 0.7;
@@ -48,20 +49,18 @@ export class ResyncThrottle {
   /** This volume's share of the node's total resync rate, in bytes per second. */
   #ceiling = Infinity;
   #windowFrom: number;
-  #bytes = 0;
+  readonly #rate = new CopyRate();
   readonly #transfers = new ClientLatency();
   /** Flushes take much longer, so a common mean would mainly follow their share of the requests. */
   readonly #flushes = new ClientLatency();
   readonly #latencies = [this.#transfers, this.#flushes];
-  /** Whether any batch was in progress during this window. */
+  /** Whether a batch or a checkpoint was in progress during this window. */
   #copied = false;
   /** The number of measurement windows since the last pause began or ended. */
   #windows = 0;
   /** The time until which clients count as active. */
   #busyUntil = 0;
   #pausing = false;
-  #best = 0;
-  #rate = 0;
   #limit = Infinity;
   #tokens = 0;
   #filledAt: number;
@@ -74,7 +73,7 @@ export class ResyncThrottle {
 
   /** The measured rate in bytes per second, smoothed over about a second. */
   get rate(): number {
-    return this.#rate;
+    return this.#rate.average;
   }
 
   /** The current limit in bytes per second, or Infinity. */
@@ -84,7 +83,7 @@ export class ResyncThrottle {
 
   /** The rate below which client latency does not push the limit, in bytes per second. */
   get floor(): number {
-    return Math.max(MIN_RATE, this.#best * this.settings.floor);
+    return Math.max(MIN_RATE, this.#rate.best * this.settings.floor);
   }
 
   get baselineLatency(): number {
@@ -108,8 +107,7 @@ export class ResyncThrottle {
 
   /** Resets the measured rate at the start of a resync or verification. */
   begin(now: number): void {
-    this.#rate = 0;
-    this.#bytes = 0;
+    this.#rate.beginPass();
     this.#windowFrom = now;
     this.#filledAt = now;
     this.#tokens = this.limit === Infinity ? 0 : this.limit * BURST / 1000;
@@ -138,22 +136,20 @@ export class ResyncThrottle {
     this.#copied = true;
   }
 
-  /** Adds a finished batch to the measured rate. */
-  done(bytes: number): void {
-    this.#bytes += bytes;
+  /** Adds finished blocks to the measured rate. */
+  done(bytes: number, how: "sent" | "compared"): void {
+    this.#rate.add(bytes, how === "sent");
     this.#copied = true;
   }
 
   /**
-   * Adjusts the limit at the end of each window. `inFlight` is the number of batches in progress.
+   * Adjusts the limit at the end of each window. `inFlight` counts batches and checkpoints.
    */
   tick(now: number, inFlight: number): void {
     if (inFlight > 0) this.#copied = true;
     const elapsed = now - this.#windowFrom;
     if (elapsed < WINDOW) return;
-    const rate = 1000 * this.#bytes / elapsed;
-    this.#rate = this.#rate === 0 ? rate : 0.8 * this.#rate + 0.2 * rate;
-    this.#best = Math.max(this.#best, rate);
+    this.#rate.endWindow(elapsed);
     // Only completed requests count, because slowing down would not help a request that waits for
     // the resync to end.
     if (this.#latencies.some(({ isActive }) => isActive)) this.#busyUntil = now + BUSY_FOR;
@@ -161,7 +157,6 @@ export class ResyncThrottle {
     else this.#limit = Infinity;
     if (this.#limit === Infinity) this.#pausing = false;
     this.#windowFrom = now;
-    this.#bytes = 0;
     for (const each of this.#latencies) each.beginWindow();
     this.#copied = inFlight > 0;
   }
@@ -187,11 +182,17 @@ export class ResyncThrottle {
       this.#pause(this.#copied);
     } else {
       const isSlow = comparable.some(({ slowdown }) => slowdown > this.settings.latencyFactor);
-      this.#limit = Math.max(this.floor, this.#limit * (isSlow ? SLOWER : FASTER));
+      this.#limit = Math.max(this.floor, isSlow ? SLOWER * this.#usedLimit : FASTER * this.#limit);
       this.#windows++;
       if (this.#windows >= PAUSE_EVERY) this.#pause(this.#copied);
     }
-    if (this.#best > MIN_RATE) this.#limit = Math.min(this.#limit, MAX_OVER_BEST * this.#best);
+    this.#limit = Math.min(this.#limit, MAX_RATE);
+  }
+
+  /** The part of the limit that copying has used. Lowering only the rest would not help clients. */
+  get #usedLimit(): number {
+    const { latest, average } = this.#rate;
+    return this.#copied ? Math.min(this.#limit, Math.max(latest, average)) : this.#limit;
   }
 
   #pause(on: boolean): void {

@@ -13,6 +13,7 @@ interface Machine {
   /** The additional latency at the maximum rate, as a multiple of `latency`. */
   readonly slope: number;
   readonly bytesPerSecond: number;
+  readonly how?: "compared";
   /** If set, a single client sends one request at a time, with this pause between two. */
   readonly pause?: number;
 }
@@ -39,7 +40,7 @@ class Run {
       while (copying && step < most && this.pace.allows(this.now)) {
         const batch = this.pace.batchLimits.blocks * 4096;
         this.pace.started(batch);
-        this.pace.done(batch);
+        this.pace.done(batch, machine.how ?? "sent");
         step += batch;
       }
       this.bytes += step;
@@ -124,7 +125,7 @@ Deno.test("the rate stays at its floor, a fraction of the best rate, however slo
   const run = new Run();
   const machine = { latency: 1, slope: 1000, bytesPerSecond: FAST };
   run.go(2000, machine, false);
-  run.go(3000, { ...machine, latency: null });
+  run.go(5000, { ...machine, latency: null });
   run.go(20_000, machine);
   assert.ok(run.pace.floor > 0.09 * FAST, `${run.pace.floor / MIB} MiB/s`);
   assert.ok(run.rate > 0.85 * run.pace.floor, `${run.rate / MIB} MiB/s`);
@@ -176,4 +177,34 @@ Deno.test("slow flushes do not hide the delay of other requests", () => {
     if (window >= 100) total += run.mean;
   }
   assert.ok(total / 100 < 2.5, `${total / 100} ms`);
+});
+
+const SLOW_LINK = { latency: 1, slope: 8, bytesPerSecond: 100 * MIB };
+const UNLOADED = { latency: null, slope: 0, bytesPerSecond: FAST };
+
+Deno.test("a fast comparison of equal blocks raises the floor only for further comparisons", () => {
+  const run = new Run();
+  run.go(5000, { ...UNLOADED, how: "compared" });
+  run.go(5000, SLOW_LINK);
+  run.go(10_000, SLOW_LINK);
+  assert.ok(run.mean < 2.5, `${run.mean} ms`);
+  run.go(10_000, { ...UNLOADED, latency: 1, slope: 1000, how: "compared" });
+  assert.ok(run.rate > 0.08 * FAST, `${run.rate / MIB} MiB/s`);
+});
+
+Deno.test("a short burst into the peer's page cache does not become the best rate", () => {
+  const run = new Run();
+  run.go(200, UNLOADED);
+  run.go(5000, { ...SLOW_LINK, latency: null });
+  assert.ok(run.pace.floor < 25 * MIB, `${run.pace.floor / MIB} MiB/s`);
+});
+
+Deno.test("after a long time with clients, a resync starts at full speed and yields at once", () => {
+  const run = new Run();
+  run.go(1_200_000, SLOW_LINK, false);
+  run.pace.begin(run.now);
+  run.go(200, SLOW_LINK);
+  assert.ok(run.rate > 90 * MIB, `${run.rate / MIB} MiB/s`);
+  run.go(1000, SLOW_LINK);
+  assert.ok(run.rate < 45 * MIB, `${run.rate / MIB} MiB/s`);
 });

@@ -15,9 +15,10 @@
 import type { BlockSums, Runs } from "../../wire/block_frames.ts";
 import type { VolumeContext } from "../context.ts";
 import { BLOCK_BYTES } from "../disk/layout.ts";
-import type { ResyncThrottle } from "../resync_throttle.ts";
+import type { BatchLimits, ResyncThrottle } from "../resync_throttle.ts";
 import { type Op, OpKind, OpState, type OpTable, PeerState } from "../requests/operations.ts";
 import type { WalkProgress } from "../types.ts";
+import { Backlog } from "./backlog.ts";
 import { BlockWalk, type WalkHost } from "./block_walk.ts";
 import { Copies } from "../../wire/integrity_frames.ts";
 import { recordLoss } from "../history/differences.ts";
@@ -57,6 +58,7 @@ export class Resync extends BlockWalk {
   #copiedBlocks = 0;
   /** The blocks that the running checkpoint covers, or null if no checkpoint is running. */
   #checkpoint: number[] | null = null;
+  #backlog = new Backlog();
   /** A moving average of the fraction of equal blocks, or null before the first comparison. */
   #equal: number | null = null;
   /** Batches since the last sample. */
@@ -84,6 +86,7 @@ export class Resync extends BlockWalk {
     this.#copied = [];
     this.#copiedBlocks = 0;
     this.#checkpoint = null;
+    this.#backlog = new Backlog();
     this.#equal = null;
     this.#sinceSample = 0;
     this.#singleReads = [];
@@ -94,6 +97,11 @@ export class Resync extends BlockWalk {
     this.startBatches();
   }
 
+  /** Whether a checkpoint is running. */
+  get isFlushing(): boolean {
+    return this.#checkpoint !== null;
+  }
+
   /** Whether only unreadable blocks remain to be copied. */
   get stuck(): boolean {
     return this.active && this.#stuckAt !== null;
@@ -101,7 +109,8 @@ export class Resync extends BlockWalk {
 
   /** Unreadable blocks are reported separately, and must not make the session time out. */
   override get stalledFor(): number {
-    return this.stuck ? 0 : super.stalledFor;
+    if (!this.active || this.stuck) return 0;
+    return Math.max(super.stalledFor, this.#backlog.stalledFor(this.context.running));
   }
 
   override get progress(): WalkProgress {
@@ -133,6 +142,8 @@ export class Resync extends BlockWalk {
   /** Handles FLUSHED for a checkpoint by clearing the dirty bits of the blocks that it covers. */
   checkpointed(op: Op): void {
     if (op.peer !== PeerState.Sent) return;
+    const { running, init } = this.context;
+    this.#backlog.endCheckpoint(running, Math.min(init.timeout, init.resync.stall));
     this.table.free(op);
     const checked = this.#checkpoint;
     this.#checkpoint = null;
@@ -153,6 +164,10 @@ export class Resync extends BlockWalk {
   override abandon(): void {
     this.stop();
     super.abandon();
+  }
+
+  protected override get limits(): BatchLimits {
+    return this.#backlog.isFull ? { blocks: 0, window: 0 } : super.limits;
   }
 
   protected hasMoreBlocks(): boolean {
@@ -212,14 +227,19 @@ export class Resync extends BlockWalk {
     const share = equal / op.blocks;
     this.#equal = this.#equal === null ? share : 0.7 * this.#equal + 0.3 * share;
     this.done += equal;
-    this.pace.done(equal * BLOCK_BYTES);
+    this.pace.done(equal * BLOCK_BYTES, "compared");
     if (equal < op.blocks) this.send(op, differs);
     else this.#finishBatch(op);
   }
 
+  protected override send(op: Op, picks: Uint8Array): void {
+    super.send(op, picks);
+    this.#backlog.add(op.blocks);
+  }
+
   protected copied(op: Op): void {
     this.done += op.blocks;
-    this.pace.done(op.blocks * BLOCK_BYTES);
+    this.pace.done(op.blocks * BLOCK_BYTES, "sent");
     this.#finishBatch(op);
   }
 
@@ -238,6 +258,7 @@ export class Resync extends BlockWalk {
     this.#checkpoint = this.#copied;
     this.#copied = [];
     this.#copiedBlocks = 0;
+    this.#backlog.beginCheckpoint(this.context.running);
     op.state = OpState.Running;
     op.localDone = true;
     this.#host.send(op);

@@ -179,7 +179,7 @@ export class Verify extends BlockWalk {
     if (!this.isCurrent(op)) return this.end(op);
     const [{ damage, now }, first] = [this.context, op.batch[0]!];
     this.done += op.blocks;
-    this.pace.done(op.blocks * BLOCK_BYTES);
+    this.pace.done(op.blocks * BLOCK_BYTES, "compared");
     if (this.pace.hasClients) {
       this.#restUntil = now + Math.min(REST.longest, REST.factor * (now - op.startedAt));
     }

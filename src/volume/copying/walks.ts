@@ -20,9 +20,9 @@ export class Walks {
     this.verify = new Verify(context, table, context.pace, host);
   }
 
-  /** The number of batches in progress. */
+  /** The number of batches and checkpoints in progress. */
   get inFlight(): number {
-    return this.resync.inFlight + this.verify.inFlight;
+    return this.resync.inFlight + Number(this.resync.isFlushing) + this.verify.inFlight;
   }
 
   get stalledFor(): number {

@@ -163,6 +163,13 @@ export class Op {
         return FrameKind.Flush;
     }
   }
+
+  /** Whether the operation is a flush of any origin. */
+  get isFlush(): boolean {
+    const { kind } = this;
+    return kind === OpKind.Flush || kind === OpKind.LogFlush ||
+      kind === OpKind.Checkpoint;
+  }
 }
 
 /**
@@ -297,25 +304,26 @@ export class OpTable {
   }
 
   /** When the oldest unacknowledged frame was sent, or Infinity if there is none. */
-  get unansweredSince(): number {
+  unansweredSince(counts: (op: Op) => boolean = () => true): number {
     let oldest = Infinity;
     if (this.inUse === 0) return oldest;
-    for (const { state, peer, sentAt } of this.ops) {
-      if (state === OpState.Running && peer === PeerState.Sent) oldest = Math.min(oldest, sentAt);
+    for (const op of this.ops) {
+      const isUnanswered = op.state === OpState.Running && op.peer === PeerState.Sent;
+      if (isUnanswered && counts(op)) oldest = Math.min(oldest, op.sentAt);
     }
     return oldest;
   }
 
   /**
-   * Whether every frame from before `sent` only tests the peer's medium, and no request from before
+   * Whether every frame from before `sent` is of one of these kinds, and no request from before
    * `begun` is blocked. The first time is the running time.
    */
-  awaitsOnlyScrub(sent: number, begun: number): boolean {
+  awaitsOnly(kinds: readonly OpKind[], sent: number, begun: number): boolean {
     return this.ops.every(({ state, peer, sentAt, kind, isClientKind, startedAt }) =>
       state === OpState.Blocked
         ? !isClientKind || startedAt >= begun
         : state !== OpState.Running || peer !== PeerState.Sent || sentAt >= sent ||
-          kind === OpKind.Verify || kind === OpKind.Heal
+          kinds.includes(kind)
     );
   }
 

@@ -1,5 +1,6 @@
 /** Decides when a Primary tries to reconnect to its peer. */
 import { PEER, type VolumeContext } from "../context.ts";
+import type { OpTable } from "../requests/operations.ts";
 
 /**
  * The delay between connection attempts doubles from the first of these values to the second, in
@@ -23,17 +24,30 @@ const MAX_TIMEOUTS = 2;
  */
 const MAX_TIMEOUTS_WHILE_DEMOTING = 0.5;
 
+/** Measures for how long the peer has acknowledged no frame of some kind, across reconnections. */
+class Silence {
+  #since = Infinity;
+  #acknowledgedAt = 0;
+
+  acknowledged(running: number): void {
+    this.#acknowledgedAt = running;
+    this.#since = Infinity;
+  }
+
+  /** Adds the oldest unanswered frame of a lost session, and returns when the silence began. */
+  extend(sentAt: number): number {
+    return this.#since = Math.min(this.#since, Math.max(sentAt, this.#acknowledgedAt));
+  }
+}
+
 /** Computes the backoff between connection attempts. */
 export class Redial {
   readonly #context: VolumeContext;
   #at = 0;
   #wait = MIN_DELAY_MS;
-  /**
-   * Since when the peer has acknowledged none of the outstanding frames, regardless of
-   * reconnections.
-   */
-  #unacknowledgedSince = Infinity;
-  #acknowledgedAt = 0;
+  readonly #frames = new Silence();
+  /** Flushes count separately, because the page cache can serve other frames while the disk hangs. */
+  readonly #flushes = new Silence();
   /**
    * The number of dirty blocks at the start of the session. The next field counts consecutive
    * sessions that did not reduce it.
@@ -54,7 +68,7 @@ export class Redial {
   begin(): void {
     this.retryNow();
     this.succeeded();
-    this.acknowledged();
+    this.acknowledged(true);
     this.#stuckSessions = 0;
   }
 
@@ -70,9 +84,9 @@ export class Redial {
   }
 
   /** Records that the peer has acknowledged a frame. */
-  acknowledged(): void {
-    this.#acknowledgedAt = this.#context.running;
-    this.#unacknowledgedSince = Infinity;
+  acknowledged(hasFlushed = false): void {
+    this.#frames.acknowledged(this.#context.running);
+    if (hasFlushed) this.#flushes.acknowledged(this.#context.running);
   }
 
   /** Schedules the next attempt after a failed one or a lost session. */
@@ -86,17 +100,20 @@ export class Redial {
   }
 
   /**
-   * Extends the delay after a lost session. `unansweredSince` is when its oldest unacknowledged
-   * frame was sent, or Infinity. A peer may connect but acknowledge nothing, for example if large
-   * packets are dropped. It must then stay disconnected long enough to be removed from the in-sync
-   * set, or writes would wait forever.
+   * Extends the delay after a lost session. A peer may connect but acknowledge nothing, for example
+   * if large packets are dropped, or it may complete no flush. It must then stay disconnected long
+   * enough to be removed from the in-sync set, or clients would wait forever.
    */
-  lost(unansweredSince: number, isMember: boolean): void {
+  lost(table: OpTable, isMember: boolean): void {
     const { now, running, bitmap, draining, init: { timeout } } = this.#context;
-    const since = Math.max(unansweredSince, this.#acknowledgedAt);
-    this.#unacknowledgedSince = Math.min(this.#unacknowledgedSince, since);
+    const flushSentAt = table.unansweredSince((op) => op.isFlush);
+    const since = Math.min(
+      this.#frames.extend(table.unansweredSince()),
+      // The volume does not repeat its own flushes, so that of an earlier session proves nothing.
+      flushSentAt < Infinity ? this.#flushes.extend(flushSentAt) : Infinity,
+    );
     const maxTimeouts = draining ? MAX_TIMEOUTS_WHILE_DEMOTING : MAX_TIMEOUTS;
-    if (running - this.#unacknowledgedSince > maxTimeouts * timeout) this.#at = now + timeout / 2;
+    if (running - since > maxTimeouts * timeout) this.#at = now + timeout / 2;
     // Back off if the resync makes no progress, because its attempts would flood the event log.
     const stuck = !isMember && this.#dirty > 0 && bitmap.count >= this.#dirty;
     this.#stuckSessions = stuck ? this.#stuckSessions + 1 : 0;

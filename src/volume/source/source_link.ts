@@ -208,6 +208,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
         break;
       case "JOINED":
         if (this.#state === LinkState.Up && this.#joining.joined(message.epoch)) {
+          this.#redial.acknowledged(true);
           this.#handshake.joined();
           this.progressAll();
         }
@@ -221,8 +222,8 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
   frame({ kind, session, seq }: DataHeader, head: Uint8Array): void {
     if (session !== this.#session || this.#state !== LinkState.Up) return;
     this.#receivedAt = this.#context.running;
-    this.#redial.acknowledged();
     const op = this.#table.bySeq(seq);
+    this.#redial.acknowledged(kind === FrameKind.Flushed);
     if (op === null || op.peer !== PeerState.Sent || !this.#acknowledged(op, kind, head)) {
       this.close(`the peer sent an unexpected reply (type ${kind})`);
     }
@@ -369,7 +370,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
     this.#redial.failed();
     if (!wasUp) return;
     const isMember = context.upToDate.includes(this.peerId);
-    this.#redial.lost(this.#table.unansweredSince, isMember);
+    this.#redial.lost(this.#table, isMember);
     this.#downSince = context.running;
     context.changed = true;
     const text = `replication from ${context.node} to ${context.peerNode} stopped: ${why}`;
@@ -475,10 +476,13 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
     const { now, running, init: { timeout, diskTimeout } } = this.#context;
     if (now < this.#watchAt) return;
     this.#watchAt = now + timeout / CHECKS_PER_TIMEOUT;
-    const waited = running - this.#table.unansweredSince;
+    const waited = running - this.#table.unansweredSince();
     if (waited <= timeout) return;
-    // A disk may retry a bad sector for many seconds, which matters only if a client waits for it.
-    if (waited < diskTimeout && this.#table.awaitsOnlyScrub(running - timeout, now - timeout)) {
+    // Retrying a bad sector or flushing scattered blocks can take many seconds, which matters only
+    // if a client waits. A client's FLUSH waits for the resync of a member.
+    const slow = [OpKind.Verify, OpKind.Heal];
+    if (this.#context.others.length === 0) slow.push(OpKind.Checkpoint);
+    if (waited < diskTimeout && this.#table.awaitsOnly(slow, running - timeout, now - timeout)) {
       return;
     }
     this.close(`a request was not acknowledged for ${timeout / 1000} s (timeout)`);

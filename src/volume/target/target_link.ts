@@ -247,7 +247,7 @@ export class TargetLink {
 
   differs(seq: number, offset: number, length: number, head: Uint8Array, equal: number): void {
     const { io, header } = this.#context;
-    this.#progress(equal);
+    this.#progress(equal, "compared");
     header.of(FrameKind.Differs, this.#session, seq, offset, length);
     io.sendData(PEER, header, -1, 0, head);
   }
@@ -262,9 +262,9 @@ export class TargetLink {
     this.#comparer.compare(seq, decoded.runs, decoded.sums, (flags & FLAG_COMPARE) !== 0);
   }
 
-  #progress(blocks: number): void {
+  #progress(blocks: number, how: "sent" | "compared"): void {
     this.#done += blocks;
-    this.#context.pace.done(blocks * BLOCK_BYTES);
+    this.#context.pace.done(blocks * BLOCK_BYTES, how);
   }
 
   /** Handles the completion of a received frame's I/O. */
@@ -274,7 +274,7 @@ export class TargetLink {
 
   acknowledge(kind: FrameKind, seq: number, length: number): void {
     const resynced = kind === FrameKind.Resync;
-    if (resynced) this.#progress(length / BLOCK_BYTES);
+    if (resynced) this.#progress(length / BLOCK_BYTES, "sent");
     const answer = resynced ? FrameKind.Resynced : FrameKind.Wrote;
     const { io, header } = this.#context;
     io.sendData(PEER, header.of(answer, this.#session, seq));
