@@ -3,14 +3,17 @@
 /** The weight of the latest window in a moving average, which then spans about five windows. */
 const WEIGHT = 0.2;
 
-/** The highest value of a moving average. It starts at zero, so a single burst counts little. */
-class SustainedPeak {
+/**
+ * A moving average and its highest value. It starts at the first rate of a pass, because beside
+ * clients, that is the only rate which has not been throttled.
+ */
+class Average {
   value = 0;
-  #average = 0;
+  peak = 0;
 
   add(rate: number): void {
-    this.#average += WEIGHT * (rate - this.#average);
-    this.value = Math.max(this.value, this.#average);
+    this.value += (this.value === 0 ? 1 : WEIGHT) * (rate - this.value);
+    this.peak = Math.max(this.peak, this.value);
   }
 }
 
@@ -18,31 +21,30 @@ class SustainedPeak {
 export class CopyRate {
   /** The rate of the last window. */
   latest = 0;
-  /** The moving average since the current pass began. */
-  average = 0;
   #bytes = 0;
   #sentBytes = 0;
   /** The fraction of the bytes that were sent, in the last window that finished any. */
   #sentShare = 0;
-  readonly #peak = new SustainedPeak();
-  readonly #sentPeak = new SustainedPeak();
+  readonly #all = new Average();
+  readonly #sent = new Average();
+
+  get average(): number {
+    return this.#all.value;
+  }
 
   /**
    * The best sustained rate for blocks like the current ones. Equal blocks can be compared many times
    * faster than the link carries data, so their rate says nothing about blocks that must be sent.
    */
   get best(): number {
-    const sendable = this.#sentShare > 0 ? this.#sentPeak.value / this.#sentShare : Infinity;
-    return Math.min(this.#peak.value, sendable);
+    const sendable = this.#sentShare > 0 ? this.#sent.peak / this.#sentShare : Infinity;
+    return Math.min(this.#all.peak, sendable);
   }
 
-  /** Keeps the best rates, because a pass that never runs without clients cannot measure them. */
+  /** Keeps the best rates, because a pass beside clients may never reach them. */
   beginPass(): void {
-    this.latest =
-      this.average =
-      this.#bytes =
-      this.#sentBytes =
-        0;
+    this.#all.value = this.#sent.value = 0;
+    this.#bytes = this.#sentBytes = 0;
   }
 
   add(bytes: number, wereSent: boolean): void {
@@ -52,9 +54,8 @@ export class CopyRate {
 
   endWindow(milliseconds: number): void {
     this.latest = 1000 * this.#bytes / milliseconds;
-    this.average += (this.average === 0 ? 1 : WEIGHT) * (this.latest - this.average);
-    this.#peak.add(this.latest);
-    this.#sentPeak.add(1000 * this.#sentBytes / milliseconds);
+    this.#all.add(this.latest);
+    this.#sent.add(1000 * this.#sentBytes / milliseconds);
     if (this.#bytes > 0) this.#sentShare = this.#sentBytes / this.#bytes;
     this.#bytes = this.#sentBytes = 0;
   }

@@ -194,9 +194,18 @@ Deno.test("a fast comparison of equal blocks raises the floor only for further c
 
 Deno.test("a short burst into the peer's page cache does not become the best rate", () => {
   const run = new Run();
+  run.go(1000, { ...SLOW_LINK, latency: null });
   run.go(200, UNLOADED);
   run.go(5000, { ...SLOW_LINK, latency: null });
-  assert.ok(run.pace.floor < 25 * MIB, `${run.pace.floor / MIB} MiB/s`);
+  assert.ok(run.pace.floor < 35 * MIB, `${run.pace.floor / MIB} MiB/s`);
+});
+
+Deno.test("the floor also refers to the full speed if the clients have never been idle", () => {
+  const run = new Run({ floor: 0.5 });
+  run.go(20_000, SLOW_LINK, false);
+  run.pace.begin(run.now);
+  run.go(20_000, SLOW_LINK);
+  assert.ok(run.rate > 45 * MIB, `${run.rate / MIB} MiB/s`);
 });
 
 Deno.test("after a long time with clients, a resync starts at full speed and yields at once", () => {

@@ -3,14 +3,14 @@ import assert from "node:assert/strict";
 import { RequestKind } from "../../src/volume/types.ts";
 import { FrameKind } from "../../src/wire/link_frames.ts";
 import { FLAG_FUA, type FrameHeader } from "../../src/wire/replication.ts";
-import { isFrame } from "./harness.ts";
+import { isFrame, type WorldOptions } from "./harness.ts";
 import { Pair } from "./pair.ts";
 
 const BLOCKS_PER_MIB = 256;
 
 /** Returns a disconnected pair in which beta has missed the first `mib` MiB. */
-function diverged(mib: number): Pair {
-  const pair = Pair.settled({ extents: mib / 4 + 1, volatileCache: true });
+function diverged(mib: number, options: WorldOptions = {}): Pair {
+  const pair = Pair.settled({ extents: mib / 4 + 1, volatileCache: true, ...options });
   pair.world.setLink(false);
   for (let first = 0; first < mib * BLOCKS_PER_MIB; first += 512) {
     pair.world.request(0, RequestKind.Write, first, 512);
@@ -20,13 +20,13 @@ function diverged(mib: number): Pair {
 }
 
 /** Makes each checkpoint last as long as its data needs. Returns their sizes in MiB, as they occur. */
-function limitDisk({ world }: Pair, mibPerSecond: number): number[] {
+function limitDisk({ world }: Pair, mibPerSecond: number, latency = 0): number[] {
   const sizes: number[] = [];
   let [cached, busyUntil] = [0, 0];
   world.onDeliver = (_to, message) => {
     if (isFrame(message, FrameKind.Resync)) cached += (message as FrameHeader).length / 2 ** 20;
     if (!isFrame(message, FrameKind.Flush)) return;
-    busyUntil = Math.max(busyUntil, world.now) + 1000 * cached / mibPerSecond;
+    busyUntil = Math.max(busyUntil, world.now) + latency + 1000 * cached / mibPerSecond;
     sizes.push(cached);
     cached = 0;
   };
@@ -34,7 +34,8 @@ function limitDisk({ world }: Pair, mibPerSecond: number): number[] {
   return sizes;
 }
 
-for (const [mibPerSecond, least, most] of [[4, 8, 24], [50, 20, 34], [1000, 64, 73]] as const) {
+// Two windows of batches, or 16 MiB, can exceed the limit.
+for (const [mibPerSecond, least, most] of [[4, 8, 24], [40, 36, 56], [1000, 64, 73]] as const) {
   Deno.test(`a resync keeps a disk of ${mibPerSecond} MiB/s busy without a timeout`, () => {
     const pair = diverged(160);
     const [alpha, beta] = pair.world.nodes;
@@ -47,6 +48,16 @@ for (const [mibPerSecond, least, most] of [[4, 8, 24], [50, 20, 34], [1000, 64, 
     for (const [block, value] of alpha.disk.cache) assert.equal(beta.disk.stable.get(block), value);
   });
 }
+
+Deno.test("checkpoints grow despite a flush latency that exceeds the stall limit", () => {
+  const pair = diverged(160, { timeout: 4000, resync: { stall: 1000 } });
+  const [alpha] = pair.world.nodes;
+  const [sizes, known] = [limitDisk(pair, Infinity, 1200), alpha.notes.length];
+  pair.world.setLink(true);
+  pair.settle(10_000);
+  assert.deepEqual(alpha.notes.slice(known).filter(({ rule }) => rule === "session-lost"), []);
+  assert.equal(alpha.report!.peers[0]!.outOfSyncBytes, 0, `${sizes} MiB`);
+});
 
 Deno.test("a resync that waits for a hung checkpoint is restarted", () => {
   const pair = diverged(48);

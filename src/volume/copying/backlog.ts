@@ -9,8 +9,8 @@
 /** The bounds of the data that may be sent during one checkpoint: 8 MiB and 64 MiB. */
 const MIN_BLOCKS = 2048;
 const MAX_BLOCKS = 16_384;
-/** A checkpoint should take no more than this fraction of its timeout. */
-const SHARE_OF_TIMEOUT = 0.25;
+/** A checkpoint should take no more than this fraction of the replication timeout. */
+const SHARE_OF_TIMEOUT = 0.5;
 
 /** Counts the blocks that were sent since the last checkpoint began. Times are milliseconds. */
 export class Backlog {
@@ -25,9 +25,10 @@ export class Backlog {
     return this.#flushing !== null && this.#blocks >= this.#limit;
   }
 
-  /** The age of the checkpoint for which further batches wait, or 0. */
-  stalledFor(now: number): number {
-    return this.isFull ? now - this.#flushingSince : 0;
+  /** The age of the running checkpoint if it exceeds `timeout`, and otherwise 0. */
+  stalledFor(now: number, timeout: number): number {
+    const age = this.#flushing === null ? 0 : now - this.#flushingSince;
+    return age > timeout ? age : 0;
   }
 
   add(blocks: number): void {

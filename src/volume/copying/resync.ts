@@ -110,7 +110,8 @@ export class Resync extends BlockWalk {
   /** Unreadable blocks are reported separately, and must not make the session time out. */
   override get stalledFor(): number {
     if (!this.active || this.stuck) return 0;
-    return Math.max(super.stalledFor, this.#backlog.stalledFor(this.context.running));
+    const { running, init } = this.context;
+    return Math.max(super.stalledFor, this.#backlog.stalledFor(running, init.timeout));
   }
 
   override get progress(): WalkProgress {
@@ -142,8 +143,7 @@ export class Resync extends BlockWalk {
   /** Handles FLUSHED for a checkpoint by clearing the dirty bits of the blocks that it covers. */
   checkpointed(op: Op): void {
     if (op.peer !== PeerState.Sent) return;
-    const { running, init } = this.context;
-    this.#backlog.endCheckpoint(running, Math.min(init.timeout, init.resync.stall));
+    this.#backlog.endCheckpoint(this.context.running, this.context.init.timeout);
     this.table.free(op);
     const checked = this.#checkpoint;
     this.#checkpoint = null;
@@ -167,7 +167,8 @@ export class Resync extends BlockWalk {
   }
 
   protected override get limits(): BatchLimits {
-    return this.#backlog.isFull ? { blocks: 0, window: 0 } : super.limits;
+    const awaitsCheckpoint = this.#backlog.isFull || this.isFlushing && !this.hasMoreBlocks();
+    return awaitsCheckpoint ? { blocks: 0, window: 0 } : super.limits;
   }
 
   protected hasMoreBlocks(): boolean {
