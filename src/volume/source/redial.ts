@@ -109,7 +109,7 @@ export class Redial {
     const flushSentAt = table.unansweredSince((op) => op.isFlush);
     const since = Math.min(
       this.#frames.extend(table.unansweredSince()),
-      // The volume does not repeat its own flushes, so that of an earlier session proves nothing.
+      // The volume does not repeat its own flushes, so an old one alone proves nothing.
       flushSentAt < Infinity ? this.#flushes.extend(flushSentAt) : Infinity,
     );
     const maxTimeouts = draining ? MAX_TIMEOUTS_WHILE_DEMOTING : MAX_TIMEOUTS;
