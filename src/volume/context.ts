@@ -14,7 +14,7 @@ import { RegionLock } from "./disk/region_lock.ts";
 import { BitmapWriter, SuperblockWriter, type WriteMetadata } from "./disk/writer.ts";
 import { type JoinEvent, joiningReplica, type JoinState, OUT, stepJoin } from "./join_state.ts";
 import { LastFlush } from "./last_flush.ts";
-import { ResyncThrottle } from "./resync_throttle.ts";
+import { ResyncThrottle } from "./throttle/resync_throttle.ts";
 import { Disconnection } from "./disconnect_reason.ts";
 import { Callbacks } from "./tags.ts";
 import { TaskQueue } from "./task_queue.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { DEFAULT_RESYNC } from "../../src/config/sections/resync.ts";
 import type { ResyncSettings } from "../../src/config/types.ts";
-import { ResyncThrottle } from "../../src/volume/resync_throttle.ts";
+import { ResyncThrottle } from "../../src/volume/throttle/resync_throttle.ts";
 
 const MIB = 1024 * 1024;
 const STEP = 10;

@@ -18,7 +18,7 @@ import { FrameKind } from "../../wire/link_frames.ts";
 import { FLAG_COMPARE } from "../../wire/replication.ts";
 import type { VolumeContext } from "../context.ts";
 import { BLOCK_BYTES } from "../disk/layout.ts";
-import type { BatchLimits, ResyncThrottle } from "../resync_throttle.ts";
+import type { BatchLimits, ResyncThrottle } from "../throttle/resync_throttle.ts";
 import { type Op, OpKind, OpState, type OpTable, PeerState } from "../requests/operations.ts";
 import { makeTag, TagKind } from "../tags.ts";
 import type { WalkProgress } from "../types.ts";

@@ -15,7 +15,7 @@
 import type { BlockSums, Runs } from "../../wire/block_frames.ts";
 import type { VolumeContext } from "../context.ts";
 import { BLOCK_BYTES } from "../disk/layout.ts";
-import type { BatchLimits, ResyncThrottle } from "../resync_throttle.ts";
+import type { BatchLimits, ResyncThrottle } from "../throttle/resync_throttle.ts";
 import { type Op, OpKind, OpState, type OpTable, PeerState } from "../requests/operations.ts";
 import type { WalkProgress } from "../types.ts";
 import { Backlog } from "./backlog.ts";

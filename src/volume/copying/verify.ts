@@ -12,7 +12,7 @@ import type { BlockSums, Runs } from "../../wire/block_frames.ts";
 import type { VolumeContext } from "../context.ts";
 import { BLOCK_BYTES } from "../disk/layout.ts";
 import { concludeRepair, nextPeriod } from "../history/differences.ts";
-import type { BatchLimits, ResyncThrottle } from "../resync_throttle.ts";
+import type { BatchLimits, ResyncThrottle } from "../throttle/resync_throttle.ts";
 import { type Op, OpKind, OpState, type OpTable } from "../requests/operations.ts";
 import { BlockWalk, type WalkHost } from "./block_walk.ts";
 import { CHUNK_BLOCKS } from "../disk/seals.ts";

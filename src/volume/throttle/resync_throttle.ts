@@ -7,7 +7,7 @@
  * fraction of the best sustained rate, so a resync under load finishes in a predictable time.
  */
 
-import type { ResyncSettings } from "../config/types.ts";
+import type { ResyncSettings } from "../../config/types.ts";
 import { ClientLatency } from "./client_latency.ts";
 import { CopyRate } from "./copy_rate.ts";
 
