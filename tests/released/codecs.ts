@@ -1,11 +1,20 @@
 /** The encoder and the decoder of each format in `formats/encodings.json`. */
+import { deflateRawSync, inflateRawSync } from "node:zlib";
+import {
+  decodeInventories,
+  encodeInventories,
+} from "../../src/agent/exchange/comparison/document.ts";
 import { parseMessage } from "../../src/agent/exchange/message.ts";
 import { Manifest } from "../../src/backup/manifest.ts";
+import { encodeBinding, readBinding } from "../../src/disk/binding.ts";
 import * as store from "../../src/snapshot/format.ts";
 import { parseJournal } from "../../src/status/journal_entries.ts";
 import { readGossip, readStored, writeStored } from "../../src/status/notify/shapes.ts";
+import { DirtyBitmap } from "../../src/volume/disk/bitmap.ts";
+import { geometry } from "../../src/volume/disk/layout.ts";
 import { decodeSuperblock, encodeSuperblock } from "../../src/volume/disk/superblock.ts";
-import { openFragment, sealFragment } from "../../src/wire/exchange.ts";
+import { decodeChanges, encodeChanges } from "../../src/wire/connection_changes.ts";
+import { type Channel, channelOf, openFragment, sealFragment } from "../../src/wire/exchange.ts";
 import { openFrame, sealFrame } from "../../src/wire/frame.ts";
 import * as replication from "../../src/wire/replication.ts";
 import { decodeMark, encodeMark, readLog, writeLog } from "../../src/wire/voter_log.ts";
@@ -35,6 +44,58 @@ function frameCodec(nonce: Uint8Array | null): Codec {
   };
 }
 
+/** Sends the bytes of `inner` as one fragment of the exchange. */
+function channelCodec(channel: Channel, inner: Codec): Codec {
+  return {
+    encode(message) {
+      const fragment = { seq: 5, index: 0, count: 1, bytes: inner.encode(message) };
+      return sealFragment({ id: 1, key: KEY }, DIRECTION, new Uint8Array(12), fragment, channel);
+    },
+    decode: (bytes) =>
+      channelOf(bytes) === channel && inner.decode(openFragment(KEY, DIRECTION, bytes)!.bytes),
+  };
+}
+
+/** An example has the volume's size, one dirty block, and the stamps of the first extents. */
+const bitmapCodec: Codec = {
+  encode({ size, dirty, stamps }: { size: number; dirty: number; stamps: number[] }) {
+    const [bitmap, page] = [new DirtyBitmap(geometry(size, 12), 0), new Uint8Array(4096)];
+    bitmap.set(dirty, 1);
+    stamps.forEach((stamp, extent) => bitmap.stamps.set(extent, stamp));
+    bitmap.encodePage(0, page);
+    return page;
+  },
+  decode(page) {
+    const layout = geometry(16 << 20, 12);
+    const bitmap = new DirtyBitmap(layout, 0);
+    bitmap.loadPage(0, page);
+    return {
+      size: layout.size,
+      dirty: Array.from({ length: layout.blocks }).findIndex((_, block) => bitmap.has(block)),
+      stamps: Array.from({ length: layout.extents }, (_, extent) => bitmap.stamps.of(extent)),
+    };
+  },
+};
+
+/** The encoding is the beginning of a `meta_disk`, so it includes the position of the binding. */
+const bindingCodec: Codec = {
+  encode({ superblock, binding }: Record<"superblock" | "binding", never>) {
+    const [head, [offset, bytes]] = [new Uint8Array(64 << 10), encodeBinding(binding)];
+    head.set(encodeSuperblock(superblock, 5));
+    head.set(bytes, offset);
+    return head;
+  },
+  decode(head) {
+    const path = Deno.makeTempFileSync();
+    try {
+      Deno.writeFileSync(path, head);
+      return { superblock: decodeSuperblock(head).superblock, binding: readBinding(path) };
+    } finally {
+      Deno.removeSync(path);
+    }
+  },
+};
+
 /** The codecs, by the name of their format. */
 export const CODECS: Readonly<Record<string, Codec>> = {
   "cluster message": frameCodec(null),
@@ -43,13 +104,16 @@ export const CODECS: Readonly<Record<string, Codec>> = {
     encode: json,
     decode: (bytes) => readGossip(JSON.parse(textOf(bytes))),
   },
-  "exchange message": {
-    encode(message) {
-      const fragment = { seq: 5, index: 0, count: 1, bytes: json(message) };
-      return sealFragment({ id: 1, key: KEY }, DIRECTION, new Uint8Array(12), fragment);
-    },
-    decode: (bytes) => parseMessage(openFragment(KEY, DIRECTION, bytes)!.bytes),
-  },
+  "exchange message": channelCodec("events", { encode: json, decode: parseMessage }),
+  "connection changes": channelCodec("connections", {
+    encode: encodeChanges,
+    decode: decodeChanges,
+  }),
+  // The text is pinned, because another version of zlib may compress it differently.
+  "inventories": channelCodec("inventories", {
+    encode: (inventories) => inflateRawSync(encodeInventories(inventories)),
+    decode: (bytes) => decodeInventories(deflateRawSync(bytes)),
+  }),
   "replication message": {
     encode: replication.encodeControl,
     decode(bytes) {
@@ -78,6 +142,8 @@ export const CODECS: Readonly<Record<string, Codec>> = {
     encode: (superblock) => encodeSuperblock(superblock, 5),
     decode: (bytes) => decodeSuperblock(bytes).superblock,
   },
+  "bitmap page": bitmapCodec,
+  "binding": bindingCodec,
   "snapshot store header": {
     encode: (header) => store.encodeHeader(header, 5),
     decode: (bytes) => store.findHeader(bytes)?.header,

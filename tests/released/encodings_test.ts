@@ -1,9 +1,10 @@
 /**
  * Messages and state files are serialized objects, so the names of their properties are part of the
- * formats. The examples have every optional field of versions 0.2.0 and 0.3.0.
+ * formats. The examples have every optional field of versions 0.2.0 to 0.4.0.
  */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
+import { dirname } from "node:path";
 import { evidenceShape } from "../../src/disk/change_detector.ts";
 import { replicaStateShape } from "../../src/disk/replica_state_file.ts";
 import { SelfFences } from "../../src/agent/fencing/self_fences.ts";
@@ -15,6 +16,10 @@ import { SeenVotesFile } from "../../src/agent/state/seen_votes_file.ts";
 import { readState } from "../../src/backup/offsite/state.ts";
 import { ProgressFile } from "../../src/admin/update/progress_file.ts";
 import { copiesText, readCopies } from "../../src/status/timeline/stored_copies.ts";
+import { entriesShape } from "../../src/agent/health/acknowledgement_table.ts";
+import { parseFindings } from "../../src/agent/host/inspector.ts";
+import { RevisionStore } from "../../src/revisions/store.ts";
+import { rehearsalRecord } from "../../src/status/rehearsal_status.ts";
 import { CODECS } from "./codecs.ts";
 import { releasedFile } from "./releases.ts";
 
@@ -23,19 +28,21 @@ const readJson = (path: string) => JSON.parse(Deno.readTextFileSync(path));
 const plain = (value: unknown) => JSON.parse(JSON.stringify(value ?? null));
 
 /** For each format, the examples by the SHA-256 of the bytes that their release encodes. */
-const ENCODINGS: Record<string, Record<string, never>> = readJson(
-  releasedFile("formats/encodings.json"),
-);
+const ENCODINGS = Object.entries({ "0.2.0 and 0.3.0": "encodings", "0.4.0": "encodings_of_0.4" })
+  .flatMap(([version, name]) =>
+    Object.entries<Record<string, never>>(readJson(releasedFile(`formats/${name}.json`)))
+      .map(([format, examples]) => ({ version, format, examples }))
+  );
 
-/** The decoder adds the cause to the examples' only finding, which a release sends as text. */
+/** The decoder adds the cause to a finding of 0.2.0, which sends it only as text. */
 function understood(example: { findings?: object[] } | null): unknown {
-  const findings = example?.findings?.map((each) => ({ ...each, cause: "disk-io" }));
+  const findings = example?.findings?.map((each) => ({ cause: "disk-io", ...each }));
   return findings ? { ...example, findings } : example;
 }
 
-for (const [format, examples] of Object.entries(ENCODINGS)) {
+for (const { version, format, examples } of ENCODINGS) {
   // Breaks when the layout changes, a field is renamed or dropped, or a new field is required.
-  Deno.test(`the released encoding is written and read: ${format}`, () => {
+  Deno.test(`the encoding of ${version} is written and read: ${format}`, () => {
     const { encode, decode } = CODECS[format]!;
     for (const [sum, example] of Object.entries(examples)) {
       const bytes = encode(example);
@@ -66,6 +73,13 @@ const READERS: Record<string, (directory: string, path: string) => unknown> = {
     using file = new ProgressFile(directory);
     return file.read();
   },
+  "revisions/7.json": async (directory) => (await new RevisionStore(directory).list())[0],
+  "acknowledgements.json": (_, path) => entriesShape(readJson(path), path),
+  "inspection.json": (_, path) => parseFindings(Deno.readTextFileSync(path)),
+  "rehearsals.json": (_, path) =>
+    readJson(path).map((each: { digest: string }) => (
+      { ...rehearsalRecord(each, path), digest: each.digest }
+    )),
   "self-fences": (directory, path) => {
     // Record a second self-fence. The rewritten count includes the first one only if the released
     // entry was parsed.
@@ -75,7 +89,11 @@ const READERS: Record<string, (directory: string, path: string) => unknown> = {
   },
 };
 
-const STATE_FILES = Object.entries({ "0.2.0": "state_files", "0.3.0": "state_files_of_0.3" })
+const STATE_FILES = Object.entries({
+  "0.2.0": "state_files",
+  "0.3.0": "state_files_of_0.3",
+  "0.4.0": "state_files_of_0.4",
+})
   .flatMap(([version, name]) =>
     Object.entries(readJson(releasedFile(`formats/${name}.json`)))
       .map(([file, content]) => ({ version, file, content }))
@@ -87,6 +105,7 @@ for (const { version, file, content } of STATE_FILES) {
     const directory = await Deno.makeTempDir();
     try {
       const path = `${directory}/${file}`;
+      await Deno.mkdir(dirname(path), { recursive: true });
       await Deno.writeTextFile(path, JSON.stringify(content));
       assert.deepEqual(plain(await READERS[file]!(directory, path)), content);
     } finally {

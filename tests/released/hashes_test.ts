@@ -20,6 +20,10 @@ const HASHES = {
   "formats/defaults_of_0.3.toml":
     "48cdd0770de31374e728c7eae3bebff565e60a3372ec5014246cbe5e621a26cb",
   "formats/keys_of_0.3.toml": "1550757a39441a28e80531bb13a2f4f44a87e4e9485db7db533a0599a47ad76a",
+  "361059c.toml": "7596ac3c48e03ec3337c9434bf2e0ba68ce068f11048e3fe06510e37ceb184ee",
+  "formats/defaults_of_0.4.toml":
+    "fca62278b53c76520d65a404552fd7a5363c2da512e44b01936b39cf1ab9023a",
+  "formats/keys_of_0.4.toml": "39bfcb3bb27576d0e1b1097035bbe39a0ad23700dde5a1ee722eab2775b96efd",
 };
 
 const read = (file: string) => configOf(Deno.readTextFileSync(releasedFile(file)));
