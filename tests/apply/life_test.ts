@@ -172,7 +172,8 @@ long(siteTest)("one command upgrades a cluster that the last release has set up"
   await admin.apply("applied");
   const pids = await admin.pids();
   await admin.sh("client", `ssh 10.88.0.1 cat ${FILE} >/var/draft`);
-  await admin.refuses(/too old.*--upgrade/, "--yes /var/draft", "client");
+  // Breaks when this version cannot plan with the sessions of the last release.
+  await admin.apply("unchanged", "--yes /var/draft", "client");
   assert.deepEqual(
     interruptedBy(await admin.apply("applied", "--yes --upgrade /var/draft", "client")),
     [],
