@@ -263,7 +263,7 @@ export class Agent {
    */
   stop(): void {
     if (this.#groups.isAdopting) setTimeout(() => this.stop(), STOP_RETRY);
-    else if (this.#shell.state.restart !== "parked") this.#dispatch({ type: "shutdown" });
+    else if (this.#shell.state.restart !== "parked") this.#requests.shutDown();
   }
 
   /**

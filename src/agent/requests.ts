@@ -20,6 +20,7 @@ import { checksOn } from "../config/constraints/check_results.ts";
 import { missingCheckPrerequisite } from "../resource/host/check_needs.ts";
 import { canonical } from "../config/syntax/canonical.ts";
 import { withSharedVolumes } from "./groups/shared_commands.ts";
+import { announceOutage, unlessOutage } from "./outage_guard.ts";
 import { sendTest } from "./notify/test_message.ts";
 import { providersOf } from "../resource/preflight.ts";
 
@@ -64,10 +65,14 @@ export class Requests {
   }
 
   /** Carries out a command. Resolves to an error message, or to null on success. */
-  async command(command: AgentCommand): Promise<string | null> {
+  command(command: AgentCommand): Promise<string | null> {
+    return unlessOutage(this.#parts, command, (each) => this.#carryOut(each));
+  }
+
+  async #carryOut(command: AgentCommand): Promise<string | null> {
     const { state, groups, volumes, file, note } = this.#parts;
     if (command.type === "volume") {
-      const { type: _, volume, what, ...order } = command;
+      const { type: _, force: _force, volume, what, ...order } = command;
       return volumes.operate(volume, what === "repair" ? { what, ...order } : what);
     }
     if (command.type === "snapshot") {
@@ -119,6 +124,12 @@ export class Requests {
     }
     const proceed = () => askForInstances(state, command, (each) => this.#askCore(each));
     return await withSharedVolumes(state, command, (each) => this.command(each), proceed);
+  }
+
+  /** Begins the shutdown that a signal demands. It cannot be refused. */
+  shutDown(): void {
+    announceOutage(this.#parts);
+    this.#parts.event({ type: "shutdown" });
   }
 
   /** Completes a pending command with the core's answer. */

@@ -17,8 +17,10 @@ import { type SnapshotCommand, snapshotCommand } from "../status/snapshot_comman
 import type { RepairOrder } from "../volume/integrity_types.ts";
 import { type RehearseCommand, rehearseCommand } from "../status/rehearsal_status.ts";
 
-/** Any command that the API accepts. */
-export type AgentCommand =
+/** Any command that the API accepts. `force` overrides the refusal of an outage. */
+export type AgentCommand = PlainCommand & { readonly force?: boolean };
+
+type PlainCommand =
   | OperatorCommand
   | VolumeCommand
   | RestartCommand
@@ -101,14 +103,19 @@ const SHAPES: { readonly [T in CommandType]: Shape<AgentCommand & { readonly typ
   }, "refuse"),
   unacknowledge: object({ type: oneOf("unacknowledge"), problem: text(1, TEXT_MAX) }, "refuse"),
   stop: object({ type: oneOf("stop"), group: name }, "refuse"),
-  start: object({ type: oneOf("start"), group: name }, "refuse"),
+  start: object({ type: oneOf("start"), group: name, force: optional(flag) }, "refuse"),
   maintenance: object({ type: oneOf("maintenance"), on: flag, force: optional(flag) }, "refuse"),
   push: object({ type: oneOf("push"), hash: name }, "refuse"),
   shutdown: object(
-    { type: oneOf("shutdown"), all: flag, action: oneOf(...SHUTDOWN_ACTIONS) },
+    {
+      type: oneOf("shutdown"),
+      all: flag,
+      action: oneOf(...SHUTDOWN_ACTIONS),
+      force: optional(flag),
+    },
     "refuse",
   ),
-  fence: object({ type: oneOf("fence"), node: name }, "refuse"),
+  fence: object({ type: oneOf("fence"), node: name, force: optional(flag) }, "refuse"),
   confirmOff: object({ type: oneOf("confirmOff"), node: name }, "refuse"),
   forceQuorum: object({ type: oneOf("forceQuorum") }, "refuse"),
   promote: object({ type: oneOf("promote"), group: name }, "refuse"),
@@ -120,6 +127,7 @@ const SHAPES: { readonly [T in CommandType]: Shape<AgentCommand & { readonly typ
       keep: optional(name),
       zero: optional(flag),
       block: optional(count),
+      force: optional(flag),
     },
     "refuse",
   ),

@@ -22,6 +22,12 @@ export const LINK_RULES = {
   ),
   "peer-stopped": informational("The node has completed a planned shutdown."),
   "peer-stopping": informational("The node is performing a planned shutdown."),
+  "shutdown-outage": actNow(
+    "The agent was told to stop, for example by a shutdown of its machine, and the groups in the " +
+      "message cannot run without it.",
+    "Start the agent again, or remove the causes in the message. `bascule shutdown` checks for " +
+      "this before it stops anything.",
+  ),
   "peer-fit": informational("The node can run groups again."),
   "peer-unfit": actSoon(
     "The node votes but cannot run any group. The message reports why.",

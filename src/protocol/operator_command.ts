@@ -9,6 +9,8 @@ export type OperatorCommand =
     readonly node: string;
     readonly on: boolean;
     readonly force?: boolean;
+    /** The version of the cluster's record under which the agent has forecast no outage. */
+    readonly basis?: number;
   }
   /** `cold`: a virtual machine is shut down and booted, although it could migrate. */
   | {
@@ -45,3 +47,6 @@ export type OperatorCommand =
   | { readonly type: "forceQuorum" }
   /** Makes the local replicas the authoritative data of the group, even if this loses writes. */
   | { readonly type: "promote"; readonly group: string };
+
+/** The answer to a command whose `basis` is no longer the current record. Nothing was changed. */
+export const OUTDATED_BASIS = "the cluster state has changed meanwhile. Repeat the command";

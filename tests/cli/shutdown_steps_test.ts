@@ -2,26 +2,22 @@
 import assert from "node:assert/strict";
 import { shutdownSteps } from "../../src/cli/operate/shutdown_steps.ts";
 import type { StatusDocument } from "../../src/status/types.ts";
+import { HEALTHY } from "../status/fixtures.ts";
 
 function status({ offline = "", upToDate = ["node1", "node2"], volume = {}, against = "" } = {}) {
   return {
-    node: "node1",
-    quorum: { mode: "majority", votes: offline === "" ? 3 : 2, expected: 3 },
-    nodes: ["witness", "node1", "node2"].map((name) => ({
-      name,
-      role: name === "witness" ? name : "data",
-      state: name === offline ? "offline" : "online",
-    })),
+    ...HEALTHY,
+    quorum: { ...HEALTHY.quorum, votes: offline === "" ? 3 : 2 },
+    nodes: HEALTHY.nodes.map((node) =>
+      node.name === offline ? { ...node, state: "offline" } : node
+    ),
     groups: [{
-      name: "web",
-      owner: "node1",
+      ...HEALTHY.groups[0],
       resources: [{ id: "volume:data" }, { id: "mount:/srv" }],
       candidates: [{ node: "node1", against: null }, { node: "node2", against: against || null }],
     }],
     volumes: [{
-      name: "data",
-      role: "Primary",
-      disk: "UpToDate",
+      ...HEALTHY.volumes[0],
       upToDate,
       peers: [{ node: "node2", disk: "Inconsistent" }],
       ...volume,
@@ -59,7 +55,7 @@ Deno.test("a shutdown does not wait for a replica that cannot catch up", () => {
 Deno.test("a shutdown warns of a group that cannot move, a lost quorum and an unreachable node", () => {
   const degraded = status({ offline: "node2", against: "is unreachable" });
   const own = shutdownSteps(degraded, false, "reboot", true).join("\n");
-  assert.match(own, /no other node can run it now, because node2 is unreachable/);
+  assert.match(own, /WARNING: group web would be left without a node .*node2 is unreachable/);
   assert.match(own, /only 1 of 3 votes remain/);
   assert.match(shutdownSteps(degraded, true, "stop", true).at(-1)!, /node2 is unreachable/);
   assert.doesNotMatch(shutdownSteps(status(), false, "stop", true).join(), /WARNING/);

@@ -28,7 +28,17 @@ e2eTest(
       assert.equal(refused.code, 1);
       assert.match(refused.stderr, /^.*alpha cannot run web now: it is in standby mode\n$/);
 
-      const last = await witness.bascule("standby", "beta");
+      for (const words of [["standby"], ["shutdown", "--yes"]]) {
+        const kept = await beta.bascule(...words);
+        assert.equal(kept.code, 1);
+        assert.match(
+          kept.stderr,
+          /web would be left without a node .*alpha is in standby.*--force/,
+        );
+      }
+      assert.equal((await beta.group())?.state, "running");
+
+      const last = await witness.bascule("standby", "beta", "--force");
       assert.match(
         last.stdout,
         /^beta is in standby mode\nweb is not running on any node: No node can run .*alpha is in standby/,
@@ -50,6 +60,13 @@ e2eTest(
       assert.deepEqual([away.code, away.stdout], [0, "web has moved to beta\n"], away.stderr);
       await cluster.waitForOwner(beta);
 
+      // Breaks when two nodes that are emptied at the same moment each rely on the other.
+      await cluster.waitInSync(beta);
+      const both = await Promise.all([alpha, beta].map((node) => node.bascule("standby")));
+      assert.deepEqual(both.map(({ code }) => code).sort(), [0, 1], JSON.stringify(both));
+      const [resting, active] = both[0]!.code === 0 ? [alpha, beta] : [beta, alpha];
+      await cluster.waitForOwner(active);
+
       const wrong: [string[], number, RegExp][] = [
         [
           ["standby", "gamma"],
@@ -66,7 +83,11 @@ e2eTest(
         assert.match(outcome.stderr, words);
         assert.equal(outcome.stdout, "");
       }
-      assert.equal((await beta.group())?.owner, "beta");
+      assert.equal((await active.group())?.owner, active.name);
+
+      await active.stop();
+      const { text = "" } = active.journal().find(({ rule }) => rule === "shutdown-outage") ?? {};
+      assert.match(text, new RegExp(`web will be left without a node .*${resting.name} is in`));
     }),
 );
 

@@ -41,3 +41,8 @@ export const yesOption = optional(
 export const groupOption = option("--group", {
   description: message`Include the other volumes of the volume's group.`,
 });
+
+/** Overrides the refusal of a command that would cause an outage. */
+export const outageOption = option("--force", {
+  description: message`Continue even if a running group would be left without a node.`,
+});

@@ -9,15 +9,16 @@ import { optional } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
 import { deviceName, probeDevice } from "../../agent/fencing/fence_agent.ts";
 import { fenceNode, restorePower } from "../../agent/fencing/fence_methods.ts";
-import { askAgent, statusIfRunning } from "../../api/client.ts";
+import { statusIfRunning } from "../../api/client.ts";
+import { askForced } from "../../api/forced_command.ts";
 import { type Config, devicesOf, type NodeConfig } from "../../config/types.ts";
-import { reportedHealth } from "../../status/health/health.ts";
+import { outagesOf, outageText, refusalText } from "../../status/health/command_forecast.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { localNode, openConfig } from "../../config/selection.ts";
 import { nodeName } from "../base/names.ts";
-import { type GlobalOptions, yesOption } from "../base/options.ts";
+import { type GlobalOptions, outageOption, yesOption } from "../base/options.ts";
 import { printError, printLine } from "../base/output.ts";
 import { whyUnusable } from "../../config/values/fence_traits.ts";
 import { confirm } from "../base/terminal.ts";
@@ -25,6 +26,7 @@ import { confirm } from "../base/terminal.ts";
 interface FenceOptions extends GlobalOptions {
   readonly target: string | undefined;
   readonly check: boolean;
+  readonly force?: boolean;
   readonly yes: boolean | undefined;
 }
 
@@ -42,6 +44,7 @@ export const fenceCommand = defineCommand(
       description: message`The node to fence. With --check, the default is every other node.`,
     })),
     check: option("--check", { description: message`Only check that the devices respond.` }),
+    force: outageOption,
     yes: yesOption,
   }),
   runFence,
@@ -63,17 +66,17 @@ export async function runFence(options: FenceOptions): Promise<number> {
   const groups = status?.groups.filter(({ owner }) => owner === node).map(({ name }) => name) ?? [];
   printLine(`WARNING: ${node} will lose power without a shutdown.`);
   if (groups.length > 0) printLine(`These groups are active on ${node}: ${groups.join(", ")}.`);
-  const stranded = (status === null ? [] : reportedHealth(status).failover)
-    .filter(({ stoppedBy }) => stoppedBy.some((each) => each.kind === "node" && each.node === node))
-    .map(({ group }) => group);
-  if (stranded.length > 0) {
-    printLine(`WARNING: these groups cannot run without ${node}: ${stranded.join(", ")}.`);
+  const plan = { type: "fence", node } as const;
+  const outages = status === null ? [] : outagesOf(status, plan);
+  if (outages.length > 0) {
+    if (!options.force) throw new CommandError(refusalText(outages, plan));
+    printLine(`WARNING: ${outageText(outages)}.`);
   }
   confirm(`Fence ${node}?`, options.yes === true);
   // Prefer the agent, which logs the operation and keeps it from overlapping with automatic
   // fencing.
   if (status === null) await fenceDirectly(config, self, node);
-  else await askAgent(directory, "POST", "/v1/command", { type: "fence", node });
+  else await askForced(directory, plan, options.force === true);
   printLine(`${node} was fenced.`);
   return EXIT.done;
 }

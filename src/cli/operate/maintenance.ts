@@ -33,8 +33,8 @@ export const maintenanceCommand = defineCommand(
       over. Monitoring and fencing continue, and a group is still suspended if its node loses the lease.
       If you stop an agent in maintenance mode, its groups stop too, and stay down until maintenance mode
       ends. The agent also stops the services of the cluster that you have started manually on its node.
-      Maintenance mode cannot be ended while a node that may be running a group is unreachable, except
-      with --force.`,
+      Maintenance mode cannot be ended while a node that may be running a group is unreachable, or if
+      a running group would be left without a node, except with --force.`,
   },
   object({
     what: argument(choice(["on", "off", "status"], { metavar: "on|off|status" }), {
@@ -42,7 +42,7 @@ export const maintenanceCommand = defineCommand(
     }),
     force: option("--force", {
       description:
-        message`With off: end maintenance mode even if a node that may be running a group is unreachable. If the group is still running on that node, it will run twice.`,
+        message`With off: end maintenance mode even if a node that may be running a group is unreachable, or a running group would stop. If the group is still running on the unreachable node, it will run twice.`,
     }),
   }),
   runMaintenance,

@@ -10,18 +10,22 @@ import { optional } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
 import { askAgent, askStatus } from "../../api/client.ts";
 import type { OperatorCommand } from "../../protocol/operator_command.ts";
-import type { GroupStatus } from "../../status/types.ts";
+import { outagesOf } from "../../status/health/command_forecast.ts";
+import { afterResyncs, type Lag, laggingReplicas } from "../../status/lagging_replicas.ts";
+import type { GroupStatus, StatusDocument } from "../../status/types.ts";
+import { askForced } from "../../api/forced_command.ts";
 import { hasAgentButInvalidConfig, runtimeDirectory } from "../../api/runtime_directory.ts";
 import { awaitMove } from "../../api/long_move.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { groupName, nodeName } from "../base/names.ts";
-import type { GlobalOptions } from "../base/options.ts";
+import { type GlobalOptions, outageOption } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
 import { groupsNamed, isInstance } from "../../config/constraints/instances.ts";
 import { primaryGroupName } from "../../config/constraints/shared.ts";
 import { localNode, nodeNamed, openConfig } from "../../config/selection.ts";
 import { TERMINAL } from "../base/terminal.ts";
+import { awaitResync } from "./resync_wait.ts";
 
 const nodeArgument = optional(argument(nodeName, {
   description: message`The node. Default: the local node.`,
@@ -29,15 +33,22 @@ const nodeArgument = optional(argument(nodeName, {
 const groupArgument = argument(groupName, {
   description: message`The name of the group.`,
 });
-const forceOption = option("--force", {
-  description:
-    message`Move without testing the target. If the start fails, clients have an outage.`,
-});
 
 export const standbyCommand = defineCommand(
   "standby",
-  message`Put a node in standby mode: move its groups away and keep them away.`,
-  object({ target: nodeArgument, force: forceOption }),
+  {
+    brief: message`Put a node in standby mode: move its groups away and keep them away.`,
+    description:
+      `If the other node needs a resync first, the command waits for it while the groups keep running.
+      The command is refused if a group would be left without a node.`,
+  },
+  object({
+    target: nodeArgument,
+    force: option("--force", {
+      description:
+        message`Neither wait for a resync nor test the targets. A group that no other node can start is stopped.`,
+    }),
+  }),
   (options) => runStandby(options, true),
 );
 
@@ -60,7 +71,10 @@ export const moveCommand = defineCommand(
       description:
         message`Shut a virtual machine down and boot it on the target, instead of migrating it.`,
     }),
-    force: forceOption,
+    force: option("--force", {
+      description:
+        message`Move without testing the target. If the start fails, clients have an outage.`,
+    }),
   }),
   runMove,
 );
@@ -87,7 +101,7 @@ export const stopCommand = defineCommand(
 export const startCommand = defineCommand(
   "start",
   message`Start a group that was stopped with "bascule stop".`,
-  object({ group: groupArgument }),
+  object({ group: groupArgument, force: outageOption }),
   runStart,
 );
 
@@ -114,6 +128,9 @@ export async function runStandby(
   on: boolean,
 ): Promise<number> {
   const node = options.target ?? await ownName(options);
+  if (on && !options.force) {
+    await awaitResync(runtimeDirectory(options), (status) => awaitedLags(status, node), "--force");
+  }
   const before = on ? await groups(options) : [];
   const how = options.force && { force: true };
   await awaitMove(runtimeDirectory(options), { type: "standby", node, on, ...how }, TERMINAL);
@@ -122,6 +139,7 @@ export async function runStandby(
   );
   const emptied = before.filter(({ owner }) => owner === node).map(({ name }) => name);
   if (emptied.length === 0) return EXIT.done;
+  let code: number = EXIT.done;
   for (const { name, owner, state, reason } of await groups(options)) {
     if (!emptied.includes(name)) continue;
     const why = reason === undefined ? "" : `: ${reason}`;
@@ -130,10 +148,19 @@ export async function runStandby(
     if (owner === node && ["starting", "running", "frozen"].includes(state)) {
       throw new CommandError(`${name} is still running on ${node}${why}`);
     }
-    // This node may have been the last one that could run the group.
-    if (owner === null && !isInstance(name)) printLine(`${name} is not running on any node${why}`);
+    if (owner !== null || isInstance(name)) continue;
+    printLine(`${name} is not running on any node${why}`);
+    // The target has failed after the forecast. A script must not go on to reboot the node.
+    const wasRunning = before.some((each) => each.name === name && each.state === "running");
+    if (wasRunning && !options.force) code = EXIT.failed;
   }
-  return EXIT.done;
+  return code;
+}
+
+/** The resyncs to wait for, if standby mode would cause an outage before their end but none after it. */
+function awaitedLags(status: StatusDocument, node: string): Lag[] {
+  const isHarmful = (each: StatusDocument) => outagesOf(each, { type: "standby", node }).length > 0;
+  return isHarmful(status) && !isHarmful(afterResyncs(status)) ? laggingReplicas(status) : [];
 }
 
 export async function runMove(
@@ -201,9 +228,11 @@ async function runStop(options: GlobalOptions & { readonly group: string }): Pro
   return EXIT.done;
 }
 
-async function runStart(options: GlobalOptions & { readonly group: string }): Promise<number> {
+async function runStart(
+  options: GlobalOptions & { readonly group: string; readonly force: boolean },
+): Promise<number> {
   const { group } = options;
-  await sendCommand(options, { type: "start", group });
+  await askForced(runtimeDirectory(options), { type: "start", group }, options.force);
   const owner = groupsNamed(await groups(options), group).filter(({ state }) => state !== "unknown")
     .flatMap(({ owner }) => owner ?? []).join(", ");
   printLine(owner ? `${group} is running on ${owner}` : `${group} is running`);

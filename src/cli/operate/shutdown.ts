@@ -6,22 +6,23 @@
 import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
 import { option } from "@optique/core/primitives";
-import { askAgent, askStatus, hasSocket, statusIfRunning } from "../../api/client.ts";
+import { askStatus, hasSocket, statusIfRunning } from "../../api/client.ts";
 import { pause } from "../../os/process/timers.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { runtimeDirectory } from "../../api/runtime_directory.ts";
-import { waitFor } from "../../api/wait.ts";
+import { askForced } from "../../api/forced_command.ts";
+import { outagesOf, refusalText } from "../../status/health/command_forecast.ts";
+import { afterResyncs, laggingReplicas } from "../../status/lagging_replicas.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
-import { type GlobalOptions, yesOption } from "../base/options.ts";
+import { type GlobalOptions, outageOption, yesOption } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
 import { confirm } from "../base/terminal.ts";
-import { laggingReplicas, shutdownSteps } from "./shutdown_steps.ts";
+import { awaitResync } from "./resync_wait.ts";
+import { shutdownSteps } from "./shutdown_steps.ts";
 
 /** The interval at which the agent is polled, in milliseconds. */
 const POLL = 200;
-/** Milliseconds that a resync may stand still before the command gives up. */
-const STALL_LIMIT = 60_000;
 
 interface ShutdownOptions extends GlobalOptions {
   readonly all: boolean;
@@ -29,6 +30,7 @@ interface ShutdownOptions extends GlobalOptions {
   readonly reboot: boolean;
   readonly dryRun: boolean;
   readonly noWait: boolean;
+  readonly force: boolean;
   readonly yes: boolean | undefined;
 }
 
@@ -38,7 +40,8 @@ export const shutdownCommand = defineCommand(
     brief: message`Shut down the local node or the whole cluster in a safe order.`,
     description:
       `The command first waits until the replicas are in sync. Without --all, the groups of the
-      local node then move to another node. With --all, every group stops where it runs, and the passive
+      local node then move to another node, and the command is refused if a group would be left without
+      a node. With --all, every group stops where it runs, and the passive
       node, the active node and the witness stop in that order. Nothing has to be undone afterwards: the
       groups start when the agents are started again, in any order.`,
   },
@@ -55,6 +58,7 @@ export const shutdownCommand = defineCommand(
       description:
         message`Do not wait for a resync. Until it has finished, only the node with the newest data can run the group.`,
     }),
+    force: outageOption,
     yes: yesOption,
   }),
   runShutdown,
@@ -71,9 +75,15 @@ export async function runShutdown(options: ShutdownOptions): Promise<number> {
   const status = await askStatus(directory);
   for (const line of shutdownSteps(status, all, action, !options.noWait)) printLine(line);
   if (options.dryRun) return EXIT.done;
+  const plan = { type: "shutdown", node: status.node } as const;
+  const outages = outagesOf(options.noWait ? status : afterResyncs(status), plan);
+  if (!all && !options.force && outages.length > 0) {
+    throw new CommandError(refusalText(outages, plan));
+  }
   confirm(`Shut down ${all ? `cluster ${status.cluster}` : status.node}?`, options.yes === true);
-  if (!options.noWait) await awaitResync(directory);
-  await askAgent(directory, "POST", "/v1/command", { type: "shutdown", all, action });
+  // The resyncs end before the groups stop, so that the wait adds no downtime.
+  if (!options.noWait) await awaitResync(directory, laggingReplicas, "--no-wait");
+  await askForced(directory, { type: "shutdown", all, action }, options.force);
   printLine("The shutdown has begun. It continues even if this command is interrupted.");
   // The agent limits the duration of its own shutdown.
   while (hasSocket(directory) && await isSameAgent(directory, status)) await pause(POLL);
@@ -88,29 +98,4 @@ export async function runShutdown(options: ShutdownOptions): Promise<number> {
 
 async function isSameAgent(directory: string, { incarnation }: StatusDocument): Promise<boolean> {
   return (await statusIfRunning(directory))?.incarnation === incarnation;
-}
-
-/** Waits for running resyncs before the groups stop, so that the wait adds no downtime. */
-async function awaitResync(directory: string): Promise<void> {
-  let [progress, progressAt] = ["", 0];
-  await waitFor(POLL, async (waited) => {
-    const status = await askStatus(directory);
-    const [lag] = laggingReplicas(status);
-    if (lag === undefined) return true;
-    const peers = status.volumes.flatMap((volume) => volume.peers);
-    // A witness sees the state of a disk, but not the progress of its resync.
-    const isUnseen = status.volumes.some(({ role, peers }) =>
-      role === "Unknown" && peers.some(({ disk }) => disk === "Inconsistent")
-    );
-    const now = peers.map(({ resync }) => resync?.doneBytes).join();
-    if (isUnseen || now !== progress) [progress, progressAt] = [now, waited];
-    if (waited - progressAt < STALL_LIMIT) return undefined;
-    throw new CommandError(
-      `nothing was shut down, because the resync of volume ${lag.volume} to ${lag.node} has made no ` +
-        `progress for ${
-          STALL_LIMIT / 1000
-        } s. Run "bascule status" on ${lag.node} for the reason, ` +
-        "or repeat the command with --no-wait",
-    );
-  });
 }

@@ -1,4 +1,6 @@
 /** Describes what `bascule shutdown` is going to do, from the status document alone. */
+import { type Outage, outagesOf, outageText } from "../../status/health/command_forecast.ts";
+import { afterResyncs, laggingReplicas } from "../../status/lagging_replicas.ts";
 import { isActiveNode } from "../../status/health/survey.ts";
 import type { ShutdownAction } from "../../protocol/shutdown_plan.ts";
 import type { GroupStatus, StatusDocument } from "../../status/types.ts";
@@ -8,26 +10,6 @@ const VERBS: Readonly<Record<ShutdownAction, string>> = {
   poweroff: "Power off",
   reboot: "Reboot",
 };
-
-/** A replica that is reachable and usable, but does not have every write yet. */
-export interface Lag {
-  readonly volume: string;
-  readonly node: string;
-}
-
-/** The replicas that are expected to catch up without an administrator. */
-export function laggingReplicas(status: StatusDocument): Lag[] {
-  return status.volumes.flatMap(({ name, upToDate, peers, role, disk, split, standAlone }) => {
-    if (split !== undefined || standAlone !== undefined || upToDate.length === 0) return [];
-    if (!upToDate.some((node) => isReachable(status, node))) return [];
-    const replicas = role === "Unknown" ? peers : [{ node: status.node, disk }, ...peers];
-    return replicas
-      .filter(({ node, disk }) =>
-        !upToDate.includes(node) && disk !== "Diskless" && isReachable(status, node)
-      )
-      .map(({ node }) => ({ volume: name, node }));
-  });
-}
 
 /** The numbered steps of the shutdown, followed by warnings. */
 export function shutdownSteps(
@@ -39,14 +21,16 @@ export function shutdownSteps(
   const nodes = status.nodes.filter(({ name }) =>
     all ? isReachable(status, name) : name === status.node
   );
-  const groups = status.groups.filter(({ owner }) => nodes.some(({ name }) => name === owner));
+  const later = awaitsResync ? afterResyncs(status) : status;
+  const outages = all ? [] : outagesOf(later, { type: "shutdown", node: status.node });
+  const groups = later.groups.filter(({ owner }) => nodes.some(({ name }) => name === owner));
   const rank = ({ name, role }: StatusDocument["nodes"][number]) =>
     role === "witness" ? 2 : isActiveNode(groups, name) ? 1 : 0;
   const steps = [
     ...(awaitsResync ? laggingReplicas(status) : []).map(({ volume, node }) =>
       `Wait until the replica of volume ${volume} on ${node} is in sync.`
     ),
-    ...groups.map((group) => groupStep(status, group, all)),
+    ...groups.map((group) => groupStep(group, all, outages)),
     ...nodes.toSorted((a, b) => rank(a) - rank(b)).map((node) =>
       `${VERBS[action]} ${node.name} (${["passive node", "active node", "witness"][rank(node)]}).`
     ),
@@ -59,23 +43,24 @@ export function shutdownSteps(
     : [];
   return [
     ...steps.map((step, index) => `${index + 1}. ${step}`),
+    ...outages.map((each) => `WARNING: ${outageText([each])}.`),
     ...warnings(status, all),
     ...maintenance,
   ];
 }
 
-function groupStep(status: StatusDocument, group: GroupStatus, all: boolean): string {
+function groupStep(
+  group: GroupStatus,
+  all: boolean,
+  outages: readonly Outage[],
+): string {
   const resources = group.resources.map(({ id }) => id).toReversed().join(", ");
   const stop = `Stop group ${group.name} on ${group.owner}: ${resources}.`;
-  if (all || group.instanceOf !== undefined) return stop;
-  const others = (group.candidates ?? []).filter(({ node }) => node !== group.owner);
-  const next = others.find(({ against }) => against === null);
-  if (next !== undefined && !status.maintenance) return `${stop} It moves to ${next.node}.`;
-  const reasons = status.maintenance
-    ? "the cluster is in maintenance mode"
-    : others.map(({ node, against }) => `${node} ${against}`).join("; ") ||
-      "no other node is configured for it";
-  return `${stop} WARNING: no other node can run it now, because ${reasons}.`;
+  if (all || outages.some((each) => each.group === group.name)) return stop;
+  const next = group.candidates?.find(({ node, against }) =>
+    node !== group.owner && against === null
+  );
+  return next === undefined ? stop : `${stop} It moves to ${next.node}.`;
 }
 
 function warnings(status: StatusDocument, all: boolean): string[] {
@@ -87,8 +72,8 @@ function warnings(status: StatusDocument, all: boolean): string[] {
   }
   return mode === "majority" && 2 * (votes - 1) <= expected
     ? [
-      `WARNING: without ${node}, only ${votes - 1} of ${expected} votes remain. The cluster has ` +
-      "no quorum then, and groups on other nodes may stop.",
+      `WARNING: without ${node}, only ${votes - 1} of ${expected} votes remain, so the cluster ` +
+      "has no quorum.",
     ]
     : [];
 }

@@ -8,7 +8,8 @@ import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
 import { optional } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
-import { askAgent, askStatus } from "../../api/client.ts";
+import { askStatus } from "../../api/client.ts";
+import { askForced } from "../../api/forced_command.ts";
 import { acceptDisk, examineReplica } from "../../disk/wrong_disk.ts";
 import { discardRisk } from "../../status/discard_risk.ts";
 import type { VolumeOperation } from "../../volume/types.ts";
@@ -17,7 +18,7 @@ import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { findVolume, localNode, openConfig } from "../../config/selection.ts";
 import { volumeName } from "../base/names.ts";
-import type { GlobalOptions } from "../base/options.ts";
+import { type GlobalOptions, outageOption } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
 import { confirm } from "../base/terminal.ts";
 import { splitLines } from "./split_brain_lines.ts";
@@ -41,9 +42,9 @@ export const volumeConnectCommand = defineCommand(
 export const volumeDisconnectCommand = defineCommand(
   "disconnect",
   message`Stop replication on this node until you run "bascule volume connect" or restart the agent.`,
-  object({ volume }),
+  object({ volume, force: outageOption }),
   async (options) => {
-    await sendOperation(options, "disconnect");
+    await sendOperation(options, "disconnect", options.force);
     printLine(
       `volume ${options.volume}: disconnected. Writes are not replicated until you run ` +
         `"bascule volume connect ${options.volume}" on this node`,
@@ -192,9 +193,9 @@ export async function runVerify(
 async function sendOperation(
   options: GlobalOptions & { readonly volume: string },
   what: VolumeOperation,
+  force = false,
 ): Promise<void> {
   const config = openConfig(options);
   const { name } = findVolume(config, options.volume);
-  const command = { type: "volume", volume: name, what };
-  await askAgent(runtimeDirectory(options), "POST", "/v1/command", command);
+  await askForced(runtimeDirectory(options), { type: "volume", volume: name, what }, force);
 }

@@ -6,7 +6,7 @@
 import { startTimeOf, stopTimeOf } from "../../config/constraints/resource_times.ts";
 import { layoutOf } from "../../protocol/layout.ts";
 import { migrationOf } from "../../protocol/migration.ts";
-import type { OperatorCommand } from "../../protocol/operator_command.ts";
+import { type OperatorCommand, OUTDATED_BASIS } from "../../protocol/operator_command.ts";
 import { requestText } from "../../protocol/wording.ts";
 import { forgetGroupFailures } from "../groups/failures/failures.ts";
 import { migrationError } from "../groups/migration/migration_hints.ts";
@@ -83,10 +83,10 @@ export function handleCommand(state: ClusterState, id: number, command: Operator
     known,
   );
   const deadline = state.now + timeout;
-  const text = JSON.stringify(command);
+  const textOf = (each: OperatorCommand) => JSON.stringify({ ...each, basis: undefined });
   state.commands.push({
     id,
-    firstId: state.commands.find((each) => JSON.stringify(each.command) === text)?.firstId ?? id,
+    firstId: state.commands.find((each) => textOf(each.command) === textOf(command))?.firstId ?? id,
     command,
     at: state.now,
     deadline,
@@ -254,7 +254,7 @@ function withRecord(
 function standby(
   state: ClusterState,
   pending: PendingCommand,
-  { node, on }: Extract<OperatorCommand, { type: "standby" }>,
+  { node, on, basis }: Extract<OperatorCommand, { type: "standby" }>,
 ): Progress {
   if (!state.config.nodes.some(({ name }) => name === node)) {
     const names = state.config.nodes.map(({ name }) => name).join(", ");
@@ -269,6 +269,8 @@ function standby(
   if (pending.recorded) {
     return { done: true, error: `another command has since taken ${node} out of standby mode` };
   }
+  // Two nodes that are emptied at the same moment would each rely on the other.
+  if (basis !== undefined && basis !== record.version) return { done: true, error: OUTDATED_BASIS };
   const error = on ? followedPrimaryOn(state, node) : null;
   if (error !== null) return { done: true, error };
   const untested = on &&

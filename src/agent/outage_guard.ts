@@ -1,0 +1,101 @@
+/** Refuses the commands that would leave a running group without a node, whichever client sends them. */
+import type { StatusProvider } from "../api/api.ts";
+import type { AgentCommand } from "../api/commands.ts";
+import { waitFor } from "../api/wait.ts";
+import { knownCluster, type ReadonlyState } from "../cluster/queries.ts";
+import type { LogEvent } from "../protocol/messages.ts";
+import { OUTDATED_BASIS } from "../protocol/operator_command.ts";
+import {
+  type Intervention,
+  outagesOf,
+  outageText,
+  overrideText,
+  refusalText,
+} from "../status/health/command_forecast.ts";
+import type { StatusDocument } from "../status/types.ts";
+
+/**
+ * The milliseconds, beyond one `keepalive`, for which an objection must last. It may stem from a view
+ * that does not show the previous command yet, such as `unstandby` or `cleanup` on another node.
+ */
+const PATIENCE_MS = 3000;
+const POLL_MS = 250;
+
+/** The parts of the agent that the guard uses. */
+export interface GuardParts {
+  readonly state: ReadonlyState;
+  readonly health: Pick<StatusProvider, "status">;
+  readonly note: (level: LogEvent["level"], rule: LogEvent["rule"], text: string) => void;
+}
+
+/** Calls `carryOut` unless the command would cause an outage. Resolves to an error message or null. */
+export async function unlessOutage(
+  parts: GuardParts,
+  command: AgentCommand,
+  carryOut: (command: AgentCommand) => Promise<string | null>,
+): Promise<string | null> {
+  const { state, health, note } = parts;
+  const intervention = interventionOf(state, command);
+  if (intervention === null) return await carryOut(command);
+  const { refusal, basis } = await waitFor(POLL_MS, (waited) => {
+    const refusal = refusalOf(health.status(), intervention);
+    const isFinal = refusal === null || waited >= PATIENCE_MS + state.timing.keepalive;
+    return isFinal ? { refusal, basis: knownCluster(state)?.version ?? -1 } : undefined;
+  });
+  if (refusal !== null) {
+    note("info", "command", `A command was refused on ${state.self.node}: ${refusal}`);
+    return refusal;
+  }
+  const error = await carryOut(command.type === "standby" ? { ...command, basis } : command);
+  return error === OUTDATED_BASIS ? await unlessOutage(parts, command, carryOut) : error;
+}
+
+function refusalOf(document: StatusDocument, intervention: Intervention): string | null {
+  // A node is not taken away on an incomplete view. The other commands may be needed to complete it.
+  const unread = document.groups.find(({ why }) => why?.rule === "unread");
+  if (unread !== undefined && document.quorum.have && "node" in intervention) {
+    return `nothing was changed, because ${document.node} has not read the state of group ` +
+      `${unread.name} yet. Repeat the command later. ${overrideText(intervention)}`;
+  }
+  const outages = outagesOf(document, intervention);
+  return outages.length === 0 ? null : refusalText(outages, intervention);
+}
+
+/**
+ * Returns null for a command that needs no forecast. The cluster core checks the target of `move`, and
+ * the remaining commands either stop no group or are meant to.
+ */
+function interventionOf(state: ReadonlyState, command: AgentCommand): Intervention | null {
+  if (command.force) return null;
+  switch (command.type) {
+    case "standby":
+      return command.on ? { type: "standby", node: command.node } : null;
+    case "shutdown":
+      return command.all ? null : { type: "shutdown", node: state.self.node };
+    case "fence":
+      return command;
+    case "start":
+      return { type: "start", group: command.group };
+    case "maintenance":
+      return command.on ? null : { type: "maintenance-off" };
+    case "volume":
+      return command.what === "disconnect" ? { type: "disconnect", volume: command.volume } : null;
+    default:
+      return null;
+  }
+}
+
+/** Logs the groups that stop for good because this agent is about to stop. */
+export function announceOutage({ state, health, note }: GuardParts): void {
+  const { node } = state.self;
+  if (state.shutdown !== null) return;
+  try {
+    const outages = outagesOf(health.status(), { type: "shutdown", node });
+    if (outages.length === 0) return;
+    const text = `The agent on ${node} was told to stop, so ${outageText(outages, "will be")}`;
+    note("warning", "shutdown-outage", text);
+  } catch (error) {
+    // A bug in the reporting must not prevent a clean stop.
+    note("error", "health-failed", `The effect of the shutdown could not be evaluated: ${error}`);
+  }
+}

@@ -1,0 +1,203 @@
+/**
+ * Applies the rules of quorum, replication and placement to a status document, to find the groups that
+ * would be serving after a failure or a command.
+ */
+import { place } from "../../config/constraints/placement.ts";
+import type { SingleFailure } from "../health_types.ts";
+import type { CandidateStatus, GroupStatus, NodeStatus } from "../types.ts";
+import { missingRole, whyUnpromotable } from "./check_problems.ts";
+import { breakingDifference } from "./comparison_problems.ts";
+import { unusablePaths } from "./path_problems.ts";
+import { primaryGroups, reachesNothing, type Survey, whyDisconnected } from "./survey.ts";
+
+/** The objections that make an active node give up its group, even if no other node can take it. */
+const LEAVES = ["standby", "check-failed"];
+
+/** The cluster after one more failure, or after the planned work that the document shows. */
+export class Aftermath {
+  readonly #survey: Survey;
+  readonly #failure: Partial<SingleFailure>;
+  readonly #isSettled: boolean;
+  readonly #alive: readonly NodeStatus[];
+  readonly #quorums = new Map<string, boolean>();
+
+  private constructor(survey: Survey, failure: Partial<SingleFailure>, isSettled: boolean) {
+    this.#survey = survey;
+    this.#failure = failure;
+    this.#isSettled = isSettled;
+    this.#alive = survey.online.filter(({ name }) =>
+      (failure.kind !== "node" || name !== failure.node) && !this.#hasLeft(name)
+    );
+  }
+
+  /** The cluster if one part failed now. */
+  static ofFailure(survey: Survey, failure: SingleFailure): Aftermath {
+    return new Aftermath(survey, failure, false);
+  }
+
+  /** The cluster when its shutdowns, switchovers and starts have ended, and a part may have failed. */
+  static settled(survey: Survey, failure?: SingleFailure): Aftermath {
+    return new Aftermath(survey, failure ?? {}, true);
+  }
+
+  /** Whether the group would be serving again without an administrator. */
+  serves(group: GroupStatus): boolean {
+    if (this.#lostVolume(group) !== undefined) return false;
+    if (group.instanceOf !== undefined) {
+      return this.#survey.servingInstances(group).some((each) => this.#stays(each));
+    }
+    if (group.ties === undefined) return this.#stays(group) || this.#takers(group).length > 0;
+    // Leave a group that continues without quorum out of the placement, as the other nodes would.
+    const isApart = (each: GroupStatus) => this.#stays(each) && !this.#hasQuorum(each.owner!);
+    if (isApart(group)) return true;
+    const claims = group.ties.placed.flatMap((name) => {
+      const each = this.#survey.document.groups.find((other) => other.name === name);
+      if (each?.ties === undefined || each.why?.rule === "operator-stop" || isApart(each)) {
+        return [];
+      }
+      const at = this.#stays(each) ? each.owner! : undefined;
+      const nodes = [...(at === undefined ? [] : [at]), ...this.#takers(each)];
+      return [{ name, partners: each.ties.partners, rivals: each.ties.rivals, nodes, at }];
+    });
+    return place(claims).has(group.name);
+  }
+
+  /** Explains why no other node would take over a group. */
+  reason(group: GroupStatus): string {
+    const lost = this.#lostVolume(group);
+    if (lost !== undefined) return `volume ${lost} would have no Primary`;
+    if (group.instanceOf !== undefined) return "no other instance would keep running";
+    if (this.#survey.document.maintenance) return "the cluster is in maintenance mode";
+    if ((group.candidates ?? []).every(({ node }) => node === group.owner) && !this.#isSettled) {
+      return "no other node is configured to run it";
+    }
+    const tie = "is ruled out by together_with or never_with";
+    return this.#successors(group)
+      .map((each) => `${each.node} ${this.#objection(group, each) ?? each.against ?? tie}`)
+      .join("; ");
+  }
+
+  /** Whether a node has shut down cleanly. It then needs no fence, and is in no in-sync set. */
+  #hasLeft(node: string): boolean {
+    return this.#isSettled &&
+      this.#survey.online.some(({ name, stopping }) => name === node && stopping);
+  }
+
+  /** A group that is starting or stopping may also settle on the node that has it now. */
+  #successors({ candidates = [], owner }: GroupStatus): CandidateStatus[] {
+    return candidates.filter(({ node }) => this.#isSettled || node !== owner);
+  }
+
+  /** A shared volume of the group that no node would serve. */
+  #lostVolume(group: GroupStatus): string | undefined {
+    const lost = primaryGroups(this.#survey.document, group).find((each) => !this.serves(each));
+    return lost && this.#survey.volumesOf(lost)[0]?.name;
+  }
+
+  /** Whether the active node would keep the group. */
+  #stays(group: GroupStatus): boolean {
+    const { owner } = group;
+    if (owner === null || group.state !== "running" || !this.#node(owner)) return false;
+    const { code = "" } = group.candidates?.find(({ node }) => node === owner)?.objection ?? {};
+    if (this.#isSettled && !this.#survey.document.maintenance && LEAVES.includes(code)) {
+      return false;
+    }
+    const volumes = this.#survey.volumesOf(group);
+    const copies = volumes.map((volume) =>
+      volume.upToDate.filter((node) => this.#holds(volume.name, node))
+    );
+    // An active node whose disk has failed serves from the disk of its peer.
+    if (copies.some((nodes) => nodes.length === 0)) return false;
+    const isSole = volumes.length > 0 &&
+      volumes.every(({ upToDate }) => upToDate.every((it) => it === owner || this.#hasLeft(it)));
+    return isSole || this.#hasQuorum(owner) && !this.#lacksFence(owner, group);
+  }
+
+  /** The nodes that could start the group. */
+  #takers(group: GroupStatus): string[] {
+    if (this.#survey.document.maintenance) return [];
+    return this.#successors(group).filter((each) => this.#objection(group, each) === null)
+      .map(({ node }) => node);
+  }
+
+  #objection(group: GroupStatus, candidate: CandidateStatus): string | null {
+    const { node, against, objection } = candidate;
+    // The ban is a problem of its own, which has the details.
+    if (objection?.code === "banned") return "is banned after a failure";
+    // The service is expected to replace a primary that has failed together with its node.
+    const isPromoted = missingRole(this.#survey, group, candidate) === "one" &&
+      !this.#node(group.owner ?? "");
+    // A constraint depends only on where other groups run, and so changes when they move.
+    if (against !== null && objection?.code !== "constraint" && !isPromoted) return against;
+    if (!this.#node(node)) return "is unreachable";
+    const unpromotable = isPromoted && whyUnpromotable(group, this.#node(node));
+    if (unpromotable) return unpromotable;
+    const disconnected = whyDisconnected(this.#alive, node, group.name);
+    if (disconnected !== null) return disconnected;
+    if (reachesNothing(this.#survey, node, group)) {
+      return "reaches no ping target and no node on the client network";
+    }
+    const behind = this.#survey.volumesOf(group).find(({ name }) => !this.#holds(name, node));
+    if (behind !== undefined) return `has no up-to-date replica of volume ${behind.name}`;
+    if (group.unready?.[node] !== undefined) return "would fail to start it";
+    const difference = breakingDifference(this.#survey.document, group, node);
+    if (difference !== null) return difference;
+    if (this.#lacksFence(node, group)) return `could not fence ${this.#failure.node}`;
+    return this.#hasQuorum(node) ? null : "would have no quorum";
+  }
+
+  /** Whether a node would have to fence the failed node to run the group, but cannot. */
+  #lacksFence(by: string, { owner, requiresFence }: GroupStatus): boolean {
+    const { kind, node } = this.#failure;
+    const { mode, solo } = this.#survey.document.quorum;
+    const isNeeded = mode === "fencing" ? solo !== by : requiresFence === true && owner === node;
+    return kind === "node" && isNeeded &&
+      this.#survey.reports("fence-unavailable", node).some((report) => report.node === by);
+  }
+
+  #node(name: string): NodeStatus | undefined {
+    return this.#alive.find((node) => node.name === name);
+  }
+
+  #holds(volume: string, node: string): boolean {
+    const { kind, node: failed, name } = this.#failure;
+    if (!this.#node(node) || kind === "disk" && failed === node && name === volume) return false;
+    const status = this.#survey.document.volumes.find(({ name }) => name === volume)!;
+    return this.#survey.isInSync(status, node);
+  }
+
+  #hasQuorum(name: string): boolean {
+    if (!this.#quorums.has(name)) this.#quorums.set(name, this.#countVotes(name));
+    return this.#quorums.get(name)!;
+  }
+
+  #countVotes(name: string): boolean {
+    const { mode, expected, have, joint, solo } = this.#survey.document.quorum;
+    // One node of a pair continues alone, after fencing its peer if the mode requires that.
+    if (mode !== "majority") {
+      if (solo !== undefined) return solo === name;
+      return have && (joint !== false || this.#failure.kind === undefined);
+    }
+    const node = this.#node(name)!;
+    const votes = this.#alive.filter((other) =>
+      other.voter !== false && (other === node || this.#isConnected(node, other))
+    );
+    const beyond = this.#survey.offline.filter((other) =>
+      other.voter && this.#survey.isHeardBy(other, node) && this.#isConnected(node, other)
+    );
+    return 2 * (votes.length + beyond.length) > expected;
+  }
+
+  #isConnected(one: NodeStatus, other: NodeStatus): boolean {
+    const { kind, node, name } = this.#failure;
+    const unusable = unusablePaths(this.#survey, kind === "node" ? node! : null)
+      .filter(({ ends }) => ends.includes(one.name) && ends.includes(other.name));
+    return one.links.some((_, index) =>
+      unusable.every(({ link }) => link !== index) &&
+      index < other.links.length && !this.#survey.isLinkDown(index, one.name, other.name) &&
+      ![one, other].some((end) =>
+        kind === "link" && end.name === node && end.links[index]!.address === name
+      )
+    );
+  }
+}

@@ -1,0 +1,93 @@
+/** Compares the forecast for a command with what the command does in the simulator. */
+import assert from "node:assert/strict";
+import { type Intervention, outagesOf } from "../../src/status/health/command_forecast.ts";
+import { afterResyncs } from "../../src/status/lagging_replicas.ts";
+import { longIf } from "../long.ts";
+import { testWith } from "../needs.ts";
+import { documentOf, perform } from "../scenarios/commands.ts";
+import { group, volume } from "./changes.ts";
+import { HEALTHY } from "./fixtures.ts";
+import { build, serves, THREE, type World, WORLDS } from "./forecast_worlds.ts";
+
+function assertComesTrue(world: World, commands: readonly (readonly [string, Intervention])[]) {
+  const stage = build(world);
+  const machine = stage.machines.find(({ agent }) => agent !== null)!;
+  const document = documentOf(stage, machine);
+  const running = document.groups.filter(({ state }) => state === "running");
+  const wrong = commands.flatMap(([line, command]) => {
+    const trial = build(world);
+    if (command.type === "shutdown" && trial.machine(command.node).agent === null) return [];
+    // Without quorum, the command fails in any case.
+    if (command.type === "standby" && !document.quorum.have) return [];
+    for (const each of [line, "run 15s"]) perform(trial, each);
+    const forecast = outagesOf(document, command).map(({ group }) => group);
+    return running.filter(({ name }) => serves(trial, name) === forecast.includes(name))
+      .map(({ name }) => `${name} after ${line}, with the forecast [${forecast}]`);
+  });
+  assert.deepEqual(wrong, []);
+}
+
+// Breaks when a command stops a group unannounced, or is refused although it is harmless.
+for (const [index, world] of WORLDS.entries()) {
+  const [cluster, history, , ...keys] = world;
+  const name = `${[cluster, ...keys].join(", ")}: ${history || "healthy"}`;
+  longIf(index % 16 !== 4, testWith())(`standby and shutdown do as forecast in ${name}`, () => {
+    const nodes = build(world).machines.map(({ name }) => name);
+    assertComesTrue(
+      world,
+      nodes.flatMap((node) => [
+        [`standby ${node}`, { type: "standby", node }] as const,
+        [`stop ${node}`, { type: "shutdown", node }] as const,
+      ]),
+    );
+  });
+}
+
+Deno.test("the end of maintenance mode does as forecast", () => {
+  for (const more of ["", "; standby node1", "; standby node1; standby node2"]) {
+    assertComesTrue([THREE, `maintenance on${more}`, "DEGRADED"], [
+      ["maintenance off", { type: "maintenance-off" }],
+    ]);
+  }
+});
+
+Deno.test("a start that displaces another group does as forecast", () => {
+  for (const more of ["", "; standby node2"]) {
+    const cluster = `${THREE} volume=none groups=batch`;
+    assertComesTrue(
+      [cluster, `stop-group web${more}`, "DEGRADED", 'groups.batch.never_with = ["web"]'],
+      [["start-group web", { type: "start", group: "web" }]],
+    );
+  }
+});
+
+const withObjection = (node: string, code: "replica" | "standby") =>
+  HEALTHY.groups[0]!.candidates!.map((each) =>
+    each.node === node ? { ...each, against: `has ${code}`, objection: { code } } : each
+  );
+
+Deno.test("the end of a resync removes only the outage that the lagging replica causes", () => {
+  for (const [code, later] of [["replica", 0], ["standby", 1]] as const) {
+    const document = {
+      ...HEALTHY,
+      ...group({ candidates: withObjection("node2", code) }),
+      ...volume({ upToDate: ["node1"] }),
+    };
+    const counts = [document, afterResyncs(document)]
+      .map((each) => outagesOf(each, { type: "standby", node: "node1" }).length);
+    assert.deepEqual(counts, [1, later]);
+  }
+});
+
+Deno.test("a disconnection strands only a group that reads from a peer which cannot take it", () => {
+  const outages = (upToDate: string[], candidates = HEALTHY.groups[0]!.candidates!) =>
+    outagesOf({ ...HEALTHY, ...group({ candidates }), ...volume({ upToDate }) }, {
+      type: "disconnect",
+      volume: "data",
+    }).length;
+  const resting = withObjection("node2", "standby");
+  assert.deepEqual(
+    [outages(["node1", "node2"], resting), outages(["node2"]), outages(["node2"], resting)],
+    [0, 0, 1],
+  );
+});
