@@ -5,6 +5,8 @@ import type { Cause } from "../base/causes.ts";
 export interface Caveat {
   /** Why the resource is not serving. The first cause is kept until the whole group runs again. */
   readonly failure?: string;
+  /** Why it is not serving for the moment, although it has not failed. */
+  readonly transition?: string;
   /** Why its last health check could not confirm that it runs. */
   readonly doubt?: string;
   /** Where a provider sends the clients of its address, if not to this node. */

@@ -6,6 +6,9 @@ scenario("units are started, monitored and stopped, including instances and name
 scenario("the error of a failed unit includes its exit code and last output");
 scenario("an activating unit counts as running until its start timeout has passed");
 scenario("a unit that systemd keeps restarting counts as failed");
+scenario("a restart in progress is no failure, however it was requested");
+scenario("a restart or reload that hangs or fails is a failure");
+scenario("the restart of an init script's unit is no failure");
 scenario("a oneshot unit counts as running only with RemainAfterExit=yes");
 scenario("the job of a start that times out is cancelled");
 scenario("a forced stop kills a hung unit despite Restart= and a hanging ExecStopPost=");

@@ -1,6 +1,7 @@
 /** The base class for scripts whose status is checked before they are started. */
 
 import type { ResourceConfig } from "../../config/types.ts";
+import type { Caveat } from "../caveat.ts";
 import { ProbedStart } from "../process/probed_start.ts";
 import type { Health, ResourceContext, StopResult } from "../kind.ts";
 import { startWithAddress } from "../guard/script_address.ts";
@@ -66,8 +67,13 @@ export abstract class ProbingScriptKind extends ScriptKind {
   }
 
   override monitor(signal: AbortSignal): Promise<Health> {
-    if (!this.#units.exist) return super.monitor(signal);
-    return this.#units.checkScript((limit) => super.monitor(limit), signal);
+    const unit = this.#units.exist ? this.#unit() : undefined;
+    if (unit === undefined) return super.monitor(signal);
+    return this.#units.checkScript(unit, (limit) => super.monitor(limit), signal);
+  }
+
+  caveat(): Caveat {
+    return this.#units.caveat;
   }
 
   /**

@@ -2,6 +2,7 @@
 
 import type { SystemdResource } from "../../config/types.ts";
 import { pause } from "../../os/process/timers.ts";
+import type { Caveat } from "../caveat.ts";
 import { ExitWatch } from "../process/exit_watch.ts";
 import {
   type Health,
@@ -51,7 +52,7 @@ export class SystemdKind implements ResourceKind {
    * it is stable.
    */
   #unsteady: { readonly since: number; readonly last: number } | null = null;
-  #restarts = "0";
+  #restarts = 0;
   /** The journal lines that were passed on last. Health checks may find them again and again. */
   #journal: readonly string[] = [];
   readonly #watch: ExitWatch;
@@ -83,7 +84,7 @@ export class SystemdKind implements ResourceKind {
     } else state = await this.#start(signal);
     this.#units.follow(state);
     this.#unsteady = null;
-    this.#restarts = state.NRestarts;
+    this.#restarts = Number(state.NRestarts);
     this.#watch.begin(Number(state.MainPID));
   }
 
@@ -150,6 +151,10 @@ export class SystemdKind implements ResourceKind {
     return this.#units.check((limit) => this.#checkUnit(limit), signal);
   }
 
+  caveat(): Caveat {
+    return this.#units.caveat;
+  }
+
   async #checkUnit(signal: AbortSignal): Promise<Health> {
     const { unit, startTimeout } = this.#config;
     const patience = Math.min(startTimeout, MAX_RESTARTING_MS);
@@ -159,10 +164,16 @@ export class SystemdKind implements ResourceKind {
     if (isUp) this.#watch.follow(Number(state.MainPID));
     this.#units.follow(state);
     if (isUp && now - (this.#unsteady?.last ?? now) >= patience) this.#unsteady = null;
-    if (state.ActiveState === "activating" || isUp && state.NRestarts !== this.#restarts) {
+    const pending = this.#units.duringJob(state);
+    if (pending?.state === "running" && !isUp) this.#watch.checkSoon();
+    // A manual restart resets the count.
+    this.#restarts = Math.min(this.#restarts, Number(state.NRestarts));
+    const hasRestarted = Number(state.NRestarts) > this.#restarts;
+    if (pending !== null && !(hasRestarted && state.ActiveState === "activating")) return pending;
+    if (state.ActiveState === "activating" || isUp && hasRestarted) {
       // Without the drop-in systemd may restart the unit, but it must not do so forever.
-      const limit = state.NRestarts === this.#restarts ? startTimeout : patience;
-      this.#restarts = state.NRestarts;
+      const limit = hasRestarted ? patience : startTimeout;
+      this.#restarts = Number(state.NRestarts);
       this.#unsteady = { since: this.#unsteady?.since ?? now, last: now };
       if (now - this.#unsteady.since < limit) {
         const caveat = { failure: "systemd is restarting it" };

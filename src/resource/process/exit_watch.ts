@@ -11,6 +11,8 @@ import { maskSecrets } from "../output_secrets.ts";
  * whereas a health check starts a program.
  */
 const INTERVAL = 200;
+/** The interval between the health checks of a service that is being restarted, in milliseconds. */
+const TRANSITION_INTERVAL = 500;
 /**
  * The maximum number of consecutive extra health checks that report "running" but name no live
  * process.
@@ -57,6 +59,15 @@ export class ExitWatch {
     this.#extraChecks = lives() ? 0 : this.#extraChecks + 1;
     if (this.#extraChecks > MAX_EXTRA_CHECKS) return;
     this.#timer = setInterval(() => lives() || this.#check(life), INTERVAL);
+    Deno.unrefTimer(this.#timer);
+  }
+
+  /** Runs an extra health check shortly, because the service is between two main processes. */
+  checkSoon(): void {
+    clearInterval(this.#timer);
+    const life = this.#life?.signal;
+    if (life === undefined) return;
+    this.#timer = setInterval(() => this.#check(life), TRANSITION_INTERVAL);
     Deno.unrefTimer(this.#timer);
   }
 

@@ -12,6 +12,9 @@ import { type NeededMount, removeStartBlock } from "./drop_in.ts";
 import { RefusedStarts } from "./refused_starts.ts";
 import { installDropIns, uninstallDropIns } from "./reload.ts";
 import { isShuttingDown, prepareShutdownOrder, type ShutdownOrder } from "./shutdown_order.ts";
+import { UnitJobs } from "./unit_jobs.ts";
+import type { Caveat } from "../caveat.ts";
+import { runningMs } from "../../os/process/running_time.ts";
 import { mountTable } from "../../os/disk/mount_table.ts";
 import { mountPointOf } from "../../config/constraints/kind_traits.ts";
 
@@ -24,6 +27,8 @@ export class ManagedUnits {
   readonly #context: ResourceContext;
   readonly #units = new Set<string>();
   readonly #refused: RefusedStarts;
+  readonly #jobs = new UnitJobs();
+  #isInTransition = false;
   #order: ShutdownOrder | null = null;
   /** The main process that systemd reported last. */
   #main: ProcessIdentity | "none" | "exited" = "none";
@@ -41,9 +46,16 @@ export class ManagedUnits {
     return this.#units.size > 0;
   }
 
+  /** Whether the latest health check found the unit stopped or starting because of a job. */
+  get caveat(): Caveat {
+    return this.#isInTransition ? { transition: "systemd is restarting or stopping it" } : {};
+  }
+
   /** Must precede the start, because the agent may die during it. */
   async claim(state: UnitState, signal: AbortSignal): Promise<void> {
     this.#units.clear();
+    this.#jobs.reset();
+    this.#isInTransition = false;
     if (state.LoadState !== "loaded") return;
     const mounts = (this.#context.before ?? []).filter(mountPointOf);
     const table = mounts.length === 0 ? [] : await mountTable();
@@ -67,6 +79,16 @@ export class ManagedUnits {
   /** Records the main process of the running unit. */
   follow({ MainPID }: UnitState): void {
     this.#main = Number(MainPID) > 0 ? identityOf(Number(MainPID)) ?? "exited" : "none";
+  }
+
+  /** Judges a unit that has a job, such as an administrator's restart. Returns null for any other. */
+  duringJob(state: UnitState): Health | null {
+    const job = this.#jobs.observe(state, runningMs(), this.#config);
+    this.#isInTransition = job !== null && !job.serves && job.overdue === null;
+    if (job === null) return null;
+    if (job.overdue === null) return { state: "running" };
+    const { Id, ActiveState, SubState } = state;
+    return { state: "failed", reason: `${Id} is ${ActiveState} (${SubState}), and ${job.overdue}` };
   }
 
   /**
@@ -136,16 +158,30 @@ export class ManagedUnits {
     }
   }
 
-  /** Like `check`, for an init script, which reports a failure if it cannot connect to systemd. */
+  /**
+   * Like `check`, for an init script. Its status fails while its unit restarts, and if it cannot
+   * connect to systemd. A failure therefore counts only if the unit was the same before and after it.
+   */
   checkScript(
+    unit: string,
     status: (signal: AbortSignal) => Promise<Health>,
     signal: AbortSignal,
   ): Promise<Health> {
     return this.check(async (limit) => {
-      const health = await status(limit);
-      if (health.state === "running" || !this.#mainLives()) return health;
-      await systemctl(["show", "--property=Version"], limit);
-      return await status(limit);
+      let health = await status(limit);
+      // While the service runs as before, there is no need to ask systemd.
+      if (health.state === "running" && !this.#jobs.isPending && this.#mainLives()) return health;
+      for (let before: string | undefined;; health = await status(limit)) {
+        const state = await showUnit(unit, limit);
+        this.follow(state);
+        const pending = this.duringJob(state);
+        const run = `${state.ActiveState} ${state.InvocationID}`;
+        if (pending !== null || health.state === "running" || run === before) {
+          return pending ?? health;
+        }
+        if (isDown(state)) return health;
+        before = run;
+      }
     }, signal);
   }
 

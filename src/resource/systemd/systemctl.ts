@@ -22,6 +22,8 @@ export interface UnitState {
   readonly LoadState: string;
   readonly ActiveState: string;
   readonly SubState: string;
+  /** Changes whenever a start has succeeded. */
+  readonly ActiveEnterTimestampMonotonic: string;
   readonly UnitFileState: string;
   readonly Result: string;
   /** Also "no" if no start has been attempted, in which case the timestamp is 0. */
@@ -68,6 +70,7 @@ const NOTHING: UnitState = {
   LoadState: "",
   ActiveState: "",
   SubState: "",
+  ActiveEnterTimestampMonotonic: "0",
   UnitFileState: "",
   Result: "",
   AssertResult: "",

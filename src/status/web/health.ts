@@ -43,9 +43,12 @@ export function groupHealth(
   const broken = resources.find((resource) => resource.state !== "running");
   // A unit that systemd is restarting keeps the state "running".
   const failed = resources.find(({ failure }) => failure !== undefined);
+  const changing = resources.find(({ transition }) => transition !== undefined);
   const fault = broken
     ? `the state of ${broken.id} is ${broken.state}`
-    : failed && `${failed.id} has failed (${failed.failure})`;
+    : failed
+    ? `${failed.id} has failed (${failed.failure})`
+    : changing && `${changing.id} is not serving (${changing.transition})`;
   return fault === undefined
     ? { well: true, text: `${name} is running on ${node}` }
     : { well: false, text: `${name} is active on ${node}, but ${fault}` };

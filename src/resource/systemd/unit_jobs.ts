@@ -1,0 +1,66 @@
+/**
+ * Follows the jobs that others have given to a running unit, as with `systemctl restart`. A unit is
+ * judged only when its job has ended or is overdue. Pure.
+ */
+
+import type { ResourceBase } from "../../config/types.ts";
+import type { UnitState } from "./systemctl.ts";
+
+type Observed = Pick<UnitState, "ActiveState" | "Job" | "ActiveEnterTimestampMonotonic">;
+type Limits = Pick<ResourceBase, "startTimeout" | "stopTimeout">;
+
+/** A job that has not ended yet. */
+export interface PendingJob {
+  /** Whether the unit serves meanwhile, as in a reload. */
+  readonly serves: boolean;
+  /** Describes the timeout that the job has exceeded, if any. */
+  readonly overdue: string | null;
+}
+
+const RELOADING: readonly string[] = ["reloading", "refreshing"];
+
+/** The jobs of one unit. */
+export class UnitJobs {
+  /** When each state was first seen since the unit was last known to be active. */
+  readonly #since = new Map<string, number>();
+  #activation = "";
+  #reload = "";
+
+  /** Whether a job has been seen since the unit was last active. */
+  get isPending(): boolean {
+    return this.#since.size > 0;
+  }
+
+  /**
+   * Returns null if the state of the unit is final. A restart is one job from the stop to the end of
+   * the start, also if it was propagated from another unit.
+   */
+  observe(state: Observed, now: number, limits: Limits): PendingJob | null {
+    const { ActiveState, Job, ActiveEnterTimestampMonotonic: activation } = state;
+    const serves = RELOADING.includes(ActiveState);
+    const isPending = serves || ActiveState !== "active" && Number(Job) > 0;
+    const reload = serves ? Job : "";
+    // Successive restarts each get the full time. Successive starts that fail do not.
+    if (ActiveState === "active" || activation !== this.#activation || reload !== this.#reload) {
+      this.#since.clear();
+    }
+    [this.#activation, this.#reload] = [activation, reload];
+    if (!isPending) return null;
+    if (!this.#since.has(ActiveState)) this.#since.set(ActiveState, now);
+    const [limit, name] = limitOf(ActiveState, limits);
+    const isOverdue = now - this.#since.get(ActiveState)! >= limit;
+    const overdue = `its job in systemd has not finished within ${limit / 1000} s (${name})`;
+    return { serves, overdue: isOverdue ? overdue : null };
+  }
+
+  reset(): void {
+    this.#since.clear();
+  }
+}
+
+function limitOf(state: string, { startTimeout, stopTimeout }: Limits): [number, string] {
+  if (state === "deactivating") return [stopTimeout, "stop_timeout"];
+  if (state === "activating" || RELOADING.includes(state)) return [startTimeout, "start_timeout"];
+  // The job waits for other units to stop and start.
+  return [stopTimeout + startTimeout, "stop_timeout plus start_timeout"];
+}
