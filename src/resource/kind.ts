@@ -74,7 +74,7 @@ export interface MigrationControl {
 export interface Underlay {
   lastingWriters(signal: AbortSignal): Promise<string | null>;
   endWriters(signal: AbortSignal): Promise<void>;
-  endCoveredWriters(): Promise<string | null>;
+  endCoveredWriters(running: readonly ResourceConfig[] | null): Promise<string | null>;
   stopSeenWriters(): Promise<string | null>;
   readonly hiddenFiles:
     | { readonly report: string | null; begin(): void; acknowledge(): void }

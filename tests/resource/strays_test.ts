@@ -6,6 +6,7 @@ import { sleep } from "../../src/os/process/timers.ts";
 import { GroupRunner } from "../../src/resource/runner/group_runner.ts";
 import { must, run } from "../e2e/network.ts";
 import { eventually, lives, numberIn, sh, testContext, TIMES, withDirectory } from "./fixtures.ts";
+import { sized } from "../size.ts";
 import { deviceTest } from "./loop_device.ts";
 import { mountPointOf } from "../../src/config/constraints/kind_traits.ts";
 
@@ -20,6 +21,7 @@ class Group {
   constructor(dir: string, resources: readonly ResourceConfig[], promote = "") {
     const context = testContext({
       storage: { volumes: [], paths: { state: dir, runtime: dir } },
+      instance: dir,
       runsElsewhere: () => true,
       inMaintenance: () => this.inMaintenance,
       volumes: () => ({
@@ -183,14 +185,19 @@ function mountTest(name: string, body: (rig: Rig) => Promise<void>): Promise<voi
 
 const WRITES = 'f = open("data", "a"); os.chdir("/")';
 const LISTENS = 's = socket.create_server(("127.0.0.1", 0))';
+const UDP = "s, own = [socket.socket(type=socket.SOCK_DGRAM) for _ in 'so']; " +
+  'own.bind(("127.0.0.1", 0))';
+/** The port is below the range from which the kernel assigns ports to clients. */
+const RECEIVES = `${UDP}; s.bind(("127.84.0.1", ${10_000 + Deno.pid % 20_000}))`;
 
 await mountTest(
   "a mount ends the writers and servers in its mount point, and no others",
   async (rig) => {
     // Breaks when a database that was started without its unit keeps the port and its local files.
     const bind = 'mkdir "$0.other"; mount --bind "$0.other" "$0" && exec "$@"';
-    const strays = [await rig.spawn(WRITES), await rig.spawn(LISTENS)];
+    const strays = [await rig.spawn(WRITES), await rig.spawn(LISTENS), await rig.spawn(RECEIVES)];
     const others = [
+      await rig.spawn(`${UDP}; s.sendto(b"", ("127.0.0.1", own.getsockname()[1]))`),
       await rig.spawn('f = open("data")'),
       await rig.spawn(`${LISTENS}; os.chdir("/")`),
       await rig.spawn(WRITES, ["unshare", "--mount", ...sh(bind), rig.path]),
@@ -236,17 +243,70 @@ for (const isBind of [false, true]) {
     const covered = [await rig.spawn(WRITES), await rig.spawn(LISTENS)];
     await must(["mount", "-o", options, device, rig.path]);
     const proper = await rig.spawn(`${LISTENS}; f = open("data", "a")`);
-    await strays.searchUnderMounts();
+    await strays.searchUnderMounts(false);
     const pids = strays.found.join().match(/(?<=pid )\d+/g)!.map(Number);
     assert.deepEqual(new Set(pids), new Set(covered.filter(lives)));
     assert.equal(pids.length, 2);
     group.inMaintenance = false;
-    await strays.searchUnderMounts();
+    await strays.searchUnderMounts(false);
     await eventually("their end", () => !covered.some(lives) && strays.hiddenFiles.length === 1);
     assert.ok(lives(proper));
     Deno.kill(proper);
   });
 }
+
+/** Alternates one descriptor and the working directory between the mount and the local disk. */
+const ALTERNATES = `import os, socket, sys
+s = socket.create_server(("127.0.0.1", 0)); path, local = sys.argv[1:]
+while True:
+    os.chdir(path); open("page").close(); open("new", "w").close(); os.rename("new", "page")
+    os.chdir(local); open("report", "w").close()`;
+
+for (const isBind of [false, true]) {
+  const kind = isBind ? "a local bind mount" : "a mount";
+  await mountTest(`a busy user of ${kind} is not taken for a stray copy`, async (rig) => {
+    // Breaks when the path, the device and the mode of a descriptor come from different files.
+    await Deno.mkdir(`${rig.dir}/source`);
+    const [device, options] = isBind ? [`${rig.dir}/source`, "bind"] : [rig.device, "rw"];
+    await using group = new Group(rig.dir, [{ ...rig.mount, device, options } as ResourceConfig]);
+    await group.start();
+    await must(["touch", `${rig.path}/page`]);
+    const args = ["-c", ALTERNATES, rig.path, rig.dir];
+    await using job = new Deno.Command("python3", { args }).spawn();
+    await eventually("the job's work", () => existsSync(`${rig.dir}/report`));
+    for (let round = 0; round < sized(15, 100); round++) await group.runner.strays.searchUnderMounts(false);
+    assert.deepEqual(group.told, ["resource-start", "started"]);
+    assert.ok(lives(job.pid));
+  });
+}
+
+await mountTest("in steady operation, only a copy of the service is killed", async (rig) => {
+  // Breaks when every writer of hidden files counts as a copy, or every script of an interpreter.
+  const { dir, path } = rig;
+  const text = "import os, sys, time; os.chdir(sys.argv[1]); f = open('data', 'a')\n" +
+    "print(os.getpid(), file=open(sys.argv[2], 'w'), flush=True); time.sleep(300)";
+  const [db, job] = [`${dir}/db.py`, `${dir}/job.py`];
+  for (const script of [db, job]) Deno.writeTextFileSync(script, text);
+  const start = `python3 db.py '${path}' '${dir}/own' >/dev/null 2>&1 & :`;
+  await using group = new Group(dir, [rig.mount, service(dir, { start, stop: "kill $(cat own)" })]);
+  // A shell that was in the directory before the mount stays underneath it.
+  const later = (script: string) => {
+    const line = 'echo $$ >"$0.shell"; until [ -e "$1" ]; do sleep 0.05; done; ' +
+      'exec python3 "$0" . "$0.pid"';
+    return new Deno.Command("sh", { args: ["-c", line, script, `${dir}/own`], cwd: path }).spawn();
+  };
+  await using copy = later(db), bystander = later(job);
+  for (const script of [db, job]) await numberIn(`${script}.shell`);
+  await group.start();
+  for (const script of [db, job]) await numberIn(`${script}.pid`);
+  const { strays } = group.runner;
+  await strays.searchUnderMounts(true);
+  await eventually("the end of the copy", () => !lives(copy.pid));
+  await eventually("the report", () => strays.hiddenFiles.join().includes(`pid ${bystander.pid} `));
+  await strays.searchUnderMounts(true);
+  assert.ok(lives(bystander.pid) && lives(await numberIn(`${dir}/own`)));
+  assert.deepEqual(strays.found, []);
+});
 
 await mountTest("the script Filesystem is protected like a mount", async (rig) => {
   const text = `#!/bin/sh\ncase $3 in start) mount "$1" "$2";; stop) umount "$2" || :;;

@@ -90,10 +90,11 @@ export class StrayWatch {
 
   /** In maintenance mode, an administrator may start any service on any node. */
   setMaintenance(on: boolean): void {
+    const hasEnded = this.#inMaintenance && !on;
     this.#inMaintenance = on;
     for (const { runner } of this.#groups.values()) {
       runner.strays.cancel();
-      if (!on && !runner.isIdle) void runner.strays.searchUnderMounts();
+      if (hasEnded && !runner.isIdle) void runner.strays.searchUnderMounts(false);
     }
     this.#forEachGate((unit) => setPermit(unit, "maintenance", on));
   }
@@ -135,7 +136,8 @@ export class StrayWatch {
     for (const [group, { runner, leftovers }] of this.#groups) {
       if (this.#closed || runner.isIdle && (this.#inMaintenance || leftovers.mayRun)) continue;
       const wasKnown = runner.strays.found.length > 0;
-      await (runner.isIdle ? runner.strays.search() : runner.strays.searchUnderMounts());
+      const isSteady = runner.resources().every(({ state }) => state !== "failed");
+      await (runner.isIdle ? runner.strays.search() : runner.strays.searchUnderMounts(isSteady));
       if (wasKnown || runner.strays.found.length === 0) continue;
       const text = `Stray copy of ${group} on ${node}: ${runner.strays.found.join("; ")}. To ` +
         `stop it, run "bascule ${this.#inMaintenance ? "maintenance off" : `cleanup ${group}`}"`;

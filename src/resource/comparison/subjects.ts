@@ -2,6 +2,7 @@
 import { basename, resolve } from "node:path";
 import { writtenName } from "../../config/constraints/instances.ts";
 import type { Config, GroupConfig, ResourceConfig } from "../../config/types.ts";
+import { isGenericProgram, isInterpreter } from "../process/generic_programs.ts";
 
 /** Something that a service depends on, or that leads to such things. */
 export interface Lead {
@@ -22,10 +23,6 @@ export interface Subject {
   readonly mounts: readonly string[];
 }
 
-const INTERPRETER = /^((ba|da|k|z)?sh|perl|python|ruby|php|node|deno|java)[\d.]*$/;
-/** Programs that tell nothing about the service that uses them. */
-const TOOL =
-  /^(env|sleep|true|false|test|touch|cat|tail|echo|rm|mkdir|setsid|unshare|nice|flock|timeout|su|sudo|runuser|ip|systemctl|busybox|docker|podman|bascule)$/;
 const INSTALLED = /^\/(usr|s?bin|lib|opt|etc)\//;
 const SETTINGS = /^(\/usr\/local)?\/etc\/.|^\/opt\/.*\.(conf|cfg|cnf|ini|toml|ya?ml|env)$/;
 const OCF_DEFAULTS = new Map<string, Readonly<Record<string, string>>>([
@@ -56,14 +53,13 @@ export function mountsOf({ groups }: Config): string[] {
 
 /** The program of a command, unless it is an interpreter or a common tool. */
 export function programLeads(name: string): Lead[] {
-  const isGeneric = INTERPRETER.test(basename(name)) || TOOL.test(basename(name));
   const isInstalled = INSTALLED.test(name) || /^[\w.+-]+$/.test(name);
-  return isInstalled && !isGeneric ? [{ kind: "program", name }] : [];
+  return isInstalled && !isGenericProgram(name) ? [{ kind: "program", name }] : [];
 }
 
 /** The installed script that an interpreter runs. */
 export function scriptLeads([program = "", script = ""]: readonly string[]): Lead[] {
-  return INTERPRETER.test(basename(program)) && INSTALLED.test(script) ? programLeads(script) : [];
+  return isInterpreter(program) && INSTALLED.test(script) ? programLeads(script) : [];
 }
 
 /** The configuration files among arguments. Other paths may hold data, logs or process ids. */

@@ -4,15 +4,12 @@
  * recognizes a stray copy however it was started, even if its resource's status does not.
  */
 import { dirname } from "node:path";
-import { readFromProcess } from "../../os/process/process.ts";
+import { descriptorInfo, type HeldFile, holdFile } from "../../os/process/held_file.ts";
+import { isRunning, readFromProcess } from "../../os/process/process.ts";
+import { isServer } from "../process/servers.ts";
 import { hasDropIn } from "../process/unit_mark.ts";
 import { type FileUser, type OpenLink, openLinks, othersAmong } from "./file_users.ts";
-import { isWithin, type Mount, mountTable } from "../../os/disk/mount_table.ts";
-
-/** The state of a socket that waits for clients, in each table of /proc/net. */
-const WAITING = { tcp: "0A", tcp6: "0A", udp: "07", udp6: "07" } as const;
-/** The mode of a link in /proc/PID/fd shows how the file was opened. */
-const WRITABLE = 0o200;
+import { isWithin, type Mount, mountTable, visibleOn } from "../../os/disk/mount_table.ts";
 
 let latest: Promise<unknown> = Promise.resolve();
 let next: { readonly paths: string[]; readonly links: Promise<OpenLink[]> } | null = null;
@@ -41,63 +38,60 @@ export function localWriters(path: string): Promise<FileUser[]> {
 }
 
 /** Like {@linkcode localWriters}, for the files that a mount has already hidden. */
-export function coveredWriters(mount: Mount): Promise<FileUser[]> {
-  const { path, device, root } = mount;
-  return writersIn(path, dirname(path), async (link) => {
-    const table = await mountTable(link.pid);
-    const top = table.findLast((each) => each.path !== "/" && isWithin(link.target, each.path));
+export async function coveredWriters({ path, device, root }: Mount): Promise<FileUser[]> {
+  const own = await mountTable();
+  return await writersIn(path, dirname(path), async (file, pid) => {
+    const table = own.some(({ id }) => id === file.mountId) ? own : await mountTable(pid);
+    // A bind mount can show the node's own file system, so only the mount tells the files apart.
+    const holder = table.find(({ id }) => id === file.mountId);
+    if (holder === undefined || isWithin(holder.path, path)) return false;
+    const top = visibleOn(path, table);
     if (top?.path !== path || top.device !== device || top.root !== root) return false;
-    // A bind mount can show another part of the node's own file system.
-    const isSameDevice = table.some((each) =>
-      each.device === device && isWithin(dirname(path), each.path)
-    );
-    if (!isSameDevice) return true;
-    return !link.target.endsWith(" (deleted)") && !await isVisible(link).catch(() => false) &&
-      await Deno.readLink(link.link) === link.target;
+    return holder.device !== device || !await isVisible(file).catch(() => false);
   });
 }
 
+type FileTest = (file: HeldFile, pid: number) => Promise<boolean>;
+
 /** Only the files on the device of `local` are examined, because any other may not respond. */
-async function writersIn(
-  path: string,
-  local: string,
-  isMeant: (link: OpenLink) => Promise<boolean>,
-): Promise<FileUser[]> {
+async function writersIn(path: string, local: string, isMeant: FileTest): Promise<FileUser[]> {
   const device = (await Deno.stat(local).catch(() => null))?.dev;
   if (device === undefined) return [];
-  const pids = new Set<number>();
+  const isLocal: FileTest = async (file, pid) =>
+    isWithin(file.path, path) && await isMeant(file, pid) && (await file.stat()).dev === device;
+  const writers = new Map<number, FileUser>();
   for (const each of await linksInto(path)) {
-    if (each.device !== device || each.pid === 1 || pids.has(each.pid)) continue;
-    try {
-      if (await isMeant(each) && await isWriter(each)) pids.add(each.pid);
-    } catch {
-      // The process has exited, or has closed the file.
+    if (each.device !== device || each.pid === 1 || writers.has(each.pid)) continue;
+    const [user] = othersAmong([each.pid]);
+    // The process may have exited, or may have closed the file.
+    if (user && await isWriter(each, isLocal).catch(() => false) && isRunning(user)) {
+      writers.set(each.pid, user);
     }
   }
-  return othersAmong(pids);
+  return [...writers.values()];
 }
 
-async function isVisible({ link, target }: OpenLink): Promise<boolean> {
-  return (await Deno.stat(link)).ino === (await Deno.stat(target)).ino;
+async function isVisible(file: HeldFile): Promise<boolean> {
+  return (await file.stat()).ino === (await Deno.stat(file.path)).ino;
 }
 
-async function isWriter({ pid, link }: OpenLink): Promise<boolean> {
-  if (link.endsWith("/cwd")) return await isServer(pid);
-  return link.includes("/fd/") && ((await Deno.lstat(link)).mode! & WRITABLE) !== 0;
-}
-
-async function isServer(pid: number): Promise<boolean> {
-  const sockets = new Set<string>();
-  for await (const { name } of Deno.readDir(`/proc/${pid}/fd`)) {
-    const target = await Deno.readLink(`/proc/${pid}/fd/${name}`).catch(() => "");
-    if (target.startsWith("socket:")) sockets.add(target);
+/**
+ * The search has only suggested the link, which may lead to another file by now. It must lead to
+ * one local file both before and after the process is found to be writing or serving.
+ */
+async function isWriter({ pid, link }: OpenLink, isLocal: FileTest): Promise<boolean> {
+  const isDescriptor = link.includes("/fd/");
+  if (isDescriptor ? !(await descriptorInfo(link)).isWritable : !link.endsWith("/cwd")) {
+    return false;
   }
-  for (const [table, state] of sockets.size === 0 ? [] : Object.entries(WAITING)) {
-    const text = await Deno.readTextFile(`/proc/${pid}/net/${table}`).catch(() => "");
-    const rows = text.split("\n").map((line) => line.trim().split(/ +/));
-    if (rows.some((row) => row[3] === state && sockets.has(`socket:[${row[9]}]`))) return true;
-  }
-  return false;
+  await using file = await holdFile(link);
+  if (file === null || !await isLocal(file, pid)) return false;
+  if (isDescriptor) {
+    const { isWritable, mountId, inode } = await descriptorInfo(link);
+    if (!isWritable || mountId !== file.mountId || inode !== file.inode) return false;
+  } else if (!await isServer(pid)) return false;
+  await using again = await holdFile(link);
+  return again?.mountId === file.mountId && (await again.stat()).ino === (await file.stat()).ino;
 }
 
 /**

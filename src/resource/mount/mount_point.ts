@@ -5,6 +5,8 @@ import { isRunning, killProcess } from "../../os/process/process.ts";
 import { withTimeout } from "../../os/process/timers.ts";
 import type { ResourceContext } from "../kind.ts";
 import { survivorsOf } from "../process/marked.ts";
+import { isServer } from "../process/servers.ts";
+import { programRunBy, servicePrograms } from "../process/service_programs.ts";
 import { type FileUser, nameUsers } from "./file_users.ts";
 import { HiddenFiles } from "./hidden_files.ts";
 import { coveredWriters, localWriters, unmanaged } from "./local_writers.ts";
@@ -36,6 +38,8 @@ export class MountPoint {
   readonly #outer: readonly string[];
   /** The writers that the previous search found. */
   #seen: readonly FileUser[] = [];
+  /** The writers underneath the mount that were reported and left running. */
+  #bystanders: readonly FileUser[] = [];
 
   constructor(path: string, context: ResourceContext) {
     const { storage, before = [] } = this.#context = context;
@@ -76,20 +80,49 @@ export class MountPoint {
   }
 
   /**
-   * Kills the writers underneath the mount, which an administrator has started between an unmount
-   * and a mount. In an orderly stop, they could save their state over the group's files. In
-   * maintenance mode, they are only described.
+   * Kills the stray copies underneath the mount, which an administrator has started between an
+   * unmount and a mount. In an orderly stop, they could save their state over the group's files. In
+   * maintenance mode, they are only described. Other writers are reported as hidden files.
+   *
+   * @param running the group's resources, if all of them run on an undisturbed mount. Otherwise a
+   * copy cannot be told from another writer, so every writer counts, as it does before a mount.
    */
-  async endCoveredWriters(): Promise<string | null> {
+  async endCoveredWriters(running: readonly ResourceConfig[] | null): Promise<string | null> {
     const mount = (await mountTable()).findLast(({ path }) => path === this.#path);
     if (mount === undefined || this.#outer.length > 0) return null;
     const found = await unmanaged(await coveredWriters(mount));
-    if (found.length === 0) return null;
-    if (this.#context.inMaintenance?.()) return this.#describe(found);
-    for (const each of found) killProcess(each, "SIGKILL");
-    this.#report(`killed ${nameUsers(found)}, which used the files that ${this.#path} hides`);
-    this.hiddenFiles?.add(`hides the files that ${nameUsers(found)} had open`);
-    return null;
+    const copies = running === null ? found : await this.#copiesAmong(found, running);
+    const isHeld = this.#context.inMaintenance?.() ?? false;
+    const killed = isHeld ? [] : copies.filter((each) => killProcess(each, "SIGKILL"));
+    if (killed.length > 0) {
+      this.#report(`killed ${nameUsers(killed)}, which used the files that ${this.#path} hides`);
+      this.hiddenFiles?.add(`hides the files that ${nameUsers(killed)} had open`);
+    }
+    this.#reportBystanders(found.filter((each) => !copies.includes(each)));
+    return isHeld && copies.length > 0 ? this.#describe(copies) : null;
+  }
+
+  async #copiesAmong(
+    writers: readonly FileUser[],
+    resources: readonly ResourceConfig[],
+  ): Promise<FileUser[]> {
+    if (writers.length === 0) return [];
+    const programs = await servicePrograms(resources, this.#context.instance);
+    const copies = [];
+    for (const each of writers) {
+      // In maintenance mode, a server may have replaced the service whose status reports it.
+      const mayServe = this.#context.inMaintenance?.() && await isServer(each.pid);
+      if (mayServe || programs.has(await programRunBy(each.pid))) copies.push(each);
+    }
+    return copies;
+  }
+
+  #reportBystanders(writers: readonly FileUser[]): void {
+    const isNew = ({ pid }: FileUser) => !this.#bystanders.some((each) => each.pid === pid);
+    if (writers.some(isNew) || writers.length > 0 && this.hiddenFiles?.report === null) {
+      this.hiddenFiles?.add(`hides files that are in use by ${nameUsers(writers)}`);
+    }
+    this.#bystanders = writers;
   }
 
   #report(text: string): void {

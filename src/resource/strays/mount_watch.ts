@@ -114,7 +114,11 @@ export class MountWatch {
   async #examine(kind: ResourceKind, mount: WatchedMount): Promise<void> {
     if (!mount.isPlaced || !mount.fault && !this.#ports.inMaintenance()) return;
     const { signal } = this.#checks;
-    const strays = await kind.mountPoint?.endCoveredWriters().catch(() => mount.fault);
+    const configs = this.#ports.members().map(({ config }) => config);
+    const isSteady = !mount.fault && configs.every((_, index) => this.#ports.isRunning(index));
+    const strays = await kind.mountPoint?.endCoveredWriters(isSteady ? configs : null).catch(() =>
+      mount.fault
+    );
     if (signal.aborted) return;
     if (strays) mount.lose(strays);
     else mount.trust();

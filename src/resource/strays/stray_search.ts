@@ -106,12 +106,19 @@ export class StraySearch {
     return state === "running" && (this.#isLocal.get(kind) ?? config.kind !== "command");
   }
 
-  /** Updates `found` on the active node, where a copy can work underneath a mount. Never rejects. */
-  async searchUnderMounts(): Promise<void> {
+  /**
+   * Updates `found` on the active node, where a copy can work underneath a mount. Never rejects.
+   *
+   * @param isSteady whether all resources run, and no administrator has just been in control of them
+   */
+  async searchUnderMounts(isSteady: boolean): Promise<void> {
+    const running = isSteady ? this.#members().map(({ config }) => config) : null;
     const { signal } = this.#search = new AbortController();
     const errors: string[] = [];
     const found = await Promise.all(
-      this.#members().map((it) => it.kind.mountPoint?.endCoveredWriters().catch(into(errors, it))),
+      this.#members().map((it) =>
+        it.kind.mountPoint?.endCoveredWriters(running).catch(into(errors, it))
+      ),
     );
     if (signal.aborted) return;
     this.#count(errors);
