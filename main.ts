@@ -14,14 +14,14 @@ if ("WorkerGlobalScope" in globalThis) {
   await import("./src/demo/service_main.ts");
 } else if (Deno.args[0] === "--demo-part") {
   await import("./src/demo/interactive/parts_main.ts");
+} else if (Deno.args.join(" ") === "--job copy") {
+  await (await import("./src/backup/jobs/agent_job.ts")).serveCopy();
+} else if (Deno.args.join(" ") === "--job inspection") {
+  await (await import("./src/admin/host_checks/inspection.ts")).serveInspection();
+} else if (Deno.args.join(" ") === "--job rehearsal") {
+  await (await import("./src/admin/rehearsal/job.ts")).serveRehearsal();
 } else if (Deno.args.join(" ") === "--inspect-host") {
-  // The agent runs this periodically, and loading the command line would cost more than the checks.
-  const { answerInspection } = await import("./src/admin/host_checks/inspection.ts");
-  const { printLine } = await import("./src/cli/base/output.ts");
-  printLine(await answerInspection());
-  Deno.exit(0);
-} else if (Deno.args.join(" ") === "rehearse --role job") {
-  await (await import("./src/admin/rehearsal/job.ts")).runJob();
+  await (await import("./src/admin/host_checks/inspection.ts")).answerOlderAgent();
 } else if (Deno.args.join(" ") === "rehearse --role services") {
   await (await import("./src/admin/rehearsal/services.ts")).runServices();
 } else {

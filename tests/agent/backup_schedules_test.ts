@@ -1,7 +1,6 @@
 /** Tests how the agent supervises its backup commands. A script takes the place of the command. */
 import assert from "node:assert/strict";
 import { cancelBackups, type CancelParts } from "../../src/backup/schedule/backup_cancel.ts";
-import { EXIT_BUSY, EXIT_WRONG_KEY } from "../../src/backup/schedule/backup_record.ts";
 import { BackupSchedule, type ScheduleParts } from "../../src/backup/schedule/backup_schedule.ts";
 import { runCopy } from "../../src/backup/schedule/copy_command.ts";
 import { RepositoryWatch } from "../../src/backup/schedule/repository_watch.ts";
@@ -15,6 +14,7 @@ import { lives, never } from "../resource/fixtures.ts";
 import { until } from "../wait.ts";
 
 const HANGS = "exec sleep 100";
+const ends = (outcome: string) => `echo '{"result":{"outcome":"${outcome}","text":""}}'`;
 const EVERY = 100;
 const RESTORE_TEST = { every: EVERY, timeout: 60_000 } as RestoreTestSettings;
 
@@ -99,16 +99,27 @@ withCommand("a cancellation pauses the schedule although the peer is down", HANG
   await until("the schedule resumes", () => node.runs.length === 2);
 });
 
-withCommand("a locked repository is retried quietly", once(`exit ${EXIT_BUSY}`), async (node) => {
+withCommand("a locked repository is retried quietly", once(ends("busy")), async (node) => {
   const schedule = node.own(new BackupSchedule(node.parts));
   await until("the backup is retried", () => node.runs.length === 2);
   assert.deepEqual([schedule.status!.failure, node.rules], [undefined, []]);
 });
 
+const orderOf = ({ config }: Node) =>
+  ({ config, node: "a", volume: "data", task: "backup", patience: 1000 }) as const;
+
 withCommand("a backup that shows no progress is killed", HANGS, async (node) => {
-  const result = await runCopy({ ...node.parts, config: node.config, patience: 1000 }, never());
-  assert.deepEqual(result, { code: "hung", text: "there was no progress for 1 s" });
+  const result = await runCopy(orderOf(node), never());
+  assert.deepEqual(result, { outcome: "hung", text: "there was no progress for 1 s" });
   await until("the backup has ended", () => !node.runs.some(lives));
+});
+
+const VERIFIES = `echo '{"progress":"verifying"}'; sleep 4; ${ends("done")}`;
+
+withCommand("a verification may be silent for longer", VERIFIES, async (node) => {
+  // Breaks when the verification of a large repository is killed as hung.
+  const result = await runCopy({ ...orderOf(node), patience: 3000 }, never());
+  assert.equal(result.outcome, "done");
 });
 
 withCommand(
@@ -126,7 +137,7 @@ withCommand(
   },
 );
 
-const NEEDS_KEY = `test -e key || exit ${EXIT_WRONG_KEY}`;
+const NEEDS_KEY = `if test -e key; then ${ends("done")}; else ${ends("wrong-key")}; fi`;
 
 withCommand("a missing backup key is reported until it is installed", NEEDS_KEY, async (node) => {
   const watch = node.own(new RepositoryWatch(node.parts, `${node.dir}/key`));

@@ -63,11 +63,20 @@ Deno.test("a finding needs two inspections, and a failed inspection does not end
 
 Deno.test("an inspection that fails, hangs or prints nonsense has no findings but a reason", async () => {
   const order = { file: "", text: "", node: "a", paths: { state: "", runtime: "" } };
-  const run = (script: string, ms?: number) => new Inspector(["sh", "-c", script], ms).run(order);
-  assert.match(String(await run("exec sleep 600", 50)), /did not finish/);
+  const [program, { execPath }] = [Deno.makeTempFileSync(), Deno];
+  using cleanup = new DisposableStack();
+  cleanup.defer(() => Deno.removeSync(program));
+  cleanup.defer(() => void (Deno.execPath = execPath));
+  Deno.execPath = () => program;
+  const run = (script: string, inspector = new Inspector()) => {
+    Deno.writeTextFileSync(program, `#!/bin/sh\n${script}\n`, { mode: 0o755 });
+    return inspector.run(order);
+  };
+  assert.match(String(await run("exec sleep 600", new Inspector(50))), /did not finish/);
   assert.match(String(await run("echo broken >&2; exit 3")), /code 3: broken/);
+  assert.equal(typeof await run("echo nonsense"), "string");
   assert.equal(typeof await run("true"), "string");
-  assert.deepEqual(await run("echo '[]'"), []);
+  assert.deepEqual(await run(`echo '{"result":[]}'`), []);
 });
 
 Deno.test("many findings take few places, whose names change with every finding", () => {

@@ -1,6 +1,6 @@
 /** `bascule backup check` when the agent, which holds the cluster's memory, stops answering. */
 import assert from "node:assert/strict";
-import { BackupRecordFile, BY_AGENT, newestCopy } from "../../src/backup/schedule/backup_record.ts";
+import { BackupRecordFile, newestCopy } from "../../src/backup/schedule/backup_record.ts";
 import { selfCommand } from "../../src/os/process/self.ts";
 import { SOCKET } from "../../src/api/client.ts";
 import { BackupReceiver } from "../../src/backup/receiver.ts";
@@ -28,7 +28,8 @@ function nodeIn(dir: string) {
     backup.to = "${dir}/vault"`;
   const loaded = configOf(text);
   Deno.writeTextFileSync(`${dir}/config`, text);
-  Deno.writeTextFileSync(`${dir}/loaded`, JSON.stringify(loaded));
+  const order = { config: loaded, node: "a", volume: "data", task: "check" };
+  Deno.writeTextFileSync(`${dir}/order`, `${JSON.stringify(order)}\n`);
   Deno.mkdirSync(`${dir}/vault`);
   const options = {
     config: `${dir}/config`,
@@ -78,5 +79,7 @@ testWhere("true", "the agent's check fails if it could not ask the agent", async
   const program = selfCommand(import.meta.resolve("../../main.ts")).join(" ");
   const check = `${program} backup check data -c config --node a`;
   assert.match(await sh(dir, `${check} 2>&1`), /^warning: missing or foreign/);
-  assert.match(await sh(dir, `! ${BY_AGENT}=1 ${check} <loaded 2>&1`), /agent/);
+  const { result } = JSON.parse(await sh(dir, `${program} --job copy <order`));
+  assert.equal(result.outcome, "failed");
+  assert.match(result.text, /agent/);
 });

@@ -96,6 +96,8 @@ async function install(machine: Machine): Promise<void> {
 }
 
 async function start(cluster: Cluster, alpha: Machine, beta: Machine): Promise<void> {
+  const [built, installed] = [beta.node.executable, `${cluster.network.directory}/bascule`];
+  await Deno.copyFile(built, beta.node.executable = installed);
   await Promise.all([alpha, beta].map(install));
   await on(
     alpha,
@@ -109,6 +111,9 @@ async function start(cluster: Cluster, alpha: Machine, beta: Machine): Promise<v
   await Promise.all([alpha.start(), beta.start()]);
   await until("alpha runs the group", () => runs(alpha));
   await until("beta is in sync", async () => (await beta.ask())?.health?.failover[0]?.ready);
+  // Breaks when a rehearsal needs the file that an upgrade has replaced under the running agent.
+  await Deno.remove(installed);
+  await Deno.symlink(built, installed);
   await on(alpha, "touch /srv/current; sync -f /srv");
 }
 
@@ -183,7 +188,7 @@ async function killJob(beta: Machine): Promise<void> {
   // Another test may reuse the device, which then has a new sequence number.
   const sequence = () => Deno.readTextFile(`${device}/diskseq`).catch(() => "");
   const before = await sequence();
-  await on(beta, "kill -9 $(pgrep -P $(systemctl show -P MainPID bascule) -f 'role job')");
+  await on(beta, "kill -9 $(pgrep -P $(systemctl show -P MainPID bascule) -f 'job rehearsal')");
   await until(
     "the loop device is free",
     async () => !existsSync(`${device}/loop`) || await sequence() !== before,

@@ -1,5 +1,5 @@
 /** The checks that a running agent repeats in a child process. See `src/agent/host/inspector.ts`. */
-import { setPriority } from "node:os";
+import { accessSync, constants } from "node:fs";
 import type { InspectionOrder } from "../../agent/host/inspector.ts";
 import { whyNoTls } from "../../agent/tls/tls_library.ts";
 import { askAgent, hasSocket, statusIfRunning } from "../../api/client.ts";
@@ -15,6 +15,7 @@ import { withTimeout } from "../../os/process/timers.ts";
 import type { Finding } from "../../protocol/config_hints.ts";
 import { routineFindings } from "../../resource/host/findings.ts";
 import { providersOf } from "../../resource/preflight.ts";
+import { lowerPriority, openChannel, sendLine } from "../../resource/process/job_channel.ts";
 import { hasSystemd, showUnit, whyNoUnit } from "../../resource/systemd/systemctl.ts";
 import { ScriptArguments } from "../../status/script_arguments.ts";
 import { machineFindings } from "./check_host.ts";
@@ -24,21 +25,24 @@ type Code = "agent-cannot-start" | "host-check-failed" | "host-advice";
 
 const TIMEOUT_MS = 30_000;
 const LIMITS = { findings: 100, characters: 1000 } as const;
-const NICENESS = 10;
 
-/** Reads an order from standard input, and returns the line for the agent. */
-export async function answerInspection(): Promise<string> {
-  try {
-    setPriority(NICENESS);
-  } catch {
-    // The agent already has a lower priority.
-  }
-  return JSON.stringify(await inspect(await new Response(Deno.stdin.readable).json()));
+/** Reads the order, carries it out, and exits. */
+export async function serveInspection(): Promise<never> {
+  lowerPriority();
+  const { order, finish } = await openChannel<InspectionOrder, Finding[]>();
+  return finish(await inspect(order));
+}
+
+/** Answers an agent of version 0.4.0, which runs the installed executable instead of its own. */
+export async function answerOlderAgent(): Promise<never> {
+  lowerPriority();
+  sendLine(await inspect(await new Response(Deno.stdin.readable).json()));
+  Deno.exit(0);
 }
 
 /** Returns the findings, with the advice last. The name of a finding identifies its check. */
 export async function inspect(order: InspectionOrder): Promise<Finding[]> {
-  const { file, text, paths, service } = order;
+  const { file, text, paths, service, program } = order;
   const loaded = loadText(text, file, paths);
   const config = loaded.config ?? refuseFile(file, loaded.problems);
   const node = nodeNamed(config.nodes, order.node);
@@ -57,6 +61,7 @@ export async function inspect(order: InspectionOrder): Promise<Finding[]> {
     ...named("agent-cannot-start", "files", [
       ...texts(trust, "error"),
       whyNoTls(config, node.name),
+      program === undefined ? null : whyNotExecutable(program),
     ]),
     ...named("agent-cannot-start", "service", [await whyNotAtBoot(service)]),
     ...named("host-check-failed", "machine", await machineFindings(config, node)),
@@ -111,6 +116,15 @@ async function groupFindings(config: Config, node: string): Promise<Finding[]> {
     }
   }
   return found;
+}
+
+function whyNotExecutable(program: string): string | null {
+  try {
+    accessSync(program, constants.X_OK);
+    return null;
+  } catch {
+    return `${program} is missing or is not executable. Install bascule again`;
+  }
 }
 
 /** The reason why the next boot would not start the agent's service, or null. */

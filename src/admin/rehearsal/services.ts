@@ -1,10 +1,6 @@
 /** Starts, checks and stops the resources of a group inside the sandbox. */
 import { requestEndpoint } from "../../agent/endpoints/request.ts";
-import {
-  type RehearsalMessage,
-  type RehearsalOrder,
-  sendMessage,
-} from "../../agent/rehearsal/rehearsal_process.ts";
+import type { RehearsalOrder } from "../../agent/rehearsal/rehearsal_process.ts";
 import { causeLines } from "../../base/cause_lines.ts";
 import { errorMessage } from "../../base/errors.ts";
 import { formatSeconds } from "../../base/format.ts";
@@ -16,6 +12,7 @@ import { runningMs, watchPauses } from "../../os/process/running_time.ts";
 import { pause, withTimeout } from "../../os/process/timers.ts";
 import type { Member } from "../../resource/kind.ts";
 import { maskSecrets } from "../../resource/output_secrets.ts";
+import { sendLine } from "../../resource/process/job_channel.ts";
 import { createResource } from "../../resource/runner/resource.ts";
 import { gatedUnitOf, setPermit } from "../../resource/systemd/start_gate.ts";
 import { hasSystemd, showParts, showUnit, systemctl } from "../../resource/systemd/systemctl.ts";
@@ -32,6 +29,9 @@ export interface ServiceOrder extends Pick<RehearsalOrder, "node" | "group" | "p
   readonly mark: string;
 }
 
+/** One line of the output of the process in the sandbox. */
+export type ServiceMessage = { readonly step: string } | RehearsalResult;
+
 /** Timeouts are multiplied by this, because the view of a volume is slower than the volume. */
 const SLOWER = 2;
 /** Milliseconds. A service that exits just after its start must do so before its health check. */
@@ -43,7 +43,7 @@ const ADDRESS_LIFETIME = 86_400;
 /** Carries out the order, and exits. Outside a sandbox there is no order, so nothing is changed. */
 export async function runServices(): Promise<never> {
   const order: ServiceOrder = JSON.parse(Deno.readTextFileSync(`${INSIDE}/order`));
-  const send = (message: RehearsalMessage) => sendMessage(message, order.mark);
+  const send = (message: ServiceMessage) => sendLine(message, order.mark);
   using _pauses = watchPauses();
   try {
     Deno.env.set("PATH", order.path);

@@ -15,7 +15,6 @@ import { mountTable } from "../../os/disk/mount_table.ts";
 import { cgroupNameOf } from "../../os/process/cgroup.ts";
 import { isInContainer } from "../../os/process/container.ts";
 import { runningMs } from "../../os/process/running_time.ts";
-import { selfCommand } from "../../os/process/self.ts";
 import type { Finding } from "../../protocol/config_hints.ts";
 import type { StartConfig } from "../../revisions/running_config.ts";
 import { digestOf } from "../../status/notify/ledger.ts";
@@ -49,7 +48,7 @@ export class HostWatch {
   readonly #record = new InspectionRecord(this.#interval, runningMs());
   readonly #space = new SpaceWatch();
   readonly #conflicts: ConflictWatch;
-  readonly #inspector: Inspector;
+  readonly #inspector = new Inspector();
   readonly #file: LazyFile;
   #roundAt = runningMs() + this.#interval / ROUNDS_PER_INTERVAL;
   #ofRound: Finding[] = [];
@@ -63,7 +62,6 @@ export class HostWatch {
     this.#parts = parts;
     this.#inspected = parts.configs.running;
     this.#conflicts = new ConflictWatch((resource) => otherHolders(resource, parts.node));
-    this.#inspector = new Inspector([parts.program, ...selfCommand().slice(1), "--inspect-host"]);
     const path = `${this.#inspected.config.paths.state}/inspection.json`;
     this.#file = new LazyFile(path);
     // Without the file, the next inspections find the same again.
@@ -119,10 +117,11 @@ export class HostWatch {
   }
 
   async #inspect(): Promise<void> {
-    const { node, configs } = this.#parts;
+    const { node, program, configs } = this.#parts;
     const { text, config: { file, paths } } = this.#inspected = configs.running;
     [this.#isInspecting, this.#isWanted] = [true, false];
-    const result = await this.#inspector.run({ file, text, paths, node, service: this.#service });
+    const service = this.#service;
+    const result = await this.#inspector.run({ file, text, paths, node, service, program });
     this.#isInspecting = false;
     if (this.#isClosed) return;
     const before = JSON.stringify(this.#record.findings);

@@ -2,20 +2,17 @@
  * Repeats the checks of `bascule check --host` in a child process, which may block on any file system
  * without harm. `src/admin/host_checks/inspection.ts` is the other end.
  */
-import { errorMessage } from "../../base/errors.ts";
 import type { PathsConfig } from "../../config/types.ts";
-import { waitAtMost } from "../../os/process/timers.ts";
 import type { Finding } from "../../protocol/config_hints.ts";
-import { Child } from "../../resource/process/child.ts";
+import { runJob } from "../../resource/process/job.ts";
 import { finding } from "../../wire/fault_shapes.ts";
 import { list } from "../../wire/shape.ts";
 
 const TIMEOUT_MS = 120_000;
-const KILL_MS = 20_000;
 /** A changed result is checked again after this share of the interval. */
 const SOON = 0.1;
 
-/** The input of the child. After an upgrade, the child has a newer version than the agent. */
+/** The order of the job. An agent of version 0.4.0 sends it to the installed executable too. */
 export interface InspectionOrder {
   readonly file: string;
   /** The running configuration. */
@@ -24,9 +21,11 @@ export interface InspectionOrder {
   readonly node: string;
   /** The agent's systemd unit or OpenRC service. */
   readonly service?: string | undefined;
+  /** The path of the executable that the next start would run. */
+  readonly program?: string;
 }
 
-/** Parses the output of the child. The value of a finding is the group whose start would be refused. */
+/** Parses stored findings. The value of a finding is the group whose start would be refused. */
 export function parseFindings(text: string): readonly Finding[] {
   return list(finding)(JSON.parse(text), "findings");
 }
@@ -69,40 +68,28 @@ export class InspectionRecord {
 
 /** Runs at most one child at a time, even if the kernel cannot kill it. */
 export class Inspector {
-  #child: Child | undefined;
+  readonly #closing = new AbortController();
+  #isHung = false;
 
-  constructor(
-    private readonly command: readonly string[],
-    private readonly timeoutMs = TIMEOUT_MS,
-  ) {}
+  constructor(private readonly timeout = TIMEOUT_MS) {}
 
   /** Resolves to the findings, or to the reason for a failure. */
   async run(order: InspectionOrder): Promise<readonly Finding[] | string> {
-    const hung = `the checks did not finish within ${this.timeoutMs / 1000} s. Look for a file ` +
+    const { timeout } = this;
+    const hung = `the checks did not finish within ${timeout / 1000} s. Look for a file ` +
       "system or a daemon that does not respond";
-    if (this.#child !== undefined) return hung;
-    try {
-      const lines = { stdout: "", stderr: "" };
-      const child = this.#child = await Child.spawn({
-        command: this.command,
-        environment: {},
-        input: JSON.stringify(order),
-        longestLine: 1 << 20,
-        onLine: (line, from) => lines[from] ||= line,
-      });
-      const exited = child.exited.finally(() => this.#child = undefined);
-      const result = await waitAtMost(this.timeoutMs, child.drained().then(() => exited));
-      if (result?.code === 0) return parseFindings(lines.stdout);
-      this.close();
-      await waitAtMost(KILL_MS, Promise.all([exited, child.drained()]));
-      return result ? `the inspection ${result.text}: ${lines.stderr.slice(0, 400)}` : hung;
-    } catch (error) {
-      return errorMessage(error);
-    }
+    if (this.#isHung) return hung;
+    const { signal } = this.#closing;
+    const end = await runJob<Finding[]>("inspection", order, { timeout, signal });
+    if (end.how === "finished") return end.result;
+    if ("reason" in end) return `the inspection ${end.reason.slice(0, 400)}`;
+    this.#isHung = true;
+    void end.gone.then(() => this.#isHung = false);
+    return hung;
   }
 
   /** Kills a running inspection, without waiting for it. */
   close(): void {
-    this.#child?.signal("SIGKILL");
+    this.#closing.abort();
   }
 }

@@ -29,6 +29,14 @@ echo; read -r mounted
 exec </dev/null >&2
 exec unshare --pid --kill-child --mount-proc --propagation slave sh -ec "$0" sh "$@"`;
 
+/** The descriptor that keeps the executable of this process open, for {@linkcode OWN_EXECUTABLE}. */
+const EXECUTABLE_FD = 7;
+/**
+ * With `passesExecutable`, a command can run this path in any root directory, even if an upgrade has
+ * replaced the file since this process started.
+ */
+export const OWN_EXECUTABLE = `/proc/self/fd/${EXECUTABLE_FD}`;
+
 /** The shell commands for one type of file system. */
 export interface FileSystem {
   readonly mount?: string;
@@ -79,6 +87,8 @@ export interface Trial {
   readonly environment: Readonly<Record<string, string>>;
   readonly onLine: (line: string) => void;
   readonly longestLine?: number;
+  /** Whether the command needs {@linkcode OWN_EXECUTABLE}. */
+  readonly passesExecutable?: boolean;
   /** Kills all processes of the check. */
   readonly signal: AbortSignal;
 }
@@ -101,8 +111,9 @@ export async function runTrial(
   await using open = new AsyncDisposableStack();
   const files = images.map(({ view }) => open.use(new FuseFile(view)));
   const enclosed = "--pdeathsig KILL unshare --mount --propagation slave sh -ec".split(" ");
+  const first = trial.passesExecutable ? `exec ${EXECUTABLE_FD}</proc/$PPID/exe\n` : "";
   const child = spawnOrdinary("setpriv", {
-    args: [...enclosed, ENCLOSURE, script, ...command ?? []],
+    args: [...enclosed, first + ENCLOSURE, script, ...command ?? []],
     env: {
       ...environment,
       PATH: `${Deno.env.get("PATH") ?? "/usr/bin:/bin"}:/usr/sbin:/sbin`,

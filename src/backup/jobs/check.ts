@@ -1,5 +1,4 @@
 /** Checks that this node can use the configured repository. */
-import { BY_AGENT, EXIT_WRONG_KEY } from "../schedule/backup_record.ts";
 import { KeyError } from "../patch.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { readKey } from "../secrets.ts";
@@ -8,13 +7,14 @@ import { NoIdentityError } from "./memory.ts";
 import { requireOwn, requireUnused } from "./ownership.ts";
 import { type PlaceOptions, settingsOf, withRepository } from "./place.ts";
 
+/** The key file cannot be read, or its key does not fit the repository. */
+export class WrongKeyError extends CommandError {}
+
 /** Throws unless the repository can be opened with the key, and belongs to the cluster. */
-export async function checkRepository(given: PlaceOptions): Promise<number> {
-  const loaded = Deno.env.has(BY_AGENT) && await new Response(Deno.stdin.readable).json();
-  const options = { ...given, ...(loaded && { loaded }) };
+export async function checkRepository(options: PlaceOptions): Promise<number> {
+  const isScheduled = options.schedule !== undefined;
   const { to, keyFile } = settingsOf(options);
-  const wrongKey = ({ message }: Error) =>
-    new CommandError(message, loaded ? EXIT_WRONG_KEY : EXIT.failed);
+  const wrongKey = ({ message }: Error) => new WrongKeyError(message);
   try {
     if (keyFile !== undefined) readKey(keyFile);
   } catch (error) {
@@ -22,7 +22,7 @@ export async function checkRepository(given: PlaceOptions): Promise<number> {
   }
   // The key must be testable before a cluster exists. An agent must repeat its check soon.
   const unlessUnknown = (error: Error) => {
-    if (loaded || !(error instanceof NoIdentityError)) throw error;
+    if (isScheduled || !(error instanceof NoIdentityError)) throw error;
     options.terminal.printError(
       `warning: missing or foreign backups may not have been detected: ${error.message}`,
     );
@@ -32,12 +32,14 @@ export async function checkRepository(given: PlaceOptions): Promise<number> {
     const known = await requireOwn(options, repository).catch(unlessUnknown);
     if (known?.unasked) unlessUnknown(known.unasked);
     // The failure makes the agent repeat the check soon.
-    if (loaded && known?.unrecorded) throw new CommandError(known.unrecorded);
-    if (!loaded) await reportOldVersions(repository, options.terminal);
+    if (isScheduled && known?.unrecorded) throw new CommandError(known.unrecorded);
+    if (!isScheduled) await reportOldVersions(repository, options.terminal);
   }).catch((error) => {
     throw error.cause instanceof KeyError ? wrongKey(error) : error;
   });
   const key = keyFile === undefined ? "No key is configured" : `The key in ${keyFile} fits`;
-  options.terminal.printLine(`volume ${given.volume}: the repository ${to} can be opened. ${key}`);
+  options.terminal.printLine(
+    `volume ${options.volume}: the repository ${to} can be opened. ${key}`,
+  );
   return EXIT.done;
 }

@@ -38,6 +38,13 @@ export type PlaceOptions = ConfigSelection & Interactive & {
   readonly credentialsFile?: string | undefined;
   readonly ifDue?: boolean;
   readonly noLock?: boolean;
+  /** Present if the agent has started this process. */
+  readonly schedule?: {
+    /** Announces a verification, so that the agent does not take the silence for a hang. */
+    readonly verifying: () => void;
+    /** Reports a failure, and exits at once. */
+    readonly fail: (text: string) => never;
+  };
   /** Called if the repository does not exist, and before it is created. */
   readonly ifAbsent?: () => Promise<void>;
 };

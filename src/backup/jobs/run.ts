@@ -1,6 +1,6 @@
 /** Makes the backups of one or several volumes from new snapshots on this node. */
 import { randomBytes } from "node:crypto";
-import { BackupRecordFile, EXIT_BUSY, newestCopy, VERIFYING } from "../schedule/backup_record.ts";
+import { BackupRecordFile, EXIT_BUSY, newestCopy } from "../schedule/backup_record.ts";
 import { claimVerification } from "../schedule/verify_times.ts";
 import { lastOwn, placeInSeries, suspectIds } from "../series.ts";
 import { aboutVolume } from "../../base/phrases.ts";
@@ -54,7 +54,7 @@ export async function runBackup(options: RunOptions): Promise<number> {
   const names = ifDue && !group
     ? scheduledSet(subject.config, volume, "backup")
     : namesOf(selectMembers(subject, "backup", options));
-  allowCancel(subject, names, options.terminal);
+  allowCancel(subject, names, options);
   let hasBegun = false;
   try {
     await backUpAll(options, names, () => hasBegun = true);
@@ -143,7 +143,8 @@ async function prepare(
   }
   // The verification comes first, so that the new backup does not refer to damaged objects.
   if (ifDue && await claimVerification(settingsInFile(subject) ?? settings, record, Date.now())) {
-    options.terminal.printError(aboutVolume(volume, VERIFYING));
+    options.terminal.printError(aboutVolume(volume, "verifying the repository"));
+    options.schedule?.verifying();
     await record.update({ damaged: (await repository.verify()).damaged, verifiedAt: Date.now() });
   }
   // A new series is compared with the last backup, so that they share their common data.

@@ -1,7 +1,6 @@
 /** The part of `backup run` and `offsite run` that cooperates with the agent's schedule. */
 import { askStatus } from "../../api/client.ts";
 import { openAges, present } from "../schedule/age_file.ts";
-import { BY_AGENT } from "../schedule/backup_record.ts";
 import { registerRun } from "../schedule/backup_runs.ts";
 import { intervalAfter } from "../schedule/copy_times.ts";
 import { errorMessage } from "../../base/errors.ts";
@@ -17,14 +16,12 @@ import type { PlaceOptions } from "./place.ts";
 /** The interval for polling the agent, in milliseconds, and the limit on unanswered polls. */
 const WATCH = { interval: 5000, rounds: 6 } as const;
 
-/** Runs a command that makes a copy. The agent's own runs use its configuration, not the file. */
+/** Runs a command that makes a copy, for as long as the agent responds. */
 export async function supervised<Options extends PlaceOptions>(
   options: Options,
   work: (options: Options) => Promise<number>,
 ): Promise<number> {
-  const loaded = Deno.env.has(BY_AGENT)
-    ? await new Response(Deno.stdin.readable).json()
-    : openConfig(options);
+  const loaded = openConfig(options);
   using cleanup = new DisposableStack();
   cleanup.defer(watchAgent(loaded.paths.runtime, options));
   return await work({ ...options, loaded });
@@ -34,17 +31,15 @@ export async function supervised<Options extends PlaceOptions>(
 export function allowCancel(
   { config, volume: { name } }: Subject,
   volumes: readonly string[],
-  terminal: Terminal,
+  options: PlaceOptions,
 ): void {
   try {
-    registerRun(config.paths.runtime, volumes, () => {
-      terminal.printError(`volume ${name}: the backup was cancelled`);
-      Deno.exit(EXIT.failed);
-    });
+    const cancelled = () => exitWith(`volume ${name}: the backup was cancelled`, options);
+    registerRun(config.paths.runtime, volumes, cancelled);
   } catch (error) {
     // A missing runtime directory means that no agent is running. The backup reports that later.
     if (error instanceof Deno.errors.NotFound) return;
-    terminal.printError(
+    options.terminal.printError(
       `warning: "bascule backup cancel" cannot end this backup: ${errorMessage(error)}`,
     );
   }
@@ -54,18 +49,22 @@ export function allowCancel(
  * Exits the process if the agent stops responding, so that the destination's lock is released for
  * the other node. Returns a function that stops watching.
  */
-function watchAgent(runtime: string, { volume, terminal }: PlaceOptions): () => void {
+function watchAgent(runtime: string, options: PlaceOptions): () => void {
   let silentRounds = 0;
   const timer = setInterval(() => {
     if (silentRounds++ === WATCH.rounds) {
-      terminal.printError(
-        `volume ${volume}: the copy was abandoned, because the agent does not respond`,
-      );
-      Deno.exit(EXIT.failed);
+      const text = "the copy was abandoned, because the agent does not respond";
+      exitWith(`volume ${options.volume}: ${text}`, options);
     }
     askStatus(runtime).then(() => silentRounds = 0, () => {});
   }, WATCH.interval);
   return () => clearInterval(timer);
+}
+
+function exitWith(text: string, { schedule, terminal }: PlaceOptions): never {
+  schedule?.fail(text);
+  terminal.printError(text);
+  Deno.exit(EXIT.failed);
 }
 
 /** Whether the copy made from this snapshot is recent enough that no new copy is due. */

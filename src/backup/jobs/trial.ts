@@ -1,5 +1,5 @@
 /** Tests whether a backup can be restored. */
-import { BY_AGENT, EXIT_BUSY } from "../schedule/backup_record.ts";
+import { EXIT_BUSY } from "../schedule/backup_record.ts";
 import { ofHistory, RestoreRecordFile } from "../schedule/restore_record.ts";
 import { obstacleTo } from "../attach/attachment.ts";
 import { fileSystemOf, runTrial, type TrialImage, withTimeLimit } from "../attach/trial.ts";
@@ -42,10 +42,7 @@ class Untestable extends CommandError {}
 
 /** Runs a restore test, and records its result for the agent. */
 export async function testBackup(options: Options): Promise<number> {
-  const loaded = Deno.env.has(BY_AGENT) && await new Response(Deno.stdin.readable).json();
-  // Clear the variable, so that the user's test command does not inherit it if it runs bascule.
-  Deno.env.delete(BY_AGENT);
-  await testAndRecord({ ...options, ...(loaded && { loaded }) });
+  await testAndRecord(options);
   return EXIT.done;
 }
 
@@ -60,7 +57,7 @@ async function testAndRecord(options: Options): Promise<void> {
     // An empty repository is a failure only if it is known to have had a backup.
     const { passedAt } = ofHistory(await file?.read() ?? {}, history);
     if (error.cause instanceof NoBackupError && passedAt === undefined) {
-      throw new CommandError(error.message, options.loaded ? EXIT_BUSY : EXIT.failed);
+      throw new CommandError(error.message, options.schedule ? EXIT_BUSY : EXIT.failed);
     }
     if (!(error instanceof Untestable) && error.exitCode !== EXIT.usage) {
       await file?.failed(withoutVolume(volume, error.message)).catch(() => {});
@@ -83,7 +80,7 @@ async function localHistory(options: Options): Promise<History | null> {
     if (!(error instanceof CommandError)) throw error;
   }
   const why = `no local agent knows the history of volume ${options.volume}`;
-  if (options.loaded) throw new CommandError(why, EXIT_BUSY);
+  if (options.schedule) throw new CommandError(why, EXIT_BUSY);
   options.terminal.printError(
     `warning: ${why}, so the newest backup may hold other data. No result is recorded`,
   );

@@ -5,12 +5,6 @@ import { count, list, name, object, optional, text } from "../../wire/shape.ts";
 
 /** The exit code of `run --if-due` while the destination is locked: EX_TEMPFAIL of sysexits.h. */
 export const EXIT_BUSY = 75;
-/** The exit code by which `check` tells the agent that the key is unusable: EX_NOPERM. */
-export const EXIT_WRONG_KEY = 77;
-/** With this environment variable, `run` reads the agent's configuration from standard input. */
-export const BY_AGENT = "BASCULE_SCHEDULED_RUN";
-/** `run` prints this before a verification, so that the agent does not take the silence for a hang. */
-export const VERIFYING = "verifying the repository";
 
 const shape = object({
   /** When the snapshot of the newest backup was taken. Times are milliseconds since 1970. */

@@ -1,7 +1,7 @@
 /**
- * Runs `bascule backup run --if-due` or `bascule offsite run --if-due` for one volume, while that is
- * this node's duty. The nodes need no agreement, because the destination has a lock and shows whether
- * a copy is due. All intervals are measured with the time since boot.
+ * Does the work of `bascule backup run --if-due` or `bascule offsite run --if-due` for one volume, while
+ * that is this node's duty. The nodes need no agreement, because the destination has a lock and shows
+ * whether a copy is due. All intervals are measured with the time since boot.
  */
 import { standsIn } from "../../wire/copy_origin.ts";
 import type { LogEvent } from "../../protocol/messages.ts";
@@ -10,7 +10,7 @@ import type { CopyKind } from "../../snapshot/names.ts";
 import { formatDuration } from "../../base/format.ts";
 import type { BackupStatus } from "../../status/backup_status.ts";
 import type { VolumeReport } from "../../volume/types.ts";
-import { type BackupRecord, BackupRecordFile, EXIT_BUSY } from "./backup_record.ts";
+import { type BackupRecord, BackupRecordFile } from "./backup_record.ts";
 import { runCopy } from "./copy_command.ts";
 import { dutyOf } from "./copy_duty.ts";
 import { intervalAfter, pauseAfter } from "./copy_times.ts";
@@ -195,31 +195,31 @@ export class BackupSchedule {
     const { context: { config }, kind, node, volume, every, note } = this.parts;
     const [before, patience] = [this.#failure, this.#patience];
     const { signal } = this.#attempt = new AbortController();
-    const { code, text } = await runCopy(
-      { config, node, volume, kind, patience },
+    const { outcome, text } = await runCopy(
+      { config, node, volume, task: kind, patience },
       signal,
     );
     if (signal.aborted) return;
     await this.#readRecord();
     // The other node may still be copying. If the lock lasts, the copy is reported as overdue.
-    if (code === EXIT_BUSY) {
+    if (outcome === "busy") {
       return void (this.#retryAt = boottimeMs() + Math.min(every, BUSY_RETRY));
     }
     // A step that is only slow must finish eventually.
-    if (code === "hung") this.#patience = Math.min(2 * patience, 100 * STALL_TIMEOUT_MS.most);
-    if (code !== 0) {
+    if (outcome === "hung") this.#patience = Math.min(2 * patience, 100 * STALL_TIMEOUT_MS.most);
+    if (outcome !== "done") {
       const delay = Math.min(every, before === null ? FIRST_RETRY : 2 * before.delay);
       this.#failure = { why: text, delay };
       // The hung attempt has kept the active node out of the destination. That node must get its
       // turn first, because the next attempt may hold the lock for twice as long.
-      const yields = code === "hung" && this.parts.report()?.role === "Secondary";
+      const yields = outcome === "hung" && this.parts.report()?.role === "Secondary";
       const turn = yields ? 2 * Math.min(every, BUSY_RETRY) + INTERVAL : 0;
       this.#retryAt = boottimeMs() + Math.max(delay, turn);
     }
     // The off-site copy is updated so often that only a change of the result is logged.
     if (kind === "offsite" && before?.why === this.#failure?.why) return;
     const what = kind === "backup" ? "the backup" : "the update of the off-site copy";
-    if (code === 0) note("info", RULES[kind].done, text);
+    if (outcome === "done") note("info", RULES[kind].done, text);
     else note("warning", RULES[kind].error, `${what} on ${node} failed: ${text}`);
   }
 }

@@ -1,72 +1,54 @@
-/** Runs one scheduled `backup run` or `offsite run`, and ends it if it hangs. */
-import { withoutVolume } from "../../base/phrases.ts";
-import type { Config } from "../../config/types.ts";
-import { afterRunning } from "../../os/process/running_time.ts";
-import { systemPath } from "../../resource/process/busybox.ts";
-import { locateProgram } from "../../resource/process/program.ts";
-import { runCommand } from "../../resource/process/child.ts";
-import type { CopyKind } from "../../snapshot/names.ts";
+/** Runs one scheduled backup, off-site update, restore test or check, and ends it if it hangs. */
 import { formatDuration } from "../../base/format.ts";
-import { selfCommand } from "../../os/process/self.ts";
-import { BY_AGENT, VERIFYING } from "./backup_record.ts";
+import type { Config } from "../../config/types.ts";
+import { waitAtMost } from "../../os/process/timers.ts";
+import { runJob } from "../../resource/process/job.ts";
+import type { CopyKind } from "../../snapshot/names.ts";
 
 /** A verification shows no progress, and may take this many milliseconds. */
 const VERIFY_TIMEOUT_MS = 86_400_000;
+/** Milliseconds for a cancelled attempt to exit, which releases the destination's lock. */
+const EXIT_TIMEOUT_MS = 5000;
 
-/** One attempt. */
+/** One attempt. `src/backup/jobs/agent_job.ts` carries it out. */
 export interface CopyOrder {
+  /** The agent's configuration, which may differ from the file. */
   readonly config: Config;
   readonly node: string;
   readonly volume: string;
-  readonly kind: CopyKind;
-  /** Another subcommand than `run`, with its arguments. */
-  readonly words?: readonly string[];
-  /** The command counts as hung after this many milliseconds without a line of output. */
+  readonly task: CopyKind | "test" | "check";
+  /** The attempt counts as hung after this many milliseconds without progress. */
   readonly patience: number;
 }
 
-/** How an attempt has ended. */
+/** What an attempt reports while it runs. */
+export type CopyProgress = "working" | "verifying";
+
+/** How an attempt has ended. It is `busy` if it could not begin yet, which is not a failure. */
 export interface CopyResult {
-  readonly code: number | "hung";
+  readonly outcome: "done" | "busy" | "wrong-key" | "failed" | "hung";
   /** The result or the error, for people. */
   readonly text: string;
 }
 
-/** Never rejects, and does not wait for a hung command that the kernel cannot kill yet. */
+/** Never rejects, and does not wait for a hung process that the kernel cannot kill yet. */
 export async function runCopy(order: CopyOrder, signal: AbortSignal): Promise<CopyResult> {
-  const { config, config: { file, paths }, node, volume, kind, patience } = order;
-  const { words = ["run", volume, "--if-due"] } = order;
-  const places = ["--config", file, "--state-dir", paths.state, "--runtime-dir", paths.runtime];
-  const nice = await locateProgram("nice", systemPath()).then((path) => [path], () => []);
-  const [hung, over] = [Promise.withResolvers<CopyResult>(), new AbortController()];
-  const watch = (limit: number) =>
-    afterRunning(limit, () => {
-      hung.resolve({ code: "hung", text: `there was no progress for ${formatDuration(limit)}` });
-    });
-  let stopWatching = watch(patience);
-  let [results, error] = [[] as string[], ""];
-  const ended = runCommand({
-    command: [...nice, ...selfCommand(), kind, ...words, "--node", node, ...places],
-    title: `the ${kind} command`,
-    environment: { [BY_AGENT]: "1" },
-    input: JSON.stringify(config, (_, value) => value === Infinity ? Number.MAX_VALUE : value),
-    onLine: (whole, from) => {
-      const line = withoutVolume(volume, whole);
-      if (from === "stdout") results = [...results, line];
-      else error = line;
-      stopWatching();
-      if (over.signal.aborted) return;
-      stopWatching = watch(line.endsWith(VERIFYING) ? patience + VERIFY_TIMEOUT_MS : patience);
-    },
-  }, AbortSignal.any([signal, over.signal])).then(
-    ({ code, text }) => ({
-      code,
-      text: code === 0 ? results.join("; ") : code === 1 && error || text,
-    }),
-    ({ message }: Error) => ({ code: -1, text: message }),
-  );
-  const result = await Promise.race([ended, hung.promise]);
-  stopWatching();
-  over.abort();
-  return result;
+  const { patience } = order;
+  let limit = patience;
+  const end = await runJob<CopyResult, CopyProgress>("copy", order, {
+    timeout: limit,
+    signal,
+    onProgress: (progress) => limit = patience + (progress === "verifying" ? VERIFY_TIMEOUT_MS : 0),
+  });
+  switch (end.how) {
+    case "finished":
+      return end.result;
+    case "late":
+      return { outcome: "hung", text: `there was no progress for ${formatDuration(limit)}` };
+    case "aborted":
+      await waitAtMost(EXIT_TIMEOUT_MS, end.gone);
+      return { outcome: "failed", text: String(signal.reason) };
+    default:
+      return { outcome: "failed", text: `its process ${end.reason}` };
+  }
 }

@@ -1,7 +1,6 @@
 /** Runs `bascule backup check`, so that a wrong key or repository is noticed before it is needed. */
 import { boottimeMs } from "../../os/clock.ts";
 import type { CopyProblem } from "../../status/backup_status.ts";
-import { EXIT_WRONG_KEY } from "./backup_record.ts";
 import type { ScheduleParts } from "./backup_schedule.ts";
 import { runCopy } from "./copy_command.ts";
 import { destinationOf } from "./destination.ts";
@@ -54,14 +53,14 @@ export class RepositoryWatch {
     if (key === "" && news === "") return;
     const waited = key === last.key && news === last.news ? last.delay : 0;
     if (signal.aborted || boottimeMs() < last.at + waited) return;
-    const { code } = await runCopy(
-      { config, node, volume, kind: "backup", words: ["check", volume], patience: TIMEOUT_MS },
+    const { outcome } = await runCopy(
+      { config, node, volume, task: "check", patience: TIMEOUT_MS },
       signal,
     );
     // An unreachable repository does not change the verdict on the same file.
-    if (code === EXIT_WRONG_KEY) this.problems = ["backup-key-wrong"];
-    else if (code === 0 || key !== last.key) this.problems = [];
-    const delay = code === 0 ? DELAY.most : Math.min(2 * waited || DELAY.least, DELAY.most);
+    if (outcome === "wrong-key") this.problems = ["backup-key-wrong"];
+    else if (outcome === "done" || key !== last.key) this.problems = [];
+    const delay = outcome === "done" ? DELAY.most : Math.min(2 * waited || DELAY.least, DELAY.most);
     this.#last = { key, news, at: boottimeMs(), delay };
   }
 

@@ -2,7 +2,6 @@
 import type { RestoreTestSettings } from "../../config/backup_types.ts";
 import type { RestoreTestStatus } from "../../status/backup_status.ts";
 import { present } from "./age_file.ts";
-import { EXIT_BUSY } from "./backup_record.ts";
 import type { ScheduleParts } from "./backup_schedule.ts";
 import { runCopy } from "./copy_command.ts";
 import { dutyOf } from "./copy_duty.ts";
@@ -61,13 +60,13 @@ export class RestoreSchedule {
 
   async #run(): Promise<void> {
     const { context: { config }, node, volume, note } = this.#parts;
-    const { code, text } = await runCopy(
-      { config, node, volume, kind: "backup", words: ["test", volume], patience: this.#patience },
+    const { outcome, text } = await runCopy(
+      { config, node, volume, task: "test", patience: this.#patience },
       this.#closing.signal,
     );
     if (this.#closing.signal.aborted) return;
-    const hasFailed = code !== 0 && code !== EXIT_BUSY;
-    if (code === 0) note("info", "restore-test-done", text);
+    const hasFailed = outcome !== "done" && outcome !== "busy";
+    if (outcome === "done") note("info", "restore-test-done", text);
     if (hasFailed) {
       note("warning", "restore-test-error", `the restore test on ${node} failed: ${text}`);
       // A command that was killed has recorded nothing.

@@ -1,0 +1,118 @@
+/**
+ * Runs the agent's own jobs, such as a scheduled backup, each in a process of its own. A job may then
+ * block on any file system without harm to the heartbeats.
+ *
+ * The process executes the file that the agent is running, even if an upgrade has replaced or removed
+ * its path. Both ends therefore have the same version, and their JSON needs no compatibility.
+ * `job_channel.ts` is the other end.
+ *
+ * @module
+ */
+import { errorMessage } from "../../base/errors.ts";
+import { killGroup, removeOomProtection } from "../../os/process/process.ts";
+import { afterRunning } from "../../os/process/running_time.ts";
+import { spawnOrdinary } from "../../os/process/scheduling.ts";
+import { selfCommand } from "../../os/process/self.ts";
+import { waitAtMost } from "../../os/process/timers.ts";
+import type { JobMessage } from "./job_channel.ts";
+import { launcherProgram } from "./launcher.ts";
+import { forEachLine } from "./output/lines.ts";
+import { startSession } from "./session.ts";
+
+/** The longest message of a job, in characters. */
+const MESSAGE_LENGTH = 1 << 20;
+/** Milliseconds to wait for the error output, which a descendant of the job may keep open. */
+const OUTPUT_TIMEOUT_MS = 200;
+
+/** The jobs. `main.ts` has the entry point of each. */
+export type JobRole = "copy" | "inspection" | "rehearsal";
+
+/** How a job is supervised. */
+export interface Supervision<Progress> {
+  /** The job is killed after this many milliseconds. */
+  readonly timeout: number;
+  readonly signal: AbortSignal;
+  /** If this returns a number, the timeout begins again with that many milliseconds. */
+  readonly onProgress?: (progress: Progress) => number | void;
+}
+
+/** How a job has ended. */
+export type JobEnd<Result> =
+  | { readonly how: "finished"; readonly result: Result }
+  /** There is no result. The reason continues a sentence about the job: "exited with code 1". */
+  | { readonly how: "failed" | "killed"; readonly reason: string }
+  /** The job was sent SIGKILL. `gone` stays pending while the kernel cannot end its process. */
+  | { readonly how: "late" | "aborted"; readonly gone: Promise<unknown> };
+
+/** Runs a job, and never rejects. It does not wait for a job that it has had to kill. */
+export async function runJob<Result, Progress = never>(
+  role: JobRole,
+  order: object,
+  { timeout, signal, onProgress }: Supervision<Progress>,
+): Promise<JobEnd<Result>> {
+  if (signal.aborted) return { how: "aborted", gone: Promise.resolve() };
+  const child = await spawnJob(role).catch(errorMessage);
+  if (typeof child === "string") return { how: "failed", reason: `cannot be started: ${child}` };
+  using cleanup = new DisposableStack();
+  let isRunning = true;
+  const gone = child.status.finally(() => isRunning = false);
+  cleanup.defer(() => void (isRunning && killGroup(child.pid, "SIGKILL")));
+
+  // The input stays open, so that the job can notice the end of the agent.
+  const input = child.stdin.getWriter();
+  cleanup.defer(() => void input.close().catch(() => {}));
+  const finite = (_: string, value: unknown) => value === Infinity ? Number.MAX_VALUE : value;
+  void input.write(new TextEncoder().encode(`${JSON.stringify(order, finite)}\n`)).catch(() => {});
+
+  const cut = Promise.withResolvers<JobEnd<Result>>();
+  const abort = () => cut.resolve({ how: "aborted", gone });
+  signal.addEventListener("abort", abort);
+  cleanup.defer(() => signal.removeEventListener("abort", abort));
+  if (signal.aborted) abort();
+  const watch = (limit: number) => afterRunning(limit, () => cut.resolve({ how: "late", gone }));
+  let stopWatching = watch(timeout);
+  cleanup.defer(() => stopWatching());
+
+  const ended = endOf<Result, Progress>(child, (progress) => {
+    const limit = cleanup.disposed ? undefined : onProgress?.(progress);
+    if (typeof limit !== "number") return;
+    stopWatching();
+    stopWatching = watch(limit);
+  }).catch((error) => ({ how: "failed", reason: `failed: ${errorMessage(error)}` } as const));
+  return await Promise.race([ended, cut.promise]);
+}
+
+/** The job leads a process group, so that its own children, such as ssh, are killed with it. */
+async function spawnJob(role: JobRole): Promise<Deno.ChildProcess> {
+  const streams = { stdin: "piped", stdout: "piped", stderr: "piped" } as const;
+  const launcher = launcherProgram();
+  if (launcher !== null) {
+    const leader = (file: string) => [launcher, "--session", file];
+    return await startSession(leader, launcher, ["--job", role], streams, true);
+  }
+  const [program = "", ...args] = [...selfCommand(), "--job", role];
+  const child = spawnOrdinary(program, { args, ...streams, detached: true });
+  removeOomProtection(child.pid);
+  return child;
+}
+
+async function endOf<Result, Progress>(
+  child: Deno.ChildProcess,
+  onProgress: (progress: Progress) => void,
+): Promise<JobEnd<Result>> {
+  let [finished, error] = [null as JobEnd<Result> | null, ""];
+  // The first line of an uncaught error is its message, and the others are its stack.
+  const errors = forEachLine(child.stderr, (line) => error ||= `: ${line}`).catch(() => {});
+  const [{ code, signal }] = await Promise.all([
+    child.status,
+    forEachLine(child.stdout, (line) => {
+      const message: JobMessage<Result, Progress> = JSON.parse(line);
+      if ("progress" in message) onProgress(message.progress);
+      else finished ??= { how: "finished", result: message.result };
+    }, MESSAGE_LENGTH),
+  ]);
+  await waitAtMost(OUTPUT_TIMEOUT_MS, errors);
+  if (finished !== null) return finished;
+  if (signal !== null) return { how: "killed", reason: `was terminated by ${signal}` };
+  return { how: "failed", reason: `exited with code ${code}${error}` };
+}
