@@ -14,7 +14,12 @@ import type { NodeConfig } from "../config/types.ts";
 import { bootId, boottimeMs } from "../os/clock.ts";
 import { type ServiceManager, takeServiceManager } from "../os/process/notify.ts";
 import { stayResident } from "./residence.ts";
-import { reserveDescriptors, runInRealTime } from "../os/process/scheduling.ts";
+import {
+  endLoading,
+  hurryWorkers,
+  reserveDescriptors,
+  runInRealTime,
+} from "../os/process/scheduling.ts";
 import { Journal } from "../status/journal.ts";
 import { BOOT_ALONE_RISK, SURVIVOR_RISK } from "../config/sections/cluster.ts";
 import { ScriptArguments } from "../status/script_arguments.ts";
@@ -96,6 +101,7 @@ export async function runAgent(options: DaemonOptions): Promise<void> {
   try {
     using _signals = handleSignals(stop, () => void agent?.readFile());
     if (!await awaitPowerAtBoot(config.power, outage)) return await state.configs.release();
+    hurryWorkers();
     agent = Agent.start({ config, node, keys, ...state, scheduling, program });
     for (const part of [state.alerts, state.host, state.acknowledgements]) {
       agent.health.subscribe((_health, document) => part.observe(document));
@@ -267,6 +273,7 @@ function setUpScheduling(
 ): "real-time" | "ordinary" {
   const refused = wanted ? runInRealTime() : null;
   if (wanted && refused === null) return "real-time";
+  endLoading();
   const text = wanted
     ? `The agent on ${node} cannot use real-time scheduling (${refused}). Under heavy load ` +
       `with a short deadtime, ${node} may be declared down. Run the agent as root or with ` +

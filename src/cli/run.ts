@@ -19,7 +19,7 @@ import { defineCommand } from "./base/command.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import type { GlobalOptions } from "./base/options.ts";
 import { printError, printLine } from "./base/output.ts";
-import { dryRunSuccessLine } from "../agent/restart/program.ts";
+import { dryRunSuccessLines } from "../agent/restart/program.ts";
 import { findLocalNode, localNode, refuseFile } from "../config/selection.ts";
 import { SUPPORTED_PROTOCOLS } from "../protocol/versions.ts";
 import { KnownFiles } from "../agent/state/known_files.ts";
@@ -92,7 +92,7 @@ export async function runRun(options: RunOptions): Promise<number> {
   }
   checkTrust(config);
   if (options.dryRun) {
-    printLine(dryRunSuccessLine(SUPPORTED_PROTOCOLS));
+    for (const line of dryRunSuccessLines(SUPPORTED_PROTOCOLS)) printLine(line);
     return EXIT.done;
   }
   try {

@@ -32,6 +32,7 @@
 #include "guard.h"
 #include "guarded.h"
 #include "host_libc.h"
+#include "loading.h"
 #include "runtime.h"
 #include "survey.h"
 
@@ -335,6 +336,7 @@ __attribute__((noreturn, used)) void launch(uintptr_t *stack) {
     if (argc == 4 && same(argv[1], "--unmount-in")) unmount_in(argv[2], argv[3]);
     if (argc >= 3 && same(argv[1], "--links")) list_links(argv[2], argv + 3);
 
+    load_in_real_time(environment);
     char **last = environment;
     while (*last != NULL) last++;
     auxiliary = (uintptr_t *)(last + 1);

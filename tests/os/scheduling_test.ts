@@ -39,6 +39,27 @@ Deno.test("all threads of the runtime share the real-time priority, but children
   if (refused !== null) assert.equal(refused, "EPERM");
 });
 
+const HURRIED = `
+import { hurryWorkers, runInRealTime, startWorker } from ${JSON.stringify(MODULE)};
+import { prioritiesOf } from ${JSON.stringify(import.meta.resolve("./priorities.ts"))};
+const refused = runInRealTime();
+hurryWorkers();
+startWorker("data:text/javascript,for (;;);", "test");
+const first = prioritiesOf(Deno.pid);
+while (!prioritiesOf(Deno.pid).startsWith("0")) await new Promise((go) => setTimeout(go, 50));
+console.log(JSON.stringify({ refused, seen: [first, prioritiesOf(Deno.pid)] }));
+Deno.exit();
+`;
+
+Deno.test("a Worker that never finishes loading loses its real-time priority", async () => {
+  // Breaks when a starting agent's Workers wait for the processor, or can starve the machine.
+  const args = ["60", Deno.execPath(), "eval", "--quiet", HURRIED];
+  const { stdout, stderr } = await new Deno.Command("timeout", { args }).output();
+  assert.ok(stdout.length > 0, new TextDecoder().decode(stderr));
+  const { refused, seen } = JSON.parse(new TextDecoder().decode(stdout));
+  assert.deepEqual(seen, refused === null ? ["1 10", "0 10"] : ["0", "0"]);
+});
+
 Deno.test("the table of descriptors is enlarged up to the limit of the process", async () => {
   const program = `(await import(${JSON.stringify(MODULE)})).reserveDescriptors();
     console.log(Deno.readTextFileSync("/proc/self/status"))`;

@@ -8,13 +8,14 @@
  */
 import { errorMessage } from "../../base/errors.ts";
 import { knownCluster, type ReadonlyState } from "../../cluster/queries.ts";
+import { hurryWorkers, runsInRealTime } from "../../os/process/scheduling.ts";
 import { sleep } from "../../os/process/timers.ts";
 import { protocolMismatch } from "../../protocol/versions.ts";
 import { survivesRestart } from "../../config/changes/restart_kind.ts";
 import type { FileState } from "../config_file.ts";
 import type { Groups } from "../groups/groups.ts";
 import type { Volumes } from "../volumes/volumes.ts";
-import type { Program } from "./program.ts";
+import type { DryRun, Program } from "./program.ts";
 
 /**
  * The time limits of the dry run, in milliseconds. On a node with running groups, the limit is less
@@ -53,7 +54,10 @@ export async function restartInPlace(
   parts: RestartParts,
   disconnect: boolean,
 ): Promise<string | null> {
-  const wrong = configFileObstacle(parts) ?? await programObstacle(parts) ?? storeObstacle(parts);
+  const tested = configFileObstacle(parts) ?? await testProgram(parts);
+  if (typeof tested === "string") return `the agent was not restarted: ${tested}`;
+  const wrong = protocolMismatch(knownCluster(parts.state), tested.protocols) ??
+    storeObstacle(parts);
   if (wrong !== null) return `the agent was not restarted: ${wrong}`;
   if (parts.volumes.snapshots.isBusy) {
     return "the agent was not restarted, because a snapshot is being taken. Try again";
@@ -61,6 +65,7 @@ export async function restartInPlace(
   const refusal = (disconnect ? null : clientObstacle(parts)) ?? groupObstacle(parts) ??
     await parts.hold();
   if (refusal !== null) return `the agent was not restarted: ${refusal}. ${HAND_OVER}`;
+  parts.program.isHurried = tested.isHurried;
   parts.groups.close();
   // Let the reply to the command be sent first.
   setTimeout(() => park(parts).then(parts.parked), 20);
@@ -73,13 +78,17 @@ function configFileObstacle({ file, state }: RestartParts): string | null {
   return `the configuration in ${found.file} has not been pushed. Run "bascule apply" first`;
 }
 
-async function programObstacle({ program, state, groups }: RestartParts): Promise<string | null> {
+/** Resolves to the dry run, or to the reason for its failure. */
+async function testProgram(
+  { program, state, groups, file }: RestartParts,
+): Promise<DryRun | string> {
   const time = Math.round(Math.max(START.held, START.ofLease * state.timing.lease));
   const limit = Math.min(groups.running.length === 0 ? Infinity : time, START.most);
+  // The restart may be the one that applies `realtime = false`.
+  const hurries = runsInRealTime() && (file().found ?? state.config).cluster.realtime;
   try {
     // Try twice, because the first run may be slow while a new executable is read from disk.
-    const speaks = await program.dryRun(limit).catch(() => program.dryRun(limit));
-    return protocolMismatch(knownCluster(state), speaks);
+    return await program.dryRun(limit, hurries).catch(() => program.dryRun(limit, hurries));
   } catch (error) {
     return errorMessage(error);
   }
@@ -124,6 +133,7 @@ function groupObstacle({ groups, file, state }: RestartParts): string | null {
 
 async function park({ volumes, hooks, network }: RestartParts): Promise<void> {
   const late = sleep(PARK);
+  hurryWorkers();
   // The new program would not know the commands of checks and hooks, nor enforce their timeouts.
   network.close();
   await Promise.race([Promise.allSettled([volumes.park(), hooks.interrupt()]), late]);

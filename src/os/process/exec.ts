@@ -5,6 +5,7 @@
  * @module
  */
 import { cString, lastErrno, libc, OsError } from "../libc.ts";
+import { LOAD_IN_REAL_TIME } from "./scheduling.ts";
 
 const F_SETFD = 2;
 const FD_CLOEXEC = 1;
@@ -21,9 +22,11 @@ const calls = Deno.dlopen("libc.so.6", {
 }).symbols;
 
 /**
- * Executes the program at `path`, with ordinary scheduling and only descriptors 0 to 2. Throws an
- * OsError on failure, or a RangeError if a string contains NUL. The current program can then
- * continue.
+ * Executes the program at `path`, with only descriptors 0 to 2. Throws an OsError on failure, or a
+ * RangeError if a string contains NUL. The current program can then continue.
+ *
+ * The program gets ordinary scheduling, unless `environment` asks it to load in real time. The thread
+ * then keeps its priority, because the kernel needs some time to dispose of the current program.
  *
  * @param words the command line, beginning with the program's name
  * @param environment the complete environment
@@ -44,7 +47,8 @@ export function replaceProcess(
   const policy = calls.sched_getscheduler(0);
   const priority = new Int32Array(1);
   calls.sched_getparam(0, priority);
-  if (libc.sched_setscheduler(0, SCHED_OTHER, new Int32Array(1)) < 0) {
+  const isHurried = LOAD_IN_REAL_TIME in environment;
+  if (!isHurried && libc.sched_setscheduler(0, SCHED_OTHER, new Int32Array(1)) < 0) {
     // Clearing SCHED_RESET_ON_FORK requires CAP_SYS_NICE, so retry with the flag set.
     libc.sched_setscheduler(0, SCHED_OTHER | SCHED_RESET_ON_FORK, new Int32Array(1));
   }

@@ -3,6 +3,10 @@
  * for a processor can cause a false failover. It also exempts a thread that serves a block device
  * from writeback throttling.
  *
+ * Clients wait while an agent restarts in place, so the program and its Workers load in real time too.
+ * They have a lower priority than the heartbeats, and lose it after a time limit. The launcher does
+ * this for a new program (`src/native/loading.h`), and {@linkcode hurryWorkers} for the Workers.
+ *
  * @module
  */
 import { errnoName } from "../errno.ts";
@@ -16,8 +20,20 @@ const SCHED_RESET_ON_FORK = 0x40000000;
  * A low real-time priority, which preempts ordinary processes but not more urgent real-time tasks.
  */
 const PRIORITY = 10;
+/** The priority of a thread that is loading, as in `src/native/loading.h`. */
+const LOADING_PRIORITY = 1;
+/** The milliseconds for which {@linkcode hurryWorkers} lasts. */
+const HURRY_MS = 1500;
+
+/** With this environment variable set to 1, the launcher loads the program in real time. */
+export const LOAD_IN_REAL_TIME = "BASCULE_LOAD_IN_REAL_TIME";
+
+const calls = Deno.dlopen("libc.so.6", {
+  sched_getparam: { parameters: ["i32", "buffer"], result: "i32" },
+}).symbols;
 
 let isRealTime = false;
+let hurry: ReturnType<typeof setTimeout> | undefined;
 
 function threads(): Set<number> {
   return new Set(Array.from(Deno.readDirSync("/proc/self/task"), ({ name }) => Number(name)));
@@ -25,6 +41,55 @@ function threads(): Set<number> {
 
 function schedule(thread: number, policy: number, priority: number): boolean {
   return libc.sched_setscheduler(thread, policy, Int32Array.of(priority)) >= 0;
+}
+
+/** A process that relies on RLIMIT_RTPRIO instead of CAP_SYS_NICE cannot clear SCHED_RESET_ON_FORK. */
+function setPriority(thread: number, priority: number): boolean {
+  const policy = priority === 0 ? SCHED_OTHER : SCHED_RR;
+  return schedule(thread, policy, priority) ||
+    schedule(thread, policy | SCHED_RESET_ON_FORK, priority);
+}
+
+/** The real-time priority, which is 0 for an ordinary thread, and -1 for one that has exited. */
+function priorityOf(thread: number): number {
+  const priority = Int32Array.of(-1);
+  calls.sched_getparam(thread, priority);
+  return priority[0]!;
+}
+
+/** Changes all threads that have the priority `from`, including those that they start meanwhile. */
+function movePriority(from: number, to: number): void {
+  for (let moved = 1; moved > 0;) {
+    moved = [...threads()].filter((it) => priorityOf(it) === from && setPriority(it, to)).length;
+  }
+}
+
+/** Whether the launcher has given this process the priority of loading, and it has not ended yet. */
+export function isLoadingInRealTime(): boolean {
+  return priorityOf(0) === LOADING_PRIORITY;
+}
+
+/** Gives ordinary scheduling to all threads that have the priority of loading. */
+export function endLoading(): void {
+  clearTimeout(hurry);
+  hurry = undefined;
+  movePriority(LOADING_PRIORITY, 0);
+}
+
+/**
+ * If this process runs in real time, gives the priority of loading to all Workers for a short time,
+ * including those that are started in that time. The main thread preempts them, so it can always end it.
+ */
+export function hurryWorkers(): void {
+  if (!isRealTime || hurry !== undefined) return;
+  hurry = setTimeout(endLoading, HURRY_MS);
+  Deno.unrefTimer(hurry);
+  movePriority(0, LOADING_PRIORITY);
+}
+
+/** Whether {@linkcode runInRealTime} has succeeded. */
+export function runsInRealTime(): boolean {
+  return isRealTime;
 }
 
 /**
@@ -40,9 +105,7 @@ function schedule(thread: number, policy: number, priority: number): boolean {
  */
 export function runInRealTime(): string | null {
   for (const thread of threads()) {
-    if (schedule(thread, SCHED_RR, PRIORITY)) continue;
-    // A process that relies on RLIMIT_RTPRIO instead of CAP_SYS_NICE cannot clear this flag.
-    if (schedule(thread, SCHED_RR | SCHED_RESET_ON_FORK, PRIORITY)) continue;
+    if (setPriority(thread, PRIORITY)) continue;
     const errno = errnoName(lastErrno());
     // Ignore a thread that has exited in the meantime.
     if (errno !== "ESRCH") return errno;
@@ -75,8 +138,8 @@ export function raiseChildPriority(child: number): void {
 }
 
 /**
- * Starts a Worker with ordinary scheduling. The constructor waits for the new thread, so that thread
- * keeps the real-time priority until the constructor returns.
+ * Starts a Worker with ordinary scheduling, except during {@linkcode hurryWorkers}. The constructor
+ * waits for the new thread, so that thread keeps the real-time priority until the constructor returns.
  */
 export function startWorker(moduleUrl: string | URL, name: string): Worker {
   const known = isRealTime ? threads() : null;
@@ -84,7 +147,7 @@ export function startWorker(moduleUrl: string | URL, name: string): Worker {
   // The Worker may already have started threads of its own.
   for (let added; known !== null && (added = threads().difference(known)).size > 0;) {
     for (const thread of added) {
-      schedule(thread, SCHED_OTHER, 0);
+      setPriority(thread, hurry === undefined ? 0 : LOADING_PRIORITY);
       known.add(thread);
     }
   }
