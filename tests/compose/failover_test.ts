@@ -27,7 +27,7 @@ const configuration = (folder: string, engine: string) => `
 name = "compose"
 key_file = "${folder}/key"
 keepalive = "250ms"
-deadtime = "6s"
+deadtime = "10s"
 quorum = "majority"
 [nodes.node1]
 links = ["udp://10.0.0.1:6940"]
@@ -111,12 +111,8 @@ async function play(engine: string, folder: string): Promise<void> {
 
   const pids = () => one.sh(`${engine} inspect -f '{{.State.Pid}}' $(${engine} ps -q) | sort`);
   const before = await pids();
-  await until("the agent restarts", async () => {
-    const { code, stderr } = await one.bascule("restart");
-    // On a loaded machine, the agent refuses the restart because its dry run is too slow.
-    if (code !== 0) assert.match(stderr, /was not restarted: .* did not start within/);
-    return code === 0;
-  }, 1_000);
+  const { code, stderr } = await one.bascule("restart");
+  assert.equal(code, 0, stderr);
   await runsOn("node1");
   assert.equal(await pids(), before);
 

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { sleep } from "../../src/os/process/timers.ts";
 import { long } from "../long.ts";
-import { type Cluster, withCluster } from "./cluster.ts";
+import { type Cluster, RESTART_DEADTIME, withCluster } from "./cluster.ts";
 import { e2eTest, must } from "./network.ts";
 import type { Node } from "./node.ts";
 import { addStores, listed, refused, waitForProblem, waitForStores } from "./snapshots.ts";
@@ -123,7 +123,7 @@ long(e2eTest)("a cancelled backup does not start again after a restart or on the
   "ssh",
   "sshd",
 ], () =>
-  withCluster({ sizeMiB: 8 }, async (cluster) => {
+  withCluster({ sizeMiB: 8, deadtime: RESTART_DEADTIME }, async (cluster) => {
     const { alpha, beta } = cluster;
     const setFault = await prepare(cluster, 'at = "02:30 Europe/Paris"');
     await setFault(stall(cluster), stall(cluster));

@@ -36,6 +36,11 @@ export const VIRTUAL_ADDRESS = "10.88.0.10";
 export const DEADTIME = 2000;
 /** The deadtime of tests that need no failure detection, which load must not trigger either. */
 export const LONG_DEADTIME = 20_000;
+/**
+ * The deadtime of tests that need both failure detection and a restart in place. The agents of other
+ * tests preempt a loading program, and the time limits of a restart grow with the deadtime.
+ */
+export const RESTART_DEADTIME = 10_000;
 /** The timeout for any condition, in milliseconds. No test depends on the actual duration. */
 const PATIENCE = 60_000;
 const MIB = 1 << 20;

@@ -127,7 +127,7 @@ localReadTest(
     await client.disconnect();
 
     for (const node of [beta, alpha]) {
-      await counter.during([diskless, cluster.other(node)], () => restart(cluster, node));
+      await counter.during([diskless, cluster.other(node)], () => restart(node));
       await waitForInstance(cluster, node);
       await cluster.waitInSync(alpha);
     }

@@ -24,8 +24,6 @@ const TIMEOUT_MS = 60_000;
  * individually, and the others continue.
  */
 const TEST_TIMEOUT_MS = 15 * 60_000;
-const TOO_BUSY = /^the agent was not restarted: .* did not start within/;
-const RESTART_ATTEMPTS = 15;
 /** A script that cleans up after the test as soon as its standard input is closed. */
 const GUARDIAN = `read -r _
 directory=$1; shift
@@ -48,15 +46,6 @@ rm -rf "$directory"`;
  * for descendants that hold the output open.
  */
 export async function run(command: readonly string[], patience = TIMEOUT_MS): Promise<Outcome> {
-  for (let attempt = 1;; attempt++) {
-    const outcome = await runOnce(command, patience);
-    // An agent rightly refuses to restart in place while other tests saturate the machine.
-    const isRefused = command.includes("restart") && TOO_BUSY.test(outcome.stderr);
-    if (!isRefused || attempt === RESTART_ATTEMPTS) return outcome;
-  }
-}
-
-async function runOnce(command: readonly string[], patience: number): Promise<Outcome> {
   const [program = "", ...args] = command;
   const child = new Deno.Command(program, {
     args,

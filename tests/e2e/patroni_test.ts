@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { textOf } from "../../tools/source_tree.ts";
 import { FULL } from "../size.ts";
-import { type Cluster, withCluster } from "./cluster.ts";
+import { type Cluster, RESTART_DEADTIME, withCluster } from "./cluster.ts";
 import { BIN } from "./database.ts";
 import { e2eTest, must, run } from "./network.ts";
 import type { Node } from "./node.ts";
@@ -72,7 +72,8 @@ e2eTest(
   "the addresses follow a switchover and a failover of Patroni",
   ["patroni", "etcd", "psql"],
   () =>
-    withCluster({}, async (cluster) => {
+    // The full form restarts an agent in place, which needs a longer lease on a busy machine.
+    withCluster(FULL ? { deadtime: RESTART_DEADTIME } : {}, async (cluster) => {
       const { alpha, beta, witness, network, configuration } = cluster;
       const tables = /```toml\n([^`]*)/.exec(textOf("docs/services/patroni.md"))![1]!;
       const [nodes] = Deno.readTextFileSync(configuration).split("[volumes.");

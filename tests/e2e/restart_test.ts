@@ -217,9 +217,7 @@ e2eTest(
       const timeOf = (node: Node, rule: string) =>
         Date.parse(node.journal().findLast((entry) => entry.rule === rule)!.time);
       const asked = Date.now();
-      const ask = () =>
-        request(`${alpha.directory}/run`, "POST", "/v1/command", { type: "restart" });
-      await cluster.until("the restart is accepted", () => ask().then(() => true, () => false));
+      await request(`${alpha.directory}/run`, "POST", "/v1/command", { type: "restart" });
       const began = Date.now();
       await cluster.waitForOwner(beta);
       assert.deepEqual(pidsOf(alpha), [0, 0, 0]);

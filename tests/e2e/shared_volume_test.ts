@@ -92,10 +92,10 @@ e2eTest(
         refused(alpha, "config push", /I\/O would fail. Run "bascule stop web"/));
       cluster.reconfigure([":6951", ":6941"]);
       await underLoad([client], () =>
-        restart(cluster, alpha));
-      await restart(cluster, diskless, /NBD clients of data would lose their connections/);
+        restart(alpha));
+      await restart(diskless, /NBD clients of data would lose their connections/);
       await client.disconnect();
-      await restart(cluster, diskless);
+      await restart(diskless);
       await cluster.waitForOwner(diskless);
       assert.ok(hasLogged(diskless, "adopted") && !hasLogged(diskless, "attachment-failed"));
 

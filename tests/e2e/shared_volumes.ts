@@ -24,12 +24,8 @@ export function waitForInstance(cluster: Cluster, node: Node): Promise<void> {
   });
 }
 
-/** On a busy machine, the agent refuses a restart because its dry run is too slow. */
-export function restart(cluster: Cluster, node: Node, expected = /kept running/): Promise<void> {
-  return cluster.until(`the dry run on ${node.name} is fast enough`, async () => {
-    const { stdout, stderr } = await node.bascule("restart");
-    if (stderr.includes("did not start within")) return false;
-    assert.match(stdout + stderr, expected);
-    return true;
-  });
+/** Restarts an agent in place, and checks its report. */
+export async function restart(node: Node, expected = /kept running/): Promise<void> {
+  const { stdout, stderr } = await node.bascule("restart");
+  assert.match(stdout + stderr, expected);
 }

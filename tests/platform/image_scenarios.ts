@@ -5,6 +5,7 @@ import { listAddresses } from "../../src/os/net/netlink.ts";
 import { NATIVE } from "../../tools/compile/architectures.ts";
 import { writeImage } from "../../tools/package/image.ts";
 import { ROOT } from "../../tools/source_tree.ts";
+import { RESTART_DEADTIME } from "../e2e/cluster.ts";
 import type { Network } from "../e2e/network.ts";
 import { until } from "../wait.ts";
 import {
@@ -72,11 +73,6 @@ async function node(): Promise<void> {
   await shell(`${run(`--rm ${PRIVILEGES}`)} check --host; ${run(`${SERVICE} ${PRIVILEGES}`)}`);
   await untilHealthy("b");
   await untilServes(network, "a");
-  await eventually("the machine is fast enough for a restart within this lease", async () => {
-    const result = await attempt("podman exec bascule bascule restart");
-    assert.match(result, /^exit 0|was not restarted: .* did not start within/);
-    return result.startsWith("exit 0");
-  });
   for (let round = 0; round < 3; round++) {
     // The lease lasts 2.4 s.
     await eventually("a short lifetime", () => listAddresses(VIP)[0]?.validLifetime === 1);
@@ -102,13 +98,16 @@ async function node(): Promise<void> {
   await shell("podman stop --time 60 bascule; podman rm bascule; systemctl stop b w");
 
   const resource = `{ kind = "ip", address = "${VIP}/24", mac = "02:00:00:00:01:01" }`;
-  await shell(`sed -i 's|"ip:.*"|${resource}|' /run/own/bascule.toml /etc/bascule/bascule.toml`);
+  const edits = `s|"ip:.*"|${resource}|; s|^deadtime.*|deadtime = "${RESTART_DEADTIME}ms"|`;
+  await shell(`sed -i '${edits}' /run/own/bascule.toml /etc/bascule/bascule.toml`);
   const refusal = await attempt(`${run(`--rm ${PRIVILEGES}`)} check --host`);
   const [fix] = /--security-opt unmask=[^"]+/.exec(refusal) ?? assert.fail(refusal);
   await shell("podman volume rm bascule; rm -r /run/b-state /run/w-state");
   await shell(run(`${SERVICE} ${PRIVILEGES} ${fix}`));
   for (const other of ["b", "w"]) await startAgent(network, other);
   await untilServes(network, "a");
+  await untilHealthy("b");
+  await shell("podman exec bascule bascule restart");
   await shell("podman stop --time 60 bascule");
   assert.doesNotMatch(await shell("ip address"), /vmac/);
   await untilServes(network, "b");

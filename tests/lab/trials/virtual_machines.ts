@@ -84,11 +84,7 @@ export async function followVmGuide(site: Site, lab: Lab, disk: readonly Change[
     mustRun(site, host, `grep -aoE 'boot|stale|error|shutdown' ${CONSOLE}`);
   const writes = `tail -n 0 -f ${CONSOLE} | grep -m 20 record`;
   const log = await lab.logFromNow(lab.b);
-  // The agent refuses to restart while the machine is too busy to start the new program in time.
-  await lab.until(
-    "the agent restarts",
-    async () => (await lab.b.run("bascule restart")).code === 0,
-  );
+  await lab.b.must("bascule restart");
   await mustRun(site, "node2", `systemctl restart libvirtd; virsh list; ${writes}`);
   assert.deepEqual(
     [await events("node1"), await events("node2")],
