@@ -5,100 +5,18 @@
  */
 
 import assert from "node:assert/strict";
-import type { SystemdResource } from "../../src/config/types.ts";
 import { sleep } from "../../src/os/process/timers.ts";
 import { findingsOf } from "../../src/resource/host/findings.ts";
 import { stopStrays } from "../../src/resource/sweep.ts";
 import { showUnit } from "../../src/resource/systemd/systemctl.ts";
-import { LsbKind } from "../../src/resource/kinds/lsb.ts";
-import type { ResourceKind } from "../../src/resource/kind.ts";
 import { SystemdKind } from "../../src/resource/kinds/systemd.ts";
-import {
-  abortAfter,
-  eventually,
-  lives,
-  never,
-  numberIn,
-  type TestContext,
-  testContext,
-  TIMES,
-} from "./fixtures.ts";
+import { abortAfter, eventually, lives, never, numberIn, testContext } from "./fixtures.ts";
 import { agentCommand, GuardedGroup, installLauncher } from "./guarded_group.ts";
-
-function config(unit: string, change: Partial<SystemdResource> = {}): SystemdResource {
-  return { kind: "systemd", id: `systemd:${unit}`, ...TIMES, unit, ...change };
-}
-
-async function systemctl(...args: string[]): Promise<void> {
-  const { code, stderr } = await new Deno.Command("systemctl", { args, stdin: "null" }).output();
-  assert.equal(code, 0, `systemctl ${args.join(" ")}: ${new TextDecoder().decode(stderr)}`);
-}
-
-/**
- * Writes a service unit with these lines, and returns its resource. systemd loads new units without
- * a reload.
- */
-function unit(name: string, service: readonly string[], change?: Partial<SystemdResource>): {
-  kind: SystemdKind;
-  context: TestContext;
-  config: SystemdResource;
-} {
-  Deno.writeTextFileSync(`/etc/systemd/system/${name}`, ["[Service]", ...service, ""].join("\n"));
-  const instance = name.replace("@.", "@one.");
-  const context = testContext();
-  const given = config(instance, change);
-  return { kind: new SystemdKind(given, context), context, config: given };
-}
-
-/** Waits until a unit has failed, and returns the reason. */
-async function untilDown(kind: SystemdKind): Promise<string> {
-  for (;;) {
-    const { state, reason } = await kind.monitor(never());
-    if (state === "failed") return reason ?? "";
-    assert.equal(state, "running");
-    await sleep(50);
-  }
-}
-
-async function activeState(name: string): Promise<string> {
-  return (await showUnit(name, never())).ActiveState;
-}
+import { activeState, config, systemctl, unit, untilDown } from "./systemd_units.ts";
 
 /** A shell loop that keeps a service running until the test creates /run/end. */
 const UNTIL_TOLD = "while [ ! -e /run/end ]; do sleep 0.05; done";
 const HANGS = "ExecStart=/bin/sh -c 'trap \"\" TERM; while :; do sleep 1; done'";
-
-/** A service whose start, stop and reload each last while the file /run/hold.ACTION exists. */
-const HELD = [
-  "ExecStart=/bin/sleep 1000",
-  ...[["StartPre", "start"], ["Stop", "stop"], ["Reload", "reload"]].map(([key, action]) =>
-    `Exec${key}=/bin/sh -c 'while [ -e /run/hold.${action} ]; do sleep 0.02; done; ` +
-    "! test -e /run/broken'"
-  ),
-  "[Unit]",
-  "StartLimitIntervalSec=0",
-];
-const hold = (action: string) => Deno.writeTextFileSync(`/run/hold.${action}`, "");
-const release = (action: string) => Deno.removeSync(`/run/hold.${action}`);
-
-function untilState(name: string, state: string): Promise<void> {
-  return eventually(`${name} is ${state}`, async () => await activeState(name) === state);
-}
-
-/** Restarts a unit, and checks the resource of web.service in the given state of each phase. */
-async function checkRestart(kind: ResourceKind, command: string[], starting = "activating") {
-  ["stop", "start"].forEach(hold);
-  await systemctl("--no-block", ...command);
-  for (const [action, state] of [["stop", "deactivating"], ["start", starting]] as const) {
-    await untilState("web.service", state);
-    assert.deepEqual(await kind.monitor(never()), { state: "running" }, `${command} ${state}`);
-    assert.ok(kind.caveat!().transition);
-    release(action);
-  }
-  await untilState("web.service", "active");
-  assert.deepEqual(await kind.monitor(never()), { state: "running" });
-  assert.deepEqual(kind.caveat!(), {});
-}
 
 const scenarios: Readonly<Record<string, () => Promise<void>>> = {
   async "units are started, monitored and stopped, including instances and names with dots"() {
@@ -178,64 +96,6 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     await Deno.writeTextFile("/run/end", "");
     assert.match(await untilDown(kind), /^systemd keeps restarting it: web\.service is a/);
     assert.deepEqual(await kind.stop(never(), false), { clean: true });
-  },
-
-  async "a restart in progress is no failure, however it was requested"() {
-    // Breaks when a unit is judged by its state alone, although it has a job.
-    const times = { monitorInterval: 1_000, startTimeout: 60_000, stopTimeout: 60_000 };
-    for (const name of ["db", "app"]) unit(`${name}.service`, HELD);
-    const needs = ["Requires=db.service", "PartOf=app.service", "After=db.service app.service"];
-    const lines = [...HELD.filter((line) => !line.startsWith("ExecReload")), ...needs];
-    const { kind, context } = unit("web.service", lines, times);
-    await systemctl("start", "app");
-    await kind.start(never());
-    for (const verb of ["restart", "try-restart", "reload-or-restart"]) {
-      await checkRestart(kind, [verb, "web"]);
-    }
-    for (const other of ["db", "app"]) await checkRestart(kind, ["restart", other], "inactive");
-    assert.deepEqual(context.deaths, []);
-    // The new main process is watched, and a stop remains a failure.
-    await systemctl("stop", "web");
-    assert.match(await context.death(), /web\.service is inactive/);
-  },
-
-  async "a restart or reload that hangs or fails is a failure"() {
-    const { kind } = unit("web.service", HELD, { startTimeout: 300, stopTimeout: 400 });
-    for (
-      const [action, verb, state, limit] of [
-        ["stop", "restart", "deactivating", "0.4 s (stop_timeout)"],
-        ["start", "restart", "activating", "0.3 s (start_timeout)"],
-        ["reload", "reload", "reloading", "0.3 s (start_timeout)"],
-      ] as const
-    ) {
-      await kind.start(never());
-      hold(action);
-      await systemctl("--no-block", verb, "web");
-      await untilState("web.service", state);
-      assert.equal((await kind.monitor(never())).state, "running");
-      assert.ok((await untilDown(kind)).endsWith(`has not finished within ${limit}`));
-      release(action);
-      await untilState("web.service", "active");
-    }
-    await Deno.writeTextFile("/run/broken", "");
-    // After a failed reload, the service still runs with its previous configuration.
-    await assert.rejects(systemctl("reload", "web"));
-    assert.equal((await kind.monitor(never())).state, "running");
-    await assert.rejects(systemctl("restart", "web"));
-    assert.match((await kind.monitor(never())).reason ?? "", /web\.service is failed/);
-  },
-
-  async "the restart of an init script's unit is no failure"() {
-    unit("web.service", HELD);
-    const script = "/etc/init.d/web";
-    await Deno.mkdir("/etc/init.d", { recursive: true });
-    await Deno.writeTextFile(script, '#!/bin/sh\nexec systemctl "$1" web', { mode: 0o755 });
-    const times = { ...TIMES, monitorInterval: 1_000, startTimeout: 60_000, stopTimeout: 60_000 };
-    const kind = new LsbKind({ kind: "lsb", id: "lsb:web", ...times, script }, testContext());
-    await kind.start(never());
-    await checkRestart(kind, ["restart", "web"]);
-    await systemctl("stop", "web");
-    assert.equal((await kind.monitor(never())).state, "stopped");
   },
 
   async "a oneshot unit counts as running only with RemainAfterExit=yes"() {

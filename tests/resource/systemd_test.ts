@@ -6,9 +6,6 @@ scenario("units are started, monitored and stopped, including instances and name
 scenario("the error of a failed unit includes its exit code and last output");
 scenario("an activating unit counts as running until its start timeout has passed");
 scenario("a unit that systemd keeps restarting counts as failed");
-scenario("a restart in progress is no failure, however it was requested");
-scenario("a restart or reload that hangs or fails is a failure");
-scenario("the restart of an init script's unit is no failure");
 scenario("a oneshot unit counts as running only with RemainAfterExit=yes");
 scenario("the job of a start that times out is cancelled");
 scenario("a forced stop kills a hung unit despite Restart= and a hanging ExecStopPost=");
@@ -21,3 +18,9 @@ scenario("check reports the runlevel links of a unit generated from an init scri
 scenario("check reports an enabled socket that would start the unit on any node");
 scenario("the guard kills a unit even after systemd has cleaned up the dead agent's service");
 scenario("the start and check of a unit report that systemd is not running");
+
+const job = (name: string) => systemdTest(name, ["unit_job_scenarios.ts", name], 60);
+
+job("a restart in progress is no failure, however it was requested");
+job("a restart or reload that hangs or fails is a failure");
+job("the restart of an init script's unit is no failure");

@@ -6,7 +6,7 @@ import { withTimeout } from "../../os/process/timers.ts";
 import type { ResourceContext } from "../kind.ts";
 import { survivorsOf } from "../process/marked.ts";
 import { isServer } from "../process/servers.ts";
-import { programRunBy, servicePrograms } from "../process/service_programs.ts";
+import { programRunBy, servicePrograms } from "./service_programs.ts";
 import { type FileUser, nameUsers } from "./file_users.ts";
 import { HiddenFiles } from "./hidden_files.ts";
 import { coveredWriters, localWriters, unmanaged } from "./local_writers.ts";

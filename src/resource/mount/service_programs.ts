@@ -7,8 +7,8 @@ import { withinUnstalled } from "../systemd/stalls.ts";
 import { gatedUnitOf } from "../systemd/start_gate.ts";
 import { hasSystemd, showParts, showUnit } from "../systemd/systemctl.ts";
 import { unitProcesses } from "../systemd/unit_processes.ts";
-import { isGenericProgram } from "./generic_programs.ts";
-import { serviceProcesses } from "./marked.ts";
+import { isGenericProgram } from "../process/generic_programs.ts";
+import { serviceProcesses } from "../process/marked.ts";
 
 /** The programs that the services among these resources are running now. */
 export async function servicePrograms(
