@@ -53,6 +53,7 @@ const LOCAL: readonly (readonly [string, Change])[] = [
   ],
   ["DOWN group-interrupted:web", resource({ state: "starting", failure: "it exited" })],
   ["DOWN group-interrupted:web", resource({ failure: "systemd is restarting it" })],
+  ["DOWN group-in-transition:web", resource({ transition: "systemd is restarting it" })],
   ["DOWN group-in-transition:web", resource({ state: "starting" })],
   ["DOWN group-in-transition:web", resource({ state: "stopped" })],
   ["DOWN group-in-transition:web", group({ state: "stopping" })],
@@ -389,5 +390,6 @@ Deno.test("the check of a group fails while systemd restarts its unit", () => {
   // Breaks when a load balancer gets status 200 for a group whose verdict is DOWN.
   const passes = (caveat: object) => groupHealth(resource(caveat).groups[0]!, "node1").well;
   assert.equal(passes({ failure: "systemd is restarting it" }), false);
+  assert.equal(passes({ transition: "systemd is restarting it" }), false);
   assert.equal(passes({ doubt: "systemd does not answer" }), true);
 });

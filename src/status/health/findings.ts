@@ -272,7 +272,9 @@ function interruption({ name, state, resources }: GroupStatus): Finding[] {
   if (state !== "running" && state !== "stopping") return [];
   const down = resources.filter(({ state }) => state !== "running");
   const busy = down.find(({ state }) => state !== "stopped") ?? down[0];
-  const step = busy === undefined ? "" : `${busy.id} is ${busy.state}`;
+  const changing = resources.find(({ transition }) => transition !== undefined);
+  const job = changing === undefined ? "" : `${changing.id}: ${changing.transition}`;
+  const step = busy === undefined ? job : `${busy.id} is ${busy.state}`;
   if (state === "stopping") return [found("group-in-transition", name, step)];
   const failed = resources.find(({ failure }) => failure !== undefined) ??
     down.find(({ state }) => state === "failed" || state === "unclean");
