@@ -69,10 +69,16 @@ static const struct process *look_up(const struct table *table, uint32_t pid) {
     return NULL;
 }
 
+/* The part of proc_pid_stat(5) after the name, which may contain parentheses. NULL if there is none. */
+static const char *state_in(const char *text) {
+    const char *state = NULL;
+    for (const char *at = text; *at != 0; at++) if (*at == ')') state = at + 2;
+    return state;
+}
+
 /* Parses proc_pid_stat(5). Returns false for kernel threads and for processes that have exited. */
 static int read_stat(long folder, struct process *process, int *is_readable) {
-    const char *text = text_of(folder, "stat"), *state = NULL;
-    for (const char *at = text; *at != 0; at++) if (*at == ')') state = at + 2;
+    const char *text = text_of(folder, "stat"), *state = state_in(text);
     if (state == NULL || number(field(state, 6)) & PF_KTHREAD) return 0;
     const char *name = field(text, 1);
     int is_reaper = equal(name, "(" REAPER ") ", length(REAPER) + 3);
@@ -135,6 +141,24 @@ static uint32_t whose(long folder, struct process *process, int is_readable, int
 }
 
 /*
+ * Signals a process unless its pid has been reused since the search read it. Its directory in /proc
+ * serves both for that check and for the signal. If either is impossible, as before Linux 5.1 or
+ * without memory, the pid must suffice, because the process may not keep running.
+ */
+static void signal_process(const struct process *process, int signal) {
+    char path[32] = "/proc/";
+    append(path, decimal(process->pid));
+    long folder = CALL(openat, AT_FDCWD, path, O_RDONLY);
+    if (folder == -ENOENT) return;
+    const char *state = state_in(text_of(folder, "stat"));
+    if (state == NULL || (uint32_t)number(field(state, 19)) == process->start) {
+        long result = CALL(pidfd_send_signal, folder, signal);
+        if (result < 0 && result != -ESRCH) CALL(kill, process->pid, signal);
+    }
+    CALL(close, folder);
+}
+
+/*
  * Signals a process if it matches `among` and is not a reaper, and returns 1 in that case. `folder` is
  * its directory in /proc, which only units need. A process that the kernel freezes gets no SIGSTOP,
  * because its parent would notice the signal.
@@ -143,14 +167,14 @@ static int send_to(const struct process *process, long folder, uint32_t among, i
     if (!(process->whose & among)) return 0;
     if (process->is_reaper) {
         /* A reaper must outlive its descendants. It may have been stopped before it set its name. */
-        CALL(kill, process->pid, SIGCONT);
+        signal_process(process, SIGCONT);
         return 0;
     }
     if (signal != SIGKILL && process->whose & IN_FREEZER) return 1;
     is_only_cgroup_stopped = 0;
     if (signal != SIGKILL && process->whose & OF_UNIT &&
         (signal == SIGSTOP ? enter_freezer(folder, process->pid) : leave_freezer(folder, process->pid))) return 1;
-    CALL(kill, process->pid, signal);
+    signal_process(process, signal);
     return 1;
 }
 

@@ -2,7 +2,12 @@
 
 import { errorMessage } from "../base/errors.ts";
 import type { IpResource, ResourceConfig } from "../config/types.ts";
-import { leadsGroup, readFromProcess } from "../os/process/process.ts";
+import {
+  isRunning,
+  leadsGroup,
+  type ProcessIdentity,
+  readFromProcess,
+} from "../os/process/process.ts";
 import { withTimeout } from "../os/process/timers.ts";
 import type { Health, Member, ResourceContext } from "./kind.ts";
 import { killMarked, markedProcesses } from "./process/marked.ts";
@@ -108,9 +113,14 @@ export async function stopStrays(
   for (const resource of isClear ? [] : resources) {
     const { id } = resource.config;
     try {
-      const pids = await leftOperations(resource, instance);
+      const pids = [];
+      for (const leader of await leftOperations(resource, instance)) {
+        // Once its leader has exited, the number may belong to another process group.
+        if (!isRunning(leader)) continue;
+        await endGroup(leader.pid);
+        pids.push(leader.pid);
+      }
       if (pids.length === 0) continue;
-      for (const pid of pids) await endGroup(pid);
       removed.push(
         `killed a script of ${id} (pid ${pids.join(", ")}), which the previous agent process ` +
           "left running",
@@ -152,17 +162,20 @@ async function stopRunning(resources: readonly Member[]): Promise<Swept> {
 }
 
 /**
- * Returns the pids of start and stop commands that have outlived their agent. Call this after
+ * Returns the start and stop commands that have outlived their agent. Call this after
  * stopping the service, because a daemon that is run without a script looks like its start command.
  */
-async function leftOperations({ config, kind }: Member, instance: string): Promise<number[]> {
+async function leftOperations(
+  { config, kind }: Member,
+  instance: string,
+): Promise<ProcessIdentity[]> {
   const commands = kind.commands?.() ?? [];
   if (commands.length === 0) return [];
   const marked = await markedProcesses(config.id, instance);
-  const found: number[] = [];
-  for (const { pid } of marked.filter(({ pid }) => leadsGroup(pid))) {
-    const line = (await readFromProcess(pid, "cmdline")).split("\0").slice(0, -1);
-    if (commands.some((command) => runs(line, command))) found.push(pid);
+  const found: ProcessIdentity[] = [];
+  for (const leader of marked.filter(({ pid }) => leadsGroup(pid))) {
+    const line = (await readFromProcess(leader.pid, "cmdline")).split("\0").slice(0, -1);
+    if (commands.some((command) => runs(line, command))) found.push(leader);
   }
   return found;
 }

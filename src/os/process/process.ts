@@ -15,7 +15,7 @@
  */
 import { bootId } from "../clock.ts";
 import { ERRNO } from "../errno.ts";
-import { check, lastErrno, libc, OsError } from "../libc.ts";
+import { check, closeQuietly, lastErrno, libc, OsError } from "../libc.ts";
 import { readKernelFile } from "./kernel_file.ts";
 
 /** The signals that the agent itself sends, by number (the same on both architectures). */
@@ -58,6 +58,8 @@ export function parentOf(pid: number): number {
 }
 
 const PF_KTHREAD = 0x200000;
+const SYS_PIDFD_SEND_SIGNAL = 424;
+const SYS_PIDFD_OPEN = 434;
 
 /** Fields of proc_pid_stat(5). */
 export interface ProcessStat {
@@ -160,11 +162,24 @@ export function killGroup(group: number, signal: Signal): boolean {
  * Sends a signal to one process. Returns false if it has exited, even if its pid has been reused.
  */
 export function killProcess(identity: ProcessIdentity, signal: Signal): boolean {
-  if (!isRunning(identity)) return false;
-  const result = libc.kill(identity.pid, numberOf(signal));
-  if (result < 0 && lastErrno() === ERRNO.ESRCH) return false;
-  check(result, "kill", `process ${identity.pid} with signal ${signal}`);
-  return true;
+  // The pidfd is opened before the identity is checked, so it cannot refer to a later process.
+  const fd = openPidfd(identity.pid);
+  try {
+    if (!isRunning(identity)) return false;
+    const result = fd < 0
+      ? libc.kill(identity.pid, numberOf(signal))
+      : libc.syscall(SYS_PIDFD_SEND_SIGNAL, fd, numberOf(signal), 0, 0, 0, 0);
+    if (result < 0 && lastErrno() === ERRNO.ESRCH) return false;
+    check(result, "kill", `process ${identity.pid} with signal ${signal}`);
+    return true;
+  } finally {
+    if (fd >= 0) closeQuietly(fd);
+  }
+}
+
+/** Calls pidfd_open(2). The result is negative if the kernel is older than 5.3 or refuses the call. */
+export function openPidfd(pid: number): number {
+  return libc.syscall(SYS_PIDFD_OPEN, pid, 0, 0, 0, 0, 0);
 }
 
 /** The pids of all processes, in ascending order. */

@@ -10,12 +10,12 @@ import {
   childrenOf,
   identityOf,
   isRunning,
+  openPidfd,
   processExists,
   type ProcessIdentity,
   zombieStatus,
 } from "./process.ts";
 
-const SYS_PIDFD_OPEN = 434;
 const POLLIN = 1;
 const WNOHANG = 1;
 /**
@@ -48,7 +48,7 @@ export function endOf(identity: ProcessIdentity): Promise<ProcessEnd> {
   const key = `${identity.pid} ${identity.startTime}`;
   const known = watches.get(key);
   if (known !== undefined) return known.promise;
-  const fd = libc.syscall(SYS_PIDFD_OPEN, identity.pid, 0, 0, 0, 0, 0);
+  const fd = openPidfd(identity.pid);
   const watch = { identity, fd, ...Promise.withResolvers<ProcessEnd>() };
   // Check the identity after opening the pidfd, because the pid could have been reused before.
   if (!processExists(identity) || hasEnded(watch)) finish(watch);

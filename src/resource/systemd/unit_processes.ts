@@ -29,5 +29,8 @@ export function unitProcesses(unit: UnitPlace): ProcessIdentity[] {
   const name = unitCgroupName(unit);
   const directory = name === null ? null : cgroupDirectory(name);
   if (directory === null) return [];
-  return pidsBelow(directory).flatMap((pid) => identityOf(pid) ?? []).filter(isRunning);
+  const found = pidsBelow(directory).flatMap((pid) => identityOf(pid) ?? []);
+  // A pid may have been reused before its identity was read.
+  const members = new Set(found.length === 0 ? [] : pidsBelow(directory));
+  return found.filter((each) => members.has(each.pid) && isRunning(each));
 }
