@@ -3,6 +3,8 @@
  * chroots.
  */
 import assert from "node:assert/strict";
+import { usersOf } from "../../src/resource/mount/file_users.ts";
+import { mountTable } from "../../src/os/disk/mount_table.ts";
 import type { MountResource } from "../../src/config/types.ts";
 import { isClaimed } from "../../src/os/disk/claimed.ts";
 import { MountKind } from "../../src/resource/mount/mount.ts";
@@ -323,3 +325,21 @@ await deviceTest(
       assert.deepEqual(await kind.stop(never(), false), { clean: true });
     }),
 );
+
+await deviceTest("ext4", "a user is confirmed by the mount that holds its file", async (loop) => {
+  // Breaks when a process is signalled for a path that the search has seen, without a second look.
+  const { path } = loop;
+  const opens = ["sh", "-c", 'exec sleep 300 >"$1/file"', "sh", path];
+  const both = (body: (pids: number[]) => Promise<void>) =>
+    beside(sitting(path), "sleep", (one) => beside(opens, "sleep", (two) => body([one, two])));
+  const kind = kindOf(loop);
+  await both(async () => {
+    await kind.start(never());
+    const { id } = (await mountTable()).findLast((each) => each.path === path)!;
+    await both(async (pids) => {
+      const users = await usersOf([{ path }], assert.fail, new Set(), new Set([id]));
+      assert.deepEqual(new Set(users.map(({ pid }) => pid)), new Set(pids));
+    });
+    await kind.stop(never(), false);
+  });
+});

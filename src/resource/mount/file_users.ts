@@ -8,6 +8,13 @@ import { identityOf, parentOf, type ProcessIdentity } from "../../os/process/pro
 import { socketDevices } from "../../os/net/unix_diag.ts";
 import { fallbackFor } from "../process/busybox.ts";
 import { isWithin, majorAndMinor, type Mount, mountTable } from "../../os/disk/mount_table.ts";
+import {
+  confirmedUsers,
+  isOnDevice,
+  isThrough,
+  type LinkTest,
+  pidOfLink,
+} from "./confirmed_users.ts";
 import { runUntilBlocked } from "./until_blocked.ts";
 
 /** A process, and the name of its program. */
@@ -57,11 +64,14 @@ export interface Place {
  *
  * @param others MAJOR:MINOR of file systems to exclude. Their files can have the same paths if a
  * mount covers them.
+ * @param mountIds the mounts through which a file must have been opened. They are required if the
+ * processes will be signalled.
  */
 export async function usersOf(
   places: readonly Place[],
   complain: (text: string) => void,
   others: ReadonlySet<string> = new Set(),
+  mountIds?: ReadonlySet<string>,
 ): Promise<FileUser[]> {
   /** Maps the paths of symbolic links in /proc to the pids that they belong to. */
   const links = new Map<string, number>();
@@ -84,9 +94,18 @@ export async function usersOf(
       namespace === undefined || namespace === namespaceOf(pid);
     if (found.some(isMeant)) links.set(link, Number(pid));
   });
-  return othersAmong(
+  const suspects = othersAmong(
     isComplete || others.size === 0 ? links.values() : await recheck(links, others),
   );
+  if (mountIds === undefined) return suspects;
+  const isOnMount = isThrough(mountIds);
+  const test: LinkTest = async (link) =>
+    await isOnMount(link) || sockets.has(await Deno.readLink(link));
+  return await confirmedUsers(suspects, links.keys(), test);
+}
+
+function confirmedOwners(links: readonly string[], test: LinkTest): Promise<FileUser[]> {
+  return confirmedUsers(othersAmong(links.map(pidOfLink)), links, test);
 }
 
 /** A link in /proc to a file that a process has open, or to its working directory. */
@@ -111,7 +130,7 @@ export async function openLinks(paths: readonly string[]): Promise<OpenLink[]> {
   });
   return [...targets].flatMap(([link, target]) => {
     const device = devices.get(link);
-    return device === undefined ? [] : [{ pid: Number(link.split("/")[2]), link, target, device }];
+    return device === undefined ? [] : [{ pid: pidOfLink(link), link, target, device }];
   });
 }
 
@@ -158,12 +177,12 @@ export async function holdersOf(
   shown?: number,
 ): Promise<FileUser[]> {
   const { rdev } = await Deno.stat(device).catch(() => ({ rdev: null }));
-  const pids: number[] = [];
+  const links: string[] = [];
   await search(device, { patterns: ["^/"], prints: "devices" }, complain, (line) => {
-    const [, on, pid] = /^(\d+) \/proc\/(\d+)\//.exec(line) ?? [];
-    if (Number(on) === rdev || Number(on) === shown) pids.push(Number(pid));
+    const [, on, link] = /^(\d+) (\/proc\/\d+\/.*)$/.exec(line) ?? [];
+    if (Number(on) === rdev || Number(on) === shown) links.push(link!);
   });
-  return othersAmong(pids);
+  return await confirmedOwners(links, isOnDevice([rdev, shown]));
 }
 
 /** Finds the processes that still have files open on a mount that was unmounted lazily. */
@@ -171,18 +190,15 @@ export async function detachedUsers(
   { id, device, path }: Mount,
   complain: (text: string) => void,
 ): Promise<FileUser[]> {
-  const [pids, devices] = [[] as number[], new Set([device])];
+  const devices = new Set([device]);
   const what: Query = { patterns: ["^/"], prints: "devices", skipsMaps: true };
   const links: string[] = [];
   await search(path, what, complain, (line) => void links.push(linkTo(devices, line) ?? ""));
-  for (const link of links.filter((each) => each.includes("/fd/"))) {
-    const pid = link.split("/")[2]!;
-    const info = await Deno.readTextFile(link.replace("/fd/", "/fdinfo/")).catch(() => "");
-    const isOwn = namespaceOf(pid) === namespaceOf("self");
-    if (isOwn && info.includes(`\nmnt_id:\t${id}\n`)) pids.push(Number(pid));
-  }
+  const isOwn = (link: string) => namespaceOf(`${pidOfLink(link)}`) === namespaceOf("self");
+  const descriptors = links.filter((link) => link.includes("/fd/") && isOwn(link));
+  const users = await confirmedOwners(descriptors, isThrough(new Set([id])));
   // If the mount has ended, its id and its device number may belong to a new one.
-  return (await mountTable()).some((each) => each.id === id) ? [] : othersAmong(pids);
+  return (await mountTable()).some((each) => each.id === id) ? [] : users;
 }
 
 async function commandFor({ patterns, prints, skipsMaps }: Query): Promise<string[]> {

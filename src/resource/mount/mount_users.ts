@@ -22,12 +22,14 @@ export async function usersOfMounts(
   complain: (text: string) => void,
 ): Promise<FileUser[]> {
   const namespace = await ownNamespace();
+  const foreign = await foreignMounts(meant);
   const places = [
     ...here.filter(meant).map(({ path }) => ({ path, namespace })),
-    ...(await foreignMounts(meant)).filter(meant),
+    ...foreign.filter(meant),
   ];
   if (places.length === 0) return [];
-  return await usersOf(places, complain, await devicesBeside(path, meant));
+  const mountIds = new Set([...here, ...foreign].map(({ id }) => id));
+  return await usersOf(places, complain, await devicesBeside(path, meant), mountIds);
 }
 
 /**
