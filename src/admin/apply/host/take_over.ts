@@ -6,7 +6,8 @@ import type { Config, IpResource, MountResource } from "../../../config/types.ts
 import { addAddress, listAddresses } from "../../../os/net/netlink.ts";
 import { announceAddress } from "../../../os/net/packet.ts";
 import { interfaceOf } from "../../../resource/kinds/ip.ts";
-import { hasSystemd } from "../../../resource/systemd/systemctl.ts";
+import { hasDropIn } from "../../../resource/systemd/drop_in.ts";
+import { hasSystemd, isDown } from "../../../resource/systemd/systemctl.ts";
 import { fstabLinesOf } from "../../host_checks/disk_exposure.ts";
 import { recall, remember } from "./memory.ts";
 import {
@@ -64,10 +65,26 @@ export async function takeOver(
   const state = await stateOfUnit(resource.unit);
   const enabled = await enabledUnits(state);
   const dependents = (await dependentsOf(state)).map((each) => each.replace(/^systemd:/, ""));
-  note(config, id, { enabled, started: stops ? [...enabled, resource.unit, ...dependents] : [] });
-  if (stops) await runProgram("systemctl", "stop", "--", ...enabled, resource.unit);
+  const stopped = stops
+    ? [...enabled, resource.unit]
+    : await waitingTriggers(enabled.filter((unit) => unit !== state.Id));
+  note(config, id, { enabled, started: stops ? [...stopped, ...dependents] : stopped });
+  if (stopped.length > 0) await runProgram("systemctl", "stop", "--", ...stopped);
   if (enabled.length > 0) await runProgram("systemctl", "disable", "--", ...enabled);
   await syncFileSystem("/etc/systemd");
+}
+
+/**
+ * A disabled socket, timer or path unit stays active, and keeps requesting starts that the gate
+ * skips. One that the cluster runs, or that a running service needs, is left out.
+ */
+async function waitingTriggers(triggers: readonly string[]): Promise<string[]> {
+  const waiting = [];
+  for (const unit of triggers.filter((each) => !hasDropIn(each))) {
+    const state = await stateOfUnit(unit);
+    if (!isDown(state) && (await dependentsOf(state)).length === 0) waiting.push(unit);
+  }
+  return waiting;
 }
 
 async function unmount(
