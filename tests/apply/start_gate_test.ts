@@ -10,7 +10,8 @@ printf '[Unit]\\nDescription=App\\nWants=cache.service part.service\\nAfter=cach
 ExecStart=/bin/sh -c "exec sleep 1d 3>>/var/app/data"' >app.service
 printf '[Service]\\nExecStart=/bin/sleep 1d' >cache.service
 printf '[Unit]\\nPartOf=app.service\\n[Service]\\nExecStart=/bin/sleep 1d' >part.service
-systemctl daemon-reload`;
+printf '[Path]\\nPathExists=/var/wanted\\n[Install]\\nWantedBy=paths.target' >cache.path
+systemctl daemon-reload; systemctl enable --now cache.path`;
 const RESOURCES = 's|"systemd:app"|{ kind = "mount", path = "/var/app", bind = "/var/storage" }, ' +
   '&, "systemd:cache"|';
 const SERVED = "cat /proc/$(systemctl show --value -p MainPID app)/fd/3";
@@ -50,6 +51,18 @@ async function throughTheGate(admin: Administrator): Promise<void> {
   await until(admin, "node1", "bascule health");
 }
 
+async function pastTheGate(admin: Administrator): Promise<void> {
+  // Breaks when a package upgrade opens a gate unnoticed, by adding an alternative condition.
+  const condition = "sed -i '1a ConditionPathExists=|/etc' /etc/systemd/system/part.service";
+  for (const host of ["node1", "node2"]) {
+    await admin.sh(host, `${condition}; systemctl daemon-reload`);
+  }
+  await until(admin, "witness", reports("gate-missing:web:node2"));
+  await admin.apply("applied");
+  assert.ok(!await starts(admin, "node2", "part"));
+  await until(admin, "node1", "bascule health");
+}
+
 async function aroundTheGate(admin: Administrator): Promise<void> {
   await admin.sh(
     "node2",
@@ -80,7 +93,10 @@ siteTest("a service that is started on the passive node never serves clients", a
   await admin.edit(RESOURCES);
   await admin.apply("applied");
   await admin.apply("unchanged");
+  // Breaks when a disabled path unit stays active, and keeps requesting a start that the gate skips.
+  for (const host of ["node1", "node2"]) await admin.sh(host, "! systemctl is-active cache.path");
   await throughTheGate(admin);
+  await pastTheGate(admin);
   await aroundTheGate(admin);
 
   await admin.edit('s/"systemd:app", //');

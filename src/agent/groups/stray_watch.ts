@@ -80,7 +80,7 @@ export class StrayWatch {
   /** The fields of a group's status that report hidden files and gaps in the protection. */
   warnings(group: string): StrayWarnings {
     const { hiddenFiles = [], failure } = this.#groups.get(group)?.runner.strays ?? {};
-    const missingGates = this.#units.get(group)?.filter((it) => this.#record.isDeleted(it)) ?? [];
+    const missingGates = this.#units.get(group)?.flatMap((it) => this.#record.ungated(it)) ?? [];
     return {
       ...(hiddenFiles.length > 0 && { hiddenFiles }),
       ...(missingGates.length > 0 && { missingGates }),
@@ -108,6 +108,7 @@ export class StrayWatch {
   #recordGates(): void {
     if (!hasSystemd()) return;
     this.#recording ??= this.#record.update([...this.#units.values()].flat())
+      .then(() => this.#record.review())
       .finally(() => this.#recording = undefined);
   }
 
@@ -136,7 +137,9 @@ export class StrayWatch {
     for (const [group, { runner, leftovers }] of this.#groups) {
       if (this.#closed || runner.isIdle && (this.#inMaintenance || leftovers.mayRun)) continue;
       const wasKnown = runner.strays.found.length > 0;
-      const isSteady = runner.resources().every(({ state }) => state !== "failed");
+      const isSteady = runner.resources().every(({ state, failure }) =>
+        state !== "failed" && state !== "starting" && failure === undefined
+      );
       await (runner.isIdle ? runner.strays.search() : runner.strays.searchUnderMounts(isSteady));
       if (wasKnown || runner.strays.found.length === 0) continue;
       const text = `Stray copy of ${group} on ${node}: ${runner.strays.found.join("; ")}. To ` +

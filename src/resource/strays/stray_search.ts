@@ -109,7 +109,7 @@ export class StraySearch {
   /**
    * Updates `found` on the active node, where a copy can work underneath a mount. Never rejects.
    *
-   * @param isSteady whether all resources run, and no administrator has just been in control of them
+   * @param isSteady false while a resource has failed or is starting, and when maintenance mode ends
    */
   async searchUnderMounts(isSteady: boolean): Promise<void> {
     const running = isSteady ? this.#members().map(({ config }) => config) : null;

@@ -9,12 +9,15 @@
 import { existsSync } from "node:fs";
 import { dirname } from "node:path";
 import type { ResourceConfig } from "../../config/types.ts";
+import { readTextOrEmpty } from "../../os/best_effort.ts";
 import { withTimeout } from "../../os/process/timers.ts";
 import { literal, RUNTIME_UNITS } from "./drop_in.ts";
-import { hasSystemd, systemctl } from "./systemctl.ts";
+import { hasSystemd, showProperty, systemctl, unitsIn } from "./systemctl.ts";
 
 const UNITS = "/etc/systemd/system";
 const RELOAD_TIMEOUT_MS = 120_000;
+/** systemd combines all conditions with "|" into one alternative, so a unit can have only one. */
+const ALTERNATIVE = /^\s*Condition\w+\s*=\s*\|/m;
 
 /** The reasons for a permit. An administrator creates the `manual` one while no agent runs. */
 export const PERMITS = ["starting", "maintenance", "manual"] as const;
@@ -56,8 +59,7 @@ export function gatedUnitOf(resource: ResourceConfig): string | undefined {
 export function gateText({ main, owner, program, definition }: Gate): string {
   const title = [...definition.matchAll(/^Description=(.*[^\\\s])\s*$/gm)].at(-1)?.[1] ?? "%n";
   const permits = literal(permitPath(main.replaceAll("\\", "\\\\"), "*"));
-  // systemd combines all conditions with "|" into one alternative, so a unit can have only one.
-  const conditions = /^\s*Condition\w+\s*=\s*\|/m.test(definition)
+  const conditions = ALTERNATIVE.test(definition)
     ? [`ConditionPathExistsGlob=${permits}`]
     : [`ConditionPathExistsGlob=|${permits}`, `ConditionPathExists=|!${literal(program)}`];
   return [
@@ -101,6 +103,31 @@ export async function installedGates(owner: string): Promise<Map<string, string>
     if (state === owner) gates.set(unit, main!);
   }
   return gates;
+}
+
+/**
+ * Returns those of the gated units that have gained a condition with "|" since their gate was
+ * written. Such a unit starts whenever that condition holds. Rejects if systemd does not answer.
+ */
+export async function bypassedGates(units: Iterable<string>): Promise<string[]> {
+  const exposed = [...units].filter(hasAlternativeGate);
+  const [fragments, dropIns] = await withTimeout(RELOAD_TIMEOUT_MS, async (signal) => [
+    await showProperty("FragmentPath", exposed, signal),
+    await showProperty("DropInPaths", exposed, signal),
+  ]);
+  const bypassed = [];
+  for (const [index, unit] of exposed.entries()) {
+    const files = [fragments![index] ?? "", ...unitsIn(dropIns![index] ?? "")]
+      .filter((path) => path !== gatePath(unit));
+    const texts = await Promise.all(files.map((path) => Deno.readTextFile(path).catch(() => "")));
+    if (texts.some((text) => ALTERNATIVE.test(text))) bypassed.push(unit);
+  }
+  return bypassed;
+}
+
+/** Whether a unit's gate has the form that another condition with "|" can bypass. */
+export function hasAlternativeGate(unit: string): boolean {
+  return ALTERNATIVE.test(readTextOrEmpty(gatePath(unit)));
 }
 
 /** Removes the agent's gates, except those of the `kept` resources, and returns their units. */

@@ -64,8 +64,8 @@ function hiddenFiles({ name, node, detail }: Report): Problem {
 function missingGate({ name, node, detail }: Report): Problem {
   return problem("gate-missing", "group", name, {
     at: node,
-    summary: `A start gate of group ${name} was deleted on ${node}`,
-    details: [`Units without a gate: ${detail}`],
+    summary: `A start gate of group ${name} is missing or has no effect on ${node}`,
+    details: [`Units without a working gate: ${detail}`],
     consequence: `A command or a package upgrade can start a second copy of ${name} on ${node}`,
     remedies: [remedy("Install the gate again", apply(node, "Install the gate"))],
   });
