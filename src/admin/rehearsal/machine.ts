@@ -28,8 +28,10 @@ const RESERVE = { least: 128 * 1024, share: 0.05 } as const;
 export async function whyNoSandbox(hasVolumes: boolean): Promise<string | null> {
   const obstacle = (hasVolumes ? whyNoFuse() : null) ?? await whyNoEnclosure();
   if (obstacle !== null) return obstacle;
-  const ip = await locateProgram("ip", systemPath()).catch(() => null);
-  if (ip === null) return "the program ip is missing. Install iproute2";
+  for (const [program, source] of [["ip", "iproute2"], ["nsenter", "util-linux"]] as const) {
+    const path = await locateProgram(program, systemPath()).catch(() => null);
+    if (path === null) return `the program ${program} is missing. Install ${source}`;
+  }
   const { outcome } = await runToEnd(["unshare", "--user", "true"], PROBE_TIMEOUT_MS);
   if (outcome !== "failed") return null;
   return "the kernel refuses a user namespace. Check the sysctl user.max_user_namespaces";

@@ -87,13 +87,19 @@ ln -s fd/0 /dev/stdin; ln -s fd/1 /dev/stdout; ln -s fd/2 /dev/stderr
 (umask 077; printf %s "$BASCULE_ORDER" >${INSIDE}/order)
 unset BASCULE_ORDER BASCULE_SET BASCULE_VOLUMES BASCULE_IMAGE BASCULE_MOUNT`;
 
-/** The kernel grants these files to user 0 of any namespace, so they must be read-only. */
-const KERNEL_FILES = `mount -n --bind /proc/sys/net /proc/sys/net
+/**
+ * The kernel grants these files to user 0 of any namespace, so they must be read-only. Mounts that
+ * are made outside the user namespace are locked inside it (mount_namespaces(7)). The kernel then
+ * also refuses a new /proc, which systemd would mount for a unit with `ProtectProc=`.
+ */
+const KERNEL_FILES = `umount -n -l /proc; mount -n -t proc proc /proc
+mount -n --bind /proc/sys/net /proc/sys/net
 for name in sys sysrq-trigger irq bus fs acpi scsi; do
   [ -e /proc/$name ] || continue
   mount -n --rbind /proc/$name /proc/$name; mount -n -o remount,bind,ro /proc/$name
-done
-mount -n -t sysfs -o ro sysfs /sys; mount -n -t cgroup2 cgroup2 /sys/fs/cgroup
+done`;
+
+const OWN_MOUNTS = `mount -n -t sysfs -o ro sysfs /sys; mount -n -t cgroup2 cgroup2 /sys/fs/cgroup
 mount -n --make-rshared /`;
 
 /** No unit starts unless the group needs it. */
@@ -119,19 +125,21 @@ export function sandboxCommand(
   cgroup: string,
   program: readonly string[],
 ): string[] {
-  const namespaces = "--mount --pid --net --ipc --uts --cgroup --kill-child --mount-proc";
-  // Only a process outside the user namespace can map all ids.
-  const mapped = `echo >&9; read -r _; exec unshare ${namespaces} sh -ec "$0" "$1" </dev/null`;
+  const unshare = ["unshare", "--user", "--pid", "--net", "--kill-child"];
+  // Only a process outside the user namespace can map all ids, and lock the mounts in /proc.
+  const mapped = 'read -r pid _ </proc/self/stat; echo "$pid" >&9; read -r _; ' +
+    'exec unshare --mount --ipc --uts --cgroup sh -ec "$0" "$1" </dev/null';
   const script = `echo 0 >${shellLine(`${cgroup}/cgroup.procs`)}
 ${ROOT}
 mkfifo ${INSIDE}/up ${INSIDE}/down
-${shellLine("unshare", "--user", "sh", "-ec", mapped)} "$0" "$mask" 9>${INSIDE}/up <${INSIDE}/down &
+${shellLine(...unshare, "sh", "-ec", mapped)} "$0" "$mask" 9>${INSIDE}/up <${INSIDE}/down &
 exec <${INSIDE}/up 8>${INSIDE}/down
-read -r _
+read -r pid
 for map in uid_map gid_map; do
   while read -r first _ count; do echo "$first $first $count"; done </proc/self/$map >${INSIDE}/map
-  cat ${INSIDE}/map >/proc/$!/$map
+  cat ${INSIDE}/map >/proc/$pid/$map
 done
+nsenter -t "$pid" -p -n sh -ec ${shellLine(KERNEL_FILES)}
 echo >&8; read -r _`;
   return ["sh", "-ec", script, initScript(machine, program), ...machine.paths];
 }
@@ -151,7 +159,7 @@ function initScript({ interfaces, settings, systemd }: Machine, program: readonl
   const boot = "--system --unit=bascule-rehearsal.target --show-status=no";
   return [
     ...[...settings].map(([path, value]) => `echo ${shellLine(value)} >${path} || :`),
-    KERNEL_FILES,
+    OWN_MOUNTS,
     ...network,
     systemd === null ? "" : UNITS,
     `{ umask "$0"; ${shellLine(...program)} 9>&- || :; echo >&9; } &`,
