@@ -25,6 +25,11 @@ Deno.test("a shared export whose address is taken listens once the address is fr
     Deno.removeSync(path);
     await until("both volumes listen", () => listeners.length === 2);
     (await Deno.connect({ transport: "unix", path })).close();
+    // Breaks when the agent deletes a file that has replaced its socket.
+    Deno.removeSync(path);
+    Deno.writeTextFileSync(path, "foreign");
+    sockets.close();
+    assert.equal(Deno.readTextFileSync(path), "foreign");
   } finally {
     listeners.forEach((fd) => closeQuietly(fd));
     sockets.close();

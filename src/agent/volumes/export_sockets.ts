@@ -12,6 +12,7 @@ import type { LogEvent } from "../../protocol/messages.ts";
 import type { ExportConfig, VolumeConfig } from "../../config/types.ts";
 import type { NbdExport } from "../../nbd/mod.ts";
 import { formatIp, ipBytes } from "../../base/ip.ts";
+import { statIfExists } from "../../os/disk/file_errors.ts";
 import { closeQuietly, OsError } from "../../os/libc.ts";
 import { duplicate, listenTcp, listenUnix } from "../../os/net/sockets.ts";
 import type { Rule } from "../../explanations/rules.ts";
@@ -28,6 +29,8 @@ interface SharedSocket {
    * The listening socket, or null if no volume is being served or the socket could not be opened.
    */
   fd: number | null;
+  /** The inode of the socket's file. */
+  inode?: number | null;
   timer: ReturnType<typeof setTimeout> | undefined;
 }
 
@@ -127,6 +130,7 @@ export class ExportSockets {
       socket.fd = tcp === undefined
         ? listenUnix(path)
         : listenTcp(tcp.host, tcp.port, { foreign: true });
+      if (tcp === undefined) socket.inode = statIfExists(path)?.ino ?? null;
     } catch (error) {
       if (!(error instanceof OsError)) throw error;
       this.#note("error", "export-listen", `cannot listen on ${address}: ${error.message}`);
@@ -144,7 +148,8 @@ export class ExportSockets {
     const { path, tcp } = socket.config;
     if (tcp !== undefined) return;
     try {
-      Deno.removeSync(path);
+      // Another program may have replaced the socket.
+      if (Deno.lstatSync(path).ino === socket.inode) Deno.removeSync(path);
     } catch (error) {
       if (!(error instanceof Deno.errors.NotFound)) throw error;
     }
