@@ -274,7 +274,9 @@ for (const isBind of [false, true]) {
     const args = ["-c", ALTERNATES, rig.path, rig.dir];
     await using job = new Deno.Command("python3", { args }).spawn();
     await eventually("the job's work", () => existsSync(`${rig.dir}/report`));
-    for (let round = 0; round < sized(15, 100); round++) await group.runner.strays.searchUnderMounts(false);
+    for (let round = 0; round < sized(15, 100); round++) {
+      await group.runner.strays.searchUnderMounts(false);
+    }
     assert.deepEqual(group.told, ["resource-start", "started"]);
     assert.ok(lives(job.pid));
   });
