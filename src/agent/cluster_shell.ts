@@ -65,7 +65,10 @@ export interface ClusterPorts {
   /** Stores a pending generation durably in the superblock. A `minted` event reports the result. */
   mint(mint: PendingGeneration): void;
   /** Tells a replica that its disk is a copy of another node's, or that it may be overwritten. */
-  order(volume: string, order: Extract<ClusterEffect, { type: "disown" | "giveWay" }>): void;
+  order(
+    volume: string,
+    order: Extract<ClusterEffect, { type: "disown" | "giveWay" | "peerDown" }>,
+  ): void;
   /** Passes a record to the volumes and resources of its group, once it is known to be chosen. */
   record(group: string, record: GroupRecord): void;
   /** Tests the prerequisites of a group; answered by `targetTested`. */
@@ -303,6 +306,7 @@ export class ClusterShell {
         return ports.mint(effect);
       case "disown":
       case "giveWay":
+      case "peerDown":
         return ports.order(effect.volume, effect);
       case "record":
         return ports.record(effect.group, effect.record);

@@ -315,6 +315,8 @@ export class DataPlane extends PlaneBuffers implements VolumeIo, ExportHost, Rep
     this.#disk.writeMeta(tag, offset, bytes);
   }
 
+  readonly diskWork = (): number => this.#watch.countWork();
+
   ensureSpace(size: number, metadata: number): string | null {
     const missing = this.#replica.ensureSpace(size, metadata);
     if (missing === null) this.#notes.save("growing", size);

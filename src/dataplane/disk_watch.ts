@@ -32,13 +32,19 @@ export class DiskWatch {
   #pendingFor = 0;
   #stalledFor = 0;
   #isReported = false;
+  /** The number that `countWork` returns, and the counters that it last compared. */
+  #work = 0;
+  #compared: { reads: number; writes: number; device?: { all: number; writes: number } } = {
+    reads: 0,
+    writes: 0,
+  };
 
-  constructor(disk: DiskIo, path: string, note: Log) {
+  constructor(disk: DiskIo, path: string, note: Log, countersOf = ioCounters) {
     this.#disk = disk;
     this.#path = path;
     this.#note = note;
-    this.#counters = ioCounters(path);
-    this.#writeCounters = ioCounters(path, { withReads: false });
+    this.#counters = countersOf(path);
+    this.#writeCounters = countersOf(path, { withReads: false });
   }
 
   /**
@@ -67,6 +73,21 @@ export class DiskWatch {
     const isStalled = this.#stalledFor >= UNRESPONSIVE_MS;
     if (isStalled !== this.#isReported) this.#report(isStalled);
     return this.#stalledFor;
+  }
+
+  /** See `VolumeIo.diskWork`. As in `check`, reads prove nothing while a write is outstanding. */
+  countWork(): number {
+    const { pendingSince, hasPendingWrite, completions, readCompletions: reads } = this.#disk;
+    const before = this.#compared;
+    const writes = completions - reads;
+    // Without outstanding I/O, the work of other programs on the device is no progress.
+    const device = pendingSince < Infinity &&
+      { all: this.#counters(), writes: this.#writeCounters() };
+    const kind = hasPendingWrite ? "writes" : "all";
+    const hasWorked = writes !== before.writes || !hasPendingWrite && reads !== before.reads ||
+      device && before.device && device[kind] !== before.device[kind];
+    this.#compared = { reads, writes, ...(device && { device }) };
+    return hasWorked ? ++this.#work : this.#work;
   }
 
   #report(silent: boolean): void {

@@ -2,7 +2,7 @@
  * Decides how long a data plane may sleep. A working volume has many short timeouts and is told the
  * time often. An idle one only has to ping its peer and to notice the end of its lease.
  */
-import { PINGS_PER_TIMEOUT } from "../volume/source/source_link.ts";
+import { PINGS_PER_TIMEOUT } from "../volume/source/link_watch.ts";
 import type { VolumeReport } from "../volume/types.ts";
 
 /** The longest sleep of a working and of an idle volume, in milliseconds. */

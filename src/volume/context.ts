@@ -14,6 +14,7 @@ import { RegionLock } from "./disk/region_lock.ts";
 import { BitmapWriter, SuperblockWriter, type WriteMetadata } from "./disk/writer.ts";
 import { type JoinEvent, joiningReplica, type JoinState, OUT, stepJoin } from "./join_state.ts";
 import { LastFlush } from "./last_flush.ts";
+import { Backlog } from "./throttle/backlog.ts";
 import { ResyncThrottle } from "./throttle/resync_throttle.ts";
 import { Disconnection } from "./disconnect_reason.ts";
 import { Callbacks } from "./tags.ts";
@@ -66,6 +67,8 @@ export class VolumeContext {
   peerHeals = false;
   /** Limits the rate of resyncs and verifications, to protect the latency of clients. */
   readonly pace: ResyncThrottle;
+  /** Limits the unflushed work of clients and resyncs, so that a flush stays short. */
+  readonly backlog = new Backlog();
   /** Why the replicas are not connected. */
   readonly disconnection: Disconnection;
   /** When the latest write finished, or 0 if there has been none since the volume was opened. */

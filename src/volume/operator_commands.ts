@@ -8,7 +8,7 @@ import { disconnectedText } from "./disconnect_reason.ts";
 import type { Resizing } from "./size/resizing.ts";
 import type { SourceLink } from "./source/source_link.ts";
 import type { TargetLink } from "./target/target_link.ts";
-import type { VolumeOperation } from "./types.ts";
+import type { ReplicaCommand, VolumeOperation } from "./types.ts";
 import type { RepairOrder } from "./integrity_types.ts";
 import type { Upkeep } from "./upkeep.ts";
 
@@ -21,10 +21,32 @@ export interface OperateParts {
   readonly upkeep: Upkeep;
 }
 
+/** Queues an operator command behind any pending role changes. `report` publishes a changed state. */
+export function queueOperatorCommand(
+  context: VolumeContext,
+  parts: OperateParts,
+  { id, ...order }: Extract<ReplicaCommand, { type: "operate" }>,
+  report: () => void,
+): void {
+  const answer = (error: string | null) =>
+    context.io.sendToCluster({ type: "operated", id, error });
+  context.tasks.add(
+    (done) => {
+      runOperatorCommand(context, parts, order, (error) => {
+        // The caller may read the status as soon as it has the answer.
+        if (order.what === "repair") report();
+        answer(error);
+        done();
+      });
+    },
+    () => answer(`${context.node} no longer uses its disk. For the remedy, run "bascule status"`),
+  );
+}
+
 /**
  * Executes or starts an operator command. `done` receives null, or the reason why it was refused.
  */
-export function runOperatorCommand(
+function runOperatorCommand(
   context: VolumeContext,
   parts: OperateParts,
   { what, ...order }: { readonly what: VolumeOperation } & RepairOrder,

@@ -91,6 +91,8 @@ export interface VolumeIo {
    * Durably writes at an offset in the metadata region. The bytes are copied before this returns.
    */
   writeMeta(tag: number, offset: number, bytes: Uint8Array): void;
+  /** A counter that has changed since the last call if the disk has worked on its outstanding I/O. */
+  diskWork?(): number | undefined;
   /**
    * Ensures that the disks have space for `size` bytes of data and `metadata` bytes of metadata,
    * extending backing files if necessary. Returns null, or the problem and its fix.
@@ -360,6 +362,11 @@ export type ReplicaCommand =
   | { readonly type: "disown"; readonly node: string }
   /** No volume of the group has writes of its own on this node: the replica may be overwritten. */
   | { readonly type: "giveWay" }
+  /**
+   * The heartbeats of the other replica's node have stopped. A session ends if a message to that node
+   * has also been unanswered for `patience` milliseconds.
+   */
+  | { readonly type: "peerDown"; readonly patience: number }
   /** An operator command, which is answered by `operated`. */
   | { readonly type: "operate"; readonly id: number; readonly what: VolumeOperation } & RepairOrder
   /** Only for a volume with the snapshot layer, which answers by `operated`. */

@@ -32,7 +32,7 @@ import { type Metadata, readMetadata } from "./disk/format.ts";
 import { foreignReplicaError } from "./history/replica_identity.ts";
 import { handleDiskTimeout } from "./hung_disk.ts";
 import { layerPort } from "./layer_port.ts";
-import { runOperatorCommand } from "./operator_commands.ts";
+import { queueOperatorCommand } from "./operator_commands.ts";
 import { type ReportedParts, volumeReport } from "./report.ts";
 import { ActivityLog } from "./requests/activity_log.ts";
 import { Requests } from "./requests/client_queue.ts";
@@ -40,6 +40,7 @@ import { FlushPath } from "./requests/flush.ts";
 import { type Op, OpKind, OpTable } from "./requests/operations.ts";
 import { ReadPath } from "./requests/read.ts";
 import { WritePath } from "./requests/write.ts";
+import { WritePacer } from "./requests/write_pacer.ts";
 import { Roles } from "./roles/roles.ts";
 import { Growth } from "./size/growth.ts";
 import { Resizing } from "./size/resizing.ts";
@@ -157,6 +158,7 @@ class VolumeMachine implements Volume {
   readonly #requests: Requests;
   readonly #reads: ReadPath;
   readonly #writes: WritePath;
+  readonly #pacer: WritePacer;
   readonly #flushes: FlushPath;
   readonly #walks: Walks;
   readonly #source: SourceLink;
@@ -189,7 +191,12 @@ class VolumeMachine implements Volume {
     const host = healerHost(this.#source, this.#requests, () => this.#roles.replicates);
     const healer = new Healer(context, table, host);
     this.#reads = new ReadPath(context, table, this.#requests, this.#source, healer);
-    this.#writes = new WritePath(context, table, log, this.#requests, this.#source, healer);
+    const pacer = this.#pacer = new WritePacer(context, table, {
+      link: this.#source,
+      flush: () => this.#flushes.startLogFlush(),
+      submit: (op) => this.#writes.submit(op),
+    });
+    this.#writes = new WritePath(context, table, log, this.#requests, this.#source, healer, pacer);
     this.#flushes = new FlushPath(context, table, log, this.#requests, this.#source);
     this.#walks = new Walks(context, table, walksHost(this.#source, this.#requests, log, healer));
     this.#detachment = new Detachment(context, this.#source, {
@@ -262,6 +269,7 @@ class VolumeMachine implements Volume {
       case TagKind.Callback:
         this.#context.callbacks.done(index, errno);
     }
+    this.#useRoom();
     this.#reportIfChanged();
   }
 
@@ -314,6 +322,7 @@ class VolumeMachine implements Volume {
     if (kind === FrameKind.Data) this.#source.data(header, buffer);
     else if (answer) this.#source.frame(header, head);
     else this.#target.frame(header, buffer, head);
+    this.#useRoom();
     this.#reportIfChanged();
   }
 
@@ -342,11 +351,13 @@ class VolumeMachine implements Volume {
   }
 
   handleCommand(command: ReplicaCommand): void {
-    if (command.type === "operate") this.#operate(command);
-    else if (command.type === "resize") this.#resizing.setConfiguredSize(command.size);
+    if (command.type === "operate") {
+      queueOperatorCommand(this.#context, this.#parts, command, () => this.#reportIfChanged());
+    } else if (command.type === "resize") this.#resizing.setConfiguredSize(command.size);
     else if (command.type === "peer") this.#context.renamePeer(command.node);
     else if (command.type === "tune") this.#context.tune(command.settings);
     else if (command.type === "giveWay") this.#context.disconnection.giveWay();
+    else if (command.type === "peerDown") this.#source.peerDown(command.patience);
     else if (command.type === "pace") this.#context.pace.ceiling = command.ceiling ?? Infinity;
     else this.#resizing.growBeforeCommand(command, () => this.#roles.handleCommand(command));
     this.#reportIfChanged();
@@ -372,6 +383,7 @@ class VolumeMachine implements Volume {
     if (busy !== this.#targetBusy) context.changed = true;
     this.#targetBusy = busy;
     this.#writes.tick();
+    this.#useRoom();
     this.#detachment.tick();
     this.#resizing.tick();
     this.#parts.upkeep.tick();
@@ -398,24 +410,6 @@ class VolumeMachine implements Volume {
     io.layer?.bind(layerPort(this.#context, this.#parts));
   }
 
-  /** Queues an operator command behind any pending role changes. */
-  #operate({ id, ...order }: Extract<ReplicaCommand, { type: "operate" }>): void {
-    const context = this.#context;
-    const answer = (error: string | null) =>
-      context.io.sendToCluster({ type: "operated", id, error });
-    context.tasks.add(
-      (done) => {
-        runOperatorCommand(context, this.#parts, order, (error) => {
-          // The caller may read the status as soon as it has the answer.
-          if (order.what === "repair") this.#reportIfChanged();
-          answer(error);
-          done();
-        });
-      },
-      () => answer(`${context.node} no longer uses its disk. For the remedy, run "bascule status"`),
-    );
-  }
-
   #reportedParts(log: ActivityLog): ReportedParts {
     const [source, target, walks] = [this.#source, this.#target, this.#walks];
     const upkeep = new Upkeep(this.#context, {
@@ -440,6 +434,12 @@ class VolumeMachine implements Volume {
     else if (isWalk(op)) this.#walks.start(op);
     else if (op.kind === OpKind.Heal) this.#walks.healer.start(op);
     else this.#flushes.start(op);
+  }
+
+  /** Continues the work that has waited for a flush. The resync is first, because it needs the next one. */
+  #useRoom(): void {
+    if (this.#pacer.endFlushes()) this.#walks.resync.flushEnded();
+    this.#pacer.release();
   }
 
   #operationDone(index: number, errno: number): void {

@@ -402,7 +402,7 @@ const SHAPES: { readonly [T in ControlMessage["type"]]: Shape<ControlMessage> } 
     problem: orNull(text(0, TEXT_MAX)),
   }, "drop"),
   PING: object({ type: oneOf("PING"), session: count }, "drop"),
-  PONG: object({ type: oneOf("PONG"), session: count }, "drop"),
+  PONG: object({ type: oneOf("PONG"), session: count, diskWork: optional(count) }, "drop"),
   ...INTEGRITY_SHAPES,
   ...SNAPSHOT_SHAPES,
   ...ATTACHMENT_SHAPES,

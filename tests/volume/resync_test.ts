@@ -37,8 +37,11 @@ Deno.test("a resync copies blocks in ascending order", () => {
   for (let n = 0; n < 900; n++) pair.world.request(0, Write, (n * 7919) % (40 * 1024));
   pair.settle(4000);
   const seen: number[] = [];
-  pair.world.onDeliver = (to, message) => {
-    if (to === 1 && isFrame(message, FrameKind.Resync)) seen.push((message as FrameHeader).offset);
+  pair.world.onDeliver = (_to, message) => {
+    // The data of a batch that is compared first follows a round trip later.
+    const { offset } = message as FrameHeader;
+    const isBatch = isFrame(message, FrameKind.Resync) || isFrame(message, FrameKind.Sums);
+    if (isBatch && !seen.includes(offset)) seen.push(offset);
   };
   pair.world.setLink(true);
   pair.settle(4000);

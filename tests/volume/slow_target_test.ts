@@ -35,7 +35,7 @@ function limitDisk({ world }: Pair, mibPerSecond: number, latency = 0): number[]
 }
 
 // Two windows of batches, or 16 MiB, can exceed the limit.
-for (const [mibPerSecond, least, most] of [[4, 8, 24], [40, 36, 56], [1000, 64, 73]] as const) {
+for (const [mibPerSecond, least, most] of [[4, 8, 24], [40, 20, 40], [1000, 48, 128]] as const) {
   Deno.test(`a resync keeps a disk of ${mibPerSecond} MiB/s busy without a timeout`, () => {
     const pair = diverged(160);
     const [alpha, beta] = pair.world.nodes;

@@ -214,8 +214,8 @@ export const RESYNC_MUTATIONS: readonly Mutation[] = [
     world: AWAY_WITHOUT_POWER,
     patches: [{
       file: FLUSHES,
-      before: "      if (logged) this.#log.logFlushed(asOf, peerHas || !hasPeer);",
-      after: "      if (logged) this.#log.logFlushed(asOf, peerHas || hasPeer);",
+      before: "this.#log.logFlushed(asOf, peerHas || !hasPeer);",
+      after: "this.#log.logFlushed(asOf, peerHas || hasPeer);",
     }],
   },
   {

@@ -301,6 +301,7 @@ export class Agent {
       case "mint":
       case "disown":
       case "giveWay":
+      case "peerDown":
         return this.volumes.get(effect.volume)?.order(effect);
       case "record":
         return this.#record(effect.group, effect.record);

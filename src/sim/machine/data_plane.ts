@@ -230,6 +230,10 @@ export class DataPlane implements VolumeIo, Listener {
     this.#operate(tag, this.#disk.beginMetadata(offset, bytes), "write", flushes);
   }
 
+  diskWork(): number {
+    return this.#ended;
+  }
+
   ensureSpace(size: number, metadata: number): string | null {
     this.#disk.lengthen(size / BLOCK, metadata);
     return null;

@@ -18,7 +18,6 @@ import { BLOCK_BYTES } from "../disk/layout.ts";
 import type { BatchLimits, ResyncThrottle } from "../throttle/resync_throttle.ts";
 import { type Op, OpKind, OpState, type OpTable, PeerState } from "../requests/operations.ts";
 import type { WalkProgress } from "../types.ts";
-import { Backlog } from "./backlog.ts";
 import { BlockWalk, type WalkHost } from "./block_walk.ts";
 import { Copies } from "../../wire/integrity_frames.ts";
 import { recordLoss } from "../history/differences.ts";
@@ -26,10 +25,15 @@ import { probeDisk } from "../integrity/medium.ts";
 
 /**
  * The peer is asked to flush after this many blocks (8 MiB), so that its disk writes continuously
- * and little is repeated after an interruption. Only one such checkpoint runs at a time, so a slow
- * disk gets fewer of them.
+ * and little is repeated after an interruption. Scattered blocks fill the backlog before that. Only one
+ * such checkpoint runs at a time, so a slow disk gets fewer of them.
  */
 const CHECKPOINT_BLOCKS = 2048;
+/**
+ * A batch has at most the ranges of a portion of the backlog divided by this number. Both disks read
+ * each range separately, and clients that write to one of them wait for the whole batch.
+ */
+const BATCHES_PER_PORTION = 16;
 /** If a smaller fraction of the blocks is equal, comparing checksums costs more than it saves. */
 const MIN_EQUAL_FRACTION = 0.02;
 /** While blocks are sent without a comparison, one in this many batches is compared as a sample. */
@@ -58,11 +62,12 @@ export class Resync extends BlockWalk {
   #copiedBlocks = 0;
   /** The blocks that the running checkpoint covers, or null if no checkpoint is running. */
   #checkpoint: number[] | null = null;
-  #backlog = new Backlog();
+  #checkpointAt = 0;
   /** A moving average of the fraction of equal blocks, or null before the first comparison. */
   #equal: number | null = null;
   /** Batches since the last sample. */
   #sinceSample = 0;
+  #sample: Runs | null = null;
   /** Blocks to read one at a time, because reading their batch failed. */
   #singleReads: number[] = [];
   /** Dirty blocks that the local disk cannot read. */
@@ -86,7 +91,6 @@ export class Resync extends BlockWalk {
     this.#copied = [];
     this.#copiedBlocks = 0;
     this.#checkpoint = null;
-    this.#backlog = new Backlog();
     this.#equal = null;
     this.#sinceSample = 0;
     this.#singleReads = [];
@@ -111,7 +115,8 @@ export class Resync extends BlockWalk {
   override get stalledFor(): number {
     if (!this.active || this.stuck) return 0;
     const { running, init } = this.context;
-    return Math.max(super.stalledFor, this.#backlog.stalledFor(running, init.timeout));
+    const age = this.isFlushing ? running - this.#checkpointAt : 0;
+    return Math.max(super.stalledFor, age > init.timeout ? age : 0);
   }
 
   override get progress(): WalkProgress {
@@ -143,7 +148,6 @@ export class Resync extends BlockWalk {
   /** Handles FLUSHED for a checkpoint by clearing the dirty bits of the blocks that it covers. */
   checkpointed(op: Op): void {
     if (op.peer !== PeerState.Sent) return;
-    this.#backlog.endCheckpoint(this.context.running, this.context.init.timeout);
     this.table.free(op);
     const checked = this.#checkpoint;
     this.#checkpoint = null;
@@ -153,6 +157,11 @@ export class Resync extends BlockWalk {
       }
       this.context.bitmapWriter.flush(() => {});
     }
+  }
+
+  /** Continues after any flush of the peer, including a checkpoint. */
+  flushEnded(): void {
+    this.checkCompletion();
     this.startBatches();
   }
 
@@ -167,8 +176,9 @@ export class Resync extends BlockWalk {
   }
 
   protected override get limits(): BatchLimits {
-    const awaitsCheckpoint = this.#backlog.isFull || this.isFlushing && !this.hasMoreBlocks();
-    return awaitsCheckpoint ? { blocks: 0, window: 0 } : super.limits;
+    const awaitsFlush = this.context.backlog.isFullForResync ||
+      this.isFlushing && !this.hasMoreBlocks();
+    return awaitsFlush ? { blocks: 0, window: 0 } : super.limits;
   }
 
   protected hasMoreBlocks(): boolean {
@@ -181,7 +191,10 @@ export class Resync extends BlockWalk {
     const single = this.#singleReads.shift();
     if (single !== undefined) return [single, 1];
     const runs: number[] = [];
-    for (let left = this.#takeSampleTurn() ? SAMPLE_BLOCKS : maxBlocks; left > 0;) {
+    const maxRuns = this.context.backlog.ranges / BATCHES_PER_PORTION;
+    if (this.#takeSampleTurn()) this.#sample = runs;
+    let left = this.#sample === runs ? SAMPLE_BLOCKS : maxBlocks;
+    while (left > 0 && runs.length / 2 < maxRuns) {
       const first = this.#nextBlock();
       if (first < 0) break;
       const blocks = this.#runLength(first, left);
@@ -218,8 +231,10 @@ export class Resync extends BlockWalk {
   protected read(op: Op, sums: BlockSums): void {
     if (!this.context.damage.isEmpty && this.#withhold(op)) return;
     if (op.blocks === 1) this.#unreadable.delete(op.runs[0]!);
-    // A small batch is always compared, because it is either a sample or cheap to compare.
-    const compares = op.blocks <= SAMPLE_BLOCKS || !this.#differing || sums.zeroes.includes(1);
+    // One short range is cheap to compare, but scattered blocks would each cost the peer a read.
+    const isCheap = op.blocks <= SAMPLE_BLOCKS && op.runs.length === 2;
+    const compares = isCheap || op.batch === this.#sample || !this.#differing ||
+      sums.zeroes.includes(1);
     if (compares) this.sendChecksums(op, sums, false);
     else this.send(op, new Uint8Array(op.blocks).fill(1));
   }
@@ -233,11 +248,6 @@ export class Resync extends BlockWalk {
     else this.#finishBatch(op);
   }
 
-  protected override send(op: Op, picks: Uint8Array): void {
-    super.send(op, picks);
-    this.#backlog.add(op.blocks);
-  }
-
   protected copied(op: Op): void {
     this.done += op.blocks;
     this.pace.done(op.blocks * BLOCK_BYTES, "sent");
@@ -249,7 +259,8 @@ export class Resync extends BlockWalk {
     // A dirty bit protects a lost block until its entry is durable.
     if (!this.context.damage.isStored) return;
     const last = this.inFlight === 0 && !this.hasMoreBlocks();
-    if (!last && this.#copiedBlocks < CHECKPOINT_BLOCKS) return;
+    const { isFullForResync } = this.context.backlog;
+    if (!last && !isFullForResync && this.#copiedBlocks < CHECKPOINT_BLOCKS) return;
     if (this.#copied.length === 0) {
       if (last) this.#finish();
       return;
@@ -259,7 +270,7 @@ export class Resync extends BlockWalk {
     this.#checkpoint = this.#copied;
     this.#copied = [];
     this.#copiedBlocks = 0;
-    this.#backlog.beginCheckpoint(this.context.running);
+    this.#checkpointAt = this.context.running;
     op.state = OpState.Running;
     op.localDone = true;
     this.#host.send(op);

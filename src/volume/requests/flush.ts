@@ -13,6 +13,9 @@ import type { Requests } from "./client_queue.ts";
 import { type Op, OpKind, OpState, type OpTable, PeerState } from "./operations.ts";
 import type { Replication } from "./write.ts";
 
+/** The `asOf` of a flush of which the activity log is not told. */
+const UNLOGGED = -1;
+
 /** Executes both client flushes and internal flushes on the Primary. */
 export class FlushPath {
   readonly #context: VolumeContext;
@@ -73,9 +76,9 @@ export class FlushPath {
 
   /**
    * Flushes the local disk and the connected peer, even if it is no member, so that extents can
-   * leave the activity log.
+   * leave the activity log. Without `asOf`, the flush only keeps the disks' caches small.
    */
-  startLogFlush(asOf: number): void {
+  startLogFlush(asOf = UNLOGGED): void {
     const op = this.#acquireInternal(OpKind.LogFlush);
     op.state = OpState.Running;
     op.asOf = asOf;
@@ -131,7 +134,7 @@ export class FlushPath {
     if (op.kind === OpKind.LogFlush) {
       const { asOf } = op;
       this.#table.free(op);
-      if (logged) this.#log.logFlushed(asOf, peerHas || !hasPeer);
+      if (logged && asOf !== UNLOGGED) this.#log.logFlushed(asOf, peerHas || !hasPeer);
       return;
     }
     const everywhere = others.length === 0 ||

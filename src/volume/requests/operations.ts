@@ -23,7 +23,7 @@ export const enum OpKind {
   Trim = RequestKind.Trim,
   Zero = RequestKind.Zero,
   ZeroAllocated = RequestKind.ZeroAllocated,
-  /** Flushes the local disk and the connected peer, so that extents may leave the activity log. */
+  /** Flushes the local disk and the connected peer, for the activity log or for `WritePacer`. */
   LogFlush = 6,
   /** Flushes the peer, so that the dirty bits of resynchronized blocks may be cleared. */
   Checkpoint = 7,
@@ -41,7 +41,7 @@ export const enum OpState {
   Free = 0,
   /** Waits for overlapping operations, or because the volume is frozen. */
   Blocked = 1,
-  /** Waits for its extents to be durable in the activity log. */
+  /** Waits for its extents to be durable in the activity log, and then for `WritePacer`. */
   Log = 2,
   /** Has been submitted to the disk, the peer or both. */
   Running = 3,
@@ -320,7 +320,7 @@ export class OpTable {
    */
   awaitsOnly(kinds: readonly OpKind[], sent: number, begun: number): boolean {
     return this.ops.every(({ state, peer, sentAt, kind, isClientKind, startedAt }) =>
-      state === OpState.Blocked
+      state === OpState.Blocked || state === OpState.Log
         ? !isClientKind || startedAt >= begun
         : state !== OpState.Running || peer !== PeerState.Sent || sentAt >= sent ||
           kinds.includes(kind)

@@ -18,6 +18,7 @@ import { NO_CLIENT, type Requests } from "./client_queue.ts";
 import { type Op, OpKind, OpState, type OpTable, PeerState, Rescue } from "./operations.ts";
 import { blockSpan } from "../disk/damage_list.ts";
 import { partialBlocks, PartialWrites } from "./partial_writes.ts";
+import type { WritePacer } from "./write_pacer.ts";
 import { Copies } from "../../wire/integrity_frames.ts";
 
 /** The maximum size of one chunk of a request. A chunk spans at most 9 extents. */
@@ -63,6 +64,7 @@ export class WritePath {
   readonly #log: ActivityLog;
   readonly #requests: Requests;
   readonly #link: Replication;
+  readonly #pacer: WritePacer;
   /** Under protocol A, the bytes acknowledged to clients that the peer has not confirmed yet. */
   #asyncBytes = 0;
   /** Writes to retry, because the disk was full and no in-sync peer could replace it. */
@@ -78,7 +80,9 @@ export class WritePath {
     requests: Requests,
     link: Replication,
     healer: Healing,
+    pacer: WritePacer,
   ) {
+    this.#pacer = pacer;
     this.#context = context;
     this.#log = log;
     this.#requests = requests;
@@ -138,9 +142,13 @@ export class WritePath {
     damage.commit();
   }
 
-  /** Submits the current chunk, once its extents are durable in the activity log. */
+  /** Continues the current chunk, once its extents are durable in the activity log. */
   logged(op: Op): void {
-    if (op.state !== OpState.Log) return;
+    if (op.state === OpState.Log && !this.#pacer.delays(op)) this.submit(op);
+  }
+
+  /** Passes the current chunk to the local disk and the peer. */
+  submit(op: Op): void {
     op.state = OpState.Running;
     op.localDone = false;
     op.flushing = false;
@@ -315,6 +323,7 @@ export class WritePath {
   /** Resets the state after a forced demotion. */
   abandon(): void {
     this.partial.reset();
+    this.#pacer.abandon();
     this.#asyncBytes = 0;
     this.#full = [];
     this.#isFullLogged = false;

@@ -27,6 +27,12 @@ export function sendOperation(
   op.peer = PeerState.Sent;
   op.sentAt = context.running;
   op.frames = 1;
+  if (op.isFlush) context.backlog.beginFlush(op.sentAt, seq);
+  else if (!isDurable) {
+    // A TRIM or ZERO carries no data, so it costs the disk about one request.
+    const bytes = op.kind === OpKind.Write ? op.chunkLength : 0;
+    context.backlog.addWrite(op.sentAt, op.offset + op.chunkOffset, bytes);
+  }
   if (op.kind !== OpKind.Write) {
     const offset = op.writes ? op.offset + op.chunkOffset : 0;
     const length = op.writes ? op.chunkLength : 0;
@@ -70,6 +76,7 @@ export function sendBlocks(
   const buffer = kind === FrameKind.Resync ? op.buffer : -1;
   const offset = op.runs[0]! * BLOCK_BYTES;
   const length = op.blocks * BLOCK_BYTES;
+  if (kind === FrameKind.Resync) context.backlog.addCopy(op.sentAt, op.runs.length / 2, length);
   const header = context.header.of(kind, session, table.seqOf(op), offset, length, flags);
   context.io.sendData(PEER, header, buffer, 0, head);
 }

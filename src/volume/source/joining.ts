@@ -24,7 +24,8 @@ import {
 /** The interval at which the progress of a resync is checked, in milliseconds. */
 const PROGRESS_CHECK_MS = 1000;
 /**
- * After a promotion or a lost session, a member has the timeout divided by this number to connect.
+ * After a promotion or a lost session, a member has the timeout divided by this number to connect,
+ * unless its node is down.
  */
 const GRACE_DIVISOR = 8;
 
@@ -38,6 +39,8 @@ export interface JoiningLink {
   readonly walks: Walks;
   /** The running time since the last session was lost, or since the role began. */
   readonly downFor: number;
+  /** Whether the heartbeats of the peer's node have stopped. */
+  readonly isPeerDown: boolean;
   /** Sends a control frame. */
   sendControl(message: ControlMessage): void;
   /** Closes the session. The next handshake decides again what must be copied. */
@@ -228,7 +231,7 @@ export class Joining {
     const present = link.streaming && !stuck ? link.peerId : "";
     const missing = others.find((one) => one !== present);
     if (missing === undefined) return;
-    if (link.downFor < init.timeout / GRACE_DIVISOR) return;
+    if (link.downFor < init.timeout / GRACE_DIVISOR && !link.isPeerDown) return;
     if (!this.#isPeerNeeded()) return;
     this.requestRemoval(
       missing,

@@ -17,6 +17,7 @@ import type { DetachLink } from "./diskless.ts";
 import { sendBlocks, sendOperation } from "./frames.ts";
 import { Joining, type JoiningLink } from "./joining.ts";
 import { ResyncHandshake } from "./resync_handshake.ts";
+import { LinkWatch } from "./link_watch.ts";
 import { Redial } from "./redial.ts";
 import type { SourceParts } from "./source_parts.ts";
 import { HEALING_SINCE } from "../../wire/link_versions.ts";
@@ -25,10 +26,6 @@ import { helloOf } from "./hello.ts";
 
 /** The first version of the replication protocol that supports a diskless Primary. */
 const VERSION_DETACH = 2;
-/** A PING is sent if nothing else has been sent for the timeout divided by this number. */
-export const PINGS_PER_TIMEOUT = 4;
-/** The number of checks for unacknowledged frames per timeout. Each check scans all operations. */
-const CHECKS_PER_TIMEOUT = 16;
 
 const enum LinkState {
   Down,
@@ -57,14 +54,13 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
   #linkVersion = 0;
   readonly #redial: Redial;
   #downSince = 0;
-  #receivedAt = 0;
-  #sentAt = 0;
-  #watchAt = 0;
+  readonly #watch: LinkWatch;
 
   constructor(context: VolumeContext, table: OpTable) {
     this.#context = context;
     this.#table = table;
     this.#redial = new Redial(context);
+    this.#watch = new LinkWatch(context, table);
     this.#sessions = context.init.sessionSeed;
     this.#joining = new Joining(context, table, this);
     this.#handshake = new ResyncHandshake(context, this, this.#joining);
@@ -85,6 +81,15 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
 
   get downFor(): number {
     return this.#context.running - this.#downSince;
+  }
+
+  get isPeerDown(): boolean {
+    return this.#watch.isPeerDown;
+  }
+
+  /** See `ReplicaCommand`. */
+  peerDown(patience: number): void {
+    this.#watch.peerDown(patience);
   }
 
   get streaming(): boolean {
@@ -150,6 +155,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
   stop(): void {
     if (this.#state !== LinkState.Down) this.#context.io.hangUp(PEER);
     this.#state = LinkState.Down;
+    this.#context.backlog.reset();
     this.#get.walks.stop();
   }
 
@@ -164,7 +170,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
     this.#context.peerHeals = version >= HEALING_SINCE;
     this.#sessions = (this.#sessions + 1) >>> 0 || 1;
     this.#session = this.#sessions;
-    this.#receivedAt = this.#context.running;
+    this.#watch.begin();
     this.sendControl(helloOf(this.#context, this.#session));
   }
 
@@ -180,7 +186,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
 
   /** Handles a control message from the peer. */
   control(message: ControlMessage): void {
-    this.#receivedAt = this.#context.running;
+    this.#watch.received();
     if (message.type === "DECLINE") {
       if (this.#state !== LinkState.Greeting) return;
       this.#context.disconnection.handleDecline(message);
@@ -203,6 +209,9 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
       case "SYNCREADY":
         if (this.#state === LinkState.Preparing) this.#ready();
         break;
+      case "PONG":
+        this.#watch.ponged(message.diskWork);
+        break;
       case "DETACHED":
         this.#detached();
         break;
@@ -221,7 +230,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
   /** Handles the peer's reply to a data frame. */
   frame({ kind, session, seq }: DataHeader, head: Uint8Array): void {
     if (session !== this.#session || this.#state !== LinkState.Up) return;
-    this.#receivedAt = this.#context.running;
+    this.#watch.received();
     const op = this.#table.bySeq(seq);
     this.#redial.acknowledged(kind === FrameKind.Flushed);
     if (op === null || op.peer !== PeerState.Sent || !this.#acknowledged(op, kind, head)) {
@@ -249,7 +258,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
       this.#context.io.release(buffer);
       return;
     }
-    this.#receivedAt = this.#context.running;
+    this.#watch.received();
     this.#redial.acknowledged();
     const [op, { reads, walks: { healer } }] = [this.#table.bySeq(seq), this.#get];
     const isExpected = op?.kind === OpKind.Heal
@@ -260,12 +269,12 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
 
   send(op: Op): void {
     sendOperation(this.#context, this.#table, op, this.#session);
-    this.#sentAt = this.#context.now;
+    this.#watch.sent(true);
   }
 
   sendFrame(op: Op, kind: FrameKind, flags: number, head: Uint8Array): void {
     sendBlocks(this.#context, this.#table, op, this.#session, kind, flags, head);
-    this.#sentAt = this.#context.now;
+    this.#watch.sent(true);
   }
 
   /** Lets the peer join once the resync has copied all dirty blocks. */
@@ -312,23 +321,20 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
 
   /** Reconnects when that is due, sends pings, and closes a session that does not respond. */
   #maintainConnection(): void {
-    const { now, running, init, io } = this.#context;
     if (this.#state === LinkState.Down) {
       if (this.#context.disconnection.shouldDial && this.#redial.due) this.#dial();
-    } else if (running - this.#receivedAt > init.timeout) {
-      this.close(`no response for ${init.timeout / 1000} s (timeout)`);
-    } else if (this.#state !== LinkState.Dialing) {
-      if (now - this.#sentAt > init.timeout / PINGS_PER_TIMEOUT) {
-        this.#sentAt = now;
-        io.sendControl(PEER, { type: "PING", session: this.#session });
-      }
-      if (this.#state === LinkState.Up) this.#checkTimeouts();
+      return;
     }
+    const silence = this.#watch.silence(this.streaming);
+    if (silence !== null) return this.close(silence);
+    if (this.#state === LinkState.Dialing) return;
+    if (this.#watch.takePing()) this.sendControl({ type: "PING", session: this.#session });
+    if (this.#state === LinkState.Up) this.#checkTimeouts();
   }
 
   #dial(): void {
     this.#state = LinkState.Dialing;
-    this.#receivedAt = this.#context.running;
+    this.#watch.begin();
     this.#get.dialing();
     this.#context.io.dial(PEER);
   }
@@ -346,7 +352,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
   }
 
   sendControl(message: ControlMessage): void {
-    this.#sentAt = this.#context.now;
+    this.#watch.sent(false);
     this.#context.io.sendControl(PEER, message);
   }
 
@@ -367,6 +373,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
     this.#state = LinkState.Down;
     context.disconnection.recordLinkError(why);
     this.#session = 0;
+    context.backlog.reset();
     this.#redial.failed();
     if (!wasUp) return;
     const isMember = context.upToDate.includes(this.peerId);
@@ -465,7 +472,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
    * link or the peer's disk hangs.
    */
   #checkTimeouts(): void {
-    const { stalledFor } = this.#get.walks;
+    const stalledFor = Math.min(this.#get.walks.stalledFor, this.#watch.withoutProgressFor);
     if (stalledFor > this.#context.init.resync.stall) {
       const known = { ...this.logFacts(), dirtyBlocks: this.#context.bitmap.count };
       const seconds = Math.round(stalledFor / 1000);
@@ -473,18 +480,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
       this.#context.logEvent("warning", "resync-stalled", text, known);
       return this.close("the resync made no progress");
     }
-    const { now, running, init: { timeout, diskTimeout } } = this.#context;
-    if (now < this.#watchAt) return;
-    this.#watchAt = now + timeout / CHECKS_PER_TIMEOUT;
-    const waited = running - this.#table.unansweredSince();
-    if (waited <= timeout) return;
-    // Retrying a bad sector or flushing scattered blocks can take many seconds, which matters only
-    // if a client waits. A client's FLUSH waits for the resync of a member.
-    const slow = [OpKind.Verify, OpKind.Heal];
-    if (this.#context.others.length === 0) slow.push(OpKind.Checkpoint);
-    if (waited < diskTimeout && this.#table.awaitsOnly(slow, running - timeout, now - timeout)) {
-      return;
-    }
-    this.close(`a request was not acknowledged for ${timeout / 1000} s (timeout)`);
+    const overdue = this.#watch.overdueFrame();
+    if (overdue !== null) this.close(overdue);
   }
 }

@@ -19,7 +19,7 @@ import { declineReason, hasOtherLineage, type Hello, type SmallerReplica } from 
 import { ReadServer } from "./read_server.ts";
 import { ReceivedFrames, withinVolume } from "./received_frames.ts";
 import { prepareSync, type Sync } from "./sync_preparation.ts";
-import { welcomeOf } from "./welcome.ts";
+import { pongOf, welcomeOf } from "./welcome.ts";
 import { REPAIR_FLAGS } from "../../wire/integrity_frames.ts";
 import { LateErrors } from "./late_errors.ts";
 import { RepairServer } from "./repair_server.ts";
@@ -169,7 +169,7 @@ export class TargetLink {
     this.#receivedAt = this.#context.running;
     if (message.type === "HELLO") return this.#handleHello(message);
     if (!("session" in message)) return;
-    if (message.type === "PING") return this.#send({ type: "PONG", session: message.session });
+    if (message.type === "PING") return this.#send(pongOf(this.#context, message.session));
     if (message.session !== this.#session || !this.#open) return;
     switch (message.type) {
       case "SPLIT": {

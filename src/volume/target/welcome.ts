@@ -1,4 +1,4 @@
-/** The Secondary's description of its replica at the start of a session. */
+/** The Secondary's descriptions of its replica, at the start of a session and during it. */
 import type { ControlMessage } from "../../wire/link_frames.ts";
 import type { VolumeContext } from "../context.ts";
 import { statedAudit } from "../history/differences.ts";
@@ -26,4 +26,10 @@ export function welcomeOf(context: VolumeContext, session: number): ControlMessa
     ...(!context.damage.isEmpty && { damage: context.damage.value }),
     session,
   };
+}
+
+/** Returns the reply to PING. */
+export function pongOf({ io }: VolumeContext, session: number): ControlMessage {
+  const diskWork = io.diskWork?.();
+  return { type: "PONG", session, ...(diskWork !== undefined && { diskWork }) };
 }

@@ -18,14 +18,16 @@ import {
   type ReadonlyState,
 } from "../../state/cluster_state.ts";
 import { type Group, isServing, type ReadonlyGroup } from "../../state/group_state.ts";
+import { isAlive } from "../../state/peer_state.ts";
 import { decidesApart } from "../../state/quorum_policy.ts";
+import { holdsLease } from "../lease/lease.ts";
 
 /** Gives the orders that apply now, at most once per keepalive. */
 export function orderReplicas(state: ClusterState, group: Group): void {
   if (state.now - group.orderedAt < state.timing.keepalive) return;
   const orders = state.registers.get(group.register)!.known === null
     ? recallTake(state, group)
-    : [...disownCopies(state, group), ...giveWay(state, group)];
+    : [...disownCopies(state, group), ...giveWay(state, group), ...reportDeadPeers(state, group)];
   if (orders.length > 0) group.orderedAt = state.now;
   for (const order of orders) emit(state, order);
 }
@@ -81,6 +83,24 @@ function disownCopies(state: ClusterState, group: Group): ClusterEffect[] {
         : "One disk is a copy of the other, and the original cannot be identified");
     logEvent(state, "error", "copied-replica", text, { replicaId: own.replicaId }, { node: twin });
     return [{ type: "disown", volume: name, node: isKnown ? twin : "" }];
+  });
+}
+
+/**
+ * Tells a Primary that the node of its peer is down, so that its clients wait no longer than for a
+ * failover. The order ends when the volume's own timeout has had the same effect. Without a lease, the
+ * Primary could not continue alone, and it may be the node that is cut off.
+ */
+function reportDeadPeers(state: ReadonlyState, group: ReadonlyGroup): ClusterEffect[] {
+  if (!isServing(group)) return [];
+  const { now, timing: { deadtime }, membership: { peers } } = state;
+  return group.volumes.flatMap(({ name, replicas, timeout }) => {
+    const hasDied = replicas.some(({ node }) => {
+      const peer = peers.get(node);
+      return peer && !isAlive(peer) && now - (peer.lastHeard ?? -Infinity) < deadtime + timeout;
+    });
+    if (!hasDied || !holdsLease(state, group)) return [];
+    return [{ type: "peerDown", volume: name, patience: deadtime / 2 }];
   });
 }
 
