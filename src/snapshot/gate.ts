@@ -30,6 +30,8 @@ interface Cut {
 
 /** The writes of one replica on their way to its disk. */
 export class WriteGate {
+  /** The number of writes that have finished while a cut was waiting for them. */
+  finishedBeforeCuts = 0;
   readonly #store: () => Store;
   #held: HeldWrite[] = [];
   #running = 0;
@@ -75,6 +77,7 @@ export class WriteGate {
   /** A submitted write has finished. */
   finished(errno: number): void {
     this.#running--;
+    if (this.#cut !== null) this.finishedBeforeCuts++;
     // A failed write aborts the waiting cut. The volume may repeat the write after the cut, so this
     // snapshot would lack a write that the peer's contains.
     if (errno !== 0) this.endCut("a write to the disk failed");

@@ -15,7 +15,7 @@ import { Store, type StoreHost } from "./store.ts";
 import type { Outcome, StoreIo } from "./types.ts";
 import { Lending } from "./lending.ts";
 
-/** The longest delay of a write, whatever the volume's timeout is. All times are milliseconds. */
+/** The longest delay of a write, even if the copying makes progress. All times are milliseconds. */
 const MAX_DELAY_MS = 10_000;
 /** The delay that the copy of one chunk may cause in the long run. A hard disk needs less. */
 const CHUNK_ALLOWANCE = 100;
@@ -48,8 +48,8 @@ export class Keeper implements StoreHost {
   isNewlyConfigured = false;
   readonly #onChange: () => void;
   /**
-   * How long the store may delay a write. It is at most half of the time after which the Primary
-   * would remove a silent replica from the in-sync set.
+   * How long the store may delay a write without making progress. It is at most half of the time after
+   * which the Primary would remove a silent replica from the in-sync set.
    */
   #patience = 0;
   #now: number;
@@ -57,6 +57,8 @@ export class Keeper implements StoreHost {
   #isClosed = false;
   #retirement: "begun" | "durable" | null = null;
   #progress = { at: 0, finished: 0 };
+  /** The last progress of the work for which writes are held, and the number of such advances. */
+  #advance = { at: 0, work: 0, count: 0 };
   /**
    * The accumulated delay of writes. It grows while a write is waiting, and shrinks at other times
    * and with each copied chunk.
@@ -64,7 +66,7 @@ export class Keeper implements StoreHost {
   #arrears = 0;
   #copied = 0;
   /** The latest probe of the replica's disk, and the start of the wait that caused it. */
-  #probe = { heldSince: -1, isPending: false };
+  #probe = { since: -1, isPending: false };
   #reported = { at: 0, used: 0, hung: false };
   /** The failure stays reported during further attempts to open the store, until one succeeds. */
   #failure: { readonly at: number; readonly why: string; readonly cause: Cause } | null = null;
@@ -94,6 +96,11 @@ export class Keeper implements StoreHost {
       droppedTotal: this.#droppedTotal,
       ...(this.#lastDrop !== null && { lastDrop: this.#lastDrop }),
     };
+  }
+
+  /** A counter that grows while held writes come closer to the disk. See `VolumeIo.diskWork`. */
+  get advances(): number {
+    return this.#advance.count;
   }
 
   /** Takes a snapshot that contains exactly the writes that the volume has submitted so far. */
@@ -148,12 +155,7 @@ export class Keeper implements StoreHost {
     this.#now = now;
     this.review();
     this.lending.review();
-    if (clock - gate.cutSince > patience / 2) gate.endCut("earlier writes did not finish in time");
-    if (clock - gate.heldSince >= patience) {
-      store.fail(`copying to the store delayed a write for ${patience / 1000} s`);
-    }
-    this.#limitSlowness(elapsed);
-    if (clock >= gate.heldSince + patience / 4) this.#probeDisk();
+    this.#limitDelays(elapsed);
     const { pending, finished } = store.medium;
     if (pending === 0 || finished !== this.#progress.finished) {
       this.#progress.at = clock;
@@ -246,6 +248,33 @@ export class Keeper implements StoreHost {
   }
 
   /**
+   * Ends the waits that make no progress, or last too long. On a hard disk, a burst of scattered writes
+   * needs several seconds although the store is healthy.
+   */
+  #limitDelays(elapsed: number): void {
+    const { gate, store, clock } = this;
+    const [patience, advance] = [this.#patience, this.#advance];
+    const work = store.medium.finished + gate.finishedBeforeCuts;
+    if (work !== advance.work && Math.min(gate.heldSince, gate.cutSince) < Infinity) {
+      advance.at = clock;
+      advance.count++;
+    }
+    advance.work = work;
+    const cutFor = clock - gate.cutSince;
+    if (Math.min(cutFor, clock - advance.at) > patience / 2 || cutFor > MAX_DELAY_MS / 2) {
+      gate.endCut("earlier writes did not finish in time");
+    }
+    const stalledSince = Math.max(gate.heldSince, advance.at);
+    if (clock - stalledSince >= patience) {
+      store.fail(`copying to the store made no progress for ${patience / 1000} s`);
+    } else if (clock - gate.heldSince >= MAX_DELAY_MS) {
+      store.fail(`copying to the store delayed a write for ${MAX_DELAY_MS / 1000} s`);
+    }
+    this.#limitSlowness(elapsed);
+    if (clock >= stalledSince + patience / 4) this.#probeDisk(stalledSince);
+  }
+
+  /**
    * Fails a store that keeps delaying writes, because short delays can add up until the start or
    * the stop of a group times out.
    */
@@ -262,11 +291,10 @@ export class Keeper implements StoreHost {
    * A copy also waits if the replica's disk hangs. Failing the store would then release no write,
    * because the token has to be removed from that disk first.
    */
-  #probeDisk(): void {
-    const { heldSince } = this.gate;
-    if (this.#probe.isPending || this.#probe.heldSince === heldSince) return;
+  #probeDisk(since: number): void {
+    if (this.#probe.isPending || this.#probe.since === since) return;
     if (this.store.failure !== null) return;
-    this.#probe = { heldSince, isPending: true };
+    this.#probe = { since, isPending: true };
     metadataResponds(this.port)(() => this.#probe.isPending = false);
   }
 

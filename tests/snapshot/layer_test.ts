@@ -119,6 +119,33 @@ Deno.test("a store as slow as a hard disk keeps its snapshots under constant loa
   assert.deepEqual(story.names, [["one"], ["one"]]);
 });
 
+for (const [index, role] of ["Primary", "Secondary"].entries()) {
+  Deno.test(`a burst of writes keeps the snapshots on the hard disk of the ${role}`, () => {
+    // Breaks when a wait counts from its start, and not from the last progress of the copying.
+    const story = new Story(400);
+    const { world, pair } = story;
+    story.snapshot("one");
+    let busyUntil = 0;
+    world.diskMay = (node, what) => {
+      if (node !== index || what !== "disk chunk") return true;
+      if (world.now < busyUntil) return false;
+      busyUntil = world.now + 10;
+      return true;
+    };
+    const began = world.now;
+    const writes = Array.from(
+      { length: 400 },
+      (_, chunk) => world.request(0, RequestKind.Write, chunk * CHUNK_BLOCKS),
+    );
+    while (writes.some(({ answered }) => answered !== 0) && world.now < began + 20_000) {
+      pair.settle(10);
+    }
+    assert.ok(world.now - began > 3900 && writes.every(({ answered }) => answered === 0));
+    assert.deepEqual(story.names, [["one"], ["one"]]);
+    assert.ok(!world.nodes[0].notes.some(({ rule }) => rule === "session-lost"));
+  });
+}
+
 Deno.test("a replica whose store never opens takes over and serves", () => {
   const story = new Story();
   const { pair, world } = story;

@@ -56,7 +56,7 @@ const TABLE: readonly (readonly [name: string, file: string, before: string, aft
     'this.#drop([this.#leastValuable], { cause: "store-full", text: "the store is full" })',
     "break",
   ],
-  ["slow-store-blocks", "snapshot/keeper.ts", "clock - gate.heldSince >= patience", "false"],
+  ["slow-store-blocks", "snapshot/keeper.ts", "clock - stalledSince >= patience", "false"],
   ["slow-store-crawls", "snapshot/keeper.ts", "this.#arrears > MAX_DELAY_MS", "false"],
   [
     "cut-during-a-restore",

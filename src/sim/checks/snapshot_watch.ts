@@ -22,6 +22,8 @@ import type { IntegrityWatch } from "./integrity_watch.ts";
 
 /** More milliseconds than this between two ticks mean that the thread was paused. */
 const LONGEST_TICK = 200;
+/** S7 allows this delay in milliseconds while the store makes progress. */
+const MAX_DELAY_MS = 10_000;
 
 type Watched = CheckedWorld & {
   readonly replicas: ReplicaObserver;
@@ -36,6 +38,8 @@ interface Order {
 
 /** The operations that the snapshot layer itself has in progress. */
 interface Pending {
+  /** The number of operations of either kind that have finished. */
+  finished: number;
   store: number;
   disk: number;
 }
@@ -62,7 +66,7 @@ export class SnapshotWatch implements SnapshotObserver {
     const open = (io: VolumeIo) => opening.open(this.#reportingWrites(replica, opening, io));
     if (opening.store === null) return watch.open({ ...opening, open });
     const orders = new Map<number, Order>();
-    const pending = { store: 0, disk: 0 };
+    const pending = { finished: 0, store: 0, disk: 0 };
     const io = tapped(opening.io, {
       sendToCluster: (ask) => {
         const order = ask.type === "operated" && ask.error === null && orders.get(ask.id);
@@ -130,15 +134,19 @@ function delayCheck(
   pending: Pending,
 ): (now: number) => void {
   const delays = new WeakMap<Change, number>();
-  let last = init.now;
+  let [last, finished, stalled] = [init.now, 0, 0];
   return (now) => {
     const elapsed = Math.min(now - last, LONGEST_TICK);
     last = now;
+    if (finished !== pending.finished) [finished, stalled] = [pending.finished, 0];
     if (replica.awaitsDisk || pending.disk > 0) return;
+    stalled += elapsed;
     for (const change of submitted.values()) {
       const delay = (delays.get(change) ?? 0) + elapsed;
       delays.set(change, delay);
-      if (pending.store > 0 && delay <= init.timeout / 2 + LONGEST_TICK) continue;
+      const isInTime = Math.min(delay, stalled - elapsed) <= init.timeout / 2 + LONGEST_TICK &&
+        delay <= MAX_DELAY_MS + LONGEST_TICK;
+      if (pending.store > 0 && isInTime) continue;
       const why = pending.store > 0
         ? `has waited ${delay.toFixed(0)} ms for the store`
         : "is held back although the disk and the store are idle";
@@ -148,10 +156,11 @@ function delayCheck(
 }
 
 function counted(io: StoreIo, pending: Pending): StoreIo {
-  const count = (where: keyof Pending, done: Done): Done => {
+  const count = (where: "store" | "disk", done: Done): Done => {
     pending[where]++;
     return (errno) => {
       pending[where]--;
+      pending.finished++;
       done(errno);
     };
   };
