@@ -217,7 +217,11 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     ]);
     const answers: Health[] = [{ state: "stopped" }, { state: "running" }];
     const status = () => Promise.resolve(answers.shift()!);
-    const { state } = await new ManagedUnits(web, testContext()).checkScript(status, never());
+    const { state } = await new ManagedUnits(web, testContext()).checkScript(
+      web.unit,
+      status,
+      never(),
+    );
     assert.equal(state, "running");
   },
 
