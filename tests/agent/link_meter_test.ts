@@ -182,3 +182,18 @@ Deno.test("a distant link may lose more heartbeats than a local one before it is
   assert.deepEqual(losingEvery(5), [0.2, 0.2]);
   assert.deepEqual(losingEvery(50), [0.02, undefined]);
 });
+
+// Breaks when the heartbeats that wait for a busy agent make a fast link look slow.
+Deno.test("a pause of an agent is no lasting round-trip time, but a slow link is", () => {
+  const pair = new Pair();
+  const lasting = (link: number) => pair.node1.meter.lastingTrip("node2", link);
+  const usual: Path = (_, link) => [link === 0 ? 1 : 400];
+  pair.run(2000, usual);
+  // The heartbeats 11 to 25 of node2 are all read at 4,880 ms.
+  const paused: Path = (from, link, nth) =>
+    from === "node2" && link === 0 && nth <= 25
+      ? [10 + (25 - nth) * KEEPALIVE]
+      : usual(from, link, nth);
+  pair.run(2881, paused);
+  assert.deepEqual([lasting(0), lasting(1)], [11, 800]);
+});

@@ -138,10 +138,13 @@ export class LinkMeter {
     };
   }
 
-  /** The round-trip time, or 0 if so few were measured that a pause of an agent could dominate. */
+  /**
+   * The shortest of the latest round-trip times, or 0 if there are too few. An agent that was busy reads
+   * its waiting heartbeats all at once, so most of the times can show its pause instead of the link.
+   */
   lastingTrip(node: string, link: number): number {
     const { trips = [] } = this.#peers.get(node)?.links[link] ?? {};
-    return trips.length < TRIPS ? 0 : median(trips);
+    return trips.length < TRIPS ? 0 : Math.min(...trips);
   }
 
   /** Forgets the nodes that have left the configuration. */
