@@ -13,6 +13,7 @@ import {
   refusalText,
 } from "../status/health/command_forecast.ts";
 import type { StatusDocument } from "../status/types.ts";
+import type { FileState } from "./config_file.ts";
 
 /**
  * The milliseconds, beyond one `keepalive`, for which an objection must last. It may stem from a view
@@ -25,6 +26,7 @@ const POLL_MS = 250;
 export interface GuardParts {
   readonly state: ReadonlyState;
   readonly health: Pick<StatusProvider, "status">;
+  readonly file: () => FileState;
   readonly note: (level: LogEvent["level"], rule: LogEvent["rule"], text: string) => void;
 }
 
@@ -35,7 +37,7 @@ export async function unlessOutage(
   carryOut: (command: AgentCommand) => Promise<string | null>,
 ): Promise<string | null> {
   const { state, health, note } = parts;
-  const intervention = interventionOf(state, command);
+  const intervention = interventionOf(parts, command);
   if (intervention === null) return await carryOut(command);
   const { refusal, basis } = await waitFor(POLL_MS, (waited) => {
     const refusal = refusalOf(health.status(), intervention);
@@ -65,7 +67,7 @@ function refusalOf(document: StatusDocument, intervention: Intervention): string
  * Returns null for a command that needs no forecast. The cluster core checks the target of `move`, and
  * the remaining commands either stop no group or are meant to.
  */
-function interventionOf(state: ReadonlyState, command: AgentCommand): Intervention | null {
+function interventionOf({ state, file }: GuardParts, command: AgentCommand): Intervention | null {
   if (command.force) return null;
   switch (command.type) {
     case "standby":
@@ -80,12 +82,18 @@ function interventionOf(state: ReadonlyState, command: AgentCommand): Interventi
       return command.on ? null : { type: "maintenance-off" };
     case "volume":
       return command.what === "disconnect" ? { type: "disconnect", volume: command.volume } : null;
+    case "push": {
+      const { found: config, differences: { refused } } = file();
+      // A node that has missed the push must be able to follow it.
+      const isNew = config?.hash === command.hash && knownCluster(state)?.config !== command.hash;
+      return isNew && refused.length === 0 ? { type: "push", config } : null;
+    }
     default:
       return null;
   }
 }
 
-/** Logs the groups that stop for good because this agent is about to stop. */
+/** Logs the groups that are left without a node because this agent is about to stop. */
 export function announceOutage({ state, health, note }: GuardParts): void {
   const { node } = state.self;
   if (state.shutdown !== null) return;

@@ -105,7 +105,7 @@ const SHAPES: { readonly [T in CommandType]: Shape<AgentCommand & { readonly typ
   stop: object({ type: oneOf("stop"), group: name }, "refuse"),
   start: object({ type: oneOf("start"), group: name, force: optional(flag) }, "refuse"),
   maintenance: object({ type: oneOf("maintenance"), on: flag, force: optional(flag) }, "refuse"),
-  push: object({ type: oneOf("push"), hash: name }, "refuse"),
+  push: object({ type: oneOf("push"), hash: name, force: optional(flag) }, "refuse"),
   shutdown: object(
     {
       type: oneOf("shutdown"),

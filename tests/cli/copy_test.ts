@@ -167,7 +167,7 @@ withMachines(
     const journal = Journal.open(`${machines.dir}/state`, { node: "a" });
     const refused = ["cluster.deadtime"];
     const api = serveApi(machines.dir, {
-      status: () => DOCUMENT,
+      status: () => ({ ...DOCUMENT, groups: [] }),
       config: () => ({ ...RUNNING, file: configOf(textFor(machines.home)).hash, refused }),
       command: () => machines.sh("diff -r a b").then(() => null),
       journal,

@@ -4,11 +4,12 @@ import { type Intervention, outagesOf } from "../../src/status/health/command_fo
 import { afterResyncs } from "../../src/status/lagging_replicas.ts";
 import { longIf } from "../long.ts";
 import { testWith } from "../needs.ts";
-import { documentOf, perform } from "../scenarios/commands.ts";
+import { createStage, documentOf, perform } from "../scenarios/commands.ts";
 import { group, volume } from "./changes.ts";
 import { HEALTHY } from "./fixtures.ts";
 import { build, serves, THREE, type World, WORLDS } from "./forecast_worlds.ts";
 
+/** Returns the groups for which an outage was forecast. */
 function assertComesTrue(world: World, commands: readonly (readonly [string, Intervention])[]) {
   const stage = build(world);
   const machine = stage.machines.find(({ agent }) => agent !== null)!;
@@ -25,6 +26,7 @@ function assertComesTrue(world: World, commands: readonly (readonly [string, Int
       .map(({ name }) => `${name} after ${line}, with the forecast [${forecast}]`);
   });
   assert.deepEqual(wrong, []);
+  return commands.flatMap(([, command]) => outagesOf(document, command)).map(({ group }) => group);
 }
 
 // Breaks when a command stops a group unannounced, or is refused although it is harmless.
@@ -44,21 +46,23 @@ for (const [index, world] of WORLDS.entries()) {
 }
 
 Deno.test("the end of maintenance mode does as forecast", () => {
-  for (const more of ["", "; standby node1", "; standby node1; standby node2"]) {
+  const outages = ["; standby node1", "; standby node1; standby node2"].map((more) =>
     assertComesTrue([THREE, `maintenance on${more}`, "DEGRADED"], [
       ["maintenance off", { type: "maintenance-off" }],
-    ]);
-  }
+    ])
+  );
+  assert.deepEqual(outages, [[], ["web"]]);
 });
 
 Deno.test("a start that displaces another group does as forecast", () => {
-  for (const more of ["", "; standby node2"]) {
-    const cluster = `${THREE} volume=none groups=batch`;
+  const cluster = `${THREE} volume=none groups=batch`;
+  const outages = ["", "; standby node2"].map((more) =>
     assertComesTrue(
-      [cluster, `stop-group web${more}`, "DEGRADED", 'groups.batch.never_with = ["web"]'],
+      [cluster, `stop-group web; run 2s${more}`, "DEGRADED", 'groups.batch.never_with = ["web"]'],
       [["start-group web", { type: "start", group: "web" }]],
-    );
-  }
+    )
+  );
+  assert.deepEqual(outages, [[], ["batch"]]);
 });
 
 const withObjection = (node: string, code: "replica" | "standby") =>
@@ -90,4 +94,24 @@ Deno.test("a disconnection strands only a group that reads from a peer which can
     [outages(["node1", "node2"], resting), outages(["node2"]), outages(["node2"], resting)],
     [0, 0, 1],
   );
+});
+
+Deno.test("a push is an outage if its candidates or constraints leave a running group no node", () => {
+  const cluster = `${THREE} volume=none groups=batch`;
+  const stranded = (history: string, ...changes: string[]) => {
+    const stage = build([cluster, history, "OK"]);
+    return changes.map((key) => {
+      const { config } = createStage(cluster.split(" "), key.split("; "));
+      return outagesOf(documentOf(stage, stage.machine("node1")), { type: "push", config })
+        .map(({ group }) => group).join();
+    });
+  };
+  const changes = [
+    'groups.batch.never_with = ["web"]',
+    'groups.batch.together_with = ["web"]',
+    'groups.batch.nodes = ["node2"]; groups.batch.prefer = ["node2"]',
+  ];
+  assert.deepEqual(stranded("", ...changes), ["", "", ""]);
+  assert.deepEqual(stranded("standby node2", ...changes), ["batch", "", "batch"]);
+  assert.deepEqual(stranded("standby node2; stop-group batch", ...changes), ["", "", ""]);
 });

@@ -54,6 +54,9 @@ export const WORLDS: readonly World[] = [
 
 export function build([cluster, history, , ...keys]: World): Stage {
   const stage = createStage(cluster.split(" "), keys);
+  if (history.includes("stop-group")) {
+    perform(stage, `upgrade ${stage.machines.map(({ name }) => name).join(" ")}`);
+  }
   for (const line of ["boot", ...history.split("; "), "run 4s"]) if (line) perform(stage, line);
   return stage;
 }

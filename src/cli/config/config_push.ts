@@ -22,8 +22,10 @@ import { CommandError, EXIT } from "../../base/exit.ts";
 import { nodeName } from "../base/names.ts";
 import { checkNewMounts } from "../../admin/host_checks/new_mounts.ts";
 import { askAgent, askStatus, hasSocket } from "../../api/client.ts";
+import { askForced } from "../../api/forced_command.ts";
+import { outagesOf, refusalText } from "../../status/health/command_forecast.ts";
 import { openConfig } from "../../config/selection.ts";
-import { sshOptions } from "../base/options.ts";
+import { outageOption, sshOptions } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
 
 const CANNOT_RESTART =
@@ -58,6 +60,7 @@ export const configPushCommand = defineCommand(
       description:
         message`With --copy: skip a file that differs from node to node. May be repeated.`,
     })),
+    force: outageOption,
     ...sshOptions,
   }),
   runConfigPush,
@@ -68,7 +71,7 @@ export const configPushCommand = defineCommand(
  * state and waits only for the agent restarts that the command prints.
  */
 export async function runConfigPush(
-  options: CopyOptions & { readonly copy: boolean },
+  options: CopyOptions & { readonly copy: boolean; readonly force?: boolean },
 ): Promise<number> {
   const { copy, dryRun, sudo, sshConfig, without, except } = options;
   if (!copy && (sudo || sshConfig || without.length + except.length > 0)) {
@@ -100,6 +103,8 @@ export async function runConfigPush(
     for (const line of checkNewMounts(config, before, status)) printLine(line);
   }
   for (const line of creationLines(config, status)) printLine(line);
+  // The agent checks this too, but only after the files have been copied.
+  if ((copy || dryRun) && !options.force) checkOutages(before, status, config);
   if (copy) {
     checkPushable(before, config);
     const [lack] = await copyToNodes(config, options, immediatelyChangedGroups(before, status));
@@ -113,7 +118,7 @@ export async function runConfigPush(
     printLine("Dry run: the configuration was not applied");
     return EXIT.done;
   }
-  await askAgent(directory, "POST", "/v1/command", { type: "push", hash }).catch((error) => {
+  await askForced(directory, { type: "push", hash }, options.force === true).catch((error) => {
     throw copy && error instanceof CommandError
       ? new CommandError(`${error.message}\n${COPIED}`)
       : error;
@@ -137,6 +142,17 @@ function checkPushable({ file, running, refused }: ConfigStatus, config: Config)
     );
   }
   if (refused.length > 0) throw new CommandError(`nothing was copied: ${refused.join("\n")}`);
+}
+
+function checkOutages(
+  { file, pushed, refused }: ConfigStatus,
+  status: StatusDocument,
+  config: Config,
+): void {
+  const push = { type: "push", config } as const;
+  const isNew = file !== null && file !== pushed && refused.length === 0;
+  const outages = isNew ? outagesOf(status, push) : [];
+  if (outages.length > 0) throw new CommandError(refusalText(outages, push));
 }
 
 /**

@@ -3,8 +3,10 @@
  * the status document, which is then judged by the rules of the failover forecast.
  */
 import { groupsNamed } from "../../config/constraints/instances.ts";
+import type { Config } from "../../config/types.ts";
 import type { GroupStatus, StatusDocument } from "../types.ts";
 import { Aftermath } from "./aftermath.ts";
+import { pushedGroups } from "./pushed_groups.ts";
 import { isStoppedByOperator, Survey } from "./survey.ts";
 
 /** A command that can stop a group, although that is not its purpose. */
@@ -12,6 +14,7 @@ export type Intervention =
   | { readonly type: "standby" | "shutdown" | "fence"; readonly node: string }
   | { readonly type: "start"; readonly group: string }
   | { readonly type: "disconnect"; readonly volume: string }
+  | { readonly type: "push"; readonly config: Config }
   | { readonly type: "maintenance-off" };
 
 /** A group that would be left without a node. */
@@ -25,13 +28,19 @@ const MAX_NAMED = 5;
 
 /** Returns the groups that have a node now, or are about to get one, but not after the command. */
 export function outagesOf(document: StatusDocument, command: Intervention): Outage[] {
+  // A push takes effect when maintenance mode ends.
+  if (command.type === "push" && document.maintenance) {
+    return outagesOf({ ...document, maintenance: false }, command);
+  }
   const [present, next] = [new Survey(document), new Survey(applied(document, command))];
   const before = Aftermath.settled(present);
   const after = command.type === "fence"
     ? Aftermath.settled(next, { kind: "node", node: command.node })
     : Aftermath.settled(next);
-  const outages = document.groups.flatMap((group, index) => {
-    const later = next.document.groups[index]!;
+  const remaining = new Map(next.document.groups.map((group) => [group.name, group]));
+  const outages = document.groups.flatMap((group) => {
+    const later = remaining.get(group.name);
+    if (later === undefined) return [];
     const isAtStake = !isStoppedByOperator(group) && before.serves(group) &&
       (!document.maintenance || present.isServing(group)) && !followsPrimary(group, command);
     return isAtStake && !after.serves(later)
@@ -84,6 +93,8 @@ function applied(document: StatusDocument, command: Intervention): StatusDocumen
           : group
       );
     }
+    case "push":
+      return { ...document, groups: pushedGroups(document, command.config) };
     case "maintenance-off":
       return { ...document, maintenance: false };
   }
@@ -128,6 +139,8 @@ export function overrideText(command: Intervention): string {
       return accept(`start ${command.group}`);
     case "disconnect":
       return accept(`volume disconnect ${command.volume}`);
+    case "push":
+      return accept("config push");
     case "maintenance-off":
       return `${accept("maintenance off")}, after you have verified that no unreachable node ` +
         "is running a service";

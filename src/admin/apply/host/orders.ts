@@ -1,5 +1,6 @@
 /** Carries out the orders that need no state of the session. */
 import { askAgent } from "../../../api/client.ts";
+import { askForced } from "../../../api/forced_command.ts";
 import { CommandError } from "../../../base/exit.ts";
 import type { Interactive } from "../../../base/terminal.ts";
 import { mountOf } from "../../../config/groups/mounts.ts";
@@ -70,6 +71,10 @@ export async function obey(
       return runVolumeResize({ ...options, volume: order.volume, filesystem });
     }
     case "command":
+      // The plan has been checked for outages, and an undo must not be refused.
+      if (order.command.type === "push") {
+        return askForced(paths.runtime, order.command, true).then(() => ({}));
+      }
       return askAgent(paths.runtime, "POST", "/v1/command", order.command);
     default:
       return keepRecords(order, file);
