@@ -403,10 +403,16 @@ function groupStateOf(
         return nodeReports(state, record.owner.node, "volumesOnly", group) ? "stopped" : "stopping";
       }
       if (owned) return stateOnPeer(state, group, record);
-      if (mayServeUnheard(state, group, record)) return "unknown";
+      if (awaitsRecord(state, group) || mayServeUnheard(state, group, record)) return "unknown";
       return group.failures.ban || hasFailedEverywhere(state, group) ? "failed" : "stopped";
     }
   }
+}
+
+/** Whether this node has read no record of the group yet, or only one that it knows to be outdated. */
+function awaitsRecord(state: ReadonlyState, group: ReadonlyGroup): boolean {
+  const { decision, outdatedSince } = group.placement;
+  return isUnread(state, group) || decision.why.rule === "unread" && outdatedSince !== null;
 }
 
 /**

@@ -4,6 +4,7 @@
  * data disk would appear intact, and the peer would send only the changes since the last
  * connection.
  */
+import { SEE_HEALTH } from "../protocol/wording.ts";
 import { replaceFile } from "../os/disk/durable_file.ts";
 import { newestSuperblock } from "../volume/disk/superblock.ts";
 import { count, flag, map, object, optional, ShapeError, text } from "../wire/shape.ts";
@@ -87,11 +88,9 @@ export class ReplicaStateFile {
     const before = this.#read();
     if (found === null || before === null || found.replicaId !== before.replicaId) return false;
     const { volume, disk, metaDisk } = this.#location;
-    const recreate = `Only if the other node's replica is UpToDate, DISCARD the data on ${disk} ` +
-      `with "bascule volume create ${volume} --force". If the other node has an old copy too ` +
-      "or is permanently lost, choose the one node with the newest data. On that node, " +
-      `keep the data with "bascule volume create ${volume} --keep-data --force", ` +
-      `then run "bascule volume promote ${volume} --force"`;
+    const recreate =
+      `${SEE_HEALTH}. If both nodes have old copies, see "Continuing from old copies ` +
+      'of both disks" in the manual';
     if (this.isReplicated && found.sequence < before.sequence) {
       throw new WrongDisk(
         `${metaDisk === "internal" ? disk : metaDisk} holds an old copy of the replica of ` +

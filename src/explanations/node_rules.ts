@@ -143,8 +143,8 @@ export const VOTER_RULES = {
   "behind": actNow(
     "In a two-node cluster, the other node changed the cluster state alone, and the local node " +
       "has not received the change.",
-    "Restore the other node. If it is permanently lost, run `bascule volume promote VOLUME " +
-      "--force` on the remaining node. Writes that only the lost node has are then lost.",
+    "Restore the other node. If it is permanently lost, run `bascule health` on the remaining " +
+      "node for the remedies.",
   ),
   "joint": informational(
     "The nodes of a two-node cluster have synchronized the cluster state, so either node can " +

@@ -162,6 +162,10 @@ const TABLE = {
   "channel-failed": warning("No node can deliver the messages of a notification channel."),
   "hook-failed": info("The last run of a hook on a node failed or exceeded its timeout."),
   "group-down": critical("A group that should run is not running on any reachable node."),
+  "group-unknown": planned(
+    LIMITS.outage,
+    "The reporting node has not read the current state of a group yet. The group may be running.",
+  ),
   "group-failed": critical("A group has failed on every reachable node that could run it."),
   "group-frozen": critical("A group is suspended, because its active node has no lease."),
   "group-interrupted": critical("A resource has failed, and its group is not serving again yet."),

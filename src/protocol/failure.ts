@@ -39,4 +39,6 @@ export interface Promotion {
   readonly volume: string;
   /** After the loss of all disks: the nodes whose new replicas are not empty. */
   readonly holders?: readonly string[];
+  /** No replica can be promoted until its metadata has been created again. */
+  readonly unusable?: true;
 }

@@ -51,3 +51,6 @@ export function requestText(command: OperatorCommand): string {
       return `a forced promotion of group ${command.group}`;
   }
 }
+
+/** Takes the place of advice that can lose data, because an event may be read long after its cause. */
+export const SEE_HEALTH = 'If this lasts, run "bascule health" for the remedies';

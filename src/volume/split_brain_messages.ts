@@ -2,6 +2,7 @@
  * The messages about a split brain. Each names both nodes, the node that serves the volume, the
  * node on which to run `bascule volume discard`, and the data that this command destroys.
  */
+import { SEE_HEALTH } from "../protocol/wording.ts";
 
 /** The reason for a split brain that follows a forced promotion. */
 export const FORCED_APART = "one replica was promoted by force without the other";
@@ -24,12 +25,10 @@ export function splitText(nodes: SplitNodes, reason: string, unrelated: boolean)
   const compare = `Compare them with "bascule volume status ${volume}".`;
   if (reason === BOTH_PRIMARY) {
     return `${problem} (${reason}). Replication is stopped, and both nodes may be serving. ` +
-      `${compare} To keep the data of ${primary} and DISCARD the changes on ${secondary}, run ` +
-      `"bascule standby ${secondary}", then run "bascule volume discard ${volume}" on ` +
-      `${secondary}. To keep the data of ${secondary} instead, exchange the two node names`;
+      `${compare} Then run "bascule standby NODE --force" for the node that is to stop. ${SEE_HEALTH}`;
   }
   return `${problem} (${reason}). Replication is stopped, and ${primary} is serving. ${compare} ` +
-    `${keepPrimary(nodes)}. ${keepSecondary(nodes)}`;
+    SEE_HEALTH;
 }
 
 /** How to resolve a split brain in favour of the node that serves the volume. */

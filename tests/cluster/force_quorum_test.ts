@@ -128,7 +128,7 @@ Deno.test("a forced quorum never serves a replica that may have missed writes", 
   for (const node of ["a", "w"]) world.start(node);
   world.run(15 * DEADTIME);
   assert.deepEqual([world.serving(), world.owner("app"), votes(world, "b")], [[], "b", 3]);
-  assert.match(world.view("b").groups[0]!.why.why.text, /"bascule volume promote data --force"/);
+  assert.match(world.view("b").groups[0]!.why.why.text, /no replica is known to have every write/);
   assert.equal(ask(world, "b", { type: "promote", group: "web" }), null);
   assert.equal(world.owner(), "b");
 });

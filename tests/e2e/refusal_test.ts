@@ -127,7 +127,7 @@ e2eTest(
       );
       assert.match(
         await failure(),
-        /Only if .* UpToDate, DISCARD .* old copy too .* --keep-data --force", .* promote data --force"$/,
+        /"bascule health" for the remedies.*"Continuing from old copies of both disks"/,
       );
       const promote = ["volume", "promote", "data", "--force", "--yes"];
       const closed = await beta.bascule(...promote);

@@ -49,3 +49,31 @@ Deno.test("a resync is an alarm only while it makes no progress", () => {
   });
   assert.deepEqual(alarms, [false, false, false, true, false]);
 });
+
+// Breaks when a moment of a failover suggests a command that loses writes.
+Deno.test("a forced promotion is advised only when its reason has lasted", () => {
+  const at = watching();
+  const lost = { ...DOWN, ...node({ node2: { state: "offline" } }) };
+  const stuck = { ...lost, groups: [{ ...DOWN.groups[0]!, promotion: { volume: "data" } }] };
+  const course = [[0, lost], [60, stuck], [69, stuck], [71, stuck], [72, lost], [
+    73,
+    stuck,
+  ]] as const;
+  const advised = course.map(([second, change]) =>
+    at(second / 60, change).problems[0]!.remedies.map(({ destroys }) => destroys).join()
+  );
+  assert.deepEqual(advised, ["", "", "", ",node2", "", ""]);
+});
+
+// Breaks when a node that has just joined reports a running group as down.
+Deno.test("a group whose state has not been read is unknown, and no alarm at first", () => {
+  const at = watching();
+  const why = { action: "wait", rule: "unread", text: "", known: {} } as const;
+  const unread = group({ state: "unknown", owner: null, why });
+  const [early, late] = [at(0, unread), at(1, unread)];
+  assert.deepEqual(
+    [early.verdict, ...early.problems.map(({ id }) => id)],
+    ["DEGRADED", "group-unknown:web"],
+  );
+  assert.deepEqual([early, late].map(({ problems }) => problems.some(isAlarm)), [false, true]);
+});

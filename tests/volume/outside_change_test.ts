@@ -69,7 +69,7 @@ Deno.test("a Secondary's changed disk cannot take over until all blocks have bee
   assert.deepEqual(mayTake(pair), [false, false]);
   assert.deepEqual([beta.report!.disk, beta.report!.changed], ["Inconsistent", "it was mounted"]);
   const { text } = beta.notes.find(({ rule }) => rule === "disk-changed")!;
-  assert.match(text, /it was mounted.*"bascule volume accept data" on beta/);
+  assert.match(text, /it was mounted.*"bascule health"/);
 
   pair.fail(1, true);
   pair.restart(1, true);

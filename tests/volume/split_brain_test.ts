@@ -68,10 +68,8 @@ Deno.test("both nodes report the same split brain, and discard resolves it", () 
     // Both nodes must give the same advice, whichever of them the operator reads it on.
     const { text } = node.notes.find(({ rule }) => rule === "split-brain")!;
     assert.match(text, /SPLIT BRAIN: the replicas on beta and alpha .* beta is serving\./);
-    assert.match(
-      text,
-      /DISCARD the changes on alpha, run "bascule volume discard data" on alpha\./,
-    );
+    assert.match(text, /"bascule health"/);
+    assert.doesNotMatch(text, /discard|--force/);
   }
   const { own, peer } = alpha.report!.split!;
   assert.deepEqual([own.dirtyBlocks, peer.dirtyBlocks], [3, 5]);
@@ -176,7 +174,7 @@ Deno.test("a replica with a different lineage keeps its data until an operator d
 Deno.test("when both replicas are Primary, the message says to demote one before the discard", () => {
   const text = splitText({ volume: "data", primary: "a", secondary: "b" }, BOTH_PRIMARY, false);
   assert.match(text, /both nodes may be serving/);
-  assert.match(text, /changes on b, run "bascule standby b", then .* discard data" on b\./);
+  assert.match(text, /"bascule standby NODE --force".*"bascule health"/);
 });
 
 Deno.test("disconnect on either node stops replication until connect, which copies the missed writes", () => {

@@ -352,7 +352,7 @@ Deno.test("a replica with unrelated data is refused, logged once, and accepted a
   const refusals = () => alpha.notes.filter(({ rule }) => rule === "unrelated");
   assert.equal(alpha.report!.peers[0]!.connection, "StandAlone");
   assert.equal(refusals().length, 1);
-  assert.match(refusals()[0]!.text, /changes on beta, run "bascule volume discard data" on beta/);
+  assert.match(refusals()[0]!.text, /hold different data.*"bascule health"/);
 
   // An operator recreates beta's replica while alpha keeps running.
   pair.world.crash(1, false);

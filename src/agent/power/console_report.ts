@@ -12,7 +12,7 @@ import type { ClusterHealth, Problem } from "../../status/health_types.ts";
 /** Milliseconds until the first message, until a different message, and until a repetition. */
 const PAUSES = { first: 5000, changed: 30_000, repeated: 300_000 } as const;
 /** The problems of a node that waits for other nodes. */
-const WAITS = ["waiting-for-peer", "no-quorum", "group-down"];
+const WAITS = ["waiting-for-peer", "no-quorum", "group-down", "group-unknown"];
 
 /** Where the report goes. */
 export interface ConsolePorts {

@@ -23,6 +23,7 @@ import { driveDeparture, withMigration } from "./migration/migration_source.ts";
 import { driveArrival } from "./migration/migration_target.ts";
 import { decideWithConstraints } from "./placement/constrained_decision.ts";
 import { setDecision, trackPrecedence } from "./placement/current_decision.ts";
+import { unlessOutdated } from "./placement/outdated_view.ts";
 import { retryWithEarlier } from "./placement/start_order.ts";
 import { driveProposals } from "./proposals.ts";
 import { orderReplicas } from "./record/replica_orders.ts";
@@ -104,7 +105,8 @@ function decideAndLeave(state: ClusterState, group: Group): Decision {
 
 /** Decides where the group belongs and logs a change. The decision may begin a live migration. */
 function updateDecision(state: ClusterState, group: Group): Decision {
-  const tested = afterTargetTest(state, group, decideWithConstraints(state, group));
+  const found = unlessOutdated(state, group, decideWithConstraints(state, group));
+  const tested = afterTargetTest(state, group, found);
   const placed = withMigration(state, group, tested);
   const decision = afterFence(state, group, afterPush(state, group, placed));
   const before = group.placement.decision;

@@ -5,7 +5,7 @@ import type { GroupConfig } from "../../config/types.ts";
 import type { NodeFacts, OwnershipInput } from "./input.ts";
 import { ineligibilityByVolumes } from "./record_volumes.ts";
 import { POWER_RISK } from "../../protocol/power.ts";
-import { failureText } from "../../protocol/wording.ts";
+import { failureText, SEE_HEALTH } from "../../protocol/wording.ts";
 import { scoreOf } from "../../config/constraints/check_results.ts";
 import { isInstance } from "../../config/constraints/instances.ts";
 
@@ -165,7 +165,10 @@ function objectionToNode(facts: NodeFacts): Ineligibility | null {
   return facts.tie === undefined ? null : because("constraint", facts.tie);
 }
 
-/** A message, and the forced promotion that it suggests. */
+/**
+ * A message, and the forced promotion that is the last resort. The message is logged and outlasts its
+ * cause, so only the group's problem names the command, when it has lasted.
+ */
 interface Advice {
   readonly text: string;
   readonly promotion?: Promotion;
@@ -203,11 +206,10 @@ function remedyForReplacedDisks(input: OwnershipInput): Advice | null {
     });
     if (upToDate.length === 0 || replaced.length < replicas.length) continue;
     const holders = replaced.filter(({ blank, disk }) => blank === "no" && disk !== "Inconsistent");
-    const ways = holders.map(({ node }) =>
-      `To continue with the data on ${node}, run "bascule volume promote ${name} --force" on ${node}`
-    );
-    const text = `. All replicas of volume ${name} were created again. ` + (ways.join(". ") ||
-      `None of them has data. Restore a backup to one disk, and adopt it with --keep-data`);
+    const way = holders.length > 0
+      ? SEE_HEALTH
+      : "None of them has data. Restore a backup to one disk, and adopt it with --keep-data";
+    const text = `. All replicas of volume ${name} were created again. ${way}`;
     const promotion = { volume: name, holders: holders.map(({ node }) => node) };
     return { text, ...(holders.length > 0 && { promotion }) };
   }
@@ -244,8 +246,8 @@ function remedyForUnfilledVolume({ group, nodes, volumes, record }: OwnershipInp
 function remedyForLostReplica({ group, nodes, volumes, record }: OwnershipInput): Advice {
   const unknown = volumes.find(({ name }) => record?.volumes[name]?.upToDate.length === 0);
   if (unknown !== undefined) {
-    const text = `. The quorum was forced, so no replica is known to have every write: run ` +
-      `"bascule volume promote ${unknown.name} --force" on the node with the newest data`;
+    const text =
+      `. The quorum was forced, so no replica is known to have every write. ${SEE_HEALTH}`;
     return { text, promotion: { volume: unknown.name } };
   }
   const candidates = nodes.filter(({ node }) => group.candidates.includes(node));
@@ -259,9 +261,8 @@ function remedyForLostReplica({ group, nodes, volumes, record }: OwnershipInput)
   );
   const [volume] = volumes;
   if (lost.length === 0 || left === undefined || volume === undefined) return { text: "" };
-  const text =
-    `. Restore ${lost.join(" or ")}, which may still be running the group. Only if that node ` +
-    `is permanently lost, run "bascule volume promote ${volume.name} --force" on ${left.node}; ` +
-    `writes that ${left.node} has not received are then lost`;
+  const text = `. Restore ${
+    lost.join(" or ")
+  }, which may still be running the group. ${SEE_HEALTH}`;
   return { text, promotion: { volume: volume.name } };
 }

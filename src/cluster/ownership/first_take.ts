@@ -41,7 +41,10 @@ export function firstTake(input: OwnershipInput): Decision {
   let able = ranked.filter(({ against }) => against === null).map(({ node }) => node);
   for (const volume of input.volumes) {
     const found = holdersOf(input, volume);
-    if ("conflict" in found) return wait("first-take-conflict", found.conflict, found.known);
+    if ("conflict" in found) {
+      const { conflict, known, promotion } = found;
+      return { ...wait("first-take-conflict", conflict, known), promotion };
+    }
     able = able.filter(found.holds);
   }
   const first = able[0];

@@ -2,6 +2,8 @@
  * Determines which node holds the data of a volume that no record names: a volume of a new group,
  * or one that was added to a group.
  */
+import type { Promotion } from "../../protocol/failure.ts";
+import { SEE_HEALTH } from "../../protocol/wording.ts";
 import type { VolumeConfig } from "../../config/types.ts";
 import type { ReplicaHealth } from "../../protocol/messages.ts";
 import { nodeWithSameReplica } from "./copied_disks.ts";
@@ -13,7 +15,11 @@ import type { OwnershipInput } from "./input.ts";
  */
 export type Holders =
   | { readonly holds: (node: string) => boolean }
-  | { readonly conflict: string; readonly known?: Readonly<Record<string, string>> };
+  | {
+    readonly conflict: string;
+    readonly promotion: Promotion;
+    readonly known?: Readonly<Record<string, string>>;
+  };
 
 /**
  * Returns the reason why a node cannot serve a volume that was added to the group, or null if it
@@ -78,10 +84,8 @@ export function holdersOf(input: OwnershipInput, volume: VolumeConfig): Holders 
   if (carriers.size === 0 && halves.length > 0) {
     const conflict =
       `Every replica of volume ${name} that contains data is outdated, partly synchronized, ` +
-      `changed outside bascule or failed (${halves.join(", ")}). Repair one replica. ` +
-      `Alternatively, run "bascule volume create ${name} --force" on its node to DISCARD that ` +
-      "node's data, or add --keep-data to use the data as it is";
-    return { conflict };
+      `changed outside bascule or failed (${halves.join(", ")}). Repair one replica. ${SEE_HEALTH}`;
+    return { conflict, promotion: { volume: name, unusable: true } };
   }
   if (carriers.size === 0) return { holds: () => true };
   const generations = new Set(carriers.values().map(({ generation }) => generation));
@@ -90,11 +94,9 @@ export function holdersOf(input: OwnershipInput, volume: VolumeConfig): Holders 
   if (generations.size > 1 || leaders.length > 1) {
     const nodes = [...carriers.keys()].join(" and ");
     const conflict =
-      `The replicas of volume ${name} on ${nodes} contain different data. Run "bascule volume ` +
-      `promote ${name} --force" on the node whose data you want to use. The other node keeps ` +
-      "its data until you discard it";
+      `The replicas of volume ${name} on ${nodes} contain different data. ${SEE_HEALTH}`;
     const known = [...carriers].map(([node, { generation }]) => [node, generation]);
-    return { conflict, known: Object.fromEntries(known) };
+    return { conflict, known: Object.fromEntries(known), promotion: { volume: name } };
   }
   const best = Math.max(...[...carriers.values()].map(completeness));
   return { holds: (node) => carriers.has(node) && completeness(carriers.get(node)!) === best };

@@ -6,6 +6,8 @@ export class PlacementState {
     action: "wait",
     why: { rule: "unread", text: "The state of the group has not been read yet", known: {} },
   };
+  /** Since when a peer has reported a newer record of the group than this node knows. */
+  outdatedSince: number | null = null;
   /** The better candidate for which this node is waiting, and when the wait began. */
   waiting: { readonly on: string; readonly since: number } | null = null;
   /** Since when the take has waited for earlier groups, and when one was last able to start. */

@@ -1,4 +1,5 @@
 /** Tracks whether a node has read every register with its peer. See `register/pair_quorum.ts`. */
+import { SEE_HEALTH } from "../../protocol/wording.ts";
 import { requestRead, requestWriteBack } from "../register/attempts.ts";
 import { acceptedCluster, isListed } from "../register/own_voter.ts";
 import { decidesAlone, isBehind, otherVoter } from "../register/pair_quorum.ts";
@@ -69,9 +70,7 @@ function noteBehind(state: ClusterState): void {
   const { node } = state.self;
   const text =
     `${node} has missed a change of the cluster state, so it cannot take over any group. ` +
-    "Bring the other node back. If that node is permanently lost, make sure that it is off, and run " +
-    `"bascule volume promote VOLUME --force" on ${node}. Writes that only the lost node has are ` +
-    "then LOST";
+    `Bring the other node back. ${SEE_HEALTH}`;
   logEvent(state, "warning", "behind", text, {});
 }
 

@@ -25,7 +25,10 @@ export function forecastOf(survey: Survey): Readiness[] {
   return survey.document.groups.map((group) => {
     const { name, owner } = group;
     if (owner === null || !survey.isServing(group)) {
-      return { group: name, ready: false, reason: "the group is not running", stoppedBy: [] };
+      const reason = group.state === "unknown"
+        ? "the state of the group is unknown"
+        : "the group is not running";
+      return { group: name, ready: false, reason, stoppedBy: [] };
     }
     const stoppedBy = failuresOf(survey, group).filter((failure) => !after(failure).serves(group));
     const ready = !stoppedBy.some(({ kind, node }) => kind === "node" && node === owner);

@@ -128,6 +128,14 @@ function stateProblem(survey: Survey, group: GroupStatus): Problem {
       remedies: [cleanup(group, nodes)],
     });
   }
+  const { have, problem: obstacle } = survey.document.quorum;
+  if (state === "unknown" && why?.rule === "unread" && have && obstacle === undefined) {
+    return problem("group-unknown", "group", name, {
+      summary: `${node} does not know the state of group ${name} yet`,
+      details: [reason],
+      consequence: `${node} cannot tell whether the clients of ${name} are served`,
+    });
+  }
   const unknown = owner === null
     ? `The state of group ${name} is unknown`
     : `Group ${name} last ran on ${owner}, and its state is unknown`;
@@ -186,6 +194,7 @@ function waysToStart(survey: Survey, group: GroupStatus): Remedy[] {
     );
   }
   const replicas = survey.replicasOf(volume);
+  if (group.promotion?.unusable) return replicas.map((node) => adopt(volume.name, node, replicas));
   const promotions = replicas.filter((node) => survey.isOnline(node)).map((node) => {
     const other = replicas.find((each) => each !== node) ?? node;
     const isLost = !survey.isOnline(other);
@@ -198,6 +207,16 @@ function waysToStart(survey: Survey, group: GroupStatus): Remedy[] {
     );
   });
   return [...restore, ...promotions];
+}
+
+function adopt(volume: string, node: string, replicas: readonly string[]): Remedy {
+  return destructive(
+    replicas.find((each) => each !== node) ?? node,
+    `If no replica can be repaired, use the data on ${node} as it is, although it may be incomplete`,
+    run(node, "Stop the agent", "systemctl stop bascule"),
+    confirmed(node, "Adopt the data", `bascule volume create ${volume} --keep-data --force`),
+    run(node, "Start the agent", "systemctl start bascule"),
+  );
 }
 
 function cleanup({ name: group, failures }: GroupStatus, nodes: readonly string[]): Remedy {

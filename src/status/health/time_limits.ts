@@ -1,5 +1,6 @@
 /**
  * Records when each problem began, and turns a planned problem into an alarm if it lasts too long.
+ * Advice that can lose data is withheld until its reason has lasted.
  */
 import { type Code, CODES, LIMITS } from "../../explanations/problem_codes.ts";
 import { count } from "../../base/format.ts";
@@ -10,12 +11,27 @@ import { healthOf, judged } from "./health.ts";
 import { manual, remedy } from "./problem.ts";
 import { Survey } from "./survey.ts";
 
+/**
+ * The problems that a node infers from what it does not hear, which a busy node or an ordinary failover
+ * can cause for a moment. Other advice that destroys data rests on what a disk has stored or reported.
+ */
+const INFERRED: readonly string[] = [
+  "no-quorum",
+  "waiting-for-peer",
+  "voters-blocked",
+  "group-down",
+] satisfies Code[];
+/** The milliseconds for which the reason for the last resort of such a problem must have lasted. */
+export const LAST_RESORT_DELAY = 10_000;
+
 interface Age {
   readonly since: string;
   /** A value that changes while the work behind the problem advances. It is empty if unknown. */
   readonly progress: string;
   /** When the problem began or last made progress, in monotonic milliseconds. */
   readonly from: number;
+  /** Since when the problem has had a last resort, or null. */
+  readonly lastResortFrom: number | null;
 }
 
 /** The ages of the current problems. */
@@ -33,13 +49,23 @@ export class ProblemAges {
         .reports(each.code, each.subject.name).flatMap(({ values = [] }) => values).join("");
       const since = before?.since ?? new Date(wall).toISOString();
       const from = before?.progress === progress ? before.from : now;
-      ages.set(each.id, { since, progress, from });
+      const safe = withoutLastResort(each);
+      const lastResortFrom = safe === each ? null : before?.lastResortFrom ?? now;
+      ages.set(each.id, { since, progress, from, lastResortFrom });
+      const shown = now - (lastResortFrom ?? now) < LAST_RESORT_DELAY ? safe : each;
       const limit = limitOf(each, progress, document);
-      return { ...(now - from < limit * 60_000 ? each : overdue(each, limit, document)), since };
+      return { ...(now - from < limit * 60_000 ? shown : overdue(shown, limit, document)), since };
     });
     this.#ages = ages;
     return { ...found, ...judged(problems) };
   }
+}
+
+/** Returns the problem itself unless it has a remedy that overrules the cluster. */
+function withoutLastResort(found: Problem): Problem {
+  if (!INFERRED.includes(found.code)) return found;
+  const remedies = found.remedies.filter(({ steps }) => !steps.some(({ confirms }) => confirms));
+  return remedies.length === found.remedies.length ? found : { ...found, remedies };
 }
 
 /** Returns a limit such as "5 minutes" or "4 hours". */

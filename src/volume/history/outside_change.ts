@@ -7,6 +7,7 @@
  * Older programs drop `changed`, but the dirty blocks and `unclean` remain.
  */
 
+import { SEE_HEALTH } from "../../protocol/wording.ts";
 import type { VolumeContext } from "../context.ts";
 import { CHANGE_REASON_MAX, type Superblock } from "../disk/superblock.ts";
 
@@ -23,10 +24,10 @@ export function changeFound({ init, hasPeer, superblock }: VolumeContext): Parti
 export function noteChange(context: VolumeContext): void {
   const { changed: reason } = context.superblock.value;
   if (reason === undefined) return;
-  const { name, node } = context.init;
+  const { node } = context.init;
   const text = `the disk of ${node} was used outside bascule: ${reason}. It cannot take over ` +
-    "until it has been compared with an up-to-date replica, which happens automatically. If no " +
-    `such replica exists, check the data and run "bascule volume accept ${name}" on ${node}`;
+    "until it has been compared with an up-to-date replica, which happens automatically. " +
+    SEE_HEALTH;
   context.logEvent("error", "disk-changed", text, { reason });
 }
 

@@ -30,9 +30,7 @@ export function foreignReplicaError(
     : [`a copy of the replica of ${owner}, which may be out of date`, owner];
   return `the disk of ${node} holds ${whose}, so it is not used. To keep the data of ` +
     `${other} and overwrite the blocks that differ on ${node}, run "bascule volume create ` +
-    `${name} --keep-data" on ${node}. To keep the data of ${node} and DISCARD the data of ` +
-    `${other}, run "bascule volume create ${name} --keep-data --force" and then "bascule ` +
-    `volume promote ${name} --force" on ${node}`;
+    `${name} --keep-data" on ${node}`;
 }
 
 /**

@@ -144,7 +144,10 @@ async function checkCommands(cluster: Cluster, node: Node, situation: Situation,
     health = JSON.parse(json.stdout);
     assert.deepEqual([status.code, json.code], [0, EXIT_CODES[health.verdict]]);
     assert.deepEqual(status.stdout.split("\n").filter((line) => line.length > 100), []);
-    return status.stdout.startsWith(`${verdict}: `) && health.problems[0]?.id === id;
+    const { id: first, remedies = [] } = health.problems[0] ?? {};
+    // A last resort appears only when the problem has lasted.
+    const isAdvised = !situation.destroys?.length || remedies.some(({ destroys }) => destroys);
+    return status.stdout.startsWith(`${verdict}: `) && first === id && isAdvised;
   });
   const { since, planned = false, remedies } = health!.problems[0]!;
   assert.ok(Date.parse(since!) > 0);
