@@ -171,7 +171,8 @@ export class ManagedUnits {
       let health = await status(limit);
       // While the service runs as before, there is no need to ask systemd.
       if (health.state === "running" && !this.#jobs.isPending && this.#mainLives()) return health;
-      for (let before: string | undefined;; health = await status(limit)) {
+      let before = "";
+      for (;; health = await status(limit)) {
         const state = await showUnit(unit, limit);
         this.follow(state);
         const pending = this.duringJob(state);
