@@ -3,14 +3,16 @@
 FOLDER/bad/OFFSET  The sector at this byte offset is unreadable until it is written. A read fails
                    after the number of milliseconds in this file.
 FOLDER/offline     Every request fails.
+FOLDER/rate        The disk completes this many requests a second, one after the other.
 """
-import contextlib, ctypes, errno, os, struct, sys, threading
+import contextlib, ctypes, errno, os, struct, sys, threading, time
 
 GETATTR, OPEN, READ, WRITE, RELEASE, FSYNC, INIT = 3, 14, 15, 16, 18, 20, 26
 WITHOUT_REPLY = (2, 36, 42)
 ASYNC_DIO, FOPEN_DIRECT_IO = 1 << 15, 1
 medium = os.open(sys.argv[1], os.O_RDWR)
 os.chdir(sys.argv[2])
+busy_until = 0
 
 
 class Unreadable(Exception):
@@ -32,6 +34,14 @@ def transfer(operation, body):
     return struct.pack("=I4x", written)
 
 
+def seek():
+    """A late wake-up is credited to the next requests, so that load does not lower the rate."""
+    global busy_until
+    with contextlib.suppress(FileNotFoundError), open("rate") as file:
+        busy_until = max(busy_until, time.monotonic() - 0.02) + 1 / float(file.read() or "inf")
+        time.sleep(max(0, busy_until - time.monotonic()))
+
+
 def answer(operation, body):
     if operation == INIT:
         return struct.pack("=4I2HI40x", 7, 31, 0, ASYNC_DIO, 256, 256, 1 << 17)
@@ -45,6 +55,7 @@ def answer(operation, body):
         raise OSError(errno.ENOSYS, "not supported")
     if os.path.exists("offline"):
         raise OSError(errno.EIO, "the disk is offline")
+    seek()
     return b"" if operation == FSYNC else transfer(operation, body)
 
 

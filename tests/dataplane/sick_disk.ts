@@ -70,6 +70,11 @@ export class SickDisk implements AsyncDisposable {
     else rmSync(`${this.#folder}/offline`, { force: true });
   }
 
+  /** Limits the disk like a hard disk. Adjacent blocks can share a request of up to 128 KiB. */
+  set requestsPerSecond(rate: number) {
+    Deno.writeTextFileSync(`${this.#folder}/rate`, `${rate}`);
+  }
+
   /** Makes a sector unreadable until it is written. Each read of it fails after `delayMs`. */
   breakSector(offset: number, delayMs = 0): void {
     Deno.writeTextFileSync(this.#markOf(offset), `${delayMs}`);
