@@ -13,31 +13,37 @@ import { OBSERVER, type Site } from "./site.ts";
 
 /** Configures all features, and starts the agents and the clients. */
 export async function install(site: Site): Promise<void> {
-  await joinNetwork(site);
-  await Deno.mkdir(`${site.directory}/traces`);
-  await withOwnFiles(site.cluster);
   await installSystems(site);
+  await Deno.mkdir(`${site.directory}/traces`);
   await Promise.all(site.servers.map((server) => server.mountDisk()));
   const tables = [];
   for (const feature of FEATURES) tables.push(await feature.configure?.(site) ?? "");
   distribute(site, `${tables.join("\n").replace(/^ +/gm, "")}\n`);
-  for (const machine of site.machines) installCommands(site, machine);
   await Promise.all(site.machines.map((machine) => machine.powerOn(false)));
   await Promise.all(site.servers.map(async ({ node }) => {
     for (const name of site.volumes) await must(node.command("volume", "create", name));
   }));
   for (const feature of FEATURES) await feature.prepare?.(site);
+  await startAgents(site);
+  for (const client of site.clients) site.repeat(200, () => client.step());
+}
+
+/** Starts the agents, and keeps the status of each machine current. */
+export async function startAgents(site: Site): Promise<void> {
   for (const machine of site.machines) {
     await machine.start();
     pollStatus(site, machine);
   }
-  for (const client of site.clients) site.repeat(200, () => client.step());
 }
 
-async function installSystems({ machines, directory }: Site): Promise<void> {
+/** Installs the system, the agent and sshd of every node. `debian` is passed to `Host.install`. */
+export async function installSystems(site: Site, debian?: string): Promise<void> {
+  const { machines, directory } = site;
+  await joinNetwork(site);
+  await withOwnFiles(site.cluster);
   const ssh = `${directory}/ssh_config`;
   for (const machine of machines) {
-    await machine.host.install();
+    await machine.host.install(debian);
     machine.node.enter = machine.host.enter;
     machine.node.file = `${directory}/etc/bascule.toml`;
     installAgent(machine);
@@ -46,6 +52,7 @@ async function installSystems({ machines, directory }: Site): Promise<void> {
       ssh,
       `${installSshd(machine, `${directory}/sshd_config`)}Host *\n${textOf(ssh)}`,
     );
+    installCommands(site, machine);
   }
 }
 

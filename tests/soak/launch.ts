@@ -22,8 +22,8 @@ const PROGRAMS = [
 ];
 
 /** Returns why this machine cannot run the soak test, or undefined if it can. */
-export function soakMissing(): string | undefined {
-  return namespacesMissing(PROGRAMS) ?? whyNot([], [
+export function soakMissing(isRoutine = false): string | undefined {
+  return namespacesMissing([...PROGRAMS, ...isRoutine ? ["debootstrap"] : []]) ?? whyNot([], [
     `losetup --find; test -w /dev/fuse; grep -qw overlay /proc/filesystems || modprobe overlay
     group=$(mktemp -dp "$(findmnt -fnt cgroup2 -o TARGET)")
     trap 'rmdir "$group"' EXIT; test -e "$group/cgroup.kill"`,

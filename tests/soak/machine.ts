@@ -124,8 +124,8 @@ export class Machine {
   }
 
   /** Creates the file system. It and its device disappear when the process of the test ends. */
-  async mountDisk(): Promise<void> {
-    await sh(this.directory, "mkdir disk; mkfs.ext4 -qb4096 ext4 256M");
+  async mountDisk(sizeMiB = 256): Promise<void> {
+    await sh(this.directory, `mkdir disk; mkfs.ext4 -qb4096 ext4 ${sizeMiB}M`);
     this.device = await SickDisk.attach(`${this.directory}/ext4`);
     await must(["mount", this.device.path, this.disk]);
   }

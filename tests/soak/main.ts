@@ -1,12 +1,13 @@
 /**
  * `deno task soak`: random faults and commands against the compiled executable, with all features
- * enabled together and with checkers outside the cluster. docs/internals/soak.md describes it.
+ * enabled together and with checkers outside the cluster. With `--routine`, nothing fails, and only
+ * routine work happens. docs/internals/soak.md describes both modes.
  *
  * @module
  */
 import { resolve } from "node:path";
 import { object } from "@optique/core/constructs";
-import { multiple, withDefault } from "@optique/core/modifiers";
+import { multiple, optional, withDefault } from "@optique/core/modifiers";
 import { option } from "@optique/core/primitives";
 import { choice, float, integer, string } from "@optique/core/valueparser";
 import { run } from "@optique/run";
@@ -14,7 +15,11 @@ import { printLine } from "../../src/cli/base/output.ts";
 import { mistakes } from "./features/mistakes.ts";
 import { ACTIONS } from "./features/table.ts";
 import { launch, soakMissing } from "./launch.ts";
+import { CHORES } from "./routine/chores.ts";
+import { routineSettings } from "./routine/debian.ts";
 import { MODES, type Result } from "./settings.ts";
+
+const NAMES = [...new Set([ACTIONS, CHORES].flatMap(Object.keys))];
 
 const options = run(
   object({
@@ -25,8 +30,10 @@ const options = run(
     deadtime: withDefault(option("--deadtime", float({ min: 2, metavar: "SECONDS" })), 3),
     changes: withDefault(option("--changes", integer({ min: 0 })), 1),
     keepAgents: option("--keep-agents"),
-    only: multiple(option("--only", choice(Object.keys(ACTIONS), { metavar: "ACTION" }))),
+    only: multiple(option("--only", choice(NAMES, { metavar: "ACTION" }))),
     mistakes: option("--mistakes"),
+    routine: option("--routine"),
+    executable: optional(option("--executable", string({ metavar: "FILE" }))),
     logs: withDefault(option("--logs", string({ metavar: "DIR" })), `dist/soak-${Date.now()}`),
   }),
   { programName: "deno task soak", help: "option", args: Deno.args },
@@ -36,10 +43,13 @@ const options = run(
 async function soak(logs: string, signal: AbortSignal): Promise<Result[]> {
   const { seed, keepAgents, changes, minutes } = options;
   const only = [...options.only, ...options.mistakes ? Object.keys(mistakes.actions!) : []];
-  const modes = options.modes.length > 0 ? options.modes : MODES.slice(0, keepAgents ? 1 : 3);
+  const modes = options.modes.length > 0
+    ? options.modes
+    : MODES.slice(0, keepAgents || options.routine ? 1 : 3);
+  const routine = options.routine && { routine: await routineSettings(options.executable) };
   const deadtime = 1000 * options.deadtime;
   const delay = 4 * deadtime + 10_000;
-  const common = { seed, keepAgents, only, changes, logs, deadtime, delay };
+  const common = { seed, keepAgents, only, changes, logs, deadtime, delay, ...routine };
   const [begun, results] = [Date.now(), [] as Result[]];
   let firstRound = options.round;
   for (const [index, mode] of modes.entries()) {
@@ -55,8 +65,22 @@ async function soak(logs: string, signal: AbortSignal): Promise<Result[]> {
   return results;
 }
 
+/** Rejects the options that the chosen mode would ignore. */
+function checkOptions(): void {
+  const { routine, only, modes, keepAgents, mistakes, executable } = options;
+  if (routine && (modes.length > 0 || keepAgents || mistakes)) {
+    throw new Error("--routine cannot be combined with --quorum, --keep-agents or --mistakes");
+  }
+  if (!routine && executable !== undefined) throw new Error("--executable requires --routine");
+  const foreign = only.find((name) => !(name in (routine ? CHORES : ACTIONS)));
+  if (foreign) {
+    throw new Error(`${foreign} is not available ${routine ? "with" : "without"} --routine`);
+  }
+}
+
 async function main(): Promise<number> {
-  const missing = soakMissing();
+  checkOptions();
+  const missing = soakMissing(options.routine);
   if (missing !== undefined) throw new Error(`the soak test ${missing}`);
   const [logs, abort] = [resolve(options.logs), new AbortController()];
   await Deno.mkdir(logs, { recursive: true });

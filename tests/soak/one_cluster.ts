@@ -4,13 +4,10 @@
  */
 import { withCluster } from "../e2e/cluster.ts";
 import { run } from "../e2e/network.ts";
-import { testChange } from "./checkers/interruptions.ts";
-import { followRemedies, isHealthy } from "./checkers/remedies.ts";
-import { CHECKERS } from "./checkers/table.ts";
-import { install } from "./install.ts";
-import { drawPlan, FIXED_PLANS } from "./plan.ts";
+import { isHealthy } from "./checkers/remedies.ts";
+import { installFaults } from "./faults.ts";
 import { Report } from "./report.ts";
-import { play } from "./round.ts";
+import { installRoutine } from "./routine/programme.ts";
 import type { Settings } from "./settings.ts";
 import { Site } from "./site.ts";
 import type { Checker } from "./types.ts";
@@ -20,7 +17,7 @@ type Checkers = ReadonlyMap<string, Checker>;
 
 async function soak(site: Site): Promise<void> {
   const { report, settings } = site;
-  await install(site);
+  const programme = await (settings.routine ? installRoutine : installFaults)(site);
   if (!await becomes(site.limits.repair, () => isHealthy(site, 0))) {
     return site.find("start", "the new cluster did not become healthy");
   }
@@ -32,41 +29,22 @@ async function soak(site: Site): Promise<void> {
   );
   if (code !== 0) return site.find("start", `bascule apply failed: ${stderr}`);
   const checkers = new Map<string, Checker>();
-  for (const [name, create] of Object.entries(CHECKERS)) {
+  for (const [name, create] of Object.entries(programme.checkers)) {
     const checker = create(site, (text) => site.find(name, text));
     checkers.set(name, checker);
     if (checker.watch) site.repeat(500, checker.watch);
   }
-  while (await playRound(site, checkers)) {
-    if (settings.fixed && report.lastRound === FIXED_PLANS.length) {
+  await programme.begin?.();
+  while (await programme.play()) {
+    for (const checker of checkers.values()) await site.attempt(() => checker.inspect?.());
+    report.count(`rounds with ${settings.mode}`);
+    if (settings.fixed && report.lastRound === programme.fixedRounds) {
       return await sabotage(site, checkers);
     }
     if (!settings.fixed && Date.now() > settings.until) return;
     await keepLogs(site);
     report.lastRound++;
   }
-}
-
-/** Returns whether the cluster is fit for another round. */
-async function playRound(site: Site, checkers: Checkers): Promise<boolean> {
-  const { report, settings } = site;
-  const plan = settings.fixed
-    ? FIXED_PLANS[report.lastRound - 1]!
-    : drawPlan(settings, report.lastRound);
-  report.print(`${settings.mode}: ${plan.entries.map(({ action }) => action).join(" ")}`);
-  await play(site, plan);
-  if (!await followRemedies(site)) return false;
-  if (site.maySplit) {
-    for (const writer of site.writers) await becomes(site.limits.repair, () => writer.rewrite());
-    site.maySplit = false;
-  }
-  for (const change of plan.changes) {
-    // After a failed change, the nodes may have different files.
-    if (!await site.attempt(() => testChange(site, change).then(() => true))) return false;
-  }
-  for (const checker of checkers.values()) await site.attempt(() => checker.inspect?.());
-  report.count(`rounds with ${settings.mode}`);
-  return true;
 }
 
 /** Proves that each checker can fail. */
@@ -98,7 +76,8 @@ async function keepLogs({ report, settings, machines }: Site): Promise<void> {
     const target = `${settings.logs}/round-${report.lastRound}/${name}`;
     await Deno.mkdir(target, { recursive: true });
     const files = ["agent.log", "state", "etc/bascule.toml"].map((it) => `${directory}/${it}`);
-    await run(["cp", "-r", ...files, `${host.root}/var/log/redis`, target]);
+    const logs = `${host.root}/var/log${settings.routine ? "" : "/redis"}`;
+    await run(["cp", "-r", ...files, logs, target]);
   }
 }
 
@@ -115,7 +94,7 @@ if (import.meta.main) {
       await site.attempt(() => soak(site));
       await site.close();
       await keepLogs(site);
-      report.counts["writes"] = site.writers.reduce((sum, it) => sum + it.acknowledged(), 0);
+      report.counts["writes"] ??= site.writers.reduce((sum, it) => sum + it.acknowledged(), 0);
     },
   );
   await Deno.writeTextFile(`${scratch}/result`, JSON.stringify(report));

@@ -21,6 +21,8 @@ export interface Settings {
   readonly changes: number;
   /** Plays the fixed plan instead of random rounds, and then proves that each checker can fail. */
   readonly fixed: boolean;
+  /** If set, only routine work happens, on machines with this Debian root and this executable. */
+  readonly routine?: { readonly debian: string; readonly executable: string };
   /** The directory that receives the logs. */
   readonly logs: string;
 }

@@ -32,7 +32,7 @@ export class Site {
     readonly cluster: Cluster,
     readonly settings: Settings,
     readonly report: Report,
-    cgroup: string,
+    readonly cgroup: string,
   ) {
     const { network, nodes } = cluster;
     this.directory = network.directory;

@@ -61,5 +61,17 @@ export interface Checker {
   sabotage(): Promise<Undo | void>;
 }
 
+/** What happens to an installed cluster: faults, or routine work. */
+export interface Programme {
+  /** The checkers by name, in the order of their sabotage. */
+  readonly checkers: Readonly<Record<string, CheckerFactory>>;
+  /** The number of rounds in the fixed plan. */
+  readonly fixedRounds: number;
+  /** Runs once before the first round, when the cluster is healthy and the checkers are watching. */
+  begin?(): Promise<void>;
+  /** Plays the current round, and returns whether the cluster is fit for another one. */
+  play(): Promise<boolean>;
+}
+
 /** Creates a checker, which reports violations to `find`. */
 export type CheckerFactory = (site: Site, find: (text: string) => void) => Checker;

@@ -45,7 +45,9 @@ export const groups: Feature = {
     },
     "move": reversible(({ group }) => [`move ${group}`, `unmove ${group}`]),
     "stop": reversible(({ group }) => [`stop ${group}`, `start ${group}`]),
-    "standby": reversible(({ server: { name } }) => [`standby ${name}`, `unstandby ${name}`]),
+    "standby": reversible((
+      { server: { name }, random },
+    ) => [`standby ${name}${random.pick(["", " --force"])}`, `unstandby ${name}`]),
     "maintenance": reversible(() => ["maintenance on", "maintenance off"]),
     "drill": { begin: ({ bascule, group }) => bascule(`drill --yes ${group}`) },
     "cleanup": { begin: ({ bascule, group }) => bascule(`cleanup ${group}`) },

@@ -1,9 +1,10 @@
 /**
- * The operating system of a machine: systemd as PID 1 of its own namespaces, on an overlay of this
- * machine's root file system. Files survive a power cut, except for those in /run.
+ * The operating system of a machine: systemd as PID 1 of its own namespaces, on an overlay of a
+ * root file system. Files survive a power cut, except for those in /run.
  */
 import { execFileSync } from "node:child_process";
 import { dirname, resolve } from "node:path";
+import { shellLine } from "../../../src/base/quote.ts";
 import { isPopulated, removeCgroup } from "../../../src/os/process/cgroup.ts";
 import { type Network, run } from "../../e2e/network.ts";
 import { sh } from "../../shell.ts";
@@ -40,19 +41,18 @@ export class Host {
     };
   }
 
-  /** Creates the root file system, without any of this machine's units. */
-  async install(): Promise<void> {
+  /** Creates the root file system from a Debian root, or from this machine without its units. */
+  async install(debian?: string): Promise<void> {
     await Deno.mkdir(this.#state);
+    // dpkg renames directories, which an overlay permits only with redirect_dir. With xino, all
+    // files have the device number of their directory, as on a disk.
+    const lower = debian === undefined ? "/" : `${shellLine(debian)},redirect_dir=on,xino=on`;
     await sh(
       "/",
       `mount -t tmpfs host ${this.#state}; cd ${this.#state}; mkdir upper work root
-      mount -t overlay -o lowerdir=/,upperdir=$PWD/upper,workdir=$PWD/work root root`,
+      mount -t overlay -o lowerdir=${lower},upperdir=$PWD/upper,workdir=$PWD/work root root`,
     );
-    this.edit(`rm -rf /etc/systemd/system/* /usr/lib/systemd/system/* /etc/rc?.d/* /etc/fstab
-      rm -rf /usr/lib/systemd/system-generators /usr/sbin/policy-rc.d`);
-    for (const target of ["sysinit", "basic", "multi-user", "shutdown"]) {
-      this.write(`/usr/lib/systemd/system/${target}.target`, "[Unit]\nDefaultDependencies=no");
-    }
+    if (debian === undefined) this.#removeUnits();
     const enter = `read -r init <${this.#state}/init; cd ${this.#cgroup}
       mkdir -p session; echo $$ >session/cgroup.procs; unset TMPDIR
       exec nsenter --target "$init" --mount --pid --net --uts --ipc --cgroup "$@"`;
@@ -96,6 +96,14 @@ export class Host {
     await this.#power!.stdin.close();
     if (!await within(60_000, this.#power!.status) || !await destroyCgroup(this.#cgroup)) {
       throw new Error(`${this.name} does not power off`);
+    }
+  }
+
+  #removeUnits(): void {
+    this.edit(`rm -rf /etc/systemd/system/* /usr/lib/systemd/system/* /etc/rc?.d/* /etc/fstab
+      rm -rf /usr/lib/systemd/system-generators /usr/sbin/policy-rc.d`);
+    for (const target of ["sysinit", "basic", "multi-user", "shutdown"]) {
+      this.write(`/usr/lib/systemd/system/${target}.target`, "[Unit]\nDefaultDependencies=no");
     }
   }
 }
