@@ -191,7 +191,13 @@ export const guidesOn = (debian: Debian): Trial[] => [
     // Keep the deadtime moderate, because OCFS2's wait for a dead node grows with it.
     (_, lab) => follow(siteOf(lab, "15s"), guideText("active-active"), PLAIN_DISK),
   ),
-  guide(debian, "virtual-machines", VM_HOST, (site, lab) => followVmGuide(site, lab, PLAIN_DISK)),
+  // This trial restarts an agent in place, and a guest needs a long lease for that.
+  guide(
+    debian,
+    "virtual-machines",
+    VM_HOST,
+    (_, lab) => followVmGuide(siteOf(lab, "45s"), lab, PLAIN_DISK),
+  ),
   guide(debian, "compose", DOCKER_NODE, async (site) => {
     await follow(site, guideText("compose"), [
       ...PLAIN_DISK,
