@@ -69,7 +69,7 @@ toolTest(
 );
 
 toolTest(
-  ["nbdkit", "nbdfuse", "fusermount3"],
+  ["nbdkit", "nbdfuse", "fusermount3", "losetup"],
   "an unresponsive disk is logged, and clients continue when it recovers",
   () =>
     withRig((rig) =>
@@ -90,7 +90,7 @@ toolTest(
         } finally {
           await client.close();
         }
-      })
+      }, true)
     ),
 );
 
