@@ -5,7 +5,7 @@
  * @module
  */
 import { createHash } from "node:crypto";
-import { addMacvlan, deleteLink, setLink } from "../os/net/macvlan.ts";
+import { addMacvlan, deleteLink, setAlias, setLink } from "../os/net/macvlan.ts";
 import {
   interfaceByName,
   listAddresses,
@@ -13,11 +13,17 @@ import {
   type NetworkInterface,
 } from "../os/net/netlink.ts";
 
-const deletions = new Set<Promise<void>>();
+/** The deletions in progress, and the names of their interfaces. */
+const deletions = new Map<Promise<void>, string>();
+
+/** The parent must not pair a virtual IP address with its own MAC address in any ARP packet. */
+const PARENT_SETTINGS = { arp_ignore: 1, arp_announce: 2 } as const;
+
+type Settings = Readonly<Record<string, number>>;
 
 /** Resolves when no interface is being deleted. A new address would be lost with its interface. */
 export async function deletionsEnded(): Promise<void> {
-  while (deletions.size > 0) await Promise.allSettled(deletions);
+  while (deletions.size > 0) await Promise.allSettled(deletions.keys());
 }
 
 /** Whether an agent has created this interface. */
@@ -35,7 +41,7 @@ export async function sweepVirtualMac(group: string, mac: string): Promise<strin
   await deletionsEnded();
   const prefix = prefixOf(group, mac);
   const names = listInterfaces().map(({ name }) => name).filter((name) => name.startsWith(prefix));
-  for (const name of names) await deleteLink(name);
+  for (const name of names) await deleteInterface(name);
   return names;
 }
 
@@ -63,10 +69,7 @@ export class VirtualMac {
     tune(4, name, { arp_ignore: 1, arp_filter: 0, rp_filter: 2 });
     tune(family, name, { forwarding: settingOf(family, parent, "forwarding") ?? 0 });
     if (family === 6) tune(6, name, { disable_ipv6: 0 });
-    else {
-      // The parent must not pair the virtual IP address with its own MAC address in any ARP packet.
-      tune(4, parent, { arp_ignore: settingOf(4, parent, "arp_ignore") || 1, arp_announce: 2 });
-    }
+    else tuneParent(name, parent);
     if (interfaceByName(name)?.up) return false;
     setLink(name, true);
     return true;
@@ -79,10 +82,7 @@ export class VirtualMac {
 
   /** Deletes the interface, unless another virtual IP address uses it. */
   async remove(): Promise<void> {
-    if (this.#isUsed) return;
-    const deletion = deleteLink(this.on.name);
-    deletions.add(deletion);
-    await deletion.finally(() => deletions.delete(deletion));
+    if (!this.#isUsed) await deleteInterface(this.on.name);
   }
 
   get #isUsed(): boolean {
@@ -90,6 +90,56 @@ export class VirtualMac {
       interfaceIndex === this.on.index && validLifetime !== Infinity
     );
   }
+}
+
+async function deleteInterface(name: string): Promise<void> {
+  restoreParent(name);
+  const deletion = deleteLink(name);
+  deletions.set(deletion, name);
+  await deletion.finally(() => deletions.delete(deletion));
+}
+
+/** Any `arp_ignore` other than 0 is the administrator's choice, and is kept. */
+function tuneParent(name: string, parent: string): void {
+  for (const [key, value] of Object.entries(PARENT_SETTINGS)) {
+    const before = settingOf(4, parent, key) ?? value;
+    if (before >= value) continue;
+    record(interfaceByName(name), { [key]: before });
+    tune(4, parent, { [key]: value });
+  }
+}
+
+/**
+ * The parent's settings also keep it from answering for the node's other addresses, so they are
+ * undone with its last macvlan interface, unless somebody has changed them since.
+ */
+function restoreParent(name: string): void {
+  const all = listInterfaces();
+  const link = all.find((each) => each.name === name);
+  const parent = all.find(({ index }) => index === link?.parent);
+  if (link?.alias === undefined || parent === undefined) return;
+  const leaving = [name, ...deletions.values()];
+  const heir = all.find((each) =>
+    isVirtualMac(each) && each.parent === parent.index && !leaving.includes(each.name)
+  );
+  const former = recordOf(link);
+  if (heir !== undefined) return record(heir, former);
+  for (const [key, value] of Object.entries(PARENT_SETTINGS)) {
+    if (settingOf(4, parent.name, key) !== value) continue;
+    tune(4, parent.name, { [key]: former[key] ?? value });
+  }
+}
+
+/** The parent's former settings are kept in the alias of a macvlan, which outlives a killed agent. */
+function record(link: NetworkInterface | undefined, former: Settings): void {
+  if (link === undefined) return;
+  const entries = Object.entries({ ...recordOf(link), ...former });
+  setAlias(link.name, entries.map(([key, value]) => `parent.${key}=${value}`).join(" "));
+}
+
+function recordOf({ alias = "" }: NetworkInterface): Settings {
+  const entries = alias.matchAll(/parent\.(\w+)=(\d+)/g);
+  return Object.fromEntries(entries.map(([, key, value]) => [key!, Number(value)]));
 }
 
 function settingOf(family: 4 | 6, device: string, key: string): number | undefined {
@@ -100,7 +150,7 @@ function settingOf(family: 4 | 6, device: string, key: string): number | undefin
   }
 }
 
-function tune(family: 4 | 6, device: string, settings: Readonly<Record<string, number>>): void {
+function tune(family: 4 | 6, device: string, settings: Settings): void {
   for (const [key, value] of Object.entries(settings)) {
     if ((settingOf(family, device, key) ?? value) === value) continue;
     Deno.writeTextFileSync(`/proc/sys/net/ipv${family}/conf/${device}/${key}`, String(value));

@@ -64,6 +64,7 @@ e2eTest(
     }),
 );
 
+// Breaks when a node keeps the route, the interface or the ARP settings of a group that has left it.
 e2eTest(
   "a route and a virtual MAC address leave a frozen or dead agent",
   ["ping"],
@@ -71,10 +72,18 @@ e2eTest(
     withCluster({ resources }, async (cluster) => {
       const { alpha, beta } = cluster;
       const { sh, serves } = await start(cluster);
+      const arp = ({ name }: Node) =>
+        sh(name, "cd /proc/sys/net/ipv4/conf/eth0; echo $(cat arp_ignore arp_announce)");
+      await sh("beta", "echo 1 >/proc/sys/net/ipv4/conf/eth0/arp_announce");
       alpha.pause();
       await serves(beta);
+      assert.equal((await arp(beta)).trim(), "1 2");
       alpha.resume();
       await cluster.waitInSync(beta);
+      await cluster.until(
+        "alpha has its former settings",
+        async () => /^0 0/.test(await arp(alpha)),
+      );
       await beta.kill();
       await serves(alpha);
       beta.start();
@@ -82,5 +91,6 @@ e2eTest(
         "beta deletes the interface",
         async () => await sh("beta", "ip link show type macvlan") === "",
       );
+      assert.equal((await arp(beta)).trim(), "0 1");
     }),
 );

@@ -91,6 +91,7 @@ for (
     "a route is restored only under a lease, and fails without its interface",
     "in a container, an address has a lifetime that ends before its lease",
     "addresses share a virtual MAC address until the last one stops",
+    "the parent gets its ARP settings back with its last virtual MAC address",
     "a stop does not wait for the deletion of a virtual MAC address, but the next start does",
     "a link-local address is independent on each interface",
     "a sweep removes routes and virtual MAC addresses",

@@ -110,6 +110,24 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     assert.equal(await run("ip link show type macvlan"), "");
   },
 
+  async "the parent gets its ARP settings back with its last virtual MAC address"() {
+    // Breaks when a node no longer answers for its other addresses after a group has left it.
+    const path = (key: string) => `/proc/sys/net/ipv4/conf/v0/arp_${key}`;
+    const settings = () => ["ignore", "announce"].map((key) => +Deno.readTextFileSync(path(key)));
+    const start = (n: number) =>
+      started(`{ kind = "ip", address = "10.9.0.${n}/24", mac = "02:00:00:00:01:0${n}" }`);
+    const [first, second, third] = [await start(5), await start(6), await start(7)];
+    await first.stop(never(), false);
+    assert.deepEqual(settings(), [1, 2]);
+    await Promise.all([second.stop(never(), false), third.stop(never(), false)]);
+    assert.deepEqual(settings(), [0, 0]);
+    await first.start(never());
+    Deno.writeTextFileSync(path("ignore"), "2");
+    await first.stop(never(), false);
+    assert.deepEqual(settings(), [2, 0], "the administrator's setting stays");
+    await deletionsEnded();
+  },
+
   async "a stop does not wait for the deletion of a virtual MAC address, but the next start does"() {
     // Breaks when the deletion is part of every switchover, or takes a restarted address with it.
     const kind = await started(`{ kind = "ip", address = "10.9.0.5/24", probe = false, ${MAC} }`);

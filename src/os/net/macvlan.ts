@@ -4,7 +4,7 @@ import { type Attribute, encodeMessage, nest, NLM_F, u32 } from "./netlink_messa
 import { failure, NETLINK, request, requestInBackground } from "./netlink_socket.ts";
 
 const RTM = { NEWLINK: 16, DELLINK: 17, SETLINK: 19 } as const;
-const IFLA = { ADDRESS: 1, IFNAME: 3, LINK: 5, LINKINFO: 18 } as const;
+const IFLA = { ADDRESS: 1, IFNAME: 3, LINK: 5, LINKINFO: 18, IFALIAS: 20 } as const;
 const INFO = { KIND: 1, DATA: 2 } as const;
 const IFLA_MACVLAN_MODE = 1;
 /**
@@ -42,6 +42,24 @@ export function setLink(name: string, up: boolean): void {
   const what = `set interface ${name} ${up ? "up" : "down"}`;
   const { errno, text } = request(NETLINK.ROUTE, RTM.SETLINK, 0, ...linkMessage(name, up), what);
   if (errno !== 0 && (up || errno !== ERRNO.ENODEV)) throw failure(what, errno, text);
+}
+
+/** Stores a text with an interface, without changing its state. Throws an OsError. */
+export function setAlias(name: string, alias: string): void {
+  const what = `set the alias of interface ${name}`;
+  const attributes: Attribute[] = [[IFLA.IFNAME, terminated(name)], [
+    IFLA.IFALIAS,
+    terminated(alias),
+  ]];
+  const { errno, text } = request(
+    NETLINK.ROUTE,
+    RTM.SETLINK,
+    0,
+    new Uint8Array(16),
+    attributes,
+    what,
+  );
+  if (errno !== 0) throw failure(what, errno, text);
 }
 
 /** Deletes an interface on another thread, because that takes tens of milliseconds. */

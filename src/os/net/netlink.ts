@@ -28,6 +28,7 @@ const IFLA = {
   LINK: 5,
   MASTER: 10,
   LINKINFO: 18,
+  IFALIAS: 20,
   AF_SPEC: 26,
   LINK_NETNSID: 37,
 } as const;
@@ -71,6 +72,8 @@ export interface NetworkInterface {
   readonly master?: number | undefined;
   /** The index of the interface on which it is built, if that is in the same namespace. */
   readonly parent?: number | undefined;
+  /** The free text that `ip link` shows as its alias. */
+  readonly alias?: string | undefined;
 }
 
 /** An address on an interface. */
@@ -122,6 +125,7 @@ export function listInterfaces(): NetworkInterface[] {
     const mtu = attributes.get(IFLA.MTU);
     const info = attributes.get(IFLA.LINKINFO);
     const kind = info && decodeAttributes(info, 0, [IFLA_INFO_KIND]).get(IFLA_INFO_KIND);
+    const alias = attributes.get(IFLA.IFALIAS);
     const master = attributes.get(IFLA.MASTER);
     const parent = attributes.has(IFLA.LINK_NETNSID) ? undefined : attributes.get(IFLA.LINK);
     return {
@@ -136,6 +140,7 @@ export function listInterfaces(): NetworkInterface[] {
       kind: kind && decodeString(kind),
       master: master && readU32(master),
       parent: parent && readU32(parent),
+      alias: alias && decodeString(alias),
     };
   });
 }
