@@ -310,7 +310,7 @@ export class Agent {
   #groupsPorts(): GroupsPorts {
     return {
       ...volumePortsOf(() => this.#volumes, () => this.#shell.state),
-      connections: (group) => this.#connections.of(group),
+      connections: (group, starter) => this.#connections.of(group, starter),
       runsElsewhere: (group) => this.#shell.runsElsewhere(group),
       work: (group, work) => this.#shell.recordWork(group, work),
       selfFence: (group, left) =>

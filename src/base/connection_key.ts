@@ -54,6 +54,16 @@ export function localAddressOf(key: ConnectionKey): AddressKey {
   return key.slice(3, (key.length + 3) / 2);
 }
 
+/** The address of the client. */
+export function remoteAddressOf(key: ConnectionKey): AddressKey {
+  return key.slice((key.length + 3) / 2);
+}
+
+/** Whether netfilter translated the destination of the connection. */
+export function isTranslated(key: ConnectionKey): boolean {
+  return (key.charCodeAt(0) & KEY_FLAGS.TRANSLATED) !== 0;
+}
+
 /** The port to which the client has connected. */
 export function localPortOf(key: ConnectionKey): number {
   return key.charCodeAt(1);
@@ -62,11 +72,16 @@ export function localPortOf(key: ConnectionKey): number {
 /** The words of a key or an address in network byte order. */
 export function keyBytes(key: string): Uint8Array<ArrayBuffer> {
   const bytes = new Uint8Array(2 * key.length);
-  for (let n = 0; n < key.length; n++) {
-    bytes[2 * n] = key.charCodeAt(n) >> 8;
-    bytes[2 * n + 1] = key.charCodeAt(n);
-  }
+  writeWords(bytes, 0, key);
   return bytes;
+}
+
+/** Writes a key, or a part of one, into a buffer in network byte order. */
+export function writeWords(bytes: Uint8Array, at: number, words: string): void {
+  for (let n = 0; n < words.length; n++) {
+    bytes[at + 2 * n] = words.charCodeAt(n) >> 8;
+    bytes[at + 2 * n + 1] = words.charCodeAt(n);
+  }
 }
 
 function wordAt(bytes: Uint8Array, at: number): number {

@@ -171,14 +171,15 @@ e2eTest(
     }),
 );
 
-// Breaks when connections are reset although their address returns to the same sockets.
+// Breaks when connections are reset although their address returns to the same sockets, or when a
+// restart waits for a connection whose port was already closed.
 e2eTest(
   "connections survive the restart of a resource, maintenance mode and a lease that returns",
   TOOLS,
   () =>
     withScene({}, async (scene, cluster) => {
       const { alpha, beta, witness, network } = cluster;
-      scene.serve({ other: [...WAITING, "serve", "1000"] }, 'stop_timeout = "200s"');
+      scene.serve({ other: [...WAITING, "serve", "1000", "once"] }, 'stop_timeout = "200s"');
       scene.start("alpha", [...WAITING, "serve", `${PORT}`]);
       await cluster.start();
       const client = await scene.connect();

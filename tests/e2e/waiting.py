@@ -3,6 +3,8 @@
 waiting.py serve PORT
     Greets each client with a line. A request is a file name, and is answered as soon as that file
     exists. After SIGTERM, the service exits only when all of its clients have left.
+waiting.py serve PORT once
+    The same, but closes its port after the first client, like the data port of an FTP server.
 waiting.py connect HOST PORT
     Sends its standard input, prints what it receives, and prints "ended" when the connection ends.
 """
@@ -27,6 +29,9 @@ if sys.argv[1] == "serve":
     with socket.create_server(("", int(sys.argv[2])), family=socket.AF_INET6, dualstack_ipv6=True) as listener:
         while True:
             threading.Thread(target=answer, args=[listener.accept()[0]]).start()
+            if sys.argv[3:] == ["once"]:
+                listener.close()
+                signal.pause()
 
 try:
     server = socket.create_connection((sys.argv[2], int(sys.argv[3])))

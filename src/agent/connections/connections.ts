@@ -5,7 +5,7 @@
  * - `group_connections.ts` drains and resets the connections of an address that leaves this node.
  * - `tracker.ts` lists the connections, and decides which clients have lost theirs.
  * - `connection_lists.ts` and `list_session.ts` keep the lists of all nodes.
- * - `tickler.ts` notifies the clients.
+ * - `tickler.ts` notifies the clients, with `tickle_rounds.ts` and `reset_filters.ts`.
  * - `failures.ts` remembers which of these steps fail.
  * - This file connects them to the kernel, the configuration and the event log.
  *
@@ -31,6 +31,7 @@ import { describeSockets, type TcpSocket, visitSockets } from "../../os/net/tcp_
 import { waitAtMost } from "../../os/process/timers.ts";
 import { shared } from "../../os/process/turns.ts";
 import type { LogEvent } from "../../protocol/messages.ts";
+import { processesOf, type Starter } from "../../resource/resource_processes.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import type { ConnectionLists } from "./connection_lists.ts";
 import { Failures } from "./failures.ts";
@@ -57,6 +58,8 @@ export class Connections {
   #config: Config;
   #groupOf = new Map<AddressKey, string>();
   readonly #groups = new Map<string, GroupConnections>();
+  /** A group that is removed and added again keeps its connections, but gets a new guard. */
+  readonly #starters = new Map<string, Starter>();
   readonly #work = new Set<Promise<void>>();
   readonly #failures: Failures;
   /** The addresses for the next listing, which all groups that stop together share. */
@@ -124,8 +127,9 @@ export class Connections {
   }
 
   /** The part that the runner of a group reports to. */
-  of(group: string): GroupConnections {
+  of(group: string, starter: Starter): GroupConnections {
     const connections = this.#groups.get(group) ?? new GroupConnections({
+      processesOf: (resource) => processesOf(resource, this.#starters.get(group)!),
       tracker: this.#tracker,
       drainTimeout: () => {
         const { resetConnections = true, drainTimeout = DRAIN_TIMEOUT } = this.#config.cluster;
@@ -154,6 +158,7 @@ export class Connections {
       },
     });
     this.#groups.set(group, connections);
+    this.#starters.set(group, starter);
     return connections;
   }
 

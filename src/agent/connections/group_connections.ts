@@ -4,8 +4,10 @@ import { runsPrograms } from "../../config/constraints/kind_traits.ts";
 import type { ResourceConfig } from "../../config/types.ts";
 import { listAddresses } from "../../os/net/netlink.ts";
 import { postponeConnections } from "../../os/net/syn_filter.ts";
-import { listeningPorts, resetSockets, type TcpSocket } from "../../os/net/tcp_sockets.ts";
-import { pause, waitAtMost, withTimeout } from "../../os/process/timers.ts";
+import { resetSockets, type TcpSocket } from "../../os/net/tcp_sockets.ts";
+import { socketInodesOf } from "../../os/process/open_sockets.ts";
+import type { ProcessIdentity } from "../../os/process/process.ts";
+import { pause, withTimeout } from "../../os/process/timers.ts";
 import { addressesOf } from "../../resource/resource_addresses.ts";
 import type { ClientConnections, GroupView } from "../../resource/runner/group_ports.ts";
 import type { Tracker } from "./tracker.ts";
@@ -29,6 +31,7 @@ export interface ConnectionsHost {
   isConfigured(address: string): boolean;
   /** An NBD export ends its connections itself, after it has answered their requests. */
   isExport(port: number): boolean;
+  processesOf(resource: string): Promise<ProcessIdentity[]>;
   /** Lists the sockets of addresses, and adds them to this node's list. */
   socketsOf(addresses: readonly string[]): Promise<TcpSocket[]>;
   /** Reports a failure of the work, and keeps the agent from exiting before the work has ended. */
@@ -91,7 +94,10 @@ export class GroupConnections implements ClientConnections {
     this.observe(view);
     const { resources } = view;
     const returns = (address: string) => this.#used.has(address) && !this.#leaves(address);
-    if (addressesIn([resources[index]!]).some(returns)) return this.#beforeRestart();
+    if (addressesIn([resources[index]!]).some(returns)) {
+      this.#beforeRestart();
+      return null;
+    }
     const leaving = [...this.#used].filter((address) => this.#leaves(address));
     const own = addressesIn([resources[index]!]).filter((address) => leaving.includes(address));
     // If the addresses precede all services, requests must finish before the last service stops.
@@ -120,28 +126,32 @@ export class GroupConnections implements ClientConnections {
     }
   }
 
-  #beforeRestart(): Promise<void> | null {
-    if (this.#isWatchingRestart || this.#host.tracker.hasNone()) return null;
+  #beforeRestart(): void {
+    if (this.#isWatchingRestart || this.#host.tracker.hasNone()) return;
     this.#isWatchingRestart = true;
-    const ports = listeningPorts();
-    this.#host.supervise(ports.then((before) => this.#watchRestart(before)))
-      .then(() => this.#isWatchingRestart = false);
-    return waitAtMost(RESTART_POLL, ports.then(() => {}, () => {}));
+    this.#host.supervise(this.#watchRestart()).then(() => this.#isWatchingRestart = false);
   }
 
   /**
-   * A service that stops gracefully closes its port, and then waits for clients that are cut off. Only
-   * those are reset, because the connections to other services survive the restart.
+   * A service that stops after its address may wait for clients that are cut off. Only the sockets of
+   * its own processes are reset, because the connections to other services survive the restart.
    */
-  async #watchRestart(before: ReadonlySet<number>): Promise<void> {
+  async #watchRestart(): Promise<void> {
     for (;;) {
       await pause(RESTART_POLL);
-      if (!this.#view!.isWanted || !this.#view!.states.includes("stopping")) return;
-      const closed = before.difference(await listeningPorts());
-      if (closed.size === 0) continue;
-      const absent = [...this.#used].filter((address) => listAddresses(address).length === 0);
-      const sockets = await this.#socketsOf(absent);
-      await resetSockets(sockets.filter(({ key }) => closed.has(localPortOf(key))));
+      const { isWanted, resources, states } = this.#view!;
+      const stopping = resources[states.indexOf("stopping")];
+      if (!isWanted || stopping === undefined) return;
+      const isAbsent = (address: string) => listAddresses(address).length === 0;
+      const absent = [...this.#used].filter(isAbsent);
+      const sockets = isService(stopping) && absent.length > 0 ? await this.#socketsOf(absent) : [];
+      if (sockets.length === 0) continue;
+      const inodes = await socketInodesOf(await this.#host.processesOf(stopping.id));
+      const own = sockets.filter(({ inode }) => inodes.has(inode));
+      // The service may have been started again during the search.
+      if (own.length === 0 || !absent.every(isAbsent)) continue;
+      await resetSockets(own);
+      this.#host.reset(absent, own.length, 0);
     }
   }
 

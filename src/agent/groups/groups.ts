@@ -413,7 +413,8 @@ export class Groups {
     const first = inheritance === null ? config : { ...config, resources: ran! };
     const context = this.#contextOf(group);
     const migration = new Migrations({ ...context, event: this.#ports.event }, this.#paths.state);
-    const parts = { guard, migration, connections: this.#ports.connections?.(group) };
+    const starter = { instance: this.#instance, guard };
+    const parts = { guard, migration, connections: this.#ports.connections?.(group, starter) };
     const runner: GroupRunner = new GroupRunner(first, { ...context, ...parts }, {
       ...reportsOf(group, this.#ports, () => managed, () => this.#inMaintenance),
       note: (said) => this.#ports.note(this.#restarts.count(said)),

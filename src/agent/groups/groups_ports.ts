@@ -1,6 +1,7 @@
 /** The interface between the groups of a node and the rest of its agent. */
 import type { ClusterEvent } from "../../protocol/events.ts";
 import type { LogEvent } from "../../protocol/messages.ts";
+import type { Starter } from "../../resource/resource_processes.ts";
 import type { ClientConnections, ResourceWork } from "../../resource/runner/group_ports.ts";
 import type { VolumePorts } from "./volume_control.ts";
 
@@ -12,7 +13,7 @@ export interface GroupsPorts extends VolumePorts {
   sweepDevices(spared: readonly string[]): Promise<void>;
   /** See `ResourceContext.vacate`. */
   vacate(address: string): Promise<() => void>;
-  connections?(group: string): ClientConnections;
+  connections?(group: string, starter: Starter): ClientConnections;
   /** See `ResourceContext.runsElsewhere`. */
   runsElsewhere?(group: string): boolean;
   /**

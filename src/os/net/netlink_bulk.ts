@@ -2,7 +2,7 @@
  * Netlink requests that concern thousands of objects. The kernel works inside the calls that send
  * and receive, so they run on another thread, and the caller's thread sees one datagram at a time.
  */
-import { closeQuietly, libc, OsError } from "../libc.ts";
+import { check, closeQuietly, libc, OsError } from "../libc.ts";
 import {
   type Attribute,
   decodeAcknowledgement,
@@ -19,6 +19,8 @@ const HEADER = 16;
 /** The kernel puts at most this many bytes of a dump into one datagram. */
 const DATAGRAM_BYTES = 32_768;
 
+const reply = new Uint8Array(8192);
+
 const background = Deno.dlopen("libc.so.6", {
   send: { parameters: ["i32", "buffer", "usize", "i32"], result: "i32", nonblocking: true },
   recv: { parameters: ["i32", "buffer", "usize", "i32"], result: "i32", nonblocking: true },
@@ -33,15 +35,16 @@ export interface DumpRequest {
   readonly what: string;
 }
 
-/** Passes the body of each message to `visit`, which must not keep the buffer. */
+/** Passes the body of each message to `visit`, which must not keep the buffer, until `isDone`. */
 export async function visitDump(
   { protocol, type, fixed, attributes, what }: DumpRequest,
   visit: (bytes: Uint8Array, start: number, end: number) => void,
+  isDone = () => false,
 ): Promise<void> {
   const [fd, bytes] = [openNetlink(protocol, what), new Uint8Array(DATAGRAM_BYTES)];
   try {
     await send(fd, encodeMessage(type, NLM_F.REQUEST | NLM_F.DUMP, 1, fixed, attributes), what);
-    for (;;) {
+    while (!isDone()) {
       const size = await background.recv(fd, bytes, BigInt(bytes.length), MSG_DONTWAIT);
       if (size < HEADER) throw new Error(`netlink ${what}: the reply is incomplete`);
       for (let at = 0; at < size; at += (readU32(bytes, at) + 3) & ~3) {
@@ -68,13 +71,27 @@ export async function sendBatch(
   const batch = new Uint8Array(requests.reduce((sum, { length }) => sum + length, 0));
   requests.reduce((at, request) => (batch.set(request, at), at + request.length), 0);
   await send(fd, batch, what);
-  const [errors, reply] = [[] as number[], new Uint8Array(4096)];
+  const errors: number[] = [];
   for (let size; (size = libc.recvfrom(fd, reply, reply.length, MSG_DONTWAIT, null, null)) > 0;) {
     for (const message of decodeMessages(reply.subarray(0, size))) {
       if (message.type === NLMSG.ERROR) errors.push(decodeAcknowledgement(message).errno);
     }
   }
   return errors;
+}
+
+/**
+ * Sends a few quick requests from the caller's thread. Their replies must fit into the socket's buffer.
+ * `visit` gets each whole message, and must not keep the buffer.
+ */
+export function queryBatch(
+  fd: number,
+  requests: Uint8Array<ArrayBuffer>,
+  what: string,
+  visit: (message: Uint8Array) => void,
+): void {
+  check(libc.sendto(fd, requests, requests.length, 0, null, 0), "netlink", what);
+  while (libc.recvfrom(fd, reply, reply.length, MSG_DONTWAIT, null, null) > 0) visit(reply);
 }
 
 /** Closes a socket whose objects the kernel takes a while to remove. */

@@ -1,15 +1,30 @@
 /** Lists and resets the TCP sockets of all processes in this network namespace (sock_diag(7)). */
-import { type ConnectionKey, KEY_FLAGS, keyAt, localPortOf } from "../../base/connection_key.ts";
+import {
+  type ConnectionKey,
+  KEY_FLAGS,
+  keyAt,
+  localAddressOf,
+  remoteAddressOf,
+  writeWords,
+} from "../../base/connection_key.ts";
 import { ERRNO } from "../errno.ts";
 import { closeQuietly, OsError } from "../libc.ts";
-import { type DumpRequest, findAttribute, sendBatch, visitDump } from "./netlink_bulk.ts";
-import { encodeMessage, NLM_F, readU32, u32 } from "./netlink_message.ts";
+import {
+  type DumpRequest,
+  findAttribute,
+  queryBatch,
+  sendBatch,
+  visitDump,
+} from "./netlink_bulk.ts";
+import { encodeMessage, NLM_F, NLMSG, readU32, u32 } from "./netlink_message.ts";
 import { NETLINK, openNetlink } from "./netlink_socket.ts";
 
 /** Unlike its successor, this request lists both families in one pass over the kernel's table. */
 const TCPDIAG_GETSOCK = 18;
+const SOCK_DIAG_BY_FAMILY = 20;
 const SOCK_DESTROY = 21;
 const INET_DIAG_INFO = 2;
+const AF_INET = 2;
 const AF_INET6 = 10;
 const IPPROTO_TCP = 6;
 /**
@@ -17,9 +32,21 @@ const IPPROTO_TCP = 6;
  * LAST_ACK and CLOSING.
  */
 const OPEN_STATES = [1, 3, 4, 8, 9, 11].reduce((mask, state) => mask | 1 << state, 0);
-const LISTENING = 1 << 10;
+const LISTEN = 10;
+/** Offsets in `struct nlmsghdr`. */
+const HEADER = { type: 4, sequence: 8, end: 16 } as const;
 /** Offsets in `struct inet_diag_msg`. */
-const MESSAGE = { id: 4, local: 8, remote: 24, idEnd: 52, attributes: 72 } as const;
+const MESSAGE = {
+  state: 1,
+  id: 4,
+  local: 8,
+  remote: 24,
+  interface: 40,
+  cookie: 44,
+  idEnd: 52,
+  inode: 68,
+  attributes: 72,
+} as const;
 /** Offsets in `struct tcp_info`. */
 const INFO = { lastDataReceived: 52, dataSegmentsReceived: 152 } as const;
 /** The refusals of this many requests fit into the receive buffer of a netlink socket. */
@@ -30,6 +57,8 @@ export interface TcpSocket {
   readonly key: ConnectionKey;
   /** The milliseconds since the other end last sent data, or Infinity if it never has. */
   readonly silentFor: number;
+  /** Identifies the socket among the open files of a process. It is 0 if no process has it. */
+  readonly inode: number;
   /** The start of the kernel's description. Its cookie excludes a later socket with the same ports. */
   readonly id: Uint8Array;
 }
@@ -45,18 +74,41 @@ export function describeSockets(visit: (socket: TcpSocket) => void): Promise<voi
     const info = findAttribute(bytes, start + MESSAGE.attributes, end, [INET_DIAG_INFO]);
     const hasReceived = info >= 0 && readU32(bytes, info + INFO.dataSegmentsReceived) > 0;
     const silentFor = hasReceived ? readU32(bytes, info + INFO.lastDataReceived) : Infinity;
-    visit({ key: keyOf(bytes, start), silentFor, id: bytes.slice(start, start + MESSAGE.idEnd) });
+    const [inode, id] = [
+      readU32(bytes, start + MESSAGE.inode),
+      bytes.slice(start, start + MESSAGE.idEnd),
+    ];
+    visit({ key: keyOf(bytes, start), silentFor, inode, id });
   });
 }
 
-/** The ports on which any process listens, on any address. */
-export async function listeningPorts(): Promise<Set<number>> {
-  const ports = new Set<number>();
-  await visitDump(
-    requestFor(0, LISTENING),
-    (bytes, at) => ports.add(localPortOf(keyOf(bytes, at))),
-  );
-  return ports;
+/**
+ * Returns the connections that have no socket in any state. It takes up to {@linkcode BATCH} of them.
+ *
+ * @param interfaceIndex the interface of their local address, to which a socket may be bound
+ */
+export function withoutSockets(
+  connections: readonly ConnectionKey[],
+  interfaceIndex: number,
+): ConnectionKey[] {
+  if (connections.length === 0) return [];
+  const what = "look up TCP sockets";
+  const fd = openNetlink(NETLINK.SOCK_DIAG, what);
+  try {
+    const ended: ConnectionKey[] = [];
+    queryBatch(fd, lookups(connections, interfaceIndex), what, (reply) => {
+      const isError = (readU32(reply, HEADER.type) & 0xffff) === NLMSG.ERROR;
+      const errno = isError ? -(readU32(reply, HEADER.end) | 0) : 0;
+      if (isError && errno !== ERRNO.ENOENT) throw new OsError("netlink", errno, what);
+      // Like a segment, a lookup finds the listening socket if there is no connection.
+      if (isError || reply[HEADER.end + MESSAGE.state] === LISTEN) {
+        ended.push(connections[readU32(reply, HEADER.sequence)]!);
+      }
+    });
+    return ended;
+  } finally {
+    closeQuietly(fd);
+  }
 }
 
 /**
@@ -78,21 +130,46 @@ export async function resetSockets(sockets: readonly TcpSocket[]): Promise<void>
   }
 }
 
-function requestFor(extensions: number, states = OPEN_STATES): DumpRequest {
+function requestFor(extensions: number): DumpRequest {
   // struct inet_diag_req: family, two lengths, extensions, socket ID, states, tables.
   const fixed = new Uint8Array(60);
   fixed[3] = extensions;
-  fixed.set(u32(states), MESSAGE.idEnd);
+  fixed.set(u32(OPEN_STATES), MESSAGE.idEnd);
   const what = "list TCP sockets";
   return { protocol: NETLINK.SOCK_DIAG, type: TCPDIAG_GETSOCK, fixed, attributes: [], what };
 }
 
 function destruction({ id }: TcpSocket): Uint8Array {
+  return requestAbout(id, SOCK_DESTROY);
+}
+
+/** Fills in copies of one request, because a round may need 200,000 of them. */
+function lookups(keys: readonly ConnectionKey[], interfaceIndex: number): Uint8Array<ArrayBuffer> {
+  // A cookie whose bits are all set matches any socket.
+  const id = new Uint8Array(MESSAGE.idEnd).fill(0xff, MESSAGE.cookie);
+  id.set(u32(interfaceIndex), MESSAGE.interface);
+  const request = requestAbout(id, SOCK_DIAG_BY_FAMILY);
+  const bytes = new Uint8Array(keys.length * request.length);
+  keys.forEach((key, n) => {
+    const at = n * request.length;
+    // The socket ID is the end of the request.
+    const fields = at + request.length - MESSAGE.idEnd;
+    bytes.set(request, at);
+    bytes[at + HEADER.sequence] = n;
+    bytes[at + HEADER.end] = key.charCodeAt(0) & KEY_FLAGS.IPV6 ? AF_INET6 : AF_INET;
+    writeWords(bytes, fields + MESSAGE.id, key.slice(1, 3));
+    writeWords(bytes, fields + MESSAGE.local, localAddressOf(key));
+    writeWords(bytes, fields + MESSAGE.remote, remoteAddressOf(key));
+  });
+  return bytes;
+}
+
+function requestAbout(id: Uint8Array, type: number): Uint8Array {
   // struct inet_diag_req_v2: family, protocol, extensions, padding, states, socket ID.
   const fixed = new Uint8Array(56);
   fixed.set([id[0]!, IPPROTO_TCP]);
   fixed.set(id.slice(MESSAGE.id), 8);
-  return encodeMessage(SOCK_DESTROY, NLM_F.REQUEST, 1, fixed, []);
+  return encodeMessage(type, NLM_F.REQUEST, 1, fixed, []);
 }
 
 /** A socket of both families reports an IPv4 connection with addresses of the form ::ffff:a.b.c.d. */

@@ -200,6 +200,13 @@ export class Cell {
     this.add("claim", JSON.stringify([resource, ENTRY[kind] + text]));
   }
 
+  /** The entries of one kind that a resource has claimed. */
+  claimsOf(resource: string, kind: keyof typeof ENTRY): string[] {
+    return this.entries("claim").map((text) => JSON.parse(text) as [string, string])
+      .filter(([owner, entry]) => owner === resource && entry.startsWith(ENTRY[kind]))
+      .map(([, entry]) => entry.slice(1));
+  }
+
   /** Strikes an entry out, so that the guard ignores it. */
   strike(kind: keyof typeof ENTRY, text: string): void {
     this.#retag(ENTRY[kind] + text, ENTRY.struck);

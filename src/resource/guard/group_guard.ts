@@ -255,6 +255,11 @@ export class GroupGuard implements ResourceGuard {
     return !this.#life?.cell.isFull;
   }
 
+  /** The names of the cgroups of a resource's units and containers. */
+  cgroupsOf(resource: string): string[] {
+    return this.#life?.cell.claimsOf(resource, "unitCgroupName") ?? [];
+  }
+
   /** This file lists the containers that an engine may still start. */
   addPendingStarts(path: string): void {
     this.#life?.cell.add("pendingStarts", path);
