@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { Failures } from "../../src/agent/connections/failures.ts";
 import { ListSession, MAX_CONNECTIONS } from "../../src/agent/connections/list_session.ts";
+import { roundsFor } from "../../src/agent/connections/tickle_rounds.ts";
 import { type AddressState, Tracker } from "../../src/agent/connections/tracker.ts";
 import { addressKey, connectionKey } from "../../src/base/connection_key.ts";
 import { sleep } from "../../src/os/process/timers.ts";
@@ -165,4 +166,12 @@ Deno.test("a failure lasts until the step succeeds for the same address, or for 
   assert.deepEqual(failures.current(performance.now() + 3600_000), []);
   failures.attempted("notify", Infinity, "::1");
   assert.deepEqual([failures.current(), notes.length], [[], 1]);
+});
+
+// Breaks when a client that answers only 500 tickles a second keeps some of its connections.
+Deno.test("only a client with many connections gets a slow pass, which covers them all", async () => {
+  const many = Array.from({ length: 1001 }, (_, n) => key(n + 1));
+  const slow = (await Array.fromAsync(roundsFor([key6(1), ...many, key6(2)]))).slice(5);
+  assert.ok(slow.every(({ pause, connections }) => pause >= 1000 && connections.length < 500));
+  assert.deepEqual(slow.flatMap(({ connections }) => connections), many.toReversed());
 });

@@ -7,6 +7,7 @@ import {
   tcpSocket,
 } from "../../src/os/net/sockets.ts";
 import { sendTickleAcks } from "../../src/os/net/tickle_ack.ts";
+import { withoutSockets } from "../../src/os/net/tcp_sockets.ts";
 import { testWith } from "../needs.ts";
 import { connectionKey } from "../../src/base/connection_key.ts";
 
@@ -15,7 +16,7 @@ const IPPROTO_TCP = 6;
 const TCP_REPAIR = 19;
 
 function sendTickleAck({ local, peer }: ConnectionEnds): boolean {
-  return sendTickleAcks(local.host, [connectionKey(local, peer)]);
+  return sendTickleAcks(local.host, [connectionKey(local, peer)], () => true);
 }
 
 testWith("root")(
@@ -42,3 +43,20 @@ testWith("root")(
     assert.equal(sendTickleAck({ local: local!, peer: peer! }), false);
   },
 );
+
+// Breaks when a client that has connected again from the same port is tickled.
+Deno.test("a connection has ended only if the kernel has no socket for it", async () => {
+  for (const hostname of ["127.0.0.1", "::1"]) {
+    using listener = Deno.listen({
+      hostname: hostname === "::1" ? hostname : "::ffff:127.0.0.1",
+      port: 0,
+    });
+    using client = await Deno.connect({ hostname, port: listener.addr.port });
+    using _server = await listener.accept();
+    const key = (local: number, remote: number) =>
+      connectionKey({ host: hostname, port: local }, { host: hostname, port: remote });
+    const ended = [key(listener.addr.port, 1), key(1, 2)];
+    const open = key(listener.addr.port, client.localAddr.port);
+    assert.deepEqual(withoutSockets([ended[0]!, open, ended[1]!], 1), ended);
+  }
+});

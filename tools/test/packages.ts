@@ -78,6 +78,7 @@ export const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   "swtpm-tools": ["swtpm_setup"],
   "systemd": ["systemctl", "systemd-analyze"],
   "tcpdump": ["tcpdump"],
+  "ufw": ["ufw"],
   "user-mode-linux": ["linux.uml"],
   "xfsprogs": ["mkfs.xfs", "xfs_io", "xfs_repair"],
   "xz-utils": ["xz"],

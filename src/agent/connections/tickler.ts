@@ -2,21 +2,26 @@
 import {
   type AddressKey,
   type ConnectionKey,
+  isTranslated,
   keyBytes,
   localAddressOf,
 } from "../../base/connection_key.ts";
+import { errorMessage } from "../../base/errors.ts";
 import { formatIp } from "../../base/ip.ts";
+import { hasTrackedConnections, isTrackingStrict, tracksFamilyOf } from "../../os/net/conntrack.ts";
 import { listAddresses } from "../../os/net/netlink.ts";
+import { withoutSockets } from "../../os/net/tcp_sockets.ts";
 import { sendTickleAcks, TICKLE_BATCH } from "../../os/net/tickle_ack.ts";
 import { pause } from "../../os/process/timers.ts";
 import { inSlices } from "../../os/process/turns.ts";
 import { MAX_CONNECTIONS } from "./list_session.ts";
+import { type FilterUse, ResetFilters } from "./reset_filters.ts";
+import { roundsFor } from "./tickle_rounds.ts";
 
-/**
- * The milliseconds before each round. Rounds are repeated because packets get lost, and ARP caches
- * and routes are updated late. Linux answers at most twice a second.
- */
-const PAUSES = [0, 600, 1200, 3200, 10_000] as const;
+/** The milliseconds for which the answers to the last round are awaited. */
+const LAST_ANSWERS = 1000;
+/** The connections that are added to the filter at once. Each addition waits for another thread. */
+const PART = 1024;
 /** How an address that this node does not have yet is awaited. The interval is in milliseconds. */
 const POLL = { interval: 100, count: 6000 } as const;
 
@@ -29,11 +34,20 @@ interface TicklerPorts {
   failed(address: string, error: unknown): void;
 }
 
+/** The state of the rounds for one set of connections. */
+interface Series {
+  readonly address: string;
+  readonly filter: FilterUse;
+  /** The connections that the filter has received. */
+  readonly filtered: Set<ConnectionKey>;
+}
+
 /** Runs the rounds of all addresses. Only one round sends at a time. */
 export class Tickler {
   readonly #ports: TicklerPorts;
   /** The connections whose first round has not begun. */
   readonly #waiting = new Map<AddressKey, Set<ConnectionKey>>();
+  readonly #filters = new ResetFilters();
   readonly #closed = new AbortController();
   #sending: Promise<unknown> = Promise.resolve();
 
@@ -66,35 +80,90 @@ export class Tickler {
     } finally {
       this.#waiting.delete(key);
     }
-    for (const delay of PAUSES) {
+    await using filter = this.#filters.use(address);
+    const series: Series = { address, filter, filtered: new Set() };
+    for await (const { pause: delay, connections: due } of roundsFor([...connections])) {
       if (delay > 0) await pause(delay, signal);
       if (signal.aborted) return;
       const began = performance.now();
-      const round = this.#sending.then(() => this.#round(address, [...connections]));
+      const round = this.#sending.then(() => this.#round(series, due));
       this.#sending = round.catch(() => {});
       const sent = await round;
       if (delay === 0 && sent > 0) this.#ports.sent(address, sent);
       if (sent > 0) this.#ports.completed(address, began);
     }
+    await pause(LAST_ANSWERS, signal);
   }
 
-  async #round(address: string, connections: readonly ConnectionKey[]): Promise<number> {
+  async #round(series: Series, connections: readonly ConnectionKey[]): Promise<number> {
+    const { address } = series;
+    const places = listAddresses(address).map(({ interfaceIndex }) => interfaceIndex);
+    if (places.length === 0) return 0;
     // Only a link-local address needs its interface, and several interfaces may have the same one.
-    const zoned = listAddresses(address).map(({ interfaceIndex }) =>
-      `${address}%${interfaceIndex}`
-    );
-    const sources = address.startsWith("fe80:") ? zoned : zoned.slice(0, 1);
+    const isLinkLocal = address.startsWith("fe80:");
+    const sources = isLinkLocal ? places : places.slice(0, 1);
+    const isStrict = hasTrackedConnections() && isTrackingStrict();
+    // The filter must not turn on the connection tracking of a machine that does without it.
+    const isTracked = isStrict || await tracksFamilyOf(address).catch(() => false);
+    // Another machine may still serve a connection that this node forwards, with LVS direct routing or
+    // by translation. Strict tracking never resumes a translation.
+    const hasEnded = (key: ConnectionKey) =>
+      places.length === 1 && (isStrict || !isTranslated(key));
     let sent = 0;
-    await inSlices(Array(Math.ceil(connections.length / TICKLE_BATCH)).keys(), (n) => {
+    for (const part of split(connections, PART)) {
+      if (isTracked) await this.#expectAnswers(series, part.filter(hasEnded), places, isStrict);
+      await this.#forEachLost(address, part, places, (batch) => {
+        const send = (index: number) => sendTickleAcks(`${address}%${index}`, batch, hasEnded);
+        if (sources.filter(send).length > 0) sent += batch.length;
+      });
+    }
+    return sent;
+  }
+
+  /**
+   * A client may have connected again from the same port since the last scan, so the kernel is asked
+   * about each socket. Only the scans find translated connections.
+   */
+  #forEachLost(
+    address: string,
+    connections: readonly ConnectionKey[],
+    places: readonly number[],
+    work: (batch: ConnectionKey[]) => void,
+  ): Promise<void> {
+    return inSlices(split(connections, TICKLE_BATCH), (batch) => {
       if (this.#closed.signal.aborted) return;
-      const batch = connections.slice(n * TICKLE_BATCH, (n + 1) * TICKLE_BATCH)
-        .filter((key) => !this.#ports.isOpen(key));
       try {
-        if (sources.filter((from) => sendTickleAcks(from, batch)).length > 0) sent += batch.length;
+        for (const index of places) batch = withoutSockets(batch, index);
+        work(batch.filter((key) => !this.#ports.isOpen(key)));
       } catch (error) {
         this.#ports.failed(address, error);
       }
     });
-    return sent;
   }
+
+  /** Without the filter, the kernel resets the clients whose answers pass the firewall. */
+  async #expectAnswers(
+    { address, filter, filtered }: Series,
+    connections: readonly ConnectionKey[],
+    places: readonly number[],
+    isStrict: boolean,
+  ): Promise<void> {
+    const [missing, added] = [
+      connections.filter((key) => !filtered.has(key)),
+      [] as ConnectionKey[],
+    ];
+    await this.#forEachLost(address, missing, places, (batch) => added.push(...batch));
+    try {
+      if (added.length > 0) await filter.add(added);
+      for (const key of added) filtered.add(key);
+    } catch (error) {
+      const reason = "nf_conntrack_tcp_loose is 0, so the firewall may drop the clients' " +
+        `answers, and no rule can reset them first: ${errorMessage(error)}`;
+      if (isStrict) this.#ports.failed(address, new Error(reason));
+    }
+  }
+}
+
+function* split<T>(items: readonly T[], size: number): Generator<T[]> {
+  for (let at = 0; at < items.length; at += size) yield items.slice(at, at + size);
 }

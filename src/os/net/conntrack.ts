@@ -10,6 +10,7 @@ import { NETLINK } from "./netlink_socket.ts";
 const IPCTNL_MSG_CT_GET = 0x101;
 const CTA = { STATUS: 3, STATUS_MASK: 26 } as const;
 const IPS_DST_NAT = 0x20;
+const AF_INET = 2;
 const AF_INET6 = 10;
 /** The paths to nested attributes. The addresses and ports are those that the client uses. */
 const PATH = {
@@ -25,10 +26,34 @@ const OPEN_STATES: readonly (number | undefined)[] = [2, 3, 4, 5];
 
 /** Whether netfilter tracks any connection. If not, a listing would load its modules in vain. */
 export function hasTrackedConnections(): boolean {
+  return setting("nf_conntrack_count") > 0;
+}
+
+/** Whether netfilter tracks any connection of the same IP version as this address. */
+export async function tracksFamilyOf(address: string): Promise<boolean> {
+  if (!hasTrackedConnections()) return false;
+  let isFound = false;
+  const request = {
+    protocol: NETLINK.NETFILTER,
+    type: IPCTNL_MSG_CT_GET,
+    fixed: Uint8Array.of(address.includes(":") ? AF_INET6 : AF_INET, 0, 0, 0),
+    attributes: [],
+    what: "list tracked connections",
+  };
+  await visitDump(request, () => isFound = true, () => isFound);
+  return isFound;
+}
+
+/** Whether a segment is invalid unless netfilter has seen the beginning of its connection. */
+export function isTrackingStrict(): boolean {
+  return setting("nf_conntrack_tcp_loose") === 0;
+}
+
+function setting(name: string): number {
   try {
-    return Number(Deno.readTextFileSync("/proc/sys/net/netfilter/nf_conntrack_count")) > 0;
+    return Number(Deno.readTextFileSync(`/proc/sys/net/netfilter/${name}`));
   } catch {
-    return false;
+    return NaN;
   }
 }
 

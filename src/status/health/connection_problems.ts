@@ -28,7 +28,8 @@ const TEXTS: Readonly<Record<string, Texts>> = {
     "could not notify the clients of the previous active node",
     HANG,
     "Allow outgoing packets from the virtual IP addresses in every connection state, and give " +
-    "the agent the capability CAP_NET_RAW",
+    "the agent the capability CAP_NET_RAW. If the reason is strict connection tracking, set " +
+    "net.netfilter.nf_conntrack_tcp_loose = 1",
   ],
 } satisfies Record<ConnectionFailure["step"], Texts>;
 
