@@ -45,7 +45,11 @@ e2eTest(
       await cluster.until("beta serves the volume", async () =>
         (await beta.volume())?.role === "Primary");
       assert.equal(await batch(), "running");
-      assert.equal(await say("start", "web"), "web is running on beta\n");
+      assert.match(
+        (await beta.bascule("start", "web")).stderr,
+        /batch would be left without a node/,
+      );
+      assert.equal(await say("start", "web", "--force"), "web is running on beta\n");
       assert.equal(await batch(), "stopped");
     }),
 );
