@@ -225,7 +225,7 @@ const TABLE = {
     "A node cannot search for stray copies, because the search keeps failing.",
   ),
   "gate-missing": warning(
-    "The start gate of a unit was deleted, so the unit can start on any node.",
+    "The start gate of a unit was deleted or has no effect, so the unit can start on any node.",
   ),
   "stray-search": brief("A group waits until the nodes have searched for stray copies."),
   "split-brain": critical("Both replicas of a volume were written independently."),
