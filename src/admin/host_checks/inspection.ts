@@ -164,7 +164,7 @@ export async function agentFindings(
   // The agent may be stopping.
   await askAgent(runtime, "POST", "/v1/command", { type: "inspect" }).catch(() => {});
   const gates = status.groups.flatMap(({ missingGates = [] }) => missingGates)
-    .map((unit) => `the start gate of ${unit} was deleted. Run "bascule apply"`);
+    .map((unit) => `the start gate of ${unit} is missing or has no effect. Run "bascule apply"`);
   const isRepeated = ({ code, name }: Finding) =>
     ["host-check-failed", "host-advice"].includes(code) ||
     code === "agent-cannot-start" && name !== "key" && name !== "host-name";
