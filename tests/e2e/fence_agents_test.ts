@@ -56,8 +56,10 @@ e2eTest(
           const { ready, reason } = (await alpha.status())?.health?.failover[0] ?? {};
           return ready === false && reason === "beta could not fence alpha";
         });
-        const unconfirmed = await beta.bascule("fence", "alpha");
-        assert.match(unconfirmed.stdout, /WARNING: these groups cannot run without alpha: \w+/);
+        const refused = await beta.bascule("fence", "alpha", "--yes");
+        assert.match(refused.stderr, /would be left without a node .*beta could not fence alpha/);
+        const unconfirmed = await beta.bascule("fence", "alpha", "--force");
+        assert.match(unconfirmed.stdout, /WARNING: group \w+ would be left without a node/);
         await alpha.powerCut();
         await cluster.until(
           "the fence fails",
