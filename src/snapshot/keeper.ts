@@ -147,7 +147,7 @@ export class Keeper implements StoreHost {
   /** Enforces the time limits. */
   tick(now: number): void {
     if (this.#isClosed) return;
-    const { gate, store } = this;
+    const { store } = this;
     const patience = this.#patience;
     const isProbing = this.#probe.isPending && !this.port.hasFailed();
     const elapsed = isProbing ? 0 : Math.max(0, Math.min(now - this.#now, patience / 2));
