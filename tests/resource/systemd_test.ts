@@ -23,4 +23,5 @@ const job = (name: string) => systemdTest(name, ["unit_job_scenarios.ts", name],
 
 job("a restart in progress is no failure, however it was requested");
 job("a restart or reload that hangs or fails is a failure");
+job("a unit that a package upgrade stops has not failed, and is started afterwards");
 job("the restart of an init script's unit is no failure");

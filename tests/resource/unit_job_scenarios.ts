@@ -4,8 +4,12 @@
  * Usage: unit_job_scenarios.ts NAME
  */
 import assert from "node:assert/strict";
+import { closeSync, openSync } from "node:fs";
+import { check, libc } from "../../src/os/libc.ts";
+import { Slab } from "../../src/os/memory.ts";
 import type { ResourceKind } from "../../src/resource/kind.ts";
 import { LsbKind } from "../../src/resource/kinds/lsb.ts";
+import { SystemdKind } from "../../src/resource/kinds/systemd.ts";
 import { eventually, never, testContext, TIMES } from "./fixtures.ts";
 import { activeState, systemctl, unit, untilDown } from "./systemd_units.ts";
 
@@ -39,6 +43,38 @@ async function checkRestart(kind: ResourceKind, command: string[], starting = "a
   await untilState("web.service", "active");
   assert.deepEqual(await kind.monitor(never()), { state: "running" });
   assert.deepEqual(kind.caveat!(), {});
+}
+
+/**
+ * Holds the lock of a package manager, in the overlay of the private systemd. It belongs to the
+ * descriptor (F_OFD_SETLK), because a process does not see its own ordinary locks.
+ */
+function packageLock(name: string): Disposable {
+  const [F_OFD_SETLK, F_WRLCK] = [37, 1];
+  Deno.mkdirSync(`/var/lib/${name.split("/")[0]}`, { recursive: true });
+  const fd = openSync(`/var/lib/${name}`, "w");
+  const lock = Slab.allocate(32);
+  lock.bytes[0] = F_WRLCK;
+  check(libc.fcntl(fd, F_OFD_SETLK, lock.address), "fcntl", name);
+  lock.free();
+  return { [Symbol.dispose]: () => closeSync(fd) };
+}
+
+/** Stops and starts web.service as the scripts of a package do, and checks its resource. */
+async function checkUpgrade(kind: ResourceKind, lock: string) {
+  using _ = packageLock(lock);
+  await systemctl("stop", "web");
+  assert.deepEqual(await kind.monitor(never()), { state: "running" }, lock);
+  assert.match(kind.caveat!().transition ?? "", /packages are installed/);
+  await systemctl("start", "web");
+  assert.deepEqual(await kind.monitor(never()), { state: "running" });
+  assert.deepEqual(kind.caveat!(), {});
+}
+
+async function stopUnderLock(kind: ResourceKind) {
+  using _ = packageLock("dpkg/lock");
+  await systemctl("stop", "web");
+  assert.equal((await kind.monitor(never())).state, "running");
 }
 
 const scenarios: Readonly<Record<string, () => Promise<void>>> = {
@@ -87,6 +123,39 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     assert.match((await kind.monitor(never())).reason ?? "", /web\.service is failed/);
   },
 
+  async "a unit that a package upgrade stops has not failed, and is started afterwards"() {
+    // Breaks when the stop in a package's script counts as a failure, or the lock hides a failure.
+    const times = { monitorInterval: 1_000, startTimeout: 60_000, stopTimeout: 60_000 };
+    const { kind, context, config } = unit("web.service", HELD, times);
+    await kind.start(never());
+    for (const lock of ["dpkg/lock", "dpkg/lock-frontend", "rpm/.rpm.lock"]) {
+      await checkUpgrade(kind, lock);
+    }
+    // Debian's scripts leave a disabled unit stopped, so the agent must start it.
+    await stopUnderLock(kind);
+    await untilState("web.service", "active");
+    assert.equal((await kind.monitor(never())).state, "running");
+    assert.deepEqual(context.deaths, []);
+
+    const paused = new SystemdKind(config, { ...testContext(), inMaintenance: () => true });
+    await kind.stop(never(), false);
+    await paused.start(never());
+    await stopUnderLock(paused);
+    assert.equal((await paused.monitor(never())).state, "stopped");
+    await paused.stop(never(), false);
+
+    using _ = packageLock("dpkg/lock");
+    await kind.start(never());
+    await systemctl("kill", "--signal=SIGKILL", "web");
+    await untilState("web.service", "failed");
+    assert.equal((await kind.monitor(never())).state, "failed");
+
+    const brief = unit("db.service", HELD, { startTimeout: 300, stopTimeout: 400 }).kind;
+    await brief.start(never());
+    await systemctl("stop", "db");
+    assert.match(await untilDown(brief), /package manager has not finished within 0\.7 s/);
+  },
+
   async "the restart of an init script's unit is no failure"() {
     unit("web.service", HELD);
     const script = "/etc/init.d/web";
@@ -96,6 +165,11 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     const kind = new LsbKind({ kind: "lsb", id: "lsb:web", ...times, script }, testContext());
     await kind.start(never());
     await checkRestart(kind, ["restart", "web"]);
+    await checkUpgrade(kind, "dpkg/lock");
+    await stopUnderLock(kind);
+    assert.equal((await kind.monitor(never())).state, "running");
+    await untilState("web.service", "active");
+    assert.equal((await kind.monitor(never())).state, "running");
     await systemctl("stop", "web");
     assert.equal((await kind.monitor(never())).state, "stopped");
   },

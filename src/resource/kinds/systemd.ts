@@ -158,13 +158,11 @@ export class SystemdKind implements ResourceKind {
   async #checkUnit(signal: AbortSignal): Promise<Health> {
     const { unit, startTimeout } = this.#config;
     const patience = Math.min(startTimeout, MAX_RESTARTING_MS);
-    const state = await showUnit(unit, signal);
+    const { state, pending } = await this.#units.observe(unit, signal);
     const now = runningMs();
     const isUp = UP.includes(state.ActiveState);
     if (isUp) this.#watch.follow(Number(state.MainPID));
-    this.#units.follow(state);
     if (isUp && now - (this.#unsteady?.last ?? now) >= patience) this.#unsteady = null;
-    const pending = this.#units.duringJob(state);
     if (pending?.state === "running" && !isUp) this.#watch.checkSoon();
     // A manual restart resets the count.
     this.#restarts = Math.min(this.#restarts, Number(state.NRestarts));

@@ -12,7 +12,8 @@ import { type NeededMount, removeStartBlock } from "./drop_in.ts";
 import { RefusedStarts } from "./refused_starts.ts";
 import { installDropIns, uninstallDropIns } from "./reload.ts";
 import { isShuttingDown, prepareShutdownOrder, type ShutdownOrder } from "./shutdown_order.ts";
-import { UnitJobs } from "./unit_jobs.ts";
+import { mayBeInstalling } from "./package_locks.ts";
+import { hasStoppedCleanly, UnitJobs } from "./unit_jobs.ts";
 import type { Caveat } from "../caveat.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import { mountTable } from "../../os/disk/mount_table.ts";
@@ -28,7 +29,9 @@ export class ManagedUnits {
   readonly #units = new Set<string>();
   readonly #refused: RefusedStarts;
   readonly #jobs = new UnitJobs();
-  #isInTransition = false;
+  #transition: string | null = null;
+  /** Whether the latest health check left the stopped unit to a package manager. */
+  #awaitsUpgrade = false;
   #order: ShutdownOrder | null = null;
   /** The main process that systemd reported last. */
   #main: ProcessIdentity | "none" | "exited" = "none";
@@ -46,16 +49,17 @@ export class ManagedUnits {
     return this.#units.size > 0;
   }
 
-  /** Whether the latest health check found the unit stopped or starting because of a job. */
+  /** Whether the latest health check found the unit stopped or starting because of a job or an upgrade. */
   get caveat(): Caveat {
-    return this.#isInTransition ? { transition: "systemd is restarting or stopping it" } : {};
+    return this.#transition === null ? {} : { transition: this.#transition };
   }
 
   /** Must precede the start, because the agent may die during it. */
   async claim(state: UnitState, signal: AbortSignal): Promise<void> {
     this.#units.clear();
     this.#jobs.reset();
-    this.#isInTransition = false;
+    this.#transition = null;
+    this.#awaitsUpgrade = false;
     if (state.LoadState !== "loaded") return;
     const mounts = (this.#context.before ?? []).filter(mountPointOf);
     const table = mounts.length === 0 ? [] : await mountTable();
@@ -81,10 +85,43 @@ export class ManagedUnits {
     this.#main = Number(MainPID) > 0 ? identityOf(Number(MainPID)) ?? "exited" : "none";
   }
 
-  /** Judges a unit that has a job, such as an administrator's restart. Returns null for any other. */
-  duringJob(state: UnitState): Health | null {
-    const job = this.#jobs.observe(state, runningMs(), this.#config);
-    this.#isInTransition = job !== null && !job.serves && job.overdue === null;
+  /**
+   * Reads the state of the running unit. `pending` judges a unit that has a job, such as an
+   * administrator's restart, or that a package upgrade has stopped. It is null for any other.
+   * `serves` means that the service is known to run, whatever the state of its unit.
+   */
+  async observe(
+    unit: string,
+    signal: AbortSignal,
+    serves = false,
+  ): Promise<{ state: UnitState; pending: Health | null }> {
+    // A concurrent check may reset the field after this one has found the unit stopped.
+    const wasUpgrading = this.#awaitsUpgrade;
+    let state = await showUnit(unit, signal);
+    let isUpgrading = false;
+    if (!serves && hasStoppedCleanly(state)) {
+      isUpgrading = await mayBeInstalling();
+      if (!isUpgrading && wasUpgrading) await this.#startAfterUpgrade(unit, signal);
+      // The package manager may also have started the unit and exited since the first reading.
+      if (!isUpgrading) state = await showUnit(unit, signal);
+    }
+    signal.throwIfAborted();
+    this.follow(state);
+    return { state, pending: this.#duringJob(state, isUpgrading) };
+  }
+
+  /** Debian's package scripts do not start a disabled unit, and the cluster's units are disabled. */
+  async #startAfterUpgrade(unit: string, signal: AbortSignal): Promise<void> {
+    const { inMaintenance, leaseHolds, log } = this.#context;
+    if (inMaintenance?.() || leaseHolds?.() === false) return;
+    log("info", `${this.#config.id}: starting ${unit}, which a package installation left stopped`);
+    await systemctl(["start", "--no-block", "--job-mode=fail", "--", unit], signal);
+  }
+
+  #duringJob(state: UnitState, isUpgrading: boolean): Health | null {
+    const job = this.#jobs.observe(state, isUpgrading, runningMs(), this.#config);
+    this.#awaitsUpgrade = isUpgrading && job?.overdue === null;
+    this.#transition = job !== null && !job.serves && job.overdue === null ? job.activity : null;
     if (job === null) return null;
     if (job.overdue === null) return { state: "running" };
     const { Id, ActiveState, SubState } = state;
@@ -173,9 +210,7 @@ export class ManagedUnits {
       if (health.state === "running" && !this.#jobs.isPending && this.#mainLives()) return health;
       let before = "";
       for (;; health = await status(limit)) {
-        const state = await showUnit(unit, limit);
-        this.follow(state);
-        const pending = this.duringJob(state);
+        const { state, pending } = await this.observe(unit, limit, health.state === "running");
         const run = `${state.ActiveState} ${state.InvocationID}`;
         if (pending !== null || health.state === "running" || run === before) {
           return pending ?? health;

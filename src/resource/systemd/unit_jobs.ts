@@ -1,6 +1,7 @@
 /**
  * Follows the jobs that others have given to a running unit, as with `systemctl restart`. A unit is
- * judged only when its job has ended or is overdue. Pure.
+ * judged only when its job has ended or is overdue. The time between the stop and the start of a
+ * package upgrade counts as such a job. Pure.
  */
 
 import type { ResourceBase } from "../../config/types.ts";
@@ -13,6 +14,8 @@ type Limits = Pick<ResourceBase, "startTimeout" | "stopTimeout">;
 export interface PendingJob {
   /** Whether the unit serves meanwhile, as in a reload. */
   readonly serves: boolean;
+  /** Describes the job for the status. */
+  readonly activity: string;
   /** Describes the timeout that the job has exceeded, if any. */
   readonly overdue: string | null;
 }
@@ -33,12 +36,13 @@ export class UnitJobs {
 
   /**
    * Returns null if the state of the unit is final. A restart is one job from the stop to the end of
-   * the start, also if it was propagated from another unit.
+   * the start, also if it was propagated from another unit. `isUpgrading` means that the unit has
+   * stopped cleanly, and that a package manager is running.
    */
-  observe(state: Observed, now: number, limits: Limits): PendingJob | null {
+  observe(state: Observed, isUpgrading: boolean, now: number, limits: Limits): PendingJob | null {
     const { ActiveState, Job, ActiveEnterTimestampMonotonic: activation } = state;
     const serves = RELOADING.includes(ActiveState);
-    const isPending = serves || ActiveState !== "active" && Number(Job) > 0;
+    const isPending = serves || isUpgrading || ActiveState !== "active" && Number(Job) > 0;
     const reload = serves ? Job : "";
     // Successive restarts each get the full time. Successive starts that fail do not.
     if (ActiveState === "active" || activation !== this.#activation || reload !== this.#reload) {
@@ -49,8 +53,11 @@ export class UnitJobs {
     if (!this.#since.has(ActiveState)) this.#since.set(ActiveState, now);
     const [limit, name] = limitOf(ActiveState, limits);
     const isOverdue = now - this.#since.get(ActiveState)! >= limit;
-    const overdue = `its job in systemd has not finished within ${limit / 1000} s (${name})`;
-    return { serves, overdue: isOverdue ? overdue : null };
+    const [activity, delay] = isUpgrading
+      ? ["it is stopped while packages are installed", "the package manager has not finished"]
+      : ["systemd is restarting or stopping it", "its job in systemd has not finished"];
+    const overdue = `${delay} within ${limit / 1000} s (${name})`;
+    return { serves, activity, overdue: isOverdue ? overdue : null };
   }
 
   reset(): void {
@@ -58,9 +65,14 @@ export class UnitJobs {
   }
 }
 
+/** Whether a unit is down without a job, and systemd has recorded no failure. */
+export function hasStoppedCleanly({ ActiveState, Job, Result }: UnitState): boolean {
+  return ActiveState === "inactive" && !(Number(Job) > 0) && Result === "success";
+}
+
 function limitOf(state: string, { startTimeout, stopTimeout }: Limits): [number, string] {
   if (state === "deactivating") return [stopTimeout, "stop_timeout"];
   if (state === "activating" || RELOADING.includes(state)) return [startTimeout, "start_timeout"];
-  // The job waits for other units to stop and start.
+  // The unit waits for other units to stop and start, or for the package manager.
   return [stopTimeout + startTimeout, "stop_timeout plus start_timeout"];
 }
