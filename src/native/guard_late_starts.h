@@ -29,17 +29,46 @@ static const char *read_pending(const char *path, const char *mark) {
     return same(list, mark) ? list + length(list) + 1 : NULL;
 }
 
-/* Sends a signal to the processes of these cgroups, and returns their number. */
-static long signal_members(const char *directories, int signal) {
+/* Whether the content of /proc/PID/cgroup has the last component of one of the directories. */
+static int has_container_id(const char *cgroups, const char *directories) {
+    enum { SIZE = 1 + 64 };
+    EACH_TEXT(directories, directory) {
+        if (length(directory) < SIZE) continue;
+        const char *id = directory + length(directory) - SIZE;
+        for (const char *at = cgroups, *end = at + length(at); *id == '/' && end - at >= SIZE; at++)
+            if (*at == '/' && equal(at, id, SIZE)) return 1;
+    }
+    return 0;
+}
+
+/* Reads the cgroup and sends the signal through one handle, so a reused pid cannot receive it. */
+static void kill_if_listed(long pid, const char *directories) {
+    char path[32] = "/proc/";
+    append(path, decimal(pid));
+    long folder = CALL(openat, AT_FDCWD, path, O_RDONLY);
+    if (has_container_id(text_of(folder, "cgroup"), directories)) {
+        long result = CALL(pidfd_send_signal, folder, SIGKILL);
+        if (result < 0 && result != -ESRCH) CALL(kill, pid, SIGKILL);
+    }
+    CALL(close, folder);
+}
+
+/* Returns the number of processes in these cgroups, and kills them if `kills` is set. */
+static long visit_members(const char *directories, int kills) {
+    static char members[8192];
     long count = 0;
     EACH_TEXT(directories, directory) {
         long folder = CALL(openat, AT_FDCWD, directory, O_PATH);
         if (folder < 0) continue;
-        const char *line = text_of(folder, "cgroup.procs");
+        /* The next call of text_of overwrites its result. */
+        const char *text = text_of(folder, "cgroup.procs"), *line = members;
+        memcpy(members, text, length(text) + 1);
         /* The last line may be truncated, and a process of another pid namespace appears as 0. */
         for (const char *at = line; *at != 0; at++) {
             if (*at != '\n') continue;
-            if (number(line) > 1) count += CALL(kill, number(line), signal) == 0;
+            long pid = (long)number(line);
+            if (pid > 1 && kills) kill_if_listed(pid, directories);
+            count += pid > 1 && CALL(kill, pid, 0) == 0;
             line = at + 1;
         }
         CALL(close, folder);
@@ -54,21 +83,9 @@ static long count_starting(void) {
         const char *directories = read_pending(path, next_entry(MARK, NULL));
         if (directories == NULL) continue;
         lists++;
-        count += signal_members(directories, 0);
+        count += visit_members(directories, 0);
     }
     return lists > 0 ? count : NONE_PENDING;
-}
-
-/* Whether the content of /proc/PID/cgroup has the last component of one of the directories. */
-static int has_container_id(const char *cgroups, const char *directories) {
-    enum { SIZE = 1 + 64 };
-    EACH_TEXT(directories, directory) {
-        if (length(directory) < SIZE) continue;
-        const char *id = directory + length(directory) - SIZE;
-        for (const char *at = cgroups, *end = at + length(at); *id == '/' && end - at >= SIZE; at++)
-            if (*at == '/' && equal(at, id, SIZE)) return 1;
-    }
-    return 0;
 }
 
 /* Finds the containers in child cgroups, and below a parent that the daemon's settings specify. */
@@ -80,10 +97,7 @@ static void kill_by_id(const char *directories) {
         for (char *at = names; at < names + size; at += step) {
             memcpy(&step, at + DIRENT_LENGTH, sizeof step);
             long pid = (long)number(at + DIRENT_NAME);
-            if (pid <= 1) continue;
-            long folder = CALL(openat, proc, at + DIRENT_NAME, O_PATH);
-            if (has_container_id(text_of(folder, "cgroup"), directories)) CALL(kill, pid, SIGKILL);
-            CALL(close, folder);
+            if (pid > 1) kill_if_listed(pid, directories);
         }
     }
     CALL(close, proc);
@@ -104,7 +118,7 @@ static void leave_watcher(const char *entry) {
     block_signals(~(1UL << (SIGTERM - 1)));
     const char *directories;
     for (long checks = 1; (directories = read_pending(path, mark)) != NULL; checks++) {
-        signal_members(directories, SIGKILL);
+        visit_members(directories, 1);
         if (checks % CHECKS_PER_SEARCH == 0) kill_by_id(directories);
         CALL(nanosleep, (&(struct __kernel_timespec){0, START_INTERVAL * 1000000}));
     }
