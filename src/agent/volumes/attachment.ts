@@ -2,6 +2,7 @@
 import type { RelayMessage } from "../../dataplane/attachments/messages.ts";
 import type { RelayCommand, RelayStatus } from "../../attachment/relay_types.ts";
 import { tryRemove } from "../../os/best_effort.ts";
+import { statIfExists } from "../../os/disk/file_errors.ts";
 import type { VolumeEvents, VolumesInit } from "./volume_ports.ts";
 import type { KernelDevice } from "./kernel_device.ts";
 import type { ClusterConfig, VolumeConfig } from "../../config/types.ts";
@@ -37,6 +38,8 @@ export class Attachment {
   #volume: VolumeConfig;
   #cluster: ClusterConfig;
   #served: NbdExport | null = null;
+  /** The inode of the socket file on which the Worker listens, if any. */
+  #socketInode: number | null = null;
   #worker: RelayWorker | null;
   #assignment: Assignment | null = null;
   #lease = { epoch: 0, until: 0 };
@@ -214,6 +217,7 @@ export class Attachment {
       case "serving":
         if (this.#served && message.export && this.#volume.export.access) this.#renewAccess();
         this.#served = message.export;
+        this.#socketInode = message.export && (statIfExists(this.#volume.export.path)?.ino ?? null);
         return this.device?.serving(this.#worker!, message.export);
       case "note":
         return this.#parts.events.note(message.note);
@@ -231,11 +235,12 @@ export class Attachment {
     if (this.isInUse) {
       this.device?.serving(this.#worker!, null);
       // A hung thread is still listening, which would keep the next one from using the path.
-      tryRemove(this.#volume.export.path);
+      const { path } = this.#volume.export;
+      if (statIfExists(path)?.ino === this.#socketInode) tryRemove(path);
       // The clients have lost their connections, so a later open must not continue with them.
       this.#inherited = "";
     }
-    this.#worker = this.status = null;
+    this.#worker = this.status = this.#socketInode = null;
     this.#pending?.reject(new Error(reason));
     const text = `the attachment on ${node} has failed: ${reason}`;
     events.note(noteAbout({ volume, node }, "error", "attachment-failed", text));
