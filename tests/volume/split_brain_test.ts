@@ -82,11 +82,13 @@ Deno.test("both nodes report the same split brain, and discard resolves it", () 
     operate(pair, 1, "discard")!,
     /beta is Primary .* "systemctl stop bascule" on beta, .* --force" on alpha, /,
   );
+  pair.world.setLink(false);
   assert.equal(operate(pair, 0, "discard"), null);
   assert.equal(pair.superblock(0).discard, true);
   // The discard survives a restart of the agent.
   pair.fail(0, false);
   pair.restart(0);
+  pair.world.setLink(true);
   pair.settle(15_000);
   assert.equal(beta.report!.peers[0]!.connection, "Connected");
   assert.equal(beta.report!.split, undefined);

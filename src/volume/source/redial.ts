@@ -9,8 +9,9 @@ import type { OpTable } from "../requests/operations.ts";
 const MIN_DELAY_MS = 100;
 const MAX_DELAY_MS = 1000;
 /**
- * The interval at which a diverged replica is retried, in milliseconds. An operator may have
- * discarded its data meanwhile.
+ * The longest delay for a diverged replica, in milliseconds. It is retried because an operator may have
+ * discarded its data. The first attempts come sooner, because after a reunion its node may be about to
+ * allow that.
  */
 const DIVERGED_DELAY_MS = 10_000;
 /**
@@ -94,9 +95,10 @@ export class Redial {
     const { now, disconnection, init: { node, peers } } = this.#context;
     // The nodes use different delays, so that two Primaries do not keep replacing each other's
     // connection in lockstep.
-    const wait = this.#wait * (node < peers[PEER]! ? 1 : 1.37);
-    this.#at = now + (disconnection.split !== null ? DIVERGED_DELAY_MS : wait);
-    this.#wait = Math.min(2 * this.#wait, MAX_DELAY_MS);
+    const longest = disconnection.split !== null ? DIVERGED_DELAY_MS : MAX_DELAY_MS;
+    const wait = Math.min(this.#wait, longest);
+    this.#at = now + Math.min(wait * (node < peers[PEER]! ? 1 : 1.37), DIVERGED_DELAY_MS);
+    this.#wait = 2 * wait;
   }
 
   /**
