@@ -17,6 +17,8 @@ const VOLUME_EVENTS: Readonly<Record<string, readonly Subject[]>> = {
   "session-lost": ["replication"],
   "link-lost": ["replication"],
   "shrink": ["redundancy"],
+  // A node that takes the group can remove a replica from the in-sync set without a `shrink`.
+  "grow": ["redundancy"],
   "resync-stalled": [],
   "disk-silent": [],
   "disk-failed": [],
