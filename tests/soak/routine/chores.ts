@@ -129,10 +129,12 @@ async function upgradeBascule(routine: Routine): Promise<void> {
   }
   await scheduledBackup(routine);
   for (const node of nodes) {
-    await routine.announce(site.servers.includes(node) ? ["replication"] : [], async () => {
+    // Clients do not wait for a restarting peer, and a new agent takes the group without its peer.
+    const subjects: Subject[] = site.servers.includes(node) ? ["replication", "redundancy"] : [];
+    await routine.announce(subjects, async () => {
       // The stand-in for the NBD driver counts as a foreign client.
       await routine.run(node, `bascule restart${node === active ? " --disconnect" : ""}`);
-      await routine.expectRedundancy();
+      await routine.expectRedundancy(4 * site.settings.deadtime);
     });
     await routine.expect(
       "every node reports OK",

@@ -94,16 +94,20 @@ export class Routine {
   }
 
   /** Waits for the effect of a command, and returns whether it came. */
-  async expect(effect: string, probe: () => unknown): Promise<boolean> {
+  async expect(
+    effect: string,
+    probe: () => unknown,
+    limit = this.site.limits.repair,
+  ): Promise<boolean> {
     const { site } = this;
-    if (await becomes(site.limits.repair, probe)) return true;
-    site.find("commands", `waited ${site.limits.repair / 1000} s in vain until ${effect}`);
+    if (await becomes(limit, probe)) return true;
+    site.find("commands", `waited ${limit / 1000} s in vain until ${effect}`);
     return false;
   }
 
   /** Waits until the active node reports that both replicas are in sync. */
-  async expectRedundancy(): Promise<void> {
-    await this.expect("both replicas are in sync", () => this.isRedundant());
+  async expectRedundancy(limit?: number): Promise<void> {
+    await this.expect("both replicas are in sync", () => this.isRedundant(), limit);
   }
 
   /** Whether a node reports now that it is Primary, and that its peer is connected and in sync. */
