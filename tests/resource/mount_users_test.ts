@@ -13,9 +13,9 @@ import { eventually, lives, never, testContext, TIMES } from "./fixtures.ts";
 import { deviceTest, type LoopDevice } from "./loop_device.ts";
 import { beside, sitting } from "./mount_neighbours.ts";
 
-function kindOf({ device, path }: LoopDevice): MountKind {
+function kindOf({ device, path }: LoopDevice, context = testContext()): MountKind {
   const config: MountResource = { kind: "mount", id: "mount:/srv", ...TIMES, path, device };
-  return new MountKind({ ...config, fsck: "never" }, testContext());
+  return new MountKind({ ...config, fsck: "never" }, context);
 }
 
 /** A command that listens on this socket, and then sets its process name to "listening". */
@@ -342,4 +342,24 @@ await deviceTest("ext4", "a user is confirmed by the mount that holds its file",
     });
     await kind.stop(never(), false);
   });
+});
+
+await deviceTest("ext4", "a forced stop kills a user that appears after a search", async (loop) => {
+  // Breaks when a job that is restarted during the stop causes a lazy unmount, and thus a ban.
+  let late: Deno.ChildProcess | undefined;
+  const log = (_level: string, text: string) => {
+    if (!text.includes("SIGKILL")) return;
+    late ??= new Deno.Command("sleep", { args: ["300"], cwd: loop.path }).spawn();
+  };
+  const kind = kindOf(loop, { ...testContext(), log });
+  await kind.start(never());
+  const deaf = ["sh", "-c", 'trap "" TERM; exec "$@"', "sh", ...sitting(loop.path)];
+  try {
+    await beside(deaf, "sleep", async () => {
+      assert.deepEqual(await kind.stop(never(), true), { clean: true });
+      assert.ok(late !== undefined);
+    });
+  } finally {
+    await late?.[Symbol.asyncDispose]();
+  }
 });

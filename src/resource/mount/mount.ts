@@ -254,13 +254,22 @@ export class MountKind implements ResourceKind {
     return (mount) => isOurs(mount) || isHeld && isOverlayOn(this.#config.path, mount);
   }
 
-  /** Retries for `patience` ms, and returns null or the error. `all` includes its other mounts. */
-  async #unmount(signal: AbortSignal, patience: number, all = false): Promise<string | null> {
+  /**
+   * Retries for `patience` ms, and returns null or the error. `all` includes its other mounts.
+   * `prepare` runs before each further attempt.
+   */
+  async #unmount(
+    signal: AbortSignal,
+    patience: number,
+    all = false,
+    prepare?: () => Promise<unknown>,
+  ): Promise<string | null> {
     const end = runningMs() + patience;
     for (;;) {
       const why = await this.#tryUnmount(signal, all);
       if (why === null || signal.aborted || runningMs() >= end) return why;
       await pause(RETRY, signal);
+      await prepare?.();
     }
   }
 
@@ -354,9 +363,16 @@ export class MountKind implements ResourceKind {
         if (how === null && this.#taken && (await this.#mounts()).length === 0) continue;
         // Do not spare the users for as long as a flush takes.
         if (how === null && this.#flushing !== null) continue;
+        const named = new Set<number>();
         const ends = how !== null &&
-          await this.#timed("searching for processes", this.#signalUsers(how));
-        const unmount = this.#unmount(patience, ends ? EXIT_TIMEOUT_MS : 0, how !== null);
+          await this.#timed("searching for processes", this.#signalUsers(how, named));
+        // One search misses the users that are restarted, or that have a file open only at times.
+        // Without a lease the stop is unclean anyway, and must not be delayed.
+        const again = how === "SIGKILL" && !isFrozen
+          ? () => this.#signalUsers(how, named)
+          : undefined;
+        const time = ends || again ? EXIT_TIMEOUT_MS : 0;
+        const unmount = this.#unmount(patience, time, how !== null, again);
         if (await this.#timed("umount", unmount) === null) return { clean: !fails };
       }
       if (!isFrozen) await this.#timed("sync", this.#sync(patience));
@@ -395,18 +411,22 @@ export class MountKind implements ResourceKind {
 
   /**
    * Signals the processes that use the file system, and lazily unmounts other file systems below
-   * it. Returns whether there were any such processes.
+   * it. Returns whether there were any such processes. Those in `named` have been logged before.
    */
-  async #signalUsers(how: keyof typeof SIGNAL): Promise<boolean> {
+  async #signalUsers(how: keyof typeof SIGNAL, named: Set<number>): Promise<boolean> {
     const { id } = this.#config;
     const belongs = await this.#belongs();
     const [, ...others] = await this.#mounts();
     // Find the users first, because paths are meaningless after a lazy unmount.
     const users = await this.#findUsers();
-    if (users.length > 0) {
-      this.#context.log("warning", `${id} is busy: sending ${how} to ${nameUsers(users)}`);
+    const further = users.filter(({ pid }) => !named.has(pid));
+    if (further.length > 0) {
+      this.#context.log("warning", `${id} is busy: sending ${how} to ${nameUsers(further)}`);
+    }
+    for (const user of users) {
+      named.add(user.pid);
       // Spare pid 1, which may hold the socket of a socket-activated service.
-      for (const user of users) if (user.pid !== 1) killProcess(user, how);
+      if (user.pid !== 1) killProcess(user, how);
     }
     for (const other of others.toReversed()) {
       if (!belongs(other)) await this.#detachPath(other.path);
