@@ -26,6 +26,8 @@ export class Site {
   readonly limits: { delay: number; failover: number; repair: number };
   /** A partition with `quorum = "survivor"` suspends the guarantees until it has been repaired. */
   maySplit = false;
+  /** Powers off the systems that are not nodes. */
+  readonly cleanup = new AsyncDisposableStack();
   #isOpen = true;
 
   constructor(
@@ -131,5 +133,6 @@ export class Site {
   async close(): Promise<void> {
     this.#isOpen = false;
     await Promise.all(this.machines.map((machine) => machine.powerOff()));
+    await this.cleanup.disposeAsync();
   }
 }

@@ -124,6 +124,7 @@ async function installClient(site: Site, debian: string): Promise<Host> {
     StandardError=journal`,
   );
   await host.boot();
+  site.cleanup.defer(() => host.cutPower());
   await script(host, firewall());
   return host;
 }
