@@ -27,7 +27,7 @@ Deno.test("an old copy of a replica's disk is refused", () =>
 
     pair.startB(true);
     await pair.b.until("it is refused", () => pair.b.fatal !== null);
-    assert.match(pair.b.fatal!, /old copy .* volume data .* "bascule volume create data --force/);
+    assert.match(pair.b.fatal!, /old copy .* volume data .* "bascule health"/);
     assert.equal(pair.b.reports.length, 0);
 
     Deno.renameSync(present, pair.b.disk);
