@@ -126,8 +126,12 @@ const volumes: RoutineChecker = (routine) => (site, find) => {
 const verdicts: RoutineChecker = (routine) => (site, find) => {
   const collect = () =>
     site.machines.filter(({ status }) => status?.health?.verdict === "DOWN").map((machine) => {
-      const problems = machine.status!.health!.problems.map(({ id }) => id);
-      return now(`${machine.name} reports DOWN: ${problems.join(" ")}`, SERVICES);
+      const { problems } = machine.status!.health!;
+      const isRestart = problems.every(({ stops, planned, code }) =>
+        stops === undefined || planned && ["no-quorum", "group-in-transition"].includes(code)
+      );
+      const text = `${machine.name} reports DOWN: ${problems.map(({ id }) => id).join(" ")}`;
+      return now(text, isRestart ? [...SERVICES, "agent"] : SERVICES);
     });
   return {
     watch: unannounced(routine, find, collect),
