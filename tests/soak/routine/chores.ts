@@ -41,19 +41,13 @@ async function restartServices(routine: Routine): Promise<void> {
   }
 }
 
-/** As the guides require, the active node is upgraded in maintenance mode. */
+/** Like unattended upgrades, this does not use maintenance mode. */
 async function upgradePackage(routine: Routine, random: SeededRandom): Promise<void> {
   const { active, passive } = routine;
-  const { package: name, unit, serves } = random.pick(ALL_DAEMONS);
+  const { package: name, serves } = random.pick(ALL_DAEMONS);
   const install = `DEBIAN_FRONTEND=noninteractive dpkg -i /var/cache/apt/archives/${name}_*.deb`;
   await routine.run(passive, install);
-  await routine.run(active, "bascule maintenance on");
-  // PostgreSQL's package does not start a server that is disabled at boot.
-  await routine.announce(
-    [serves],
-    () => routine.run(active, `${install} && systemctl start ${unit}`),
-  );
-  await routine.run(active, "bascule maintenance off");
+  await routine.announce([serves], () => routine.run(active, install));
 }
 
 /** Waits for a scheduled backup that begins after this call. */
