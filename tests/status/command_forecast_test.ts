@@ -83,6 +83,27 @@ Deno.test("the end of a resync removes only the outage that the lagging replica 
   }
 });
 
+Deno.test("fencing an unreachable node is no outage, even if its fence device has failed a check", () => {
+  // Breaks when the command that would end an outage is refused as its cause.
+  const outages = (state: "online" | "offline") => {
+    const findings = [{ code: "fence-unavailable", name: "node1", detail: "" }];
+    const nodes = HEALTHY.nodes.map((node) =>
+      node.name === "node1" ? { ...node, state } : { ...node, findings }
+    );
+    const document = { ...HEALTHY, ...group({ requiresFence: true }), node: "witness", nodes };
+    return outagesOf(document, { type: "fence", node: "node1" }).length;
+  };
+  assert.deepEqual([outages("online"), outages("offline")], [1, 0]);
+});
+
+Deno.test("standby mode is harmless for a voter whose shutdown would cost the quorum", () => {
+  const stage = build([`${THREE} volume=none`, "stop witness; run 2s", "DEGRADED"]);
+  const document = documentOf(stage, stage.machine("node2"));
+  const counts = (["standby", "shutdown"] as const)
+    .map((type) => outagesOf(document, { type, node: "node2" }).length);
+  assert.deepEqual(counts, [0, 1]);
+});
+
 Deno.test("a disconnection strands only a group that reads from a peer which cannot take it", () => {
   const outages = (upToDate: string[], candidates = HEALTHY.groups[0]!.candidates!) =>
     outagesOf({ ...HEALTHY, ...group({ candidates }), ...volume({ upToDate }) }, {

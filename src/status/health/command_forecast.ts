@@ -33,6 +33,8 @@ export function outagesOf(document: StatusDocument, command: Intervention): Outa
     return outagesOf({ ...document, maintenance: false }, command);
   }
   const [present, next] = [new Survey(document), new Survey(applied(document, command))];
+  // The groups have already lost an unreachable node, and fencing it may be what lets them fail over.
+  if (command.type === "fence" && !present.isOnline(command.node)) return [];
   const before = Aftermath.settled(present);
   const after = command.type === "fence"
     ? Aftermath.settled(next, { kind: "node", node: command.node })
