@@ -10,7 +10,7 @@ import { optional } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
 import { askAgent, askStatus } from "../../api/client.ts";
 import type { OperatorCommand } from "../../protocol/operator_command.ts";
-import { outagesOf } from "../../status/health/command_forecast.ts";
+import { outagesOf, outageText } from "../../status/health/command_forecast.ts";
 import { afterResyncs, type Lag, laggingReplicas } from "../../status/lagging_replicas.ts";
 import type { GroupStatus, StatusDocument } from "../../status/types.ts";
 import { askForced } from "../../api/forced_command.ts";
@@ -20,7 +20,7 @@ import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { groupName, nodeName } from "../base/names.ts";
 import { type GlobalOptions, outageOption } from "../base/options.ts";
-import { printLine } from "../base/output.ts";
+import { printError, printLine } from "../base/output.ts";
 import { groupsNamed, isInstance } from "../../config/constraints/instances.ts";
 import { primaryGroupName } from "../../config/constraints/shared.ts";
 import { localNode, nodeNamed, openConfig } from "../../config/selection.ts";
@@ -137,10 +137,11 @@ export async function runStandby(
   printLine(
     on ? `${node} is in standby mode` : `${node} has left standby mode and can run groups again`,
   );
+  if (!on) return EXIT.done;
   const emptied = before.filter(({ owner }) => owner === node).map(({ name }) => name);
-  if (emptied.length === 0) return EXIT.done;
+  const status = await askStatus(runtimeDirectory(options));
   let code: number = EXIT.done;
-  for (const { name, owner, state, reason } of await groups(options)) {
+  for (const { name, owner, state, reason } of status.groups) {
     if (!emptied.includes(name)) continue;
     const why = reason === undefined ? "" : `: ${reason}`;
     // Groups do not move in maintenance mode. Report a failure, because powering the node off now
@@ -153,6 +154,11 @@ export async function runStandby(
     // The target has failed after the forecast. A script must not go on to reboot the node.
     const wasRunning = before.some((each) => each.name === name && each.state === "running");
     if (wasRunning && !options.force) code = EXIT.failed;
+  }
+  // A node in standby mode still votes, and its disk may serve a Primary whose own disk has failed.
+  const outages = outagesOf(status, { type: "shutdown", node });
+  if (outages.length > 0) {
+    printError(`warning: do not shut ${node} down yet, because ${outageText(outages)}`);
   }
   return code;
 }
