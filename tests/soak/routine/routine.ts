@@ -134,6 +134,11 @@ export class Routine {
         `the clients of ${subjects.join(", ")} are served again`,
         () => clients.every(({ servedAt }) => servedAt > doneAt),
       );
+      // PostgreSQL serves its clients up to two seconds before its unit has finished starting.
+      await this.expect(
+        "no node reports DOWN",
+        () => this.site.machines.every(({ status }) => status?.health?.verdict !== "DOWN"),
+      );
       // A status or a log line that belongs to the interruption can be seen this much later.
       await sleep(1500);
     } finally {
