@@ -345,11 +345,15 @@ export class ClusterShell {
       case "trim":
         return ports.prepare(effect);
       case "shutdownDone":
-        for (const note of this.failovers.unfinished(this.state)) ports.note(note);
-        return ports.shutdownDone();
+        return this.#endShutdown();
       case "note":
         return ports.note(effect.note);
     }
+  }
+
+  #endShutdown(): void {
+    for (const note of this.failovers.unfinished(this.state)) this.#ports.note(note);
+    this.#ports.shutdownDone();
   }
 }
 

@@ -328,8 +328,7 @@ export class Agent {
       case "fence":
         return world.fences.fence(this, effect.node, effect.attempt);
       case "commandDone":
-        this.#answers.get(effect.id)?.(effect.error ?? null);
-        return void this.#answers.delete(effect.id);
+        return this.#answerCommand(effect.id, effect.error ?? null);
       case "maintenance":
         for (const group of this.groups.values()) group.hold(effect.on);
         return machine.guards.hold(effect.on);
@@ -347,6 +346,11 @@ export class Agent {
       case "note":
         return world.note(machine.name, effect.note);
     }
+  }
+
+  #answerCommand(id: number, error: string | null): void {
+    this.#answers.get(id)?.(error);
+    this.#answers.delete(id);
   }
 
   #stopStrays(effect: Extract<PromptEffect, { type: "sweep" | "search" }>): void {
