@@ -26,7 +26,7 @@ function pauseWithout(lost: string, shape: Shape): number {
 }
 
 const PAIR = { nodes: ["a", "b"], witnesses: [] };
-const SHAPES = [{}, { ...PAIR, quorum: "fencing" }, { ...PAIR, quorum: "survivor" }] as const;
+const SHAPES: Shape[] = [{}, { ...PAIR, quorum: "fencing" }, { ...PAIR, quorum: "survivor" }];
 
 for (const shape of SHAPES) {
   const mode = shape.quorum ?? "majority";

@@ -1,14 +1,15 @@
 /** The counter by which a Secondary shows that its disk is slow, and not hung. */
 import assert from "node:assert/strict";
+import type { DiskIo } from "../../src/dataplane/disk_io.ts";
 import { DiskWatch } from "../../src/dataplane/disk_watch.ts";
 
 /** Returns a disk, and a function that tells whether a change counts as its progress. */
 function watched() {
   const disk = { pendingSince: 0, hasPendingWrite: true, completions: 0, readCompletions: 0 };
   const device = { reads: 0, writes: 0 };
-  const counters = (_path, { withReads = true } = {}) => () =>
+  const counters = (_path: string, { withReads = true } = {}) => () =>
     device.writes + (withReads ? device.reads : 0);
-  const watch = new DiskWatch(disk, "/dev/data", () => {}, counters);
+  const watch = new DiskWatch(disk as DiskIo, "/dev/data", () => {}, counters);
   const counts = (change: () => void) => {
     const before = watch.countWork();
     change();

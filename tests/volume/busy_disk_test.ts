@@ -22,7 +22,9 @@ function diverged(count: number, place: (n: number) => [number, number]): TimedP
   return timed;
 }
 
-for (const [name, slow] of [["both disks", [0, 1]], ["the Primary's", [0]], ["the peer's", [1]]]) {
+const SLOW_DISKS = { "both disks": [0, 1], "the Primary's": [0], "the peer's": [1] } as const;
+
+for (const [name, slow] of Object.entries(SLOW_DISKS)) {
   Deno.test(`a checkpoint of a database on hard disks (${name}) ends with a short flush`, () => {
     // Breaks when the unflushed work is unbounded, or only one of the disks bounds it.
     const timed = new TimedPair();
@@ -62,7 +64,7 @@ Deno.test("fast disks are flushed rarely, and delay no client", () => {
   assert.ok(timed.disks[1].flushTimes.length <= 5, `${timed.disks[1].flushTimes}`);
 });
 
-for (const [latency, flushesFirst] of [[800, true], [1200, false]]) {
+for (const [latency, flushesFirst] of [[800, true], [1200, false]] as const) {
   Deno.test(`a disk with a fixed flush latency of ${latency} ms gets large portions`, () => {
     // Breaks when every slow flush makes the portions smaller, although that saves no time.
     const timed = new TimedPair();
@@ -116,7 +118,7 @@ Deno.test("a request that hangs on a busy device does not block clients for ever
   Object.assign(timed.disks[1], { hangsAt: timed.now, showsWork: "always" });
   const waited = timed.flush();
   assert.ok(waited > 30_000 && waited < 30_000 + TIMEOUT, `${waited} ms`);
-  assert.match(timed.lostSessions[0], /although the disk is busy/);
+  assert.match(timed.lostSessions[0]!, /although the disk is busy/);
 });
 
 Deno.test("a peer is not blamed for a flush that takes equally long on the Primary", () => {

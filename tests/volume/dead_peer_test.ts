@@ -18,7 +18,7 @@ Deno.test("a write continues as soon as a silent peer is declared dead", () => {
   timed.pair.settle(2 * PATIENCE);
   assert.equal(write.answered, null);
   timed.until(() => write.answered === 0, 50, reportDown(timed));
-  assert.match(timed.lostSessions[0], /beta is down/);
+  assert.match(timed.lostSessions[0]!, /beta is down/);
 });
 
 Deno.test("a peer that only lacks heartbeats keeps its session, also during a slow flush", () => {
