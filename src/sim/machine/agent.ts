@@ -322,13 +322,13 @@ export class Agent {
       case "roster":
         return this.volumes.get(effect.roster.volume)!.roster(effect.roster);
       case "suspend":
-        return this.#group(effect.group).suspend();
       case "resume":
-        return this.#group(effect.group).resume();
+        return this.#group(effect.group)[effect.type]();
       case "fence":
         return world.fences.fence(this, effect.node, effect.attempt);
       case "commandDone":
-        return this.#answerCommand(effect.id, effect.error ?? null);
+        this.#answers.get(effect.id)?.(effect.error ?? null);
+        return void this.#answers.delete(effect.id);
       case "maintenance":
         for (const group of this.groups.values()) group.hold(effect.on);
         return machine.guards.hold(effect.on);
@@ -346,11 +346,6 @@ export class Agent {
       case "note":
         return world.note(machine.name, effect.note);
     }
-  }
-
-  #answerCommand(id: number, error: string | null): void {
-    this.#answers.get(id)?.(error);
-    this.#answers.delete(id);
   }
 
   #stopStrays(effect: Extract<PromptEffect, { type: "sweep" | "search" }>): void {
