@@ -73,7 +73,7 @@ export class Backlog {
     return this.#load(this.#clients) >= (isResyncing ? 1 - RESYNC_SHARE : 1);
   }
 
-  /** Counts a client's write that is not durable by itself. */
+  /** Counts a client's write that only a later flush makes durable. */
   addWrite(now: number, offset: number, length: number): void {
     const first = Math.floor(offset / PAGE_BYTES);
     const last = Math.floor((offset + Math.max(1, length) - 1) / PAGE_BYTES);

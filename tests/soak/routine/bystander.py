@@ -1,6 +1,6 @@
 """bystander.py FOLDER: a job outside the cluster, which reads files and writes a local report on each.
 
-One descriptor number alternates between the two file systems. The job never ends by itself, and it
+One descriptor number alternates between the two file systems. The job runs until it is ended, and it
 prints a line only if it has been harmed.
 """
 import os, signal, sys, time
