@@ -21,11 +21,12 @@ import { missingCheckPrerequisite } from "../resource/host/check_needs.ts";
 import { canonical } from "../config/syntax/canonical.ts";
 import { withSharedVolumes } from "./groups/shared_commands.ts";
 import { announceOutage, unlessOutage } from "./outage_guard.ts";
+import { outagesOf } from "../status/health/command_forecast.ts";
 import { sendTest } from "./notify/test_message.ts";
 import { providersOf } from "../resource/preflight.ts";
 
 /** The parts of the agent that carry out commands. */
-export interface RequestParts extends Omit<RestartParts, "hold"> {
+export interface RequestParts extends Omit<RestartParts, "hold" | "outagesOfShutdown"> {
   readonly fences: Pick<FenceRunner, "fenceManually">;
   readonly host: { recheck(): void };
   readonly acknowledgements: Acknowledgements;
@@ -170,10 +171,12 @@ export class Requests {
   }
 
   #restart(disconnect: boolean): Promise<string | null> {
-    return restartInPlace(
-      { ...this.#parts, hold: () => this.#askCore({ type: "hold" }) },
-      disconnect,
-    );
+    const { health, state: { self: { node } } } = this.#parts;
+    return restartInPlace({
+      ...this.#parts,
+      hold: () => this.#askCore({ type: "hold" }),
+      outagesOfShutdown: () => outagesOf(health.status(), { type: "shutdown", node }),
+    }, disconnect);
   }
 
   #askCore(command: OperatorCommand): Promise<string | null> {

@@ -9,9 +9,11 @@
 import { errorMessage } from "../../base/errors.ts";
 import { knownCluster, type ReadonlyState } from "../../cluster/queries.ts";
 import { hurryWorkers, runsInRealTime } from "../../os/process/scheduling.ts";
-import { sleep } from "../../os/process/timers.ts";
+import { runningMs } from "../../os/process/running_time.ts";
+import { pause, sleep } from "../../os/process/timers.ts";
 import { protocolMismatch } from "../../protocol/versions.ts";
 import { survivesRestart } from "../../config/changes/restart_kind.ts";
+import { type Outage, outageText } from "../../status/health/command_forecast.ts";
 import type { FileState } from "../config_file.ts";
 import type { Groups } from "../groups/groups.ts";
 import type { Volumes } from "../volumes/volumes.ts";
@@ -27,8 +29,11 @@ const START = { held: 1200, ofLease: 0.4, most: 25_000 } as const;
  * the whole restart.
  */
 const PARK = 1500;
-const HAND_OVER = 'To restart with a switchover instead, run "bascule move" first, or run ' +
-  '"systemctl restart bascule"';
+/**
+ * Milliseconds for which NBD clients must stay before they prevent a restart. The agent itself is a
+ * client for a moment whenever it saves the firmware state of a guest.
+ */
+const CLIENTS = { patience: 3000, poll: 20 } as const;
 
 /** The parts of the agent that a restart uses. */
 export interface RestartParts {
@@ -42,6 +47,8 @@ export interface RestartParts {
   readonly file: () => FileState;
   /** Requests a hold from the voters. Resolves to null when it is granted, or to an error. */
   readonly hold: () => Promise<string | null>;
+  /** Forecasts the outages that a shutdown of this agent would cause. */
+  readonly outagesOfShutdown: () => readonly Outage[];
   /** Called when the process is ready to execute the new program. */
   readonly parked: () => void;
 }
@@ -56,20 +63,30 @@ export async function restartInPlace(
 ): Promise<string | null> {
   const tested = configFileObstacle(parts) ?? await testProgram(parts);
   if (typeof tested === "string") return `the agent was not restarted: ${tested}`;
+  const clients = disconnect ? null : await lastingClients(parts);
   const wrong = protocolMismatch(knownCluster(parts.state), tested.protocols) ??
     storeObstacle(parts);
   if (wrong !== null) return `the agent was not restarted: ${wrong}`;
   if (parts.volumes.snapshots.isBusy) {
     return "the agent was not restarted, because a snapshot is being taken. Try again";
   }
-  const refusal = (disconnect ? null : clientObstacle(parts)) ?? groupObstacle(parts) ??
-    await parts.hold();
-  if (refusal !== null) return `the agent was not restarted: ${refusal}. ${HAND_OVER}`;
+  const refusal = clients ?? groupObstacle(parts) ?? await parts.hold();
+  if (refusal !== null) {
+    return `the agent was not restarted: ${refusal}. ${alternative(parts.outagesOfShutdown())}`;
+  }
   parts.program.isHurried = tested.isHurried;
   parts.groups.close();
   // Let the reply to the command be sent first.
   setTimeout(() => park(parts).then(parts.parked), 20);
   return null;
+}
+
+/** Advises a full restart only if it is harmless, because it may remove the very vote that is needed. */
+function alternative(outages: readonly Outage[]): string {
+  return outages.length > 0
+    ? `Do not stop the agent now either, because ${outageText(outages)}`
+    : 'To restart with a switchover instead, run "bascule move" first, or run ' +
+      '"systemctl restart bascule"';
 }
 
 function configFileObstacle({ file, state }: RestartParts): string | null {
@@ -98,10 +115,12 @@ async function testProgram(
  * Refuses the restart while NBD clients are connected. A client that does not reconnect would get
  * I/O errors, whereas a switchover stops it cleanly.
  */
-function clientObstacle({ state, volumes }: RestartParts): string | null {
-  const used = state.config.volumes.find(({ name }) =>
-    (volumes.stats(name)?.clients ?? 0) > (volumes.device(name)?.path ? 1 : 0)
-  );
+async function lastingClients({ state, volumes }: RestartParts): Promise<string | null> {
+  const hasClients = ({ name }: { name: string }) =>
+    (volumes.stats(name)?.clients ?? 0) > (volumes.device(name)?.path ? 1 : 0);
+  const until = runningMs() + CLIENTS.patience;
+  while (state.config.volumes.some(hasClients) && runningMs() < until) await pause(CLIENTS.poll);
+  const used = state.config.volumes.find(hasClients);
   if (used === undefined) return null;
   return `the NBD clients of ${used.name} would lose their connections. If they reconnect ` +
     'automatically, run "bascule restart --disconnect"';

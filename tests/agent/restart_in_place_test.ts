@@ -1,0 +1,39 @@
+/** The refusals of a restart in place, with stand-ins for the program and the volumes. */
+import assert from "node:assert/strict";
+import { restartInPlace, type RestartParts } from "../../src/agent/restart/restart.ts";
+import type { Outage } from "../../src/status/health/command_forecast.ts";
+import { DEADTIME, makeConfig } from "../cluster/configs.ts";
+import { World } from "../cluster/world.ts";
+
+/** Returns the refusal of a restart whose hold is denied. `clients` are the successive counts. */
+async function refusal(clients: number[], outages: Outage[] = []): Promise<string> {
+  const world = new World({ config: makeConfig({}) });
+  world.startAll();
+  world.until("a serves", () => world.owner() === "a", 10 * DEADTIME);
+  const parts = {
+    state: world.node("a").state!,
+    file: () => ({ found: null, problem: null }),
+    program: { dryRun: () => Promise.resolve({ protocols: { least: 1, newest: 99 } }) },
+    groups: { running: [] },
+    volumes: {
+      stats: () => ({ clients: clients.shift() ?? 0 }),
+      device: () => null,
+      report: () => null,
+      snapshots: { isBusy: false },
+    },
+    hold: () => Promise.resolve("no hold"),
+    outagesOfShutdown: () => outages,
+  };
+  return `${await restartInPlace(parts as unknown as RestartParts, false)}`;
+}
+
+// Breaks when the agent's own access to a volume makes it refuse the restart.
+Deno.test("an NBD client that is connected for a moment does not prevent a restart", async () => {
+  assert.match(await refusal([1]), /not restarted: no hold\. .*"systemctl restart bascule"/);
+});
+
+Deno.test("a refused restart does not advise a full restart that would cause an outage", async () => {
+  const text = await refusal([], [{ group: "web", reason: "no quorum" }]);
+  assert.match(text, /Do not stop the agent now either, because group web would be left/);
+  assert.doesNotMatch(text, /systemctl/);
+});
