@@ -38,7 +38,11 @@ e2eTest(
         "virsh snapshot-create-as guest --disk-only --no-metadata --diskspec hda,file=/run/overlay",
       );
       await cluster.until("the overlay is reported", isAtRisk);
-      await hosts.shell(alpha, "virsh blockcommit guest hda --active --pivot");
+      await hosts.shell(
+        alpha,
+        `virsh blockcommit guest hda --active --wait
+        virsh suspend guest; virsh blockjob guest hda --pivot; virsh resume guest`,
+      );
       await cluster.until("the remedy has worked", async () => !await isAtRisk());
 
       Deno.kill((await hosts.qemu(alpha))!, "SIGKILL");

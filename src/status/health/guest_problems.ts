@@ -22,7 +22,12 @@ function atRisk({ name, node, detail, cause, values: [id] = [] }: Report): Probl
   const ofDisks = [
     remedy(
       "After an external libvirt snapshot, merge the overlay while the guest runs",
-      manual(node, 'Run "virsh blockcommit DOMAIN DISK --active --pivot"'),
+      manual(node, 'Run "virsh blockcommit DOMAIN DISK --active --wait"'),
+      // QEMU 7.2 fails an assertion if a write of the guest is in flight during the pivot.
+      manual(
+        node,
+        'Run "virsh suspend DOMAIN; virsh blockjob DOMAIN DISK --pivot; virsh resume DOMAIN"',
+      ),
     ),
     remedy(
       "After another change with virsh, make it last",
