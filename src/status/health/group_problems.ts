@@ -128,8 +128,7 @@ function stateProblem(survey: Survey, group: GroupStatus): Problem {
       remedies: [cleanup(group, nodes)],
     });
   }
-  const { have, problem: obstacle } = survey.document.quorum;
-  if (state === "unknown" && why?.rule === "unread" && have && obstacle === undefined) {
+  if (survey.isUnread(group)) {
     return problem("group-unknown", "group", name, {
       summary: `${node} does not know the state of group ${name} yet`,
       details: [reason],

@@ -163,10 +163,21 @@ export class Survey {
     return this.#instances.get(instanceOf)!.filter((each) => this.isServing(each));
   }
 
+  /**
+   * Whether the reporting node is about to learn the state of a group. It has a quorum but has not
+   * read the record, or its agent has just started and has no quorum yet.
+   */
+  isUnread({ state, why }: GroupStatus): boolean {
+    const { quorum: { have, problem }, starting = false } = this.document;
+    return state === "unknown" &&
+      (have ? why?.rule === "unread" && problem === undefined : starting);
+  }
+
   /** The names of the groups that should be serving but are not. */
   get stopped(): string[] {
     return this.document.groups
       .filter((group) => !this.isServing(group) && !isStoppedByOperator(group))
+      .filter((group) => !this.isUnread(group))
       .filter((group) => this.servingInstances(group).length === 0)
       .map(({ name }) => name);
   }

@@ -9,9 +9,9 @@ export const SERVICES = ["database", "web", "dns"] as const;
  * - `mount`: programs that use the mounted files may be ended, because the file system is unmounted.
  * - `replication`: the replicas may reconnect, but both must stay in the in-sync set.
  * - `redundancy`: a replica may leave the in-sync set.
- * - `agent`: an agent restarts in place, so it must regain its quorum and adopt its group.
+ * - `adoption`: the agent of the active node restarts in place, so I/O pauses until it has its group.
  */
-export type Subject = typeof SERVICES[number] | "mount" | "replication" | "redundancy" | "agent";
+export type Subject = typeof SERVICES[number] | "mount" | "replication" | "redundancy" | "adoption";
 
 /** Something that went wrong between two times. */
 export interface Incident {

@@ -128,10 +128,10 @@ const verdicts: RoutineChecker = (routine) => (site, find) => {
     site.machines.filter(({ status }) => status?.health?.verdict === "DOWN").map((machine) => {
       const { problems } = machine.status!.health!;
       const isRestart = problems.every(({ stops, planned, code }) =>
-        stops === undefined || planned && ["no-quorum", "group-in-transition"].includes(code)
+        stops === undefined || planned && code === "group-in-transition"
       );
       const text = `${machine.name} reports DOWN: ${problems.map(({ id }) => id).join(" ")}`;
-      return now(text, isRestart ? [...SERVICES, "agent"] : SERVICES);
+      return now(text, isRestart ? [...SERVICES, "adoption"] : SERVICES);
     });
   return {
     watch: unannounced(routine, find, collect),

@@ -125,7 +125,8 @@ async function upgradeBascule(routine: Routine): Promise<void> {
   for (const node of nodes) {
     // Clients do not wait for a restarting peer, and a new agent takes the group without its peer.
     const subjects: Subject[] = site.servers.includes(node) ? ["replication", "redundancy"] : [];
-    await routine.announce([...subjects, "agent"], async () => {
+    if (node === active) subjects.push("adoption");
+    await routine.announce(subjects, async () => {
       // The stand-in for the NBD driver counts as a foreign client.
       await routine.run(node, `bascule restart${node === active ? " --disconnect" : ""}`);
       await routine.expectRedundancy(4 * site.settings.deadtime);
