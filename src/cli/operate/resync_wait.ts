@@ -2,6 +2,7 @@
 import { askStatus } from "../../api/client.ts";
 import { waitFor } from "../../api/wait.ts";
 import { CommandError } from "../../base/exit.ts";
+import { Survey } from "../../status/health/survey.ts";
 import type { Lag } from "../../status/lagging_replicas.ts";
 import { formatProgress } from "../../status/progress.ts";
 import type { StatusDocument } from "../../status/types.ts";
@@ -28,13 +29,12 @@ export async function awaitResync(
       for (const each of lags) printError(progressLine(status, each));
       reportAt = waited + REPORT;
     }
-    const peers = status.volumes.flatMap((volume) => volume.peers);
-    // A witness sees the state of a disk, but not the progress of its resync.
-    const isUnseen = status.volumes.some(({ role, peers }) =>
-      role === "Unknown" && peers.some(({ disk }) => disk === "Inconsistent")
-    );
-    const now = peers.map(({ resync }) => resync?.doneBytes).join();
-    if (isUnseen || now !== progress) [progress, progressAt] = [now, waited];
+    // A witness knows the progress only from the findings, in which an older agent omits it.
+    const survey = new Survey(status);
+    const done = lags.flatMap(({ volume }) => survey.reports("resync-running", volume))
+      .map(({ values = [] }) => values.join(""));
+    const isUnknown = done.length > 0 && done.every((bytes) => bytes === "");
+    if (isUnknown || done.join() !== progress) [progress, progressAt] = [done.join(), waited];
     if (waited - progressAt < STALL_LIMIT) return undefined;
     throw new CommandError(
       `nothing was changed, because the resync of volume ${lag.volume} to ${lag.node} has made no ` +
