@@ -36,6 +36,7 @@ e2eTest(
           /web would be left without a node .*alpha is in standby.*--force/,
         );
       }
+      assert.match((await beta.bascule("shutdown", "--dry-run")).stdout, /would be refused/);
       assert.equal((await beta.group())?.state, "running");
 
       const last = await witness.bascule("standby", "beta", "--force");

@@ -74,12 +74,14 @@ export async function runShutdown(options: ShutdownOptions): Promise<number> {
   const directory = runtimeDirectory(options);
   const status = await askStatus(directory);
   for (const line of shutdownSteps(status, all, action, !options.noWait)) printLine(line);
-  if (options.dryRun) return EXIT.done;
   const plan = { type: "shutdown", node: status.node } as const;
   const outages = outagesOf(options.noWait ? status : afterResyncs(status), plan);
-  if (!all && !options.force && outages.length > 0) {
-    throw new CommandError(refusalText(outages, plan));
+  const isRefused = !all && !options.force && outages.length > 0;
+  if (options.dryRun) {
+    if (isRefused) printLine("Without --force, the shutdown would be refused.");
+    return EXIT.done;
   }
+  if (isRefused) throw new CommandError(refusalText(outages, plan));
   confirm(`Shut down ${all ? `cluster ${status.cluster}` : status.node}?`, options.yes === true);
   // The resyncs end before the groups stop, so that the wait adds no downtime.
   if (!options.noWait) await awaitResync(directory, laggingReplicas, "--no-wait");
