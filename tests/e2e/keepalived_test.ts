@@ -65,9 +65,9 @@ function pathOf({ network }: Cluster, node: Server, name: string): string {
 
 async function prepare(site: Cluster): Promise<void> {
   const { directory } = site.network;
-  Deno.writeTextFileSync(`${directory}/notify`, `#!/bin/sh\necho $2 >>${directory}/$1/states\n`, {
-    mode: 0o755,
-  });
+  const script =
+    `#!/bin/sh\necho $(cut -d ' ' -f 22 /proc/$$/stat) $$ $2 >>${directory}/$1/states\n`;
+  Deno.writeTextFileSync(`${directory}/notify`, script, { mode: 0o755 });
   for (const node of SERVERS) {
     Deno.writeTextFileSync(pathOf(site, node, "keepalived.conf"), keepalivedConf(node, directory));
     Deno.writeTextFileSync(pathOf(site, node, "haproxy.cfg"), haproxyCfg(node));
@@ -109,12 +109,22 @@ async function startImported(site: Cluster): Promise<void> {
   for (const node of site.nodes) node.start();
 }
 
+/**
+ * keepalived does not wait for a notify script, so two scripts can write in either order. Each line
+ * therefore begins with the start time and the id of its process.
+ */
+function lastState(site: Cluster, node: Server): string | undefined {
+  const lines = Deno.readTextFileSync(pathOf(site, node, "states")).trim().split("\n");
+  const { compare } = new Intl.Collator("en", { numeric: true });
+  return lines.sort(compare).at(-1)?.split(" ")[2];
+}
+
 /** The last notified state of each server, with `*` if it has the address, and who answers a client. */
 async function observe(site: Cluster): Promise<string> {
   const { network } = site;
   const states = await Promise.all(SERVERS.map(async (node) => {
     if ((await network.pids(node)).length === 0) return "off";
-    const state = Deno.readTextFileSync(pathOf(site, node, "states")).trim().split("\n").at(-1);
+    const state = lastState(site, node);
     return `${state}${(await network.addresses(node)).includes(VIRTUAL_ADDRESS) ? "*" : ""}`;
   }));
   const request = ["curl", "-q", "-s", "-m", "0.5", "--noproxy", "*", `http://${VIRTUAL_ADDRESS}/`];
