@@ -204,6 +204,7 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/resource/left_process_test.ts": 10,
   "tests/resource/lsb_test.ts": 18,
   "tests/resource/matrix_test.ts": 11,
+  "tests/resource/mount_bystanders_test.ts": 12,
   "tests/resource/mount_test.ts": 25,
   "tests/resource/mount_users_test.ts": 35,
   "tests/resource/strays_test.ts": 14,

@@ -2,7 +2,6 @@
 
 import { posix } from "node:path";
 import type { MountResource } from "../../config/types.ts";
-import { killProcess } from "../../os/process/process.ts";
 import { pause } from "../../os/process/timers.ts";
 import { childEnvironment } from "../kind.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
@@ -11,7 +10,7 @@ import { bindCommands } from "./commands.ts";
 import { type FileUser, nameUsers } from "./file_users.ts";
 import { checkBindPath, whyNotBindable, whyOccupied } from "./mount_needs.ts";
 import { isWithin, type Mount, mountTable, withSubmounts } from "../../os/disk/mount_table.ts";
-import { usersOfMounts } from "./mount_users.ts";
+import { signalUsers, usersOfMounts } from "./mount_users.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import type { Earlier } from "../preflight.ts";
 import { preflightBind } from "./mount_preflight.ts";
@@ -170,8 +169,7 @@ export class BindMountKind implements ResourceKind {
     for (const how of ["SIGTERM", "SIGKILL"] as const) {
       const users = await this.#users();
       if (users.length === 0) break;
-      this.#context.log("warning", `${id} is busy: sending ${how} to ${nameUsers(users)}`);
-      for (const user of users) if (user.pid !== 1) killProcess(user, how);
+      signalUsers(users, how, new Set(), (text) => this.#context.log("warning", `${id} ${text}`));
       if (await this.#unmount(signal, TIMEOUTS_MS.signalled) === null) return;
     }
     if (await this.#unmount(signal, 0) === null) return;

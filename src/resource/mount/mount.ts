@@ -2,11 +2,11 @@
 
 import type { MountResource } from "../../config/types.ts";
 import { isClaimed } from "../../os/disk/claimed.ts";
-import { killProcess, type SIGNAL } from "../../os/process/process.ts";
+import type { SIGNAL } from "../../os/process/process.ts";
 import { pause, waitAtMost } from "../../os/process/timers.ts";
 import { Child, runCommand } from "../process/child.ts";
 import { foreignUnmount } from "./commands.ts";
-import { type FileUser, holdersOf, nameUsers } from "./file_users.ts";
+import { type FileUser, holdersOf } from "./file_users.ts";
 import { whenThawed } from "./freeze.ts";
 import { childEnvironment } from "../kind.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult, VolumeDevice } from "../kind.ts";
@@ -24,7 +24,7 @@ import {
   systemMountPoint,
   withSubmounts,
 } from "../../os/disk/mount_table.ts";
-import { usersOfMounts } from "./mount_users.ts";
+import { signalUsers, usersOfMounts, whyBusy } from "./mount_users.ts";
 import { Mounting } from "./mounting.ts";
 import { boundedQuery } from "../process/bounded_query.ts";
 import { stallTimeoutOf, withStallTimeout } from "./stall_timeout.ts";
@@ -55,8 +55,8 @@ const STILL_WRITING = "its data is still being written to the disk";
 /**
  * Implements `"mount:/PATH"` with mount(8) and umount(8). The state is read from the kernel's mount
  * table, so that a frozen volume blocks only child processes. A forced stop kills the processes
- * that use the file system, and unmounts it. If that fails, it unmounts lazily, and the stop is not
- * clean.
+ * that use the file system, and unmounts it. If that fails, it unmounts lazily. The stop is clean
+ * only if the kernel has released the device.
  */
 export class MountKind implements ResourceKind {
   readonly mountPoint: MountPoint;
@@ -379,7 +379,26 @@ export class MountKind implements ResourceKind {
     } finally {
       cancel?.();
     }
-    return await this.#timed("umount --lazy", this.#detach());
+    await this.#timed("umount --lazy", this.#detach());
+    if (!isFrozen && !signal.aborted && await this.#endLastUsers(signal)) return { clean: true };
+    const text = `${this.#config.id} was unmounted lazily. Its last writes may be lost`;
+    this.#context.log("warning", text);
+    return { clean: false };
+  }
+
+  /**
+   * Returns whether the kernel has completed a lazy unmount. A supervisor can start users faster than
+   * they are killed, but no new one can enter a file system that has no path.
+   */
+  async #endLastUsers(signal: AbortSignal): Promise<boolean> {
+    const [named, end] = [new Set<number>(), runningMs() + EXIT_TIMEOUT_MS];
+    while (await this.#isHeld()) {
+      if (signal.aborted || runningMs() >= end) return false;
+      await this.#signalUsers("SIGKILL", named);
+      await pause(RETRY, signal);
+    }
+    this.#taken = false;
+    return true;
   }
 
   /**
@@ -419,15 +438,7 @@ export class MountKind implements ResourceKind {
     const [, ...others] = await this.#mounts();
     // Find the users first, because paths are meaningless after a lazy unmount.
     const users = await this.#findUsers();
-    const further = users.filter(({ pid }) => !named.has(pid));
-    if (further.length > 0) {
-      this.#context.log("warning", `${id} is busy: sending ${how} to ${nameUsers(further)}`);
-    }
-    for (const user of users) {
-      named.add(user.pid);
-      // Spare pid 1, which may hold the socket of a socket-activated service.
-      if (user.pid !== 1) killProcess(user, how);
-    }
+    signalUsers(users, how, named, (text) => this.#context.log("warning", `${id} ${text}`));
     for (const other of others.toReversed()) {
       if (!belongs(other)) await this.#detachPath(other.path);
     }
@@ -435,12 +446,10 @@ export class MountKind implements ResourceKind {
   }
 
   /** Unmounts lazily. The kernel completes the unmount when the last user is gone. */
-  async #detach(): Promise<StopResult> {
-    const { id, path } = this.#config;
+  async #detach(): Promise<void> {
+    const { path } = this.#config;
     for (const mount of (await this.#mounts()).toReversed()) await this.#detachPath(mount.path);
     if ((await this.#mounts()).length > 0) throw new Error(`even a lazy unmount of ${path} failed`);
-    this.#context.log("warning", `${id} was unmounted lazily. Its last writes may be lost`);
-    return { clean: false };
   }
 
   async #detachPath(path: string): Promise<void> {
@@ -458,13 +467,8 @@ export class MountKind implements ResourceKind {
   async #users(): Promise<string> {
     const problems: string[] = [];
     const users = await this.#findUsers(problems);
-    if (users.length > 0) return `it is in use by ${nameUsers(users)}`;
-    if (problems[0] !== undefined) return problems[0];
-    const [copy] = await this.#foreign();
-    if (copy && (await this.#mounts()).length === 0) {
-      return `pid ${copy.pid} has it mounted on ${copy.path} in another mount namespace`;
-    }
-    return "no process has files open on it. Check for loop devices, swap and NFS exports";
+    const [copy] = (await this.#mounts()).length === 0 ? await this.#foreign() : [];
+    return whyBusy(users, problems, copy);
   }
 
   async #findUsers(problems: string[] = []): Promise<FileUser[]> {
