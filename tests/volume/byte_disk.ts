@@ -48,6 +48,7 @@ export class ByteDisk implements VolumeIo {
   reported: VolumeReport | null = null;
   /** The data of client writes, by buffer handle. */
   readonly buffers = new Map<number, Uint8Array>();
+  readonly diskWork = (): number => 0;
 
   constructor(data: Uint8Array, meta: Uint8Array | null) {
     this.data = new Platter(data);

@@ -331,6 +331,7 @@ export class World {
       });
     };
     return {
+      diskWork: () => 0,
       read: (tag, offset, length, buffer, bufferOffset) => {
         const values = this.#held(node, buffer);
         this.#add(node, "disk read", () => {
