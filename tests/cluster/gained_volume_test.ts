@@ -19,17 +19,22 @@ function node(name: string, logs: Partial<ReplicaHealth>, change: Partial<NodeFa
 
 /**
  * Returns the decision of node a about the released group, whose record names only the volume
- * `data`.
+ * `data`. Without `upToDate`, the group has no record.
  */
-function says(a: NodeFacts, b: NodeFacts, upToDate = ["a-data", "b-data"]): string {
-  const volumes = { data: { generation: GENERATION, upToDate } };
+function says(a: NodeFacts, b: NodeFacts, upToDate: string[] | null = ["a-data", "b-data"]) {
   const { action, to, why } = decide({
     ...STABLE,
     group: GROUP!,
     volumes: [DATA!, { ...DATA!, name: "logs" }],
     self: { node: "a", incarnation: 1 },
-    nodes: [a, b, factsAbout("w", { replicas: {}, sameConfig: false })],
-    record: { version: 9, epoch: 3, owner: null, volumes },
+    nodes: [a, b, factsAbout("w", { replicas: {}, sameConfig: upToDate === null })],
+    record: upToDate &&
+      {
+        version: 9,
+        epoch: 3,
+        owner: null,
+        volumes: { data: { generation: GENERATION, upToDate } },
+      },
     waitedFor: 60_000,
   });
   return `${action} ${to ?? why.text}`;
@@ -43,6 +48,16 @@ Deno.test("a group with an added volume is taken by the node that has the data o
   assert.equal(says(node("a", BLANK), node("b", BLANK), ["b-data"]), "wait b");
   // Each has the data of one volume: a takes the group to bring its volume to b.
   assert.equal(says(node("a", BLANK), node("b", {}), ["a-data"]), "take a");
+});
+
+// Breaks when a group that is renamed while two disks lag behind never starts again.
+Deno.test("a new group whose volumes have their data on different nodes begins with a resync", () => {
+  const outdated = { disk: "Outdated" } as const;
+  const b = node("b", {});
+  const lagging = { ...b, replicas: { ...b.replicas, data: healthOf("b-data", outdated) } };
+  assert.equal(says(node("a", outdated), b, null), "wait b");
+  assert.equal(says(node("a", outdated), lagging, null), "take a");
+  assert.match(says(node("a", { disk: "Diskless" }), { ...lagging, standby: true }, null), /^wait/);
 });
 
 // Breaks when a blank replica overwrites data, or two groups serve one volume.

@@ -24,7 +24,12 @@ import type { GroupFacts, NodeFacts, OwnershipInput } from "./input.ts";
 import { ownerLives } from "./record_volumes.ts";
 import { leaveBattery } from "./battery.ts";
 import { reachableReplica } from "./replica_eligibility.ts";
-import { decideAsResyncSource, type ResyncPlan, resyncPlans } from "./resync_first.ts";
+import {
+  decideAsResyncSource,
+  type ResyncPlan,
+  resyncPlans,
+  takeForResync,
+} from "./resync_first.ts";
 import { followStop, staysStopped } from "./stopped.ts";
 import { FLAWLESS, requiresPrimary, scoreOf } from "../../config/constraints/check_results.ts";
 import { isInstance } from "../../config/constraints/instances.ts";
@@ -377,18 +382,7 @@ function takeDecision(
     const why: Reason = { rule: "take", text: `${from}, so ${self} ${does}`, known };
     return { action: "take", to: self, why };
   }
-  const [why, rest] = Object.keys(part.leaves).length > 0
-    ? ["No node has the newest data of all volumes", ", which has the other volumes,"]
-    : [`Only ${self} has the newest data, but it ${against}`, ","];
-  const text =
-    `${why}. ${self} is resyncing ${part.volumes.join(", ")} to ${part.target}${rest} and ` +
-    `${part.target} will then run the group. ${from}`;
-  return {
-    action: "take",
-    to: self,
-    leaves: part.leaves,
-    why: { rule: "resync-first", text, known: { ...known, for: part.target } },
-  };
+  return takeForResync(part, against, from, known);
 }
 
 /**

@@ -5,13 +5,19 @@
  * A replica with data has priority over blank replicas. The cluster never chooses between replicas
  * of different generations, unless one descends from the other. The record lists only the new owner
  * as up to date, which is the simplest safe start. The other replicas join through a resync, which
- * copies nothing where both replicas read as zeroes.
+ * copies nothing where both replicas read as zeroes. If two nodes each have the data of only some
+ * volumes, one of them first takes the group for a resync.
  */
 import type { Decision } from "../../protocol/decision.ts";
+import type { GroupRecord } from "../../protocol/messages.ts";
 import { explainNoCandidate, rankCandidates } from "./candidates.ts";
 import { wait } from "./decision.ts";
 import type { OwnershipInput } from "./input.ts";
 import { holdersOf, missingReplica } from "./gained_volume.ts";
+import { type ResyncPlan, resyncPlans, takeForResync } from "./resync_first.ts";
+
+/** A record that names no volume, so that the replicas alone show which node has the data. */
+const NO_RECORD: GroupRecord = { version: 0, epoch: 0, owner: null, volumes: {} };
 
 /** Decides whether this node proposes the first record of the group. */
 export function firstTake(input: OwnershipInput): Decision {
@@ -47,14 +53,21 @@ export function firstTake(input: OwnershipInput): Decision {
     }
     able = able.filter(found.holds);
   }
-  const first = able[0];
-  if (first === undefined) {
+  const plans = able.length > 0 ? [] : resyncPlans(input, NO_RECORD, ranked.map(({ node }) => node))
+    .filter(({ volumes }) => volumes.length < input.volumes.length);
+  const takers = [...able, ...plans.map(({ source }) => source)];
+  if (takers.length === 0) {
     const { text, ...advice } = ranked.every(({ against }) => against !== null)
       ? explainNoCandidate(input, ranked)
       : { text: "No node that can run the group has the data of all its volumes" };
     return { ...wait("no-candidate", text), ...advice };
   }
-  const rank = able.indexOf(input.self.node);
+  return waitForTurn(input, takers) ?? take(input, takers, plans);
+}
+
+/** Returns null if this node may take the group now. */
+function waitForTurn(input: OwnershipInput, takers: readonly string[]): Decision | null {
+  const [first, rank] = [takers[0]!, takers.indexOf(input.self.node)];
   if (rank < 0) {
     return { ...wait("other-takes", `${first} is expected to start the group`), to: first };
   }
@@ -71,13 +84,17 @@ export function firstTake(input: OwnershipInput): Decision {
     const waits = wait("after-you", `Waiting for ${first}, which has priority, to start the group`);
     return { ...waits, to: first, waitsFor: first };
   }
-  return {
-    action: "take",
-    to: input.self.node,
-    why: {
-      rule: "first-take",
-      text: `${input.self.node} is starting the group for the first time`,
-      known: { candidates: able.join(" ") },
-    },
-  };
+  return null;
+}
+
+function take(
+  { self: { node } }: OwnershipInput,
+  takers: readonly string[],
+  plans: readonly ResyncPlan[],
+): Decision {
+  const known = { candidates: takers.join(" ") };
+  const plan = plans.find(({ source }) => source === node);
+  if (plan !== undefined) return takeForResync(plan, null, "The group has not run before", known);
+  const text = `${node} is starting the group for the first time`;
+  return { action: "take", to: node, why: { rule: "first-take", text, known } };
 }

@@ -11,7 +11,7 @@
  * member of the set. A newly added volume whose data the other node holds is left out of the
  * record.
  */
-import type { Decision } from "../../protocol/decision.ts";
+import type { Decision, Reason } from "../../protocol/decision.ts";
 import type { GroupRecord } from "../../protocol/messages.ts";
 import { factsOf, ineligibilityReason, nodeIneligibility } from "./candidates.ts";
 import { none, release } from "./decision.ts";
@@ -65,6 +65,26 @@ export function resyncPlans(
     const leaves = Object.fromEntries(left.map((name) => [name, target.replicas[name]!.replicaId]));
     return [{ source: source.node, volumes, target: target.node, leaves }];
   });
+}
+
+/** The take by the source of a plan. `from` is a sentence about the former state of the group. */
+export function takeForResync(
+  { source, volumes, target, leaves }: ResyncPlan,
+  against: string | null,
+  from: string,
+  known: Reason["known"] = {},
+): Decision {
+  const [why, rest] = Object.keys(leaves).length > 0
+    ? ["No node has the newest data of all volumes", ", which has the other volumes,"]
+    : [`Only ${source} has the newest data, but it ${against}`, ","];
+  const text = `${why}. ${source} is resyncing ${volumes.join(", ")} to ${target}${rest} and ` +
+    `${target} will then run the group. ${from}`;
+  return {
+    action: "take",
+    to: source,
+    leaves,
+    why: { rule: "resync-first", text, known: { ...known, for: target } },
+  };
 }
 
 /**
