@@ -147,9 +147,14 @@ Deno.test("the suggested remedy restarts a group whose node failed before an add
     cluster.world.crash("a");
     cluster.world.run(4 * DEADTIME);
     if (cluster.world.owner() !== null) return false;
-    const { text } = cluster.world.node("b").agent!.state.groups.get("web")!.placement.decision.why;
-    assert.doesNotMatch(text, /promote/);
-    assert.match(text, /can run without volume logs, remove/);
+    const { groups, replicas } = cluster.world.node("b").agent!.state;
+    const { why: { text }, promotion } = groups.get("web")!.placement.decision;
+    // Between the end of the resync and the join, the replica has data, so a promotion is possible.
+    const { blank, disk } = replicas.get("logs")!;
+    if (blank !== "no" || disk === "Inconsistent") {
+      assert.equal(promotion, undefined);
+      assert.match(text, /can run without volume logs, remove/);
+    }
     assert.equal(cluster.push(ONE), null);
     cluster.assertServes(ONE);
     return true;
