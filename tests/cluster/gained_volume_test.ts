@@ -1,7 +1,8 @@
 /** Tests which node may take an existing group after a volume has been added to it. */
 import assert from "node:assert/strict";
+import { eligibleNodes } from "../../src/cluster/groups/placement/group_location.ts";
 import { decide } from "../../src/cluster/ownership/decide.ts";
-import type { NodeFacts } from "../../src/cluster/ownership/input.ts";
+import type { NodeFacts, OwnershipInput } from "../../src/cluster/ownership/input.ts";
 import type { ReplicaHealth } from "../../src/protocol/messages.ts";
 import { makeConfig } from "./configs.ts";
 import { factsAbout, GENERATION, healthOf, STABLE } from "./decisions.ts";
@@ -18,25 +19,24 @@ function node(name: string, logs: Partial<ReplicaHealth>, change: Partial<NodeFa
 }
 
 /**
- * Returns the decision of node a about the released group, whose record names only the volume
- * `data`. Without `upToDate`, the group has no record.
+ * What node a knows about the released group, whose record names only the volume `data`. Without
+ * `upToDate`, the group has no record.
  */
-function says(a: NodeFacts, b: NodeFacts, upToDate: string[] | null = ["a-data", "b-data"]) {
-  const { action, to, why } = decide({
+function inputOf(a: NodeFacts, b: NodeFacts, upToDate: string[] | null): OwnershipInput {
+  const volumes = upToDate && { data: { generation: GENERATION, upToDate } };
+  return {
     ...STABLE,
     group: GROUP!,
     volumes: [DATA!, { ...DATA!, name: "logs" }],
     self: { node: "a", incarnation: 1 },
     nodes: [a, b, factsAbout("w", { replicas: {}, sameConfig: upToDate === null })],
-    record: upToDate &&
-      {
-        version: 9,
-        epoch: 3,
-        owner: null,
-        volumes: { data: { generation: GENERATION, upToDate } },
-      },
+    record: volumes && { version: 9, epoch: 3, owner: null, volumes },
     waitedFor: 60_000,
-  });
+  };
+}
+
+function says(a: NodeFacts, b: NodeFacts, upToDate: string[] | null = ["a-data", "b-data"]) {
+  const { action, to, why } = decide(inputOf(a, b, upToDate));
   return `${action} ${to ?? why.text}`;
 }
 
@@ -57,6 +57,8 @@ Deno.test("a new group whose volumes have their data on different nodes begins w
   const lagging = { ...b, replicas: { ...b.replicas, data: healthOf("b-data", outdated) } };
   assert.equal(says(node("a", outdated), b, null), "wait b");
   assert.equal(says(node("a", outdated), lagging, null), "take a");
+  // Otherwise, constraints would move healthy groups to make room for one that cannot run there.
+  assert.deepEqual(eligibleNodes(inputOf(node("a", outdated), lagging, null)), []);
   assert.match(says(node("a", { disk: "Diskless" }), { ...lagging, standby: true }, null), /^wait/);
 });
 

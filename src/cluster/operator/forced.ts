@@ -316,12 +316,12 @@ function promotionRefusal(state: ReadonlyState, group: ReadonlyGroup): string | 
       asking?.replicas[volume]?.disk === "Diskless"
     );
     if (asking && asking.asks[name] === record.epoch && !isDiskless) {
-      if (holdsAll(own, record)) {
+      if (holdsAll(own, record, group.volumes)) {
         return `${owner.node} is online and running group ${name}. To move the group, run ` +
           `"bascule move ${name}"`;
       }
       // In standby mode, the owner would take the lease again to resync its volumes.
-      const what = holdsAll(asking.replicas, record)
+      const what = holdsAll(asking.replicas, record, group.volumes)
         ? `is online and running group ${name}`
         : `holds the lease of group ${name} to resync some of its volumes`;
       return `${owner.node} ${what}. Run "systemctl stop bascule" on ${owner.node} first`;
@@ -330,9 +330,13 @@ function promotionRefusal(state: ReadonlyState, group: ReadonlyGroup): string | 
   return null;
 }
 
-/** Whether a node's replicas are in sync for all volumes of the record. */
-function holdsAll(replicas: Heartbeat["replicas"], record: GroupRecord): boolean {
-  return Object.entries(record.volumes).every(([volume, { upToDate }]) =>
-    upToDate.includes(replicas[volume]?.replicaId ?? "")
+/** Whether a node's replicas are in sync for all of these volumes. */
+function holdsAll(
+  replicas: Heartbeat["replicas"],
+  record: GroupRecord,
+  volumes: readonly { readonly name: string }[],
+): boolean {
+  return volumes.every(({ name }) =>
+    record.volumes[name]?.upToDate.includes(replicas[name]?.replicaId ?? "")
   );
 }

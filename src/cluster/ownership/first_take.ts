@@ -94,7 +94,7 @@ function take(
 ): Decision {
   const known = { candidates: takers.join(" ") };
   const plan = plans.find(({ source }) => source === node);
-  if (plan !== undefined) return takeForResync(plan, null, "The group has not run before", known);
+  if (plan !== undefined) return takeForResync(plan, null, "The group has no earlier state", known);
   const text = `${node} is starting the group for the first time`;
   return { action: "take", to: node, why: { rule: "first-take", text, known } };
 }

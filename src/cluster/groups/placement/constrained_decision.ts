@@ -51,11 +51,8 @@ function asCandidate(state: ClusterState, group: Group, input: OwnershipInput): 
   const decision = decide(tied);
   if (decision.to === undefined) endWaitForEarlier(group);
   // An ineligible node takes the group only for a resync, which need not wait for other groups.
-  if (
-    decision.to === undefined || ineligibilityReason(tied, factsOf(tied, decision.to)!) !== null
-  ) {
-    return decision;
-  }
+  if (decision.to === undefined || decision.leaves !== undefined) return decision;
+  if (ineligibilityReason(tied, factsOf(tied, decision.to)!) !== null) return decision;
   return awaitRoom(state, group, decision.to) ?? awaitEarlier(state, group, decision.to) ??
     decision;
 }

@@ -98,9 +98,11 @@ export function eligibleNodes(input: OwnershipInput): string[] {
     .map(({ node }) => node);
   if (input.record !== null) return able;
   const patient = { ...input, booting: false, waitedFor: Infinity };
-  return able.filter((node) =>
-    firstTake({ ...patient, self: { node, incarnation: 0 } }).action === "take"
-  );
+  return able.filter((node) => {
+    const { action, leaves } = firstTake({ ...patient, self: { node, incarnation: 0 } });
+    // The source of a resync cannot run the group.
+    return action === "take" && leaves === undefined;
+  });
 }
 
 /** Looks up groups by name, skipping unknown names. */
