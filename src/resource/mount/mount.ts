@@ -387,7 +387,7 @@ export class MountKind implements ResourceKind {
   }
 
   /**
-   * Returns whether the kernel has completed a lazy unmount. A supervisor can start users faster than
+   * Returns whether the kernel has completed a lazy unmount cleanly. A supervisor can start users faster than
    * they are killed, but no new one can enter a file system that has no path.
    */
   async #endLastUsers(signal: AbortSignal): Promise<boolean> {
@@ -398,7 +398,8 @@ export class MountKind implements ResourceKind {
       await pause(RETRY, signal);
     }
     this.#taken = false;
-    return true;
+    // A device that was disconnected meanwhile is released without its last writes.
+    return this.#context.leaseHolds?.() !== false;
   }
 
   /**
