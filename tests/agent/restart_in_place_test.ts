@@ -32,8 +32,8 @@ Deno.test("an NBD client that is connected for a moment does not prevent a resta
   assert.match(await refusal([1]), /not restarted: no hold\. .*"systemctl restart bascule"/);
 });
 
-Deno.test("a refused restart does not advise a full restart that would cause an outage", async () => {
+Deno.test("a refused restart says that a full restart would cause an outage", async () => {
   const text = await refusal([], [{ group: "web", reason: "no quorum" }]);
-  assert.match(text, /Do not stop the agent now either, because group web would be left/);
-  assert.doesNotMatch(text, /systemctl/);
+  assert.match(text, /With a full restart, group web would be left without a node/);
+  assert.doesNotMatch(text, /with a switchover/);
 });

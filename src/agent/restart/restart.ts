@@ -64,8 +64,9 @@ export async function restartInPlace(
   const tested = configFileObstacle(parts) ?? await testProgram(parts);
   if (typeof tested === "string") return `the agent was not restarted: ${tested}`;
   const clients = disconnect ? null : await lastingClients(parts);
-  const wrong = protocolMismatch(knownCluster(parts.state), tested.protocols) ??
-    storeObstacle(parts);
+  // The file is read again, because the tests above can take seconds.
+  const wrong = configFileObstacle(parts) ?? storeObstacle(parts) ??
+    protocolMismatch(knownCluster(parts.state), tested.protocols);
   if (wrong !== null) return `the agent was not restarted: ${wrong}`;
   if (parts.volumes.snapshots.isBusy) {
     return "the agent was not restarted, because a snapshot is being taken. Try again";
@@ -81,10 +82,11 @@ export async function restartInPlace(
   return null;
 }
 
-/** Advises a full restart only if it is harmless, because it may remove the very vote that is needed. */
+/** A full restart can be harmful too, for example because it removes the very vote that is needed. */
 function alternative(outages: readonly Outage[]): string {
   return outages.length > 0
-    ? `Do not stop the agent now either, because ${outageText(outages)}`
+    ? `With a full restart, ${outageText(outages)}. Remove the cause and repeat the command. To ` +
+      'accept the outage, run "systemctl restart bascule"'
     : 'To restart with a switchover instead, run "bascule move" first, or run ' +
       '"systemctl restart bascule"';
 }
