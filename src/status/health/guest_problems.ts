@@ -21,7 +21,7 @@ export function guestProblems(survey: Survey, group: GroupStatus): Problem[] {
 function atRisk({ name, node, detail, cause, values: [id] = [] }: Report): Problem {
   const ofDisks = [
     remedy(
-      "After an external libvirt snapshot, merge the overlay while the guest runs",
+      "After an external libvirt snapshot, merge the overlay, which suspends the guest briefly",
       manual(node, 'Run "virsh blockcommit DOMAIN DISK --active --wait"'),
       // QEMU 7.2 fails an assertion if a write of the guest is in flight during the pivot.
       manual(
