@@ -13,10 +13,11 @@ export async function connectTo(
 ): Promise<Deno.TcpConn> {
   const addresses = await unlessAborted(resolver.addresses(host), signal);
   const done = new AbortController();
-  const options = { port, signal: AbortSignal.any([signal, done.signal]) };
+  const options = { port, signal: withoutThrow(AbortSignal.any([signal, done.signal])) };
   const attempts: Promise<void>[] = [];
   let [first, failure]: [Deno.TcpConn?, unknown?] = [];
   for (const hostname of addresses) {
+    if (options.signal.aborted) break;
     const attempt = Deno.connect({ hostname, ...options }).then((connection) => {
       if (first !== undefined) return connection.close();
       first = connection;
@@ -24,9 +25,17 @@ export async function connectTo(
     }, (error) => void (failure ??= error));
     attempts.push(attempt);
     await waitAtMost(ATTEMPT_DELAY_MS, attempt);
-    if (options.signal.aborted) break;
   }
   await Promise.all(attempts);
-  if (first === undefined) throw failure;
-  return first;
+  if (first !== undefined) return first;
+  signal.throwIfAborted();
+  throw failure;
+}
+
+/**
+ * If its signal is aborted just after the connection is established, `Deno.connect` throws through
+ * this method and never closes the descriptor. Without the method, it returns the connection.
+ */
+function withoutThrow(signal: AbortSignal): AbortSignal {
+  return Object.assign(signal, { throwIfAborted: () => {} });
 }
