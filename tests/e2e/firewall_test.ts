@@ -114,7 +114,15 @@ e2eTest(
       const [, ...waiting] = await hold(scene, beta, 20, [LINK_LOCAL, ...WAYS]);
       await alpha.powerCut();
       await allPrint(scene, waiting, "all reset");
+      // Breaks when a port that has been used again is still tickled, which can hit a handshake.
+      await finish(scene, clients(scene, "churn", 20));
+      await scene.shell(
+        "client",
+        `nft 'table inet seen { chain in { type filter hook prerouting priority -300
+        tcp dport < ${LINK_LOCAL[0]} tcp flags syn,ack / syn,ack tcp sequence 0 counter; }; }'`,
+      );
       await churnThroughRounds(scene, beta, 20);
+      assert.match(await scene.shell("client", "nft list table inet seen"), /counter packets 0 /);
       const failures = (await beta.status())!.connections!.failures!;
       const reason = failures.find(({ step }) => step === "notify")?.reason ?? "";
       assert.match(reason, /nf_conntrack_tcp_loose is 0.*link-local/);

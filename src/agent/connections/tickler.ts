@@ -8,7 +8,12 @@ import {
 } from "../../base/connection_key.ts";
 import { errorMessage } from "../../base/errors.ts";
 import { formatIp } from "../../base/ip.ts";
-import { hasTrackedConnections, isTrackingStrict, tracksFamilyOf } from "../../os/net/conntrack.ts";
+import {
+  hasTrackedConnections,
+  isTrackingStrict,
+  trackedAmong,
+  tracksFamilyOf,
+} from "../../os/net/conntrack.ts";
 import { listAddresses } from "../../os/net/netlink.ts";
 import { withoutSockets } from "../../os/net/tcp_sockets.ts";
 import { sendTickleAcks, TICKLE_BATCH } from "../../os/net/tickle_ack.ts";
@@ -40,6 +45,8 @@ interface Series {
   readonly filter: FilterUse;
   /** The connections that the filter has received. */
   readonly filtered: Set<ConnectionKey>;
+  /** The connections whose clients have reached this node from the same port since the first round. */
+  readonly reused: Set<ConnectionKey>;
 }
 
 /** Runs the rounds of all addresses. Only one round sends at a time. */
@@ -81,12 +88,12 @@ export class Tickler {
       this.#waiting.delete(key);
     }
     await using filter = this.#filters.use(address);
-    const series: Series = { address, filter, filtered: new Set() };
+    const series: Series = { address, filter, filtered: new Set(), reused: new Set() };
     for await (const { pause: delay, connections: due } of roundsFor([...connections])) {
       if (delay > 0) await pause(delay, signal);
       if (signal.aborted) return;
       const began = performance.now();
-      const round = this.#sending.then(() => this.#round(series, due));
+      const round = this.#sending.then(() => this.#round(series, due, delay === 0));
       this.#sending = round.catch(() => {});
       const sent = await round;
       if (delay === 0 && sent > 0) this.#ports.sent(address, sent);
@@ -95,8 +102,12 @@ export class Tickler {
     await pause(LAST_ANSWERS, signal);
   }
 
-  async #round(series: Series, connections: readonly ConnectionKey[]): Promise<number> {
-    const { address } = series;
+  async #round(
+    series: Series,
+    connections: readonly ConnectionKey[],
+    isFirst: boolean,
+  ): Promise<number> {
+    const { address, reused } = series;
     const places = listAddresses(address).map(({ interfaceIndex }) => interfaceIndex);
     if (places.length === 0) return 0;
     // Only a link-local address needs its interface, and several interfaces may have the same one.
@@ -113,6 +124,10 @@ export class Tickler {
     for (const part of split(connections, PART)) {
       if (isTracked) await this.#expectAnswers(series, part.filter(hasEnded), places, isStrict);
       await this.#forEachLost(address, part, places, (batch) => {
+        // A tickle that meets a handshake can derail the firewalls on its way, so a port that is in
+        // use again gets no further one. In the first round, an entry may be that of an old connection.
+        if (isTracked && !isFirst) { for (const key of trackedAmong(batch)) reused.add(key); }
+        batch = batch.filter((key) => !reused.has(key));
         const send = (index: number) => sendTickleAcks(`${address}%${index}`, batch, hasEnded);
         if (sources.filter(send).length > 0) sent += batch.length;
       });

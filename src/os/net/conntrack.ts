@@ -3,12 +3,26 @@
  * port of a container. They have no socket in this network namespace. The constants are from
  * linux/netfilter/nfnetlink_conntrack.h.
  */
-import { type ConnectionKey, KEY_FLAGS, keyAt } from "../../base/connection_key.ts";
-import { findAttribute, visitDump } from "./netlink_bulk.ts";
-import { NETLINK } from "./netlink_socket.ts";
+import {
+  type ConnectionKey,
+  isTranslated,
+  KEY_FLAGS,
+  keyAt,
+  localAddressOf,
+  remoteAddressOf,
+  writeWords,
+} from "../../base/connection_key.ts";
+import { closeQuietly } from "../libc.ts";
+import { findAttribute, queryBatch, visitDump } from "./netlink_bulk.ts";
+import { encodeMessage, nest, NLM_F, NLMSG, readU32, u32 } from "./netlink_message.ts";
+import { NETLINK, openNetlink } from "./netlink_socket.ts";
 
 const IPCTNL_MSG_CT_GET = 0x101;
-const CTA = { STATUS: 3, STATUS_MASK: 26 } as const;
+const CTA = { TUPLE_ORIG: 1, STATUS: 3, STATUS_MASK: 26 } as const;
+const NLA_F_NESTED = 0x8000;
+const IPPROTO_TCP = 6;
+/** The offsets in a netlink message of its type, its sequence number and its attributes. */
+const MESSAGE = { type: 4, sequence: 8, attributes: 20 } as const;
 const IPS_DST_NAT = 0x20;
 const AF_INET = 2;
 const AF_INET6 = 10;
@@ -42,6 +56,58 @@ export async function tracksFamilyOf(address: string): Promise<boolean> {
   };
   await visitDump(request, () => isFound = true, () => isFound);
   return isFound;
+}
+
+/** Returns the connections of one IP version that netfilter tracks in any state, even a closed one. */
+export function trackedAmong(connections: readonly ConnectionKey[]): ConnectionKey[] {
+  if (connections.length === 0) return [];
+  const what = "look up tracked connections";
+  const fd = openNetlink(NETLINK.NETFILTER, what);
+  try {
+    const tracked: ConnectionKey[] = [];
+    queryBatch(fd, lookups(connections), what, (reply) => {
+      if ((readU32(reply, MESSAGE.type) & 0xffff) === NLMSG.ERROR) return;
+      tracked.push(connections[readU32(reply, MESSAGE.sequence)]!);
+    });
+    return tracked;
+  } finally {
+    closeQuietly(fd);
+  }
+}
+
+/** Encodes one request for each connection, with its index as the sequence number. */
+function lookups(connections: readonly ConnectionKey[]): Uint8Array<ArrayBuffer> {
+  const family = localAddressOf(connections[0]!).length === 2 ? 4 : 6;
+  const [address, port] = [new Uint8Array(family === 4 ? 4 : 16), new Uint8Array(2)];
+  const tuple = nest([
+    [
+      NLA_F_NESTED | 1,
+      nest([[PATH.source[family][2], address], [PATH.destination[family][2], address]]),
+    ],
+    [NLA_F_NESTED | 2, nest([[1, Uint8Array.of(IPPROTO_TCP)], [2, port], [3, port]])],
+  ]);
+  const fixed = Uint8Array.of(family === 4 ? AF_INET : AF_INET6, 0, 0, 0);
+  const request = encodeMessage(IPCTNL_MSG_CT_GET, NLM_F.REQUEST, 0, fixed, [
+    [NLA_F_NESTED | CTA.TUPLE_ORIG, tuple],
+  ]);
+  const places = [
+    PATH.source[family],
+    PATH.sourcePort,
+    PATH.destination[family],
+    PATH.destinationPort,
+  ]
+    .map((path) => findAttribute(request, MESSAGE.attributes, request.length, path));
+  const requests = new Uint8Array(connections.length * request.length);
+  connections.forEach((key, n) => {
+    const at = n * request.length;
+    requests.set(request, at);
+    requests.set(u32(n), at + MESSAGE.sequence);
+    const [server, client] = [[localAddressOf(key), key[1]!], [remoteAddressOf(key), key[2]!]];
+    // The kernel finds either direction. A socket behind a translation matches only that of replies.
+    const fields = isTranslated(key) ? [...client, ...server] : [...server, ...client];
+    fields.forEach((words, index) => writeWords(requests, at + places[index]!, words));
+  });
+  return requests;
 }
 
 /** Whether a segment is invalid unless netfilter has seen the beginning of its connection. */
