@@ -8,6 +8,7 @@ import type { GroupRecord, LogEvent } from "../../protocol/messages.ts";
 import type { GroupConfig } from "../../config/types.ts";
 import type { Member, ResourceKind } from "../kind.ts";
 import { contextOf, createResource, forRunner } from "./resource.ts";
+import { enqueue } from "./event_queue.ts";
 import { Runner } from "./runner.ts";
 import {
   type ResourceStatus,
@@ -330,7 +331,7 @@ export class GroupRunner {
       const resources = this.#config.resources.flatMap((one, at) => runsPrograms(one) ? [at] : []);
       this.#queue.push({ type: "lost", resources });
     }
-    this.#queue.push(event);
+    enqueue(this.#queue, event);
     if (this.#handling) return;
     this.#handling = true;
     try {

@@ -10,6 +10,7 @@ import { serviceDigests } from "../../protocol/layout.ts";
 import type { GroupRecord } from "../../protocol/messages.ts";
 import { firstChanged, keptResources } from "../../config/changes/resource_changes.ts";
 import type { GroupConfig } from "../../config/types.ts";
+import { enqueue } from "../../resource/runner/event_queue.ts";
 import { Runner } from "../../resource/runner/runner.ts";
 import {
   type Action,
@@ -310,7 +311,7 @@ export class GroupShell {
 
   #feed(event: RunnerEvent): void {
     if (this.#closed && event.type !== "suspend") return;
-    this.#queue.push(event);
+    enqueue(this.#queue, event);
     if (this.#taking) return;
     this.#taking = true;
     for (let next = this.#queue.shift(); next; next = this.#queue.shift()) {

@@ -1,0 +1,12 @@
+/** The events that reach a runner's shell while it is carrying out the effects of an earlier one. */
+import type { RunnerEvent } from "./runner_types.ts";
+
+/**
+ * Appends an event. A replacement supersedes one that is still waiting, because the shell keeps only
+ * the resources of the newest.
+ */
+export function enqueue(queue: RunnerEvent[], event: RunnerEvent): void {
+  const older = event.type === "replace" ? queue.findIndex(({ type }) => type === "replace") : -1;
+  if (older >= 0) queue.splice(older, 1);
+  queue.push(event);
+}
