@@ -1,5 +1,6 @@
 /** The events that reach a runner's shell while it is carrying out the effects of an earlier one. */
-import type { RunnerEvent } from "./runner_types.ts";
+import type { Runner } from "./runner.ts";
+import type { RunnerEffect, RunnerEvent } from "./runner_types.ts";
 
 /**
  * Appends an event. A replacement supersedes one that is still waiting, because the shell keeps only
@@ -9,4 +10,15 @@ export function enqueue(queue: RunnerEvent[], event: RunnerEvent): void {
   const older = event.type === "replace" ? queue.findIndex(({ type }) => type === "replace") : -1;
   if (older >= 0) queue.splice(older, 1);
   queue.push(event);
+}
+
+/** Yields the effects of all events in order, including those that are appended meanwhile. */
+export function* drain(
+  queue: RunnerEvent[],
+  runner: Runner,
+  now: () => number,
+): Generator<RunnerEffect> {
+  for (let next = queue.shift(); next !== undefined; next = queue.shift()) {
+    yield* runner.step(now(), next);
+  }
 }

@@ -8,7 +8,7 @@ import type { GroupRecord, LogEvent } from "../../protocol/messages.ts";
 import type { GroupConfig } from "../../config/types.ts";
 import type { Member, ResourceKind } from "../kind.ts";
 import { contextOf, createResource, forRunner } from "./resource.ts";
-import { enqueue } from "./event_queue.ts";
+import { drain, enqueue } from "./event_queue.ts";
 import { Runner } from "./runner.ts";
 import {
   type ResourceStatus,
@@ -335,9 +335,7 @@ export class GroupRunner {
     if (this.#handling) return;
     this.#handling = true;
     try {
-      for (let next = this.#queue.shift(); next !== undefined; next = this.#queue.shift()) {
-        for (const effect of this.#runner.step(runningMs(), next)) this.#carryOut(effect);
-      }
+      for (const effect of drain(this.#queue, this.#runner, runningMs)) this.#carryOut(effect);
     } finally {
       this.#handling = false;
     }
