@@ -29,7 +29,7 @@ async function refusal(clients: number[], outages: Outage[] = []): Promise<strin
 
 // Breaks when the agent's own access to a volume makes it refuse the restart.
 Deno.test("an NBD client that is connected for a moment does not prevent a restart", async () => {
-  assert.match(await refusal([1]), /not restarted: no hold\. .*"systemctl restart bascule"/);
+  assert.match(await refusal([1, 1, 1]), /not restarted: no hold\. .*"systemctl restart bascule"/);
 });
 
 Deno.test("a refused restart says that a full restart would cause an outage", async () => {
