@@ -1,7 +1,7 @@
 /**
- * Lists the TCP connections whose destination netfilter translates, such as those to the published
- * port of a container. They have no socket in this network namespace. The constants are from
- * linux/netfilter/nfnetlink_conntrack.h.
+ * Queries netfilter's connection tracking. It alone knows the connections whose destination is
+ * translated, such as those to the published port of a container, because they have no socket in this
+ * network namespace. The constants are from linux/netfilter/nfnetlink_conntrack.h.
  */
 import {
   type ConnectionKey,
