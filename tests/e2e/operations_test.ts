@@ -126,13 +126,15 @@ e2eTest(
         /cluster\.name .*cannot work together; .*stop the agents on all nodes/,
       );
 
+      const key = `${cluster.key}.moved`;
+      Deno.copyFileSync(cluster.key, key);
       cluster.reconfigure(
         ['name = "other"', 'name = "e2e"'],
         ["86400", "86399"],
-        ["[cluster]", "[cluster]\nrealtime = false"],
+        [cluster.key, key],
       );
       const told = await say(alpha, "config", "push");
-      assert.match(told, /cluster\.realtime .*\(requires an agent restart\)/);
+      assert.match(told, /cluster\.key_file .*\(requires an agent restart\)/);
       assert.match(told, /An agent restart is required .*: alpha, beta, witness\./);
       for (const node of [beta, witness, alpha]) {
         assert.equal(await node.stop(), 0);
