@@ -114,7 +114,7 @@ long(siteTest)("changes of systemd and of the host name become problems", async 
     "bascule.service is not enabled",
     "app.service is enabled",
     "changed to other",
-    "was deleted",
+    "has no effect",
   ];
   for (const text of texts) await until(text);
   const { stderr } = await admin.site.run("node2", "bascule check --host --node node2");
