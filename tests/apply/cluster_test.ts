@@ -11,6 +11,7 @@ import {
   stepsOf,
   UNINSTALL,
   WAL,
+  WITHOUT_REAL_TIME,
 } from "./site.ts";
 
 siteTest("apply sets up a cluster, changes it, and undoes a change that fails", async (admin) => {
@@ -157,7 +158,7 @@ long(siteTest)("a restored group keeps no trace of the failures of the edit", as
 
 long(siteTest)("apply restarts agents for a change that needs it", async (admin) => {
   const pids = await setUp(admin);
-  await admin.edit("/^deadtime/a realtime = false");
+  await admin.edit(WITHOUT_REAL_TIME);
   const restarts = stepsOf(await admin.apply("applied")).filter((it) => it.includes("restart"));
   assert.equal(restarts.at(-1), "node1 restart-agent");
   assert.equal(await admin.pids(), pids);
