@@ -195,6 +195,21 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     assert.equal(await activeState("web.service"), "inactive");
   },
 
+  async "an instance that a generator links starts at boot only with its umbrella unit"() {
+    // Breaks when Debian's Postfix is refused under both of its names.
+    const install = ["[Install]", "WantedBy=multi-user.target"];
+    unit("mta.service", ["Type=oneshot", "ExecStart=/bin/true", ...install]);
+    const mta = unit("mta@.service", ["ExecStart=/bin/sleep 1000", "[Unit]", "PartOf=mta.service"]);
+    Deno.writeTextFileSync("/etc/systemd/system/mta@.service", install.join("\n"), {
+      append: true,
+    });
+    await systemctl("add-wants", "--runtime", "mta.service", mta.config.unit);
+    assert.equal((await showUnit(mta.config.unit, never())).UnitFileState, "enabled-runtime");
+    assert.deepEqual(await findingsOf(mta.config), []);
+    await systemctl("enable", "mta.service");
+    assert.match((await findingsOf(mta.config)).join(), /Run "systemctl disable mta\.service"$/);
+  },
+
   async "the stop of a wrapper unit waits until its parts have stopped"() {
     // This imitates Debian's postgresql.service, where systemctl stop waits only for the empty
     // wrapper unit.

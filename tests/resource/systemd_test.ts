@@ -12,6 +12,7 @@ scenario("a forced stop kills a hung unit despite Restart= and a hanging ExecSto
 scenario("a missing, masked or enabled unit is reported");
 scenario("the cleanup stops a unit that is running before its group has started");
 scenario("the cleanup cancels a start that the boot has queued");
+scenario("an instance that a generator links starts at boot only with its umbrella unit");
 scenario("the stop of a wrapper unit waits until its parts have stopped");
 scenario("check reports an alias that would disappear when its unit is disabled");
 scenario("check reports the runlevel links of a unit generated from an init script");

@@ -41,6 +41,7 @@ import {
 import { idleContext, refusalOf } from "./prerequisites.ts";
 import { findProgram } from "../process/program.ts";
 import { interfacesConfiguredWith } from "../service_address.ts";
+import { bootStarters } from "../systemd/boot_starters.ts";
 import { showUnit, unitsIn, whyNoUnit } from "../systemd/systemctl.ts";
 import { mayBringAnything } from "../preflight.ts";
 import { missingPrograms } from "../process/program_needs.ts";
@@ -277,7 +278,8 @@ export async function unitFindings(
   disables: readonly string[] = [],
 ): Promise<string[]> {
   const show = (name: string) => withTimeout(TIMEOUT_MS, (signal) => showUnit(name, signal));
-  const { Id, LoadState, UnitFileState, ExecStart, ConsistsOf, TriggeredBy } = await show(unit);
+  const state = await show(unit);
+  const { Id, LoadState, UnitFileState, ExecStart, ConsistsOf, TriggeredBy } = state;
   const why = whyNoUnit(unit, LoadState);
   if (why !== null) return [why];
   const findings: string[] = [];
@@ -290,10 +292,14 @@ export async function unitFindings(
   if (UnitFileState === "generated") {
     // The unit was generated from an init script, so that script's runlevel links start it at boot.
     findings.push(...runlevelFindings(unit.replace(/\.service$/, "")));
-  } else if (UnitFileState.startsWith("enabled") && !disables.includes(Id)) {
+  }
+  for (const starter of await withTimeout(TIMEOUT_MS, (signal) => bootStarters(state, signal))) {
+    if (disables.includes(starter)) continue;
     findings.push(
-      `${unit} is enabled, so it starts at boot even while the group runs on another node. ` +
-        `Run "systemctl disable ${Id}"`,
+      `${starter === Id ? unit : starter} is enabled, so ${
+        starter === Id ? "it" : unit
+      } starts at ` +
+        `boot even while the group runs on another node. Run "systemctl disable ${starter}"`,
     );
   }
   for (const trigger of unitsIn(TriggeredBy)) {
