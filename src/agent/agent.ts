@@ -61,6 +61,7 @@ import type { AgentInit } from "./agent_init.ts";
 import { EndpointWatch } from "./endpoints/endpoint_watch.ts";
 import { hasDevice, stayResident } from "./residence.ts";
 import { Connections } from "./connections/connections.ts";
+import { shellPortsOf } from "./group_placement.ts";
 import { volumePortsOf } from "./group_volumes.ts";
 import { acceptFile } from "./file_change.ts";
 
@@ -311,8 +312,7 @@ export class Agent {
     return {
       ...volumePortsOf(() => this.#volumes, () => this.#shell.state),
       connections: (group, starter) => this.#connections.of(group, starter),
-      runsElsewhere: (group) => this.#shell.runsElsewhere(group),
-      work: (group, work) => this.#shell.recordWork(group, work),
+      ...shellPortsOf(() => this.#shell),
       selfFence: (group, left) =>
         selfFence(this.#init, this.#watchdog, this.#dispatch.bind(this), {
           group,

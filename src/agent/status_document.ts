@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { missesHangs } from "../config/constraints/hang_checks.ts";
 import meta from "../../deno.json" with { type: "json" };
 import {
   type ClusterView,
@@ -226,8 +227,8 @@ function groupStatus(
   const { action, to, why, promotion } = group.why;
   const here = groups.resources(name);
   const strays = groups.strays?.(name) ?? [];
-  const { resources: configured, ping } = config.groups.find((each) => each.name === name) ??
-    { resources: [], ping: [] };
+  const settings = config.groups.find((each) => each.name === name);
+  const { resources: configured = [], ping = [] } = settings ?? {};
   return {
     name,
     owner,
@@ -248,6 +249,7 @@ function groupStatus(
     ...(Object.keys(group.unready).length > 0 &&
       { unready: group.unready, unreadyCauses: group.unreadyCauses }),
     ...(promotion && { promotion }),
+    ...(settings && missesHangs(settings) && { missesHangs: true }),
     why: { action, ...(to !== undefined && { to }), ...why },
     candidates: candidates.map((candidate) => ({ ...candidate, of: ping.length })),
   };

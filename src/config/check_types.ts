@@ -34,7 +34,7 @@ export interface CommandCheck extends CheckBase {
   readonly user?: string;
 }
 
-/** Succeeds if a TCP connection is accepted, or an HTTP request gets a status from 200 to 299. */
+/** Succeeds if the request is served. HTTP needs a status from 200 to 299. */
 export interface UrlCheck extends CheckBase {
   readonly url: EndpointConfig;
   readonly timeout: number;

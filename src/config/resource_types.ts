@@ -1,4 +1,5 @@
 /** The types of a group's resources in a validated configuration. */
+import type { HealthConfig } from "./endpoint_types.ts";
 import type { O2cbConfig } from "./ocfs2_types.ts";
 import type { ProviderConfig } from "./provider_types.ts";
 
@@ -33,6 +34,8 @@ export interface ResourceBase {
   readonly fall?: number;
   /** Consecutive successful health checks after which it is running. Absent means 1. */
   readonly rise?: number;
+  /** The key `health`, except for the command of a `process`, which is part of its start. */
+  readonly healthCheck?: HealthConfig;
   /**
    * How often the resource may be restarted within `restartWindow` before the group fails on this
    * node.

@@ -10,7 +10,7 @@ import type { NotifyConfig } from "./notify_types.ts";
 import type { PowerConfig } from "./power_types.ts";
 import type { ResourceConfig } from "./resource_types.ts";
 import type { HookConfig } from "./hook_types.ts";
-import type { EndpointConfig } from "./endpoint_types.ts";
+import type { GroupEndpoint } from "./endpoint_types.ts";
 import type { RehearsalSettings } from "./rehearsal_types.ts";
 
 export type * from "./resource_types.ts";
@@ -454,7 +454,9 @@ export interface GroupConfig {
    * The ping targets that measure a node's connectivity. The default is the list in `[cluster]`.
    */
   readonly ping: readonly string[];
-  readonly endpoint?: EndpointConfig;
+  readonly endpoint?: GroupEndpoint;
+  /** The milliseconds between two requests. Absent for the default, which depends on the protocols. */
+  readonly endpointInterval?: number;
   /** Further paths, accounts and packages that the nodes compare. Absent, never empty. */
   readonly compare?: readonly string[];
   /** Patterns for those that differ on purpose. Absent, never empty. */

@@ -203,7 +203,8 @@ const TABLE = {
   "resource-unknown": planned(
     LIMITS.outage,
     "A health check cannot tell whether a resource runs, for example because systemd or libvirt " +
-      "does not answer, or it has failed repeatedly but fewer than `fall` times.",
+      "does not answer, or it has failed repeatedly but fewer than `fall` times. It also appears if " +
+      "`health` fails for a reason that a restart would not remove.",
   ),
   "resource-unstable": warning(
     "A resource was restarted after a failure at least 3 times in 24 hours on one node.",

@@ -175,6 +175,8 @@ export interface ResourceKind {
   monitor(signal: AbortSignal): Promise<Health>;
   /** The problems that a running resource has found outside its health checks. */
   caveat?(): Caveat;
+  /** Changes when something other than the agent has restarted the service, if that can be known. */
+  invocation?(): string;
   /**
    * Called before a forced stop of the group. Fails pending requests, so that dependent resources
    * do not block on this one.
@@ -230,6 +232,8 @@ export interface ResourceContext {
   readonly configured?: (id: string) => ResourceConfig | undefined;
   /** Whether another node reports that the whole group runs on it. */
   readonly runsElsewhere?: () => boolean;
+  /** Whether a failure of the group on this node would make another node serve its clients. */
+  readonly canFailOver?: () => boolean;
   /** A move waits for this preflight, so the result of an earlier one must not be reused. */
   readonly isBeforeMove?: boolean;
   /**
@@ -245,6 +249,8 @@ export interface ResourceContext {
   readonly storage?: Pick<Config, "volumes" | "paths">;
   /** The resources that the group starts before this one. */
   readonly before?: readonly ResourceConfig[];
+  /** The resources of other groups that always run on this node before the group starts. */
+  readonly providers?: () => readonly ResourceConfig[];
   /** The record that distinguishes the cluster's addresses from the machine's own. */
   readonly addresses?: AddressRecord;
   /** Whether the group's lease is currently valid. It is checked before an address is renewed. */
@@ -290,7 +296,10 @@ export function operationOutput({ log, output, printed, configured }: ResourceCo
 }
 
 /** The environment variables that tell a child process its node, group and resource. */
-export function childEnvironment(context: ResourceContext, id: string): Record<string, string> {
+export function childEnvironment(
+  context: Pick<ResourceContext, "node" | "group" | "epoch" | "instance" | "runtimeDir">,
+  id: string,
+): Record<string, string> {
   return {
     BASCULE_NODE: context.node,
     BASCULE_GROUP: context.group,

@@ -263,6 +263,8 @@ export interface GroupStatus {
   readonly name: string;
   /** Absent if the group has no `endpoint`. */
   readonly endpoint?: EndpointStatus;
+  /** Set if no health check or endpoint would notice that a service of the group hangs. */
+  readonly missesHangs?: true;
   /** The active node, or null if the group is released or its active node is unknown. */
   readonly owner: string | null;
   readonly state: GroupState;

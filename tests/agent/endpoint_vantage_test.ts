@@ -2,7 +2,8 @@
 import assert from "node:assert/strict";
 import { evidenceOf, vantageOf } from "../../src/agent/endpoints/vantage.ts";
 import { EndpointObserver } from "../../src/status/endpoints/observer.ts";
-import { LATE, ResultQueue, UNANSWERED } from "../../src/status/endpoints/result_queue.ts";
+import { LATE, UNANSWERED } from "../../src/base/request_failures.ts";
+import { ResultQueue } from "../../src/status/endpoints/result_queue.ts";
 import type { Shape } from "../cluster/configs.ts";
 import { MODES } from "../cluster/operator.ts";
 import { constrained, settled } from "../cluster/constraint_world.ts";

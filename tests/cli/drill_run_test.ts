@@ -184,7 +184,7 @@ drills("a drill reports that clients waited longer than the phases", async (agen
   assert.equal(code, 0);
   assert.match(
     out,
-    /Clients waited [\d.]+ s longer than these phases\. Set "health" for process:app/,
+    /Clients waited [\d.]+ s longer than these phases\. Set a "health" command for process:app/,
   );
 });
 

@@ -37,7 +37,8 @@ Deno.test("init proposes the port that a service opens on the virtual IP address
     ["redis-server", { "/etc/redis/redis.conf": "bind * -::*" }, 6379],
   ];
   for (const [services, files, port] of cases) {
-    assert.equal(proposed(services, files), `tcp://192.0.2.3:${port}`, services);
+    const scheme = /postgresql|redis/.exec(services)?.[0] ?? "tcp";
+    assert.equal(proposed(services, files), `${scheme}://192.0.2.3:${port}`, services);
   }
   assert.equal(
     proposed("nginx", nginx("listen [::]:80;"), "2001:db8::3/64"),

@@ -65,8 +65,15 @@ Deno.test("init writes the monitoring that was asked for", () => {
   });
   assert.deepEqual(notify?.channels.map(({ name }) => name), ["mail", "slack", "slack-2"]);
   assert.deepEqual([status?.listen, groups[0]!.endpoint], ["[::]:6940", undefined]);
+  const [plain, checked] = configWith({
+    services: ["redis", "lsb:app"],
+    endpoint: "ldap://192.0.2.3",
+  })
+    .groups[0]!.resources.filter(({ kind }) => kind === "systemd" || kind === "lsb");
+  assert.deepEqual([plain!.healthCheck, checked!.id], [undefined, "lsb:app"]);
+  assert.deepEqual(Object.values(checked!.healthCheck!), ["ldap://192.0.2.3", 389, "192.0.2.3", 3]);
   for (const change of [{ services: ["mariadb"] }, { endpoint: "192.0.2.3:3306" }]) {
-    assert.match(monitoringNotes(configWith(change)).join(), /skip_name_resolve/);
+    assert.match(monitoringNotes(configWith(change)).join(), /mysql:\/\/ADDRESS/);
   }
 });
 

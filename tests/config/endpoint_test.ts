@@ -38,6 +38,17 @@ Deno.test("an endpoint that would not test the group is refused", () => {
   assert.match(read("http://127.0.0.1/", '"systemd:shop"'), /other nodes cannot request/);
 });
 
+Deno.test("an endpoint in an application's protocol has the port of that protocol", () => {
+  assert.equal(read("imaps://192.0.2.3"), "192.0.2.3 993");
+  assert.equal(read("dns://192.0.2.3/example.org."), "192.0.2.3 53");
+  assert.equal(read("postgres://app@192.0.2.3:5433/shop"), "192.0.2.3 5433");
+  assert.match(read("dns://192.0.2.3/a..b"), /dns:\/\/ADDRESS\/DOMAIN/);
+  assert.match(read("postgresql://192.0.2.3/shop"), /USER@/);
+  assert.match(read("postgresql://app:secret@192.0.2.3"), /must not contain a user or a password/);
+  assert.match(read("smtp://192.0.2.3/path"), /expected a TCP address/);
+  assert.match(read("constructor://192.0.2.3:1"), /expected a TCP address/);
+});
+
 Deno.test("a group's own virtual IP address is reported as a useless ping target", () => {
   const nodes = [1, 2, 9].map((n) => `[nodes.n${n}]\nlinks = ["udp://192.0.2.${n}:6940"]\n`);
   const group = '[groups.web]\nping = ["192.0.2.3"]\nresources = ["ip:192.0.2.3/24"]\n';

@@ -70,6 +70,7 @@ const SHORT_RESOURCE = { ...TEXT, pattern: `^(${Object.keys(RESOURCES).join("|")
 /** By `DEFINITION.KEY`, or by `KEY` for all tables. A table with its own heading needs no entry. */
 export const SHAPES: Readonly<Record<string, Schema>> = {
   "environment": named(TEXT),
+  "health": either(TEXT, TEXTS),
   "interface": perNode(TEXT),
   "parameters": PARAMETERS,
   "stop_signal": { type: ["string", "integer"] },
@@ -96,6 +97,7 @@ export const SHAPES: Readonly<Record<string, Schema>> = {
   "aws_providers.interfaces": named(TEXT),
   "command_providers.servers": named(TEXT),
   "groups.resources": arrayOf(either(SHORT_RESOURCE, ...Object.keys(RESOURCES).map(keysOf))),
+  "groups.endpoint": either(TEXT, TEXTS),
   "groups.checks": arrayOf(either(TEXT, CHECK)),
   "rehearsal.mounts": named(TEXT),
   "vm.migrate": { type: ["boolean", "string"] },

@@ -113,7 +113,7 @@ export const PLACES: readonly (readonly [heading: string, path: string, needs: V
   ["Hetzner providers", "providers p", { kind: '"hetzner"', token_file: '"/t"', servers: "{}" }],
   ["AWS providers", "providers p", AWS],
   ["Command providers", "providers p", { kind: '"command"', claim: program, holder: program }],
-  ["[groups.NAME]", "groups web", {}],
+  ["[groups.NAME]", "groups web", { endpoint: '"http://192.0.2.3/"' }],
   ["rehearsal", "groups web", { resources: REHEARSED }],
   ["Common keys", "process", {}],
   ...Object.keys(RESOURCES).map((kind) => [kind, kind, {}] as const),

@@ -100,7 +100,7 @@ refused('"systemd:web.slice"', [
 ]);
 refused('{ kind = "systemd", name = "nginx" }', [
   '3: groups.web.resources[2].unit: this key is missing; add unit = "nginx.service"',
-  "23: groups.web.resources[2].name: unknown key; the valid keys are kind, unit, monitor_interval, monitor_timeout, fall, rise, start_timeout, stop_timeout, restarts, restart_window",
+  "23: groups.web.resources[2].name: unknown key; the valid keys are kind, unit, monitor_interval, monitor_timeout, fall, rise, health, start_timeout, stop_timeout, restarts, restart_window",
 ]);
 refused('"lsb:/etc/init.d/nginx"', [
   '3: groups.web.resources[2]: "/etc/init.d/nginx" cannot be the name of a script in /etc/init.d/; write the script\'s name, or { kind = "lsb", script = "/opt/web/init" } for a script in another directory',

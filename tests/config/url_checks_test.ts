@@ -20,7 +20,7 @@ Deno.test("each node checks its own URL", () => {
 Deno.test("a check that would mislead its group is refused", () => {
   const cases = [
     ['url = "http://db/"', /db is not resolved/],
-    ['url = "ftp://127.0.0.1/"', /expected a TCP address/],
+    ['url = "gopher://127.0.0.1/"', /expected a TCP address/],
     ['url = "http://me:secret@127.0.0.1/"', /cannot log in/],
     ['url = { a = "127.0.0.1:1" }', /has no url on b/],
     ['url = "127.0.0.1:1"\ncommand = ["/bin/true"]', /does not apply to a check of a URL/],

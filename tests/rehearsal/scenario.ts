@@ -45,7 +45,9 @@ function configure(cluster: Cluster): void {
     '"volume:data"',
     '{ kind = "mount", path = "/srv", device = "/dev/data", type = "ext4" }',
     ...names.map((name) => `{ kind = "mount", path = "/var/lib/${name}", bind = "/srv/${name}" }`),
-    ...services.map(({ unit }) => `{ kind = "systemd", unit = "${unit}", ${times} }`),
+    ...services.map(({ unit, health }) =>
+      `{ kind = "systemd", unit = "${unit}", health = "${health}", ${times} }`
+    ),
     `{ kind = "command", name = "noisy", ${actions.join(", ")}, ${times} }`,
   ];
   const tables = `snapshots = { size = "${2 * SIZE_MIB}MiB" }
@@ -214,7 +216,7 @@ async function play(cluster: Cluster, alpha: Machine, beta: Machine): Promise<vo
     "-printf '%p %C@\\n'";
   const files = await on(beta, list);
   await rehearse(alpha, 1, /alpha is its active node/);
-  await rehearse(beta, 0, /endpoint: request succeeded[^]*on beta passed/);
+  await rehearse(beta, 0, /health succeeded[^]*endpoint: request succeeded[^]*on beta passed/);
   await disturb(beta, /was interrupted/, () => killJob(beta));
   await Promise.all([alpha, beta].map(assertNoTrace));
   assert.equal(await on(beta, list), files);

@@ -5,6 +5,7 @@ export interface Service {
   readonly unit: string;
   /** Configures the service with a certificate in /etc/tls/NAME, and its data in /var/lib/NAME. */
   readonly install: string;
+  readonly health: string;
   readonly user: string;
   /** Its configuration file, and its error for an unknown setting. */
   readonly file: string;
@@ -14,6 +15,7 @@ export interface Service {
 export const SERVICES: Readonly<Record<string, Service>> = {
   redis: {
     unit: "redis-server",
+    health: "redis://localhost",
     user: "redis",
     file: "/etc/redis/redis.conf",
     complaint: /Bad directive/,
@@ -22,6 +24,7 @@ export const SERVICES: Readonly<Record<string, Service>> = {
   },
   nginx: {
     unit: "nginx",
+    health: "https://shop.example/",
     user: "www-data",
     file: "/etc/nginx/nginx.conf",
     complaint: /unknown directive/,
@@ -32,6 +35,7 @@ export const SERVICES: Readonly<Record<string, Service>> = {
   },
   postgresql: {
     unit: "postgresql",
+    health: "postgresql://localhost",
     user: "postgres",
     file: "/etc/postgresql/*/main/postgresql.conf",
     complaint: /invalid line|syntax error/,
@@ -42,6 +46,7 @@ export const SERVICES: Readonly<Record<string, Service>> = {
   },
   mysql: {
     unit: "mariadb",
+    health: "mysql://localhost",
     user: "mysql",
     file: "/etc/mysql/mariadb.conf.d/99-test.cnf",
     complaint: /unknown option/,

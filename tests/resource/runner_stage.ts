@@ -6,6 +6,7 @@ import type { VolumeControl } from "../../src/resource/kind.ts";
 
 interface Stage {
   readonly runner: GroupRunner;
+  readonly config: GroupConfig;
   /** The callbacks to the agent and the calls to the volume, in order. */
   readonly told: string[];
   readonly notes: LogEvent[];
@@ -54,5 +55,5 @@ export function stage(
     failureResolved: () => told.push("resolved"),
     note: (note) => notes.push(note),
   });
-  return { runner, told, notes };
+  return { runner, config, told, notes };
 }

@@ -53,7 +53,7 @@ export function unexplainedDowntime(outage: Outage, clientDowntimeMs: number): s
   const unchecked = outage.phases.filter(({ kind }) => kind === "settle")
     .map(({ subject }) => subject);
   const cause = unchecked.length > 0
-    ? `Set "health" for ${
+    ? `Set a "health" command for ${
       unchecked.join(" and ")
     }, so that the start waits until the service responds`
     : "Check whether a service needs time after its start, and whether the network follows the " +

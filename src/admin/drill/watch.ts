@@ -7,12 +7,15 @@
 import { sleep } from "../../os/process/timers.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
-import { requestEndpoint } from "../../agent/endpoints/request.ts";
+import { requestEndpoint } from "../../resource/health/request.ts";
 import type { EndpointConfig } from "../../config/endpoint_types.ts";
+import { protocolOf } from "../../base/service_protocols.ts";
 import type { HostPort } from "../../base/ip.ts";
 
 /** The interval between two probes or status requests, in milliseconds. */
 const PERIOD = 10;
+/** That interval for a server that logs each connection, and often starts a process for it. */
+const LOGGED_PERIOD = 250;
 /** The timeout of an HTTP request of `--probe`, in milliseconds. */
 const HTTP_TIMEOUT_MS = 500;
 /**
@@ -22,28 +25,32 @@ const HTTP_TIMEOUT_MS = 500;
 const MAX_PENDING = 100;
 
 /** Sends one request, and resolves to whether the service responded. It never rejects. */
-export type Probe = (() => Promise<boolean>) & { readonly target?: HostPort };
+export type Probe = (() => Promise<boolean>) & {
+  readonly target?: HostPort;
+  readonly period?: number;
+};
 
 /**
  * Creates the probe for `--probe`. `tcp://ADDRESS:PORT` must accept a connection, and an HTTP or
- * HTTPS URL must respond with a status below 500.
+ * HTTPS URL must respond with a status below 500. The other protocols are requested as endpoints are.
  *
- * @throws {CommandError} if the text has neither form
+ * @throws {CommandError} if the text has none of these forms
  */
 export function probeOf(text: string): Probe {
   const url = URL.canParse(text) ? new URL(text) : undefined;
-  // `URL` omits only a scheme's default port. tcp has none, so the port is always preserved.
   const hostname = url?.hostname.replace(/^\[|\]$/g, "") ?? "";
-  const port = Number(url?.port);
+  const port = Number(url?.port || protocolOf(url?.href ?? "")?.port);
   if (url?.protocol === "http:" || url?.protocol === "https:") {
-    const target = { host: hostname, port: port || (url.protocol === "http:" ? 80 : 443) };
+    const target = { host: hostname, port };
     return Object.assign(() => askHttp(url), { target });
   }
-  if (url?.protocol === "tcp:" && hostname !== "" && port > 0) {
+  if (url && protocolOf(url.href) && hostname !== "" && port > 0) {
     return endpointProbe({ url: url.href, address: hostname, port });
   }
   throw new CommandError(
-    `${JSON.stringify(text)} is not a valid probe. Use tcp://ADDRESS:PORT, or an HTTP or HTTPS URL`,
+    `${
+      JSON.stringify(text)
+    } is not a valid probe. Use tcp://ADDRESS:PORT, or a URL such as http://ADDRESS/`,
     EXIT.usage,
   );
 }
@@ -51,7 +58,8 @@ export function probeOf(text: string): Probe {
 /** Returns a probe that makes the same request as the agents. */
 export function endpointProbe(endpoint: EndpointConfig): Probe {
   const target = { host: endpoint.address, port: endpoint.port };
-  return Object.assign(async () => await requestEndpoint(endpoint) === null, { target });
+  const period = protocolOf(endpoint.url)?.isLogged ? LOGGED_PERIOD : PERIOD;
+  return Object.assign(async () => await requestEndpoint(endpoint) === null, { target, period });
 }
 
 /**
@@ -83,7 +91,7 @@ export class ClientWatch {
 
   constructor(probe: Probe) {
     this.#probe = probe;
-    this.#timer = setInterval(() => this.#sendProbe(), PERIOD);
+    this.#timer = setInterval(() => this.#sendProbe(), probe.period ?? PERIOD);
   }
 
   /** The number of failed probes. It is final once `stop` has resolved. */

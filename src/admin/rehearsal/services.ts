@@ -1,5 +1,5 @@
 /** Starts, checks and stops the resources of a group inside the sandbox. */
-import { requestEndpoint } from "../../agent/endpoints/request.ts";
+import { requestEndpoint } from "../../resource/health/request.ts";
 import type { RehearsalOrder } from "../../agent/rehearsal/rehearsal_process.ts";
 import { causeLines } from "../../base/cause_lines.ts";
 import { errorMessage } from "../../base/errors.ts";
@@ -7,10 +7,12 @@ import { formatSeconds } from "../../base/format.ts";
 import { mountPointOf, runsPrograms } from "../../config/constraints/kind_traits.ts";
 import type { RehearsalPlan } from "../../config/constraints/rehearsal_plan.ts";
 import { healthWaitOf } from "../../config/constraints/resource_times.ts";
+import { endpointsOf } from "../../config/endpoint_types.ts";
 import type { ResourceConfig } from "../../config/types.ts";
 import { runningMs, watchPauses } from "../../os/process/running_time.ts";
 import { pause, withTimeout } from "../../os/process/timers.ts";
-import type { Member } from "../../resource/kind.ts";
+import { askService } from "../../resource/health/ask.ts";
+import { childEnvironment, type Member } from "../../resource/kind.ts";
 import { maskSecrets } from "../../resource/output_secrets.ts";
 import { sendLine } from "../../resource/process/job_channel.ts";
 import { createResource } from "../../resource/runner/resource.ts";
@@ -86,6 +88,7 @@ class Services {
   readonly #plan: RehearsalPlan;
   readonly #members: readonly Member[];
   readonly #onStep: (text: string) => void;
+  readonly #environmentOf: (id: string) => Record<string, string>;
   readonly #output = new Map<string, string[]>();
   readonly #deaths = new Map<string, string>();
   /** The resources whose output can explain a failure of the current step. */
@@ -95,14 +98,16 @@ class Services {
   constructor({ node, group, plan, runtimeDir }: ServiceOrder, onStep: (text: string) => void) {
     this.#plan = plan;
     this.#onStep = onStep;
+    const identity = { node, group, runtimeDir, instance: INSIDE, epoch: () => 0 };
+    this.#environmentOf = (id) => childEnvironment(identity, id);
     const configs = plan.steps.map(inSandbox);
     this.#members = configs.map((config, index) => ({
       config,
       kind: createResource(config, {
-        ...{ node, group, runtimeDir, instance: INSIDE, addressLifetime: ADDRESS_LIFETIME },
+        ...identity,
+        addressLifetime: ADDRESS_LIFETIME,
         before: configs.slice(0, index),
         mounts: configs.flatMap((each) => mountPointOf(each) ?? []),
-        epoch: () => 0,
         log: () => {},
         output: () => {},
         printed: (id, line) =>
@@ -148,8 +153,10 @@ class Services {
     for (const member of services) {
       await this.#step(`${member.config.id}: health check`, [member], () => this.#check(member));
     }
-    const { endpoint } = this.#plan;
-    if (endpoint !== undefined) {
+    for (const member of this.#members.filter(({ config }) => config.healthCheck)) {
+      await this.#step(`${member.config.id}: health`, [member], () => this.#ask(member.config));
+    }
+    for (const endpoint of endpointsOf(this.#plan.endpoint)) {
       const patience = Math.max(...services.map(({ config }) => config.startTimeout));
       const request = () =>
         retry(Math.min(patience, TIMES.endpoint), () => requestEndpoint(endpoint));
@@ -190,6 +197,16 @@ class Services {
       );
     });
     await requireUnits(config, (result) => result === "success");
+  }
+
+  async #ask(resource: ResourceConfig): Promise<void> {
+    const { id, healthCheck, startTimeout } = resource;
+    const group = this.#members.map(({ config }) => config);
+    const question = { test: healthCheck!, resource, group, environment: this.#environmentOf(id) };
+    await retry(Math.min(SLOWER * startTimeout, TIMES.endpoint), async () => {
+      const outcome = await askService(question, new AbortController().signal);
+      return outcome.type === "passed" ? null : outcome.reason;
+    });
   }
 
   async #evidence(): Promise<string[]> {

@@ -9,7 +9,8 @@ import { socketInodesOf } from "../../os/process/open_sockets.ts";
 import type { ProcessIdentity } from "../../os/process/process.ts";
 import { pause, withTimeout } from "../../os/process/timers.ts";
 import { addressesOf } from "../../resource/resource_addresses.ts";
-import type { ClientConnections, GroupView } from "../../resource/runner/group_ports.ts";
+import type { ClientConnections } from "../../resource/runner/group_ports.ts";
+import type { GroupView } from "../../resource/runner/group_view.ts";
 import type { Tracker } from "./tracker.ts";
 
 /** The interval at which requests in progress are checked, in milliseconds. */

@@ -7,7 +7,7 @@
 import type { ClusterEvent } from "../../protocol/events.ts";
 import type { LogEvent } from "../../protocol/messages.ts";
 import type { ReadonlyState } from "../../cluster/queries.ts";
-import type { EndpointConfig } from "../../config/endpoint_types.ts";
+import type { GroupEndpoint } from "../../config/endpoint_types.ts";
 import type { Config } from "../../config/types.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import { every } from "../../os/process/periodic.ts";
@@ -36,7 +36,9 @@ export interface EndpointPorts {
 }
 
 interface Watched {
-  readonly endpoint: EndpointConfig;
+  readonly endpoint: GroupEndpoint;
+  /** The settings as text, by which a change is recognized. */
+  readonly settings: string;
   readonly observer: EndpointObserver;
   readonly prober: Prober;
   readonly grace: StartGrace;
@@ -74,14 +76,16 @@ export class EndpointWatch {
     const [{ node }, now] = [this.#state.self, boottimeMs()];
     for (const group of groups) {
       const [{ name, endpoint }, old] = [group, this.#watched.get(group.name)];
-      if (!endpoint || JSON.stringify(endpoint) === JSON.stringify(old?.endpoint)) continue;
+      const settings = JSON.stringify([endpoint, group.endpointInterval]);
+      if (!endpoint || settings === old?.settings) continue;
       old?.prober.rest();
       const observer = old?.observer ?? new EndpointObserver(node, Date.now());
       observer.isBlind = !isOnClientNetwork(group, node);
       this.#watched.set(name, {
         endpoint,
+        settings,
         observer,
-        prober: new Prober(observer),
+        prober: new Prober(observer, group),
         grace: new StartGrace(),
         judgement: observer.judge(now, Date.now()),
         loggedUntil: old?.loggedUntil ?? now,
@@ -123,7 +127,7 @@ export class EndpointWatch {
     const turns = PACE.usual / PACE.hurried;
     const turn = this.#ticks++;
     for (const [index, [name, watched]] of all.entries()) {
-      const { endpoint, observer, prober } = watched;
+      const { observer, prober } = watched;
       const group = state.groups.get(name);
       const hasTurn = index % turns === turn % turns;
       if (group === undefined || !hasTurn && index >= MAX_FAST_PROBED) continue;
@@ -135,7 +139,7 @@ export class EndpointWatch {
       }
       prober.settle(now, evidenceOf(state, group));
       const vantage = vantageOf(state, group, observer.isObservedByPeer);
-      prober.tick(now, endpoint, vantage, isSteady(state, group));
+      prober.tick(now, vantage, isSteady(state, group));
       if (!hasTurn) continue;
       watched.judgement = observer.judge(now, Date.now());
       this.#logOutages(name, watched, now);

@@ -1,29 +1,49 @@
-/** Decides when this node requests one endpoint. */
-import type { EndpointConfig } from "../../config/endpoint_types.ts";
+/** Decides when this node requests the endpoints of one group. */
+import { UNANSWERED } from "../../base/request_failures.ts";
+import { LOGGED_INTERVAL, protocolOf } from "../../base/service_protocols.ts";
+import { type EndpointConfig, endpointsOf } from "../../config/endpoint_types.ts";
+import type { GroupConfig } from "../../config/types.ts";
 import type { EndpointObserver } from "../../status/endpoints/observer.ts";
-import {
-  type Evidence,
-  ResultQueue,
-  UNANSWERED,
-  type Vantage,
-} from "../../status/endpoints/result_queue.ts";
+import { type Evidence, ResultQueue, type Vantage } from "../../status/endpoints/result_queue.ts";
 import { boottimeMs } from "../../os/clock.ts";
-import { requestEndpoint } from "./request.ts";
+import { requestEndpoint } from "../../resource/health/request.ts";
 
-/** The milliseconds between two requests, and for how long they are frequent after a disturbance. */
+/** The milliseconds between two results, and for how long they are frequent after a disturbance. */
 export const PACE = { usual: 1000, hurried: 250, hurryFor: 20_000 } as const;
 
-/** The requests to one endpoint. They overlap, so that a timeout does not delay the next one. */
+/** The combined result of the endpoints. `label` names the one that has failed, if there are several. */
+interface Result {
+  readonly failure: string | null;
+  readonly label?: string;
+}
+
+interface Request {
+  readonly at: number;
+  readonly vantage: Vantage;
+  readonly done: Promise<Result>;
+  result?: Result;
+}
+
+/** The requests for one group. Frequent ones overlap, so that a timeout does not delay the next one. */
 export class Prober {
   readonly #observer: EndpointObserver;
   readonly #results: ResultQueue;
+  readonly #endpoints: readonly EndpointConfig[];
+  readonly #interval: number;
   #pending = new AbortController();
-  #requestedAt = -Infinity;
+  #recordedAt = -Infinity;
+  #latest: Request | undefined;
   #disturbedAt: number | null = null;
 
-  constructor(observer: EndpointObserver) {
+  constructor(
+    observer: EndpointObserver,
+    { endpoint, endpointInterval }: Pick<GroupConfig, "endpoint" | "endpointInterval">,
+  ) {
     this.#observer = observer;
     this.#results = new ResultQueue(observer);
+    this.#endpoints = endpointsOf(endpoint);
+    const isLogged = this.#endpoints.some(({ url }) => protocolOf(url)!.isLogged);
+    this.#interval = endpointInterval ?? (isLogged ? LOGGED_INTERVAL : PACE.usual);
   }
 
   /** Passes the results that have arrived to the observer. */
@@ -34,24 +54,52 @@ export class Prober {
   /**
    * Begins a request if one is due. `isSteady` is true if the cluster does not expect an outage.
    */
-  tick(now: number, endpoint: EndpointConfig, vantage: Vantage | null, isSteady: boolean): void {
+  tick(now: number, vantage: Vantage | null, isSteady: boolean): void {
     if (vantage === null) return this.rest();
     this.#disturbedAt = isSteady && !this.#observer.isFailing ? null : this.#disturbedAt ?? now;
     const isHurried = this.#disturbedAt !== null && now - this.#disturbedAt < PACE.hurryFor;
-    if (!isHurried && now - this.#requestedAt < PACE.usual - PACE.hurried / 2) return;
-    this.#requestedAt = now;
+    const isSparse = this.#interval > PACE.usual;
+    const pause = isHurried && !isSparse ? 0 : PACE.usual - PACE.hurried / 2;
+    if (now - this.#recordedAt < pause) return;
+    this.#recordedAt = now;
     const finish = this.#results.begin(now, vantage);
     if (vantage === "disconnected") return finish("the active node is disconnected", now);
-    void requestEndpoint(endpoint, this.#pending.signal).catch(() => UNANSWERED.other)
-      .then((failure) => finish(failure, boottimeMs()));
+    // The history needs a result every second, so sparse requests share theirs: while one is open, and
+    // after a success. A failure is requested again, so that the end of an outage is noticed at once.
+    const old = isSparse && this.#latest?.vantage === vantage ? this.#latest : undefined;
+    const isFresh = old && !isHurried && now - old.at < this.#interval - PACE.hurried / 2;
+    if (isFresh && old.result?.failure === null) return finish(null, now);
+    const request = old && !old.result ? old : this.#latest = this.#begin(now, vantage);
+    void request.done.then(({ failure, label }) => finish(failure, boottimeMs(), label));
   }
 
   /** Cancels the requests that are in progress, and withdraws the result. */
   rest(): void {
-    if (this.#requestedAt === -Infinity) return;
-    this.#requestedAt = -Infinity;
+    if (this.#recordedAt === -Infinity) return;
+    [this.#recordedAt, this.#latest] = [-Infinity, undefined];
     this.#pending.abort();
     this.#pending = new AbortController();
     this.#results.rest();
+  }
+
+  #begin(at: number, vantage: Vantage): Request {
+    const request: Request = {
+      at,
+      vantage,
+      done: this.#request().then((it) => request.result = it),
+    };
+    return request;
+  }
+
+  async #request(): Promise<Result> {
+    const { signal } = this.#pending;
+    const results = await Promise.all(this.#endpoints.map(async (endpoint) => ({
+      failure: await requestEndpoint(endpoint, signal).catch(() => UNANSWERED.other),
+      ...(this.#endpoints.length > 1 && { label: `port ${endpoint.port}` }),
+    })));
+    // A failure that the service has caused is conclusive, whereas silence may be this node's fault.
+    const silences: readonly (string | null)[] = [null, ...Object.values(UNANSWERED)];
+    return results.find(({ failure }) => !silences.includes(failure)) ??
+      results.find(({ failure }) => failure !== null) ?? { failure: null };
   }
 }

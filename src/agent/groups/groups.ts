@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { resourceLogs } from "./resource_logs.ts";
 import type { GroupRecord } from "../../protocol/messages.ts";
 import { stopTimeOf } from "../../config/constraints/resource_times.ts";
 import type { Config, GroupConfig, ResourceConfig } from "../../config/types.ts";
@@ -214,7 +215,7 @@ export class Groups {
     this.#cleanups.set(group, record.cleanups ?? 0);
     if (this.cleanups(group) <= cleanups) return;
     this.#restarts.clear(group);
-    if (!isFirst) managed?.runner.strays.acknowledgeHiddenFiles();
+    if (!isFirst) managed?.runner.cleanUp();
     for (const [name, { runner, leftovers }] of this.#managed) {
       // The group of a remnant may no longer exist, so the cleanup of any group applies to it.
       if (name !== group && !this.#ledger.has(name)) continue;
@@ -450,7 +451,6 @@ export class Groups {
 
   #contextOf(group: string): GroupContext {
     const [node, { note, vacate }] = [this.#node, this.#ports];
-    const about = (resource?: string) => ({ group, node, known: resource ? { resource } : {} });
     return {
       node,
       instance: this.#instance,
@@ -462,9 +462,7 @@ export class Groups {
       leaseHolds: () => (this.#managed.get(group)?.leaseUntil ?? 0) > boottimeMs(),
       leaseEnd: () => this.#managed.get(group)?.leaseUntil ?? 0,
       requiresFence: () => this.#managed.get(group)?.config.requiresFence === true,
-      log: (level, text, id) => note({ level, rule: "resource", text, ...about(id) }),
-      output: (text, id) =>
-        note({ level: "info", rule: "output", text, ...about(id), fleeting: true }),
+      ...resourceLogs(note, group, node),
       volumes: (volume) =>
         volumeControl(
           this.#ports,
@@ -476,6 +474,8 @@ export class Groups {
       inMaintenance: () => this.#inMaintenance,
       configured: (id) => this.#managed.get(group)?.config.resources.find((it) => it.id === id),
       runsElsewhere: () => this.#ports.runsElsewhere?.(group) ?? false,
+      providers: () => this.#ports.providers?.(group) ?? [],
+      canFailOver: () => this.#ports.canFailOver?.(group) ?? true,
       vacate,
     };
   }

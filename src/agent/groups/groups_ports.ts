@@ -2,6 +2,7 @@
 import type { ClusterEvent } from "../../protocol/events.ts";
 import type { LogEvent } from "../../protocol/messages.ts";
 import type { Starter } from "../../resource/resource_processes.ts";
+import type { ResourceConfig } from "../../config/types.ts";
 import type { ClientConnections, ResourceWork } from "../../resource/runner/group_ports.ts";
 import type { VolumePorts } from "./volume_control.ts";
 
@@ -16,6 +17,10 @@ export interface GroupsPorts extends VolumePorts {
   connections?(group: string, starter: Starter): ClientConnections;
   /** See `ResourceContext.runsElsewhere`. */
   runsElsewhere?(group: string): boolean;
+  /** See `ResourceContext.canFailOver`. */
+  canFailOver?(group: string): boolean;
+  /** See `ResourceContext.providers`. */
+  providers?(group: string): readonly ResourceConfig[];
   /**
    * Resets this machine because the resources `left` did not stop. Resolves only if the reset
    * fails.

@@ -14,7 +14,7 @@ import { interfaceByName } from "../../os/net/netlink.ts";
 import { pause } from "../../os/process/timers.ts";
 import { runCommand } from "../../resource/process/child.ts";
 import { instanceName } from "../../config/constraints/instances.ts";
-import { requestEndpoint } from "../endpoints/request.ts";
+import { requestEndpoint } from "../../resource/health/request.ts";
 import { promotionBarIn } from "./patroni.ts";
 
 /** The callbacks through which a checker reports results and queries the state of groups. */
@@ -163,6 +163,7 @@ async function request(check: UrlCheck, signal: AbortSignal): Promise<Attempt> {
   let response = "";
   const reason = await requestEndpoint(check.url, signal, {
     timeout: check.timeout,
+    isStrict: true,
     declined,
     ...(check.expect === "one" && { received: (text: string) => void (response += text) }),
   });

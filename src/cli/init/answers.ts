@@ -2,6 +2,7 @@
  * The answers given to `init`, and the configuration that they produce. They are validated in the
  * same way as by `check`.
  */
+import { needsAnswer, protocolOf } from "../../base/service_protocols.ts";
 import { dirname, join } from "node:path";
 import { formatEndpoint } from "../../base/ip.ts";
 import { tomlArray, tomlKey, tomlString } from "../../base/quote.ts";
@@ -242,7 +243,12 @@ function groupLines(answers: Answers): TextWithOption[] {
     ...(mount === undefined ? [] : from("--mount", entry(`mount:${mount}`))),
     ...from(
       "--service",
-      ...services.map((name) => entry(name.includes(":") ? name : `systemd:${name}`)),
+      ...services.map((name, index) => {
+        const resource = name.includes(":") ? name : `systemd:${name}`;
+        // Clients use the service that starts last.
+        const checked = index === services.length - 1 && withHealth(resource, answers.endpoint);
+        return checked ? `  ${checked},` : entry(resource);
+      }),
     ),
     ...from("--address", ...addresses.map((address) => entry(`ip:${address}`))),
   ];
@@ -262,10 +268,20 @@ function groupLines(answers: Answers): TextWithOption[] {
   ];
 }
 
+/** The table form of a service whose health check is the endpoint, if that needs its answer. */
+function withHealth(resource: string, endpoint = ""): string | undefined {
+  const [, kind = "", name = ""] = /^(systemd|lsb|container|compose):([\w.@-]+)$/.exec(resource) ??
+    [];
+  if (kind === "" || !protocolOf(endpoint) || !needsAnswer(endpoint)) return undefined;
+  const key = kind === "systemd" ? "unit" : kind === "lsb" ? "script" : "name";
+  const value = tomlString(kind === "lsb" ? `/etc/init.d/${name}` : name);
+  return `{ kind = "${kind}", ${key} = ${value}, health = ${tomlString(endpoint)} }`;
+}
+
 function endpointLines({ endpoint = "none" }: Answers): TextWithOption[] {
   return endpoint === "none" ? [] : from(
     "--endpoint",
-    "# The other nodes request this every second. If they all fail, the verdict is DOWN.",
+    "# The other nodes request this regularly. If they all fail, the verdict is DOWN.",
     `endpoint = ${tomlString(endpoint)}`,
   );
 }

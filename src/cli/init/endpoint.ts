@@ -9,7 +9,7 @@ import { listenersOf, type ReadFiles } from "./listeners.ts";
 const WEB_PORTS = [443, 80];
 
 /**
- * Returns a port that a service is configured to open on a virtual IP address. The endpoint is never
+ * Returns a URL for a port that a service is configured to open on a virtual IP address. It is never
  * an HTTP URL, because a working server may fail or drop a request for `/` without its host name.
  */
 export function proposedEndpoint(
@@ -25,7 +25,8 @@ export function proposedEndpoint(
     const hosts = ["*", ip.family === 4 ? "0.0.0.0" : "::", ip.text];
     const ports = listeners.filter(({ host }) => hosts.includes(host)).map(({ port }) => port);
     const port = new Set(ports).size === 1 ? ports[0] : WEB_PORTS.find((it) => ports.includes(it));
-    if (port && port < 65536) return `tcp://${formatEndpoint({ host: ip.text, port })}`;
+    const scheme = /^(redis|postgresql)\b/.exec(unit ?? "")?.[1] ?? "tcp";
+    if (port && port < 65536) return `${scheme}://${formatEndpoint({ host: ip.text, port })}`;
   }
   return undefined;
 }

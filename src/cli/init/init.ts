@@ -126,7 +126,7 @@ const answerOptions = object({
     text(
       "--endpoint",
       "URL",
-      message`What the other nodes request to test the service: tcp://ADDRESS:PORT, an HTTP or HTTPS URL, or "none". Default: the port in the local configuration of the last service, if that is nginx, Apache, HAProxy, Redis or Debian's PostgreSQL.`,
+      message`What the other nodes request to test the service: tcp://ADDRESS:PORT, a URL such as http://ADDRESS/ or smtp://ADDRESS, or "none". A URL also becomes the health check of the last service. Default: the port in the local configuration of the last service, if that is nginx, Apache, HAProxy, Redis or Debian's PostgreSQL.`,
     ),
   ),
   dashboard: multiple(

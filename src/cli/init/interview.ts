@@ -106,7 +106,8 @@ const QUESTIONS: readonly Question[] = [{
   parse: (typed) => ({ ping: wordsOf(typed) }),
 }, {
   text:
-    "\nThe other nodes can test that clients are served, at tcp://ADDRESS:PORT or an HTTP URL.\n" +
+    "\nThe other nodes can test that clients are served, at tcp://ADDRESS:PORT or at a URL such as\n" +
+    "http://ADDRESS/ or smtp://ADDRESS. With a URL, the service is also restarted if it hangs.\n" +
     'Endpoint, or "none"',
   applies: ({ addresses }) => addresses.length > 0,
   warning: ({ services }) => services.some(isMysql) ? MYSQL_ADVICE : undefined,

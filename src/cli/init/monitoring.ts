@@ -1,6 +1,7 @@
 /** The tables for the dashboard and the notifications, and what `init` reports about monitoring. */
 import { formatEndpoint } from "../../base/ip.ts";
 import { tomlArray, tomlKey, tomlString } from "../../base/quote.ts";
+import { needsAnswer } from "../../base/service_protocols.ts";
 import type { Config } from "../../config/types.ts";
 
 const MYSQL_PORT = 3306;
@@ -8,7 +9,7 @@ const MYSQL_PORT = 3306;
 /** See "DNS Lookups and the Host Cache" in the MySQL manual. */
 export const MYSQL_ADVICE =
   "MariaDB and MySQL block a host that keeps connecting without a login.\n" +
-  "Use their port as an endpoint only if the server has skip_name_resolve.";
+  "Use mysql://ADDRESS as their endpoint, and not tcp://ADDRESS:PORT.";
 
 /** Whether a service or resource has a name that MariaDB or MySQL uses. */
 export function isMysql(name: string): boolean {
@@ -56,10 +57,10 @@ function webhookOf(text: string) {
 /** Describes what the chosen monitoring requires. */
 export function monitoringNotes({ groups: [group], nodes, status, notify }: Config): string[] {
   const { url, port } = group?.endpoint ?? {};
-  const isAtRisk = port === MYSQL_PORT ||
-    !url?.startsWith("http") && group?.resources.some(({ id }) => isMysql(id));
+  const isAtRisk = !(url && needsAnswer(url)) &&
+    (port === MYSQL_PORT || group?.resources.some(({ id }) => isMysql(id)));
   return [
-    url && `The other nodes will test ${url} every second, so your firewall must allow that.`,
+    url && `The other nodes will test ${url}, so your firewall must allow that.`,
     isAtRisk && MYSQL_ADVICE,
     status && `The dashboard will be at http://${nodes[0]!.name}:${status.port}/.`,
     notify?.channels.length && 'After the setup, run "bascule notify test" on every node.',

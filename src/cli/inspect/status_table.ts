@@ -21,7 +21,7 @@ import { isOutside } from "../../status/health/quorum_problems.ts";
 import type { ClusterHealth, Readiness } from "../../status/health_types.ts";
 import { forecastLines, problemLines, verdictLine, WIDTH, wrapped } from "./problem_lines.ts";
 import { endpointPhrases } from "../../status/endpoints/wording.ts";
-import { isInstance } from "../../config/constraints/instances.ts";
+import { isInstance, writtenName } from "../../config/constraints/instances.ts";
 import { isPrimaryGroup } from "../../config/constraints/shared.ts";
 
 /** More groups than this are counted instead of named. */
@@ -35,14 +35,27 @@ export function statusText(document: StatusDocument, health: ClusterHealth): str
   const untested = document.groups
     .filter(({ name, endpoint }) => !endpoint && !isInstance(name) && !isPrimaryGroup(name))
     .map(({ name }) => name);
-  const subject = untested.length > MAX_NAMED ? `${untested.length} groups` : listed(untested);
-  const note =
-    `Nothing tests ${subject} from outside. Set "endpoint" to check that clients are served.`;
+  const unasked = document.groups.filter(({ missesHangs }) => missesHangs)
+    .map(({ name }) => writtenName(name));
   const last = paragraph([
-    ...untested.length === 0 ? [] : wrapped(note),
+    ...noteAbout(
+      untested,
+      (groups) =>
+        `Nothing tests ${groups} from outside. Set "endpoint" to check that clients are served.`,
+    ),
+    ...noteAbout(
+      [...new Set(unasked)],
+      (groups) =>
+        `Nothing would notice a hang of ${groups}. Set "health" to restart a hung service.`,
+    ),
     ...inspectionNote(document),
   ]);
   return [...statusLines(document, health), ...last].join("\n");
+}
+
+function noteAbout(groups: readonly string[], text: (subject: string) => string): string[] {
+  if (groups.length === 0) return [];
+  return wrapped(text(groups.length > MAX_NAMED ? `${groups.length} groups` : listed(groups)));
 }
 
 function inspectionNote({ node, host }: StatusDocument): string[] {

@@ -39,7 +39,7 @@ export const drillCommand = defineCommand(
     }),
     probe: optional(option("--probe", string({ metavar: "URL" }), {
       description:
-        message`Measure client downtime by probing this address every 10 ms: tcp://ADDRESS:PORT, or an HTTP or HTTPS URL. Default: the group's endpoint.`,
+        message`Measure client downtime by probing this address every 10 ms, or every 250 ms for mail, FTP and MySQL: tcp://ADDRESS:PORT, or a URL as for an endpoint. Default: the group's first endpoint.`,
     })),
     yes: yesOption,
   }),

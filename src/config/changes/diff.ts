@@ -30,6 +30,7 @@ import {
   membershipApplyMode,
 } from "./cluster_changes.ts";
 import { formatEndpoint } from "../../base/ip.ts";
+import { endpointsOf, type GroupEndpoint } from "../endpoint_types.ts";
 import { isProvided } from "../resource_types.ts";
 import { staysConnected } from "./link_changes.ts";
 import { movesOut } from "./moved_resources.ts";
@@ -187,7 +188,11 @@ function howResourcesDiffer(
   format: typeof formatChange,
 ): string {
   const byId = (group: GroupConfig) =>
-    withNames(group).resources.map((one) => ({ ...one, name: one.id }));
+    withNames(group).resources.map(({ healthCheck: health, ...one }) => ({
+      ...one,
+      ...(health && { health: "url" in health ? health.url : health.command }),
+      name: one.id,
+    }));
   const texts = diffEntries("", byId(before), byId(after)).map(format);
   return texts.join("; ") || `the order becomes ${after.resources.map(({ id }) => id).join(", ")}`;
 }
@@ -352,7 +357,7 @@ function asWritten(key: string, value: unknown): unknown {
   }
   if (key === "backup") return writtenBackup(value as NonNullable<Table>);
   if (key === "export") return writtenExport(value as ExportConfig);
-  if (key === "endpoint") return (value as { url: string }).url;
+  if (key === "endpoint") return writtenEndpoint(value as GroupEndpoint);
   if (key === "url" && typeof value === "object") return (value as { url: string }).url;
   if (key === "links") return (value as NodeConfig["links"]).map(writtenLink);
   if (key !== "replicas") return value;
@@ -369,6 +374,10 @@ function asWritten(key: string, value: unknown): unknown {
       ...(metaDisk !== "internal" && { meta_disk: metaDisk }),
     }];
   }));
+}
+
+function writtenEndpoint(endpoint: GroupEndpoint): unknown {
+  return endpoint.more ? endpointsOf(endpoint).map(({ url }) => discreetUrl(url)) : endpoint.url;
 }
 
 function writtenExport({ address, access, tcp, connections }: ExportConfig): unknown {
@@ -391,7 +400,9 @@ const SECRETS = ["environment", "parameters", "commands"];
 function redact(key: string, value: unknown): unknown {
   // Mount options may contain a password.
   if (key === "options") return "…";
-  if (/^(url|endpoint|proxy)$/.test(key) && typeof value === "string") return discreetUrl(value);
+  if (/^(url|endpoint|health|proxy)$/.test(key) && typeof value === "string") {
+    return discreetUrl(value);
+  }
   if (Array.isArray(value) && value.length > 1) {
     if (COMMAND_LINES.includes(key)) return [value[0], "…"];
     if (key === "args") return ["…"];

@@ -50,9 +50,11 @@ export function changesProviders(before: Resources, after: Resources): boolean {
 }
 
 /** The settings that determine only how a resource is watched, and how long its operations may take. */
-export function supervisionOf(resource: ResourceBase): Required<Omit<ResourceBase, "id">> {
+export function supervisionOf(
+  resource: ResourceBase,
+): { [Key in Exclude<keyof ResourceBase, "id">]: ResourceBase[Key] } {
   const { startTimeout, stopTimeout, monitorInterval, monitorTimeout } = resource;
-  const { fall = 1, rise = 1, restarts, restartWindow } = resource;
+  const { fall = 1, rise = 1, restarts, restartWindow, healthCheck } = resource;
   return {
     startTimeout,
     stopTimeout,
@@ -62,6 +64,7 @@ export function supervisionOf(resource: ResourceBase): Required<Omit<ResourceBas
     rise,
     restarts,
     restartWindow,
+    healthCheck,
   };
 }
 
@@ -71,10 +74,16 @@ function textOf(resource: ResourceConfig | undefined): string | undefined {
     ...resource,
     ...Object.fromEntries(Object.keys(supervisionOf(resource)).map((key) => [key, null])),
     // A service without health checks is started differently. For example, systemd restarts it.
-    isMonitored: resource.monitorInterval > 0,
+    isMonitored: resource.monitorInterval > 0 && hasOwnStatus(resource),
     ...(isProvided(resource) && { provider: true }),
     ...(resource.kind === "vm" && { migration: null }),
   });
+}
+
+/** Whether a health check asks the kind of resource, and does not only run `health`. */
+function hasOwnStatus(resource: ResourceConfig): boolean {
+  if (resource.kind === "process") return resource.health !== undefined;
+  return resource.kind !== "command" || resource.status !== undefined;
 }
 
 /** Whether a volume that both configurations use is shared in only one of them. */

@@ -1,11 +1,12 @@
 /** Decides which resources of a group can run in the sandbox of a rehearsal. */
+import { endpointsOf } from "../endpoint_types.ts";
 import type { GroupConfig, ResourceConfig, VolumeConfig } from "../types.ts";
 import { KIND_TRAITS, mountPointOf, providesStorage, runsPrograms } from "./kind_traits.ts";
 
 /** The data on which a group is rehearsed. */
 export type RehearsalSource = "snapshot" | "backup";
 
-/** A resource, or the endpoint, that a rehearsal does not test. */
+/** A resource, a health check or the endpoint that a rehearsal does not test. */
 export interface Omission {
   readonly id: string;
   readonly reason: string;
@@ -32,7 +33,7 @@ export function planRehearsal(
   group: Pick<GroupConfig, "resources" | "rehearsal" | "endpoint">,
   providers: readonly ResourceConfig[] = [],
 ): RehearsalPlan {
-  const { resources, endpoint, rehearsal: { skip = [], mounts = {} } = {} } = group;
+  const { resources, rehearsal: { skip = [], mounts = {} } = {} } = group;
   const volumeOf = (each: ResourceConfig) =>
     each.kind === "mount" && each.volume || mounts[mountPointOf(each) ?? ""];
   const mounted = resources.map(volumeOf);
@@ -56,15 +57,38 @@ export function planRehearsal(
       steps.push({ resource: { ...local, probe: false } });
     } else steps.push({ resource, ...(volume && { volume }) });
   }
-  const plan = { steps, omitted, volumes: [...new Set(steps.flatMap((it) => it.volume ?? []))] };
-  if (endpoint === undefined) return plan;
+  const volumes = [...new Set(steps.flatMap((it) => it.volume ?? []))];
+  return withTests({ steps, omitted, volumes }, group);
+}
+
+/** Adds the endpoint to the plan, and leaves out the tests that could fail only because of the sandbox. */
+function withTests(
+  plan: RehearsalPlan,
+  { resources, endpoint }: Pick<GroupConfig, "resources" | "endpoint">,
+): RehearsalPlan {
+  const omitted = [...plan.omitted];
   const absent = resources.find((it) => runsPrograms(it) && omitted.some(({ id }) => id === it.id));
-  const isLocal = steps.some(({ resource: it }) =>
-    it.kind === "ip" && it.address === endpoint.address
-  );
-  if (isLocal && !absent) return { ...plan, endpoint };
-  const reason = absent ? `it may need ${absent.id}` : "its address is outside the sandbox";
-  return { ...plan, omitted: [...omitted, { id: "endpoint", reason }] };
+  const isInside = (address: string | undefined) =>
+    address === undefined || /^(127\.|::1$)/.test(address) ||
+    plan.steps.some(({ resource: it }) => it.kind === "ip" && it.address === address);
+  const canTest = (id: string, addresses: readonly (string | undefined)[]) => {
+    if (!absent && addresses.every(isInside)) return true;
+    const reason = absent ? `it may need ${absent.id}` : "its address is outside the sandbox";
+    omitted.push({ id, reason });
+    return false;
+  };
+  const steps = plan.steps.map((step) => {
+    const { healthCheck: test, ...resource } = step.resource;
+    const addresses = test && "url" in test ? [test.address] : [];
+    return !test || canTest(`health of ${resource.id}`, addresses) ? step : { ...step, resource };
+  });
+  const addresses = endpointsOf(endpoint).map(({ address }) => address);
+  return {
+    ...plan,
+    steps,
+    omitted,
+    ...(endpoint && canTest("endpoint", addresses) && { endpoint }),
+  };
 }
 
 function whyNotIsolated(resource: ResourceConfig): string | null {

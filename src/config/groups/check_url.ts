@@ -2,16 +2,16 @@
 import type { EndpointConfig } from "../endpoint_types.ts";
 import { fail, type Reader, text } from "../syntax/schema.ts";
 import { parseIp, whyNoHost } from "../values/address.ts";
-import { parseServiceUrl } from "./endpoint.ts";
+import { hasCredentials, parseServiceUrl } from "./endpoint.ts";
 
-/** Reads a TCP address or an HTTP URL. A failure of DNS must not fail the check on all nodes. */
+/** Reads the URL of a service. A failure of DNS must not fail the check on all nodes. */
 export const checkUrl: Reader<EndpointConfig> = (value, problems) => {
   const written = text(value, problems);
   if (written === undefined) return undefined;
   const read = parseServiceUrl(written);
   if (typeof read === "string") return fail(value, read, problems);
-  const { url: { href, hostname, username, password }, port } = read;
-  if (username !== "" || password !== "") {
+  const { url: { href, hostname }, port } = read;
+  if (hasCredentials(read.url)) {
     return fail(value, "a check cannot log in; remove the credentials, or use a command", problems);
   }
   const ip = parseIp(hostname === "localhost" ? "127.0.0.1" : hostname.replace(/^\[|\]$/g, ""));

@@ -33,7 +33,8 @@ import { withPrimaryGroups } from "./primary_groups.ts";
 import { checkMigration, checkStateVolumes } from "./vm_resource.ts";
 import { checkComposeFiles } from "./compose_resource.ts";
 import { readComparison } from "./compare.ts";
-import { endpoint } from "./endpoint.ts";
+import { readEndpoints } from "./endpoint.ts";
+import { checkHealthAddresses } from "./health.ts";
 import { withZonedIds } from "./link_local.ts";
 import type { ProviderSet } from "../sections/providers.ts";
 import { checkProvided } from "./provided_addresses.ts";
@@ -129,7 +130,7 @@ function readGroup(
       mounted: [],
     });
     const resources = reader.required("resources", array(one, 1, "resources"), `["volume:data"]`);
-    const served = reader.optional("endpoint", endpoint(resources?.value ?? []));
+    const served = readEndpoints(reader, resources?.value ?? []);
     const comparison = readComparison(reader, resources?.value ?? []);
     const rehearsal = readRehearsal(reader, resources?.value, context.volumes.volumes);
     const able = findCandidates(resources?.value ?? [], context);
@@ -149,6 +150,7 @@ function readGroup(
     checkStateVolumes(resources, context.volumes.volumes, problems);
     checkComposeFiles(resources, problems);
     checkStorageOrder(resources, problems);
+    checkHealthAddresses(resources, problems);
     const group: GroupConfig = {
       name,
       prefer: prefer.map((field) => field.value),
@@ -160,7 +162,7 @@ function readGroup(
       ping: ping?.value ?? context.ping,
       resources: resources.value,
       candidates,
-      ...(served && { endpoint: served.value }),
+      ...served,
       ...rehearsal,
       ...(checks.length > 0 && { checks }),
     };

@@ -27,6 +27,7 @@ import { stopSignal } from "../values/stop_signal.ts";
 import { didYouMean } from "../syntax/suggest.ts";
 import type { TomlTable, TomlValue } from "../syntax/toml.ts";
 import type { CommandResource, ProcessResource, ResourceConfig } from "../types.ts";
+import { GUEST_FALL, readHealth } from "./health.ts";
 import { readExternal } from "./provided_addresses.ts";
 
 type Kind = Exclude<ResourceConfig["kind"], "attachment">;
@@ -129,7 +130,9 @@ function fromTable(value: TomlTable, context: ResourceContext): ResourceConfig |
     reader.optional("kind", text);
     if (isServiceKind(kind)) {
       const times = () => readTimes(reader, true, context, undefined, serviceTimes(kind));
-      return SERVICES[kind].table(reader, times, context);
+      const read = SERVICES[kind].table(reader, times, context);
+      if (kind !== "vm" || !read?.healthCheck || reader.has("fall")) return read;
+      return { ...read, healthCheck: { ...read.healthCheck, fall: GUEST_FALL } };
     }
     return READERS[kind](reader, context);
   });
@@ -182,6 +185,7 @@ function checkKind(
 
 function readVolume(reader: TableReader, context: ResourceContext): ResourceConfig | undefined {
   const volume = reader.required("volume", text, `"data"`);
+  reader.refused("health", "the agent watches a volume itself; set health on the service instead");
   const base = readTimes(reader, false);
   return volume && volumeResource(volume, base, context);
 }
@@ -208,9 +212,8 @@ function readProcess(reader: TableReader, context: ResourceContext): ProcessReso
   const id = readId("process", reader, context);
   const command = reader.required("command", argv, `["/usr/bin/web"]`);
   const execSettings = readExecSettings(reader);
-  const health = reader.optional("health", argv);
   const signal = reader.optional("stop_signal", stopSignal);
-  const base = readTimes(reader, health !== undefined, context, "health");
+  const { healthCheck, ...base } = readTimes(reader, false, context, "health");
   if (!id || !command) return undefined;
   warnOfEngine(command, context.problems);
   return {
@@ -220,7 +223,8 @@ function readProcess(reader: TableReader, context: ResourceContext): ProcessReso
     command: command.value,
     environment: {},
     ...execSettings,
-    ...(health && { health: health.value }),
+    ...(healthCheck &&
+      ("command" in healthCheck ? { health: healthCheck.command } : { healthCheck })),
     ...(signal && { stopSignal: signal.value }),
   };
 }
@@ -286,35 +290,38 @@ function mountTimes(): Times {
 }
 
 /**
- * Reads timeouts and restart limits. `probe` is the key that holds the health check command,
- * without which the monitor keys are errors. Kinds that the agent watches internally accept no
- * monitor keys.
+ * Reads timeouts, restart limits and `health`. `hasStatus` is whether the resource can be monitored
+ * without `health`. Otherwise `probe` is the key to suggest if only the monitor keys are given. A volume
+ * has neither, and accepts none of these keys.
  */
 function readTimes(
   reader: TableReader,
-  monitored: boolean,
+  hasStatus: boolean,
   context?: ResourceContext,
   probe?: string,
-  base = times(monitored),
+  defaults?: Times,
 ): Times {
-  const interval = monitored || probe
-    ? reader.optional("monitor_interval", duration(0))
-    : undefined;
-  const timeout = monitored || probe ? reader.optional("monitor_timeout", duration()) : undefined;
-  const fall = monitored || probe ? reader.optional("fall", integer(1, MAX_CHECKS)) : undefined;
-  const rise = monitored || probe ? reader.optional("rise", integer(1, MAX_CHECKS)) : undefined;
-  for (const count of monitored && interval?.value === 0 ? [fall, rise] : []) {
-    if (count === undefined) continue;
+  const checks = hasStatus || probe ? reader : undefined;
+  const interval = checks?.optional("monitor_interval", duration(0));
+  const timeout = checks?.optional("monitor_timeout", duration());
+  const fall = checks?.optional("fall", integer(1, MAX_CHECKS));
+  const rise = checks?.optional("rise", integer(1, MAX_CHECKS));
+  const health = checks && readHealth(checks, fall?.value);
+  const monitored = hasStatus || health !== undefined;
+  const base = defaults ?? times(monitored);
+  // The command of a process also decides when its start is complete.
+  const unused = probe === "health" && health && "command" in health.value ? undefined : health;
+  for (const field of monitored && interval?.value === 0 ? [fall, rise, unused] : []) {
+    if (field === undefined) continue;
     const fix = "remove this key or set a monitor_interval";
-    context?.problems.error(count.at, `monitor_interval = "0s" disables health checks; ${fix}`);
+    context?.problems.error(field.at, `monitor_interval = "0s" disables health checks; ${fix}`);
   }
-  for (const field of [interval, timeout, fall, rise]) {
-    if (!monitored && probe !== undefined && field !== undefined) {
-      context?.problems.error(
-        field.at,
-        `this resource has no health check to run; add ${probe} = […]`,
-      );
-    }
+  for (const field of monitored ? [] : [interval, timeout, fall, rise]) {
+    if (field === undefined) continue;
+    context?.problems.error(
+      field.at,
+      `this resource has no health check to run; add ${probe} = […]`,
+    );
   }
   return {
     startTimeout: reader.optional("start_timeout", duration())?.value ?? base.startTimeout,
@@ -324,6 +331,7 @@ function readTimes(
     // The defaults are omitted so that older versions compute the same configuration hash.
     ...(fall !== undefined && fall.value > 1 && { fall: fall.value }),
     ...(rise !== undefined && rise.value > 1 && { rise: rise.value }),
+    ...(health && { healthCheck: health.value }),
     restarts: reader.optional("restarts", integer(0, MAX_RESTARTS))?.value ?? base.restarts,
     restartWindow: reader.optional("restart_window", duration())?.value ?? base.restartWindow,
   };

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { protocolOf } from "../../base/service_protocols.ts";
 import type {
   ChannelConfig,
   CommonChannel,
@@ -72,7 +73,9 @@ export function whyNoUrl(kind: WebhookChannel["kind"], written: string): string 
 /** Returns a URL without the parts that may be secret. */
 export function discreetUrl(url: string): string {
   const parsed = URL.parse(url);
-  if (parsed && /^(tcp|udp):$/.test(parsed.protocol)) return `${parsed.protocol}//${parsed.host}`;
+  const protocol = protocolOf(parsed?.href ?? "");
+  const isPlain = protocol ? protocol.takes !== "path" : parsed?.protocol === "udp:";
+  if (parsed && isPlain) return `${parsed.protocol}//${parsed.host}`;
   return `${parsed?.origin ?? ""}/…`;
 }
 

@@ -1,5 +1,6 @@
 /** The checks that `bascule check` performs on the services of the local machine. */
 
+import { healthCommandOf } from "../../config/endpoint_types.ts";
 import { errorMessage } from "../../base/errors.ts";
 import type {
   Config,
@@ -72,7 +73,11 @@ export async function findingsOf(
   const refusal = await refusalOf(resource, before, node, { providers });
   // A guest's state counts as replicated only on the storage of its own group.
   const earlier = resource.kind === "vm" ? before : [...providers, ...before];
-  const further = await furtherFindings(resource, earlier, node, storage);
+  const setting = resource.kind === "command" ? resource : {};
+  const further = [
+    ...await furtherFindings(resource, earlier, node, storage),
+    ...await missingPrograms([healthCommandOf(resource)], earlier, setting),
+  ];
   return refusal === null || further.includes(refusal) ? further : [refusal, ...further];
 }
 

@@ -2,6 +2,7 @@
  * Lists the scripts, certificates and secrets that a configuration refers to, and the nodes that need
  * each.
  */
+import { healthCommandOf } from "../../config/endpoint_types.ts";
 import { basename, isAbsolute, resolve } from "node:path";
 import { type Config, devicesOf, type ResourceConfig } from "../../config/types.ts";
 import { findHeartbeatScript } from "../kinds/heartbeat.ts";
@@ -97,6 +98,11 @@ function isOnVolume(path: string, { groups }: Config): boolean {
 
 /** The files that a resource runs or reads. */
 export function scriptsOf(resource: ResourceConfig): string[] {
+  const directory = resource.kind === "command" ? resource.directory : undefined;
+  return [...ownScriptsOf(resource), ...scriptsIn(healthCommandOf(resource), directory)];
+}
+
+function ownScriptsOf(resource: ResourceConfig): string[] {
   switch (resource.kind) {
     case "process":
       return [resource.command, resource.health].flatMap((each) =>

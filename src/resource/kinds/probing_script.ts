@@ -72,6 +72,10 @@ export abstract class ProbingScriptKind extends ScriptKind {
     return this.#units.checkScript(unit, (limit) => super.monitor(limit), signal);
   }
 
+  invocation(): string {
+    return this.#units.invocation;
+  }
+
   caveat(): Caveat {
     return this.#units.caveat;
   }

@@ -151,6 +151,10 @@ export class SystemdKind implements ResourceKind {
     return this.#units.check((limit) => this.#checkUnit(limit), signal);
   }
 
+  invocation(): string {
+    return this.#units.invocation;
+  }
+
   caveat(): Caveat {
     return this.#units.caveat;
   }

@@ -37,12 +37,12 @@ export function countFailure(
   slot: Slot,
   resource: number,
   orders: EffectCollector,
-  { why, hard }: { readonly why: string; readonly hard: boolean | undefined },
+  { why, isFinal }: { readonly why: string; readonly isFinal: boolean | undefined },
 ): boolean {
   const { id, fall = 1, rise = 1 } = slot.config;
   if (slot.awaited > 0) slot.awaited = rise;
   if (slot.state === "failed") return false;
-  if (++slot.failures >= fall || hard) return true;
+  if (++slot.failures >= fall || isFinal) return true;
   const doubt = `health check failed (${slot.failures} of ${fall}): ${why}`;
   // A single failure must not change the verdict, because `fall` exists to tolerate it.
   if (slot.failures > 1) slot.caveat = { ...slot.caveat, doubt };

@@ -8,6 +8,7 @@ import {
   type RunnerEffect,
   type Slot,
 } from "./runner_types.ts";
+import { hasRestartLeft } from "./restart_window.ts";
 import type { Rule } from "../../explanations/rules.ts";
 
 /** The milliseconds for which a large guest may free its memory, however short its `stop_timeout` is. */
@@ -45,12 +46,14 @@ export class EffectCollector {
       slot.operation = operation;
     }
     const left = slot.state === "left";
-    this.#effects.push({ type: "run", operation: id, resource, action, ...(left && { left }) });
+    const isAtLimit = action === "monitor" && slot.config.healthCheck && !hasRestartLeft(slot, now);
+    const facts = { ...(left && { left }), ...(isAtLimit && { isAtLimit }) };
+    this.#effects.push({ type: "run", operation: id, resource, action, ...facts });
   }
 
-  /** Postpones the deadline of a start or stop, unless it has been aborted. */
+  /** Postpones the deadline of an operation, unless it has been aborted. */
   extend(id: number, milliseconds: number): void {
-    for (const { operation } of this.#slots) {
+    for (const operation of this.#slots.flatMap((slot) => [slot.operation, slot.monitor])) {
       if (operation?.id === id && operation.aborted === null) operation.deadline += milliseconds;
     }
   }

@@ -6,7 +6,7 @@ import type { LogEvent } from "../../protocol/messages.ts";
 import type { GroupGuard } from "../guard/group_guard.ts";
 import type { ResourceContext } from "../kind.ts";
 import type { GroupConfig, ResourceConfig } from "../../config/types.ts";
-import type { ResourceState } from "./runner_types.ts";
+import type { GroupView } from "./group_view.ts";
 
 /** The resource that a runner is starting or stopping, or the way in which that work has ended. */
 export type ResourceWork =
@@ -44,17 +44,6 @@ export interface GroupCallbacks {
   work?(work: ResourceWork): void;
   /** Writes an event to the process log and the event log. */
   note(note: LogEvent): void;
-}
-
-/** The state of a group on this node. */
-export interface GroupView {
-  readonly resources: GroupConfig["resources"];
-  readonly states: readonly ResourceState[];
-  /** Whether the group has been started and not stopped since. */
-  readonly isWanted: boolean;
-  /** Whether it is wanted, and no resource is starting, stopping or stopped. */
-  readonly isSteady: boolean;
-  readonly isSuspended: boolean;
 }
 
 /** Takes care of the TCP connections to the virtual IP addresses of a group. */

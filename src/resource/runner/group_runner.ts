@@ -19,7 +19,8 @@ import {
 import { allSwept, stopStrays, sweepLeftovers, type Swept } from "../sweep.ts";
 import type { Rule } from "../../explanations/rules.ts";
 import { firstChanged } from "../../config/changes/resource_changes.ts";
-import type { GroupCallbacks, GroupContext, GroupView, StartOptions } from "./group_ports.ts";
+import type { GroupCallbacks, GroupContext, StartOptions } from "./group_ports.ts";
+import { type GroupView, viewOf } from "./group_view.ts";
 import { Operations } from "./operations.ts";
 import { flushInRounds } from "./early_flush.ts";
 import { StopRetry } from "./stop_retry.ts";
@@ -28,9 +29,6 @@ import { PrerequisiteWatch } from "../process/prerequisite_watch.ts";
 import { withElapsed } from "../../base/phrases.ts";
 import { StraySearch } from "../strays/stray_search.ts";
 import { retune, tunable } from "./supervision.ts";
-
-/** The states in which a resource has been started, and no start or stop is in progress. */
-const UP = ["running", "suspended", "failed"];
 
 /** Runs the resources of one group. No call blocks, and callbacks may be invoked synchronously. */
 export class GroupRunner {
@@ -82,10 +80,9 @@ export class GroupRunner {
     died: (resource, reason) => this.#feed({ type: "died", resource, reason }),
     isRunning: (index) => this.#runner.states()[index] === "running",
     inMaintenance: () => this.#inMaintenance,
-    node: () => this.#context.node,
-    runtimeDir: () => this.#context.runtimeDir,
     recheck: () => this.#feed({ type: "recheck" }),
-    note: (rule, text, index) => this.#note("warning", rule, text, index),
+    note: (rule, text, index, level) => this.#note(level ?? "warning", rule, text, index),
+    context: () => ({ ...this.#context, group: this.#config.name, epoch: () => this.#startEpoch }),
     beforeStop: (...stop) => this.#context.connections?.beforeStop(this.#view, ...stop) ?? null,
     pass: (what, index) => this.#pass(what, index),
   });
@@ -251,6 +248,12 @@ export class GroupRunner {
     this.#feed({ type: "stop", forced: true });
   }
 
+  /** An administrator has cleared the failures of the group. */
+  cleanUp(): void {
+    this.strays.acknowledgeHiddenFiles();
+    this.#operations.health.forgetFailover();
+  }
+
   /** Called when the lease is lost. Virtual IP addresses are removed before this returns. */
   suspend(): void {
     this.#feed({ type: "suspend" });
@@ -315,9 +318,7 @@ export class GroupRunner {
   }
 
   get #view(): GroupView {
-    const [{ resources }, states, isWanted] = [this.#config, this.#runner.states(), this.#wanted];
-    const isSteady = isWanted && states.every((state) => UP.includes(state));
-    return { resources, states, isWanted, isSteady, isSuspended: this.#runner.isSuspended };
+    return viewOf(this.#config, this.#runner, this.#wanted);
   }
 
   #feed(event: RunnerEvent): void {

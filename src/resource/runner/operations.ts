@@ -2,11 +2,16 @@
 import { providesVolume, runsPrograms } from "../../config/constraints/kind_traits.ts";
 import { MountWatch, type WatchPorts } from "../strays/mount_watch.ts";
 import { StartChecks } from "../strays/start_checks.ts";
+import { HealthChecks, type HealthPorts } from "./health_checks.ts";
 import { perform, type Performer } from "./perform.ts";
 import type { Finished, RunnerEffect, RunnerEvent } from "./runner_types.ts";
 import { interruptRehearsal } from "../process/rehearsed.ts";
 
-interface Ports extends WatchPorts, Pick<Performer, "prerequisites" | "evidence"> {
+interface Ports
+  extends
+    Omit<WatchPorts, "note" | "node" | "runtimeDir">,
+    HealthPorts,
+    Pick<Performer, "prerequisites" | "evidence"> {
   feed(event: RunnerEvent): void;
   /** See `ClientConnections.beforeStop`. */
   beforeStop(index: number, signal: AbortSignal, extend: Performer["extend"]): Promise<void> | null;
@@ -16,21 +21,28 @@ interface Ports extends WatchPorts, Pick<Performer, "prerequisites" | "evidence"
 export class Operations {
   readonly checks: StartChecks;
   readonly mounts: MountWatch;
+  readonly health: HealthChecks;
   readonly #ports: Ports;
   readonly #running = new Map<number, AbortController>();
 
   constructor(ports: Ports) {
-    this.checks = new StartChecks(ports);
-    this.mounts = new MountWatch(ports);
+    const place = {
+      node: () => ports.context().node,
+      runtimeDir: () => ports.context().runtimeDir,
+    };
+    this.checks = new StartChecks({ ...ports, ...place });
+    this.mounts = new MountWatch({ ...ports, ...place });
+    this.health = new HealthChecks(ports);
     this.#ports = ports;
   }
 
   /** Never rejects. `isPartial` is true if only the group's volumes are being started. */
   async run(
-    { operation, resource, action, left }: RunnerEffect & { type: "run" },
+    effect: RunnerEffect & { type: "run" },
     guard: Performer["guard"],
     isPartial: boolean,
   ): Promise<Finished> {
+    const { operation, resource, action, left } = effect;
     const controller = new AbortController();
     this.#running.set(operation, controller);
     const member = this.#ports.members()[resource]!;
@@ -56,11 +68,15 @@ export class Operations {
       drain: action === "stop" ? this.#ports.beforeStop(resource, controller.signal, extend) : null,
       extend,
     };
-    const result = await this.mounts.around(
+    let result = await this.mounts.around(
       member,
       isAdoption ? "adoption" : action === "forcedStop" ? "stop" : action,
       () => perform(performer, action, controller.signal),
     );
+    if (action === "start") this.health.begin(member, isAdoption ? "found" : "started");
+    if (action === "monitor") {
+      result = await this.health.complete(effect, result, controller.signal, extend);
+    }
     if (isChecked) this.checks.withdrawPermits();
     this.#running.delete(operation);
     return result;

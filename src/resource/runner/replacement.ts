@@ -18,7 +18,7 @@ export function tuneSlots(
 ): void {
   for (const [index, slot] of slots.slice(0, from).entries()) {
     const { monitorInterval } = resources[index]!;
-    if (monitorInterval < slot.config.monitorInterval) {
+    if (monitorInterval > 0 && monitorInterval < (slot.config.monitorInterval || Infinity)) {
       slot.nextMonitor = Math.min(slot.nextMonitor, now + monitorInterval);
     }
     slot.config = resources[index]!;

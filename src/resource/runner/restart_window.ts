@@ -2,14 +2,17 @@
 import { type Slot, stateOf } from "./runner_types.ts";
 
 /**
- * After a failure, forgets the restarts that have left the window. Only running time counts, because a
- * resource whose starts or stops hang would otherwise never reach its limit and never fail over.
+ * The ages of the restarts that are still in the window. Only running time counts, because a resource
+ * whose starts or stops hang would otherwise never reach its limit and never fail over.
  */
-function ageRestarts(slot: Slot, now: number): void {
+function recentRestarts(slot: Slot, now: number): number[] {
   const ranFor = now - (slot.upSince ?? now);
-  slot.upSince = null;
-  slot.restarts = slot.restarts.map((age) => age + ranFor)
-    .filter((age) => age < slot.config.restartWindow);
+  return slot.restarts.map((age) => age + ranFor).filter((age) => age < slot.config.restartWindow);
+}
+
+/** Whether {@linkcode claimRestart} would grant a restart now. */
+export function hasRestartLeft(slot: Slot, now: number): boolean {
+  return recentRestarts(slot, now).length < slot.config.restarts;
 }
 
 /** Counts a restart after a failure, and describes it. `attempt` is null if none is left. */
@@ -21,7 +24,7 @@ export function claimRestart(
 ): { readonly attempt: number | null; readonly text: string } {
   const { id, restartWindow } = slot.config;
   const restarts = hard ? 0 : slot.config.restarts;
-  ageRestarts(slot, now);
+  [slot.restarts, slot.upSince] = [recentRestarts(slot, now), null];
   if (slot.restarts.length < restarts) {
     const attempt = slot.restarts.push(0);
     const text = `${id}: ${reason}; restarting it in place (attempt ${attempt} of ${restarts})`;

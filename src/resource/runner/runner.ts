@@ -244,7 +244,8 @@ export class Runner {
     this.#rewindTo(now, Math.min(...resources), "the lease expired");
   }
 
-  #handleFinished(now: number, id: number, { failure, unclean, hard, caveat }: Finished): void {
+  #handleFinished(now: number, id: number, result: Finished): void {
+    const { failure, unclean, hard, caveat, isConfirmed = hard } = result;
     const resource = this.#slots.findIndex((slot) =>
       slot.operation?.id === id || slot.monitor?.id === id
     );
@@ -254,9 +255,9 @@ export class Runner {
     if (slot.monitor?.id === id) {
       const why = slot.monitor.aborted ?? failure;
       slot.monitor = null;
-      slot.nextMonitor = now + slot.config.monitorInterval;
+      slot.nextMonitor = now + (result.isUrgent ? 0 : slot.config.monitorInterval);
       if (why === undefined) return counts.countSuccess(slot, resource, this.#out, caveat);
-      if (!counts.countFailure(slot, resource, this.#out, { why, hard })) return;
+      if (!counts.countFailure(slot, resource, this.#out, { why, isFinal: isConfirmed })) return;
       counts.markFailed(slot);
       return this.#fail(now, resource, why, hard);
     }
@@ -283,9 +284,7 @@ export class Runner {
       slot.upSince ??= now;
       this.#out.noteEnd(now, resource, operation, "resource-start", "started");
       slot.nextMonitor = now + (slot.config.monitorInterval || Infinity);
-      if (this.#suspended && slot.config.suspends) {
-        this.#out.add({ type: "suspend", resource });
-      }
+      if (this.#suspended && slot.config.suspends) this.#out.add({ type: "suspend", resource });
       return;
     }
     const hasRun = slot.state === "left" && !providesVolume(slot.config.kind);

@@ -82,6 +82,10 @@ export type RunnerEvent =
     readonly unclean?: boolean;
     /** A restart in place cannot fix this failure. */
     readonly hard?: boolean;
+    /** The failure has been observed often enough, so `fall` does not apply. */
+    readonly isConfirmed?: boolean;
+    /** The next health check is due at once. */
+    readonly isUrgent?: boolean;
     readonly caveat?: Caveat;
   }
   /** A running resource has exited unexpectedly, or could not be resumed. */
@@ -91,7 +95,7 @@ export type RunnerEvent =
    * without counting a failure.
    */
   | { readonly type: "lost"; readonly resources: readonly number[] }
-  /** The start or stop has waited for something other than its resource, and gets this time back. */
+  /** The operation needs more time, for example because it has waited for something else. */
   | { readonly type: "stalled"; readonly operation: number; readonly milliseconds: number }
   | { readonly type: "tick" };
 
@@ -219,6 +223,8 @@ export type RunnerEffect =
     readonly action: Action;
     /** The resource was started by a previous agent process. */
     readonly left?: true;
+    /** For a check of a resource with `health`: a failure would not lead to a restart in place. */
+    readonly isAtLimit?: true;
   }
   /** Aborts an operation. A `finished` event must still be delivered for it. */
   | { readonly type: "abort"; readonly operation: number; readonly reason: string }

@@ -24,6 +24,8 @@ const SHARES = { check: 0.6, systemd: 0.2 } as const;
 
 /** Puts the units under the control of the cluster while their resource runs. */
 export class ManagedUnits {
+  /** The id that systemd has given to the latest start of the unit. */
+  invocation = "";
   readonly #config: ResourceBase;
   readonly #context: ResourceContext;
   readonly #units = new Set<string>();
@@ -81,7 +83,8 @@ export class ManagedUnits {
   }
 
   /** Records the main process of the running unit. */
-  follow({ MainPID }: UnitState): void {
+  follow({ MainPID, InvocationID }: UnitState): void {
+    this.invocation = InvocationID;
     this.#main = Number(MainPID) > 0 ? identityOf(Number(MainPID)) ?? "exited" : "none";
   }
 

@@ -22,7 +22,7 @@ const MAX_RESPONSE_MS = 6000;
 const [PAGE, LISTED] = [4, 20];
 
 /** The state of an endpoint without its configuration. */
-export type Judgement = Omit<EndpointStatus, "url" | "address" | "port">;
+export type Judgement = Omit<EndpointStatus, "url" | "address" | "port" | "more">;
 
 /** One node's view of one endpoint. All times are milliseconds on its monotonic clock. */
 export class EndpointObserver {

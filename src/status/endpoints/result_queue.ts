@@ -2,18 +2,8 @@
  * Passes the results of this node's requests to its observer, in the order of the requests. If nothing
  * answers a request, the fault may be at either end, so that result waits for evidence.
  */
+import { LATE, UNANSWERED } from "../../base/request_failures.ts";
 import type { EndpointObserver } from "./observer.ts";
-
-/** The failures in which no packet came back from the endpoint, by error code. */
-export const UNANSWERED = {
-  ETIMEDOUT: "the address does not answer",
-  EHOSTUNREACH: "the address is unreachable",
-  ENETUNREACH: "there is no route",
-  other: "the request could not be made",
-} as const;
-
-/** The failure of a connection that was accepted. The cause is a hang, or a cut during the request. */
-export const LATE = "no response arrived within 5 s";
 
 /** The milliseconds for which requests may still fail after a network has recovered, as in ARP. */
 const AFTERMATH = 1000;
@@ -47,7 +37,7 @@ interface Request {
    * down.
    */
   readonly isAlone: boolean;
-  result?: { readonly failure: string | null; readonly at: number };
+  result?: { readonly failure: string | null; readonly at: number; readonly text: string | null };
 }
 
 /** The requests to one endpoint that have not been recorded yet. */
@@ -64,11 +54,19 @@ export class ResultQueue {
     this.#observer = observer;
   }
 
-  /** Adds a request. Returns the function that takes its result and the time of that result. */
-  begin(at: number, vantage: Vantage): (failure: string | null, endedAt: number) => void {
+  /**
+   * Adds a request. Returns the function that takes its result, the time of that result, and the words
+   * that precede a failure in reports.
+   */
+  begin(
+    at: number,
+    vantage: Vantage,
+  ): (failure: string | null, endedAt: number, label?: string) => void {
     const request: Request = { at, vantage, isAlone: at - this.#quorumAt > AFTERMATH };
     this.#requests.push(request);
-    return (failure, endedAt) => void (request.result = { failure, at: endedAt });
+    return (failure, endedAt, label) => {
+      request.result = { failure, at: endedAt, text: label ? `${label}: ${failure}` : failure };
+    };
   }
 
   /** Records or discards each result whose meaning has become clear. */
@@ -80,7 +78,7 @@ export class ResultQueue {
     if (evidence.hasQuorum) this.#quorumAt = now;
     const [observer, requests] = [this.#observer, this.#requests];
     for (; requests[0]?.result !== undefined; requests.shift()) {
-      const { at, vantage, isAlone, result: { failure } } = requests[0];
+      const { at, vantage, isAlone, result: { text: failure } } = requests[0];
       const meaning = this.#meaning(requests[0], evidence);
       if (meaning === "pending") return;
       if (meaning === "valid") {

@@ -13,6 +13,8 @@ export interface EndpointStatus {
   readonly url: string;
   readonly address: string;
   readonly port: number;
+  /** The group's further endpoints, if any. The state is `up` only if all of them are served. */
+  readonly more?: readonly Pick<EndpointStatus, "url" | "address" | "port">[];
   readonly state: "up" | "down" | "unknown";
   /** The nodes on whose requests the state rests. */
   readonly observers: readonly string[];

@@ -4,13 +4,19 @@ import type { EndpointStatus } from "./types.ts";
 
 const DAY = 86_400_000;
 
+/** The URLs of a group's endpoints. A plus sign joins them, because they have one state. */
+export function urlsOf({ url, more = [] }: EndpointStatus): string {
+  return [url, ...more.map((each) => each.url)].join(" + ");
+}
+
 /** Returns the state, the availability and the newest `listed` outages, each as one phrase. */
 export function endpointPhrases(
   endpoint: EndpointStatus,
   listed: number,
   timeText = (at: string): string => at.replace(/\.\d+/, ""),
 ): string[] {
-  const { url, state, observers, availability, measuredMs, downMs, outageCount } = endpoint;
+  const url = urlsOf(endpoint);
+  const { state, observers, availability, measuredMs, downMs, outageCount } = endpoint;
   const present = state === "unknown"
     ? `endpoint ${url} has no current result`
     : `endpoint ${url} is ${state}, seen from ${observers.join(", ")}`;

@@ -1,5 +1,6 @@
 /** The problems that only requests from outside reveal: a group runs, but serves no clients. */
 import { listed } from "../../base/format.ts";
+import { urlsOf } from "../endpoints/wording.ts";
 import type { Problem } from "../health_types.ts";
 import { manual, problem, remedy, run } from "./problem.ts";
 import { reachesNothing, type Survey } from "./survey.ts";
@@ -10,7 +11,9 @@ export function endpointProblems(survey: Survey, others: readonly Problem[]): Pr
     const { name, owner, endpoint } = group;
     if (endpoint === undefined || owner === null || !survey.isServing(group)) return [];
     if (others.some(({ stops }) => stops?.includes(name))) return [];
-    const { url, address, port, state, blind, failure } = endpoint;
+    const { state, blind, failure, more = [] } = endpoint;
+    const url = urlsOf(endpoint);
+    const ports = [endpoint, ...more].map(({ address, port }) => `port ${port} of ${address}`);
     // The failed requests of a node that is cut off prove nothing about the service.
     const observers = endpoint.observers.filter((node) =>
       state !== "down" || node === owner || !reachesNothing(survey, node, group)
@@ -18,7 +21,7 @@ export function endpointProblems(survey: Survey, others: readonly Problem[]): Pr
     const path = (nodes: readonly string[]) =>
       manual(
         owner,
-        `Check that the service listens on port ${port} of ${address}, and that ` +
+        `Check that the service listens on ${listed(ports)}, and that ` +
           `the network and the firewall let ${listed(nodes)} reach it`,
       );
     if (state === "down" && observers.length > 0) {
@@ -27,7 +30,7 @@ export function endpointProblems(survey: Survey, others: readonly Problem[]): Pr
           `${listed(observers)} fail`,
         details: [failure],
         consequence: `Clients of ${name} are not served. The cluster does not restart or move a ` +
-          "group because of its endpoint",
+          "group because of its endpoint, but only because of the health checks of its resources",
         stops: [name],
         planned: survey.document.maintenance === true,
         remedies: [

@@ -22,6 +22,7 @@ const CHANGES: readonly Change[] = [
   ["--size 8G", "--size 48M"],
   ['keepalive = "500ms"', 'keepalive = "2s"\n   realtime = false'],
   ['deadtime = "3s"', 'deadtime = "30s"'],
+  [/, health = /g, ', monitor_timeout = "2m", health = '],
   [/"systemd:([^"]+)"/g, '{ kind = "systemd", unit = "$1", monitor_timeout = "2m" }'],
   [
     'kind = "command",',

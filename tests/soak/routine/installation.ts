@@ -45,6 +45,9 @@ function configuration(site: Site, webhook: string): string {
     `replicas.${name} = { disk = "${disk}/data.img", store = "${directory}/data.store", ` +
     `address = "${network.address(name, 1)}:6941" }`
   );
+  const services = DAEMONS.map(({ unit, scheme }) =>
+    `{ kind = "systemd", unit = "${unit}", health = "${scheme}://${VIRTUAL_ADDRESS}" }`
+  );
   return `[cluster]
     name = "routine"
     key_file = "${directory}/etc/key"
@@ -61,10 +64,10 @@ function configuration(site: Site, webhook: string): string {
     backup = { to = "${directory}/backups", every = "${BACKUP_INTERVAL}ms", keep = 3 }
     ${replicas.join("\n")}
     [groups.web]
-    endpoint = "tcp://${VIRTUAL_ADDRESS}:5432"
+    endpoint = "postgresql://${VIRTUAL_ADDRESS}"
     resources = ["volume:data",
       { kind = "mount", path = "/srv", device = "/dev/data", type = "ext4" },
-      ${DAEMONS.map(({ unit }) => `"systemd:${unit}"`)}, "ip:${VIRTUAL_ADDRESS}/24"]
+      ${services}, "ip:${VIRTUAL_ADDRESS}/24"]
     `.replace(/^ +/gm, "");
 }
 

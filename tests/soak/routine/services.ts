@@ -14,10 +14,15 @@ export interface Daemon {
 
 /** The services of the group, in their order. */
 export const DAEMONS = [
-  { unit: "postgresql@15-main", package: "postgresql-15", serves: "database" },
-  { unit: "apache2", package: "apache2", serves: "web" },
-  { unit: "named", package: "bind9", serves: "dns" },
-] as const satisfies readonly Daemon[];
+  {
+    unit: "postgresql@15-main",
+    package: "postgresql-15",
+    serves: "database",
+    scheme: "postgresql",
+  },
+  { unit: "apache2", package: "apache2", serves: "web", scheme: "http" },
+  { unit: "named", package: "bind9", serves: "dns", scheme: "dns" },
+] as const satisfies readonly (Daemon & { scheme: string })[];
 
 /** It runs on both servers, outside the cluster, although its scripts are on the volume. */
 export const PHP: Daemon = { unit: "php8.2-fpm", package: "php8.2-fpm", serves: "web" };

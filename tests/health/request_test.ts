@@ -1,7 +1,7 @@
 /** Requests to an endpoint, against real servers on the loopback interface. */
 import assert from "node:assert/strict";
-import { StatusReader } from "../../src/agent/endpoints/http_status.ts";
-import { requestEndpoint } from "../../src/agent/endpoints/request.ts";
+import { StatusReader } from "../../src/resource/health/http_status.ts";
+import { requestEndpoint } from "../../src/resource/health/request.ts";
 import { makeCertificates } from "../dataplane/certificates.ts";
 import { testWith } from "../needs.ts";
 

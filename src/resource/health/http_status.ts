@@ -7,6 +7,8 @@ const INTERIM = /^HTTP\/[\d.]+[ \t]+(?!101)1\d\d[^]*?\n\r?\n\s*/i;
 export class StatusReader {
   /** Whether the response has a status that is a failure. */
   hasBadStatus = false;
+  /** Whether that status is one for an overload, maintenance, or the failure of another server. */
+  isBusy = false;
   readonly #failsFrom: number;
   #text = "";
 
@@ -22,6 +24,7 @@ export class StatusReader {
     this.#text = text;
     const status = Number(/^HTTP\/[\d.]+[ \t]+([1-9]\d\d)\s/i.exec(text)?.[1]);
     this.hasBadStatus = status >= this.#failsFrom;
+    this.isBusy = status >= 502 && status <= 504;
     if (this.hasBadStatus) return `the response has HTTP status ${status}`;
     if (status >= 200 || status === 101) return null;
     const mayFollow = "HTTP/".startsWith(text.slice(0, 5).toUpperCase()) && !text.includes("\n");

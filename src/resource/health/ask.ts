@@ -1,0 +1,77 @@
+/** Runs the `health` test of a resource once. */
+import { errorMessage } from "../../base/errors.ts";
+import type { HealthConfig } from "../../config/endpoint_types.ts";
+import type { ResourceConfig } from "../../config/types.ts";
+import { isLinkLocal, parseIp } from "../../config/values/address.ts";
+import { waitAtMost, withTimeout } from "../../os/process/timers.ts";
+import { runCommand } from "../process/child.ts";
+import { addressesOf } from "../resource_addresses.ts";
+import type { Outcome } from "./tally.ts";
+
+/** The milliseconds for which a command that has been killed may take to exit. */
+const KILL_TIME = 1000;
+
+/** A test, and what it needs to know about its resource and its group. */
+export interface Question {
+  readonly test: HealthConfig;
+  readonly resource: ResourceConfig;
+  readonly group: readonly ResourceConfig[];
+  readonly environment: Readonly<Record<string, string>>;
+}
+
+/** The most milliseconds that {@linkcode askService} takes. */
+export function askingTime({ monitorTimeout }: ResourceConfig): number {
+  // A request has the timeout once for its connection, and once for the response.
+  return 2 * monitorTimeout + KILL_TIME;
+}
+
+/** Never rejects. */
+export async function askService(question: Question, signal: AbortSignal): Promise<Outcome> {
+  const { test, resource: { monitorTimeout: timeout }, group } = question;
+  if ("command" in test) return await run(test.command, question, signal);
+  const { requestEndpoint } = await import("./request.ts");
+  const { url, port, address = addressOf(group) } = test;
+  let type: "failed" | "excused" = "failed";
+  const busy = () => void (type = "excused");
+  const reason = await requestEndpoint({ url, address, port }, signal, { timeout, busy });
+  return reason === null ? { type: "passed" } : { type, reason };
+}
+
+function addressOf(group: readonly ResourceConfig[]): string {
+  const virtual = group.flatMap(addressesOf).map(({ address }) => address);
+  return virtual.find((address) => {
+    const ip = parseIp(address);
+    return ip && !isLinkLocal(ip);
+  }) ?? "127.0.0.1";
+}
+
+async function run(
+  command: readonly string[],
+  { resource, environment }: Question,
+  signal: AbortSignal,
+): Promise<Outcome> {
+  const { monitorTimeout: timeout } = resource;
+  const { user, directory, environment: own } = resource.kind === "command" ? resource : {};
+  const options = {
+    command,
+    environment: { ...environment, ...own },
+    ...(user !== undefined && { user }),
+    ...(directory !== undefined && { directory }),
+    onLine: () => {},
+  };
+  const late = {
+    type: "failed",
+    reason: `${command[0]} did not finish within ${timeout / 1000} s`,
+  } as const;
+  const attempt = withTimeout(timeout, async (limit): Promise<Outcome> => {
+    try {
+      const { code, text } = await runCommand(options, limit);
+      if (limit.aborted) return late;
+      return code === 0 ? { type: "passed" } : { type: "failed", reason: text };
+    } catch (error) {
+      // A command that is missing, or cannot be started, shows nothing about the service.
+      return limit.aborted ? late : { type: "excused", reason: errorMessage(error) };
+    }
+  }, signal);
+  return await waitAtMost(timeout + KILL_TIME, attempt) ?? late;
+}

@@ -1,0 +1,24 @@
+/** Summarizes the state of a runner for the parts of the agent that follow it. */
+import type { GroupConfig } from "../../config/types.ts";
+import type { Runner } from "./runner.ts";
+import type { ResourceState } from "./runner_types.ts";
+
+/** The states in which a resource has been started, and no start or stop is in progress. */
+const UP = ["running", "suspended", "failed"];
+
+/** The state of a group on this node. */
+export interface GroupView {
+  readonly resources: GroupConfig["resources"];
+  readonly states: readonly ResourceState[];
+  /** Whether the group has been started and not stopped since. */
+  readonly isWanted: boolean;
+  /** Whether it is wanted, and no resource is starting, stopping or stopped. */
+  readonly isSteady: boolean;
+  readonly isSuspended: boolean;
+}
+
+export function viewOf({ resources }: GroupConfig, runner: Runner, isWanted: boolean): GroupView {
+  const states = runner.states();
+  const isSteady = isWanted && states.every((state) => UP.includes(state));
+  return { resources, states, isWanted, isSteady, isSuspended: runner.isSuspended };
+}

@@ -1,0 +1,148 @@
+/**
+ * The `health` tests of one group, which show whether its services answer. They are made on the active
+ * node, so a fault of the network between the nodes cannot fail them.
+ *
+ * - `health/request.ts` makes a request in one of the protocols, also for endpoints and named checks.
+ * - `health/ask.ts` runs the request or the command of a resource.
+ * - `health/tally.ts` decides whether the results justify a restart or a failover.
+ *
+ * @module
+ */
+import { mountPointOf } from "../../config/constraints/kind_traits.ts";
+import type { HealthConfig } from "../../config/endpoint_types.ts";
+import type { ResourceConfig } from "../../config/types.ts";
+import type { Rule } from "../../explanations/rules.ts";
+import { runningMs } from "../../os/process/running_time.ts";
+import { childEnvironment, type Member, type ResourceContext, type ResourceKind } from "../kind.ts";
+import { maskSecrets } from "../output_secrets.ts";
+import type { Finished } from "./runner_types.ts";
+import { askingTime, askService } from "../health/ask.ts";
+import { ProvenTests } from "../health/proven_tests.ts";
+import { STORAGE_TIME, StorageProbe } from "../health/storage_probe.ts";
+import { HealthTally, type Origin, type Outcome } from "../health/tally.ts";
+
+/**
+ * A node fails a group over for its health at most once in these milliseconds. An overload follows the
+ * group to the other node, and would otherwise move it back whenever a ban expires.
+ */
+const FAILOVER_PAUSE = 86_400_000;
+
+/** What the tests need from the group's runner. */
+export interface HealthPorts {
+  members(): readonly Member[];
+  context(): ResourceContext;
+  inMaintenance(): boolean;
+  isRunning(index: number): boolean;
+  note(rule: Rule, text: string, index: number, level?: "info"): void;
+}
+
+/** The tests of one group on this node. */
+export class HealthChecks {
+  readonly #ports: HealthPorts;
+  /** `subject` identifies the test and the run of the service to which the results belong. */
+  readonly #tallies = new WeakMap<ResourceKind, { subject: string; tally: HealthTally }>();
+  readonly #proven = new ProvenTests();
+  readonly #storage = new StorageProbe();
+  #failedOverAt = -Infinity;
+
+  constructor(ports: HealthPorts) {
+    this.#ports = ports;
+  }
+
+  /** Discards the results of a resource, which has the whole `start_timeout` to answer again. */
+  begin(member: Member, origin: Origin): HealthTally {
+    const tally = new HealthTally(origin);
+    this.#tallies.set(member.kind, { subject: subjectOf(member), tally });
+    return tally;
+  }
+
+  /** Permits another failover, because an administrator has cleared the group's failures. */
+  forgetFailover(): void {
+    this.#failedOverAt = -Infinity;
+  }
+
+  /**
+   * Completes a health check of which `status` is the part that the kind of resource has made. `extend`
+   * postpones the deadline of that check. Never rejects.
+   */
+  async complete(
+    { resource: index, isAtLimit }: { readonly resource: number; readonly isAtLimit?: true },
+    status: Finished,
+    signal: AbortSignal,
+    extend: (milliseconds: number) => void,
+  ): Promise<Finished> {
+    const member = this.#ports.members()[index];
+    const test = member?.config.healthCheck;
+    const tally = member && test && !signal.aborted && this.#tallyIfDue(member, status);
+    if (!tally) return status;
+    const [{ config }, { runtimeDir }] = [member, this.#ports.context()];
+    extend(askingTime(config) + STORAGE_TIME);
+    const began = runningMs();
+    const outcome = await this.#observe(member, test, signal);
+    if (signal.aborted) return status;
+    if (outcome.type === "passed") this.#proven.add(testOf(config), runtimeDir);
+    const verdict = tally.judge(runningMs(), outcome, {
+      fall: test.fall,
+      startTimeout: config.startTimeout,
+      hasRestartLeft: !isAtLimit,
+      isProven: this.#proven.has(testOf(config), runtimeDir),
+      whyNoFailover: () => this.#whyNoFailover(),
+    });
+    if (verdict.action === "none") {
+      const { note, caveat } = verdict;
+      if (note) this.#ports.note("check-failed", `${config.id}: ${note}`, index, "info");
+      // A test that has waited for a whole interval needs no pause before the next one.
+      const isUrgent = outcome.type === "failed" && runningMs() - began >= config.monitorInterval;
+      return { caveat: { ...status.caveat, ...caveat }, isUrgent };
+    }
+    if (verdict.action === "failover") this.#failedOverAt = runningMs();
+    const hard = verdict.action === "failover" && !isAtLimit;
+    return { failure: verdict.reason, isConfirmed: true, hard };
+  }
+
+  #tallyIfDue(member: Member, status: Finished): HealthTally | null {
+    const { transition, failure, doubt } = { ...status.caveat, ...member.kind.caveat?.() };
+    // The service may be stopped or paused on purpose, as a guest is for a snapshot or a migration.
+    const isAway = (status.failure ?? transition ?? failure ?? doubt) !== undefined ||
+      this.#ports.context().migration?.isLeaving;
+    const known = this.#tallies.get(member.kind);
+    const isSame = !isAway && known?.subject === subjectOf(member);
+    const tally = isSame ? known.tally : this.begin(member, "found");
+    // The answer may depend on a later resource, such as the virtual IP address.
+    const isUp = this.#ports.members().every((_, index) => this.#ports.isRunning(index));
+    const isDue = tally.isDue(runningMs(), member.config.healthCheck!.interval);
+    return isUp && !isAway && isDue ? tally : null;
+  }
+
+  async #observe({ config }: Member, test: HealthConfig, signal: AbortSignal): Promise<Outcome> {
+    const group = this.#ports.members().map((each) => each.config);
+    const context = this.#ports.context();
+    const environment = childEnvironment(context, config.id);
+    const outcome = await askService({ test, resource: config, group, environment }, signal);
+    if (outcome.type === "passed" || signal.aborted) return outcome;
+    const reason = maskSecrets(outcome.reason, config);
+    if (outcome.type === "excused") return { type: "excused", reason };
+    const stalled = await this.#storage.stalled(
+      [...context.providers?.() ?? [], ...group].flatMap((each) => mountPointOf(each) ?? []),
+    );
+    if (stalled) return { type: "excused", reason: `${reason}, and writes to ${stalled} wait` };
+    // An administrator may have paused the service, so its failures count only afterwards.
+    return { type: this.#ports.inMaintenance() ? "excused" : "failed", reason };
+  }
+
+  #whyNoFailover(): string | null {
+    const { node, canFailOver } = this.#ports.context();
+    if (canFailOver?.() === false) return "no other node can run the group";
+    if (runningMs() - this.#failedOverAt >= FAILOVER_PAUSE) return null;
+    return `a failover from ${node} in the last 24 hours has not helped`;
+  }
+}
+
+/** The part of a resource's settings whose change makes its earlier results meaningless. */
+function testOf({ id, healthCheck: test }: ResourceConfig): string {
+  return JSON.stringify([id, test && ("url" in test ? test.url : test.command)]);
+}
+
+function subjectOf({ config, kind }: Member): string {
+  return `${testOf(config)} ${kind.invocation?.()}`;
+}
