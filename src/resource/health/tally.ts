@@ -83,7 +83,10 @@ export class HealthTally {
     const reason = `health check failed${hasNeverServed ? " ever since its start" : ""}: ${why}`;
     if (hasRestartLeft && !hasNeverServed) return { action: "restart", reason };
     const bar = whyNoFailover();
-    if (bar === null) return { action: "failover", reason };
+    if (bar === null) {
+      const limit = hasRestartLeft ? "" : "; its restart limit is reached";
+      return { action: "failover", reason: reason + limit };
+    }
     if (hasRestartLeft && isProven) return { action: "restart", reason };
     const failure = `${reason}; it keeps running because ${bar}`;
     const isNew = this.#failures === fall;

@@ -95,8 +95,8 @@ export class HealthChecks {
       const isUrgent = outcome.type === "failed" && runningMs() - began >= config.monitorInterval;
       return { caveat: { ...status.caveat, ...caveat }, isUrgent };
     }
-    if (verdict.action === "failover") this.#failedOverAt = runningMs();
-    const hard = verdict.action === "failover" && !isAtLimit;
+    const hard = verdict.action === "failover";
+    if (hard) this.#failedOverAt = runningMs();
     return { failure: verdict.reason, isConfirmed: true, hard };
   }
 

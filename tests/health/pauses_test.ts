@@ -1,0 +1,70 @@
+/** The situations in which the `health` test of a resource is not run, or starts again. */
+import assert from "node:assert/strict";
+import type { Caveat } from "../../src/resource/caveat.ts";
+import type { Member, ResourceKind } from "../../src/resource/kind.ts";
+import { HealthChecks } from "../../src/resource/runner/health_checks.ts";
+import type { Finished } from "../../src/resource/runner/runner_types.ts";
+import { never, sh, testContext, TIMES, withDirectory } from "../resource/fixtures.ts";
+
+/** A service whose test has passed once, and fails from then on. One failure suffices. */
+async function failing(directory: string) {
+  const state = { invocation: "1", caveat: {} as Caveat, isUp: true, isLeaving: false };
+  const healthCheck = { command: sh(`mkdir ${directory}/passed`), fall: 1 };
+  const times = { ...TIMES, startTimeout: 600_000, monitorTimeout: 60_000 };
+  const member: Member = {
+    config: { kind: "systemd", id: "systemd:app", unit: "app.service", ...times, healthCheck },
+    kind: { invocation: () => state.invocation, caveat: () => state.caveat } as ResourceKind,
+  };
+  const migration = () => ({
+    ...state,
+    claimArrival: () => false,
+    cancel: () => Promise.resolve(),
+  });
+  const checks = new HealthChecks({
+    members: () => [member],
+    context: () => testContext({ migration: migration() }),
+    inMaintenance: () => false,
+    isRunning: () => state.isUp,
+    note() {},
+  });
+  const check = async (status: Finished = {}) => {
+    const { failure, caveat } = await checks.complete({ resource: 0 }, status, never(), () => {});
+    return failure ? "failed" : caveat?.transition?.startsWith("it does not") ? "waits" : "nothing";
+  };
+  checks.begin(member, "started");
+  await check();
+  return { state, check };
+}
+
+withDirectory("a test is not run until all resources of the group are running", async (dir) => {
+  const { state, check } = await failing(dir);
+  state.isUp = false;
+  assert.equal(await check(), "nothing");
+  state.isUp = true;
+  assert.equal(await check(), "failed");
+});
+
+withDirectory(
+  "a service that systemd has restarted between two checks gets its time",
+  async (dir) => {
+    // Breaks when the agent interrupts the slow start that follows an administrator's restart.
+    const { state, check } = await failing(dir);
+    state.invocation = "2";
+    assert.equal(await check(), "waits");
+  },
+);
+
+withDirectory(
+  "a paused, migrating or restarting service is not asked, and then gets its time",
+  async (dir) => {
+    const pauses = [{ isLeaving: true }, { caveat: { transition: "systemd restarts it" } }, {}];
+    for (const pause of pauses) {
+      const { state, check } = await failing(Deno.makeTempDirSync({ dir }));
+      Object.assign(state, pause);
+      const status = Object.keys(pause).length === 0 ? { caveat: { doubt: "it is paused" } } : {};
+      assert.equal(await check(status), "nothing");
+      Object.assign(state, { isLeaving: false, caveat: {} });
+      assert.equal(await check(), "waits");
+    }
+  },
+);
