@@ -21,7 +21,7 @@ function guideTest(name: string, programs: readonly string[], test: () => Promis
 const WITHOUT_MOUNT: readonly Change[] = [
   ["/dev/vg0/data", "/var/data.img"],
   ['"20GiB"', '"8MiB"'],
-  ['"mount:/srv", ', ""],
+  ['"mount:/srv",', ""],
   [/bascule volume format .*/g, "true"],
 ];
 
