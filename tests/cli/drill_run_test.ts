@@ -212,6 +212,9 @@ Deno.test("a client downtime that far exceeds the phases is explained", () => {
   const outage = (...phases: object[]) => ({ totalMs: 270, phases }) as unknown as Outage;
   const unchecked = outage({ kind: "vote" }, { kind: "settle", subject: "process:app" });
   assert.equal(unexplainedDowntime(unchecked, 700), null);
-  assert.match(unexplainedDowntime(unchecked, 2270)!, /2\.00 s longer.*"health" command for process:app/);
+  assert.match(
+    unexplainedDowntime(unchecked, 2270)!,
+    /2\.00 s longer.*"health" command for process:app/,
+  );
   assert.match(unexplainedDowntime(outage({ kind: "vote" }), 2270)!, /announcements/);
 });

@@ -20,7 +20,7 @@ function parse(resource: string, more = "") {
   const messages = problems.map(({ message }) => message).filter((it) => !/one link/.test(it)).join(
     "\n",
   );
-  return { config: config!, messages, resource: config?.groups[0]!.resources[0] };
+  return { config: config!, messages, resource: config?.groups[0]?.resources[0] };
 }
 
 const checkOf = (settings: string) => parse(`${NGINX}, ${settings}`).resource?.healthCheck;

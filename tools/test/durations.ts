@@ -118,7 +118,6 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/e2e/groups_test.ts": 9,
   "tests/e2e/guard_test.ts": 21,
   "tests/e2e/guides_test.ts": 108,
-  "tests/e2e/health_test.ts": 50,
   "tests/e2e/health_test.ts": 55,
   "tests/e2e/hooks_test.ts": 31,
   "tests/e2e/hostile_test.ts": 12,
