@@ -107,6 +107,11 @@ Deno.test("a name server must answer from the address that was asked", async () 
     assert.match((await ask("dns://h/example.org"))!, /SERVFAIL/);
     [code, lost] = [5, 1];
     assert.equal(await ask("dns://h"), null, "a lost datagram is repeated, and a refusal counts");
+    // Breaks when BIND's rate limit for version.bind drops the queries, which EDNS version 1 avoids.
+    assert.equal(
+      questions.pop(),
+      "\x07version\x04bind\0\0\x10\0\x03\0\0\x29\x02\0\0\x01\0\0\0\0",
+    );
     const before = descriptors();
     for (let round = 0; round < 20; round++) await ask("dns://h");
     assert.ok(descriptors() < before + 10, "each query closes its socket");
