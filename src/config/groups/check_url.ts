@@ -1,8 +1,8 @@
 /** Reads the `url` of a check. */
 import type { EndpointConfig } from "../endpoint_types.ts";
 import { fail, type Reader, text } from "../syntax/schema.ts";
-import { parseIp, whyNoHost } from "../values/address.ts";
-import { hasCredentials, parseServiceUrl } from "./endpoint.ts";
+import { whyNoHost } from "../values/address.ts";
+import { hasCredentials, localAddressOf, parseServiceUrl } from "./endpoint.ts";
 
 /** Reads the URL of a service. A failure of DNS must not fail the check on all nodes. */
 export const checkUrl: Reader<EndpointConfig> = (value, problems) => {
@@ -14,7 +14,7 @@ export const checkUrl: Reader<EndpointConfig> = (value, problems) => {
   if (hasCredentials(read.url)) {
     return fail(value, "a check cannot log in; remove the credentials, or use a command", problems);
   }
-  const ip = parseIp(hostname === "localhost" ? "127.0.0.1" : hostname.replace(/^\[|\]$/g, ""));
+  const ip = localAddressOf(read.url);
   const unusable = ip === undefined ? "is not resolved" : whyNoHost(ip);
   if (unusable === undefined) return { url: href, address: ip!.text, port };
   return fail(value, `${hostname} ${unusable}; write the IP address of the service`, problems);

@@ -3,7 +3,7 @@ import { protocolOf, SERVICE_SCHEMES } from "../../base/service_protocols.ts";
 import type { EndpointConfig, GroupEndpoint } from "../endpoint_types.ts";
 import { array, duration, fail, type Reader, type TableReader, text } from "../syntax/schema.ts";
 import type { GroupConfig, ResourceConfig } from "../types.ts";
-import { isLinkLocal, isLoopback, parseIp, whyNoHost } from "../values/address.ts";
+import { type IpAddress, isLinkLocal, isLoopback, parseIp, whyNoHost } from "../values/address.ts";
 
 const MAX_ENDPOINTS = 8;
 /** The shortest interval, in milliseconds. */
@@ -59,6 +59,11 @@ export function parseServiceUrl(written: string): { url: URL; port: number } | s
     `"http://192.0.2.3/health" or "smtp://192.0.2.3"; the schemes are ${
       SERVICE_SCHEMES.join(", ")
     }`;
+}
+
+/** The IP address in a URL that a node requests for itself, or undefined for a name other than localhost. */
+export function localAddressOf({ hostname }: URL): IpAddress | undefined {
+  return parseIp(hostname === "localhost" ? "127.0.0.1" : hostname.replace(/^\[|\]$/g, ""));
 }
 
 /** Whether a URL has a password, or a user that its protocol does not send. */

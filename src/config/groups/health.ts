@@ -7,7 +7,7 @@ import { fail, type Field, type Reader, type TableReader } from "../syntax/schem
 import type { ResourceConfig } from "../types.ts";
 import { isLoopback, parseIp, whyNoHost } from "../values/address.ts";
 import { argv } from "../values/program.ts";
-import { hasCredentials, parseServiceUrl } from "./endpoint.ts";
+import { hasCredentials, localAddressOf, parseServiceUrl } from "./endpoint.ts";
 
 /** The default of `fall` for a health check. One lost or slow answer must not restart a service. */
 const FALL = 3;
@@ -31,7 +31,7 @@ const healthTest: Reader<Test> = (value, problems) => {
   if (hasCredentials(read.url)) {
     return fail(value, "a URL cannot log in; remove the credentials, or use a command", problems);
   }
-  const ip = parseIp(hostname === "localhost" ? "127.0.0.1" : hostname.replace(/^\[|\]$/g, ""));
+  const ip = localAddressOf(read.url);
   const unusable = ip && whyNoHost(ip);
   if (!unusable) return { url, port, ...(ip && { address: ip.text }) };
   return fail(value, `${hostname} ${unusable}; write the IP address of the service`, problems);
