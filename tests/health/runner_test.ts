@@ -2,9 +2,11 @@
 import assert from "node:assert/strict";
 import type { HealthConfig } from "../../src/config/endpoint_types.ts";
 import type { ResourceConfig } from "../../src/config/types.ts";
+import { readTextOrEmpty } from "../../src/os/best_effort.ts";
+import { askService } from "../../src/resource/health/ask.ts";
 import { ProvenTests } from "../../src/resource/health/proven_tests.ts";
 import { must, run } from "../e2e/network.ts";
-import { eventually, sh, TIMES, withDirectory } from "../resource/fixtures.ts";
+import { eventually, never, sh, TIMES, withDirectory } from "../resource/fixtures.ts";
 import { deviceTest } from "../resource/loop_device.ts";
 import { record, stage } from "../resource/runner_stage.ts";
 
@@ -110,7 +112,7 @@ await deviceTest("ext4", "a service that waits for a frozen file system is not r
     await run(["fsfreeze", "--unfreeze", path]);
   }
   assert.equal(group.starts(), 1);
-});
+}, ["fsfreeze"]);
 
 withDirectory("a node fails a group over once, until its failures are cleared", async () => {
   await using http = server();
@@ -178,3 +180,30 @@ withDirectory("the next agent process knows which tests have passed", (dir) => {
   ]);
   return Promise.resolve();
 });
+
+await deviceTest("ext4", "a command that cannot be killed is not started a second time", async (
+  { device, path, directory },
+) => {
+  // Breaks when each check leaves another process waiting for a frozen file system.
+  const command = sh(`echo >>"${directory}/runs"; exec touch "${path}/file"`);
+  const test = { command, fall: 1 };
+  const resource = {
+    kind: "systemd",
+    id: "systemd:a",
+    unit: "a",
+    ...TIMES,
+    monitorTimeout: 2000,
+  } as const;
+  const ask = () => askService({ test, resource, group: [], environment: {} }, never());
+  const runs = () => readTextOrEmpty(`${directory}/runs`).length;
+  await must(["mount", device, path]);
+  await must(["fsfreeze", "--freeze", path]);
+  try {
+    for (let round = 0; round < 3; round++) assert.equal((await ask()).type, "failed");
+    assert.ok(runs() <= 1, `the command ran ${runs()} times`);
+  } finally {
+    await run(["fsfreeze", "--unfreeze", path]);
+    await eventually("a success", async () => (await ask()).type === "passed");
+    await run(["umount", path]);
+  }
+}, ["fsfreeze"]);

@@ -11,6 +11,9 @@ import type { Outcome } from "./tally.ts";
 /** The milliseconds for which a command that has been killed may take to exit. */
 const KILL_TIME = 1000;
 
+/** The commands that are running. One that waits for a disk cannot be killed, and is not started twice. */
+const RUNNING = new WeakSet<readonly string[]>();
+
 /** A test, and what it needs to know about its resource and its group. */
 export interface Question {
   readonly test: HealthConfig;
@@ -63,6 +66,8 @@ async function run(
     type: "failed",
     reason: `${command[0]} did not finish within ${timeout / 1000} s`,
   } as const;
+  if (RUNNING.has(command)) return late;
+  RUNNING.add(command);
   const attempt = withTimeout(timeout, async (limit): Promise<Outcome> => {
     try {
       const { code, text } = await runCommand(options, limit);
@@ -72,6 +77,6 @@ async function run(
       // A command that is missing, or cannot be started, shows nothing about the service.
       return limit.aborted ? late : { type: "excused", reason: errorMessage(error) };
     }
-  }, signal);
+  }, signal).finally(() => RUNNING.delete(command));
   return await waitAtMost(timeout + KILL_TIME, attempt) ?? late;
 }
