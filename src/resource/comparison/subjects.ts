@@ -1,8 +1,9 @@
-/** Derives from the configuration what the nodes compare for each group. It performs no I/O. */
+/** Derives what the nodes compare from the configuration and the profiles. It performs no I/O. */
 import { basename, resolve } from "node:path";
 import { writtenName } from "../../config/constraints/instances.ts";
 import type { Config, GroupConfig, ResourceConfig } from "../../config/types.ts";
 import { isGenericProgram, isInterpreter } from "../process/generic_programs.ts";
+import { type Observed, observedOf, type ProfileOf } from "./observed.ts";
 
 /** Something that a service depends on, or that leads to such things. */
 export interface Lead {
@@ -15,7 +16,10 @@ export interface Lead {
 export interface Subject {
   readonly group: string;
   readonly nodes: readonly string[];
+  /** What the configuration names. It is empty if only a profile has something to compare. */
   readonly leads: readonly Lead[];
+  /** What the profiles add. Another node may have an older profile, or none. */
+  readonly observed: Observed;
   readonly except: readonly string[];
   /** Whether files move between the nodes. Otherwise the ids of accounts do not matter. */
   readonly hasStorage: boolean;
@@ -32,17 +36,20 @@ const OCF_DEFAULTS = new Map<string, Readonly<Record<string, string>>>([
 ]);
 
 /** The groups that have several nodes and something to compare. */
-export function subjectsOf(config: Config): Subject[] {
+export function subjectsOf(config: Config, profileOf: ProfileOf = () => undefined): Subject[] {
   const mounts = mountsOf(config);
   const written = Map.groupBy(config.groups, ({ name }) => writtenName(name));
   return [...written].flatMap(([group, instances]) => {
     const { resources, compare = [], compareExcept: except = [] } = instances[0]!;
     const nodes = instances.flatMap(({ candidates }) => candidates);
     const leads = [...compare.map(listedLead), ...resources.flatMap(leadsOf)];
-    if (nodes.length < 2 || leads.length === 0 || except.includes("*")) return [];
-    const hasStorage = usesStorage(instances[0]!, config) ||
+    if (nodes.length < 2 || except.includes("*")) return [];
+    const partners = partnersOf(instances[0]!, config);
+    const observed = observedOf(instances, partners, profileOf);
+    if ([leads, ...Object.values(observed)].every(({ length }) => length === 0)) return [];
+    const hasStorage = [instances[0]!, ...partners].some(hasMount) ||
       compare.some((entry) => /^(user|group):/.test(entry));
-    return [{ group, nodes, leads, except, hasStorage, mounts }];
+    return [{ group, nodes, leads, observed, except, hasStorage, mounts }];
   });
 }
 
@@ -120,8 +127,12 @@ function mountPoints(resource: ResourceConfig): string[] {
   return path ? [resolve("/", path)] : [];
 }
 
-function usesStorage(group: GroupConfig, { groups }: Config): boolean {
+function partnersOf(group: GroupConfig, { groups }: Config): GroupConfig[] {
   return groups.filter(({ name, togetherWith }) =>
-    name === group.name || group.togetherWith?.includes(name) || togetherWith?.includes(group.name)
-  ).some(({ resources }) => resources.some((each) => mountPoints(each).length > 0));
+    group.togetherWith?.includes(name) || togetherWith?.includes(group.name)
+  );
+}
+
+function hasMount({ resources }: GroupConfig): boolean {
+  return resources.some((each) => mountPoints(each).length > 0);
 }
