@@ -1,9 +1,10 @@
 /** Tests both ends of `bascule config copy` in one directory, which changes between them. */
 import assert from "node:assert/strict";
+import { readAttributes } from "../../src/admin/remote/service_attributes.ts";
 import { packServiceFiles } from "../../src/admin/remote/service_copy.ts";
 import { ServiceFiles } from "../../src/admin/remote/service_files.ts";
 import { sh } from "../shell.ts";
-import { configWith, folderWith } from "./folder.ts";
+import { configWith, folderWith, setAcl } from "./folder.ts";
 
 Deno.test("a copy brings links with their targets, and never writes through a link", async () => {
   using folder = await folderWith(`mkdir -m 750 keys; echo new | tee keys/2 >conf; chmod 600 keys/2
@@ -48,4 +49,45 @@ Deno.test("files that must not be copied are refused", async () => {
   for (const own of [`${config.paths.state}/voter.log`, config.volumes[0]!.replicas[0]!.disk]) {
     await assert.rejects(packServiceFiles(config, [own]), /would damage/);
   }
+});
+
+/** Packs files, lets `prepare` turn the directory into that of the other node, and copies them. */
+async function copy(path: string, names: string[], prepare: () => unknown): Promise<string[]> {
+  const files = await packServiceFiles(configWith(""), names.map((name) => `${path}/${name}`));
+  await prepare();
+  const receiver = new ServiceFiles();
+  try {
+    await receiver.stage({ files, mounts: [], configFile: `${path}/bascule.toml` });
+    return await receiver.replace();
+  } finally {
+    receiver.close();
+  }
+}
+
+// Breaks when a service that reads its key through an ACL cannot start after a copy.
+Deno.test("a copy preserves an ACL, and neither removes nor inherits one", async () => {
+  using folder = await folderWith("touch key plain");
+  const { path } = folder;
+  setAcl(`${path}/key`, 1, 4);
+  const original = readAttributes(`${path}/key`);
+  const [packed] = (await packServiceFiles(configWith(""), [`${path}/key`])).slice(-1);
+  assert.match(JSON.stringify(packed!.acls), /"account":"[a-z]+"/);
+  assert.match((await copy(path, ["key"], () => {})).join(), /already the same/);
+  await copy(path, ["key"], () => setAcl(`${path}/key`, 2, 4));
+  assert.deepEqual(readAttributes(`${path}/key`), original);
+  await assert.rejects(copy(path, ["plain"], () => setAcl(`${path}/plain`, 1, 4)), /has an ACL/);
+  await sh(path, "rm plain; touch plain");
+  const plain = readAttributes(`${path}/plain`);
+  await copy(path, ["plain"], () => {
+    Deno.removeSync(`${path}/plain`);
+    setAcl(path, 1, 4, "system.posix_acl_default");
+  });
+  assert.deepEqual(readAttributes(`${path}/plain`), plain);
+});
+
+// Breaks when a link is said not to exist because its target does not.
+Deno.test("a dangling link is copied", async () => {
+  using folder = await folderWith("ln -s gone/key link");
+  await copy(folder.path, ["link"], () => Deno.removeSync(`${folder.path}/link`));
+  assert.equal(Deno.readLinkSync(`${folder.path}/link`), "gone/key");
 });

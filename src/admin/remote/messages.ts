@@ -17,6 +17,14 @@ export interface FileTransfer {
   readonly owner?: string;
 }
 
+/** An entry of an ACL, with the numbers that Linux uses. */
+export interface AclEntry {
+  readonly tag: number;
+  readonly permissions: number;
+  /** A number only if the entry has no account, or if the account has no name. */
+  readonly account: string | number;
+}
+
 /** A file of a service, a link, or else a directory that is created if it is missing. */
 export interface ServiceFile {
   readonly path: string;
@@ -28,6 +36,9 @@ export interface ServiceFile {
   readonly mode: number;
   /** Milliseconds since the epoch. */
   readonly modified: number;
+  /** The ACLs, and the security labels in Base64, by the names of their extended attributes. */
+  readonly acls?: Readonly<Record<string, readonly AclEntry[]>>;
+  readonly labels?: Readonly<Record<string, string>>;
 }
 
 /** The files of one `bascule config copy`. */
@@ -57,8 +68,11 @@ export type CopyRequest =
    */
   | { readonly type: "stageKey"; readonly parcel: FileTransfer }
   | { readonly type: "replaceKey" }
-  /** `bascule config copy` sends only these two after the greeting. */
-  | { readonly type: "stageServiceFiles" } & ServiceParcel
+  /**
+   * `bascule config copy` sends only these after the greeting. Version 0.4.0 would ignore ACLs and
+   * labels, so files with those are staged by a request that it does not know.
+   */
+  | { readonly type: "stageServiceFiles" | "stageServiceFilesWithAttributes" } & ServiceParcel
   | { readonly type: "replaceServiceFiles" };
 
 /** The output of a successful request, or the reason why it was refused. */

@@ -85,6 +85,7 @@ class Receiver {
         this.#files.commitWithoutBackup();
         return [];
       case "stageServiceFiles":
+      case "stageServiceFilesWithAttributes":
         this.#lock ??= lockFolderOf(request.configFile);
         return await this.#serviceFiles.stage(request);
       case "replaceServiceFiles":

@@ -16,6 +16,8 @@ import { onAll } from "./copy.ts";
 import type { ServiceFile } from "./messages.ts";
 import { requireTrusted } from "./named_files.ts";
 import { RemoteNode } from "./remote_node.ts";
+import { packAttributes } from "./service_attributes.ts";
+import { exists } from "./service_files.ts";
 
 const UNTOUCHED = "No file was changed";
 const STAT_TIMEOUT_MS = 60_000;
@@ -41,13 +43,20 @@ export async function runCopyFiles(options: Options): Promise<number> {
   }
   const files = await packServiceFiles(config, options.files);
   const parcel = { files, mounts: mountsOf(config), configFile: resolve(config.file) };
+  const type = files.some(({ acls, labels }) => acls ?? labels)
+    ? "stageServiceFilesWithAttributes"
+    : "stageServiceFiles";
+  for (const { path, link } of files) {
+    if (link === undefined || !await isDangling(path, parcel.mounts)) continue;
+    terminal.printError(`${path} is a link to ${link}, which does not exist on ${self.name}.`);
+  }
   const remotes: RemoteNode[] = [];
   try {
     const targets = others.filter(({ name }) => to.length === 0 || to.includes(name));
     const newer = (await onAll(targets, async (node) => {
       const remote = await RemoteNode.connect(node, options);
       remotes.push(remote);
-      const paths = await remote.ask({ type: "stageServiceFiles", ...parcel });
+      const paths = await remote.ask({ type, ...parcel });
       return paths.map((path) => `${path} is newer on ${node.name} than on ${self.name}.`);
     }, () => UNTOUCHED)).flat();
     for (const line of newer) terminal.printError(line);
@@ -77,7 +86,7 @@ export async function packServiceFiles(
   };
   const add = async (named: string, isTarget: boolean) => {
     const path = join((await view.resolve(dirname(named))).path, basename(named));
-    if (seen.has(path)) return;
+    if (seen.has(path) || isTarget && !view.isMounted(path) && !exists(path)) return;
     const refusal = view.isMounted(path)
       ? "it is on the mount of a group"
       : whyKept(config, named) ?? whyKept(config, path) ?? whyUnfit(Deno.lstatSync(path));
@@ -99,6 +108,12 @@ export async function packServiceFiles(
     });
   }
   return [...files.values()];
+}
+
+async function isDangling(link: string, mounts: readonly string[]): Promise<boolean> {
+  const view = new FileView(mounts);
+  const { path, info } = await view.resolve(link);
+  return info === null && !view.isMounted(path);
 }
 
 function whyKept({ file, cluster, groups, volumes, paths }: Config, path: string): string | null {
@@ -126,7 +141,7 @@ function whyUnfit({ isFile, isSymlink, size }: Deno.FileInfo): string | null {
 }
 
 async function attributesOf(path: string): Promise<ServiceFile> {
-  const { mode, mtime, uid, gid, isDirectory } = Deno.lstatSync(path);
+  const { mode, mtime, uid, gid, isDirectory, isSymlink } = Deno.lstatSync(path);
   const { outcome, stdout } = await runToEnd(["stat", "-c", "%U:%G", path], STAT_TIMEOUT_MS);
   if (outcome !== "succeeded") throw new Error("stat did not report the owner");
   const [user, group] = stdout.trim().split(":").map((it) => it === "UNKNOWN" ? undefined : it);
@@ -136,5 +151,6 @@ async function attributesOf(path: string): Promise<ServiceFile> {
     group: group ?? gid!,
     mode: mode! & (isDirectory ? 0o3777 : 0o777),
     modified: Number(mtime),
+    ...(!isSymlink && await packAttributes(path)),
   };
 }

@@ -6,6 +6,7 @@
 import { Buffer } from "node:buffer";
 import fs from "node:fs";
 import { basename, dirname, join } from "node:path";
+import { isDeepStrictEqual } from "node:util";
 import { CommandError } from "../../base/exit.ts";
 import { syncFolderOf } from "../../os/disk/durable_file.ts";
 import { reasonOf } from "../../os/disk/file_errors.ts";
@@ -15,12 +16,22 @@ import { findAccount, findGroup } from "../../resource/process/account.ts";
 import { hasSystemd } from "../../resource/systemd/systemctl.ts";
 import type { ServiceFile, ServiceParcel } from "./messages.ts";
 import { siblingPath } from "./replacement.ts";
+import {
+  type Attributes,
+  readAttributes,
+  unpackAttributes,
+  writeAttributes,
+} from "./service_attributes.ts";
 
 /** The sender waits 60 s for a reply. */
 const RELOAD_TIMEOUT_MS = 45_000;
 
 /** A file or a link, with the ids of this machine. */
-type Local = Omit<ServiceFile, "path" | "user" | "group"> & Record<"uid" | "gid", number>;
+interface Local extends Pick<ServiceFile, "base64" | "link" | "mode" | "modified"> {
+  readonly uid: number;
+  readonly gid: number;
+  readonly attributes: Attributes;
+}
 
 /** The files of one copy. */
 export class ServiceFiles {
@@ -78,16 +89,22 @@ export class ServiceFiles {
     if (view.isMounted(path)) throw new Error("it is on the mount of a group");
     const isFolder = file.base64 === undefined && file.link === undefined;
     if (isFolder && exists(path)) return false;
-    const next = { ...file, ...await idsOf(file) };
+    const former = read(path);
+    const attributes = file.link === undefined
+      ? await unpackAttributes(file, former?.attributes)
+      : {};
+    const next = { ...file, ...await idsOf(file), attributes };
     if (isFolder) {
       Deno.mkdirSync(path, { mode: 0o700 });
       this.#newFolders.unshift(path);
       finish(fs.openSync(path, fs.constants.O_DIRECTORY | fs.constants.O_NOFOLLOW), next);
       return false;
     }
-    const former = read(path);
     const isSame = (...keys: (keyof Local)[]) => keys.every((key) => former?.[key] === next[key]);
-    if (isSame("base64", "link", "mode", "uid", "gid")) {
+    if (
+      isSame("base64", "link", "mode", "uid", "gid") &&
+      isDeepStrictEqual(former?.attributes, attributes)
+    ) {
       this.#unchanged.push(path);
       return false;
     }
@@ -110,7 +127,8 @@ async function idsOf({ user, group }: ServiceFile): Promise<Record<"uid" | "gid"
   }
 }
 
-function exists(path: string): boolean {
+/** Whether a path exists. A link does, even if its target does not. */
+export function exists(path: string): boolean {
   return fs.lstatSync(path, { throwIfNoEntry: false }) !== undefined;
 }
 
@@ -125,7 +143,15 @@ function read(path: string): Local | undefined {
   const content = isFile
     ? { base64: Deno.readFileSync(path).toBase64() }
     : { link: Deno.readLinkSync(path) };
-  return { ...content, uid: uid!, gid: gid!, mode: mode! & 0o777, modified: Number(mtime) };
+  const attributes = isFile ? readAttributes(path) : {};
+  return {
+    ...content,
+    attributes,
+    uid: uid!,
+    gid: gid!,
+    mode: mode! & 0o777,
+    modified: Number(mtime),
+  };
 }
 
 function write(path: string, file: Local): void {
@@ -135,10 +161,13 @@ function write(path: string, file: Local): void {
 }
 
 /** Works on the descriptor, because the owner of the directory could replace the path by a link. */
-function finish(descriptor: number, { base64, uid, gid, mode, modified }: Local): void {
+function finish(descriptor: number, file: Local): void {
+  const { base64, uid, gid, mode, modified, attributes } = file;
   try {
     if (base64) fs.writeFileSync(descriptor, Buffer.from(base64, "base64"));
     fs.fchownSync(descriptor, uid, gid);
+    // The mode's bits for the group are the ACL's mask. Without the ACL, they would open the file.
+    writeAttributes(descriptor, attributes);
     fs.fchmodSync(descriptor, mode);
     fs.futimesSync(descriptor, new Date(), new Date(modified));
     fs.fsyncSync(descriptor);
