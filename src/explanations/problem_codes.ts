@@ -143,7 +143,8 @@ const TABLE = {
     "The account of a service is missing on a node, or has different ids.",
   ),
   "service-file-differs": brief(
-    "A unit or a configuration file of a service differs between nodes.",
+    "A unit or a configuration file of a service differs between nodes, or the service can " +
+      "read it on only some of them.",
   ),
   "version-differs": {
     ...info(

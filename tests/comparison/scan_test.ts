@@ -1,7 +1,9 @@
 /** Tests what a node finds for a group. */
 import assert from "node:assert/strict";
 import { isLocalFile } from "../../src/resource/comparison/exclusions.ts";
+import { FileView } from "../../src/resource/comparison/file_view.ts";
 import { referencesIn } from "../../src/resource/comparison/files.ts";
+import { packageRoots } from "../../src/resource/comparison/package_files.ts";
 import { queryWith, rpm, withParts } from "../../src/resource/comparison/packages.ts";
 import { Scan } from "../../src/resource/comparison/scan.ts";
 import { subjectsOf } from "../../src/resource/comparison/subjects.ts";
@@ -66,6 +68,7 @@ Deno.test("references are not taken from comments, URLs or patterns", () => {
   const text =
     "# ssl /a.pem\nssl '/b.key';\nget http://c/d.pem\ninclude /etc/e/*;\ninclude /etc/f;";
   assert.deepEqual(referencesIn(text), ["/b.key", "/etc/f"]);
+  assert.deepEqual(referencesIn("alias_maps = hash:/etc/aliases, nis:mail"), ["/etc/aliases"]);
 });
 
 Deno.test("a scan follows links and certificates, and never enters a mount", async () => {
@@ -131,4 +134,43 @@ Deno.test("a scan between the edit of a unit and its reload is provisional", asy
     await scan.run();
     assert.equal(scan.awaitsReload, answer === "yes");
   }
+});
+
+// Breaks when a file is left out of the comparison without a message.
+Deno.test("a name that is not UTF-8 is reported, and the other files are still compared", async () => {
+  using folder = await folderWith(`touch conf "$(printf 'caf\\351')"`);
+  const keys = `compare = ["${folder.path}"]`;
+  const { roots, items, failure } = await scanOf(keys).run();
+  assert.match(failure!, /caf. is not valid UTF-8/);
+  assert.deepEqual([roots, items.length], [[folder.path], 1]);
+  const excepted = await scanOf(`${keys}\ncompare_except = ["${folder.path}/caf*"]`).run();
+  assert.equal(excepted.failure, undefined);
+});
+
+// Breaks when the main configuration of slapd or of an instance of Postfix is not compared.
+Deno.test("a directory is compared as a whole if only the service's packages have it", async () => {
+  const etc = "/etc/ldap /etc/ldap/schema /etc/web /etc/web/d.conf /etc/default /etc/default/d";
+  const paths = etc.split(" ");
+  const described = (name: string) => ({ name, version: "1", source: name[0]!, depends: [] });
+  const manager = {
+    owners: () => assert.fail(),
+    paths: () => Promise.resolve(paths),
+    sharers: (path: string) => Promise.resolve(["d", path === "/etc/web" ? "web" : "d-common"]),
+    describe: (names: readonly string[]) => Promise.resolve(names.map(described)),
+  };
+  const view = new FileView([]);
+  view.resolve = (path) => {
+    const exists = [...paths, "/etc/ldap/15/main", "/etc/ldap/x-shop.cfg"].includes(path);
+    const info = { isDirectory: !/\/d(\.conf)?$/.test(path) } as Deno.FileInfo;
+    return Promise.resolve({ path, info: exists ? info : null, via: [] });
+  };
+  const rootsOf = (instance?: string) => {
+    const known = new Set(["/etc/ldap/x-shop.cfg"]);
+    return packageRoots({ name: "d", instance, packages: [described("d")], known }, manager, view);
+  };
+  for (const instance of [undefined, "-", "shared"]) {
+    assert.deepEqual(await rootsOf(instance), ["/etc/ldap", "/etc/default/d", "/etc/web/d.conf"]);
+  }
+  assert.ok((await rootsOf("15-main")).includes("/etc/ldap/15/main"));
+  for (const own of ["15-main", "shop"]) assert.ok(!(await rootsOf(own)).includes("/etc/ldap"));
 });

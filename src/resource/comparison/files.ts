@@ -1,8 +1,8 @@
 /** Collects the digests of a group's configuration files, and of the files that those refer to. */
-import { join, resolve } from "node:path";
+import { basename, join, resolve } from "node:path";
 import { isCommonFolder } from "./exclusions.ts";
-import type { FileView } from "./file_view.ts";
-import { type Item, MAX_ITEMS } from "./inventory.ts";
+import type { FileView, Resolved } from "./file_view.ts";
+import { EXECUTABLE, type Item, MAX_ITEMS, UNREAD } from "./inventory.ts";
 import type { Query } from "./packages.ts";
 
 /** A child process reads larger files, so that the agent's memory does not grow. */
@@ -10,13 +10,15 @@ const MAX_READ = 1 << 18;
 const DIGITS = 12;
 const CERTIFICATE = /(?<![^\s="'<])\/[\w./@+-]+\.(?:pem|crt|cer|key|p12|pfx|jks)(?![\w./])/g;
 const INCLUDED = /\b(?:include\w*|crt|\w+file)[\s="']+(\/etc\/[\w./@+-]+)(?![^\s;"'])/gi;
+/** A lookup table, such as `hash:/etc/aliases`. */
+const TABLE = /(?<=[\s=,:])[a-z]+:(\/etc\/[\w./@+-]+)(?![^\s,])/g;
 
-/** The certificates and included files that a configuration file names outside its comments. */
+/** The certificates, tables and included files that a configuration file names outside its comments. */
 export function referencesIn(text: string): string[] {
   const active = text.replace(/#.*|^[ \t]*(;|\/\/).*/gm, "");
   return [
     ...active.match(CERTIFICATE) ?? [],
-    ...active.matchAll(INCLUDED).map((match) => match[1]!),
+    ...[INCLUDED, TABLE].flatMap((each) => [...active.matchAll(each)].map((match) => match[1]!)),
   ].map((path) => resolve(path));
 }
 
@@ -29,10 +31,15 @@ export async function digestOfFile(path: string, query: Query): Promise<string> 
 export class FileCollection {
   readonly items: Item[] = [];
   readonly roots = new Set<string>();
+  /** Where each of the regular files was found. */
+  readonly places = new Map<string, Resolved>();
+  /** The entries that cannot be opened, because the runtime replaces the bytes that are not UTF-8. */
+  readonly misnamed: string[] = [];
   readonly #view: FileView;
   readonly #query: Query;
   readonly #isExcluded: (path: string) => boolean;
   readonly #visited = new Set<string>();
+  #readsPrivate = true;
   #users = new Map<number | null, string>();
   #groups = new Map<number | null, string>();
 
@@ -47,8 +54,9 @@ export class FileCollection {
     if (!isCommonFolder(path) && !this.#isExcluded(path)) this.roots.add(path);
   }
 
-  /** Reads all roots, including those that it finds on the way. */
-  async read(): Promise<void> {
+  /** Reads the roots that are new, including those that it finds on the way. */
+  async read(readsPrivate: boolean): Promise<void> {
+    this.#readsPrivate = readsPrivate;
     this.#users = await this.#view.names("passwd");
     this.#groups = await this.#view.names("group");
     for (const root of this.roots) await this.#visit(root, []);
@@ -59,17 +67,21 @@ export class FileCollection {
     if (this.#visited.add(name).size > MAX_ITEMS) {
       throw new Error(`the limit of ${MAX_ITEMS} files was reached in ${parents[0] ?? name}`);
     }
-    const { path, info } = await this.#view.resolve(name);
+    const place = await this.#view.resolve(name);
+    const { path, info } = place;
+    if (info === null && basename(name).includes("\uFFFD")) this.misnamed.push(name);
     // A link such as /etc/httpd/modules leads to a directory that holds no configuration.
     const leaves = info?.isDirectory && parents.length > 0 && !path.startsWith(`${parents[0]}/`) &&
       (isCommonFolder(path) || !path.startsWith("/etc/"));
     if (leaves || this.#isExcluded(path)) {
       this.items.push({ kind: "file", name, value: "not followed" });
     } else if (info?.isFile) {
+      this.places.set(name, place);
+      const mayRead = this.#readsPrivate || this.#view.isPublic(place);
       this.items.push({
         kind: "file",
         name,
-        value: await this.#digest(path, info),
+        value: mayRead ? await this.#digest(path, info) : UNREAD,
         access: this.#access(info),
         modified: Math.max(0, Number(info.mtime)),
         changed: Math.max(0, Number(info.ctime)),
@@ -97,6 +109,6 @@ export class FileCollection {
   #access({ mode, uid, gid }: Deno.FileInfo): string {
     const group = mode! & 0o040 ? ` and group ${this.#groups.get(gid) ?? gid}` : "";
     const readers = mode! & 0o004 ? "all" : `${this.#users.get(uid) ?? uid}${group}`;
-    return `${mode! & 0o100 ? "executable, " : ""}readable by ${readers}`;
+    return `${mode! & 0o100 ? EXECUTABLE : ""}readable by ${readers}`;
   }
 }

@@ -4,6 +4,17 @@
 export const MAX_ITEMS = 1000;
 /** The value of an account, a package or a program that does not exist. */
 export const MISSING = "missing";
+/** The value of a private file to which only a profile leads. It equals any content. */
+export const UNREAD = "present";
+/** The beginning of the `access` of an executable file. */
+export const EXECUTABLE = "executable, ";
+
+/** A user cannot read a file. */
+export interface Denial {
+  readonly user: string;
+  /** The first directory on the way that the user cannot enter, or else the file. */
+  readonly at: string;
+}
 
 /** One thing that a service depends on. */
 export interface Item {
@@ -11,8 +22,14 @@ export interface Item {
   readonly name: string;
   /** A version or an id. For a file or a program it is a digest, which must never be shown. */
   readonly value: string;
-  /** Who can read a file. */
+  /** Who can read a file according to its mode. Version 0.4.0 compares this text. */
   readonly access?: string;
+  /** Those of the inventory's `readers` whom the kernel refuses. */
+  readonly denied?: readonly Denial[];
+  /** The service may be able to start without this account or program. */
+  readonly isMinor?: boolean;
+  /** The account owns no file that moves between the nodes, so only its existence matters. */
+  readonly hasAnyId?: boolean;
   /** When the content last changed, in milliseconds since the epoch. */
   readonly modified?: number;
   /** When the content, the owner or the mode last changed. */
@@ -24,6 +41,10 @@ export interface Inventory {
   /** The paths that were searched. A file elsewhere is not known to be missing. */
   readonly roots: readonly string[];
   readonly items: readonly Item[];
+  /** The accounts of the profile. They would not fit into `items`, which version 0.4.0 limits. */
+  readonly accounts?: readonly Item[];
+  /** The users as whom the files were opened. */
+  readonly readers?: readonly string[];
   /** Why the inventory is incomplete. */
   readonly failure?: string;
 }

@@ -1,5 +1,4 @@
 /** Asks dpkg or rpm for the packages of a service. */
-import { basename } from "node:path";
 import { runCommand } from "../process/child.ts";
 import type { FileView } from "./file_view.ts";
 
@@ -17,6 +16,8 @@ export type Query = (...command: string[]) => Promise<string[]>;
 /** The questions that both package managers answer. They leave out whatever they do not know. */
 export interface PackageManager {
   owners(path: string): Promise<string[]>;
+  /** All packages that contain a directory. */
+  sharers(folder: string): Promise<string[]>;
   describe(names: readonly string[]): Promise<Package[]>;
   paths(names: readonly string[]): Promise<string[]>;
 }
@@ -26,7 +27,7 @@ const BASE = /^(systemd.*|udev|coreutils|util-linux.*|mount|dpkg|procps.*|kmod|i
 const RPM_DATABASES = ["/var/lib/rpm", "/usr/lib/sysimage/rpm"]
   .flatMap((folder) => ["rpmdb.sqlite", "Packages", "Packages.db"].map((it) => `${folder}/${it}`));
 
-/** Runs programs until the signal is aborted. An unknown package or file is no failure. */
+/** Runs programs until the signal is aborted. An unknown package, file or account is no failure. */
 export function queryWith(signal: AbortSignal): Query {
   return async (...command) => {
     const lines: string[] = [];
@@ -40,7 +41,7 @@ export function queryWith(signal: AbortSignal): Query {
     // rpm exits with the number of unknown arguments, and reports its own failures as errors.
     const isAnswer = command[0] === "rpm"
       ? !text.includes("error: ")
-      : command[0] === "dpkg-query" && code === 1;
+      : command[0] === "dpkg-query" && code === 1 || command[0] === "getent" && code === 2;
     if (code !== 0 && !isAnswer) throw new Error(text);
     return lines;
   };
@@ -76,6 +77,9 @@ function dpkg(query: Query): PackageManager {
       const lines = await query("dpkg-query", "-S", ...names.map(withoutWildcards));
       return lines.flatMap((line) => /^([\w.+-]+)(?::\w+)?(?:, .*)?: \//.exec(line)?.[1] ?? []);
     },
+    sharers: async (folder) =>
+      (await query("dpkg-query", "-S", withoutWildcards(folder)))
+        .flatMap((line) => line.split(": /")[0]!.split(", ")).map((name) => name.split(":")[0]!),
     describe: async (names) =>
       (await query("dpkg-query", "-W", "-f", format, ...names))
         .filter((line) => !/\t(not-installed|config-files)$/.test(line)).flatMap(parsePackage),
@@ -88,17 +92,13 @@ export function rpm(query: Query): PackageManager {
   const format = "%{NAME}\\t%{EVR}\\t%{SOURCERPM}\\t[%{REQUIRENAME},]\\n";
   const describe = async (...args: string[]) =>
     (await query("rpm", "-q", "--qf", format, ...args)).flatMap(parsePackage);
+  const owners = async (path: string) => (await describe("-f", path)).map(({ name }) => name);
   return {
-    owners: async (path) => (await describe("-f", path)).map(({ name }) => name),
+    owners,
+    sharers: owners,
     describe: (names) => describe(...names),
     paths: (names) => query("rpm", "-ql", ...names),
   };
-}
-
-/** Whether a directory such as /etc/redis is named after one of these packages or services. */
-export function isNamedAfter(folder: string, names: readonly string[]): boolean {
-  const stem = (name: string) => /^[a-z]*/.exec(basename(name).toLowerCase())![0];
-  return names.some((name) => stem(name) === stem(folder));
 }
 
 function withoutWildcards(path: string): string {

@@ -3,19 +3,19 @@ import { errorMessage } from "../../base/errors.ts";
 import { findAccount, findGroup } from "../process/account.ts";
 import { systemPath } from "../process/busybox.ts";
 import { MissingPrerequisite } from "../process/prerequisite_watch.ts";
-import { isForOtherProgram, isLocalFile, matcherOf } from "./exclusions.ts";
+import { observedAccounts } from "./accounts.ts";
+import { isLocalFile, matcherOf } from "./exclusions.ts";
 import { FileView, type Resolved } from "./file_view.ts";
 import { digestOfFile, FileCollection } from "./files.ts";
-import { type Inventory, type Item, MAX_ITEMS, MISSING } from "./inventory.ts";
-import {
-  findManager,
-  isNamedAfter,
-  type PackageManager,
-  type Query,
-  withParts,
-} from "./packages.ts";
+import { type Inventory, type Item, MAX_ITEMS, MISSING, UNREAD } from "./inventory.ts";
+import { packageRoots } from "./package_files.ts";
+import { findManager, type PackageManager, type Query, withParts } from "./packages.ts";
+import { blockedFiles, type Reader, readerOfUnit } from "./readers.ts";
 import type { Lead, Subject } from "./subjects.ts";
 import { unitLeads } from "./units.ts";
+
+/** Each reader costs a child process in every scan. */
+const MAX_READERS = 16;
 
 /** What a scan needs besides the file system. */
 export interface ScanPorts {
@@ -30,12 +30,18 @@ export class Scan {
   readonly view: FileView;
   /** Whether systemd has not read the files of a unit, which may name further dependencies. */
   awaitsReload = false;
+  /** Whether the scan has ended early. */
+  hasFailed = false;
   readonly #subject: Subject;
   readonly #ports: ScanPorts;
   readonly #files: FileCollection;
   readonly #isExcepted: (name: string) => boolean;
-  readonly #items: Item[] = [];
+  readonly #items = new Map<string, Item>();
+  readonly #packages = new Set<string>();
+  readonly #readers = new Map<string, Reader>();
   readonly #followed = new Set<string>();
+  /** A profile comes from the network, so it must not cause the digest of a private file. */
+  #followsProfile = false;
   #manager: Promise<PackageManager | null> | undefined;
 
   constructor(subject: Subject, ports: ScanPorts) {
@@ -52,36 +58,87 @@ export class Scan {
 
   /** Never rejects. After a failure, the inventory has what was found until then. */
   async run(): Promise<Inventory> {
-    const items = () => [...this.#items, ...this.#files.items];
+    const items = () => [...this.#items.values(), ...this.#files.items];
     try {
       for (const lead of this.#subject.leads) await this.#service(lead);
-      await this.#files.read();
+      await this.#files.read(true);
+      const accounts = await this.#profile();
       if (items().length > MAX_ITEMS) throw new Error(`there are more than ${MAX_ITEMS} files`);
-      return { roots: [...this.#files.roots].slice(0, MAX_ITEMS), items: items() };
+      const roots = [...this.#files.roots].slice(0, MAX_ITEMS);
+      const [misnamed] = this.#files.misnamed;
+      const failure = misnamed && `the name of ${misnamed.slice(0, 400)} is not valid UTF-8`;
+      return { roots, accounts, ...await this.#withReaders(items()), ...(failure && { failure }) };
     } catch (error) {
+      this.hasFailed = true;
       const failure = errorMessage(error).slice(0, 500);
       return { roots: [], items: items().slice(0, MAX_ITEMS), failure };
     }
   }
 
+  /**
+   * Follows the profile, and returns its accounts. It comes last, so that it cannot change the items
+   * of the configuration, which a node with a different profile also has.
+   */
+  async #profile(): Promise<Item[]> {
+    const { units, programs, accounts } = this.#subject.observed;
+    this.#followsProfile = true;
+    for (const name of units) await this.#service({ kind: "unit", name });
+    for (const name of programs) await this.#service({ kind: "program", name });
+    await this.#files.read(false);
+    const further = accounts.filter(({ kind, name }) =>
+      !this.#followed.has(`${kind}:${name}`) && !this.#isExcepted(`${kind}:${name}`)
+    );
+    const found = await observedAccounts(further, this.view, this.#ports.query);
+    for (const { kind, name, isMinor } of found) {
+      if (kind === "user" && !isMinor) this.#addReader({ user: name });
+    }
+    return found;
+  }
+
+  /** Where the kernel cannot be asked, as in an agent without root, the modes are compared. */
+  async #withReaders(items: readonly Item[]): Promise<Pick<Inventory, "items" | "readers">> {
+    const { places } = this.#files;
+    const answers = new Map<string, ReadonlyMap<string, string>>();
+    for (const reader of places.size > 0 && Deno.uid() === 0 ? this.#readers.values() : []) {
+      const blocked = await blockedFiles(reader, places, this.#ports.query).catch(() => null);
+      if (blocked !== null) answers.set(reader.user, blocked);
+    }
+    return {
+      readers: [...answers.keys()],
+      items: items.map((item) => {
+        const denied = [...answers].flatMap(([user, blocked]) =>
+          item.kind === "file" && blocked.has(item.name)
+            ? [{ user, at: blocked.get(item.name)! }]
+            : []
+        );
+        return denied.length > 0 ? { ...item, denied } : item;
+      }),
+    };
+  }
+
+  #addReader(reader: Reader | undefined): void {
+    if (reader === undefined || /^(0|root)$/.test(reader.user)) return;
+    if (this.#readers.size < MAX_READERS && !this.#readers.has(reader.user)) {
+      this.#readers.set(reader.user, reader);
+    }
+  }
+
   async #service(lead: Lead): Promise<void> {
-    const owners = await this.#follow(lead);
+    // The program of an instance must not lead to the files of the other instances.
+    const owners = (await this.#follow(lead))
+      .filter((name) => !this.#followsProfile || !this.#packages.has(name));
     const manager = owners.length > 0 && await this.#packageManager();
     if (!manager) return;
-    const packages = await withParts(manager, owners);
-    for (const { name, version } of packages) this.#add({ kind: "package", name, value: version });
-    // A library may be installed for several architectures, which makes its name ambiguous.
-    const names = packages.map(({ name }) => name)
-      .filter((name) => owners.includes(name) || !name.startsWith("lib"));
-    const instance = lead.kind === "unit" && /@(.+)\./.exec(lead.name)?.[1];
-    for (const path of names.length > 0 ? await manager.paths(names) : []) {
-      const top = /^\/etc\/[^/]+/.exec(path)?.[0];
-      if (top === undefined || isForOtherProgram(path)) continue;
-      // The other files of a template's package may belong to instances outside the cluster.
-      if (instance) this.#files.add(`${top}/${instance}.conf`);
-      else if (isNamedAfter(top, [lead.name, ...names])) this.#files.add(top);
-      else if (!(await this.view.resolve(path)).info?.isDirectory) this.#files.add(path);
+    const all = await withParts(manager, owners);
+    for (const { name, version } of all) {
+      this.#packages.add(name);
+      this.#add({ kind: "package", name, value: version });
     }
+    // A library may be installed for several architectures, which makes its name ambiguous.
+    const packages = all.filter(({ name }) => owners.includes(name) || !name.startsWith("lib"));
+    const instance = lead.kind === "unit" ? /@(.+)\./.exec(lead.name)?.[1] : undefined;
+    const service = { name: lead.name, instance, packages, known: this.#files.roots };
+    for (const path of await packageRoots(service, manager, this.view)) this.#files.add(path);
   }
 
   /** Returns the packages that a lead belongs to. */
@@ -102,6 +159,7 @@ export class Scan {
     const owners: string[] = [];
     const settings = await this.#ports.unitSettings(name);
     this.awaitsReload ||= settings.includes("NeedDaemonReload=yes");
+    this.#addReader(readerOfUnit(settings));
     for (const lead of unitLeads(settings)) {
       if (lead.kind === "unit") await this.#service(lead);
       else owners.push(...await this.#follow(lead));
@@ -125,12 +183,15 @@ export class Scan {
   async #program(name: string): Promise<string[]> {
     const folders = name.includes("/") ? [""] : systemPath().split(":");
     for (const folder of folders) {
-      const { path, info } = await this.view.resolve(`${folder}/${name}`);
+      const place = await this.view.resolve(`${folder}/${name}`);
+      const { path, info } = place;
       if (this.view.isMounted(path)) return [];
       if (!info?.isFile) continue;
-      const owners = await this.#owners({ path, info });
+      const owners = await this.#owners(place);
       if (owners.length > 0) this.#add({ kind: "program", name, value: "packaged" });
-      else if (!await isBinary(path)) this.#files.add(folder === "" ? name : path);
+      else if (this.#followsProfile && !this.view.isPublic(place)) {
+        this.#add({ kind: "program", name, value: UNREAD });
+      } else if (!await isBinary(path)) this.#files.add(folder === "" ? name : path);
       else if (!this.#isExcepted(path)) {
         const value = `${Deno.build.arch} ${await digestOfFile(path, this.#ports.query)}`;
         this.#add({ kind: "program", name, value, modified: Math.max(0, Number(info.mtime)) });
@@ -150,6 +211,7 @@ export class Scan {
         ? `GID ${await findGroup(name)}`
         : await findAccount(name).then(({ uid, gid }) => `UID ${uid}, GID ${gid}`);
       this.#add({ kind, name, value: this.#subject.hasStorage ? ids : "exists" });
+      if (kind === "user") this.#addReader({ user: name });
     } catch (error) {
       if (!(error instanceof MissingPrerequisite)) throw error;
       this.#add({ kind, name, value: MISSING });
@@ -167,7 +229,9 @@ export class Scan {
 
   #add(item: Item): void {
     const { kind, name } = item;
-    if (!this.#isExcepted(name.startsWith("/") ? name : `${kind}:${name}`)) this.#items.push(item);
+    if (this.#isExcepted(name.startsWith("/") ? name : `${kind}:${name}`)) return;
+    const isMinor = this.#followsProfile && kind === "program";
+    this.#items.set(`${kind} ${name}`, isMinor ? { ...item, isMinor } : item);
   }
 }
 

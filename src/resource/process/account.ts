@@ -37,9 +37,23 @@ export async function withGroups(
   { uid, gid }: Account,
 ): Promise<((file: string) => string[]) | null> {
   if (Deno.uid() !== 0) return null;
-  const groups = (await ask("id", "-G", "--", user)).match(/\d+/g) ??
-    [`${gid}`, ...await localGroupsOf(user)];
-  if (groups.every((each) => Number(each) === gid)) return null;
+  const groups = await groupsOf(user, gid);
+  return groups.every((each) => each === gid) ? null : await withIds(user, uid, gid, groups);
+}
+
+/** The ids of all groups of a user whose primary group is `gid`. */
+export async function groupsOf(user: string, gid: number): Promise<number[]> {
+  const listed = (await ask("id", "-G", "--", user)).match(/\d+/g);
+  return (listed ?? [gid, ...await localGroupsOf(user)]).map(Number);
+}
+
+/** Returns a function that gives the command prefix for running a file with exactly these ids. */
+export async function withIds(
+  user: string,
+  uid: number,
+  gid: number,
+  groups: readonly number[],
+): Promise<(file: string) => string[]> {
   const launcher = launcherProgram();
   if (launcher) return (file) => [launcher, "--as-user", [uid, gid, ...groups].join(" "), file];
   const setpriv = await locateProgram("setpriv", "/usr/bin:/bin").catch(() => {

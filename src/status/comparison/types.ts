@@ -1,9 +1,12 @@
 /** The part of the status document that compares the nodes. It has neither contents nor digests. */
 
+/** The value of a node on which a user cannot read a file. */
+export const DENIED = "denied";
+
 /** What one node has. */
 export interface Side {
   readonly node: string;
-  /** A version, the ids of an account, `missing`, or a label such as `content 1`. */
+  /** A version, the ids of an account, `missing`, `readable`, `denied`, or a label such as `content 1`. */
   readonly value: string;
   /** When a file or a program last changed, in ISO 8601 format. */
   readonly changed?: string;
@@ -11,8 +14,14 @@ export interface Side {
 
 /** Something that the nodes of a group do not have in common. */
 export interface Difference {
-  readonly kind: "file" | "program" | "package" | "user" | "group";
+  readonly kind: "file" | "program" | "package" | "user" | "group" | "access";
+  /** For `access`, the file or directory that blocks the user. */
   readonly name: string;
+  /** For `access`, the user and one of the files that it cannot read on every node. */
+  readonly user?: string;
+  readonly file?: string;
+  /** The service may be able to start without this account or program. */
+  readonly minor?: true;
   /** The newest comes first. */
   readonly sides: readonly Side[];
 }
@@ -25,6 +34,17 @@ export interface Gap {
   readonly unsupported?: true;
 }
 
+/** What the nodes compare. Each list has at most 50 entries. */
+export interface Scope {
+  /** Files, and directories that are compared as a whole. */
+  readonly paths: readonly string[];
+  readonly packages: readonly string[];
+  readonly users: readonly string[];
+  readonly groups: readonly string[];
+  /** The number of owners of files and users of sessions. Their names are not made public. */
+  readonly otherAccounts: number;
+}
+
 /** The comparison for one group, or for all instances of a group. */
 export interface GroupComparison {
   readonly group: string;
@@ -32,4 +52,5 @@ export interface GroupComparison {
   readonly nodes: readonly string[];
   readonly differences: readonly Difference[];
   readonly gaps: readonly Gap[];
+  readonly compared?: Scope;
 }

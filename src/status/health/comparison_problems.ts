@@ -3,7 +3,7 @@ import { count, listed } from "../../base/format.ts";
 import { shellLine } from "../../base/quote.ts";
 import { groupsNamed } from "../../config/constraints/instances.ts";
 import { MISSING } from "../../resource/comparison/inventory.ts";
-import type { Difference, Gap, Side } from "../comparison/types.ts";
+import { DENIED, type Difference, type Gap, type Side } from "../comparison/types.ts";
 import { compareVersions, upstreamOf } from "../comparison/versions.ts";
 import type { Problem, Remedy } from "../health_types.ts";
 import type { GroupStatus, StatusDocument } from "../types.ts";
@@ -13,6 +13,8 @@ import { confirmed, manual, problem, remedy, run } from "./problem.ts";
 export const WHILE_UPDATING = ["version-differs", "service-file-differs", "comparison-incomplete"];
 /** Further files share a problem, so that a missing directory does not cause a message for each. */
 const SINGLE_FILES = 5;
+/** More owners of files than this share a problem. */
+const SINGLE_ACCOUNTS = 5;
 
 const isAccount = ({ kind }: Difference) => kind === "user" || kind === "group";
 const isSoftware = ({ kind }: Difference) => kind === "package" || kind === "program";
@@ -34,8 +36,18 @@ export function comparisonProblems({ comparison = [], groups }: StatusDocument):
     const software = differences.filter(isSoftware);
     const files = differences.filter(({ kind }) => kind === "file");
     const further = Map.groupBy(files.slice(SINGLE_FILES), ({ sides }) => sides[0]!.node);
+    const accounts = differences.filter(isAccount);
+    const minor = accounts.filter(({ minor }) => minor);
+    const isShared = (each: Difference) => each.minor && minor.length > SINGLE_ACCOUNTS;
+    const denials = Map.groupBy(
+      differences.filter(({ kind }) => kind === "access"),
+      (it) => it.user,
+    );
     return [
-      ...differences.filter(isAccount).map((it) => accountProblem(group, it, instances[0]?.owner)),
+      ...accounts.filter((it) => !isShared(it))
+        .map((it) => accountProblem(group, it, instances[0]?.owner)),
+      ...(minor.some(isShared) ? [ownersProblem(group, minor)] : []),
+      ...denials.values().map((each) => accessProblem(group, each)),
       ...(software.length > 0 ? [versionProblem(group, software)] : []),
       ...[...files.slice(0, SINGLE_FILES).map((each) => [each]), ...further.values()]
         .map((each) => fileProblem(group, each, software.length > 0)),
@@ -51,7 +63,8 @@ export function breakingDifference(
   node: string,
 ): string | null {
   const found = against(document, group, node).find((it) =>
-    it.active !== MISSING && (isAccount(it) || it.kind === "program" && it.own === MISSING)
+    it.active !== MISSING && !it.minor &&
+    (isAccount(it) || it.kind === "program" && it.own === MISSING)
   );
   if (found === undefined) return null;
   return `has ${found.own === MISSING ? "no" : "different ids for"} ${found.kind} ${found.name}`;
@@ -66,7 +79,11 @@ export function doubtAbout(
   for (const node of found?.differences.length ? found.nodes : []) {
     const breaking = breakingDifference(document, group, node);
     if (breaking !== null) return `${node} ${breaking}`;
-    for (const { kind, name, own, active } of against(document, group, node)) {
+    for (const each of against(document, group, node)) {
+      const { kind, name, own, active } = each;
+      if (kind === "access" && own !== DENIED) continue;
+      if (kind === "access") return `${each.user} cannot read ${each.file} on ${node}`;
+      if (isAccount(each)) return `the ${kind} ${name} differs on ${node}`;
       if (own === MISSING) return `${node} does not have ${name}`;
       if (kind !== "package") return `${name} differs on ${node}`;
       if (active !== MISSING && compareVersions(upstreamOf(own), upstreamOf(active)) < 0) {
@@ -114,10 +131,62 @@ function accountProblem(group: string, found: Difference, owner?: string | null)
     summary: `The ${kind} ${name}, which ${group} needs, differs between nodes`,
     details: sides.map(sideText),
     consequence: `On ${listed(nodesOf(others))}, the services of ${group} would ` +
-      (others.every(isMissing) ? "not start" : "not own their replicated files"),
+      (found.minor
+        ? `not work correctly for ${name} and its files`
+        : others.every(isMissing)
+        ? "not start"
+        : "not own their replicated files"),
     remedies: [
       remedy("Make the accounts equal", ...others.map((side) => manual(side.node, fix(side)))),
       exclusion(group, [found]),
+    ],
+  });
+}
+
+function ownersProblem(group: string, all: readonly Difference[]): Problem {
+  const nodes = nodesOf(all.flatMap(behind));
+  return problem("account-differs", "group", group, {
+    at: "owners",
+    summary: `Several accounts that use the services of ${group} differ between nodes`,
+    details: all.map(({ kind, name, sides }) =>
+      `${kind} ${name} (${sides.map(sideText).join("; ")})`
+    ),
+    consequence: "After a failover, these accounts may be unable to log in or to use their files",
+    remedies: [
+      remedy(
+        "Make the accounts equal",
+        ...nodes.map((it) => manual(it, "Create the accounts, with the same ids on all nodes")),
+      ),
+      exclusion(group, all),
+    ],
+  });
+}
+
+/** The differences have the same user. */
+function accessProblem(group: string, all: readonly Difference[]): Problem {
+  const { name, user = "", file = name, sides } = all[0]!;
+  const [model, closed] = [sides[0]!.node, nodesOf(behind(all[0]!))];
+  const inspect = (node: string) =>
+    run(
+      node,
+      "Show the permissions and groups",
+      `${shellLine("namei", "-l", file)}; ${shellLine("id", user)}`,
+    );
+  return problem("service-file-differs", "group", group, {
+    at: `user:${user}`,
+    summary: `The user ${user} can read ${file} on ${model}, but not on ${listed(closed)}`,
+    details: all.map((each) => `${each.name} blocks ${user} on ${listed(nodesOf(behind(each)))}`),
+    consequence: `On ${listed(closed)}, ${group} may behave differently or fail to start`,
+    remedies: [
+      remedy(
+        "Make the permissions equal",
+        ...[model, ...closed].map(inspect),
+        manual(
+          closed[0]!,
+          `Give ${name} the same owner, mode and ACL on all nodes, and ${user} the same groups`,
+        ),
+      ),
+      exclusion(group, all),
     ],
   });
 }

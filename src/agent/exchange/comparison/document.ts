@@ -15,13 +15,19 @@ const item = shape.object({
   name: text,
   value: text,
   access: shape.optional(text),
+  denied: shape.optional(shape.list(shape.object({ user: text, at: text }, "drop"))),
+  isMinor: shape.optional(shape.flag),
+  hasAnyId: shape.optional(shape.flag),
   modified: shape.optional(shape.count),
   changed: shape.optional(shape.count),
 }, "drop");
-const inventory = shape.object(
-  { roots: shape.list(text), items: shape.list(item), failure: shape.optional(text) },
-  "drop",
-);
+const inventory = shape.object({
+  roots: shape.list(text),
+  items: shape.list(item),
+  accounts: shape.optional(shape.list(item)),
+  readers: shape.optional(shape.list(text)),
+  failure: shape.optional(text),
+}, "drop");
 
 /** During a push, one node may skip what another one lists. Their inventories get different keys. */
 export function keyOf({ group, leads, except, hasStorage, mounts }: Subject): string {

@@ -1,7 +1,7 @@
 /** Keeps the inventories of this node current, at the cost of one lstat(2) for each file and round. */
 import { withTimeout } from "../../../os/process/timers.ts";
 import type { FileView } from "../../../resource/comparison/file_view.ts";
-import { MISSING } from "../../../resource/comparison/inventory.ts";
+import { type Item, MISSING } from "../../../resource/comparison/inventory.ts";
 import { queryWith } from "../../../resource/comparison/packages.ts";
 import { Scan } from "../../../resource/comparison/scan.ts";
 import type { Subject } from "../../../resource/comparison/subjects.ts";
@@ -14,10 +14,13 @@ export const SCAN_TIMEOUT = 120_000;
 const MAX_AGE = 6 * 3_600_000;
 const RETRY = 60_000;
 
+const isMissingAccount = ({ kind, value }: Item) =>
+  (kind === "user" || kind === "group") && value === MISSING;
+
 interface LastScan {
   readonly view: FileView;
   readonly until: number;
-  /** How many scans in a row have met a unit that systemd had not reloaded. */
+  /** How many scans in a row have had a result that may change without a trace in a file. */
   readonly early: number;
 }
 
@@ -73,12 +76,11 @@ export class OwnInventories {
       this.#busy = { view: scan.view, since: this.#now() };
       const found = await scan.run();
       // An account also seems to be missing while its directory service is unreachable.
-      const isDoubtful = found.failure !== undefined ||
-        found.items.some(({ kind, value }) =>
-          (kind === "user" || kind === "group") && value === MISSING
-        );
-      // A reload usually follows an edit soon, but may never come.
-      const early = scan.awaitsReload ? (this.#scans.get(subject)?.early ?? 0) + 1 : 0;
+      const isDoubtful = scan.hasFailed || found.items.some(isMissingAccount);
+      // A reload usually follows an edit soon, but may never come. An account of a profile may be
+      // dynamic, and then never exists on a passive node.
+      const isEarly = scan.awaitsReload || found.accounts?.some(isMissingAccount);
+      const early = isEarly ? (this.#scans.get(subject)?.early ?? 0) + 1 : 0;
       const age = early > 0 ? Math.min(RETRY * 2 ** (early - 1), MAX_AGE) : MAX_AGE;
       const until = this.#now() + (isDoubtful ? RETRY : age);
       this.#scans.set(subject, { view: scan.view, until, early });
