@@ -86,8 +86,10 @@ Deno.test("a profile never causes the digest of a private file", async () => {
     echo "key $PWD/a.key" | tee open a.key >closed/b; chmod 600 a.key`);
   const { path } = folder;
   const files = ["open", "closed/b"].map((name) => `EnvironmentFiles=${path}/${name}`);
-  const subject = subjectWith({ units: ["x.service"], programs: [{ path: "/etc/shadow" }] });
+  const programs = ["/etc/shadow", "/etc/group", "/usr/lib"].map((path) => ({ path }));
+  const subject = subjectWith({ units: ["x.service"], programs });
   const found = await scanOf(subject, { "x.service": files }).run();
+  assert.equal(found.failure, undefined);
   const read = found.items.filter(({ value }) => /[0-9a-f]{12}$/.test(value));
   assert.deepEqual(read.map(({ name }) => name), [`${path}/open`]);
   assert.equal(found.items.find(({ name }) => name === `${path}/a.key`)!.value, UNREAD);

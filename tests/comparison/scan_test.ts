@@ -149,7 +149,8 @@ Deno.test("a name that is not UTF-8 is reported, and the other files are still c
 
 // Breaks when the main configuration of slapd or of an instance of Postfix is not compared.
 Deno.test("a directory is compared as a whole if only the service's packages have it", async () => {
-  const etc = "/etc/ldap /etc/ldap/schema /etc/web /etc/web/d.conf /etc/default /etc/default/d";
+  const etc =
+    "/etc/ldap /etc/ldap/schema /etc/web /etc/web/d.conf /etc/web/local /etc/default /etc/default/d";
   const paths = etc.split(" ");
   const described = (name: string) => ({ name, version: "1", source: name[0]!, depends: [] });
   const manager = {

@@ -50,7 +50,10 @@ async function belongsTo(
   const stem = (name: string) => /^[a-z]*/.exec(basename(name).toLowerCase())![0];
   const names = packages.map(({ name }) => name);
   const isTop = folder.lastIndexOf("/") === "/etc".length;
-  if (isTop && [name, ...names].some((each) => stem(each) === stem(folder))) return true;
+  const isNamed = [name, ...names].some((each) => stem(each) === stem(folder));
+  if (isTop && isNamed) return true;
+  // Other packages write into a directory such as /etc/apparmor.d/local without containing it.
+  if (!isTop && !isNamed) return false;
   const others = (await manager.sharers(folder))
     .filter((each) => !names.includes(each) && /^\w[\w.+-]*$/.test(each));
   return others.length === 0 || (await manager.describe(others))

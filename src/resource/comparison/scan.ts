@@ -186,10 +186,11 @@ export class Scan {
       const place = await this.view.resolve(`${folder}/${name}`);
       const { path, info } = place;
       if (this.view.isMounted(path)) return [];
+      if (this.#followsProfile && info?.isFile === false) return [];
       if (!info?.isFile) continue;
       const owners = await this.#owners(place);
       if (owners.length > 0) this.#add({ kind: "program", name, value: "packaged" });
-      else if (this.#followsProfile && !this.view.isPublic(place)) {
+      else if (this.#followsProfile && !(info.mode! & 0o001 && this.view.isPublic(place))) {
         this.#add({ kind: "program", name, value: UNREAD });
       } else if (!await isBinary(path)) this.#files.add(folder === "" ? name : path);
       else if (!this.#isExcepted(path)) {
