@@ -62,7 +62,7 @@ import { EndpointWatch } from "./endpoints/endpoint_watch.ts";
 import { hasDevice, stayResident } from "./residence.ts";
 import { Connections } from "./connections/connections.ts";
 import { shellPortsOf } from "./group_placement.ts";
-import { volumePortsOf } from "./group_volumes.ts";
+import { passLease, volumePortsOf } from "./group_volumes.ts";
 import { acceptFile } from "./file_change.ts";
 
 /** A stop that has to wait for an adoption is tried again after this many milliseconds. */
@@ -148,7 +148,8 @@ export class Agent {
       const own = { config: running, node: node.name, keys: keysFor, bootId: bootId() };
       this.#volumes = new Volumes(own, volumeEvents(ports.event, init.note, this.#connections));
       this.#reception = new Reception(state, this.#keys, this.#receptionPorts(init));
-      const parts = { state, keys: this.#keys, links: this.#reception.links };
+      const [{ links }, profiles] = [this.#reception, this.#groups.profiles.store];
+      const parts = { state, keys: this.#keys, links, profiles };
       this.#exchange = new Exchange(parts, init.journal, this.health, this.#connections.lists);
       this.#network = new NetworkWatch({ event: (event) => this.#dispatch(event), ...reporter });
       this.#network.follow(config);
@@ -237,6 +238,7 @@ export class Agent {
       command: (command) => this.#requests.command(command),
       journal: this.#init.journal,
       allEvents: (cursor) => this.#exchange.merged(cursor),
+      profiles: () => this.#groups.profiles.store.current,
     });
   }
 
@@ -352,13 +354,7 @@ export class Agent {
       prepareMove: (effect) => void this.#groups.prepareMove(effect),
       start: (...what) => startGroup(this.#shell.state, parts, ...what),
       stop: (group, epoch, forced) => this.#groups.stop(group, epoch, forced),
-      lease: (group, epoch, until, kept, forVolumes) => {
-        for (const volume of this.#groups.volumesOf(group)) {
-          this.#volumes.lease(volume, epoch, forVolumes);
-        }
-        this.#volumes.attachments.lease(group, epoch, until);
-        this.#groups.lease(group, until, kept);
-      },
+      lease: (...lease) => passLease(this.#groups, this.#volumes, ...lease),
       share: (effect) => this.#volumes.attachments.share(effect),
       suspend: (group) => this.#groups.suspend(group),
       resume: (group) => this.#groups.resume(group),
@@ -463,7 +459,8 @@ export class Agent {
     this.#keys.close();
     await Promise.all([this.#volumes.close(), this.#connections.close()]);
     const parts = [this.#api, this.#port, this.#files, this.#seenVotes, this.#groups.addresses];
-    await Promise.all([...parts, this.#exchange, this.#endpoints].map((part) => part.close()));
+    const watches = [this.#exchange, this.#endpoints, this.#groups.profiles];
+    await Promise.all([...parts, ...watches].map((part) => part.close()));
     await this.#reception.close();
     await this.#hooks.close();
     this.#store.close();

@@ -3,6 +3,8 @@ import type { ReadonlyState } from "../cluster/queries.ts";
 import type { GroupsPorts } from "./groups/groups_ports.ts";
 import type { VolumePorts } from "./groups/volume_control.ts";
 import { promote } from "./volumes/record_orders.ts";
+import type { ClusterPorts } from "./cluster_shell.ts";
+import type { Groups } from "./groups/groups.ts";
 import type { Volumes } from "./volumes/volumes.ts";
 
 /** The arguments are functions, because the groups are created before the volumes and the core. */
@@ -21,4 +23,15 @@ export function volumePortsOf(
     sweepDevices: (spared) => volumes().sweepDevices(spared),
     vacate: (address) => volumes().vacate(address),
   };
+}
+
+/** Passes the lease of a group to its volumes, and then to its resources. */
+export function passLease(
+  groups: Groups,
+  volumes: Volumes,
+  ...[group, epoch, until, kept, forVolumes]: Parameters<ClusterPorts["lease"]>
+): void {
+  for (const volume of groups.volumesOf(group)) volumes.lease(volume, epoch, forVolumes);
+  volumes.attachments.lease(group, epoch, until);
+  groups.lease(group, until, kept);
 }

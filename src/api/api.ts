@@ -41,6 +41,8 @@ export interface StatusProvider {
   readonly secrets?: Pick<ScriptArguments, "restoreIds">;
   /** The newest events of all nodes, or those that have arrived since the cursor was returned. */
   allEvents?(cursor: string | null): MergedLog;
+  /** The profile of each group. They name accounts and paths, so the status document omits them. */
+  profiles?(): object;
 }
 
 /** Explains why the API cannot be served, and how to fix that. */
@@ -217,6 +219,10 @@ export const ROUTES: ReadonlyMap<string, Route> = new Map<string, Route>([
   ["/v1/config", { method: "GET", answer: ({ provider }) => withIds(provider, provider.config()) }],
   ["/v1/events", { method: "GET", answer: answerEvents }],
   ["/v1/events/all", { method: "GET", answer: answerAllEvents }],
+  ["/v1/profiles", {
+    method: "GET",
+    answer: (it) => Response.json(it.provider.profiles?.() ?? {}),
+  }],
   ["/v1/command", { method: "POST", answer: answerCommand }],
 ]);
 

@@ -2,7 +2,7 @@
 import { cgroupDirectory, pidsBelow } from "../os/process/cgroup.ts";
 import { identityOf, type ProcessIdentity } from "../os/process/process.ts";
 import type { GroupGuard } from "./guard/group_guard.ts";
-import { serviceProcesses } from "./process/marked.ts";
+import { type Origin, serviceProcesses } from "./process/marked.ts";
 
 /** The agent and the guard under which a group's resources were started. */
 export interface Starter {
@@ -14,8 +14,9 @@ export interface Starter {
 export async function processesOf(
   id: string,
   { instance, guard }: Starter,
+  origin: Origin = "any",
 ): Promise<ProcessIdentity[]> {
-  const started = await serviceProcesses(id, instance);
+  const started = await serviceProcesses(id, instance, origin);
   const directories = (guard?.cgroupsOf(id) ?? []).flatMap((name) => cgroupDirectory(name) ?? []);
   return [...started, ...directories.flatMap(pidsBelow).flatMap((pid) => identityOf(pid) ?? [])];
 }

@@ -243,12 +243,12 @@ for (const isBind of [false, true]) {
     const covered = [await rig.spawn(WRITES), await rig.spawn(LISTENS)];
     await must(["mount", "-o", options, device, rig.path]);
     const proper = await rig.spawn(`${LISTENS}; f = open("data", "a")`);
-    await strays.searchUnderMounts(false);
+    await strays.searchBeside(false);
     const pids = strays.found.join().match(/(?<=pid )\d+/g)!.map(Number);
     assert.deepEqual(new Set(pids), new Set(covered.filter(lives)));
     assert.equal(pids.length, 2);
     group.inMaintenance = false;
-    await strays.searchUnderMounts(false);
+    await strays.searchBeside(false);
     await eventually("their end", () => !covered.some(lives) && strays.hiddenFiles.length === 1);
     assert.ok(lives(proper));
     Deno.kill(proper);
@@ -275,7 +275,7 @@ for (const isBind of [false, true]) {
     await using job = new Deno.Command("python3", { args }).spawn();
     await eventually("the job's work", () => existsSync(`${rig.dir}/report`));
     for (let round = 0; round < sized(15, 100); round++) {
-      await group.runner.strays.searchUnderMounts(false);
+      await group.runner.strays.searchBeside(false);
     }
     assert.deepEqual(group.told, ["resource-start", "started"]);
     assert.ok(lives(job.pid));
@@ -302,10 +302,10 @@ await mountTest("in steady operation, only a copy of the service is killed", asy
   await group.start();
   for (const script of [db, job]) await numberIn(`${script}.pid`);
   const { strays } = group.runner;
-  await strays.searchUnderMounts(true);
+  await strays.searchBeside(true);
   await eventually("the end of the copy", () => !lives(copy.pid));
   await eventually("the report", () => strays.hiddenFiles.join().includes(`pid ${bystander.pid} `));
-  await strays.searchUnderMounts(true);
+  await strays.searchBeside(true);
   assert.ok(lives(bystander.pid) && lives(await numberIn(`${dir}/own`)));
   assert.deepEqual(strays.found, []);
 });

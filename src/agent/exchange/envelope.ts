@@ -11,12 +11,14 @@ import {
 } from "../../wire/exchange.ts";
 import type { KeyRing } from "../links/key_ring.ts";
 import type { Links } from "../links/links.ts";
+import type { ProfileStore } from "../profiles/profile_store.ts";
 
 /** The parts of the agent that the exchange uses. */
 export interface ExchangeParts {
   readonly state: Pick<ReadonlyState, "self" | "config" | "membership">;
   readonly keys: Pick<KeyRing, "keysFor">;
   readonly links: Pick<Links, "sendExchange">;
+  readonly profiles?: Pick<ProfileStore, "current" | "of" | "merge">;
 }
 
 /** Returns null unless the datagram is from the current agent of a peer. */

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { abandonAll } from "./abandonment.ts";
 import { resourceLogs } from "./resource_logs.ts";
 import type { GroupRecord } from "../../protocol/messages.ts";
 import { stopTimeOf } from "../../config/constraints/resource_times.ts";
@@ -29,6 +30,7 @@ import { Leftovers } from "./leftovers.ts";
 import { deviceVolumes, volumeControl } from "./volume_control.ts";
 import { backingDisksOf } from "../../resource/host/prerequisites.ts";
 import type { MovePreparation } from "../../protocol/events.ts";
+import { ProfileWatch } from "../profiles/profile_watch.ts";
 import { type StrayWarnings, StrayWatch } from "./stray_watch.ts";
 
 /** A group together with its runner and guard on this node. */
@@ -76,6 +78,7 @@ export class Groups {
   readonly #paths: Config["paths"];
   /** The virtual IP addresses that groups have used on this node. */
   readonly addresses: ServedAddresses;
+  readonly profiles: ProfileWatch;
 
   /**
    * Creates the runners. No group starts until the core requests it.
@@ -93,6 +96,7 @@ export class Groups {
     );
     this.addresses = new ServedAddresses(config.paths.state, configured);
     this.#strayWatch = new StrayWatch(config, node, this.#managed, ports.note);
+    this.profiles = new ProfileWatch(config, node, (group) => void this.#strayWatch.search(group));
     this.#textHash = config.textHash;
     this.#paths = config.paths;
     this.#ledger = new RemnantLedger(config.paths.runtime, config.hash, ports.event);
@@ -133,6 +137,7 @@ export class Groups {
     this.#deadtime = cluster.deadtime;
     this.#storage.volumes = volumes;
     this.#strayWatch.follow(groups);
+    this.profiles.follow(groups);
     const own = groups.filter(({ candidates }) => candidates.includes(this.#node));
     const ids = new Set(groups.flatMap(({ resources }) => resources.map(({ id }) => id)));
     this.#ledger.follow(hash, () => {
@@ -274,25 +279,10 @@ export class Groups {
     this.#expect(group).runner.stop({ epoch, forced });
   }
 
-  /**
-   * Stops all groups after the core has failed. Virtual IP addresses are removed immediately. The
-   * other resources are stopped cleanly until deadtime has passed and another node could start
-   * them, and then by force. Nothing is stopped in maintenance mode, because no failover occurs
-   * then.
-   */
+  /** Stops all groups after the core has failed, except in maintenance mode, which has no failovers. */
   async abandon(): Promise<void> {
     const running = [...this.#managed.values()].filter(({ runner }) => !isStopped(runner));
-    if (this.#inMaintenance) return;
-    const stop = (forced: boolean) => {
-      for (const { runner, known } of running) runner.stop({ epoch: known?.epoch ?? 0, forced });
-    };
-    const ends = running.map((managed) => new Promise<void>((end) => managed.stopped = end));
-    for (const { runner } of running) runner.suspend();
-    stop(false);
-    // This counts real time, because another node takes over even if this one is paused.
-    const timer = setTimeout(() => stop(true), this.#deadtime);
-    await Promise.all(ends);
-    clearTimeout(timer);
+    if (!this.#inMaintenance) await abandonAll(running, this.#deadtime);
   }
 
   /**
@@ -421,6 +411,7 @@ export class Groups {
       note: (said) => this.#ports.note(this.#restarts.count(said)),
       steady: (epoch, resources) => {
         managed.inRunner = resources;
+        this.profiles.steady(group, epoch > 0 ? resources : null, starter);
         this.#ledger.update(managed);
         // A start that a crash interrupts leaves resources behind too.
         const isListed = (epoch > 0 || !isStopped(runner)) && list.write(resources, configured());
@@ -476,6 +467,8 @@ export class Groups {
       runsElsewhere: () => this.#ports.runsElsewhere?.(group) ?? false,
       providers: () => this.#ports.providers?.(group) ?? [],
       canFailOver: () => this.#ports.canFailOver?.(group) ?? true,
+      profile: () => this.profiles.store.of(group),
+      virtualAddresses: () => this.profiles.virtualAddresses,
       vacate,
     };
   }

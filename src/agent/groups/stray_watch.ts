@@ -92,9 +92,9 @@ export class StrayWatch {
   setMaintenance(on: boolean): void {
     const hasEnded = this.#inMaintenance && !on;
     this.#inMaintenance = on;
-    for (const { runner } of this.#groups.values()) {
+    for (const [group, { runner }] of this.#groups) {
       runner.strays.cancel();
-      if (hasEnded && !runner.isIdle) void runner.strays.searchUnderMounts(false);
+      if (hasEnded && !runner.isIdle) void this.#searchBeside(group, runner, false);
     }
     this.#forEachGate((unit) => setPermit(unit, "maintenance", on));
   }
@@ -102,6 +102,31 @@ export class StrayWatch {
   close(): void {
     this.#closed = true;
     clearTimeout(this.#timer);
+  }
+
+  /** Searches for the copies of one group now. Never rejects. */
+  async search(group: string): Promise<void> {
+    const [{ runner, leftovers } = {}, node] = [this.#groups.get(group), this.#node];
+    if (this.#closed || !runner || runner.isIdle && (this.#inMaintenance || leftovers!.mayRun)) {
+      return;
+    }
+    const wasKnown = runner.strays.found.length > 0;
+    const isSteady = runner.resources().every(({ state, failure }) =>
+      state !== "failed" && state !== "starting" && failure === undefined
+    );
+    await (runner.isIdle ? runner.strays.search() : this.#searchBeside(group, runner, isSteady));
+    if (wasKnown || runner.strays.found.length === 0) return;
+    const text = `Stray copy of ${group} on ${node}: ${runner.strays.found.join("; ")}. To ` +
+      `stop it, run "bascule ${this.#inMaintenance ? "maintenance off" : `cleanup ${group}`}"`;
+    this.#note({ level: "error", rule: "stray-found", group, node, text, known: {} });
+  }
+
+  async #searchBeside(group: string, runner: GroupRunner, isSteady: boolean): Promise<void> {
+    const node = this.#node;
+    for (const copy of await runner.strays.searchBeside(isSteady)) {
+      const text = `Killed ${copy} on ${node}, which was serving beside the real service`;
+      this.#note({ level: "warning", rule: "stray-stopped", group, node, text, known: {} });
+    }
   }
 
   /** Nothing waits for the record, because its disk may hang. */
@@ -132,20 +157,9 @@ export class StrayWatch {
   }
 
   async #search(): Promise<void> {
-    const [began, node] = [runningMs(), this.#node];
+    const began = runningMs();
     this.#recordGates();
-    for (const [group, { runner, leftovers }] of this.#groups) {
-      if (this.#closed || runner.isIdle && (this.#inMaintenance || leftovers.mayRun)) continue;
-      const wasKnown = runner.strays.found.length > 0;
-      const isSteady = runner.resources().every(({ state, failure }) =>
-        state !== "failed" && state !== "starting" && failure === undefined
-      );
-      await (runner.isIdle ? runner.strays.search() : runner.strays.searchUnderMounts(isSteady));
-      if (wasKnown || runner.strays.found.length === 0) continue;
-      const text = `Stray copy of ${group} on ${node}: ${runner.strays.found.join("; ")}. To ` +
-        `stop it, run "bascule ${this.#inMaintenance ? "maintenance off" : `cleanup ${group}`}"`;
-      this.#note({ level: "error", rule: "stray-found", group, node, text, known: {} });
-    }
+    for (const group of this.#groups.keys()) await this.search(group);
     const pause = PAUSE.searches * (runningMs() - began);
     this.#searchLater(Math.min(Math.max(pause, PAUSE.least), PAUSE.most));
   }

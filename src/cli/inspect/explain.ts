@@ -22,11 +22,13 @@ import { runtimeDirectory } from "../../api/runtime_directory.ts";
 import { defineCommand } from "../base/command.ts";
 import { newestEntries } from "./events.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
+import { askProfiles, comparedLines, profileLines } from "./explain_profile.ts";
+import type { Profile } from "../../resource/profile/profile_types.ts";
 import { runExplainRule } from "./explain_rule.ts";
 import { groupName, ruleName } from "../base/names.ts";
 import type { GlobalOptions } from "../base/options.ts";
 import { formatTable, printLine } from "../base/output.ts";
-import { groupsNamed } from "../../config/constraints/instances.ts";
+import { groupsNamed, writtenName } from "../../config/constraints/instances.ts";
 import { whyDisconnected } from "../../status/health/survey.ts";
 
 /** The number of recent events that are searched, which is also the maximum for `--last`. */
@@ -38,8 +40,8 @@ export const explainCommand = defineCommand(
     brief: message`Show why a group runs on its active node, or why it is not running.`,
     description:
       `For each group, the command shows the current decision with its rule and facts, whether
-      each candidate node could run the group, any failures, the phases of the last switchover or
-      failover, and the most recent events.`,
+      each candidate node could run the group, any failures, the profile of its services, the phases of
+      the last switchover or failover, and the most recent events.`,
   },
   object({
     group: optional(argument(groupName, {
@@ -86,9 +88,13 @@ export async function runExplain(
   const decisions = (name: string) =>
     options.last === 0 ? [] : entries.filter(({ group }) => group === name).slice(-options.last);
   const events = await heldEvents(directory) ?? [];
+  const profiles = await askProfiles(directory);
   if (options.json === true) {
     const all = groups.map((group) => ({
       ...group,
+      profile: profiles.get(group.name) ?? null,
+      compared: document.comparison?.find((it) => it.group === writtenName(group.name))?.compared ??
+        null,
       lastMove: lastOutage(events, group.name),
       decisions: decisions(group.name),
     }));
@@ -99,17 +105,21 @@ export async function runExplain(
   groups.forEach((group, index) => {
     if (index > 0) printLine("");
     const move = lastOutage(events, group.name);
-    for (const line of explainGroup(document, group, decisions(group.name), move)) printLine(line);
+    const profile = profiles.get(group.name);
+    explainGroup(document, group, decisions(group.name), move, profile).forEach((line) =>
+      printLine(line)
+    );
   });
   return EXIT.done;
 }
 
 /** Formats the explanation of one group. */
 export function explainGroup(
-  { node, nodes, quorum, maintenance }: StatusDocument,
+  { node, nodes, quorum, maintenance, comparison = [] }: StatusDocument,
   group: GroupStatus,
   decisions: readonly JournalEntry[],
   move: Outage | null = null,
+  profile?: Profile,
 ): string[] {
   const { name, owner, state, epoch, why, candidates = [], failures = {} } = group;
   const votes = `${quorum.votes} of ${quorum.expected} votes`;
@@ -139,6 +149,31 @@ export function explainGroup(
   ]);
   const [first, ...rest] = rows;
   if (first !== undefined) lines.push(...formatTable(first, rest));
+  lines.push(...checkLines(group, nodes));
+  for (const [failed, { count, againIn }] of Object.entries(failures)) {
+    const cleanup = `"bascule cleanup ${name}"`;
+    const again = againIn === undefined
+      ? `banned until you run ${cleanup}`
+      : `banned for another ${Math.ceil(againIn / 1000)} s, or until you run ${cleanup}`;
+    const times = count === 1 ? "once" : `${count} times`;
+    lines.push(`  failed     on ${failed} ${times}: ${again}`);
+  }
+  if (profile !== undefined) lines.push(...profileLines(profile));
+  lines.push(...comparison.filter((it) => it.group === writtenName(name)).flatMap(comparedLines));
+  if (move !== null) {
+    lines.push(`  last move  ${pathText(move)} at ${move.at}: ${totalText(move)}`);
+    lines.push(...phaseLines(move).map((line) => `    ${line}`));
+  }
+  if (decisions.length > 0) lines.push(`  recent events on ${node}`);
+  for (const { time, rule, text, known } of decisions) {
+    const facts = Object.keys(known).length === 0 ? "" : ` [${formatFacts(known)}]`;
+    lines.push(`    ${time} ${rule}: ${text}${facts}`);
+  }
+  return lines;
+}
+
+function checkLines(group: GroupStatus, nodes: StatusDocument["nodes"]): string[] {
+  const [{ candidates = [] }, lines] = [group, [] as string[]];
   for (const { name: check, weight, expect } of group.checks ?? []) {
     const results = candidates.map(({ node: candidate }) => {
       const { state, checks } = nodes.find((each) => each.name === candidate) ?? {};
@@ -153,23 +188,6 @@ export function explainGroup(
       const bar = state !== "offline" && !checks?.[check] && unpromotable?.[check];
       if (bar) lines.push(`             ${each} ${describeBar(bar)}`);
     }
-  }
-  for (const [failed, { count, againIn }] of Object.entries(failures)) {
-    const cleanup = `"bascule cleanup ${name}"`;
-    const again = againIn === undefined
-      ? `banned until you run ${cleanup}`
-      : `banned for another ${Math.ceil(againIn / 1000)} s, or until you run ${cleanup}`;
-    const times = count === 1 ? "once" : `${count} times`;
-    lines.push(`  failed     on ${failed} ${times}: ${again}`);
-  }
-  if (move !== null) {
-    lines.push(`  last move  ${pathText(move)} at ${move.at}: ${totalText(move)}`);
-    lines.push(...phaseLines(move).map((line) => `    ${line}`));
-  }
-  if (decisions.length > 0) lines.push(`  recent events on ${node}`);
-  for (const { time, rule, text, known } of decisions) {
-    const facts = Object.keys(known).length === 0 ? "" : ` [${formatFacts(known)}]`;
-    lines.push(`    ${time} ${rule}: ${text}${facts}`);
   }
   return lines;
 }

@@ -7,7 +7,7 @@ import { dirname } from "node:path";
 import { descriptorInfo, type HeldFile, holdFile } from "../../os/process/held_file.ts";
 import { isRunning, readFromProcess } from "../../os/process/process.ts";
 import { isServer } from "../process/servers.ts";
-import { hasDropIn } from "../process/unit_mark.ts";
+import { isClusterCgroup } from "../process/unit_mark.ts";
 import { type FileUser, type OpenLink, openLinks, othersAmong } from "./file_users.ts";
 import { isWithin, type Mount, mountTable, visibleOn } from "../../os/disk/mount_table.ts";
 
@@ -104,7 +104,7 @@ export async function unmanaged(users: readonly FileUser[]): Promise<FileUser[]>
     const names = (await Deno.readTextFile(`/proc/${user.pid}/cgroup`).catch(() => "")).split(
       /[/\n]/,
     );
-    if (names.some((name) => /^bascule-.+-[0-9a-f]{12}$/.test(name) || hasDropIn(name))) continue;
+    if (isClusterCgroup(names)) continue;
     if (/(^|\0)BASCULE_GUARD=/.test(await readFromProcess(user.pid, "environ"))) continue;
     const unit = names.findLast((name) => name.endsWith(".service"));
     found.push(unit === undefined ? user : { ...user, program: `${user.program} in ${unit}` });

@@ -13,3 +13,8 @@ export function dropInPath(unit: string): string {
 export function hasDropIn(unit: string): boolean {
   return existsSync(dropInPath(unit));
 }
+
+/** Whether a cgroup with these components lies in that of a group, or in a unit that the cluster runs. */
+export function isClusterCgroup(names: readonly string[]): boolean {
+  return names.some((name) => /^bascule-.+-[0-9a-f]{12}$/.test(name) || hasDropIn(name));
+}

@@ -40,8 +40,7 @@ export interface ServiceProfile extends Accounts {
 export interface Profile {
   /** The node that has observed it. */
   readonly node: string;
-  /** The epoch in which that node ran the group, and a count of the changes. The highest pair wins. */
-  readonly epoch: number;
+  /** Counts the changes. The profile with the highest edition replaces any other. */
   readonly edition: number;
   /** When it last changed, in milliseconds since 1970. It is only shown. */
   readonly changed: number;

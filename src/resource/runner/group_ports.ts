@@ -6,6 +6,7 @@ import type { LogEvent } from "../../protocol/messages.ts";
 import type { GroupGuard } from "../guard/group_guard.ts";
 import type { ResourceContext } from "../kind.ts";
 import type { GroupConfig, ResourceConfig } from "../../config/types.ts";
+import type { ProfileContext } from "../strays/port_copies.ts";
 import type { GroupView } from "./group_view.ts";
 
 /** The resource that a runner is starting or stopping, or the way in which that work has ended. */
@@ -68,6 +69,7 @@ export type GroupContext =
     ResourceContext,
     "group" | "mounts" | "died" | "epoch" | "guard"
   >
+  & ProfileContext
   & {
     readonly guard?: GroupGuard | undefined;
     readonly connections?: ClientConnections | undefined;

@@ -98,7 +98,7 @@ export class GroupRunner {
     this.#context = context;
     this.#callbacks = callbacks;
     this.#create = create;
-    this.strays = new StraySearch(() => this.#members, () => context.runsElsewhere?.() ?? false);
+    this.strays = new StraySearch(() => this.#members, () => this.#context);
     this.#resources = this.#createFrom(config, 0);
     this.#runner = new Runner(forRunner(config, this.#resources, context));
     if (context.guard) context.guard.onFired = () => this.#feed({ type: "tick" });

@@ -1,6 +1,8 @@
 /** The operations in progress on one group's resources, and the checks that surround them. */
 import { providesVolume, runsPrograms } from "../../config/constraints/kind_traits.ts";
 import { MountWatch, type WatchPorts } from "../strays/mount_watch.ts";
+import type { ResourceContext } from "../kind.ts";
+import { PortCopies, type ProfileContext } from "../strays/port_copies.ts";
 import { StartChecks } from "../strays/start_checks.ts";
 import { HealthChecks, type HealthPorts } from "./health_checks.ts";
 import { perform, type Performer } from "./perform.ts";
@@ -12,6 +14,7 @@ interface Ports
     Omit<WatchPorts, "note" | "node" | "runtimeDir">,
     HealthPorts,
     Pick<Performer, "prerequisites" | "evidence"> {
+  context(): ResourceContext & ProfileContext;
   feed(event: RunnerEvent): void;
   /** See `ClientConnections.beforeStop`. */
   beforeStop(index: number, signal: AbortSignal, extend: Performer["extend"]): Promise<void> | null;
@@ -30,7 +33,8 @@ export class Operations {
       node: () => ports.context().node,
       runtimeDir: () => ports.context().runtimeDir,
     };
-    this.checks = new StartChecks({ ...ports, ...place });
+    const copies = new PortCopies(() => ({ ...ports.context(), guard: undefined }));
+    this.checks = new StartChecks({ ...ports, ...place }, copies);
     this.mounts = new MountWatch({ ...ports, ...place });
     this.health = new HealthChecks(ports);
     this.#ports = ports;

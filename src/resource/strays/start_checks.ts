@@ -18,6 +18,7 @@ import type { Health, Member, ResourceKind } from "../kind.ts";
 import { POLL_MS } from "../process/process_group.ts";
 import { gatedUnitOf, setPermit } from "../systemd/start_gate.ts";
 import { limited, probe, SCRIPTED } from "./probe.ts";
+import type { PortCopies } from "./port_copies.ts";
 import { mountTable } from "../../os/disk/mount_table.ts";
 import type { Rule } from "../../explanations/rules.ts";
 import { isRehearsing, rehearsalGone } from "../process/rehearsed.ts";
@@ -40,14 +41,16 @@ export interface StartPorts {
 /** The checks that precede the starts of one group's resources. */
 export class StartChecks {
   readonly #ports: StartPorts;
+  readonly #copies: PortCopies;
   /** The resources that have no copy that is older than the group's storage. */
   #cleared = new WeakSet<ResourceKind>();
   /** The index of the resource that follows storage that has just started. */
   #afterStorage = -1;
   #permitted: readonly string[] = [];
 
-  constructor(ports: StartPorts) {
+  constructor(ports: StartPorts, copies: PortCopies) {
     this.#ports = ports;
+    this.#copies = copies;
   }
 
   /** Forgets all results, at the start of the group. */
@@ -82,7 +85,9 @@ export class StartChecks {
       ? members.slice(index).flatMap(({ kind }) => kind.mountPoint ?? [])
       : [];
     const isMisled = isRehearsing() && members.some((each) => SCRIPTED.includes(each.config.kind));
-    if (suspects.length + mounts.length + unmounted.length === 0 && !isMisled) {
+    const listening = members.slice(index, index === 0 ? undefined : index + 1)
+      .filter(({ config }) => this.#copies.concerns([config]));
+    if (suspects.length + mounts.length + unmounted.length + listening.length === 0 && !isMisled) {
       return this.#permit(members.slice(index));
     }
     const began = runningMs();
@@ -91,6 +96,7 @@ export class StartChecks {
       if (isMisled) await rehearsalGone();
       await this.#requireMounts(mounts, members, signal);
       await this.#clear(suspects, members, { isStorage, followsStorage }, signal);
+      await this.#stopCopies(listening, members, index, signal);
       await Promise.all(unmounted.map((each) => each.endWriters(signal)));
       // The runner begins no start without a lease, and the resources rely on that.
       while (this.#ports.isSuspended() && !signal.aborted) await pause(POLL_MS, signal);
@@ -127,6 +133,29 @@ export class StartChecks {
       if (state === "running") continue;
       this.#ports.died(all.indexOf(mount), reason);
       throw new Error(reason);
+    }
+  }
+
+  /** Stops the copies that their resources do not report, but that listen on their ports. */
+  async #stopCopies(suspects: Member[], all: readonly Member[], next: number, signal: AbortSignal) {
+    const { note, node } = this.#ports;
+    const hasStorage = all.slice(0, next).some(({ config }) => providesStorage(config));
+    const { stopped = [], survivors = [] } = await this.#copies
+      .stop(suspects.map(({ config }) => config), hasStorage ? "forced" : "orderly", signal)
+      // A search that fails must not keep the group down.
+      .catch((error) => {
+        const text = `Cannot search for stray copies on ${node()}: ${errorMessage(error)}`;
+        note("resource", text, next);
+      }) ?? {};
+    for (const text of stopped) {
+      note(
+        "stray-stopped",
+        `Stopped ${text} on ${node()}, which the cluster had not started`,
+        next,
+      );
+    }
+    if (survivors.length > 0) {
+      throw new Error(`${survivors[0]} cannot be stopped, and could serve the wrong data`);
     }
   }
 

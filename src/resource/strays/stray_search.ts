@@ -1,7 +1,9 @@
 /** Looks for stray copies of a group outside its starts. */
 import { errorMessage } from "../../base/errors.ts";
 import { runsPrograms } from "../../config/constraints/kind_traits.ts";
-import type { Member, ResourceKind } from "../kind.ts";
+import type { ResourceConfig } from "../../config/types.ts";
+import type { Member, ResourceContext, ResourceKind } from "../kind.ts";
+import { type CopyContext, PortCopies } from "./port_copies.ts";
 import type { Swept } from "../sweep.ts";
 import { probe, SCRIPTED } from "./probe.ts";
 import { inTurn } from "../../os/process/turns.ts";
@@ -10,6 +12,8 @@ import { isRehearsing } from "../process/rehearsed.ts";
 /** A single failure is usual on a busy machine. */
 const TOLERATED_FAILURES = 1;
 
+type SearchContext = CopyContext & Pick<ResourceContext, "runsElsewhere" | "inMaintenance">;
+
 /** The searches of one group, and their latest result. */
 export class StraySearch {
   readonly #members: () => readonly Member[];
@@ -17,7 +21,8 @@ export class StraySearch {
   /** The errors of the latest consecutive searches that have failed. */
   #failures: string[] = [];
   #search = new AbortController();
-  readonly #runsElsewhere: () => boolean;
+  readonly #context: () => SearchContext;
+  readonly #copies: PortCopies;
   /**
    * Whether a script's status is known to be about this node, because it has reported no service
    * while another node ran the group. Scripts that follow a standard are trusted until a cleanup.
@@ -26,9 +31,10 @@ export class StraySearch {
   /** The services that the latest search found. */
   #running = new Set<ResourceKind>();
 
-  constructor(members: () => readonly Member[], runsElsewhere: () => boolean) {
+  constructor(members: () => readonly Member[], context: () => SearchContext) {
     this.#members = members;
-    this.#runsElsewhere = runsElsewhere;
+    this.#context = context;
+    this.#copies = new PortCopies(context);
   }
 
   /** One sentence for each copy that the latest search found. */
@@ -74,11 +80,21 @@ export class StraySearch {
         running.add(kind);
       }
     }
+    const listeners = await this.#copies.describe(this.#resources, false).catch(into(errors)) ?? [];
     if (signal.aborted) return;
     this.#count(errors);
     this.#running = running;
-    // The writers are usually the processes of those services.
-    this.#found = [...services.length > 0 ? services : writers, ...duplicates];
+    // These are usually different signs of the same processes.
+    const copies = [services, listeners, writers].find(({ length }) => length > 0) ?? [];
+    this.#found = [...copies, ...duplicates];
+  }
+
+  get #resources(): ResourceConfig[] {
+    return this.#members().map(({ config }) => config);
+  }
+
+  #runsElsewhere(): boolean {
+    return this.#context().runsElsewhere?.() ?? false;
   }
 
   #count([error]: readonly string[]): void {
@@ -107,12 +123,13 @@ export class StraySearch {
   }
 
   /**
-   * Updates `found` on the active node, where a copy can work underneath a mount. Never rejects.
+   * Updates `found` on the active node, where a copy can work underneath a mount or share a port with
+   * the service. Describes the copies of the latter kind that it has killed. Never rejects.
    *
    * @param isSteady false while a resource has failed or is starting, and when maintenance mode ends
    */
-  async searchUnderMounts(isSteady: boolean): Promise<void> {
-    const running = isSteady ? this.#members().map(({ config }) => config) : null;
+  async searchBeside(isSteady: boolean): Promise<string[]> {
+    const running = isSteady ? this.#resources : null;
     const { signal } = this.#search = new AbortController();
     const errors: string[] = [];
     const found = await Promise.all(
@@ -120,14 +137,25 @@ export class StraySearch {
         it.kind.mountPoint?.endCoveredWriters(running).catch(into(errors, it))
       ),
     );
-    if (signal.aborted) return;
+    const describe = () => this.#copies.describe(this.#resources, true).catch(into(errors));
+    let [listeners, stopped] = [await describe(), [] as string[] | undefined];
+    if (listeners?.length && !this.#context().inMaintenance?.()) {
+      stopped = await this.#copies.stop(this.#resources, "beside", signal)
+        .then((it) => it.stopped, into(errors));
+      listeners = await describe();
+    }
+    if (signal.aborted) return stopped ?? [];
     this.#count(errors);
-    this.#found = found.flatMap((text) => text ?? []);
+    this.#found = [...found.flatMap((text) => text ?? []), ...listeners ?? []];
+    return stopped ?? [];
   }
 
   /** Completes a cleanup that has stopped the resources, and returns its whole result. */
   async afterSweep(swept: Swept): Promise<Swept> {
     const [removed, failed] = [[...swept.removed], [...swept.failed]];
+    const copies = await this.#copies.stop(this.#resources, "orderly").catch(into([]));
+    removed.push(...copies?.stopped.map((text) => `stopped ${text}`) ?? []);
+    failed.push(...copies?.survivors ?? []);
     for (const { config, kind } of this.#members()) {
       kind.mountPoint?.hiddenFiles?.begin();
       await kind.mountPoint?.stopSeenWriters().then(
@@ -141,6 +169,7 @@ export class StraySearch {
   }
 }
 
-function into(errors: string[], { config }: Member): (error: unknown) => undefined {
-  return (error) => void errors.push(`${config.id}: ${errorMessage(error)}`);
+function into(errors: string[], member?: Member): (error: unknown) => undefined {
+  const subject = member?.config.id ?? "the ports of the group";
+  return (error) => void errors.push(`${subject}: ${errorMessage(error)}`);
 }

@@ -1,7 +1,8 @@
 /**
  * Compares what the services of each group depend on. Every node sends its inventories to all others,
  * so that all of them report the same problems. The digests travel only in the encrypted exchange.
- * They do not depend on the cluster key, so a key rotation changes nothing.
+ * They do not depend on the cluster key, so a key rotation changes nothing. The same document carries
+ * the profiles of the groups.
  */
 import { resolve } from "node:path";
 import { errorMessage } from "../../../base/errors.ts";
@@ -11,11 +12,19 @@ import type { Inventory } from "../../../resource/comparison/inventory.ts";
 import type { Subject } from "../../../resource/comparison/subjects.ts";
 import { referencedFiles } from "../../../resource/host/named_files.ts";
 import { differencesOf, unmatched } from "../../../status/comparison/differences.ts";
+import { scopeOf } from "../../../status/comparison/scope.ts";
 import type { Gap, GroupComparison } from "../../../status/comparison/types.ts";
 import { logText } from "../../../status/logging.ts";
 import { type Fragment, INVENTORIES_VERSION } from "../../../wire/exchange.ts";
 import { type ExchangeParts, isOnlySerial, sendFragment } from "../envelope.ts";
-import { decodeInventories, encodeInventories, type Inventories, keyOf } from "./document.ts";
+import type { Profiles } from "../../profiles/profile_store.ts";
+import {
+  decodeInventories,
+  encodeInventories,
+  type Inventories,
+  keyOf,
+  profilesIn,
+} from "./document.ts";
 import { OwnInventories, SCAN_TIMEOUT } from "./own_inventories.ts";
 import { type Edition, Transfer } from "./transfer.ts";
 
@@ -38,7 +47,7 @@ export class Comparison {
   /** Since when the inventories of each reachable node have been expected. */
   readonly #expected = new Map<string, number>();
   #subjects = new Map<string, Subject>();
-  #edition: Edition & { readonly of: Inventories };
+  #edition: Edition & { readonly of: Inventories; readonly profiles?: Profiles | undefined };
   #roundAt = -Infinity;
   /** Everything from which `status` was computed. */
   #inputs: readonly unknown[] = [];
@@ -59,6 +68,8 @@ export class Comparison {
     }));
     this.#roundAt = -Infinity;
     this.#expected.clear();
+    // A peer may have applied a push earlier, and sent the profile of a group that is new here.
+    for (const [node, { inventories }] of this.#sessions) this.#takeProfiles(node, inventories);
   }
 
   /** Starts the work that is due, and updates `status`. It is called about once a second. */
@@ -67,9 +78,15 @@ export class Comparison {
     const [now, { current }] = [this.#now(), this.#own];
     const differs = this.status.some(({ differences }) => differences.length > 0);
     if (now - this.#roundAt >= (differs ? PAUSES.differing : PAUSES.equal)) this.#beginRound();
-    if (this.#edition.of !== current) {
+    const profiles = this.#isDataNode(self.node) ? this.#parts.profiles?.current : undefined;
+    if (this.#edition.of !== current || this.#edition.profiles !== profiles) {
       const number = this.#edition.number + 1;
-      this.#edition = { number, bytes: encodeInventories(current), of: current };
+      this.#edition = {
+        number,
+        bytes: encodeInventories(current, profiles),
+        of: current,
+        profiles,
+      };
     }
     const inputs: unknown[] = [this.#subjects, current, this.#isOverdue(self.node)];
     for (const peer of peers.values()) {
@@ -93,6 +110,7 @@ export class Comparison {
     const bytes = session.transfer.receive(fragment);
     if (bytes === null) return;
     session.inventories = decodeInventories(bytes);
+    this.#takeProfiles(peer.node, session.inventories);
     // The peer may have applied a push before this node.
     this.#expected.delete(peer.node);
   }
@@ -100,6 +118,14 @@ export class Comparison {
   /** Ends a running scan. */
   close(): void {
     this.#own.close();
+  }
+
+  #takeProfiles(node: string, inventories: Inventories): void {
+    if (this.#isDataNode(node)) this.#parts.profiles?.merge(profilesIn(inventories));
+  }
+
+  #isDataNode(node: string): boolean {
+    return this.#parts.state.config.nodes.some(({ name, witness }) => name === node && !witness);
   }
 
   #beginRound(): void {
@@ -117,7 +143,7 @@ export class Comparison {
     );
   }
 
-  #compare(key: string, { group, nodes }: Subject): GroupComparison {
+  #compare(key: string, { group, nodes, leads }: Subject): GroupComparison {
     const { self, config, membership: { peers } } = this.#parts.state;
     const found = new Map<string, Inventory>();
     const gaps: Gap[] = [];
@@ -129,7 +155,8 @@ export class Comparison {
       if (why === null && inventory !== undefined) {
         found.set(node, inventory);
         if (inventory.failure !== undefined) gaps.push({ node, reason: inventory.failure });
-      } else if (this.#isOverdue(node)) {
+      } else if (leads.length > 0 && this.#isOverdue(node)) {
+        // Without leads, only a node that has the profile makes a list. Version 0.4.0 has none.
         const reason = why ?? `${self.node} has received no list of files from ${node}`;
         gaps.push({ node, reason, ...(why !== null && { unsupported: true as const }) });
       }
@@ -137,7 +164,8 @@ export class Comparison {
     if (found.size === nodes.length) {
       gaps.push(...unmatched(groupsNamed(config.groups, group)[0]?.compare ?? [], found));
     }
-    return { group, nodes: [...found.keys()], differences: differencesOf(found), gaps };
+    const [differences, compared] = [differencesOf(found), scopeOf(found)];
+    return { group, nodes: [...found.keys()], differences, gaps, compared };
   }
 
   #isOverdue(node: string): boolean {

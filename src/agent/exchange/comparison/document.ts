@@ -4,10 +4,11 @@ import { deflateRawSync, inflateRawSync } from "node:zlib";
 import type { Inventory } from "../../../resource/comparison/inventory.ts";
 import type { Subject } from "../../../resource/comparison/subjects.ts";
 import * as shape from "../../../wire/shape.ts";
+import { type Profiles, profilesShape } from "../../profiles/profile_store.ts";
 import { MAX_DOCUMENT } from "./transfer.ts";
 
 /** The inventories of a node, by the keys of their subjects. */
-export type Inventories = Readonly<Record<string, Inventory>>;
+export type Inventories = Readonly<Record<string, Inventory & { readonly profiles?: Profiles }>>;
 
 const text = shape.text(0, shape.TEXT_MAX);
 const item = shape.object({
@@ -27,6 +28,7 @@ const inventory = shape.object({
   accounts: shape.optional(shape.list(item)),
   readers: shape.optional(shape.list(text)),
   failure: shape.optional(text),
+  profiles: shape.optional(profilesShape),
 }, "drop");
 
 /** During a push, one node may skip what another one lists. Their inventories get different keys. */
@@ -36,8 +38,15 @@ export function keyOf({ group, leads, except, hasStorage, mounts }: Subject): st
   return createHash("sha256").update(settings).digest("hex").slice(0, 16);
 }
 
-export function encodeInventories(inventories: Inventories): Uint8Array {
-  return deflateRawSync(JSON.stringify(inventories));
+/** The profiles have the form of an empty inventory with a key of its own, which older agents ignore. */
+export function encodeInventories(inventories: Inventories, profiles: Profiles = {}): Uint8Array {
+  const entry = { roots: [], items: [], profiles };
+  return deflateRawSync(JSON.stringify({ ...inventories, profiles: entry }));
+}
+
+/** The profiles that a document contains. */
+export function profilesIn(inventories: Inventories): Profiles {
+  return inventories["profiles"]?.profiles ?? {};
 }
 
 /** An invalid document counts as empty, so its sender is reported as not compared. */

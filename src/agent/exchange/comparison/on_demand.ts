@@ -1,4 +1,4 @@
-/** Loads the comparison after the agent's start, and only if a group has something to compare. */
+/** Loads the comparison only if a group has something to compare, or a profile to exchange. */
 import { errorMessage } from "../../../base/errors.ts";
 import type { ReadonlyPeer } from "../../../cluster/queries.ts";
 import { runningMs } from "../../../os/process/running_time.ts";
@@ -16,6 +16,7 @@ export class ComparisonOnDemand {
   readonly #parts: ExchangeParts;
   readonly #dueAt = performance.now() + START_DELAY;
   #config: unknown;
+  #profiles: unknown;
   #subjects: readonly Subject[] = [];
   #comparison: Comparison | undefined;
   #loading: Promise<void> | undefined;
@@ -37,22 +38,24 @@ export class ComparisonOnDemand {
 
   /** Advances the comparison. */
   tick(): void {
-    if (performance.now() < this.#dueAt) return;
     this.#guarded(() => {
-      const { config } = this.#parts.state;
-      if (config !== this.#config) {
-        [this.#config, this.#subjects] = [config, subjectsOf(config)];
+      const { state: { config }, profiles } = this.#parts;
+      const isStale = config !== this.#config || profiles?.current !== this.#profiles;
+      if (isStale && performance.now() >= this.#dueAt) {
+        [this.#config, this.#profiles] = [config, profiles?.current];
+        this.#subjects = subjectsOf(config, (group) => profiles?.of(group));
         this.#comparison?.follow(this.#subjects);
       }
-      if (this.#subjects.length === 0) return;
-      this.#loading ??= this.#load().catch((error) => this.stop(error));
-      this.#comparison?.tick();
+      if (this.#comparison !== undefined) return this.#comparison.tick();
+      if (this.#subjects.length > 0 || Object.keys(profiles?.current ?? {}).length > 0) {
+        this.#need();
+      }
     });
   }
 
   /** A fragment that arrives too early is dropped, and its sender repeats it. */
   receive(peer: ReadonlyPeer, fragment: Fragment): void {
-    this.#guarded(() => this.#comparison?.receive(peer, fragment));
+    this.#guarded(() => this.#comparison ? this.#comparison.receive(peer, fragment) : this.#need());
   }
 
   /** Ends the comparison because of an error. */
@@ -64,6 +67,10 @@ export class ComparisonOnDemand {
   /** Ends a running scan. */
   close(): void {
     this.#comparison?.close();
+  }
+
+  #need(): void {
+    this.#loading ??= this.#load().catch((error) => this.stop(error));
   }
 
   async #load(): Promise<void> {

@@ -1,0 +1,203 @@
+/**
+ * Finds the copies of a service that its resource knows nothing of, such as a daemon that was started
+ * from a shell. A copy runs a program of the service's profile, and has a socket that conflicts with
+ * one of the service. Another instance of the program with its own ports is therefore no copy.
+ */
+import type { ResourceConfig } from "../../config/types.ts";
+import { listeningSockets } from "../../os/net/listeners.ts";
+import { socketInodesOf } from "../../os/process/open_sockets.ts";
+import { allPids, isRunning, killProcess, parentOf } from "../../os/process/process.ts";
+import { withTimeout } from "../../os/process/timers.ts";
+import { inSlices } from "../../os/process/turns.ts";
+import { type FileUser, nameUsers, othersAmong } from "../mount/file_users.ts";
+import { survivorsOf } from "../process/marked.ts";
+import { forClients, listenerText, overlap, portable, shareClients } from "../profile/conflicts.ts";
+import type { Listener, Profile, ServiceProfile } from "../profile/profile_types.ts";
+import { executableOf, programKey, programOf } from "../profile/programs.ts";
+import { processesOf, type Starter } from "../resource_processes.ts";
+import { starterOf } from "./starters.ts";
+
+/** Milliseconds for a copy to exit after each signal. The group may be down meanwhile. */
+const EXIT_TIMEOUT_MS = 5_000;
+/** SIGKILL is repeated for the processes that a dying server has started in the meantime. */
+const SIGNALS = ["SIGTERM", "SIGKILL", "SIGKILL"] as const;
+
+/** What the search needs to know about the group. */
+export interface ProfileContext {
+  /** What the group's services consisted of when they last ran on any node. */
+  readonly profile?: () => Profile | undefined;
+  /** The virtual IP addresses of all groups. */
+  readonly virtualAddresses?: () => readonly string[];
+}
+
+/** The starter is needed only to search beside the running group. */
+export type CopyContext = ProfileContext & Partial<Starter>;
+
+interface Copy {
+  readonly service: ServiceProfile;
+  readonly process: FileUser;
+  /** Its conflicting sockets, by inode. */
+  readonly sockets: ReadonlyMap<number, Listener>;
+  /** The unit or container that an administrator has set up for it. Such a copy is only reported. */
+  readonly keeper: string | null;
+}
+
+/** The search for the copies of one group's services. */
+export class PortCopies {
+  readonly #context: () => CopyContext;
+  /** The conflicting sockets that belong to no copy. They are examined only once for each profile. */
+  #harmless = { profile: undefined as Profile | undefined, inodes: new Set<number>() };
+
+  constructor(context: () => CopyContext) {
+    this.#context = context;
+  }
+
+  /** Whether a copy of one of these resources could be recognized. */
+  concerns(resources: readonly ResourceConfig[]): boolean {
+    return this.#servicesOf(resources).length > 0;
+  }
+
+  /** Describes each copy. `isActive` means that the resources are running on this node. */
+  async describe(resources: readonly ResourceConfig[], isActive: boolean): Promise<string[]> {
+    const copies = await this.#find(resources, isActive);
+    return copies.length === 0 ? [] : describe(copies);
+  }
+
+  /**
+   * Stops the copies that nothing keeps running, and describes them. `survivors` describes those that
+   * have withstood SIGKILL.
+   *
+   * @param how `orderly` begins with SIGTERM, which is safe only while the group's files are absent.
+   * `beside` means that the resources are running on this node.
+   */
+  async stop(
+    resources: readonly ResourceConfig[],
+    how: "orderly" | "forced" | "beside",
+    signal?: AbortSignal,
+  ): Promise<{ readonly stopped: string[]; readonly survivors: string[] }> {
+    const find = async () =>
+      (await this.#find(resources, how === "beside")).filter(({ keeper }) => keeper === null);
+    const first = await find();
+    let [left, family] = [first, [] as FileUser[]];
+    for (const name of SIGNALS.slice(how === "orderly" ? 0 : 1)) {
+      if (left.length + family.length === 0) break;
+      const targets = [...family, ...await familyOf(left)];
+      if (signal?.aborted) return { stopped: [], survivors: [] };
+      for (const each of targets) killProcess(each, name);
+      await withTimeout(EXIT_TIMEOUT_MS, (limit) => survivorsOf(targets, limit), signal);
+      [left, family] = [await find(), targets.filter(isRunning)];
+    }
+    return left.length > 0
+      ? { stopped: [], survivors: describe(left) }
+      : { stopped: describe(first), survivors: [] };
+  }
+
+  #servicesOf(resources: readonly ResourceConfig[]): ServiceProfile[] {
+    return this.#context().profile?.()?.services.filter(({ id, listeners }) =>
+      listeners.length > 0 && resources.some((each) => each.id === id)
+    ) ?? [];
+  }
+
+  async #find(resources: readonly ResourceConfig[], isActive: boolean): Promise<Copy[]> {
+    const { profile, virtualAddresses } = this.#context();
+    const services = this.#servicesOf(resources);
+    if (services.length === 0) return [];
+    if (this.#harmless.profile !== profile?.()) {
+      this.#harmless = { profile: profile?.(), inodes: new Set() };
+    }
+    const harmless = this.#harmless.inodes;
+    const wanted = services.flatMap(({ listeners }) => forClients(listeners));
+    const all = await listeningSockets(new Set(wanted.map(({ protocol }) => protocol)));
+    if (harmless.size > 2 * all.size) harmless.clear();
+    const addresses = virtualAddresses?.() ?? [];
+    const suspect = [...all].filter(([inode]) => !harmless.has(inode))
+      .map(([inode, each]) => [inode, portable(each, addresses)] as const)
+      .filter(([, each]) => wanted.some((it) => overlap(it, each)));
+    const copies = suspect.length === 0 ? [] : await copiesAmong(services, suspect, all);
+    // A search for only some resources proves nothing about the others.
+    for (const [inode] of services.length === profile?.()?.services.length ? suspect : []) {
+      if (!copies.some(({ sockets }) => sockets.has(inode))) harmless.add(inode);
+    }
+    return isActive ? await this.#besideService(copies, all) : copies;
+  }
+
+  /**
+   * The real service must never be taken for a copy, although some of its processes may bear no mark.
+   * A process therefore counts only if the service visibly listens on other sockets.
+   */
+  async #besideService(copies: Copy[], listening: ReadonlyMap<number, Listener>): Promise<Copy[]> {
+    const { instance, guard } = this.#context();
+    const found: Copy[] = [];
+    for (const [{ id }, suspects] of Map.groupBy(copies, ({ service }) => service)) {
+      const processes = instance === undefined ? [] : await processesOf(id, { instance, guard });
+      const own = await socketInodesOf(processes);
+      if (own.isDisjointFrom(listening)) continue;
+      found.push(...suspects.filter(({ sockets }) => own.isDisjointFrom(sockets)));
+    }
+    return found;
+  }
+}
+
+async function copiesAmong(
+  services: readonly ServiceProfile[],
+  suspect: readonly (readonly [number, Listener])[],
+  actual: ReadonlyMap<number, Listener>,
+): Promise<Copy[]> {
+  const executables = new Set(services.flatMap(({ programs }) => programs.map((it) => it.path)));
+  const pids: number[] = [];
+  await inSlices(allPids(), (pid) => executables.has(executableOf(pid)!) && pids.push(pid));
+  const copies: Copy[] = [];
+  for (const process of othersAmong(pids)) {
+    const starter = await starterOf(process.pid);
+    if (starter === "cluster") continue;
+    const open = await socketInodesOf([process]);
+    const held = suspect.filter(([inode]) => open.has(inode));
+    for (const service of held.length === 0 ? [] : services) {
+      const conflictsBy = (test: typeof overlap) =>
+        held.filter(([, each]) => forClients(service.listeners).some((it) => test(it, each)));
+      if (conflictsBy(overlap).length === 0 || !await runsProgramOf(service, process.pid)) continue;
+      const keeper = await starter.keeper();
+      const conflicts = conflictsBy(keeper === null ? overlap : shareClients);
+      const sockets = new Map(conflicts.map(([inode]) => [inode, actual.get(inode)!]));
+      if (sockets.size > 0 && isRunning(process)) {
+        copies.push({ service, process, sockets, keeper });
+      }
+    }
+  }
+  return copies;
+}
+
+async function runsProgramOf({ programs }: ServiceProfile, pid: number): Promise<boolean> {
+  const program = await programOf(pid);
+  return program !== null && programs.some((each) => programKey(each) === programKey(program));
+}
+
+/** The copies with their sessions, and with a wrapper script of the service that would restart them. */
+async function familyOf(copies: readonly Copy[]): Promise<FileUser[]> {
+  const pids = new Set(copies.map(({ process }) => process.pid));
+  for (const { service, process } of copies) {
+    const scripts = { ...service, programs: service.programs.filter((it) => it.script) };
+    const parent = parentOf(process.pid);
+    if (await runsProgramOf(scripts, parent)) pids.add(parent);
+  }
+  const parents: [pid: number, parent: number][] = [];
+  await inSlices(pids.size > 0 ? allPids() : [], (pid) => parents.push([pid, parentOf(pid)]));
+  const children = Map.groupBy(parents, ([, parent]) => parent);
+  // The loop also visits the members that it adds.
+  for (const pid of pids) for (const [child] of children.get(pid) ?? []) pids.add(child);
+  return othersAmong(pids);
+}
+
+function describe(copies: readonly Copy[]): string[] {
+  const groups = Map.groupBy(copies, ({ service, keeper }) => `${service.id} ${keeper}`);
+  return [...groups.values()].map((all) => {
+    const [{ service, keeper }] = all as [Copy];
+    const sockets = new Set(all.flatMap(({ sockets }) => [...sockets.values()].map(listenerText)));
+    const text = `a copy of ${service.id} on ${[...sockets].slice(0, 3).join(", ")} as ` +
+      nameUsers(all.map(({ process }) => process));
+    return keeper === null
+      ? text
+      : `${text}, which belongs to ${keeper}. The agent does not stop it, so give it another ` +
+        "address or port, or disable it";
+  });
+}

@@ -1,0 +1,57 @@
+/** Servers that were started in different ways, run by copies_test.ts beside a systemd of its own. */
+import assert from "node:assert/strict";
+import { listeningSockets } from "../../src/os/net/listeners.ts";
+import { identityOf } from "../../src/os/process/process.ts";
+import { observeService } from "../../src/resource/profile/observation.ts";
+import { PortCopies } from "../../src/resource/strays/port_copies.ts";
+import { lives, numberIn } from "../resource/fixtures.ts";
+import { systemctl, unit } from "../resource/systemd_units.ts";
+
+/** Listens on the same port as all others, and has a session in another process. */
+const SERVER = `import os, socket, sys, time
+port = int(open("/run/port").read()) if os.path.exists("/run/port") else 0
+server = socket.create_server((sys.argv[2], port), reuse_port=True)
+if not port: print(server.getsockname()[1], file=open("/run/port", "w"), flush=True)
+name = sys.argv[1] if os.fork() else server.close() or sys.argv[1] + "-session"
+print(os.getpid(), file=open(f"/run/{name}.pid", "w"), flush=True)
+time.sleep(1000)`;
+Deno.writeTextFileSync("/run/server.py", SERVER);
+Deno.writeTextFileSync("/run/other.py", SERVER);
+
+/** Starts a server in a unit, and returns its pid. */
+async function start(name: string, command: string): Promise<number> {
+  unit(`${name}.service`, [`ExecStart=${command}`]);
+  await systemctl("start", name);
+  await numberIn(`/run/${name}-session.pid`);
+  return await numberIn(`/run/${name}.pid`);
+}
+const server = (name: string, address = "0.0.0.0", script = "server") =>
+  `/usr/bin/python3 -S /run/${script}.py ${name} ${address}`;
+
+const real = await start("real", server("real"));
+const service = await observeService("lsb:app", [identityOf(real)!], await listeningSockets());
+assert.deepEqual(service.programs.map(({ script }) => script), ["/run/server.py"]);
+await systemctl("stop", "real");
+const profile = { services: [service] };
+const copies = new PortCopies(() => ({ profile: () => profile, instance: "test" }));
+const resources = [{ id: "lsb:app" }];
+
+// Breaks when an instance that an administrator has set up, or another program, is stopped.
+const spared = [
+  await start("kept", server("kept")),
+  await start("wrapped", `/bin/sh -c '${server("wrapped", "127.0.0.1")}; true'`),
+  await start("other", `/bin/sh -c 'setsid ${server("other", "0.0.0.0", "other")}; true'`),
+];
+const [reported, ...more] = await copies.describe(resources, false);
+assert.match(reported, /^a copy of lsb:app on tcp \*:\d+ as .*, which belongs to kept.service\./);
+assert.deepEqual(more, []);
+
+// Like sshd and cron, this unit only lends its cgroup to the command.
+const copy = await start("login", `/bin/sh -c 'setsid ${server("login")}; sleep 1000'`);
+// Breaks when the only server on the active node is killed because it bears no mark.
+assert.deepEqual(await copies.stop(resources, "beside"), { stopped: [], survivors: [] });
+const { stopped, survivors } = await copies.stop(resources, "orderly");
+assert.deepEqual([stopped.length, survivors], [1, []]);
+assert.match(stopped[0], new RegExp(`as pid ${copy} \\(python3\\)$`));
+const session = await numberIn("/run/login-session.pid");
+assert.deepEqual([copy, session, ...spared].map(lives), [false, false, true, true, true]);
