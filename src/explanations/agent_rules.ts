@@ -35,6 +35,10 @@ export const AGENT_RULES = {
       "event is also logged when the channel works again.",
     "Run `bascule notify test` on the node.",
   ),
+  "alert-deferred": informational(
+    "The node's mail transfer agent belongs to a group and is not running there, so the node that " +
+      "runs the group sends the notification.",
+  ),
   "hook-ran": informational("A hook ran successfully."),
   "hook-failed": actSoon(
     "A hook failed, exceeded its timeout or was skipped. It is not retried, and no group is affected.",

@@ -28,9 +28,14 @@ function alarm(summary = "Group web has failed.", more: Partial<Message> = {}): 
   return { ...problemNotice(failed, AUTHOR), id: "1", active: true, delayedMs: null, ...more };
 }
 
-function send(channel: Channel, message = alarm(), events: string[] = []): Promise<string | null> {
+async function send(
+  channel: Channel,
+  message = alarm(),
+  events: string[] = [],
+): Promise<string | null> {
   const { signal } = new AbortController();
-  return deliver(channel, message, { cluster: "web", node: "node2", events, signal });
+  const sender = { cluster: "web", node: "node2", groups: [], events, signal };
+  return (await deliver(channel, message, sender))?.reason ?? null;
 }
 
 /** Returns the arguments, the headers and the body that a `sendmail` receives. */

@@ -2,7 +2,7 @@
 import { errorMessage } from "../../base/errors.ts";
 import type { ChannelConfig, CommonChannel } from "../../config/notify_types.ts";
 import { ALERT_CHANNEL } from "../../config/sections/notify.ts";
-import type { BoundedCommand, Config } from "../../config/types.ts";
+import type { BoundedCommand, Config, GroupConfig } from "../../config/types.ts";
 import { type ChildOptions, runCommand } from "../../resource/process/child.ts";
 import { formatLine } from "../../status/logging.ts";
 import { mailText, sendmailCommand } from "../../status/notify/mail.ts";
@@ -10,6 +10,7 @@ import type { Message } from "../../status/notify/types.ts";
 import { postOf } from "../../status/notify/webhooks.ts";
 import { headline, paragraphs } from "../../status/notify/wording.ts";
 import { post } from "./http.ts";
+import { submitIfProcessed, type Unsent } from "./sendmail.ts";
 import { runningTimeout } from "../../os/process/running_time.ts";
 
 /** A configured channel, or the alert command. */
@@ -19,6 +20,8 @@ export type Channel = ChannelConfig | CommonChannel & BoundedCommand & { readonl
 export interface Sender {
   readonly cluster: string;
   readonly node: string;
+  /** One of them may run the mail transport. */
+  readonly groups: readonly GroupConfig[];
   /** The lines of the event log that led up to the message, for the alert command. */
   readonly events: readonly string[];
   /** Ends the delivery early. */
@@ -32,11 +35,11 @@ export function channelsOf({ cluster: { alert }, notify }: Config): Channel[] {
 }
 
 /** Sends a message. Resolves to null, or to the reason for the failure without any secret. */
-export function deliver(
+export async function deliver(
   channel: Channel,
   message: Message,
   sender: Sender,
-): Promise<string | null> {
+): Promise<Unsent | null> {
   const { cluster } = sender;
   const signal = AbortSignal.any([sender.signal, runningTimeout(channel.timeout)]);
   switch (channel.kind) {
@@ -44,14 +47,18 @@ export function deliver(
       return run({ command: channel.command, ...commandInput(message, sender) }, signal);
     case "mail": {
       const input = mailText(channel, cluster, message);
-      return run({ command: sendmailCommand(channel), environment: {}, input }, signal);
+      const options = { command: sendmailCommand(channel), environment: {}, input };
+      return submitIfProcessed(channel.sendmail, sender, signal, () => run(options, signal))
+        .catch((error) => ({ reason: errorMessage(error) }));
     }
-    default:
-      return post(
+    default: {
+      const reason = await post(
         channel,
         (url) => postOf(channel.kind, url, cluster, message, Date.now()),
         signal,
       );
+      return reason === null ? null : { reason };
+    }
   }
 }
 
@@ -79,11 +86,11 @@ function commandInput(message: Message, { cluster, node, events }: Sender) {
 async function run(
   options: Omit<ChildOptions, "onLine">,
   signal: AbortSignal,
-): Promise<string | null> {
+): Promise<Unsent | null> {
   try {
     const { code, text } = await runCommand({ ...options, onLine: () => {} }, signal);
-    return code === 0 ? null : text;
+    return code === 0 ? null : { reason: text };
   } catch (error) {
-    return errorMessage(error);
+    return { reason: errorMessage(error) };
   }
 }

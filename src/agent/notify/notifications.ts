@@ -49,6 +49,8 @@ export class Notifications {
   readonly #running = new Set<Promise<void>>();
   /** The channels whose last delivery failed. */
   readonly #failing = new Set<string>();
+  /** The channels whose last message was left to another node. */
+  readonly #deferring = new Set<string>();
   #config: Config;
   #channels: readonly Channel[];
   #timer: ReturnType<typeof setInterval> | undefined;
@@ -165,15 +167,17 @@ export class Notifications {
 
   async #deliver(delivery: Delivery, now: number): Promise<void> {
     const channel = this.#channels.find(({ name }) => name === delivery.channel)!;
-    const reason = await deliver(channel, delivery.message, {
+    const unsent = await deliver(channel, delivery.message, {
       cluster: this.#config.cluster.name,
       node: this.#node,
+      groups: this.#config.groups,
       events: this.#events.around(now - (delivery.message.delayedMs ?? 0)),
       signal: this.#closing.signal,
     });
-    if (reason === null && channel.kind === "command") this.#events.sentUpTo(now);
-    this.#notifier.finished(delivery, reason === null, boottimeMs());
-    this.#log(channel, reason);
+    if (unsent === null && channel.kind === "command") this.#events.sentUpTo(now);
+    this.#notifier.finished(delivery, unsent === null, boottimeMs());
+    if (unsent?.isDeferred) this.#logDeferral(channel, unsent.reason);
+    else this.#log(channel, unsent?.reason ?? null);
     this.#step();
   }
 
@@ -203,8 +207,18 @@ export class Notifications {
     this.#file.keep(writeStored(ledger.entries(boottimeMs()), Date.now()));
   }
 
+  /** This is the normal state of a passive node, and therefore no warning. */
+  #logDeferral({ name }: Channel, reason: string): void {
+    if (this.#deferring.has(name)) return;
+    this.#deferring.add(name);
+    const text = `Notification channel ${name}: ${reason}`;
+    const node = this.#node;
+    this.#note({ level: "info", rule: "alert-deferred", node, text, known: { channel: name } });
+  }
+
   /** Logs only changes, because a channel that is down fails at every retry. */
   #log({ name, kind }: Channel, reason: string | null): void {
+    this.#deferring.delete(name);
     if (this.#closing.signal.aborted || this.#failing.has(name) === (reason !== null)) return;
     if (reason === null) this.#failing.delete(name);
     else this.#failing.add(name);

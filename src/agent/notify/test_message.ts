@@ -11,9 +11,10 @@ export async function sendTest(config: Config, name: string, node: string): Prom
   }
   const cluster = config.cluster.name;
   const notice = testNotice(name, { cluster, node, verdict: "OK", wall: Date.now() });
-  return await deliver(
+  const unsent = await deliver(
     channel,
     { ...notice, id: crypto.randomUUID(), delayedMs: null, active: null },
-    { cluster, node, events: [], signal: new AbortController().signal },
+    { cluster, node, groups: config.groups, events: [], signal: new AbortController().signal },
   );
+  return unsent?.reason ?? null;
 }

@@ -19,6 +19,7 @@ import { whyNoNbdModule } from "../../resource/host/nbd_module.ts";
 import { count } from "../../base/format.ts";
 import { hostFindings } from "../../admin/host_checks/check_host.ts";
 import { agentFindings } from "../../admin/host_checks/inspection.ts";
+import { mailNotes } from "../../admin/host_checks/mail_notes.ts";
 import { restrictionsOf } from "../../admin/host_checks/system_programs.ts";
 import { platformWarnings } from "../../admin/host_checks/platform/platform.ts";
 import { defineCommand } from "../base/command.ts";
@@ -90,6 +91,7 @@ export async function runCheck(
   }
   for (const text of lacks) printError(options.host ? text : `warning: ${text}`);
   const notes = options.host ? restrictionsOf(config, localNode(config, options).name) : [];
+  if (options.host) notes.push(...await mailNotes(config, localNode(config, options).name));
   for (const text of notes) printError(`note: ${text}`);
   const risks = options.host ? await platformWarnings(config, localNode(config, options)) : [];
   for (const text of risks) printError(`warning: ${text}`);

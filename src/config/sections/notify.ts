@@ -30,6 +30,8 @@ import type { NodeSet } from "./nodes.ts";
 
 /** The name of the channel that stands for `alert` in `[cluster]`. */
 export const ALERT_CHANNEL = "alert";
+/** The program through which the programs of a machine send mail. */
+export const DEFAULT_SENDMAIL = "/usr/sbin/sendmail";
 
 const KINDS = ["mail", "webhook", "slack", "ntfy", "alertmanager"] as const;
 /** Every heartbeat lists the channels, so their number is limited. */
@@ -106,7 +108,7 @@ function readChannel(
 function readMail(common: CommonChannel, reader: TableReader): MailChannel | undefined {
   const to = reader.required("to", array(mailAddress, 1, "addresses"), `["admin@example.org"]`);
   const from = reader.optional("from", mailAddress)?.value;
-  const sendmail = reader.optional("sendmail", absolutePath)?.value ?? "/usr/sbin/sendmail";
+  const sendmail = reader.optional("sendmail", absolutePath)?.value ?? DEFAULT_SENDMAIL;
   return to && { ...common, kind: "mail", to: to.value, ...(from && { from }), sendmail };
 }
 
