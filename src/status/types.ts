@@ -289,6 +289,8 @@ export interface GroupStatus {
   readonly strays?: readonly string[];
   /** The new local files, if any, that the mounts of the group have hidden on this node. */
   readonly hiddenFiles?: readonly string[];
+  /** If they include unsent mail: the mount point, and the directory of the mail. */
+  readonly hiddenMail?: readonly [string, string];
   /** The units of the group whose start gate was deleted on this node. */
   readonly missingGates?: readonly string[];
   /** Why this node's search for stray copies keeps failing. */

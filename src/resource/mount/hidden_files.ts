@@ -5,16 +5,17 @@
 import { errorMessage } from "../../base/errors.ts";
 import { count } from "../../base/format.ts";
 import { quote } from "../../base/quote.ts";
+import { DEFAULT_SENDMAIL } from "../../config/sections/notify.ts";
+import { isWithin, mountTable } from "../../os/disk/mount_table.ts";
 import { waitAtMost, withTimeout } from "../../os/process/timers.ts";
 import type { ResourceContext } from "../kind.ts";
-import { isBusyBox } from "../process/busybox.ts";
-import { runCommand } from "../process/child.ts";
+import { transportOf } from "../mail/transport.ts";
 import { fileNameOf } from "../process/output/file_name.ts";
+import { listFiles, type Listing } from "./file_listing.ts";
+import { type Baseline, localPackages, withoutPackageWrites } from "./package_writes.ts";
 
 /** The time limits for entering the directory, which delays the mount, and for the whole search. */
 const TIMEOUTS_MS = { enter: 2_000, search: 600_000 } as const;
-/** The first line shows that the search is in the directory, where it stays underneath the mount. */
-const SEARCH = 'cd "$1" && echo . && exec nice find . -xdev -type f "$2" "$3"';
 
 /** The records of one mount point in the state directory. */
 export class HiddenFiles {
@@ -22,7 +23,13 @@ export class HiddenFiles {
   readonly #context: ResourceContext;
   /** An empty file that has the time of the last mount. */
   readonly #stamp: string;
+  /** The sizes of the files at that time. */
+  readonly #sizes: string;
   readonly #record: string;
+  readonly #mailRecord: string;
+  #hasBegun = false;
+  /** The directory of the mail queue, if the hidden files include messages in it. */
+  #intake: string | null = null;
   #report: string | null = null;
   /** Changes of the records take turns, and nothing waits for them, because their disk may hang. */
   #work: Promise<unknown> | null = null;
@@ -31,6 +38,8 @@ export class HiddenFiles {
     this.#path = path;
     this.#context = context;
     this.#stamp = `${state}/mounted.${fileNameOf(path)}`;
+    this.#sizes = `${state}/sizes.${fileNameOf(path)}`;
+    this.#mailRecord = `${state}/hidden-mail.${fileNameOf(path)}`;
     this.#record = `${state}/hidden.${fileNameOf(path)}`;
   }
 
@@ -38,6 +47,11 @@ export class HiddenFiles {
   get report(): string | null {
     this.#work ??= this.#load();
     return this.#report;
+  }
+
+  /** The mount point and the directory in it, if the hidden files include unsent mail. */
+  get mail(): readonly [string, string] | null {
+    return this.report === null || this.#intake === null ? null : [this.#path, this.#intake];
   }
 
   /** Reports hidden files. The mount is the subject of `predicate`. */
@@ -51,14 +65,23 @@ export class HiddenFiles {
 
   acknowledge(): void {
     void this.#inTurn(() => {
-      this.#report = null;
-      return Deno.remove(this.#record);
+      this.#report = this.#intake = null;
+      return Promise.allSettled([Deno.remove(this.#record), Deno.remove(this.#mailRecord)]);
     });
   }
 
   /** On a node that has never mounted the path, files count as new from the first call onwards. */
   begin(): void {
     void this.#inTurn(() => Deno.writeTextFile(this.#stamp, "", { createNew: true }));
+    if (this.#hasBegun) return;
+    this.#hasBegun = true;
+    void this.#inTurn(async () => {
+      if (await Deno.stat(this.#sizes).catch(() => null)) return;
+      if ((await mountTable()).some(({ path }) => path === this.#path)) return;
+      const { sizes, changed } = await this.#list(() => {});
+      for (const { path } of changed) sizes.delete(path);
+      await this.#keepSizes(sizes);
+    });
   }
 
   /** Begins the search, and resolves as soon as the path may be mounted. Never rejects. */
@@ -66,38 +89,60 @@ export class HiddenFiles {
     const entered = Promise.withResolvers<void>();
     const found = this.#list(entered.resolve).finally(entered.resolve);
     void this.#inTurn(async () => {
-      const report = await found;
+      const listing = await found;
+      const report = await withTimeout(TIMEOUTS_MS.search, (it) => this.#describe(listing, it));
       if (report !== null) this.add(report);
       await Deno.writeTextFile(this.#stamp, "");
+      await this.#keepSizes(listing.sizes);
     });
     await waitAtMost(TIMEOUTS_MS.enter, entered.promise);
   }
 
-  async #list(entered: () => void): Promise<string | null> {
-    let [files, first] = [0, ""];
-    const onLine = (line: string) => {
-      entered();
-      if (line.startsWith("./") && files++ === 0) first = line.slice(2);
-    };
+  async #list(entered: () => void): Promise<Listing> {
+    const listing: Listing = { changed: [], unlisted: 0, sizes: new Map() };
     try {
-      if (!await hasEntries(this.#path)) return null;
-      // A copy may keep the modification time of its original, but BusyBox compares no other time.
-      const test = await isBusyBox("find") ? "-newer" : "-cnewer";
-      const command = ["sh", "-c", SEARCH, "sh", this.#path, test, this.#stamp];
-      const options = { command, environment: {}, onLine, awaitsOutput: true };
-      await withTimeout(TIMEOUTS_MS.search, (signal) => runCommand(options, signal));
+      if (!await hasEntries(this.#path)) return listing;
+      const order = { directory: this.#path, stamp: this.#stamp, entered };
+      await withTimeout(TIMEOUTS_MS.search, (signal) => listFiles(order, listing, signal));
     } catch (error) {
       const why = errorMessage(error);
       this.#context.log("warning", `cannot list the local files in ${this.#path}: ${why}`);
     }
-    return files === 0
-      ? null
-      : `hides ${count(files, "new or changed file")}${files > 1 ? ", such as" : ":"} ${
-        quote(first)
-      }`;
+    return listing;
+  }
+
+  async #describe({ changed, unlisted }: Listing, signal: AbortSignal): Promise<string | null> {
+    if (changed.length === 0) return null;
+    const packages = localPackages(this.#path, signal);
+    const data = await withoutPackageWrites(this.#path, changed, await this.#baseline(), packages);
+    const files = data.length + unlisted;
+    if (files === 0) return null;
+    const intake = (await transportOf(DEFAULT_SENDMAIL, signal).catch(() => null))?.intake;
+    if (intake && data.some(({ path }) => isWithin(`${this.#path}/${path}`, intake))) {
+      this.#intake = intake;
+      await Deno.writeTextFile(this.#mailRecord, intake).catch(() => {});
+    }
+    return `hides ${count(files, "new or changed file")}${files > 1 ? ", such as" : ":"} ${
+      quote((data[0] ?? changed[0]!).path)
+    }`;
+  }
+
+  /** Without the records, no file counts as unchanged. */
+  async #baseline(): Promise<Baseline> {
+    try {
+      const sizes = new Map<string, number>(JSON.parse(await Deno.readTextFile(this.#sizes)));
+      return { time: (await Deno.stat(this.#stamp)).mtime!.getTime(), sizes };
+    } catch {
+      return { time: 0, sizes: new Map() };
+    }
+  }
+
+  #keepSizes(sizes: Listing["sizes"]): Promise<void> {
+    return Deno.writeTextFile(this.#sizes, JSON.stringify([...sizes]), { mode: 0o600 });
   }
 
   async #load(): Promise<void> {
+    this.#intake = await Deno.readTextFile(this.#mailRecord).catch(() => "") || null;
     this.#report = await Deno.readTextFile(this.#record).catch(() => "") || null;
   }
 

@@ -86,8 +86,13 @@ export function findingsOf(document: StatusDocument): Finding[] {
     ...(document.hooks ?? []).filter(({ failure }) => failure !== null)
       .map(({ name, event }) => found("hook-failed", name, event)),
     ...groups.flatMap(unreplicatedFindings),
-    ...groups.flatMap(({ name, hiddenFiles, missingGates, searchFailure }) => [
-      ...hiddenFiles ? [found("hidden-files", name, hiddenFiles.join("; "))] : [],
+    ...groups.flatMap(({ name, hiddenFiles, hiddenMail, missingGates, searchFailure }) => [
+      ...hiddenFiles
+        ? [{
+          ...found("hidden-files", name, hiddenFiles.join("; ")),
+          ...hiddenMail && { values: hiddenMail },
+        }]
+        : [],
       ...missingGates ? [found("gate-missing", name, missingGates.join(", "))] : [],
       ...searchFailure ? [found("stray-search-failed", name, searchFailure)] : [],
     ]),

@@ -1,6 +1,7 @@
 /** The problems of services that run outside the cluster, and of the files that they have written. */
 import { listed } from "../../base/format.ts";
-import type { Problem } from "../health_types.ts";
+import { shellLine } from "../../base/quote.ts";
+import type { Problem, Step } from "../health_types.ts";
 import type { GroupStatus } from "../types.ts";
 import { apply, manual, problem, remedy, run } from "./problem.ts";
 import { stopManually } from "./resource_problems.ts";
@@ -42,9 +43,10 @@ function strayCopy(
   });
 }
 
-function hiddenFiles({ name, node, detail }: Report): Problem {
+function hiddenFiles({ name, node, detail, values = [] }: Report): Problem {
   const look = 'To see the files, open a shell with "unshare --mount", and run "umount --lazy" ' +
     "on the mount point in that shell. This does not affect the service";
+  const mail = mailSteps(node, values);
   return problem("hidden-files", "group", name, {
     at: node,
     summary: `A mount of group ${name} hides local files on ${node}`,
@@ -53,12 +55,22 @@ function hiddenFiles({ name, node, detail }: Report): Problem {
       `copy or a package upgrade. They are not replicated, and ${name} does not see them`,
     remedies: [
       remedy(
-        "Save any files that you need, and acknowledge the problem",
+        `${mail.length > 0 ? "Deliver the hidden mail, save any other" : "Save any"} files that ` +
+          "you need, and acknowledge the problem",
+        ...mail,
         manual(node, look),
         run(node, "Acknowledge the problem", `bascule cleanup ${name}`),
       ),
     ],
   });
+}
+
+/** The shell uncovers the local queue, and reaches the mounted one through its parent process. */
+function mailSteps(node: string, [mountPoint, intake]: readonly string[]): Step[] {
+  if (mountPoint === undefined || intake === undefined) return [];
+  const script = 'umount -l "$0" && cd "$1" && mv -n -- * "/proc/$PPID/root$1/"';
+  const command = shellLine("unshare", "--mount", "sh", "-c", script, mountPoint, intake);
+  return [run(node, "Move the hidden mail into the queue, which then delivers it", command)];
 }
 
 function missingGate({ name, node, detail }: Report): Problem {
