@@ -32,7 +32,7 @@ Deno.test("import: a cloned OCFS2 and its service become one group on every node
     assert.match(text, /^shared = true$[^]*^\[ocfs2\]\nnodes = \{ a = 1, b = 2 \}/m);
     assert.match(
       text,
-      /everywhere = true\nresources = \[\n {2}"volume:r0",\n.*"ocfs2" \},\n {2}"systemd:nginx",\n\]/,
+      /everywhere = true\nresources = \[\n {2}"volume:r0",\n.*"ocfs2" \},\n(?: {2}#.*\n)* {2}"systemd:nginx",\n\]/,
     );
     assert.match(text, /\[groups\.vip\]\n.*\nchecks = \["files"\]/);
     assert.match(topOf(text), /--update-cluster-stack/);

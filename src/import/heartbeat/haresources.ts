@@ -112,13 +112,14 @@ export function addScript(target: Target, script: string, args: readonly string[
     group.resources.push({ toml: scriptTable(script, args, delaySettings(args)), hint });
   } else if (settings.length > 0 || script.startsWith("/") || args.some((it) => /::/.test(it))) {
     const given = args.map((each) => withNewDevices(draft, each));
-    group.resources.push({ toml: scriptTable(script, given, settings) });
+    group.resources.push({ toml: scriptTable(script, given, settings), service: script });
   } else if (args.length > 0 || OWN_SCRIPTS.has(script)) {
     const words = withNewDevices(draft, [script, ...args].join("::"));
-    group.resources.push({ toml: tomlString(`heartbeat:${words}`) });
+    group.resources.push({ toml: tomlString(`heartbeat:${words}`), service: script });
   } else {
     group.resources.push({
       toml: tomlString(`lsb:${script}`),
+      service: script,
       hint: `Use "systemd:${script}" instead if the service has a unit, or "heartbeat:${script}" ` +
         "if the script is in resource.d. Disable the service at boot.",
     });

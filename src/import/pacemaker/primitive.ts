@@ -23,11 +23,15 @@ import { addVirtualDomain } from "./virtual_domain.ts";
 import { type Pairs, takeAttribute } from "./cib.ts";
 import { type Timing, timingOf } from "./operations.ts";
 import { dismissOperation, operationsOf, type Primitive } from "./resources.ts";
+import { healthOfAgent } from "../result/health.ts";
 import { addRoute } from "../result/routes.ts";
 import { addCloudAgent, routingOf } from "./cloud_addresses.ts";
 
 /** Each function returns false if the resource needs its resource agent. */
 const BUILT_IN = new Map([["Filesystem", addFilesystem], ["Route", addRouteAgent]]);
+
+/** The monitor actions of these resource agents always need an answer from the service. */
+const ASKING_AGENTS = /^(apache|tomcat|slapd|named|pgsql|redis)$/;
 
 /** Whether the primitive is imported as a volume. */
 export function isVolume({ agent: { type } }: Primitive): boolean {
@@ -57,7 +61,7 @@ export function addPrimitive(
   if (addCloudAgent(target, primitive, sameGroup)) return false;
   const count = group.resources.length;
   if (kind !== "heartbeat" && kind !== "ocf") checkStorageAgent(target, type);
-  if (kind === "ocf") addOcfAgent(target, primitive, timing);
+  if (kind === "ocf") addOcfAgent(target, primitive, timing, sameGroup);
   else if (kind === "bundle") addContainer(target);
   else if (kind === "heartbeat") {
     const args = [...parameters].filter(([name]) => /^\d+$/.test(name))
@@ -78,6 +82,7 @@ export function addOcfAgent(
   target: Target,
   primitive: Primitive,
   timing: Partial<Timing>,
+  sameGroup: readonly Primitive[] = [],
 ): string | undefined {
   const { agent: { provider, type }, parameters } = primitive;
   checkStorageAgent(target, type);
@@ -86,7 +91,7 @@ export function addOcfAgent(
   else if (provider === "pacemaker" && type !== "Dummy") {
     target.source.lose(`${type} works only with Pacemaker, so it is missing from its group`);
   } else if (!isStandard || !addBuiltIn(target, primitive)) {
-    return addAgent(target, primitive, timing);
+    return addAgent(target, primitive, timing, sameGroup);
   }
   return undefined;
 }
@@ -150,6 +155,7 @@ function addAgent(
   { draft, group }: Target,
   primitive: Primitive,
   { level, settings = [] }: Partial<Timing>,
+  sameGroup: readonly Primitive[],
 ): string {
   const { id, agent: { provider, type }, parameters } = primitive;
   const instance = draft.freeName("resource", id);
@@ -160,13 +166,20 @@ function addAgent(
     if (isSecretName(name) && pair.value !== "") draft.hasPassword = true;
     return [name, tomlString(withNewDevices(draft, pair.value))] as const;
   });
+  const virtual = sameGroup.filter(({ agent }) => /^(IPaddr2?|IPv6addr)$/.test(agent.type))
+    .flatMap((each) => ["ip", "ipv6addr"].flatMap((key) => each.parameters.get(key)?.value ?? []));
+  const health = provider !== "heartbeat"
+    ? []
+    : healthOfAgent(type, (name) => parameters.get(name)?.value, virtual);
   group.resources.push({
+    ...health.length === 0 && !ASKING_AGENTS.test(type) && { service: type },
     toml: tomlTable([
       ["kind", tomlString("ocf")],
       ["agent", tomlString(`${provider}:${type}`)],
       ["name", tomlString(instance)],
       ...written.length === 0 ? [] : [["parameters", tomlTable(written)] as const],
       ...level && takeInteger(level) > 0 ? [["check_level", level.value] as const] : [],
+      ...health,
       ...settings,
     ]),
   });
@@ -200,6 +213,7 @@ function addContainer({ group, source, settings = [] }: Target): void {
 function addService({ group, settings = [] }: Target, kind: string, key: string, name: string) {
   const short = name.replace("/etc/init.d/", "");
   group.resources.push({
+    service: name,
     toml: settings.length === 0 && !short.includes("/")
       ? tomlString(`${kind}:${short}`)
       : tomlTable([["kind", tomlString(kind)], [key, tomlString(name)], ...settings]),

@@ -41,7 +41,7 @@ function addUnit({ draft, group, source }: Target): void {
   ) {
     return source.lose("the unit operates DRBD, so it is left out");
   }
-  group.resources.push({ toml: tomlString(`systemd:${unit}`) });
+  group.resources.push({ toml: tomlString(`systemd:${unit}`), service: unit });
   const devices = [...group.volumes].map((it) => `${it.device} instead of ${it.oldDevice}`)
     .join(", ") || "/dev/nbd… instead of /dev/drbd…";
   draft.open.add(

@@ -90,6 +90,8 @@ export interface VolumeDraft {
 export interface ResourceDraft {
   readonly toml: string;
   readonly hint?: string;
+  /** The name of its unit, script or resource agent, if it has no `health` yet. */
+  readonly service?: string;
   /**
    * For a virtual machine: the same resource with live migration, used if its group permits that.
    */

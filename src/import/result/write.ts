@@ -2,6 +2,7 @@
 
 import { tomlArray, tomlKey, tomlString } from "../../base/quote.ts";
 import { formatSize } from "../../config/syntax/units.ts";
+import { healthHint } from "./health.ts";
 import { fenceLines } from "./fence_lines.ts";
 import type { Account, Entry } from "../tree/account.ts";
 import type { Draft, GroupDraft, NodeDraft, VolumeDraft } from "./draft.ts";
@@ -229,7 +230,10 @@ function groupLines(group: GroupDraft, { cluster, nodes }: Draft): string[] {
     ...list("never_with", [...group.neverWith].filter(isWritten)),
     ...[...settings].map(([key, value]) => `${key} = ${value}`),
     "resources = [",
-    ...resources.flatMap(({ toml, hint }) => [...hint ? comment(hint, "  ") : [], `  ${toml},`]),
+    ...resources.flatMap((resource) => [
+      ...[resource.hint, healthHint(resource)].flatMap((hint) => hint ? comment(hint, "  ") : []),
+      `  ${resource.toml},`,
+    ]),
     "]",
   ];
 }

@@ -1,0 +1,23 @@
+/** The protocols of packaged services, for the health checks that `init` and `import` propose. */
+
+/**
+ * By the name of a unit, an init script or a resource agent. Proxies are left out, because the failure
+ * of a server behind them would restart them.
+ */
+const SCHEMES: readonly (readonly [RegExp, readonly string[]])[] = [
+  [/^(nginx|apache2?|httpd|lighttpd|caddy|tomcat\d*)$/, ["http", "https"]],
+  [/^(postfix|exim4?|sendmail|opensmtpd)$/, ["smtp", "smtps"]],
+  [/^(dovecot|cyrus(-imapd)?|courier-imap)$/, ["imap", "imaps", "pop3", "pop3s"]],
+  [/^(named(-chroot)?|bind9?|unbound|nsd|knot|pdns(-recursor)?|dnsmasq)$/, ["dns"]],
+  [/^(slapd|ldap|dirsrv)$/, ["ldap", "ldaps"]],
+  [/^(vsftpd|proftpd|pure-ftpd)$/, ["ftp"]],
+  [/^(mariadb|mysqld?)$/, ["mysql"]],
+  [/^(postgresql(-[\d.]+)?|pgsql)$/, ["postgresql"]],
+  [/^(redis|valkey)(-server)?$/, ["redis"]],
+];
+
+/** Returns the schemes in which a service usually answers, the most common one first. */
+export function schemesOfService(name: string): readonly string[] {
+  const plain = name.replace(/^.*\/|@.*|\.service$/g, "");
+  return SCHEMES.find(([pattern]) => pattern.test(plain))?.[1] ?? [];
+}
