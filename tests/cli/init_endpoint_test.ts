@@ -1,6 +1,9 @@
-/** The endpoint that `init` derives from the configuration of a service. */
+/** The endpoint and the health checks that `init` derives from a service. */
 import assert from "node:assert/strict";
-import { proposedEndpoint } from "../../src/cli/init/endpoint.ts";
+import { configurationOf } from "../../src/cli/init/answers.ts";
+import { proposedEndpoint, withObservedHealth } from "../../src/cli/init/endpoint.ts";
+import { observeService } from "../../src/cli/init/running_service.ts";
+import type { Listener } from "../../src/os/net/listeners.ts";
 
 type Files = Readonly<Record<string, string>>;
 
@@ -64,4 +67,50 @@ Deno.test("init proposes no endpoint without evidence", () => {
     ["redis-server", { "/etc/redis/redis.conf": "port 0\ntls-port 6379" }],
   ];
   for (const each of cases) assert.equal(proposed(...each), undefined, JSON.stringify(each));
+});
+
+/** Each socket has the form `PROTOCOL ADDRESS PORT`. The service answers every URL except `mute`. */
+function observed(service: string, sockets: string, mute = /^$/) {
+  const listeners = sockets.split(", ").map((each) => each.split(" "))
+    .map(([protocol, address, port]) => ({ protocol, address, port: Number(port) }) as Listener);
+  return observeService(service, ["192.0.2.3/24"], {
+    listenersOf: () => Promise.resolve(listeners),
+    answers: ({ url }) => Promise.resolve(!mute.test(url)),
+  });
+}
+
+// Breaks when init writes a check that would restart a working service, on this node or the other.
+Deno.test("init derives its checks from the answers of a running service", async () => {
+  const cases: [string, string, string?, string?, RegExp?][] = [
+    ["postfix@-", "tcp * 587, tcp * 25", "smtp://localhost", "smtp://192.0.2.3"],
+    ["dovecot", "tcp 127.0.0.1 143, tcp * 993", "imap://localhost", "imaps://192.0.2.3"],
+    ["lsb:apache2", "tcp * 8080", "http://localhost:8080/", "http://192.0.2.3:8080/"],
+    ["nginx", "tcp * 80, tcp * 443", "https://localhost/", "https://192.0.2.3/", /^http:/],
+    ["slapd", "tcp 192.0.2.3 389", "ldap://192.0.2.3", "ldap://192.0.2.3"],
+    ["mariadb.service", "tcp 127.0.0.1 3306", "mysql://localhost"],
+    ["unbound", "udp ::1 53, tcp * 8953", "dns://[::1]"],
+    ["vsftpd", "tcp 192.0.2.1 21"],
+    ["nginx", "tcp * 8080, tcp * 8081"],
+    ["haproxy", "tcp * 80"],
+  ];
+  for (const [service, sockets, health, endpoint, mute] of cases) {
+    const found = await observed(service, sockets, mute);
+    assert.deepEqual([found.health, found.endpoint], [health, endpoint], service);
+  }
+  assert.deepEqual(await observed("nginx", "tcp * 80", /./), {});
+});
+
+Deno.test("init gives each service its check, unless the user has chosen a URL", () => {
+  const answers = { file: "", paths: {}, servers: [], disks: [], addresses: [] };
+  const seen = new Map([
+    ["postfix", { health: "smtp://localhost" }],
+    ["nginx", { health: "http://localhost/", endpoint: "http://192.0.2.3/" }],
+  ]);
+  const checks = (endpoint: string) =>
+    configurationOf(withObservedHealth({ ...answers, services: [...seen.keys()], endpoint }, seen))
+      .match(/(?<=health = ")[^"]+/g);
+  for (const endpoint of ["none", "http://192.0.2.3/", "tcp://192.0.2.3:80"]) {
+    assert.deepEqual(checks(endpoint), ["smtp://localhost", "http://localhost/"]);
+  }
+  assert.deepEqual(checks("http://192.0.2.3/a"), ["smtp://localhost", "http://192.0.2.3/a"]);
 });

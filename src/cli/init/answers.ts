@@ -40,6 +40,8 @@ export interface Answers {
   readonly ping?: readonly string[];
   /** A URL, or `none`. */
   readonly endpoint?: string | undefined;
+  /** The URL of the health check of each service that has one. */
+  readonly health?: ReadonlyMap<string, string>;
   /** The networks that may read the dashboard. */
   readonly dashboard?: readonly string[];
   /** Each entry is a mail address, `KIND=URL` or `KIND=@FILE`. */
@@ -246,7 +248,8 @@ function groupLines(answers: Answers): TextWithOption[] {
       ...services.map((name, index) => {
         const resource = name.includes(":") ? name : `systemd:${name}`;
         // Clients use the service that starts last.
-        const checked = index === services.length - 1 && withHealth(resource, answers.endpoint);
+        const checked = withHealth(resource, answers.health?.get(name)) ??
+          (index === services.length - 1 && withHealth(resource, answers.endpoint));
         return checked ? `  ${checked},` : entry(resource);
       }),
     ),
@@ -268,14 +271,14 @@ function groupLines(answers: Answers): TextWithOption[] {
   ];
 }
 
-/** The table form of a service whose health check is the endpoint, if that needs its answer. */
-function withHealth(resource: string, endpoint = ""): string | undefined {
+/** The table form of a service with a health check, if the URL needs its answer. */
+function withHealth(resource: string, url = ""): string | undefined {
   const [, kind = "", name = ""] = /^(systemd|lsb|container|compose):([\w.@-]+)$/.exec(resource) ??
     [];
-  if (kind === "" || !protocolOf(endpoint) || !needsAnswer(endpoint)) return undefined;
+  if (kind === "" || !protocolOf(url) || !needsAnswer(url)) return undefined;
   const key = kind === "systemd" ? "unit" : kind === "lsb" ? "script" : "name";
   const value = tomlString(kind === "lsb" ? `/etc/init.d/${name}` : name);
-  return `{ kind = "${kind}", ${key} = ${value}, health = ${tomlString(endpoint)} }`;
+  return `{ kind = "${kind}", ${key} = ${value}, health = ${tomlString(url)} }`;
 }
 
 function endpointLines({ endpoint = "none" }: Answers): TextWithOption[] {

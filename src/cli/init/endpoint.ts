@@ -1,12 +1,52 @@
-/** Proposes the endpoint of the group that `init` writes. */
+/** Proposes the endpoint and the health checks of the group that `init` writes. */
 import { basename, dirname, join } from "node:path";
 import { formatEndpoint } from "../../base/ip.ts";
 import { isLinkLocal, parseIp } from "../../config/values/address.ts";
+import { schemesOfService } from "../../base/known_services.ts";
+import { needsAnswer } from "../../base/service_protocols.ts";
+import type { Config } from "../../config/types.ts";
 import type { Answers } from "./answers.ts";
 import { listenersOf, type ReadFiles } from "./listeners.ts";
+import { type Observed, observeService, unitOf } from "./running_service.ts";
 
 /** Among several ports, only these are known to be meant for clients. */
 const WEB_PORTS = [443, 80];
+
+/** What the running services have answered, by the values of `--service`. */
+export type Observations = ReadonlyMap<string, Observed>;
+
+export async function observeServices({ services, addresses }: Answers): Promise<Observations> {
+  const found = new Map<string, Observed>();
+  for (const service of services) found.set(service, await observeService(service, addresses));
+  return found;
+}
+
+/** Prefers the answer of the running service to its configuration files. */
+export function endpointFor(answers: Answers, observed: Observations): string | undefined {
+  return observed.get(answers.services.at(-1) ?? "")?.endpoint ?? proposedEndpoint(answers);
+}
+
+/** Adds the observed health checks. A URL that the user has chosen remains that of the last service. */
+export function withObservedHealth(answers: Answers, observed: Observations): Answers {
+  const { services, endpoint = "none" } = answers;
+  const health = new Map(
+    [...observed].flatMap(([name, it]) => it.health ? [[name, it.health]] : []),
+  );
+  const isChosen = endpoint.includes("://") && endpoint !== endpointFor(answers, observed);
+  if (isChosen && needsAnswer(endpoint)) health.delete(services.at(-1) ?? "");
+  return { ...answers, health };
+}
+
+/** Proposes a health check for each well-known service that has none. */
+export function healthOffers({ groups: [group] }: Config): string[] {
+  return (group?.resources ?? []).flatMap(({ id, healthCheck }) => {
+    const [scheme] = schemesOfService(unitOf(id) ?? "");
+    return scheme === undefined || healthCheck ? [] : [
+      `${id} has no health check, because it did not answer on this machine. To restart it if it ` +
+      `hangs, add health = "${scheme}://ADDRESS" to the table form of the resource.`,
+    ];
+  });
+}
 
 /**
  * Returns a URL for a port that a service is configured to open on a virtual IP address. It is never
@@ -17,7 +57,7 @@ export function proposedEndpoint(
   read: ReadFiles = readFiles,
 ): string | undefined {
   // Clients use the service that starts last. A firewall may well hide the ones behind it.
-  const unit = services.at(-1)?.replace(/^(systemd|lsb):|\.service$/g, "");
+  const unit = unitOf(services.at(-1) ?? "");
   const listeners = unit === undefined ? [] : listenersOf(unit, read);
   for (const address of addresses) {
     const ip = parseIp(address.split(/[/%]/)[0]!);

@@ -25,7 +25,7 @@ import {
   configurationOf,
   DEFAULT_NAME,
 } from "./answers.ts";
-import { proposedEndpoint } from "./endpoint.ts";
+import { endpointFor, healthOffers, observeServices, withObservedHealth } from "./endpoint.ts";
 import { fenceAgentOption } from "./fence_option.ts";
 import { interview } from "./interview.ts";
 import { monitoringNotes } from "./monitoring.ts";
@@ -105,7 +105,7 @@ const answerOptions = object({
     text(
       "--service",
       "NAME",
-      message`A systemd unit, or a resource such as lsb:apache2. Repeat the option for several services, in start order.`,
+      message`A systemd unit, or a resource such as lsb:apache2. Repeat the option for several services, in start order. A well-known server that is running on this machine gets a health check.`,
     ),
   ),
   addresses: multiple(
@@ -126,7 +126,7 @@ const answerOptions = object({
     text(
       "--endpoint",
       "URL",
-      message`What the other nodes request to test the service: tcp://ADDRESS:PORT, a URL such as http://ADDRESS/ or smtp://ADDRESS, or "none". A URL also becomes the health check of the last service. Default: the port in the local configuration of the last service, if that is nginx, Apache, HAProxy, Redis or Debian's PostgreSQL.`,
+      message`What the other nodes request to test the service: tcp://ADDRESS:PORT, a URL such as http://ADDRESS/ or smtp://ADDRESS, or "none". A URL also becomes the health check of the last service. Default: the URL at which the last service answers on this machine. If it is stopped, the port in its configuration, if it is nginx, Apache, HAProxy, Redis or Debian's PostgreSQL.`,
     ),
   ),
   dashboard: multiple(
@@ -173,7 +173,7 @@ export const initCommand = defineCommand(
 );
 
 interface InitOptions extends GlobalOptions, SshOptions {
-  readonly given: Omit<Answers, "file" | "paths">;
+  readonly given: Omit<Answers, "file" | "paths" | "health">;
   readonly witness: boolean;
   readonly from: string | undefined;
 }
@@ -196,12 +196,15 @@ async function runInit(options: InitOptions): Promise<number> {
   checkCanCreate(file);
   const unasked = { ...given, file, paths };
   const asks = Deno.stdin.isTerminal() && !hasAnswers;
-  const sized = asks ? interview(unasked) : {
-    ...unasked,
-    size: given.size ?? sizeThatFits(unasked),
-    endpoint: given.endpoint ?? proposedEndpoint(given),
-  };
-  const answers = { ...sized, metaDisk: sized.metaDisk ?? neededMetaDisk(sized) };
+  const sized = asks
+    ? await interview(unasked)
+    : { ...unasked, size: given.size ?? sizeThatFits(unasked) };
+  const observed = await observeServices(sized);
+  const answers = withObservedHealth({
+    ...sized,
+    endpoint: sized.endpoint ?? (asks ? undefined : endpointFor(sized, observed)),
+    metaDisk: sized.metaDisk ?? neededMetaDisk(sized),
+  }, observed);
   refuse(combinationErrors(answers));
   refuse(answerErrors(answers).map(([why, option]) => option ? `${option}: ${why}` : why));
   const written = configurationOf(answers);
@@ -212,7 +215,11 @@ async function runInit(options: InitOptions): Promise<number> {
   writeFiles(config, written);
   for (const remark of remarks) printError(remark);
   await reportMissingPrerequisites(config, here);
-  const notes = [...asks ? [] : offers(answers), ...monitoringNotes(config)];
+  const notes = [
+    ...asks ? [] : offers(answers),
+    ...healthOffers(config),
+    ...monitoringNotes(config),
+  ];
   for (const line of [...notes, ...nextSteps(config, here)]) printLine(line);
   return EXIT.done;
 }

@@ -3,7 +3,7 @@ import { CommandError } from "../../base/exit.ts";
 import { printError, writeText } from "../base/output.ts";
 import { ownAddresses } from "../../admin/own_addresses.ts";
 import { answerErrors, type Answers, DEFAULT_NAME } from "./answers.ts";
-import { proposedEndpoint } from "./endpoint.ts";
+import { endpointFor, observeServices } from "./endpoint.ts";
 import { isMysql, MYSQL_ADVICE } from "./monitoring.ts";
 import { sizeThatFits } from "./own_disk.ts";
 import { gatewayOf } from "../../admin/host_checks/gateway.ts";
@@ -17,7 +17,7 @@ interface Question {
   readonly applies?: (answers: Answers) => boolean;
   readonly warning?: (answers: Answers) => string | undefined;
   /** The default answer, which is used if the user only presses Enter. */
-  readonly proposal?: (answers: Answers) => string | undefined;
+  readonly proposal?: (answers: Answers) => Promise<string | undefined> | string | undefined;
   /** "none" skips the question, and so does Enter if there is no proposal. */
   readonly optional?: true;
   readonly parse: (typed: string, answers: Answers) => Partial<Answers>;
@@ -111,7 +111,7 @@ const QUESTIONS: readonly Question[] = [{
     'Endpoint, or "none"',
   applies: ({ addresses }) => addresses.length > 0,
   warning: ({ services }) => services.some(isMysql) ? MYSQL_ADVICE : undefined,
-  proposal: proposedEndpoint,
+  proposal: async (answers) => endpointFor(answers, await observeServices(answers)),
   optional: true,
   parse: (endpoint) => ({ endpoint }),
 }, {
@@ -127,19 +127,19 @@ const QUESTIONS: readonly Question[] = [{
 }];
 
 /** Asks on the terminal for all answers except `file` and `paths`. */
-export function interview(given: Answers): Answers {
+export async function interview(given: Answers): Promise<Answers> {
   let answers = given;
   for (const question of QUESTIONS) {
-    if (question.applies?.(answers) ?? true) answers = ask(question, answers);
+    if (question.applies?.(answers) ?? true) answers = await ask(question, answers);
   }
   printError("");
   return answers;
 }
 
-function ask(question: Question, answers: Answers): Answers {
+async function ask(question: Question, answers: Answers): Promise<Answers> {
   const warning = question.warning?.(answers);
   if (warning !== undefined) printError(`\n${warning}`);
-  const proposal = question.proposal?.(answers);
+  const proposal = await question.proposal?.(answers);
   const hint = proposal !== undefined ? ` [${proposal}]` : question.optional ? " [none]" : "";
   for (let text = question.text;; text = text.split("\n").at(-1)!) {
     const typed = readAnswer(`${text}${hint}: `) || proposal;
