@@ -77,7 +77,12 @@ export interface Underlay {
   endCoveredWriters(running: readonly ResourceConfig[] | null): Promise<string | null>;
   stopSeenWriters(): Promise<string | null>;
   readonly hiddenFiles:
-    | { readonly report: string | null; begin(): void; acknowledge(): void }
+    | {
+      readonly report: string | null;
+      readonly mail: readonly [string, string] | null;
+      begin(): void;
+      acknowledge(): void;
+    }
     | undefined;
 }
 

@@ -20,7 +20,10 @@ import type { GroupStatus } from "../../status/types.ts";
 const PAUSE = { least: 10_000, most: 120_000, searches: 30 } as const;
 
 /** See {@linkcode StrayWatch.warnings}. */
-export type StrayWarnings = Pick<GroupStatus, "hiddenFiles" | "missingGates" | "searchFailure">;
+export type StrayWarnings = Pick<
+  GroupStatus,
+  "hiddenFiles" | "hiddenMail" | "missingGates" | "searchFailure"
+>;
 
 interface Watched {
   readonly runner: GroupRunner;
@@ -79,10 +82,11 @@ export class StrayWatch {
 
   /** The fields of a group's status that report hidden files and gaps in the protection. */
   warnings(group: string): StrayWarnings {
-    const { hiddenFiles = [], failure } = this.#groups.get(group)?.runner.strays ?? {};
+    const { hiddenFiles = [], hiddenMail, failure } = this.#groups.get(group)?.runner.strays ?? {};
     const missingGates = this.#units.get(group)?.flatMap((it) => this.#record.ungated(it)) ?? [];
     return {
       ...(hiddenFiles.length > 0 && { hiddenFiles }),
+      ...(hiddenMail && { hiddenMail }),
       ...(missingGates.length > 0 && { missingGates }),
       ...(failure !== undefined && { searchFailure: failure }),
     };

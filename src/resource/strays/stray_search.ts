@@ -52,6 +52,12 @@ export class StraySearch {
     return this.#members().flatMap(({ kind }) => kind.mountPoint?.hiddenFiles?.report ?? []);
   }
 
+  /** The mount point that hides unsent mail, and the directory of that mail. */
+  get hiddenMail(): readonly [string, string] | undefined {
+    return this.#members().map(({ kind }) => kind.mountPoint?.hiddenFiles?.mail).find(Boolean) ??
+      undefined;
+  }
+
   acknowledgeHiddenFiles(): void {
     for (const { kind } of this.#members()) kind.mountPoint?.hiddenFiles?.acknowledge();
   }
