@@ -153,6 +153,18 @@ testWith("root", "setpriv")("the kernel decides whether an account can read a fi
   ]]);
 });
 
+// Breaks when one directory causes a problem for every account of the group.
+testWith("root", "setpriv")("a directory that blocks several accounts is one problem", async () => {
+  using folder = await folderWith("chmod 755 .; mkdir app; touch app/a");
+  const subject = subjectWith({ users: ["bin", "daemon"] }, NONE, `compare = ["${folder.path}"]`);
+  const open = await scanOf(subject).run();
+  await sh(folder.path, "chmod 700 app");
+  const { problems } = compared(open, await scanOf(subject).run());
+  assert.deepEqual(problems.map(({ details }) => details), [
+    [`${folder.path}/app blocks bin and daemon on node2`],
+  ]);
+});
+
 testWith("root", "setpriv")(
   "a unit reads its files with the groups that it specifies",
   async () => {

@@ -39,15 +39,11 @@ export function comparisonProblems({ comparison = [], groups }: StatusDocument):
     const accounts = differences.filter(isAccount);
     const minor = accounts.filter(({ minor }) => minor);
     const isShared = (each: Difference) => each.minor && minor.length > SINGLE_ACCOUNTS;
-    const denials = Map.groupBy(
-      differences.filter(({ kind }) => kind === "access"),
-      (it) => it.user,
-    );
     return [
       ...accounts.filter((it) => !isShared(it))
         .map((it) => accountProblem(group, it, instances[0]?.owner)),
       ...(minor.some(isShared) ? [ownersProblem(group, minor)] : []),
-      ...denials.values().map((each) => accessProblem(group, each)),
+      ...accessProblems(group, differences.filter(({ kind }) => kind === "access")),
       ...(software.length > 0 ? [versionProblem(group, software)] : []),
       ...[...files.slice(0, SINGLE_FILES).map((each) => [each]), ...further.values()]
         .map((each) => fileProblem(group, each, software.length > 0)),
@@ -162,8 +158,17 @@ function ownersProblem(group: string, all: readonly Difference[]): Problem {
   });
 }
 
-/** The differences have the same user. */
-function accessProblem(group: string, all: readonly Difference[]): Problem {
+/** The users that the same paths block share a problem, because it has one cause. */
+function accessProblems(group: string, denials: readonly Difference[]): Problem[] {
+  const byUser = Map.groupBy(denials, ({ user }) => user).values();
+  const causes = Map.groupBy(byUser, (all) => JSON.stringify(all.map((it) => [it.name, it.sides])));
+  return [...causes.values()].map((same) =>
+    accessProblem(group, same[0]!, listed(same.map(([each]) => each!.user!)))
+  );
+}
+
+/** The differences have the same user, which is the first of `users`. */
+function accessProblem(group: string, all: readonly Difference[], users: string): Problem {
   const { name, user = "", file = name, sides } = all[0]!;
   const [model, closed] = [sides[0]!.node, nodesOf(behind(all[0]!))];
   const inspect = (node: string) =>
@@ -175,7 +180,7 @@ function accessProblem(group: string, all: readonly Difference[]): Problem {
   return problem("service-file-differs", "group", group, {
     at: `user:${user}`,
     summary: `The user ${user} can read ${file} on ${model}, but not on ${listed(closed)}`,
-    details: all.map((each) => `${each.name} blocks ${user} on ${listed(nodesOf(behind(each)))}`),
+    details: all.map((each) => `${each.name} blocks ${users} on ${listed(nodesOf(behind(each)))}`),
     consequence: `On ${listed(closed)}, ${group} may behave differently or fail to start`,
     remedies: [
       remedy(
