@@ -208,6 +208,13 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     assert.deepEqual(await findingsOf(mta.config), []);
     await systemctl("enable", "mta.service");
     assert.match((await findingsOf(mta.config)).join(), /Run "systemctl disable mta\.service"$/);
+    await systemctl("disable", "mta.service");
+    assert.deepEqual(await findingsOf(config("mta.service")), []);
+    await systemctl("enable", mta.config.unit);
+    // systemd lists only the targets that it has loaded, and this system has not booted.
+    unit("user.service", ["ExecStart=/bin/sleep 1000", "[Unit]", "After=multi-user.target"]);
+    await systemctl("start", "user.service");
+    assert.match((await findingsOf(config("mta.service"))).join(), /disable mta@one\.service"$/);
   },
 
   async "the stop of a wrapper unit waits until its parts have stopped"() {
@@ -225,10 +232,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     unit("part.service", [...lines, "Before=all.service"]);
     await all.kind.start(never());
     assert.equal(await activeState("part.service"), "active");
-    assert.match(
-      (await findingsOf(all.config)).join(),
-      /only a wrapper for part\.service.* Use "systemd:part\.service"/,
-    );
+    assert.deepEqual(await findingsOf(all.config), []);
     assert.deepEqual(await all.kind.stop(never(), false), { clean: true });
     assert.equal(await activeState("part.service"), "inactive");
 
@@ -240,6 +244,10 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     limit.clear();
     assert.deepEqual(await all.kind.stop(never(), true), { clean: true });
     assert.match(await activeState("part.service"), /^(inactive|failed)$/);
+
+    unit("all.service", ["Type=oneshot", "ExecStart=/bin/true", "[Unit]", "After=part.service"]);
+    await systemctl("daemon-reload");
+    assert.match((await findingsOf(all.config)).join(), /Use "systemd:part\.service" instead$/);
 
     // Breaks when a unit like nfs-server.service, which has parts but does the work itself, is reported.
     unit("all.service", ["Type=oneshot", "ExecStart=/bin/sleep 0", "[Unit]", "Wants=part.service"]);

@@ -1,3 +1,4 @@
+import { long } from "../long.ts";
 import { systemdTest } from "./with_systemd.ts";
 
 const scenario = (name: string) => systemdTest(name, ["systemd_scenarios.ts", name], 60);
@@ -26,3 +27,14 @@ job("a restart in progress is no failure, however it was requested");
 job("a restart or reload that hangs or fails is a failure");
 job("a unit that a package upgrade stops has not failed, and is started afterwards");
 job("the restart of an init script's unit is no failure");
+
+const working = (name: string) => systemdTest(name, ["working_unit_scenarios.ts", name], 60);
+
+working("a service has failed when its main process is gone, although its units are active");
+working("a main process may be replaced, and a helper may exit");
+working("the only process of a forking service is its main process, unless it may exit");
+working("an umbrella fails only with a part that should be running");
+working("a stop continues a service that was sent SIGSTOP");
+
+const UPGRADE = "the restart or upgrade of a working unit is no failure";
+long(systemdTest)(UPGRADE, ["working_unit_scenarios.ts", UPGRADE], 60);

@@ -4,14 +4,11 @@
  * Usage: unit_job_scenarios.ts NAME
  */
 import assert from "node:assert/strict";
-import { closeSync, openSync } from "node:fs";
-import { check, libc } from "../../src/os/libc.ts";
-import { Slab } from "../../src/os/memory.ts";
 import type { ResourceKind } from "../../src/resource/kind.ts";
 import { LsbKind } from "../../src/resource/kinds/lsb.ts";
 import { SystemdKind } from "../../src/resource/kinds/systemd.ts";
-import { eventually, never, testContext, TIMES } from "./fixtures.ts";
-import { activeState, systemctl, unit, untilDown } from "./systemd_units.ts";
+import { never, testContext, TIMES } from "./fixtures.ts";
+import { packageLock, systemctl, unit, untilDown, untilState } from "./systemd_units.ts";
 
 /** A service whose start, stop and reload each last while the file /run/hold.ACTION exists. */
 const HELD = [
@@ -26,10 +23,6 @@ const HELD = [
 const hold = (action: string) => Deno.writeTextFileSync(`/run/hold.${action}`, "");
 const release = (action: string) => Deno.removeSync(`/run/hold.${action}`);
 
-function untilState(name: string, state: string): Promise<void> {
-  return eventually(`${name} is ${state}`, async () => await activeState(name) === state);
-}
-
 /** Restarts a unit, and checks the resource of web.service in the given state of each phase. */
 async function checkRestart(kind: ResourceKind, command: string[], starting = "activating") {
   ["stop", "start"].forEach(hold);
@@ -43,21 +36,6 @@ async function checkRestart(kind: ResourceKind, command: string[], starting = "a
   await untilState("web.service", "active");
   assert.deepEqual(await kind.monitor(never()), { state: "running" });
   assert.deepEqual(kind.caveat!(), {});
-}
-
-/**
- * Holds the lock of a package manager, in the overlay of the private systemd. It belongs to the
- * descriptor (F_OFD_SETLK), because a process does not see its own ordinary locks.
- */
-function packageLock(name: string): Disposable {
-  const [F_OFD_SETLK, F_WRLCK] = [37, 1];
-  Deno.mkdirSync(`/var/lib/${name.split("/")[0]}`, { recursive: true });
-  const fd = openSync(`/var/lib/${name}`, "w");
-  const lock = Slab.allocate(32);
-  lock.bytes[0] = F_WRLCK;
-  check(libc.fcntl(fd, F_OFD_SETLK, lock.address), "fcntl", name);
-  lock.free();
-  return { [Symbol.dispose]: () => closeSync(fd) };
 }
 
 /** Stops and starts web.service as the scripts of a package do, and checks its resource. */

@@ -1,26 +1,35 @@
 /** Finds what a systemd unit depends on. */
-import { systemctl, unitsIn } from "../systemd/systemctl.ts";
+import { showUnit, systemctl, unitsIn } from "../systemd/systemctl.ts";
+import { isUmbrella, showWorkingUnits } from "../systemd/working_units.ts";
 import { accountLeads, type Lead, pathLeads, programLeads, scriptLeads } from "./subjects.ts";
 
-const PROPERTIES = "Id,FragmentPath,SourcePath,DropInPaths,User,Group,DynamicUser,ExecStart," +
-  "ExecStartPre,Environment,EnvironmentFiles,ConsistsOf,Triggers,NeedDaemonReload";
+const PROPERTIES = "Id,Type,FragmentPath,SourcePath,DropInPaths,User,Group,DynamicUser," +
+  "SupplementaryGroups,ExecStart,ExecStartPre,Environment,EnvironmentFiles,ConsistsOf,Triggers," +
+  "NeedDaemonReload";
 
 const leads = (kind: Lead["kind"], ...names: string[]): Lead[] =>
   names.filter((name) => name !== "").map((name) => ({ kind, name }));
 
-/** The lines of `systemctl show` that {@linkcode unitLeads} reads. */
+/** The lines of `systemctl show` that {@linkcode unitLeads} reads, and the working units of an umbrella. */
 export async function showSettings(unit: string, signal: AbortSignal): Promise<string[]> {
   const lines: string[] = [];
   const args = ["show", `--property=${PROPERTIES}`, "--", unit];
   const { code, text } = await systemctl(args, signal, (line) => lines.push(line));
   if (code !== 0) throw new Error(text);
-  return lines;
+  const [Id = "", Type = "", ExecStart = ""] = ["Id", "Type", "ExecStart"]
+    .map((key) => valuesOf(lines, key).at(-1));
+  if (!isUmbrella({ Id, Type, ExecStart })) return lines;
+  const working = await showWorkingUnits(await showUnit(unit, signal), signal);
+  return [...lines, ...working.map((each) => `WorkingUnit=${each.Id}`)];
+}
+
+function valuesOf(lines: readonly string[], key: string): string[] {
+  return lines.filter((line) => line.startsWith(`${key}=`)).map((it) => it.slice(key.length + 1));
 }
 
 /** The files, programs, accounts and parts of a unit. */
 export function unitLeads(lines: readonly string[]): Lead[] {
-  const all = (key: string) =>
-    lines.filter((line) => line.startsWith(`${key}=`)).map((line) => line.slice(key.length + 1));
+  const all = (key: string) => valuesOf(lines, key);
   const one = (key: string) => all(key)[0] ?? "";
   const commands = (key: string) =>
     all(key).flatMap((each) => {
@@ -45,7 +54,7 @@ export function unitLeads(lines: readonly string[]): Lead[] {
     ...one("DynamicUser") === "yes"
       ? []
       : [...accountLeads("user", one("User")), ...accountLeads("group", one("Group"))],
-    ...leads("unit", ...unitsIn(`${one("ConsistsOf")} ${one("Triggers")}`)),
+    ...leads("unit", ...unitsIn(`${one("ConsistsOf")} ${one("Triggers")}`), ...all("WorkingUnit")),
     ...unnamedLeads(id),
   ];
 }

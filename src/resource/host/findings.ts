@@ -42,8 +42,10 @@ import {
 import { idleContext, refusalOf } from "./prerequisites.ts";
 import { findProgram } from "../process/program.ts";
 import { interfacesConfiguredWith } from "../service_address.ts";
-import { bootStarters } from "../systemd/boot_starters.ts";
-import { showUnit, unitsIn, whyNoUnit } from "../systemd/systemctl.ts";
+import { bootStarters, partsEnabledAlone } from "../systemd/boot_starters.ts";
+import { unitOfScript } from "../systemd/start_gate.ts";
+import { hasSystemd, showUnit, unitsIn, type UnitState, whyNoUnit } from "../systemd/systemctl.ts";
+import { isUmbrella, showLastingParts } from "../systemd/working_units.ts";
 import { mayBringAnything } from "../preflight.ts";
 import { missingPrograms } from "../process/program_needs.ts";
 import { zoneOf } from "../../config/groups/link_local.ts";
@@ -144,7 +146,7 @@ async function furtherFindings(
           (signal) => composeFindings(resource, before, canMove(resource, node, storage), signal),
         );
       case "lsb":
-        return initScriptFindings(resource);
+        return await initScriptFindings(resource);
       case "heartbeat":
         return findHeartbeatScript(resource).startsWith("/etc/init.d/")
           ? runlevelFindings(resource.script)
@@ -284,7 +286,7 @@ export async function unitFindings(
 ): Promise<string[]> {
   const show = (name: string) => withTimeout(TIMEOUT_MS, (signal) => showUnit(name, signal));
   const state = await show(unit);
-  const { Id, LoadState, UnitFileState, ExecStart, ConsistsOf, TriggeredBy } = state;
+  const { Id, LoadState, UnitFileState, TriggeredBy } = state;
   const why = whyNoUnit(unit, LoadState);
   if (why !== null) return [why];
   const findings: string[] = [];
@@ -315,22 +317,38 @@ export async function unitFindings(
         `another node. Run "systemctl disable --now ${trigger}"`,
     );
   }
-  const parts = unitsIn(ConsistsOf);
-  // postgresql.service starts nothing itself. nfs-server.service also has parts, but is the service.
-  if (/path=\S*\/true /.test(ExecStart) && parts.length > 0) {
-    findings.push(
-      `${unit} is only a wrapper for ${parts.join(", ")}, whose failure would not be ` +
-        `detected. Use "systemd:${parts[0]}" instead`,
-    );
-  }
-  return findings;
+  return [...findings, ...await umbrellaFindings(state, disables)];
 }
 
-function initScriptFindings({ script }: LsbResource): string[] {
+/** The findings for the working units of an umbrella. Empty for any other unit. */
+async function umbrellaFindings(state: UnitState, disables: readonly string[]): Promise<string[]> {
+  if (!isUmbrella(state)) return [];
+  return await withTimeout(TIMEOUT_MS, async (signal) => {
+    const parts = await showLastingParts(state, signal);
+    const started = unitsIn(`${state.Wants} ${state.Requires}`);
+    const idle = unitsIn(state.ConsistsOf).find((name) => !started.includes(name));
+    if (parts.length === 0 && state.Id.endsWith(".service") && idle?.endsWith(".service")) {
+      return [
+        `${state.Id} does not start ${idle} or another service. Use "systemd:${idle}" instead`,
+      ];
+    }
+    return (await partsEnabledAlone(state, parts, signal)).filter((it) => !disables.includes(it))
+      .map((part) =>
+        `${part} is enabled, so it starts at boot even while the group runs on another node. ` +
+        `Run "systemctl disable ${part}"`
+      );
+  });
+}
+
+async function initScriptFindings({ script }: LsbResource): Promise<string[]> {
   if (!isProgram(script)) {
     return [`cannot find the executable ${script}. Install the package that provides it`];
   }
-  return runlevelFindings(script.slice(script.lastIndexOf("/") + 1));
+  const findings = runlevelFindings(script.slice(script.lastIndexOf("/") + 1));
+  const unit = hasSystemd() ? unitOfScript(script) : undefined;
+  if (unit === undefined) return findings;
+  const state = await withTimeout(TIMEOUT_MS, (signal) => showUnit(unit, signal));
+  return [...findings, ...await umbrellaFindings(state, [])];
 }
 
 /** Reports an init script that is started at boot. */

@@ -2,12 +2,13 @@
 
 import type { ResourceConfig } from "../../config/types.ts";
 import type { Caveat } from "../caveat.ts";
+import { ExitWatch } from "../process/exit_watch.ts";
 import { ProbedStart } from "../process/probed_start.ts";
 import type { Health, ResourceContext, StopResult } from "../kind.ts";
 import { startWithAddress } from "../guard/script_address.ts";
 import { ManagedUnits } from "../systemd/managed_units.ts";
 import { ScriptKind } from "./script.ts";
-import { hasSystemd, showUnit } from "../systemd/systemctl.ts";
+import { hasSystemd, isDown, showUnit } from "../systemd/systemctl.ts";
 import { unitOfScript } from "../systemd/start_gate.ts";
 import { type MountPoint, mountPointFor } from "../mount/mount_point.ts";
 
@@ -29,7 +30,7 @@ export abstract class ProbingScriptKind extends ScriptKind {
     super(config, context);
     this.#id = config.id;
     this.#starts = new ProbedStart(config, context);
-    this.#units = new ManagedUnits(config, context);
+    this.#units = new ManagedUnits(config, context, new ExitWatch(this, config, context));
     this.mountPoint = mountPointFor(config, context);
   }
 
@@ -40,8 +41,9 @@ export abstract class ProbingScriptKind extends ScriptKind {
   override async start(signal: AbortSignal): Promise<void> {
     const unit = this.#unit();
     if (unit !== undefined) await this.#units.claim(await showUnit(unit, signal), signal);
+    let adopted = false;
     await startWithAddress(this.#id, this.address, this.context, async () => {
-      const adopted = await this.#starts.start({
+      adopted = await this.#starts.start({
         checkStatus: this.trustsStatus ? (limit) => this.leftover(limit) : undefined,
         clear: () => super.stop(signal, false),
         start: async () => {
@@ -51,19 +53,33 @@ export abstract class ProbingScriptKind extends ScriptKind {
       }, signal);
       if (adopted) await this.adopted();
     });
-    if (unit !== undefined) await this.#units.started(await showUnit(unit, signal), signal);
+    if (unit === undefined) return;
+    const state = await showUnit(unit, signal);
+    await this.#units.started(state, signal);
+    await this.#units.health[adopted ? "begin" : "confirmStart"](unit, state, signal);
   }
 
   override async stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
     const unit = this.#units.exist ? this.#unit() : undefined;
+    if (!forced) this.#units.continueProcesses();
+    this.#units.health.end();
     // During a shutdown the script's own "systemctl stop" would wait for the agent's exit. A forced
     // stop does not run the script for a service that has stopped.
     const isDone = unit !== undefined && await this.#units.stopForShutdown(unit, signal, !forced) &&
       !forced && (await super.leftover(signal)).state === "stopped";
     const result = await this.#starts.stop(() => super.stop(signal, forced || isDone));
-    await this.#units.release(signal, forced);
+    await this.#release(signal, forced);
     if (this.address !== undefined) this.context.guard?.dropScriptAddress(this.address);
     return result;
+  }
+
+  /** The script's "systemctl stop" does not wait for the parts of the unit. */
+  async #release(signal: AbortSignal, forced: boolean): Promise<void> {
+    const unit = this.#unit();
+    const state = unit === undefined ? null : await showUnit(unit, signal);
+    // The unit stays active if it was started earlier, and the script does not use it.
+    if (state?.LoadState !== "loaded" || !isDown(state)) await this.#units.release(signal, forced);
+    else await this.#units.finishStop(state, signal, forced);
   }
 
   override monitor(signal: AbortSignal): Promise<Health> {
@@ -73,11 +89,11 @@ export abstract class ProbingScriptKind extends ScriptKind {
   }
 
   invocation(): string {
-    return this.#units.invocation;
+    return this.#units.health.invocation;
   }
 
   caveat(): Caveat {
-    return this.#units.caveat;
+    return this.#units.health.caveat;
   }
 
   /**

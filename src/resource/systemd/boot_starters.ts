@@ -17,3 +17,17 @@ export async function bootStarters(
   const states = await Promise.all(parents.map((name) => showUnit(name, signal)));
   return states.filter((each) => each.UnitFileState.startsWith("enabled")).map((each) => each.Id);
 }
+
+/** The parts of an umbrella that are enabled for another target, and so start without the umbrella. */
+export async function partsEnabledAlone(
+  umbrella: UnitState,
+  parts: readonly UnitState[],
+  signal: AbortSignal,
+): Promise<string[]> {
+  const family = [umbrella, ...parts].map(({ Id }) => Id);
+  const enabled = parts.filter((part) => part.UnitFileState === "enabled").map(({ Id }) => Id);
+  const parents = await showProperty("WantedBy", enabled, signal);
+  return enabled.filter((_, index) =>
+    unitsIn(parents[index] ?? "").some((name) => name.endsWith(".target") && !family.includes(name))
+  );
+}

@@ -2,7 +2,7 @@
 
 import { existsSync } from "node:fs";
 import type { ResourceBase } from "../../config/types.ts";
-import { identityOf, isRunning, type ProcessIdentity } from "../../os/process/process.ts";
+import { killProcess, statOf } from "../../os/process/process.ts";
 import { pause, withTimeout } from "../../os/process/timers.ts";
 import type { Health, ResourceContext } from "../kind.ts";
 import { unitProcesses } from "./unit_processes.ts";
@@ -12,35 +12,29 @@ import { type NeededMount, removeStartBlock } from "./drop_in.ts";
 import { RefusedStarts } from "./refused_starts.ts";
 import { installDropIns, uninstallDropIns } from "./reload.ts";
 import { isShuttingDown, prepareShutdownOrder, type ShutdownOrder } from "./shutdown_order.ts";
-import { mayBeInstalling } from "./package_locks.ts";
-import { hasStoppedCleanly, UnitJobs } from "./unit_jobs.ts";
-import type { Caveat } from "../caveat.ts";
-import { runningMs } from "../../os/process/running_time.ts";
+import { UnitHealth } from "./unit_health.ts";
+import type { ExitWatch } from "../process/exit_watch.ts";
 import { mountTable } from "../../os/disk/mount_table.ts";
 import { mountPointOf } from "../../config/constraints/kind_traits.ts";
 
 /** Shares of `monitor_timeout`: until systemd itself is tested, and for that test. */
 const SHARES = { check: 0.6, systemd: 0.2 } as const;
+/** The interval at which a stopping unit is polled or sent SIGKILL, in milliseconds. */
+const DOWN_INTERVAL = 200;
 
 /** Puts the units under the control of the cluster while their resource runs. */
 export class ManagedUnits {
-  /** The id that systemd has given to the latest start of the unit. */
-  invocation = "";
+  readonly health: UnitHealth;
   readonly #config: ResourceBase;
   readonly #context: ResourceContext;
   readonly #units = new Set<string>();
   readonly #refused: RefusedStarts;
-  readonly #jobs = new UnitJobs();
-  #transition: string | null = null;
-  /** Whether the latest health check left the stopped unit to a package manager. */
-  #awaitsUpgrade = false;
   #order: ShutdownOrder | null = null;
-  /** The main process that systemd reported last. */
-  #main: ProcessIdentity | "none" | "exited" = "none";
   #isSilent = false;
   #mounts: readonly NeededMount[] = [];
 
-  constructor(config: ResourceBase, context: ResourceContext) {
+  constructor(config: ResourceBase, context: ResourceContext, watch?: ExitWatch) {
+    this.health = new UnitHealth(config, context, watch);
     this.#config = config;
     this.#context = context;
     this.#refused = new RefusedStarts(context);
@@ -51,17 +45,10 @@ export class ManagedUnits {
     return this.#units.size > 0;
   }
 
-  /** Whether the latest health check found the unit stopped or starting because of a job or an upgrade. */
-  get caveat(): Caveat {
-    return this.#transition === null ? {} : { transition: this.#transition };
-  }
-
   /** Must precede the start, because the agent may die during it. */
   async claim(state: UnitState, signal: AbortSignal): Promise<void> {
     this.#units.clear();
-    this.#jobs.reset();
-    this.#transition = null;
-    this.#awaitsUpgrade = false;
+    this.health.end();
     if (state.LoadState !== "loaded") return;
     const mounts = (this.#context.before ?? []).filter(mountPointOf);
     const table = mounts.length === 0 ? [] : await mountTable();
@@ -78,57 +65,41 @@ export class ManagedUnits {
   async started(state: UnitState, signal: AbortSignal): Promise<void> {
     if (state.LoadState !== "loaded") return;
     this.#context.guard?.addUnit(this.#config.id, state);
-    this.follow(state);
     await this.#claim(await this.#newParts(state, signal), state, signal);
   }
 
-  /** Records the main process of the running unit. */
-  follow({ MainPID, InvocationID }: UnitState): void {
-    this.invocation = InvocationID;
-    this.#main = Number(MainPID) > 0 ? identityOf(Number(MainPID)) ?? "exited" : "none";
+  /** Clears the start limits, which make systemd refuse a unit after a few failures. */
+  async resetFailures(signal: AbortSignal): Promise<void> {
+    // This fails harmlessly for a unit that is not loaded yet. Without a name, it would reset all units.
+    if (this.exist) await systemctl(["reset-failed", "--", ...this.#units], signal);
   }
 
   /**
-   * Reads the state of the running unit. `pending` judges a unit that has a job, such as an
-   * administrator's restart, or that a package upgrade has stopped. It is null for any other.
-   * `serves` means that the service is known to run, whatever the state of its unit.
+   * Must precede a graceful stop. A process that has been sent SIGSTOP cannot obey the unit's ExecStop=,
+   * and systemd continues it only after that command has ended.
    */
-  async observe(
-    unit: string,
-    signal: AbortSignal,
-    serves = false,
-  ): Promise<{ state: UnitState; pending: Health | null }> {
-    // A concurrent check may reset the field after this one has found the unit stopped.
-    const wasUpgrading = this.#awaitsUpgrade;
-    let state = await showUnit(unit, signal);
-    let isUpgrading = false;
-    if (!serves && hasStoppedCleanly(state)) {
-      isUpgrading = await mayBeInstalling();
-      if (!isUpgrading && wasUpgrading) await this.#startAfterUpgrade(unit, signal);
-      // The package manager may also have started the unit and exited since the first reading.
-      if (!isUpgrading) state = await showUnit(unit, signal);
+  continueProcesses(): void {
+    // The guard may have stopped them.
+    if (this.#context.leaseHolds?.() === false) return;
+    for (const each of this.health.states.flatMap(unitProcesses)) {
+      if (statOf(each.pid)?.state === "T") killProcess(each, "SIGCONT");
     }
-    signal.throwIfAborted();
-    this.follow(state);
-    return { state, pending: this.#duringJob(state, isUpgrading) };
   }
 
-  /** Debian's package scripts do not start a disabled unit, and the cluster's units are disabled. */
-  async #startAfterUpgrade(unit: string, signal: AbortSignal): Promise<void> {
-    const { inMaintenance, leaseHolds, log } = this.#context;
-    if (inMaintenance?.() || leaseHolds?.() === false) return;
-    log("info", `${this.#config.id}: starting ${unit}, which a package installation left stopped`);
-    await systemctl(["start", "--no-block", "--job-mode=fail", "--", unit], signal);
-  }
-
-  #duringJob(state: UnitState, isUpgrading: boolean): Health | null {
-    const job = this.#jobs.observe(state, isUpgrading, runningMs(), this.#config);
-    this.#awaitsUpgrade = isUpgrading && job?.overdue === null;
-    this.#transition = job !== null && !job.serves && job.overdue === null ? job.activity : null;
-    if (job === null) return null;
-    if (job.overdue === null) return { state: "running" };
-    const { Id, ActiveState, SubState } = state;
-    return { state: "failed", reason: `${Id} is ${ActiveState} (${SubState}), and ${job.overdue}` };
+  /**
+   * Stops the parts of a unit whose own stop has been requested, and releases all of them. systemctl
+   * waits only for the unit, and a socket or timer leaves its service running.
+   */
+  async finishStop(state: UnitState, signal: AbortSignal, forced: boolean): Promise<void> {
+    for (;; state = await showUnit(state.Id, signal)) {
+      const units = [state, ...await showParts(state, signal)];
+      const running = units.filter((unit) => !isDown(unit)).map(({ Id }) => Id);
+      if (running.length === 0) return await this.release(signal, forced, units);
+      await systemctl(["stop", ...forced ? ["--no-block"] : [], "--", ...running], signal);
+      // SIGKILL is repeated, because commands that run afterwards, such as ExecStopPost, may hang too.
+      if (forced) await systemctl(["kill", "--signal=SIGKILL", "--", ...running], signal);
+      await pause(DOWN_INTERVAL, signal);
+    }
   }
 
   /**
@@ -180,7 +151,7 @@ export class ManagedUnits {
       if (early?.state === "running") {
         await Promise.race([this.#refused.repeat(this.#units, either).catch(() => {}), late]);
       }
-      if (early !== null || !this.#mainLives() || await this.#answers(either)) {
+      if (early !== null || !this.health.lives || await this.#answers(either)) {
         this.#isSilent = false;
         return await health;
       }
@@ -198,34 +169,13 @@ export class ManagedUnits {
     }
   }
 
-  /**
-   * Like `check`, for an init script. Its status fails while its unit restarts, and if it cannot
-   * connect to systemd. A failure therefore counts only if the unit was the same before and after it.
-   */
+  /** Runs the health check of an init script that has a unit. */
   checkScript(
     unit: string,
     status: (signal: AbortSignal) => Promise<Health>,
     signal: AbortSignal,
   ): Promise<Health> {
-    return this.check(async (limit) => {
-      let health = await status(limit);
-      // While the service runs as before, there is no need to ask systemd.
-      if (health.state === "running" && !this.#jobs.isPending && this.#mainLives()) return health;
-      let before = "";
-      for (;; health = await status(limit)) {
-        const { state, pending } = await this.observe(unit, limit, health.state === "running");
-        const run = `${state.ActiveState} ${state.InvocationID}`;
-        if (pending !== null || health.state === "running" || run === before) {
-          return pending ?? health;
-        }
-        if (isDown(state)) return health;
-        before = run;
-      }
-    }, signal);
-  }
-
-  #mainLives(): boolean {
-    return this.#main === "none" || (this.#main !== "exited" && isRunning(this.#main));
+    return this.check((limit) => this.health.ofScript(unit, status, limit), signal);
   }
 
   async #answers(signal: AbortSignal): Promise<boolean> {

@@ -24,11 +24,18 @@ export interface UnitState {
   readonly SubState: string;
   /** Changes whenever a start has succeeded. */
   readonly ActiveEnterTimestampMonotonic: string;
+  readonly ActiveExitTimestampMonotonic: string;
+  /** Also changes with a reload. */
+  readonly StateChangeTimestampMonotonic: string;
   readonly UnitFileState: string;
   readonly Result: string;
   /** Also "no" if no start has been attempted, in which case the timestamp is 0. */
   readonly AssertResult: string;
   readonly AssertTimestampMonotonic: string;
+  /** Like those of the assertions. */
+  readonly ConditionResult: string;
+  readonly ConditionTimestampMonotonic: string;
+  readonly ExecMainExitTimestampMonotonic: string;
   readonly ExecMainCode: string;
   readonly ExecMainStatus: string;
   readonly MainPID: string;
@@ -36,6 +43,7 @@ export interface UnitState {
   /** The last start command, as `{ path=/bin/true ; argv[]=… }`. */
   readonly ExecStart: string;
   readonly RemainAfterExit: string;
+  readonly Restart: string;
   readonly InvocationID: string;
   /** The number of automatic restarts since the unit was started. */
   readonly NRestarts: string;
@@ -71,16 +79,22 @@ const NOTHING: UnitState = {
   ActiveState: "",
   SubState: "",
   ActiveEnterTimestampMonotonic: "0",
+  ActiveExitTimestampMonotonic: "0",
+  StateChangeTimestampMonotonic: "0",
   UnitFileState: "",
   Result: "",
   AssertResult: "",
   AssertTimestampMonotonic: "0",
+  ConditionResult: "",
+  ConditionTimestampMonotonic: "0",
+  ExecMainExitTimestampMonotonic: "0",
   ExecMainCode: "",
   ExecMainStatus: "",
   MainPID: "0",
   Type: "",
   ExecStart: "",
   RemainAfterExit: "",
+  Restart: "",
   InvocationID: "",
   NRestarts: "0",
   Job: "",
@@ -137,18 +151,39 @@ export async function systemctl(
 
 /** Returns the state of a unit. A unit that does not exist has the LoadState `not-found`. */
 export async function showUnit(unit: string, signal: AbortSignal): Promise<UnitState> {
-  const found: Record<string, string> = {};
+  return (await showUnits([unit], signal))[0]!;
+}
+
+/** Returns the states of several services and targets in their order, with one command. */
+export async function showUnits(
+  units: readonly string[],
+  signal: AbortSignal,
+): Promise<UnitState[]> {
+  if (units.length === 0) return [];
+  // The output has no empty lines, so a unit begins where a property is repeated. The properties of
+  // a target are among those of a service.
+  const isTarget = (unit: string) => Number(unit.endsWith(".target"));
+  const sorted = units.toSorted((a, b) => isTarget(a) - isTarget(b));
+  const found: Record<string, string>[] = [{}];
   const names = Object.keys(NOTHING).join(",");
   const { code, text } = await systemctl(
-    ["show", `--property=${names}`, "--", unit],
+    ["show", `--property=${names}`, "--", ...sorted],
     signal,
     (line) => {
-      const equals = line.indexOf("=");
-      if (equals > 0) found[line.slice(0, equals)] = line.slice(equals + 1);
+      const [, key, value] = /^(\w+)=(.*)/s.exec(line) ?? [];
+      if (key === undefined) return;
+      const isNext = key !== "ExecStart" && key in found.at(-1)! && found.length < units.length;
+      if (isNext) found.push({});
+      found.at(-1)![key] = value!;
     },
   );
   if (code !== 0) throw new Error(text);
-  return { ...NOTHING, ...found };
+  return units.map((unit) => ({ ...NOTHING, ...found[sorted.indexOf(unit)] }));
+}
+
+/** Whether systemd considers a unit to be running. */
+export function isUp({ ActiveState }: UnitState): boolean {
+  return ["active", "reloading", "refreshing"].includes(ActiveState);
 }
 
 /** Whether systemd has finished stopping a unit. */

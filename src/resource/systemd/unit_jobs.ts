@@ -37,12 +37,20 @@ export class UnitJobs {
   /**
    * Returns null if the state of the unit is final. A restart is one job from the stop to the end of
    * the start, also if it was propagated from another unit. `isUpgrading` means that the unit has
-   * stopped cleanly, and that a package manager is running.
+   * stopped cleanly, and that a package manager is running. For a unit that `restartsItself`, the
+   * end of a run counts as a job too.
    */
-  observe(state: Observed, isUpgrading: boolean, now: number, limits: Limits): PendingJob | null {
+  observe(
+    state: Observed,
+    isUpgrading: boolean,
+    now: number,
+    limits: Limits,
+    restartsItself = false,
+  ): PendingJob | null {
     const { ActiveState, Job, ActiveEnterTimestampMonotonic: activation } = state;
     const serves = RELOADING.includes(ActiveState);
-    const isPending = serves || isUpgrading || ActiveState !== "active" && Number(Job) > 0;
+    const isPending = serves || isUpgrading || ActiveState !== "active" && Number(Job) > 0 ||
+      restartsItself && ActiveState === "deactivating";
     const reload = serves ? Job : "";
     // Successive restarts each get the full time. Successive starts that fail do not.
     if (ActiveState === "active" || activation !== this.#activation || reload !== this.#reload) {
@@ -58,10 +66,6 @@ export class UnitJobs {
       : ["systemd is restarting or stopping it", "its job in systemd has not finished"];
     const overdue = `${delay} within ${limit / 1000} s (${name})`;
     return { serves, activity, overdue: isOverdue ? overdue : null };
-  }
-
-  reset(): void {
-    this.#since.clear();
   }
 }
 
