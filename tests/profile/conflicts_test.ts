@@ -1,45 +1,65 @@
 /** Tests which sockets conflict with those of a service. */
 import assert from "node:assert/strict";
 import {
-  forClients,
-  overlap,
+  obstructs,
+  overlaps,
   portable,
-  shareClients,
+  takesClients,
 } from "../../src/resource/profile/conflicts.ts";
 
-const VIRTUAL = ["192.0.2.50", "192.0.2.51"];
+const virtual = ["192.0.2.50", "192.0.2.51"];
+const present = () => ["192.0.2.1/25", "192.0.2.2/25", "192.168.122.1/24"];
+
+/** A name server listens for both protocols. */
 const parse = (text) =>
-  text.split(" ").map((each) => {
-    const [address, port] = each.split(":");
-    const listener = { protocol: port ? "tcp" : "unix", address, port: Number(port ?? 0) };
-    return portable(listener, VIRTUAL);
+  text.split(" ").flatMap((each) => {
+    const [address, port = 0] = each.split(":");
+    return (port === "53" ? ["tcp", "udp"] : [port ? "tcp" : "unix"])
+      .map((protocol) => ({ protocol, address, port: Number(port) }));
   });
+const recorded = (text) => [...portable(parse(text).entries(), { virtual, present }).values()];
 
 // Breaks when a local resolver or web server is stopped, or a real copy is overlooked.
 for (
   const [service, other, expected] of [
-    ["*:80", "*:80", "shares clients"],
-    ["*:80", "127.0.0.1:80", "overlaps"],
+    ["*:80", "*:80", "overlaps, obstructs, takes clients"],
+    ["*:80", "127.0.0.1:80", "overlaps, obstructs"],
     ["*:80", "*:8080", "none"],
-    ["192.0.2.50:80", "*:80", "overlaps"],
+    ["192.0.2.50:80", "*:80", "overlaps, obstructs"],
     ["192.0.2.50:80", "192.0.2.2:80", "none"],
+    ["192.0.2.50:53", "*:53", "overlaps"],
+    ["*:53", "192.0.2.50:53", "overlaps, takes clients"],
     ["192.0.2.50:53", "192.0.2.51:53", "none"],
-    ["192.0.2.50:53", "192.0.2.50:53", "shares clients"],
-    ["192.0.2.1:53 192.0.2.50:53", "192.0.2.2:53", "overlaps"],
+    ["192.0.2.50:53", "192.0.2.50:53", "overlaps, obstructs, takes clients"],
+    ["192.0.2.1:53 192.0.2.50:53", "192.0.2.2:53", "overlaps, obstructs"],
+    ["192.0.2.1:53 192.0.2.50:53", "192.168.122.1:53", "none"],
     ["192.0.2.1:53 192.0.2.50:53", "192.0.2.51:53", "none"],
-    ["127.0.0.1:53 192.0.2.50:53", "127.0.0.1:53", "overlaps"],
+    ["127.0.0.1:53 192.0.2.50:53", "127.0.0.1:53", "overlaps, takes clients"],
     ["192.0.2.50:53 127.0.0.1:953 /run/control", "127.0.0.1:53 127.0.0.1:953 /run/control", "none"],
-    ["127.0.0.1:9000", "127.0.0.1:9000", "overlaps"],
-    ["/run/php.sock", "/run/php.sock", "shares clients"],
+    ["127.0.0.1:9000", "127.0.0.1:9000", "overlaps, obstructs, takes clients"],
+    ["/run/php.sock", "/run/php.sock", "overlaps, obstructs, takes clients"],
     ["/run/php.sock", "/run/other.sock", "none"],
   ]
 ) {
   Deno.test(`the conflict of a service on ${service} with ${other}: ${expected}`, () => {
-    const any = (test) =>
-      forClients(parse(service)).some((one) => parse(other).some((each) => test(one, each)));
+    const results = Object.entries({
+      overlaps: recorded(other).some((each) => overlaps(recorded(service), each)),
+      obstructs: recorded(other).some((each) => obstructs(recorded(service), each)),
+      "takes clients": parse(other).some((each) => takesClients(parse(service), each, virtual)),
+    });
     assert.equal(
-      any(shareClients) ? "shares clients" : any(overlap) ? "overlaps" : "none",
+      results.flatMap(([name, holds]) => holds ? name : []).join(", ") || "none",
       expected,
     );
   });
 }
+
+Deno.test("a node's own address is recorded as its subnet, and a link-local one is not", () => {
+  const listeners = ["2001:db8:0:1f::5", "fe80::1", "192.0.2.130"]
+    .map((address) => ({ protocol: "tcp", address, port: 53 }));
+  const present = () => ["2001:db8:0:1f::5/60", "fe80::1/64", "192.0.2.130/25"];
+  assert.deepEqual(
+    [...portable(listeners.entries(), { virtual, present }).values()].map((it) => it.address),
+    ["2001:db8:0:10::/60", "192.0.2.128/25"],
+  );
+});

@@ -36,22 +36,34 @@ const profile = { services: [service] };
 const copies = new PortCopies(() => ({ profile: () => profile, instance: "test" }));
 const resources = [{ id: "lsb:app" }];
 
-// Breaks when an instance that an administrator has set up, or another program, is stopped.
+// Breaks when an instance of a supervisor or a hypervisor, or another program, is stopped.
 const spared = [
-  await start("kept", server("kept")),
-  await start("wrapped", `/bin/sh -c '${server("wrapped", "127.0.0.1")}; true'`),
-  await start("other", `/bin/sh -c 'setsid ${server("other", "0.0.0.0", "other")}; true'`),
+  await start("kept", `/bin/sh -c 'setsid ${server("kept", "127.0.0.1")}; true'`),
+  await start("atd", server("atd", "0.0.0.0", "other")),
 ];
 const [reported, ...more] = await copies.describe(resources, false);
-assert.match(reported, /^a copy of lsb:app on tcp \*:\d+ as .*, which belongs to kept.service\./);
+assert.match(
+  reported,
+  /^a copy of lsb:app on tcp 127.0.0.1:\d+ as .*, which belongs to kept.service/,
+);
 assert.deepEqual(more, []);
 
-// Like sshd and cron, this unit only lends its cgroup to the command.
-const copy = await start("login", `/bin/sh -c 'setsid ${server("login")}; sleep 1000'`);
-// Breaks when the only server on the active node is killed because it bears no mark.
+// Breaks when the only server on a port is killed on the active node, because it bears no mark.
+const copy = await start("crond", server("crond"));
+const env = { BASCULE_RESOURCE: "lsb:app", BASCULE_INSTANCE: "test" };
+const part = async (name: string, address: string) => {
+  const args = ["-S", "/run/server.py", name, address];
+  new Deno.Command("python3", { args, env, stdout: "null", stderr: "null" }).spawn().unref();
+  return await numberIn(`/run/${name}.pid`);
+};
+spared.push(await part("one-address", "127.0.0.2"));
 assert.deepEqual(await copies.stop(resources, "beside"), { stopped: [], survivors: [] });
-const { stopped, survivors } = await copies.stop(resources, "orderly");
+
+spared.push(await part("all-addresses", "0.0.0.0"));
+const { stopped, survivors } = await copies.stop(resources, "beside");
 assert.deepEqual([stopped.length, survivors], [1, []]);
 assert.match(stopped[0], new RegExp(`as pid ${copy} \\(python3\\)$`));
-const session = await numberIn("/run/login-session.pid");
-assert.deepEqual([copy, session, ...spared].map(lives), [false, false, true, true, true]);
+const session = await numberIn("/run/crond-session.pid");
+assert.deepEqual([copy, session].map(lives), [false, false]);
+assert.deepEqual(await copies.stop(resources, "orderly"), { stopped: [], survivors: [] });
+assert.ok(spared.every(lives));

@@ -5,8 +5,7 @@ import type { Config, ResourceConfig } from "../../config/types.ts";
 import { listeningSockets } from "../../os/net/listeners.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import { withTimeout } from "../../os/process/timers.ts";
-import { portable } from "../../resource/profile/conflicts.ts";
-import { isObservable, observeService } from "../../resource/profile/observation.ts";
+import { isObservable, madePortable, observeService } from "../../resource/profile/observation.ts";
 import { ownersIn } from "../../resource/profile/owners.ts";
 import type { Accounts, Listener } from "../../resource/profile/profile_types.ts";
 import { Recollection } from "../../resource/profile/recollection.ts";
@@ -49,7 +48,7 @@ export class ProfileWatch {
   #timer: ReturnType<typeof setTimeout> | undefined;
   #work = Promise.resolve();
 
-  /** @param changed is called when this node has recorded a different profile */
+  /** @param changed is called after the start of a group, and when its profile has changed */
   constructor(config: Config, node: string, changed: (group: string) => void) {
     this.#node = node;
     this.#changed = changed;
@@ -98,10 +97,8 @@ export class ProfileWatch {
       began - since < PAUSE.usual || began - observedAt > PAUSE.usual / 2
     );
     try {
-      const listening = new Map(
-        [...due.length > 0 ? await listeningSockets() : []]
-          .map(([inode, each]) => [inode, portable(each, this.virtualAddresses)]),
-      );
+      const sockets = due.length > 0 ? await listeningSockets() : [];
+      const listening = madePortable(sockets, this.virtualAddresses);
       await Promise.all(due.map(([group, running]) => this.#observe(group, running, listening)));
     } catch (error) {
       logText("warning", `${this.#node} cannot observe its services: ${errorMessage(error)}`);
@@ -123,12 +120,13 @@ export class ProfileWatch {
       ),
     );
     if (steady.signal.aborted) return;
-    const now = running.observedAt = runningMs();
+    const [isFirst, now] = [running.observedAt < running.since, runningMs()];
+    running.observedAt = now;
     if (!this.#recollections.has(group)) this.#recollections.set(group, new Recollection());
     const seen = { services, owners: running.owners };
     const content = this.#recollections.get(group)!.combine(this.store.of(group), seen, now);
     running.owners = undefined;
-    if (this.store.record(group, this.#node, content)) this.#changed(group);
+    if (this.store.record(group, this.#node, content) || isFirst) this.#changed(group);
     if (now >= running.ownersDue) void this.#searchOwners(running);
   }
 

@@ -66,7 +66,6 @@ export interface ProcessStat {
   readonly state: string;
   readonly parent: number;
   readonly group: number;
-  readonly session: number;
   readonly startTime: string;
   readonly exitStatus: number;
   readonly threads: number;
@@ -79,12 +78,11 @@ export function statOf(pid: number): ProcessStat | undefined {
   if (text === undefined) return undefined;
   // The name in parentheses may itself contain spaces and parentheses.
   const fields = text.slice(text.lastIndexOf(")") + 2).split(" ");
-  const [state = "", parent, group, session] = fields;
+  const [state = "", parent, group] = fields;
   return {
     state,
     parent: Number(parent),
     group: Number(group),
-    session: Number(session),
     startTime: fields[19]!,
     exitStatus: Number(fields[49]),
     threads: Number(fields[17]),

@@ -47,7 +47,9 @@ export function observedOf(
   const all = [...instances, ...partners];
   // The ids in a container belong to its image. Their names on the host are a coincidence.
   const hasContainer = all.flatMap(servicesOf).some(isContained) ||
-    all.some(({ resources }) => resources.some(({ kind }) => kind === "compose"));
+    all.some(({ resources }) =>
+      resources.some(({ kind }) => kind === "compose" || kind === "container")
+    );
   const ownersOf = (groups: readonly GroupConfig[]) =>
     hasContainer ? [] : groups.flatMap(({ name }) => profileOf(name)?.owners ?? []);
   const services = instances.flatMap(servicesOf).filter((each) => !isContained(each));

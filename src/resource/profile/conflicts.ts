@@ -1,16 +1,37 @@
 /** Decides whether a socket conflicts with the listeners of a service. It performs no I/O. */
+import { formatIp, ipBytes } from "../../base/ip.ts";
 import type { Listener } from "./profile_types.ts";
 
-/** Stands for any address of the node itself, which differs between the nodes. */
-export const OWN_ADDRESS = "node";
 const ANY_ADDRESS = "*";
 
-/** Replaces an address of this node, so that the listener can be compared on another node. */
-export function portable(listener: Listener, virtualAddresses: readonly string[]): Listener {
-  const { protocol, address } = listener;
-  const isShared = protocol === "unix" || address === ANY_ADDRESS || isLoopback(address) ||
-    virtualAddresses.includes(address);
-  return isShared ? listener : { ...listener, address: OWN_ADDRESS };
+/** The addresses of a node. */
+export interface Addresses {
+  /** The virtual IP addresses of all groups. */
+  readonly virtual: readonly string[];
+  /** Returns all addresses of the node's interfaces, each as ADDRESS/PREFIX. */
+  present(): readonly string[];
+}
+
+/**
+ * Replaces each of the node's own addresses with its subnet, in which another node has the corresponding
+ * address. Link-local addresses are left out, because all interfaces share their subnet.
+ */
+export function portable(
+  listening: Iterable<readonly [number, Listener]>,
+  addresses: Addresses,
+): Map<number, Listener> {
+  const found = new Map<number, Listener>();
+  let present: readonly string[] | undefined;
+  for (const [inode, listener] of listening) {
+    const { address } = listener;
+    if (isLocal(listener) || address === ANY_ADDRESS || addresses.virtual.includes(address)) {
+      found.set(inode, listener);
+    } else if (!address.startsWith("fe80:")) {
+      const own = (present ??= addresses.present()).find((it) => it.startsWith(`${address}/`));
+      found.set(inode, own ? { ...listener, address: subnetOf(own) } : listener);
+    }
+  }
+  return found;
 }
 
 /**
@@ -19,24 +40,46 @@ export function portable(listener: Listener, virtualAddresses: readonly string[]
  * port 953, and both work whichever gets it.
  */
 export function forClients(listeners: readonly Listener[]): readonly Listener[] {
-  const open = listeners.filter(({ protocol, address }) =>
-    protocol !== "unix" && !isLoopback(address)
-  );
+  const open = listeners.filter((each) => !isLocal(each));
   return open.length === 0
     ? listeners
     : listeners.filter((each) => open.some((other) => hasSamePort(each, other)));
 }
 
-/** Whether one of two listeners prevents the other from binding, or takes some of its clients. */
-export function overlap(one: Listener, other: Listener): boolean {
-  return hasSamePort(one, other) &&
-    (one.address === other.address || [one.address, other.address].includes(ANY_ADDRESS));
+/** Whether a socket may keep a service from binding, or may take some of its clients. */
+export function overlaps(service: readonly Listener[], other: Listener): boolean {
+  return forClients(service).some((each) =>
+    hasSamePort(each, other) &&
+    (each.address === other.address || [each.address, other.address].includes(ANY_ADDRESS))
+  );
 }
 
-/** Whether both listeners certainly receive the same clients from other machines. */
-export function shareClients(one: Listener, other: Listener): boolean {
-  return hasSamePort(one, other) && one.address === other.address &&
-    one.address !== OWN_ADDRESS && !isLoopback(one.address);
+/**
+ * Whether a socket certainly does either. A TCP port cannot normally be bound twice. Name servers do
+ * share their port, and each query goes to the most specific address.
+ */
+export function obstructs(service: readonly Listener[], other: Listener): boolean {
+  const isShared = service.some(({ protocol, port }) => protocol === "udp" && port === other.port);
+  if (!isShared) return overlaps(service, other);
+  return !isLocal(other) && takesClients(service, other, []);
+}
+
+/** Whether a socket receives the clients of a service that is listening beside it. */
+export function takesClients(
+  service: readonly Listener[],
+  other: Listener,
+  virtual: readonly string[],
+): boolean {
+  return forClients(service).some((each) =>
+    hasSamePort(each, other) &&
+    (each.address === other.address ||
+      each.address === ANY_ADDRESS && virtual.includes(other.address))
+  );
+}
+
+/** Whether only programs on the same machine can reach a socket. */
+export function isLocal({ protocol, address }: Listener): boolean {
+  return protocol === "unix" || address.startsWith("127.") || address === "::1";
 }
 
 /** Formats a listener as in `tcp *:25`. */
@@ -49,6 +92,8 @@ function hasSamePort(one: Listener, other: Listener): boolean {
   return one.protocol === other.protocol && one.port === other.port;
 }
 
-function isLoopback(address: string): boolean {
-  return address.startsWith("127.") || address === "::1";
+function subnetOf(own: string): string {
+  const [address, prefix] = own.split("/") as [string, string];
+  const kept = (at: number) => Math.min(Math.max(Number(prefix) - 8 * at, 0), 8);
+  return `${formatIp(ipBytes(address).map((byte, at) => byte & 0xff00 >> kept(at)))}/${prefix}`;
 }

@@ -8,6 +8,7 @@ import { parentOf, type ProcessIdentity } from "../../os/process/process.ts";
 import { inSlices } from "../../os/process/turns.ts";
 import { hasDropIn } from "../process/unit_mark.ts";
 import { namesOf } from "./account_names.ts";
+import { portable } from "./conflicts.ts";
 import type { Listener, Program, ServiceProfile } from "./profile_types.ts";
 import { executableOf, programOf } from "./programs.ts";
 
@@ -29,6 +30,15 @@ interface Seen {
 /** Whether a resource runs programs of the node itself, and so can have a profile. */
 export function isObservable(resource: ResourceConfig): boolean {
   return runsPrograms(resource) && !ISOLATED.includes(resource.kind);
+}
+
+/** Prepares sockets of this node for a comparison with a profile. See {@linkcode portable}. */
+export function madePortable(
+  listening: Iterable<readonly [number, Listener]>,
+  virtual: readonly string[],
+): Map<number, Listener> {
+  const present = () => Deno.networkInterfaces().map(({ cidr }) => cidr);
+  return portable(listening, { virtual, present });
 }
 
 /**

@@ -6,7 +6,7 @@
 /** A socket on which a service waits for clients. */
 export interface Listener {
   readonly protocol: "tcp" | "udp" | "unix";
-  /** An IP address, `*` for all addresses, `node` for the node's own address, or a socket's path. */
+  /** An IP address, `*` for all addresses, the subnet of the node's own address, or a socket's path. */
   readonly address: string;
   /** 0 for a Unix socket. */
   readonly port: number;

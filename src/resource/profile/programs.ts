@@ -23,10 +23,11 @@ export async function programOf(pid: number): Promise<Program | null> {
   const words = (await readFromProcess(pid, "cmdline")).split("\0");
   // A daemon that has changed its title has only one word.
   const script = words.slice(1).find((word) => /^[^-]/.test(word)) ?? words[0]!;
-  const isInline = /^-\w*[ce]$/.test(words[words.indexOf(script) - 1] ?? "");
-  // The text of an inline script may contain a password.
+  const isInline = /^-\w*[ce]$/.test(words[words.indexOf(script) - 1] ?? "") ||
+    !/^[\w./:@+-]+$/.test(script);
+  // An inline script or a title may contain a password.
   const digest = () => createHash("sha256").update(script).digest("hex").slice(0, 12);
-  return { path, script: isInline ? `(inline script ${digest()})` : script };
+  return { path, script: isInline ? `(text ${digest()})` : script };
 }
 
 /** Equal for two copies of a program, even if one was given its script by a relative path. */

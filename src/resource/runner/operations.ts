@@ -11,7 +11,7 @@ import { interruptRehearsal } from "../process/rehearsed.ts";
 
 interface Ports
   extends
-    Omit<WatchPorts, "note" | "node" | "runtimeDir">,
+    Omit<WatchPorts, "note" | "node" | "runtimeDir" | "providers">,
     HealthPorts,
     Pick<Performer, "prerequisites" | "evidence"> {
   context(): ResourceContext & ProfileContext;
@@ -31,6 +31,7 @@ export class Operations {
   constructor(ports: Ports) {
     const place = {
       node: () => ports.context().node,
+      providers: () => ports.context().providers?.() ?? [],
       runtimeDir: () => ports.context().runtimeDir,
     };
     const copies = new PortCopies(() => ({ ...ports.context(), guard: undefined }));

@@ -5,20 +5,31 @@
  */
 import type { ResourceConfig } from "../../config/types.ts";
 import { listeningSockets } from "../../os/net/listeners.ts";
+import { cgroupNameOf } from "../../os/process/cgroup.ts";
 import { socketInodesOf } from "../../os/process/open_sockets.ts";
 import { allPids, isRunning, killProcess, parentOf } from "../../os/process/process.ts";
-import { withTimeout } from "../../os/process/timers.ts";
+import { waitAtMost, withTimeout } from "../../os/process/timers.ts";
 import { inSlices } from "../../os/process/turns.ts";
 import { type FileUser, nameUsers, othersAmong } from "../mount/file_users.ts";
 import { survivorsOf } from "../process/marked.ts";
-import { forClients, listenerText, overlap, portable, shareClients } from "../profile/conflicts.ts";
+import { isClusterCgroup } from "../process/unit_mark.ts";
+import {
+  forClients,
+  isLocal,
+  listenerText,
+  obstructs,
+  overlaps,
+  takesClients,
+} from "../profile/conflicts.ts";
+import { madePortable } from "../profile/observation.ts";
 import type { Listener, Profile, ServiceProfile } from "../profile/profile_types.ts";
 import { executableOf, programKey, programOf } from "../profile/programs.ts";
 import { processesOf, type Starter } from "../resource_processes.ts";
-import { starterOf } from "./starters.ts";
+import { isMarked, keeperOf } from "./starters.ts";
 
 /** Milliseconds for a copy to exit after each signal. The group may be down meanwhile. */
 const EXIT_TIMEOUT_MS = 5_000;
+const SEARCH_TIMEOUT_MS = 10_000;
 /** SIGKILL is repeated for the processes that a dying server has started in the meantime. */
 const SIGNALS = ["SIGTERM", "SIGKILL", "SIGKILL"] as const;
 
@@ -47,6 +58,8 @@ export class PortCopies {
   readonly #context: () => CopyContext;
   /** The conflicting sockets that belong to no copy. They are examined only once for each profile. */
   #harmless = { profile: undefined as Profile | undefined, inodes: new Set<number>() };
+  /** A search that has timed out. Each one occupies a thread, so no further one is started. */
+  #overdue: Promise<unknown> | null = null;
 
   constructor(context: () => CopyContext) {
     this.#context = context;
@@ -98,10 +111,20 @@ export class PortCopies {
     ) ?? [];
   }
 
+  /** The command line of a process cannot be read while that process waits for a hung file system. */
   async #find(resources: readonly ResourceConfig[], isActive: boolean): Promise<Copy[]> {
+    if (!this.concerns(resources)) return [];
+    if (this.#overdue !== null) throw new Error("an earlier search is still waiting for a process");
+    const searching = this.#search(resources, isActive);
+    const copies = await waitAtMost(SEARCH_TIMEOUT_MS, searching);
+    if (copies !== undefined) return copies;
+    this.#overdue = searching.catch(() => {}).then(() => this.#overdue = null);
+    throw new Error("the search has timed out");
+  }
+
+  async #search(resources: readonly ResourceConfig[], isActive: boolean): Promise<Copy[]> {
     const { profile, virtualAddresses } = this.#context();
     const services = this.#servicesOf(resources);
-    if (services.length === 0) return [];
     if (this.#harmless.profile !== profile?.()) {
       this.#harmless = { profile: profile?.(), inodes: new Set() };
     }
@@ -109,62 +132,71 @@ export class PortCopies {
     const wanted = services.flatMap(({ listeners }) => forClients(listeners));
     const all = await listeningSockets(new Set(wanted.map(({ protocol }) => protocol)));
     if (harmless.size > 2 * all.size) harmless.clear();
-    const addresses = virtualAddresses?.() ?? [];
-    const suspect = [...all].filter(([inode]) => !harmless.has(inode))
-      .map(([inode, each]) => [inode, portable(each, addresses)] as const)
-      .filter(([, each]) => wanted.some((it) => overlap(it, each)));
-    const copies = suspect.length === 0 ? [] : await copiesAmong(services, suspect, all);
+    const unknown = [...all].filter(([inode]) => !harmless.has(inode));
+    const suspect = [...madePortable(unknown, virtualAddresses?.() ?? [])]
+      .filter(([, each]) => services.some(({ listeners }) => overlaps(listeners, each)));
+    const found = suspect.length === 0 ? [] : await suspectsAmong(services, suspect);
     // A search for only some resources proves nothing about the others.
-    for (const [inode] of services.length === profile?.()?.services.length ? suspect : []) {
-      if (!copies.some(({ sockets }) => sockets.has(inode))) harmless.add(inode);
+    for (const [inode] of services.length === profile?.()?.services.length ? unknown : []) {
+      if (!found.some(({ sockets }) => sockets.has(inode))) harmless.add(inode);
     }
-    return isActive ? await this.#besideService(copies, all) : copies;
+    const copies: Copy[] = [];
+    for (const each of found) {
+      const inodes = isActive ? await this.#besideService(each, all) : inTheWay(each);
+      const sockets = new Map(inodes.map((inode) => [inode, all.get(inode)!]));
+      if (sockets.size > 0 && isRunning(each.process)) copies.push({ ...each, sockets });
+    }
+    return copies;
   }
 
   /**
-   * The real service must never be taken for a copy, although some of its processes may bear no mark.
-   * A process therefore counts only if the service visibly listens on other sockets.
+   * Returns the sockets of a suspect that take clients from the running service. A part of that service
+   * may bear no mark, so the service must visibly have another socket for the same clients.
    */
-  async #besideService(copies: Copy[], listening: ReadonlyMap<number, Listener>): Promise<Copy[]> {
-    const { instance, guard } = this.#context();
-    const found: Copy[] = [];
-    for (const [{ id }, suspects] of Map.groupBy(copies, ({ service }) => service)) {
-      const processes = instance === undefined ? [] : await processesOf(id, { instance, guard });
-      const own = await socketInodesOf(processes);
-      if (own.isDisjointFrom(listening)) continue;
-      found.push(...suspects.filter(({ sockets }) => own.isDisjointFrom(sockets)));
-    }
-    return found;
+  async #besideService(suspect: Copy, actual: ReadonlyMap<number, Listener>): Promise<number[]> {
+    const { instance, guard, virtualAddresses } = this.#context();
+    if (instance === undefined) return [];
+    const inodes = await socketInodesOf(await processesOf(suspect.service.id, { instance, guard }));
+    const own = [...inodes].flatMap((inode) => actual.get(inode) ?? []);
+    if (!inodes.isDisjointFrom(suspect.sockets)) return [];
+    return [...suspect.sockets.keys()].filter((inode) =>
+      takesClients(own, actual.get(inode)!, virtualAddresses?.() ?? []) &&
+      (suspect.keeper === null || !isLocal(actual.get(inode)!))
+    );
   }
 }
 
-async function copiesAmong(
+/** Returns the sockets of a suspect that are in the way of a service that is not running. */
+function inTheWay({ service, sockets, keeper }: Copy): number[] {
+  return [...sockets].filter(([, each]) => keeper === null || obstructs(service.listeners, each))
+    .map(([inode]) => inode);
+}
+
+/** The foreign processes that run a program of a service, and have one of these sockets. */
+async function suspectsAmong(
   services: readonly ServiceProfile[],
-  suspect: readonly (readonly [number, Listener])[],
-  actual: ReadonlyMap<number, Listener>,
+  listening: readonly (readonly [number, Listener])[],
 ): Promise<Copy[]> {
   const executables = new Set(services.flatMap(({ programs }) => programs.map((it) => it.path)));
   const pids: number[] = [];
-  await inSlices(allPids(), (pid) => executables.has(executableOf(pid)!) && pids.push(pid));
-  const copies: Copy[] = [];
+  await inSlices(allPids(), (pid) => {
+    if (!executables.has(executableOf(pid)!)) return;
+    // The real service may have very many open files.
+    if (!isClusterCgroup(cgroupNameOf(pid).split("/"))) pids.push(pid);
+  });
+  const found: Copy[] = [];
   for (const process of othersAmong(pids)) {
-    const starter = await starterOf(process.pid);
-    if (starter === "cluster") continue;
     const open = await socketInodesOf([process]);
-    const held = suspect.filter(([inode]) => open.has(inode));
-    for (const service of held.length === 0 ? [] : services) {
-      const conflictsBy = (test: typeof overlap) =>
-        held.filter(([, each]) => forClients(service.listeners).some((it) => test(it, each)));
-      if (conflictsBy(overlap).length === 0 || !await runsProgramOf(service, process.pid)) continue;
-      const keeper = await starter.keeper();
-      const conflicts = conflictsBy(keeper === null ? overlap : shareClients);
-      const sockets = new Map(conflicts.map(([inode]) => [inode, actual.get(inode)!]));
-      if (sockets.size > 0 && isRunning(process)) {
-        copies.push({ service, process, sockets, keeper });
-      }
+    for (const service of services) {
+      const sockets = new Map(
+        listening.filter(([inode, each]) => open.has(inode) && overlaps(service.listeners, each)),
+      );
+      if (sockets.size === 0 || !await runsProgramOf(service, process.pid)) continue;
+      if (await isMarked(process.pid)) break;
+      found.push({ service, process, sockets, keeper: await keeperOf(process.pid) });
     }
   }
-  return copies;
+  return found;
 }
 
 async function runsProgramOf({ programs }: ServiceProfile, pid: number): Promise<boolean> {

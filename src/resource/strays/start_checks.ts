@@ -32,6 +32,8 @@ export interface StartPorts {
   /** Whether the group has lost its lease. */
   isSuspended(): boolean;
   node(): string;
+  /** See `ResourceContext.providers`. */
+  providers(): readonly Member["config"][];
   /** Logs a warning about the resource at this index. */
   note(rule: Rule, text: string, index: number): void;
   /** The resource at this index has failed. */
@@ -139,7 +141,8 @@ export class StartChecks {
   /** Stops the copies that their resources do not report, but that listen on their ports. */
   async #stopCopies(suspects: Member[], all: readonly Member[], next: number, signal: AbortSignal) {
     const { note, node } = this.#ports;
-    const hasStorage = all.slice(0, next).some(({ config }) => providesStorage(config));
+    const earlier = [...this.#ports.providers(), ...all.slice(0, next).map((it) => it.config)];
+    const hasStorage = earlier.some(providesStorage);
     const { stopped = [], survivors = [] } = await this.#copies
       .stop(suspects.map(({ config }) => config), hasStorage ? "forced" : "orderly", signal)
       // A search that fails must not keep the group down.

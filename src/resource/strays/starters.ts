@@ -1,41 +1,37 @@
 /** Finds out who has started a process: the cluster, a unit or container of its own, or a person. */
 import { cgroupNameOf } from "../../os/process/cgroup.ts";
-import { parentOf, readFromProcess, statOf } from "../../os/process/process.ts";
-import { withTimeout } from "../../os/process/timers.ts";
-import { isClusterCgroup } from "../process/unit_mark.ts";
-import { executableOf } from "../profile/programs.ts";
-import { hasSystemd, showUnit } from "../systemd/systemctl.ts";
+import { parentOf, readFromProcess } from "../../os/process/process.ts";
 
-const QUERY_TIMEOUT_MS = 5_000;
+/** The cgroup of a systemd unit or an OpenRC service. */
+const UNIT = /\.(service|scope)$|^openrc\./;
+/** These run the commands of people, which merely inherit their cgroups. */
+const LOGIN = new RegExp(
+  "^(openrc\\.)?(sshd?|dropbear|cron(d|ie)?|atd|(\\w+-)?a?getty|(rc-)?local|user|init)[.@]|" +
+    "^(session|(tmux|vte)-spawn|app)-.*\\.scope$",
+);
 
-/** A process that no agent on this machine has started. */
-export interface Foreign {
-  /**
-   * Names the unit or container that exists to run the process. Null means that the process has merely
-   * inherited the cgroup of a login or of cron. Rejects if systemd does not answer.
-   */
-  keeper(): Promise<string | null>;
-}
-
-export async function starterOf(pid: number): Promise<"cluster" | Foreign> {
-  const names = cgroupNameOf(pid).split("/");
-  if (isClusterCgroup(names)) return "cluster";
+/** Whether the process or an ancestor has the mark of any agent on this machine. */
+export async function isMarked(pid: number): Promise<boolean> {
   // A daemon may have overwritten its environment with its title.
   for (let each = pid; each > 1; each = parentOf(each)) {
-    if (/(^|\0)BASCULE_RESOURCE=/.test(await readFromProcess(each, "environ"))) return "cluster";
+    if (/(^|\0)BASCULE_RESOURCE=/.test(await readFromProcess(each, "environ"))) return true;
   }
-  return { keeper: () => keeperOf(pid, names.findLast((it) => /\.(service|scope)$/.test(it))) };
+  return false;
 }
 
-async function keeperOf(pid: number, unit: string | undefined): Promise<string | null> {
+/**
+ * Names the unit or container that keeps a process running, or returns null if a person has started it.
+ * An unknown unit counts as a keeper, because it may be a supervisor or a hypervisor.
+ */
+export async function keeperOf(pid: number): Promise<string | null> {
   const [own, its] = await Promise.all(
     ["self", pid].map((whose) => Deno.readLink(`/proc/${whose}/ns/pid`).catch(() => "")),
   );
   if (own !== its) return "a container";
-  if (!hasSystemd() || !unit?.endsWith(".service") || unit === "rc-local.service") return null;
-  const main = Number((await withTimeout(QUERY_TIMEOUT_MS, (it) => showUnit(unit, it))).MainPID);
-  // sshd and cron give each command a new session. A wrapper or a supervisor does not.
-  const isKept = main === 0 || executableOf(main) === executableOf(pid) ||
-    statOf(main)?.session === statOf(pid)?.session;
-  return isKept ? unit : null;
+  const unit = unitOf(pid);
+  return unit === undefined || LOGIN.test(unit) || unit === unitOf("self") ? null : unit;
+}
+
+function unitOf(pid: number | "self"): string | undefined {
+  return cgroupNameOf(pid).split("/").findLast((name) => UNIT.test(name));
 }
