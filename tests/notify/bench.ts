@@ -10,7 +10,7 @@ export const DELAY = 1000;
 export const DEADTIME = 1000;
 export const INITDEAD = 4000;
 /** How long a delivery takes if it succeeds or is refused, and if it hangs. */
-const TAKES = { works: 2 * BEAT, refuses: BEAT, hangs: 10_000 } as const;
+const TAKES = { works: 2 * BEAT, refuses: BEAT, defers: BEAT, hangs: 10_000 } as const;
 
 export function problem(id: string, more: Partial<Problem> = {}): Problem {
   return {
@@ -36,7 +36,7 @@ export class Host {
   notifier: Notifier | null = null;
   incarnation = 0;
   disk = "";
-  sending: { delivery: Delivery; until: number; succeeds: boolean }[] = [];
+  sending: { delivery: Delivery; until: number; result: "sent" | "failed" | "deferred" }[] = [];
 
   constructor(public settings: Settings) {}
 }
@@ -112,10 +112,12 @@ export class Bench {
     const { now } = this;
     const notifier = host.notifier!;
     const version = notifier.ledger.version;
-    for (const { delivery, succeeds } of host.sending.filter(({ until }) => until <= now)) {
+    for (const { delivery, result } of host.sending.filter(({ until }) => until <= now)) {
       const { message, channel } = delivery;
-      if (succeeds) this.inbox.push({ ...message, channel, by: host.settings.node, arrived: now });
-      notifier.finished(delivery, succeeds, now);
+      if (result === "sent") {
+        this.inbox.push({ ...message, channel, by: host.settings.node, arrived: now });
+      }
+      notifier.finished(delivery, result, now);
     }
     host.sending = host.sending.filter(({ until }) => until > now);
     const { problems, quorum } = host;
@@ -127,7 +129,7 @@ export class Bench {
       host.sending.push({
         delivery,
         until: now + TAKES[behaviour],
-        succeeds: behaviour === "works",
+        result: behaviour === "works" ? "sent" : behaviour === "defers" ? "deferred" : "failed",
       });
     }
     if (notifier.ledger.version !== version) this.#store(host);

@@ -213,6 +213,19 @@ Deno.test("invalid data in a heartbeat or in the state file is ignored", () => {
   }
 });
 
+// Breaks when the failover of a mail server counts as a failure of the channel, or delays the message.
+Deno.test("a deferred message is no failure, and is sent soon after a node can send it", () => {
+  const bench = new Bench();
+  for (const node of NODES) bench.host(node).channels.mail = "defers";
+  bench.see(NODES, problem("down"));
+  bench.run(50_000);
+  assert.deepEqual(NODES.flatMap((node) => bench.host(node).notifier!.failedChannels), []);
+  assert.ok(bench.attempts < 200, `${bench.attempts} attempts`);
+  bench.host("b").channels.mail = "works";
+  bench.run(8_000);
+  assert.deepEqual(bench.inbox.filter((it) => it.channel === "mail").map(({ by }) => by), ["b"]);
+});
+
 Deno.test("a channel has failed only while no node can deliver on it", () => {
   const bench = new Bench();
   const failedWith = (...broken: string[]) => {

@@ -1,10 +1,11 @@
 /** A mail channel whose transport belongs to a group. */
 import assert from "node:assert/strict";
 import { mailNotes } from "../../src/admin/host_checks/mail_notes.ts";
+import { submitIfProcessed } from "../../src/agent/notify/sendmail.ts";
 import { sendTest } from "../../src/agent/notify/test_message.ts";
 import { parseConfig } from "../../src/config/parse.ts";
 import { SAMPLE } from "../config/sample.ts";
-import { eventually } from "../resource/fixtures.ts";
+import { eventually, never } from "../resource/fixtures.ts";
 import { Recipient } from "./recipient.ts";
 
 /** The programs of a mail transfer agent, whose `sendmail` stores the message in a file. */
@@ -91,6 +92,13 @@ Deno.test("mail is not left to a group's Exim unless its daemon runs", async () 
     await using _delivery = await exim.daemon("exim-once", "/", "-Mc", "1abc");
     assert.equal(await exim.submits(resource), false);
   }
+  // Breaks when the alert that the mail group is down waits for that group, although Exim could send it.
+  const origin = { node: "a", groups: exim.config(resource).groups, isOverdue: true };
+  const sendmail = `${files.directory}/sendmail`;
+  assert.equal(
+    await submitIfProcessed(sendmail, origin, never(), () => Promise.resolve(null)),
+    null,
+  );
   await using _daemon = await exim.daemon("exim-daemon", "/", "-bd", "-q30m");
   assert.equal(await exim.submits(resource), true);
 });

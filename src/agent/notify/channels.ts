@@ -10,7 +10,7 @@ import type { Message } from "../../status/notify/types.ts";
 import { postOf } from "../../status/notify/webhooks.ts";
 import { headline, paragraphs } from "../../status/notify/wording.ts";
 import { post } from "./http.ts";
-import { submitIfProcessed, type Unsent } from "./sendmail.ts";
+import { isOverdue, submitIfProcessed, type Unsent } from "./sendmail.ts";
 import { runningTimeout } from "../../os/process/running_time.ts";
 
 /** A configured channel, or the alert command. */
@@ -48,7 +48,8 @@ export async function deliver(
     case "mail": {
       const input = mailText(channel, cluster, message);
       const options = { command: sendmailCommand(channel), environment: {}, input };
-      return submitIfProcessed(channel.sendmail, sender, signal, () => run(options, signal))
+      const origin = { ...sender, isOverdue: isOverdue(message) };
+      return submitIfProcessed(channel.sendmail, origin, signal, () => run(options, signal))
         .catch((error) => ({ reason: errorMessage(error) }));
     }
     default: {

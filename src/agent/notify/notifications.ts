@@ -16,6 +16,7 @@ import { alertsPost } from "../../status/notify/webhooks.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { LazyFile } from "../../os/disk/lazy_file.ts";
 import { type Channel, channelsOf, deliver } from "./channels.ts";
+import { isOverdue } from "./sendmail.ts";
 import { post } from "./http.ts";
 import { RecentEvents } from "./recent_events.ts";
 import { runningTimeout } from "../../os/process/running_time.ts";
@@ -175,7 +176,8 @@ export class Notifications {
       signal: this.#closing.signal,
     });
     if (unsent === null && channel.kind === "command") this.#events.sentUpTo(now);
-    this.#notifier.finished(delivery, unsent === null, boottimeMs());
+    const failure = unsent?.isDeferred && !isOverdue(delivery.message) ? "deferred" : "failed";
+    this.#notifier.finished(delivery, unsent === null ? "sent" : failure, boottimeMs());
     if (unsent?.isDeferred) this.#logDeferral(channel, unsent.reason);
     else this.#log(channel, unsent?.reason ?? null);
     this.#step();

@@ -6,9 +6,11 @@ import type { GroupConfig } from "../../config/types.ts";
 import { withTimeout } from "../../os/process/timers.ts";
 import { groupOfTransport } from "../../resource/mail/group_transport.ts";
 import { type MailTransport, transportOf } from "../../resource/mail/transport.ts";
+import type { Message } from "../../status/notify/types.ts";
 
 /** The time limit for each query, in milliseconds. */
 const TIMEOUT_MS = 10_000;
+const FAILOVER_MS = 60_000;
 
 /** The reason why a message was not sent. */
 export interface Unsent {
@@ -20,6 +22,12 @@ export interface Unsent {
 interface Origin {
   readonly node: string;
   readonly groups: readonly GroupConfig[];
+  readonly isOverdue: boolean;
+}
+
+/** Whether a message has waited for longer than a failover takes, so that the group is probably down. */
+export function isOverdue({ delayedMs }: Pick<Message, "delayedMs">): boolean {
+  return (delayedMs ?? 0) >= FAILOVER_MS;
 }
 
 /** Calls `submit` unless the transport behind `sendmail` belongs to a group and is stopped. */
@@ -31,7 +39,7 @@ export async function submitIfProcessed(
 ): Promise<Unsent | null> {
   if (!origin.groups.some(({ candidates }) => candidates.includes(origin.node))) return submit();
   const transport = await withTimeout(TIMEOUT_MS, (limit) => transportOf(sendmail, limit), signal);
-  if (transport === null) return submit();
+  if (transport === null || transport.triesOnce && origin.isOverdue) return submit();
   // The group may stop during the submission. A message had better arrive twice than never.
   return await whyIdle(transport, origin, signal) ?? await submit() ??
     await whyIdle(transport, origin, signal);

@@ -20,6 +20,8 @@ export interface MailTransport {
   readonly intake: string;
   /** Matches a command or a script that starts its daemon. */
   readonly starter: RegExp;
+  /** Whether its `sendmail` makes one attempt itself, which only the daemon would repeat. */
+  readonly triesOnce: boolean;
   /** Whether a daemon processes the queue that this machine shows now. */
   isRunning(): Promise<boolean>;
 }
@@ -47,20 +49,24 @@ async function postfix(postconf: string, signal: AbortSignal): Promise<MailTrans
     queue,
     intake: `${queue}/maildrop`,
     starter: /(^|[\s/:=])post(fix|multi)\b(?![-/])/,
+    triesOnce: false,
     isRunning: bounded(queue, () => hasMaster(queue)),
   };
 }
 
 /** The pid file outlives the daemon, which works in the directory of its queue. */
 async function hasMaster(queue: string): Promise<boolean> {
-  const pid = Number(await textOf(`${queue}/pid/master.pid`));
+  // An agent without root cannot read the file. It must not hold back its messages for ever.
+  const text = await Deno.readTextFile(`${queue}/pid/master.pid`)
+    .catch((error) => error instanceof Deno.errors.PermissionDenied ? null : "");
+  if (text === null) return true;
+  const pid = Number(text);
   if (await textOf(`/proc/${pid}/comm`) !== "master\n") return false;
   const stat = (path: string) => Deno.stat(path).catch(() => null);
   const [own, its] = [await stat(queue), await stat(`/proc/${pid}/cwd`)];
   return its === null || its.dev === own?.dev && its.ino === own.ino;
 }
 
-/** Exim's `sendmail` makes one attempt itself, but only the daemon repeats it. */
 async function exim(program: string, signal: AbortSignal): Promise<MailTransport> {
   const queue = await queueFrom([program, "-bP", "spool_directory"], signal);
   return {
@@ -68,6 +74,7 @@ async function exim(program: string, signal: AbortSignal): Promise<MailTransport
     queue,
     intake: `${queue}/input`,
     starter: /(^|[\s/:=])exim4?\b(?![-/])/,
+    triesOnce: true,
     isRunning: bounded(queue, hasEximDaemon),
   };
 }

@@ -16,6 +16,9 @@ const CRITICAL_BEATS = 10;
 /** Once a delivery has run for this many milliseconds, new messages are left to other nodes. */
 const SLOW = 3000;
 
+/** `deferred` is no failure: the node cannot send at present, as during the move of a mail server. */
+export type Result = "sent" | "failed" | "deferred";
+
 /** The inputs from which a courier decides whether to send a notification. */
 export interface Surroundings {
   readonly settings: Settings;
@@ -34,6 +37,7 @@ export class Courier {
   #held = new Map<string, { step: number; version: number; at: number }>();
   #failures = 0;
   #retryAt = -Infinity;
+  #defers = false;
 
   constructor(channel: string) {
     this.#channel = channel;
@@ -61,7 +65,7 @@ export class Courier {
     const isCritical = (item: Item) => item.mark === "critical";
     // A critical message waits for no other delivery and no pause until every node has tried it.
     const due = ready.filter((item) =>
-      isCritical(item) && (this.works || failures(item) < settings.nodes.length)
+      isCritical(item) && (this.works || !this.#defers && failures(item) < settings.nodes.length)
     );
     if (due.length === 0 && this.#sending.size === 0 && now >= this.#retryAt) {
       // A message that the recipient always rejects must not block the others.
@@ -74,10 +78,11 @@ export class Courier {
   }
 
   /** Records the result of a delivery. */
-  finished(key: string, succeeded: boolean, around: Surroundings): void {
-    const { ledger, settings, now } = around;
+  finished(key: string, result: Result, around: Surroundings): void {
+    const [{ ledger, settings, now }, succeeded] = [around, result === "sent"];
     this.#sending.delete(key);
-    this.#failures = succeeded ? 0 : this.#failures + 1;
+    this.#defers = result === "deferred";
+    this.#failures = succeeded ? 0 : this.#defers ? 1 : this.#failures + 1;
     const pause = Math.min(RETRY.first * 2 ** (this.#failures - 1), RETRY.most);
     this.#retryAt = succeeded ? -Infinity : now + pause;
     const item = ledger.items.find((each) => each.key === key);
@@ -87,7 +92,7 @@ export class Courier {
     if (turn.node !== settings.node) return;
     const others = this.#others(around).map(({ node }) => node).sort();
     const next = others.find((node) => node > settings.node) ?? others[0] ?? settings.node;
-    this.#give(item, { ...turn, failures: turn.failures + 1 }, next, ledger);
+    this.#give(item, { ...turn, failures: turn.failures + (this.#defers ? 0 : 1) }, next, ledger);
   }
 
   /** Moves the turn of an entry if necessary, and returns whether the local node has it. */

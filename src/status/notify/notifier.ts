@@ -14,7 +14,7 @@
  */
 import type { Move } from "../failovers/types.ts";
 import type { ClusterHealth, Problem, Severity } from "../health_types.ts";
-import { Courier, type Surroundings } from "./courier.ts";
+import { Courier, type Result, type Surroundings } from "./courier.ts";
 import { digestOf, isAlarm, type Item, Ledger } from "./ledger.ts";
 import {
   type Author,
@@ -121,8 +121,8 @@ export class Notifier {
   }
 
   /** Takes the result of a delivery. */
-  finished({ channel, key }: Delivery, succeeded: boolean, now: number): void {
-    this.#courier(channel).finished(key, succeeded, this.#around(now));
+  finished({ channel, key }: Delivery, result: Result, now: number): void {
+    this.#courier(channel).finished(key, result, this.#around(now));
   }
 
   /** Returns the open problems of a channel, for recipients that must be told repeatedly. */
