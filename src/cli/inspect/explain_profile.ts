@@ -49,7 +49,7 @@ export function comparedLines({ nodes, compared }: GroupComparison): string[] {
   if (compared === undefined) return [];
   const { paths, packages, users, groups, otherAccounts } = compared;
   return [
-    `  compared   on ${listed(nodes)}`,
+    `  compared   ${nodes.length > 1 ? `on ${listed(nodes)}` : "with no other node at present"}`,
     ...listLine("packages", packages),
     ...listLine("paths", paths),
     ...listLine("users", users),
