@@ -34,6 +34,7 @@ working("a service has failed when its main process is gone, although its units 
 working("a main process may be replaced, and a helper may exit");
 working("the only process of a forking service is its main process, unless it may exit");
 working("an umbrella fails only with a part that should be running");
+working("the successful exit of a part is a failure if the part is a daemon");
 working("a stop continues a service that was sent SIGSTOP");
 
 const UPGRADE = "the restart or upgrade of a working unit is no failure";

@@ -14,6 +14,7 @@ import { SystemdKind } from "../../src/resource/kinds/systemd.ts";
 import { MainProcesses } from "../../src/resource/systemd/main_processes.ts";
 import { showUnit } from "../../src/resource/systemd/systemctl.ts";
 import { unitProcesses } from "../../src/resource/systemd/unit_processes.ts";
+import { isResting } from "../../src/resource/systemd/working_units.ts";
 import { eventually, lives, never, numberIn, testContext, TIMES } from "./fixtures.ts";
 import {
   activeState,
@@ -34,7 +35,8 @@ const RUNNING = { state: "running" };
 
 /**
  * A daemon that listens, and has a session of another program that has inherited its socket, as in
- * Postfix. At SIGUSR2 it passes the socket to a successor, as nginx does.
+ * Postfix. At SIGUSR2 it passes the socket to a successor, as nginx does. At SIGUSR1 it leaves
+ * a job in the background, as PHP does.
  */
 const DAEMON = `#!/usr/bin/perl
 use IO::Socket::INET;
@@ -45,6 +47,7 @@ exit if fork;
 exec "/bin/sleep", 1000 unless fork;
 sub announce { open my $file, ">", "/run/pid"; print $file "$$\\n" }
 $SIG{USR2} = sub { exit if fork; announce };
+$SIG{USR1} = sub { system "sleep 1000 & echo \\$! >/run/job" };
 $SIG{TERM} = sub { exit };
 announce;
 sleep 1 while 1;
@@ -121,6 +124,13 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     assert.equal(await check(), null);
     await end(await numberIn("/run/helper"), "SIGTERM");
     assert.equal(await check(), null);
+    // The job has inherited the listening socket, and has no parent in the unit.
+    Deno.kill(pid, "SIGUSR1");
+    const job = await numberIn("/run/job");
+    await eventually("the job is an orphan", () => statOf(job)?.parent === 1);
+    assert.equal(await check(), null);
+    await end(job, "SIGTERM");
+    assert.equal(await check(), null);
     await end(pid, "SIGUSR2");
     pid = await daemonPid();
     assert.equal(await check(), null);
@@ -189,6 +199,27 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
       assert.deepEqual(context.deaths, []);
       await systemctl("stop", "inner.service");
       assert.match(await context.death(), /inner\.service is (inactive|deactivating)/);
+      await kind.stop(never(), false);
+    }
+  },
+
+  async "the successful exit of a part is a failure if the part is a daemon"() {
+    // Breaks when a daemon that obeys SIGTERM is taken for a job that has finished.
+    program("/run/daemon", DAEMON.replace(/^(exit if fork|exec .*);$/gm, ""));
+    unit("mta.service", [...WRAPPER, "Wants=part.service"]);
+    unit("part.service", ["ExecStart=/run/daemon", ...PART]);
+    for (const type of TYPES) {
+      const { kind, context } = resource(type);
+      await kind.start(never());
+      const pid = await daemonPid();
+      assert.deepEqual(await kind.monitor(never()), RUNNING);
+      Deno.kill(pid, "SIGTERM");
+      assert.match(await context.death(), /part\.service is inactive/);
+      const state = await showUnit("part.service", never());
+      const started = String(Number(state.ExecMainExitTimestampMonotonic) - 30_000_000);
+      assert.ok(
+        isResting(state) && !isResting({ ...state, ActiveEnterTimestampMonotonic: started }),
+      );
       await kind.stop(never(), false);
     }
   },

@@ -109,9 +109,14 @@ export class MainProcesses {
     const isAlone = unit.Type === "forking" && unit.RemainAfterExit === "no" &&
       this.#mains.length === 0 && others.length === 1 &&
       now - this.#candidates.get(keyOf(others[0]!))!.since >= this.#times.lasting;
-    const found = (await examine(isAlone ? others : due)).filter(({ identity, sockets }) =>
-      (isAlone || sockets.length > 0) && !this.#isMain(identity)
+    let found = (await examine(isAlone ? others : due)).filter((it) =>
+      isAlone || it.sockets.length > 0
     );
+    if (!isAlone && found.length > 0) {
+      const holders = [...this.#mains, ...await examine(processes)];
+      found = found.filter((each) => !hasInherited(each, holders));
+    }
+    found = found.filter(({ identity }) => !this.#isMain(identity));
     if (found.length > 0) this.#mains = [...this.#mains, ...found];
   }
 
@@ -125,6 +130,19 @@ export class MainProcesses {
 
   readonly #isDue = (process: ProcessIdentity): boolean =>
     runningMs() >= (this.#candidates.get(keyOf(process))?.due ?? 0);
+}
+
+/** Whether a process of a unit waits for clients on a fixed port. */
+export async function listens(unit: UnitState): Promise<boolean> {
+  return (await examine(unitProcesses(unit))).some(({ sockets }) => sockets.length > 0);
+}
+
+/** A job that a worker leaves in the background, as with exec("job &") in PHP, has the worker's sockets. */
+function hasInherited({ identity, sockets }: Examined, holders: readonly Examined[]): boolean {
+  const older = holders.filter(({ identity: { startTime, pid } }) =>
+    (Number(startTime) - Number(identity.startTime) || pid - identity.pid) < 0
+  );
+  return sockets.every((inode) => older.some((each) => each.sockets.includes(inode)));
 }
 
 /** As after a binary upgrade of nginx, or a reload of HAProxy. */

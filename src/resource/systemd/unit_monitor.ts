@@ -4,7 +4,7 @@ import type { ResourceBase } from "../../config/types.ts";
 import { identityOf, isRunning, type ProcessIdentity } from "../../os/process/process.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import { type Health, type ResourceContext, serviceOutput } from "../kind.ts";
-import { MainProcesses } from "./main_processes.ts";
+import { listens, MainProcesses } from "./main_processes.ts";
 import { mayBeInstalling } from "./package_locks.ts";
 import {
   isDown,
@@ -15,7 +15,7 @@ import {
   type UnitState,
 } from "./systemctl.ts";
 import { hasStoppedCleanly, UnitJobs } from "./unit_jobs.ts";
-import { isResting, isUmbrella } from "./working_units.ts";
+import { DAEMON_AGE, isResting, isUmbrella, UNAWAITED } from "./working_units.ts";
 
 /**
  * The maximum time for which systemd may keep restarting a unit, even with a longer start timeout,
@@ -55,6 +55,8 @@ export class UnitMonitor {
    */
   #unsteady: { readonly since: number; readonly last: number } | null = null;
   #restarts = 0;
+  readonly #since = runningMs();
+  #hasListened = false;
   /** The journal lines that were passed on last. Health checks may find them again and again. */
   #journal: readonly string[] = [];
 
@@ -92,7 +94,7 @@ export class UnitMonitor {
   get isUnchanged(): boolean {
     const state = this.#state;
     if (this.#jobs.isPending || !this.lives) return false;
-    if (this.#isPart && this.pids.length === 0) return false;
+    if (this.#isPart && this.pids.length === 0 || this.#mayBeJob(state)) return false;
     return state === null || !hidesProcesses(state) || this.#learned.isSettled(state);
   }
 
@@ -192,12 +194,19 @@ export class UnitMonitor {
 
   async #whyDead(state: UnitState): Promise<string | null> {
     const { monitorInterval, startTimeout } = this.#config;
-    if (monitorInterval === 0 || !hidesProcesses(state)) return null;
-    return await this.#learned.check(state, startTimeout);
+    if (monitorInterval === 0) return null;
+    if (this.#mayBeJob(state) && await listens(state)) this.#hasListened = true;
+    return hidesProcesses(state) ? await this.#learned.check(state, startTimeout) : null;
+  }
+
+  /** Whether it is still unknown if a successful exit of a part would be a failure. */
+  #mayBeJob(state: UnitState | null): boolean {
+    return this.#isPart && !this.#hasListened && UNAWAITED.includes(state?.Type ?? "") &&
+      runningMs() - this.#since < DAEMON_AGE;
   }
 
   #rests(state: UnitState): boolean {
-    return this.#isPart && isResting(state);
+    return this.#isPart && isResting(state, this.#hasListened);
   }
 
   /** Explains why the unit is not running, and passes its journal on as the resource's output. */

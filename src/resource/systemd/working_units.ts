@@ -8,6 +8,9 @@ import { isDown, showParts, unitsIn, type UnitState } from "./systemctl.ts";
 /** The service types for which systemd does not wait until the service is ready. */
 export const UNAWAITED: readonly string[] = ["simple", "exec", "idle"];
 
+/** A part that has run for this many milliseconds is a daemon, and has no work to finish. */
+export const DAEMON_AGE = 30_000;
+
 /** Whether a unit does no work of its own. nfs-server.service also has parts, but is the service. */
 export function isUmbrella(unit: Pick<UnitState, "Id" | "Type" | "ExecStart">): boolean {
   return unit.Id.endsWith(".target") ||
@@ -50,19 +53,20 @@ export async function showWorkingUnits(unit: UnitState, signal: AbortSignal): Pr
 
 /**
  * Whether a part has a good reason not to run: a condition has skipped it, it was added after the
- * umbrella had started, or it has finished its work.
+ * umbrella had started, or it has finished its work. A part that `hasListened` is a daemon.
  */
-export function isResting(part: UnitState): boolean {
+export function isResting(part: UnitState, hasListened = false): boolean {
   if (Number(part.Job) > 0) return false;
   if (part.Result === "exec-condition") return true;
   if (part.Result !== "success" || part.ActiveState === "active") return false;
   if (isDown(part) && part.ConditionResult === "no") return true;
-  return part.SubState.includes("auto-restart") || hasFinished(part);
+  return part.SubState.includes("auto-restart") || !hasListened && hasFinished(part);
 }
 
 /** Many units that run one command lack Type=oneshot. In a stop, the process exits after the unit. */
 function hasFinished(part: UnitState): boolean {
   const exit = Number(part.ExecMainExitTimestampMonotonic);
-  return UNAWAITED.includes(part.Type) && part.ExecMainCode === "1" &&
+  const age = (exit - Number(part.ActiveEnterTimestampMonotonic)) / 1000;
+  return UNAWAITED.includes(part.Type) && age < DAEMON_AGE && part.ExecMainCode === "1" &&
     exit <= Number(part.ActiveExitTimestampMonotonic);
 }
