@@ -1,4 +1,4 @@
-/** Tests with real agents that a service is recognized by its profile, whoever has started it. */
+/** Tests with real agents that a service is recognized by its profile, however it was started. */
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { lives } from "../resource/fixtures.ts";
@@ -14,7 +14,10 @@ print(flush=True)
 while True:
     with server.accept()[0] as client: client.send(sys.argv[1].encode())
 `;
-const server = (answer, port = 53) => ["/usr/bin/python3", "-Sc", SERVER, answer, `${port}`];
+const server = (
+  answer: string,
+  port = 53,
+) => ["/usr/bin/python3", "-Sc", SERVER, answer, `${port}`];
 
 e2eTest(
   "a copy that was started by hand never serves, and another instance is left alone",
@@ -29,8 +32,8 @@ e2eTest(
     }, async (cluster) => {
       const { alpha, beta, network } = cluster;
       await using started = new AsyncDisposableStack();
-      const byHand = async (...words) => {
-        const [program, ...args] = network.on("beta", server(...words));
+      const byHand = async (...words: Parameters<typeof server>) => {
+        const [program = "", ...args] = network.on("beta", server(...words));
         const child = started.use(new Deno.Command(program, { args, stdout: "piped" }).spawn());
         const reader = child.stdout.getReader();
         await reader.read();

@@ -6,18 +6,21 @@ import {
   portable,
   takesClients,
 } from "../../src/resource/profile/conflicts.ts";
+import type { Listener } from "../../src/resource/profile/profile_types.ts";
 
 const virtual = ["192.0.2.50", "192.0.2.51"];
 const present = () => ["192.0.2.1/25", "192.0.2.2/25", "192.168.122.1/24"];
 
 /** A name server listens for both protocols. */
-const parse = (text) =>
+const parse = (text: string): Listener[] =>
   text.split(" ").flatMap((each) => {
-    const [address, port = 0] = each.split(":");
-    return (port === "53" ? ["tcp", "udp"] : [port ? "tcp" : "unix"])
+    const [address = "", port = 0] = each.split(":");
+    return (port === "53" ? ["tcp", "udp"] as const : [port ? "tcp" : "unix"] as const)
       .map((protocol) => ({ protocol, address, port: Number(port) }));
   });
-const recorded = (text) => [...portable(parse(text).entries(), { virtual, present }).values()];
+const recorded = (
+  text: string,
+) => [...portable(parse(text).entries(), { virtual, present }).values()];
 
 // Breaks when a local resolver or web server is stopped, or a real copy is overlooked.
 for (
@@ -39,7 +42,7 @@ for (
     ["127.0.0.1:9000", "127.0.0.1:9000", "overlaps, obstructs, takes clients"],
     ["/run/php.sock", "/run/php.sock", "overlaps, obstructs, takes clients"],
     ["/run/php.sock", "/run/other.sock", "none"],
-  ]
+  ] as const
 ) {
   Deno.test(`the conflict of a service on ${service} with ${other}: ${expected}`, () => {
     const results = Object.entries({
@@ -56,7 +59,7 @@ for (
 
 Deno.test("a node's own address is recorded as its subnet, and a link-local one is not", () => {
   const listeners = ["2001:db8:0:1f::5", "fe80::1", "192.0.2.130"]
-    .map((address) => ({ protocol: "tcp", address, port: 53 }));
+    .map((address) => ({ protocol: "tcp" as const, address, port: 53 }));
   const present = () => ["2001:db8:0:1f::5/60", "fe80::1/64", "192.0.2.130/25"];
   assert.deepEqual(
     [...portable(listeners.entries(), { virtual, present }).values()].map((it) => it.address),

@@ -3,6 +3,8 @@ import assert from "node:assert/strict";
 import { listeningSockets } from "../../src/os/net/listeners.ts";
 import { identityOf } from "../../src/os/process/process.ts";
 import { observeService } from "../../src/resource/profile/observation.ts";
+import type { Profile } from "../../src/resource/profile/profile_types.ts";
+import type { ResourceConfig } from "../../src/config/types.ts";
 import { PortCopies } from "../../src/resource/strays/port_copies.ts";
 import { lives, numberIn } from "../resource/fixtures.ts";
 import { systemctl, unit } from "../resource/systemd_units.ts";
@@ -32,16 +34,16 @@ const real = await start("real", server("real"));
 const service = await observeService("lsb:app", [identityOf(real)!], await listeningSockets());
 assert.deepEqual(service.programs.map(({ script }) => script), ["/run/server.py"]);
 await systemctl("stop", "real");
-const profile = { services: [service] };
+const profile = { services: [service] } as unknown as Profile;
 const copies = new PortCopies(() => ({ profile: () => profile, instance: "test" }));
-const resources = [{ id: "lsb:app" }];
+const resources = [{ id: "lsb:app" } as ResourceConfig];
 
 // Breaks when an instance of a supervisor or a hypervisor, or another program, is stopped.
 const spared = [
   await start("kept", `/bin/sh -c 'setsid ${server("kept", "127.0.0.1")}; true'`),
   await start("atd", server("atd", "0.0.0.0", "other")),
 ];
-const [reported, ...more] = await copies.describe(resources, false);
+const [reported = "", ...more] = await copies.describe(resources, false);
 assert.match(
   reported,
   /^a copy of lsb:app on tcp 127.0.0.1:\d+ as .*, which belongs to kept.service/,
@@ -62,7 +64,7 @@ assert.deepEqual(await copies.stop(resources, "beside"), { stopped: [], survivor
 spared.push(await part("all-addresses", "0.0.0.0"));
 const { stopped, survivors } = await copies.stop(resources, "beside");
 assert.deepEqual([stopped.length, survivors], [1, []]);
-assert.match(stopped[0], new RegExp(`as pid ${copy} \\(python3\\)$`));
+assert.match(stopped[0]!, new RegExp(`as pid ${copy} \\(python3\\)$`));
 const session = await numberIn("/run/crond-session.pid");
 assert.deepEqual([copy, session].map(lives), [false, false]);
 assert.deepEqual(await copies.stop(resources, "orderly"), { stopped: [], survivors: [] });

@@ -7,12 +7,17 @@ import {
 } from "../../src/agent/exchange/comparison/document.ts";
 import { PROFILES_FILE, ProfileStore } from "../../src/agent/profiles/profile_store.ts";
 import { profileLines } from "../../src/cli/inspect/explain_profile.ts";
-import { MAX_ENTRIES, Recollection } from "../../src/resource/profile/recollection.ts";
+import type { ServiceProfile } from "../../src/resource/profile/profile_types.ts";
+import {
+  type Content,
+  MAX_ENTRIES,
+  Recollection,
+} from "../../src/resource/profile/recollection.ts";
 import { withDirectory } from "../resource/fixtures.ts";
 
 const HOUR = 3_600_000;
-const tcp = (port) => ({ protocol: "tcp", address: "*", port });
-const ftp = (change = {}) => ({
+const tcp = (port: number) => ({ protocol: "tcp" as const, address: "*", port });
+const ftp = (change: Partial<ServiceProfile> = {}): ServiceProfile => ({
   id: "systemd:vsftpd",
   units: ["vsftpd.service"],
   programs: [{ path: "/usr/sbin/vsftpd" }],
@@ -25,17 +30,17 @@ const ftp = (change = {}) => ({
 /** Returns a function that adds one observation, and returns the service's profile. */
 function observer() {
   const recollection = new Recollection();
-  let known;
-  return (service, now = 0) => {
+  let known: Content | undefined;
+  return (service: ServiceProfile, now = 0) => {
     known = recollection.combine(known, { services: [service] }, now);
-    return known.services[0];
+    return known.services[0]!;
   };
 }
 
 // Breaks when the data port of one transfer makes another server on that port a stray copy.
 Deno.test("a listener enters and leaves a profile when two observations agree", () => {
   const observe = observer();
-  const ports = (...open) =>
+  const ports = (...open: number[]) =>
     observe(ftp({ listeners: open.map(tcp) })).listeners.map((it) => it.port);
   assert.deepEqual([ports(21), ports(21, 30001), ports(21, 30002)], [[21], [21], [21]]);
   assert.deepEqual([ports(), ports(), ports(2121), ports(2121)], [[21], [21], [21], [2121]]);
@@ -64,26 +69,26 @@ withDirectory("a profile with any number of accounts reaches the peer", async (d
   store.record("ftp", "a", new Recollection().combine(undefined, seen, 0));
   await store.close();
   const { ftp: profile } = profilesIn(decodeInventories(encodeInventories({}, store.current)));
-  assert.equal(profile.services[0].users.length, MAX_ENTRIES);
-  assert.match(profileLines(profile).join("\n"), /users +user0, .* and 180 more/);
+  assert.equal(profile!.services[0]!.users.length, MAX_ENTRIES);
+  assert.match(profileLines(profile!).join("\n"), /users +user0, .* and 180 more/);
 });
 
 withDirectory(
   "the newest profile wins, survives a restart, and ends with its group",
   async (dir) => {
-    const content = (port) => ({
+    const content = (port: number) => ({
       services: [ftp({ listeners: [tcp(port)] })],
       owners: { users: [], groups: [] },
     });
     const store = new ProfileStore(dir, ["ftp"]);
-    const record = (port) => store.record("ftp", "a", content(port));
+    const record = (port: number) => store.record("ftp", "a", content(port));
     assert.deepEqual([record(21), record(21), record(22)], [true, false, true]);
-    const from = (edition) => ({ node: "b", edition, changed: 0, ...content(23) });
+    const from = (edition: number) => ({ node: "b", edition, changed: 0, ...content(23) });
     store.merge({ ftp: from(1), unknown: from(9) });
-    assert.deepEqual([store.of("ftp").node, Object.keys(store.current)], ["a", ["ftp"]]);
+    assert.deepEqual([store.of("ftp")!.node, Object.keys(store.current)], ["a", ["ftp"]]);
     // Breaks when a node that has lost its state cannot replace the profile that its peer has kept.
     store.merge({ ftp: from(7) });
-    assert.deepEqual([record(22), store.of("ftp").edition], [true, 8]);
+    assert.deepEqual([record(22), store.of("ftp")!.edition], [true, 8]);
     await store.close();
 
     const restarted = new ProfileStore(dir, ["ftp"]);
