@@ -34,6 +34,7 @@ working("a service has failed when its main process is gone, although its units 
 working("a main process may be replaced, and a helper may exit");
 working("the only process of a forking service is its main process, unless it may exit");
 working("an umbrella fails only with a part that should be running");
+working("a part that cannot start is only reported if no other node could run it");
 working("the successful exit of a part is a failure if the part is a daemon");
 working("a stop continues a service that was sent SIGSTOP");
 

@@ -203,6 +203,28 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     }
   },
 
+  async "a part that cannot start is only reported if no other node could run it"() {
+    // Breaks when one broken instance keeps the others down on every node, or stops an adopted group.
+    unit("part.service", [SLEEPS, ...PART]);
+    unit("broken.service", ["Type=exec", "ExecStart=/nonexistent", ...PART]);
+    unit("mta.service", [...WRAPPER, "Wants=part.service broken.service"]);
+    const create = (canFailOver: boolean) =>
+      new SystemdKind(config("mta", WATCHED), testContext({ canFailOver: () => canFailOver }));
+    const reported = { state: "running", caveat: { doubt: "broken.service could not be started" } };
+    const [first, last, adopting] = [create(true), create(false), create(true)];
+    await assert.rejects(first.start(never()), /broken\.service is failed/);
+    await first.stop(never(), false);
+    await last.start(never());
+    assert.deepEqual(await last.monitor(never()), reported);
+    adopting.inherit();
+    assert.deepEqual(await adopting.monitor(never()), reported);
+    await adopting.start(never());
+    assert.deepEqual(await adopting.monitor(never()), reported);
+    await systemctl("stop", "part");
+    assert.equal((await last.monitor(never())).state, "failed");
+    for (const each of [adopting, last]) await each.stop(never(), false);
+  },
+
   async "the successful exit of a part is a failure if the part is a daemon"() {
     // Breaks when a daemon that obeys SIGTERM is taken for a job that has finished.
     program("/run/daemon", DAEMON.replace(/^(exit if fork|exec .*);$/gm, ""));

@@ -28,6 +28,8 @@ export class SystemdKind implements ResourceKind {
   readonly #config: SystemdResource;
   readonly #context: ResourceContext;
   readonly #units: ManagedUnits;
+  /** Whether the unit has kept running since the previous agent process started it. */
+  #isInherited = false;
   readonly mountPoint: MountPoint | undefined;
 
   constructor(config: SystemdResource, context: ResourceContext) {
@@ -41,6 +43,10 @@ export class SystemdKind implements ResourceKind {
     const { unit } = this.#config;
     const why = whyNoUnit(unit, (await showUnit(unit, signal)).LoadState);
     if (why !== null) throw new Error(why);
+  }
+
+  inherit(): void {
+    this.#isInherited = true;
   }
 
   async start(signal: AbortSignal): Promise<void> {
@@ -64,7 +70,7 @@ export class SystemdKind implements ResourceKind {
     let state = await showUnit(unit, signal);
     await this.#units.started(state, signal);
     if (text === null) [state = state] = await settled([state], signal);
-    if (isUp(state)) return await health.confirmStart(unit, state, signal);
+    if (isUp(state)) return await health.confirmStart(unit, state, signal, this.#isInherited);
     const says = await health.describe(unit, state);
     // If the unit itself has failed, systemctl only refers to the journal.
     const isExplained = state.LoadState !== "loaded" || state.ActiveState === "failed";
@@ -72,6 +78,7 @@ export class SystemdKind implements ResourceKind {
   }
 
   async stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
+    this.#isInherited = false;
     const { unit } = this.#config;
     if (!forced) this.#units.continueProcesses();
     this.#units.health.end();

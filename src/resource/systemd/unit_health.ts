@@ -31,6 +31,11 @@ export class UnitHealth {
   #monitors = new Map<string, UnitMonitor>();
   /** The names of an umbrella's lasting parts, or null if they have not been looked up. */
   #parts: readonly string[] | null = null;
+  /**
+   * The parts that have not run since the start or adoption, although others have. They are only
+   * reported, because a part that is broken on every node must not keep the whole service down.
+   */
+  #broken = new Set<string>();
   /** The latest states of the unit and of those parts. */
   states: readonly UnitState[] = [];
 
@@ -62,19 +67,22 @@ export class UnitHealth {
   }
 
   /** Like `begin` after a start. An umbrella becomes active although a working unit cannot start. */
-  async confirmStart(unit: string, state: UnitState, signal: AbortSignal): Promise<void> {
+  async confirmStart(
+    unit: string,
+    state: UnitState,
+    signal: AbortSignal,
+    isAdoption = false,
+  ): Promise<void> {
     let parts = await showLastingParts(state, signal);
     while (isUp(state) && parts.some(({ Job }) => Number(Job) > 0)) {
       await pause(SETTLE, signal);
       parts = await showUnits(parts.map(({ Id }) => Id), signal);
     }
     parts = await settled(parts, signal);
-    // systemd has not tested the conditions of a part whose dependencies have failed.
-    const failed = parts.find((part) =>
-      !isUmbrella(part) && isDown(part) &&
-      (!isResting(part) || part.ConditionTimestampMonotonic === "0")
-    );
-    if (failed && isUp(state)) throw new Error(await this.describe(failed.Id, failed));
+    const [failed] = parts.filter(isBroken);
+    const mayFailOver = !isAdoption && this.#context.canFailOver?.() !== false;
+    const isNeeded = mayFailOver || !parts.some(isWorking);
+    if (failed && isUp(state) && isNeeded) throw new Error(await this.describe(failed.Id, failed));
     await this.#begin(unit, state, parts);
   }
 
@@ -82,6 +90,7 @@ export class UnitHealth {
     this.end();
     this.#parts = parts.map(({ Id }) => Id);
     this.states = [state, ...parts];
+    this.#broken = brokenBesideOthers(parts);
     await this.#monitor(unit).begin(state);
     for (const part of isUp(state) ? parts : []) {
       if (!isUmbrella(part)) await this.#monitor(part.Id, true).begin(part);
@@ -94,6 +103,7 @@ export class UnitHealth {
     this.#watch?.end();
     this.#monitors = new Map();
     this.#parts = null;
+    this.#broken = new Set();
     this.states = [];
   }
 
@@ -152,6 +162,7 @@ export class UnitHealth {
     const parts = this.#parts === null && counts ? await showLastingParts(state, signal) : known;
     // The resource may have been stopped or started meanwhile.
     if (!counts || monitors !== this.#monitors) return { state, pending, parts: worstOf([]) };
+    if (this.#parts === null) this.#broken = brokenBesideOthers(parts);
     this.#parts = parts.map(({ Id }) => Id);
     this.states = [state, ...parts];
     // An administrator may have removed a part from the umbrella.
@@ -159,10 +170,13 @@ export class UnitHealth {
     for (const name of monitors.keys()) {
       if (name !== unit && !working.some(({ Id }) => Id === name)) monitors.delete(name);
     }
-    const verdicts = [];
+    const verdicts: Health[] = [];
     for (const part of working) {
       const monitor = this.#monitor(part.Id, true);
-      verdicts.push(await monitor.judge(await observe(monitor, part)));
+      if (isUp(part)) this.#broken.delete(part.Id);
+      if (this.#broken.has(part.Id)) {
+        verdicts.push({ state: "running", caveat: { doubt: `${part.Id} could not be started` } });
+      } else verdicts.push(await monitor.judge(await observe(monitor, part)));
     }
     return { state, pending, parts: worstOf(verdicts) };
   }
@@ -191,6 +205,21 @@ export async function settled(units: UnitState[], signal: AbortSignal): Promise<
   if (!units.some(({ Type }) => UNAWAITED.includes(Type))) return units;
   await pause(SETTLE, signal);
   return await showUnits(units.map(({ Id }) => Id), signal);
+}
+
+/** systemd has not tested the conditions of a part whose dependencies have failed. */
+function isBroken(part: UnitState): boolean {
+  return !isUmbrella(part) && isDown(part) &&
+    (!isResting(part) || part.ConditionTimestampMonotonic === "0");
+}
+
+function brokenBesideOthers(parts: readonly UnitState[]): Set<string> {
+  const broken = parts.filter((part) => isBroken(part) && !isResting(part));
+  return new Set(parts.some(isWorking) ? broken.map(({ Id }) => Id) : []);
+}
+
+function isWorking(part: UnitState): boolean {
+  return !isUmbrella(part) && isUp(part);
 }
 
 function worstOf(verdicts: readonly Health[]): Health {
