@@ -1,5 +1,7 @@
 /** A superblock that does not fit its page would stop the volume at every start. */
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
+import { crc32 } from "node:zlib";
 import { MAX_COPIED } from "../../src/snapshot/provenance.ts";
 import { VOLUME_BYTES_MAX } from "../../src/volume/disk/layout.ts";
 import {
@@ -99,4 +101,24 @@ Deno.test("a copy with a torn annex is invalid, and one with a lost block has a 
   const copy = encodeSuperblock(LARGEST, 1);
   assert.deepEqual([copy[11], encodeSuperblock({ ...LARGEST, annex: undefined }, 1)[11]], [2, 1]);
   assert.match(decodeSuperblock(copy.fill(0, 4608, 5120)).error!, /annex/);
+});
+
+Deno.test("a copy whose annex has excessive counts is invalid, even with the right checksums", () => {
+  // Breaks when the counts are trusted, so that an exception hides the other copy too.
+  for (const at of [32, 34]) {
+    const copy = encodeSuperblock(LARGEST, 1);
+    const [view, page, annex] = [
+      new DataView(copy.buffer),
+      copy.subarray(0, 4096),
+      copy.subarray(4096),
+    ];
+    const stated = `${crc32(annex)}`;
+    view.setUint16(4096 + at, 0xffff);
+    // The new checksum must fit into the place of the old one.
+    while (`${crc32(annex)}`.length !== stated.length) annex[0]!++;
+    page.set(new TextEncoder().encode(`${crc32(annex)}`), Buffer.from(page).lastIndexOf(stated));
+    view.setUint32(12, 0);
+    view.setUint32(12, crc32(page));
+    assert.equal(decodeSuperblock(copy).error, "the annex lists too many blocks");
+  }
 });

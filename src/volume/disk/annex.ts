@@ -12,7 +12,8 @@
  *       8d   the first and the last block of a range
  * ```
  */
-import type { Damage } from "../../wire/integrity_frames.ts";
+import { type Damage, DAMAGE_LIMITS } from "../../wire/integrity_frames.ts";
+import { ShapeError } from "../../wire/shape.ts";
 import type { DiskErrors } from "../integrity_types.ts";
 import { META_PAGE_BYTES } from "./layout.ts";
 
@@ -43,10 +44,13 @@ export function encodeAnnex({ damage: { lost, disputed, unlisted }, errors }: An
   return new Uint8Array(view.buffer);
 }
 
-/** Decodes a page whose checksum has been verified. */
+/** Decodes a page whose checksum has been verified. Throws a `ShapeError` if a list is too long. */
 export function decodeAnnex(page: Uint8Array): Annex {
   const view = new DataView(page.buffer, page.byteOffset, META_PAGE_BYTES);
   const [lost, disputed]: [number[], number[]] = [[], []];
+  if (view.getUint16(32) > DAMAGE_LIMITS.lost || view.getUint16(34) > DAMAGE_LIMITS.disputed) {
+    throw new ShapeError("the annex lists too many blocks");
+  }
   let at = LISTS_AT;
   for (let left = view.getUint16(32); left > 0; left--, at += 5) {
     lost.push(view.getUint32(at), view.getUint8(at + 4));
