@@ -91,7 +91,8 @@ export class LossFinder {
     const named = this.#lost.slice(0, MOST_BLOCKS.named).map(spanText).join(", ");
     const advice = this.#salvages
       ? "The disk has too many bad sectors for a backup. Copy it with a tool such as ddrescue"
-      : `To back up the rest, run "bascule backup run ${this.#volume} --salvage"`;
+      : `"bascule health" shows the cause, which can also be a wrong checksum. To back up the ` +
+        `rest, run "bascule backup run ${this.#volume} --salvage"`;
     return new BackupError(
       `no copy was made, because at least these bytes of the volume are unreadable: ${named}. ` +
         advice,

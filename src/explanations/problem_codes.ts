@@ -256,6 +256,9 @@ const TABLE = {
     "A replica makes no attempt to connect, usually after `bascule volume disconnect`.",
   ),
   "data-lost": critical("No up-to-date replica can read some blocks of a volume."),
+  "checksum-mismatch": critical(
+    "Some blocks of a volume contradict their checksum, and no correct copy is available.",
+  ),
   "disk-errors": warning(
     "A replica's disk has had read errors or has returned wrong data in the last 30 days.",
   ),

@@ -99,7 +99,8 @@ export const REPLICA_RULES = {
     "If blocks differ, run `bascule health`, which shows how to keep the data of either node.",
   ),
   "verify-differs": actSoon(
-    "A block differs between the replicas, and no checksum shows which version is right.",
+    "A block differs between the replicas, and is not repaired automatically. The message reports " +
+      "whether one version matches a checksum.",
     "Check the disks and memory of both nodes to find the damaged replica. `bascule health` " +
       "shows how to keep the data of the other one.",
   ),
@@ -163,9 +164,14 @@ export const DISK_RULES = {
   ),
   "corruption-repaired": actSoon(
     "A disk returned wrong data without an error. A checksum proved the other replica right, and " +
-      "the blocks were rewritten from it.",
+      "the blocks were rewritten from it. This is logged at most once an hour.",
     "Check the disk, the controller and the memory of that node. If it has been the active node, " +
       "clients may have read the wrong data.",
+  ),
+  "checksum-mismatch": actNow(
+    "Some blocks contradict their checksum, and no correct copy is available. Clients still read " +
+      "them, but backups do not. Only the first of several mismatches is logged.",
+    "Run `bascule health`, which shows how to repair, restore or accept the blocks.",
   ),
   "data-lost": actNow(
     "No up-to-date replica can read a block. Reads of that block fail until it is overwritten.",

@@ -3,6 +3,7 @@
  * and list the rest. The decisions of an administrator must then leave two equal and readable disks.
  */
 import { CHUNK_BLOCKS } from "../volume/disk/seals.ts";
+import { MOST_REPLACED } from "../volume/integrity/examination.ts";
 import { planesOf } from "./checks/health.ts";
 import { damageOn, disksOf } from "./checks/stored_damage.ts";
 import { orderRepair } from "./faults/block_faults.ts";
@@ -70,11 +71,17 @@ function complaint(world: World, volume: string, block: number): string | null {
   if (!disks.every((disk) => damageOn(disk).lists(block))) return "is damaged but not listed";
   const hasCopy = (each: number) =>
     disks.some((disk) => disk.surface.isIntact(each) && !damageOn(disk).isVoid(each));
-  if (!damageOn(disks[0]!).isDisputed(block)) {
+  if (
+    damageOn(disks[0]!).lostIn(block, block + 1).length > 0 &&
+    !damageOn(disks[0]!).isDisputed(block)
+  ) {
     return hasCopy(block) ? "counts as lost although one replica can read it" : null;
   }
-  const first = block - block % CHUNK_BLOCKS;
+  const chunk = Array.from({ length: CHUNK_BLOCKS }, (_, i) => block - block % CHUNK_BLOCKS + i);
+  // A dispute remains even if a copy becomes readable later, and many repairs need a decision too.
+  const mustAsk = chunk.some((each) => disks.every(({ surface }) => surface.harmedAt.has(each))) ||
+    disks.some(({ surface }) => surface.harmedAt.size > MOST_REPLACED.unconfirmed);
   const isProvable = integrity.isSealed(volume, block) && integrity.isSealable(volume, block) &&
-    Array.from({ length: CHUNK_BLOCKS }, (_, i) => first + i).every(hasCopy);
-  return isProvable ? "is disputed although its seal shows which side is right" : null;
+    chunk.every(hasCopy);
+  return isProvable && !mustAsk ? "is listed although its seal shows which side is right" : null;
 }

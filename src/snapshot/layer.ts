@@ -7,6 +7,7 @@
  * - `keeper.ts` enforces the time limits, and `coordinator.ts` talks to the other replica.
  * - `safeguard.ts` takes the snapshot before a resync, and `rollback.ts` returns to a snapshot.
  * - `provenance.ts` relates the snapshots to generations and to repairs.
+ * - `chunk_checks.ts` compares the preserved chunks with their seals.
  * - `lending.ts` fetches unreadable blocks from the snapshots of the other replica.
  * - `request_hold.ts` lets several volumes be cut at one moment.
  * - This file inserts them between the data plane and the volume, in both directions.

@@ -5,7 +5,6 @@ import type { Steps } from "./medium.ts";
 import { ALL_BLOCKS } from "./slot_table.ts";
 import type { Store, StoreHost } from "./store.ts";
 import { BATCH_CHUNKS, READ_CHUNKS } from "./types.ts";
-import { combinedSum } from "../volume/disk/seals.ts";
 
 /** Receives a chunk, which is valid only during the call, or null if it cannot be read. */
 export type ChunkReceiver = (data: Uint8Array | null) => void;
@@ -18,6 +17,9 @@ interface Read {
   readonly done: ChunkReceiver;
   readonly heals: boolean;
 }
+
+/** `wrong` means that the data is readable, but contradicts its seal. */
+type DiskResult = "good" | "wrong" | "failed";
 
 /** The reads from one store. */
 export class SnapshotReader {
@@ -91,8 +93,8 @@ export class SnapshotReader {
     this.#buffers.push(buffer);
   }
 
-  /** Reads from the volume's disk. Returns false if the data is unreadable or known to be wrong. */
-  *#readingDisk(read: Read, size: number, buffer: number, isRetry: boolean): Steps<boolean> {
+  /** Reads from the volume's disk. */
+  *#readingDisk(read: Read, size: number, buffer: number, isRetry: boolean): Steps<DiskResult> {
     const [{ medium }, { port, io }, { chunk }] = [this.#store, this.#host, read];
     const start = chunk * CHUNK_BYTES;
     const stop = Math.min(start + CHUNK_BYTES, port.size());
@@ -104,14 +106,16 @@ export class SnapshotReader {
     let isGood = true;
     yield medium.readChunk(chunk, from, end, buffer, () => isGood = false, isRetry);
     if (!isGood && !isRetry && !isListed) port.readFailed(chunk);
-    if (!isGood || !isSealed) return isGood && port.damageIn(from, end - from) !== "void";
-    const sum = combinedSum(io.sums(medium.buffer(buffer).subarray(0, stop - start)));
+    const damage = port.damageIn(from, end - from);
+    if (!isGood || damage === "void" || damage === "mismatched") return "failed";
+    if (!isSealed) return "good";
+    const crcs = io.sums(medium.buffer(buffer).subarray(0, stop - start));
     yield (next) =>
-      port.sealOf(chunk, (seal) => {
-        isGood = seal === null || seal === sum;
+      port.check(chunk, crcs, (isWrong) => {
+        isGood = !isWrong;
         next();
       });
-    return isGood;
+    return isGood ? "good" : "wrong";
   }
 
   *#reading(read: Read, buffer: number): Steps<boolean> {
@@ -120,19 +124,22 @@ export class SnapshotReader {
     const snapshot = ready.find(({ label }) => label.id === id);
     if (snapshot === undefined) return false;
     let slot = table.find(chunk, snapshot.serial);
-    let isReadable = true;
+    let result: DiskResult = "good";
     if (slot < 0) {
-      isReadable = yield* this.#readingDisk(read, snapshot.label.size, buffer, !read.heals);
-      if (!isReadable && read.heals && table.find(chunk, snapshot.serial) < 0) {
-        yield (next) => this.#host.port.heal(chunk, next);
-        isReadable = yield* this.#readingDisk(read, snapshot.label.size, buffer, true);
+      const [{ port }, { size }] = [this.#host, snapshot.label];
+      const isShared = () => table.find(chunk, snapshot.serial) < 0;
+      result = yield* this.#readingDisk(read, size, buffer, !read.heals);
+      if (result !== "good" && read.heals && isShared()) {
+        yield (next) => port.heal(chunk, next);
+        result = yield* this.#readingDisk(read, size, buffer, true);
+        if (result === "wrong" && isShared() && !port.upholdSeal(chunk)) result = "good";
       }
       // The chunk may have been preserved and overwritten during the read.
       slot = table.find(chunk, snapshot.serial);
     }
-    if (slot >= 0) yield medium.readSlot(table, slot, buffer);
+    if (slot >= 0) yield [medium.readSlot(table, slot, buffer), this.#store.checks.finished(chunk)];
     if (snapshot.state !== "ready") return false;
-    if (slot < 0) return isReadable;
+    if (slot < 0) return result === "good";
     const [data, start] = [medium.buffer(buffer), chunk * CHUNK_BYTES];
     if (table.matches(slot, data)) return true;
     if (table.matches(slot, data, true)) {

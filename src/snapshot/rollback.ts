@@ -228,6 +228,7 @@ export class Rollback {
     const length = Math.min(CHUNK_BYTES, size - offset);
     return (next) =>
       this.#keeper.reader.read(id, chunk, (data) => {
+        if (run.snapshot.label.suspect) run.problem ??= "the snapshot is damaged";
         if (data === null || run.problem !== null) {
           run.problem ??= "the snapshot cannot be read";
           return next();

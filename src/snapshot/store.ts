@@ -9,6 +9,7 @@
  */
 import type { Cause, Fault } from "../base/causes.ts";
 import type { SnapshotLabel, StoreReport } from "../wire/snapshot_frames.ts";
+import { ChunkChecks } from "./chunk_checks.ts";
 import { CHUNK_BYTES, MAX_SNAPSHOTS, slotOffset, slotsIn, type StoreHeader } from "./format.ts";
 import { type SalvageHost, salvaging } from "./gaps.ts";
 import { Medium, type Step, type Steps } from "./medium.ts";
@@ -45,6 +46,15 @@ export interface StoreHost extends SalvageHost {
 /** One store, from its opening until it fails. */
 export class Store {
   readonly medium: Medium;
+  readonly checks: ChunkChecks<Snapshot> = new ChunkChecks({
+    port: () => this.#host.port,
+    isOpen: () => this.#isOpen,
+    drop: (snapshots, why) => this.#drop(snapshots, why),
+    relabelled: () => {
+      this.#host.changed();
+      this.#save(() => {});
+    },
+  });
   table = new SlotTable(0);
   failure: string | null = null;
   /** The number of chunks that have been copied to the store. */
@@ -151,6 +161,7 @@ export class Store {
     if (refusal !== null) return done(refusal);
     const snapshot: Snapshot = { serial: ++this.#serial, label, state: "cut", waiter: done };
     this.#keep([...this.#snapshots, snapshot]);
+    this.#host.port.cut();
     this.medium.run(this.#committing(snapshot));
   }
 
@@ -358,6 +369,13 @@ export class Store {
       const salvage = { chunk, buffer: i, extent: this.#extent, ids };
       const gap = yield* salvaging(this.#host, medium, salvage);
       if (gap >= 0) gaps.set(chunk, gap);
+    }
+    for (const [i, chunk] of chunks.entries()) {
+      if (gaps.get(chunk) !== undefined) continue;
+      const bytes = this.#extent - chunk * CHUNK_BYTES;
+      const crcs = () => this.#host.io.sums(medium.buffer(i).subarray(0, bytes));
+      const written = () => table.writtenBetween(chunk, serial, Infinity);
+      this.checks.begin({ chunk, readers: this.#readers(chunk, -1), crcs, written });
     }
     const slots = chunks.map((chunk, i) =>
       table.reserve(chunk, serial, medium.buffer(i), gaps.has(chunk))

@@ -21,6 +21,7 @@ import { Callbacks } from "./tags.ts";
 import { TaskQueue } from "./task_queue.ts";
 import type { ReplicaCommand, VolumeInit, VolumeIo, VolumeTuning } from "./types.ts";
 import type { Rule } from "../explanations/rules.ts";
+import { RecentCorruption } from "./disk/corruption.ts";
 import { DamageList } from "./disk/damage_list.ts";
 import { Seals } from "./disk/seals.ts";
 
@@ -61,6 +62,7 @@ export class VolumeContext {
   readonly bitmapWriter: BitmapWriter;
   readonly damage: DamageList;
   readonly seals: Seals;
+  readonly corruption = new RecentCorruption();
   /** The number of consecutive repairs that could not be read back. */
   futileRepairs = 0;
   /** Whether the version of the last connected peer has the messages about damaged blocks. */

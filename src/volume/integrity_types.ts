@@ -18,10 +18,12 @@ export interface IntegrityReport extends DiskErrors {
   readonly failing: boolean;
   /** The numbers of the blocks that no replica can supply, in ascending order. */
   readonly lost: readonly number[];
-  /** The blocks that differ without evidence of which side is right: pairs of first and count. */
+  /** The blocks that differ and wait for a choice: pairs of first and count. */
   readonly disputed: readonly number[];
   /** More blocks differ than `disputed` lists. */
   readonly unlisted: boolean;
+  /** Like `disputed`, for the blocks that contradict their checksum. Absent if there are none. */
+  readonly mismatched?: readonly number[];
   /** Whether blocks are being examined or repaired. */
   readonly repairing: boolean;
   /** The part of the volume that has checksums. */
@@ -34,7 +36,7 @@ export interface IntegrityReport extends DiskErrors {
 
 /** An administrator's decision about damaged blocks. Without one, they are only examined again. */
 export interface RepairOrder {
-  /** The node whose version of disputed and lost blocks is kept. */
+  /** The node whose version of the listed blocks is kept. */
   readonly keep?: string;
   /** Lost blocks are overwritten with zeroes. */
   readonly zero?: boolean;

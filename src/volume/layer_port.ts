@@ -5,12 +5,11 @@ import type { ReportedParts } from "./report.ts";
 import { blockSpan } from "./disk/damage_list.ts";
 import { BLOCK_BYTES } from "./disk/layout.ts";
 import { CHUNK_BLOCKS, EXTENT_CHUNKS } from "./disk/seals.ts";
+import { recordMismatch } from "./history/differences.ts";
 
 /** Returns the view of the volume that consists of these parts. */
-export function layerPort(
-  context: VolumeContext,
-  { source, target, writes, upkeep }: ReportedParts,
-): LayerPort {
+export function layerPort(context: VolumeContext, parts: ReportedParts): LayerPort {
+  const { source, target, writes, upkeep } = parts;
   const { superblock, damage } = context;
   return {
     isOpen: () => context.opened,
@@ -37,10 +36,11 @@ export function layerPort(
     setCopied: (copied, done) => superblock.update({ copied }, done),
     damageIn(offset, length) {
       const span = blockSpan(offset, length);
-      return !damage.lists(...span) ? null : damage.isVoid(...span) ? "void" : "listed";
+      if (!damage.lists(...span)) return null;
+      if (damage.isVoid(...span)) return "void";
+      return damage.isMismatched(...span) ? "mismatched" : "listed";
     },
-    isSealed: (chunk) => context.bitmap.stamps.of(Math.floor(chunk / EXTENT_CHUNKS)) !== 0,
-    sealOf: (chunk, done) => context.seals.sumOf(chunk, done),
+    ...sealPort(context, parts),
     readFailed(chunk) {
       const offset = chunk * CHUNK_BLOCKS * BLOCK_BYTES;
       const text = `${context.node} cannot read the data of a snapshot at offset ${offset}`;
@@ -50,5 +50,41 @@ export function layerPort(
     peerLends: () => context.peerHeals && (source.streaming || target.followedSession !== 0),
     flush: (done) => context.flushDisk(done),
     note: (level, rule, text, known) => context.logEvent(level, rule, text, known),
+  };
+}
+
+function sealPort(
+  context: VolumeContext,
+  { source, target, upkeep }: ReportedParts,
+): Pick<
+  LayerPort,
+  "isSealed" | "check" | "upholdSeal" | "cut" | "checkPreserved" | "preservedWrong"
+> {
+  const { seals, damage, bitmap: { stamps } } = context;
+  const record = (chunk: number, skipped?: number) => {
+    if (!context.isUsable) return;
+    // The list of a connected Secondary is a copy, whose entries no write or order would remove.
+    if (target.followedSession !== 0) context.countErrors("corruptBlocks");
+    else recordMismatch(context, chunk, skipped);
+    damage.commit();
+  };
+  return {
+    isSealed: (chunk) => seals.covers(chunk * CHUNK_BLOCKS),
+    check: (chunk, crcs, done) =>
+      seals.check([chunk * CHUNK_BLOCKS, crcs.length], crcs, ({ wrong }) => done(wrong.length > 0)),
+    upholdSeal(chunk) {
+      const isConfirmed = stamps.isConfirmed(Math.floor(chunk / EXTENT_CHUNKS));
+      if (isConfirmed) record(chunk);
+      else stamps.dropUnconfirmed(chunk * CHUNK_BLOCKS);
+      return isConfirmed;
+    },
+    cut: () => stamps.forgetBroken(),
+    checkPreserved: (chunk, crcs, done) => seals.checkUnwritten(chunk, crcs, done),
+    preservedWrong(chunk, written) {
+      // The write has broken the seal, so only a comparison can find what remains of the damage.
+      if (!source.isPeerInSync && target.followedSession === 0) return record(chunk, written);
+      context.countErrors("corruptBlocks");
+      upkeep.heal(chunk * CHUNK_BLOCKS);
+    },
   };
 }

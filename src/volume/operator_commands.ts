@@ -55,6 +55,7 @@ function runOperatorCommand(
   const [{ damage }, { resizing, upkeep }] = [context, parts];
   if (what === "clear-errors") {
     damage.errors = { ...damage.errors, lastErrorAt: 0 };
+    context.corruption.clear();
     damage.commit();
     return damage.whenStored(() => context.failure === null && done(null));
   }

@@ -4,12 +4,13 @@ import { Copies } from "../wire/integrity_frames.ts";
 import { EIO, type VolumeContext } from "./context.ts";
 import type { Verify } from "./copying/verify.ts";
 import { clipped } from "./disk/damage_list.ts";
-import { EXTENT_BYTES } from "./disk/layout.ts";
+import { EXTENT_BLOCKS, EXTENT_BYTES } from "./disk/layout.ts";
+import { piecesOf } from "./disk/seals.ts";
 import { concludeRepair } from "./history/differences.ts";
 import type { Healer } from "./integrity/healer.ts";
 import { probeDisk } from "./integrity/medium.ts";
 import { DAY, nextScrubAt, scrubInterval } from "./integrity/scrub_schedule.ts";
-import type { Side } from "./integrity/verdicts.ts";
+import { type Choice, Weight } from "./integrity/verdicts.ts";
 import type { IntegrityReport, RepairOrder } from "./integrity_types.ts";
 import type { Requests } from "./requests/client_queue.ts";
 import type { SourceLink } from "./source/source_link.ts";
@@ -39,6 +40,8 @@ export class Upkeep {
   #roundAt = 0;
   #probeAt: number;
   #retry = { at: 0, delay: RETRY.first as number, session: 0, wasEarly: false };
+  /** The last session in which the mismatched blocks were examined. */
+  #mismatchSession = 0;
   /** The administrator's decisions that are being carried out. */
   #orders = 0;
   #reported = "";
@@ -54,7 +57,7 @@ export class Upkeep {
   get report(): IntegrityReport {
     const context = this.#context;
     const { damage, bitmap, layout, wallClock, superblock, role } = context;
-    const [{ disputed, unlisted }, { lastErrorAt }] = [damage.value, damage.errors];
+    const [{ disputed, unlisted, mismatched }, { lastErrorAt }] = [damage.value, damage.errors];
     const due = nextScrubAt(context);
     this.#hasShownRepair ||= this.#isRepairing;
     return {
@@ -63,6 +66,7 @@ export class Upkeep {
       lost: damage.lostIn(),
       disputed,
       unlisted,
+      ...(mismatched && { mismatched }),
       repairing: this.#isRepairing,
       coveredBytes: Math.min(layout.size, bitmap.stamps.count * EXTENT_BYTES),
       nextScrubAt: due,
@@ -115,6 +119,10 @@ export class Upkeep {
     if (!serving || draining) return `${node} is not serving the volume`;
     if (keep !== undefined && side === null) return `${keep} has no replica of the volume`;
     if (block !== undefined && !damage.lists(block)) return `block ${block} is not damaged`;
+    if (side === "own" && !source.verifiable && damage.isMismatched(first, end)) {
+      this.#acceptAlone(first, end);
+      return null;
+    }
     if (side !== null && !source.verifiable) {
       return `the replica on ${peerNode} is disconnected or out of sync. Check "bascule volume ` +
         `status ${init.name}"`;
@@ -125,11 +133,17 @@ export class Upkeep {
       if (refusal !== null) return refusal;
     }
     const lost = () => damage.lostIn(first, end).flatMap((each) => [each, 1]);
-    const choice = (each: number) => first <= each && each < end ? side : null;
+    const choice: Choice = {
+      side: (each) => first <= each && each < end ? side : null,
+      weight: Weight.Order,
+    };
+    const listed = [damage.value.disputed, damage.mismatched].flatMap((runs) =>
+      clipped(runs, first, end)
+    );
     const finish = () => void this.#orders--;
     this.#orders++;
     // The examination comes first, because a correct copy may have become readable.
-    this.#examineAll([...clipped(damage.value.disputed, first, end), ...lost()], choice, (ok) => {
+    this.#examineAll([...listed, ...lost()], choice, (ok) => {
       if (!ok || side === null && !zero) return finish();
       for (const each of damage.lostIn(first, end)) {
         if (side === null) requests.zeroLostBlock(each);
@@ -141,7 +155,18 @@ export class Upkeep {
     return null;
   }
 
-  #examineAll(runs: Runs, choice: (block: number) => Side | null, done: (ok: boolean) => void) {
+  /** Ends mismatches without the peer, whose seal or data will show any difference later. */
+  #acceptAlone(first: number, end: number): void {
+    const { damage, bitmap, bitmapWriter } = this.#context;
+    for (const { unit } of piecesOf(clipped(damage.mismatched, first, end), EXTENT_BLOCKS)) {
+      bitmap.stamps.drop(unit);
+    }
+    bitmapWriter.flush(() => {});
+    damage.endMismatch(first, end);
+    damage.commit();
+  }
+
+  #examineAll(runs: Runs, choice: Choice | undefined, done: (ok: boolean) => void) {
     const [first, blocks, ...rest] = runs;
     if (first === undefined || blocks === undefined) return done(true);
     if (blocks > PORTION) rest.unshift(first + PORTION, blocks - PORTION);
@@ -155,6 +180,11 @@ export class Upkeep {
     const [context, { healer, source, verify }] = [this.#context, this.#parts];
     if (this.#isRepairing) return;
     if (source.verifiable && !verify.active && concludeRepair(context)) source.recordChanged();
+    if (source.verifiable && source.session !== this.#mismatchSession) {
+      // The peer that has returned may have the correct data.
+      this.#mismatchSession = source.session;
+      this.#examineAll(context.damage.mismatched, undefined, () => {});
+    }
     const [lost, { now }, retry] = [context.damage.lostIn(), context, this.#retry];
     const session = source.verifiable ? source.session : retry.session;
     // A returning peer may have the blocks. Its turn is limited, because an attempt may end a session.

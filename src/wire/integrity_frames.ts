@@ -1,8 +1,8 @@
 /** The messages with which two replicas record and repair damaged blocks. */
-import { count, flag, list, object, oneOf, type Shape, ShapeError } from "./shape.ts";
+import { count, flag, list, object, oneOf, optional, type Shape, ShapeError } from "./shape.ts";
 
-/** The most lost blocks, and the most ranges of disputed blocks, that a replica records. */
-export const DAMAGE_LIMITS = { lost: 256, disputed: 320 } as const;
+/** The most lost blocks, and the most ranges of the other kinds, that fit into the annex. */
+export const DAMAGE_LIMITS = { lost: 256, disputed: 320, mismatched: 27 } as const;
 
 /** The replicas whose copy of a lost block would be correct if it became readable. */
 export const enum Copies {
@@ -43,9 +43,11 @@ export const damageShape = object({
   disputed: pairs(DAMAGE_LIMITS.disputed),
   /** More blocks differ than `disputed` can hold. */
   unlisted: flag,
+  /** Like `disputed`, for the blocks that contradict their seal. It is absent if there are none. */
+  mismatched: optional(pairs(DAMAGE_LIMITS.mismatched)),
 }, "drop");
 
-/** The blocks that no replica can supply, and those that differ for an unknown reason. */
+/** The blocks that no replica can supply, that differ, or that contradict their checksum. */
 export type Damage = ReturnType<typeof damageShape>;
 
 const session = count;

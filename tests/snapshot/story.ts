@@ -4,15 +4,22 @@ import { CHUNK_BLOCKS } from "../../src/sim/checks/store_watch.ts";
 import { RequestKind } from "../../src/volume/types.ts";
 import type { Request, WorldOptions } from "../volume/harness.ts";
 import { Pair } from "../volume/pair.ts";
+import { sealStore } from "../volume/seal_store.ts";
 import { Stores } from "./stores.ts";
 
 /** Node 0 is Primary at first, and both replicas are in sync. */
 export class Story extends Stores {
   readonly pair: Pair;
 
-  constructor(slots = 16, options: WorldOptions = {}) {
+  constructor(slots = 16, options: WorldOptions = {}, hasSeals = false) {
     super(slots);
-    this.pair = new Pair({ ...options, open: this.open });
+    const records = [new Map<number, Uint32Array>(), new Map<number, Uint32Array>()];
+    const open: typeof this.open = (io, init, metadata) => {
+      const node = init.node === "alpha" ? 0 : 1;
+      const seals = sealStore(records[node]!, node, () => this.world);
+      return this.open(hasSeals ? { ...io, seals } : io, init, metadata);
+    };
+    this.pair = new Pair({ ...options, open });
     this.world = this.pair.world;
     for (const index of [0, 1]) this.world.start(index);
     this.pair.settle(20);

@@ -16,6 +16,15 @@ Deno.test("a lost block is a critical problem that names its offset and the way 
   assert.match(JSON.stringify(remedies), /icheck 5 6 7.*--keep NODE.*repair data --zero/);
 });
 
+Deno.test("a mismatch is a critical problem whose last remedy accepts the data", () => {
+  const { code, severity, details, remedies } = first(
+    volume({ integrity: { ...QUIET, mismatched: [16, 16] } }),
+  );
+  assert.deepEqual([code, severity], ["checksum-mismatch", "critical"]);
+  assert.match(details![0]!, /16, at byte offset 65536$/);
+  assert.equal(remedies.at(-1)!.steps.at(-1)!.command, "bascule volume repair data --keep node1");
+});
+
 Deno.test("repaired errors and an overdue scrub degrade the verdict", () => {
   const of = (change: object) => ids(volume({ integrity: { ...QUIET, ...change } }));
   assert.equal(of({}), ids({}));

@@ -1,10 +1,11 @@
 /** A pair of simulated replicas with seals, and the faults and commands that concern damage. */
 import assert from "node:assert/strict";
-import type { RepairOrder, SealStore } from "../../src/volume/integrity_types.ts";
+import type { RepairOrder } from "../../src/volume/integrity_types.ts";
 import { RequestKind, type VolumeOperation } from "../../src/volume/types.ts";
 import { openVolume } from "../../src/volume/volume.ts";
 import type { WorldOptions } from "./harness.ts";
 import { Pair } from "./pair.ts";
+import { sealStore } from "./seal_store.ts";
 
 export const EIO = 5;
 /** The value of every block after the start. */
@@ -21,7 +22,8 @@ export class DamagedPair {
 
   constructor(options: WorldOptions = {}) {
     const open: typeof openVolume = (io, init, metadata) => {
-      const seals = this.#store(init.node === "alpha" ? 0 : 1);
+      const node = init.node === "alpha" ? 0 : 1;
+      const seals = sealStore(this.records[node], node, () => this.pair.world);
       const volume = openVolume({ ...io, seals }, { ...init, probesDisk: true }, metadata);
       const connected = volume.connected.bind(volume);
       volume.connected = (peer) => connected(peer, this.version);
@@ -112,19 +114,5 @@ export class DamagedPair {
   revive(): void {
     this.pair.restart(1 - this.primary, true);
     this.synchronize();
-  }
-
-  #store(node: 0 | 1): SealStore {
-    const records = this.records[node];
-    return {
-      isNew: records.size === 0,
-      save: (extent, sums) => records.set(extent, sums),
-      load: (extent, done) =>
-        this.pair.world.pending.push({
-          what: "seal",
-          node,
-          run: () => done(records.get(extent) ?? null),
-        }),
-    };
   }
 }

@@ -20,6 +20,8 @@ Deno.test("an interrupted scrub forgets its chosen side once the other node has 
   it.pair.settle(10);
   it.failOver();
   it.revive();
+  // The seals that the resync has made would decide the difference.
+  for (const records of it.records) records.clear();
   it.rot(0, 2000);
   it.failOver();
   it.revive();

@@ -16,17 +16,15 @@ function sealed(options?: WorldOptions): DamagedPair {
 
 const covered = (it: DamagedPair) => [0, 1].map((i) => it.integrity(i).coveredBytes / EXTENT_BYTES);
 
-Deno.test("a seal decides the differences of one chunk in both directions, even against --repair", () => {
-  for (const what of ["verify", "verify-repair"] as const) {
-    const it = sealed();
-    [it.rot(0, 32), it.rot(1, 33), it.bad(0, 34), it.bad(1, 35), it.rot(0, 36, 0)];
-    for (let block = 64; block < 80; block++) it.rot(0, block);
-    it.operate(what);
-    for (let block = 32; block < 80; block++) assert.deepEqual(it.values(block), [GOOD, GOOD]);
-    assert.deepEqual([0, 1].map((index) => it.integrity(index).corruptBlocks), [18, 1]);
-    assert.deepEqual([covered(it), it.nodes[0].report!.differs], [[2, 2], undefined]);
-    assert.equal(it.nodes[1].report!.verified!.differing, 21);
-  }
+Deno.test("a seal decides the differences of one chunk in both directions", () => {
+  const it = sealed();
+  [it.rot(0, 32), it.rot(1, 33), it.bad(0, 34), it.bad(1, 35), it.rot(0, 36, 0)];
+  for (let block = 64; block < 80; block++) it.rot(0, block);
+  it.operate("verify");
+  for (let block = 32; block < 80; block++) assert.deepEqual(it.values(block), [GOOD, GOOD]);
+  assert.deepEqual([0, 1].map((index) => it.integrity(index).corruptBlocks), [18, 1]);
+  assert.deepEqual([covered(it), it.nodes[0].report!.differs], [[2, 2], undefined]);
+  assert.equal(it.nodes[1].report!.verified!.differing, 21);
 });
 
 Deno.test("a copy that contradicts the seal does not repair the other one", () => {
@@ -95,7 +93,10 @@ Deno.test("seals are dropped after an older version, an outside change or the lo
     }
     if (way === "changed") it.nodes[1].changed = "it was mounted";
     if (way === "file") it.records[1].clear();
-    it.revive();
+    // A resync would seal the extents again.
+    it.pair.world.setLink(false);
+    it.pair.restart(1, true);
+    it.pair.settle(100);
     assert.equal(covered(it)[1], way === "none" ? 2 : 0, way);
   }
 });

@@ -73,11 +73,13 @@ const LARGEST: Required<Superblock> = {
   },
   overwritten: slow,
   scrubFrom: fast,
+  term: blocks - 1,
   annex: {
     damage: {
       lost: Array(DAMAGE_LIMITS.lost).fill([blocks - 1, 3]).flat(),
       disputed: Array(DAMAGE_LIMITS.disputed).fill([0, blocks]).flat(),
       unlisted: true,
+      mismatched: Array(DAMAGE_LIMITS.mismatched).fill([0, blocks]).flat(),
     },
     errors: { readErrors: fast, corruptBlocks: slow, repairedBlocks: 1, lastErrorAt: fast },
   },
@@ -105,7 +107,7 @@ Deno.test("a copy with a torn annex is invalid, and one with a lost block has a 
 
 Deno.test("a copy whose annex has excessive counts is invalid, even with the right checksums", () => {
   // Breaks when the counts are trusted, so that an exception hides the other copy too.
-  for (const at of [32, 34]) {
+  for (const at of [32, 34, 38]) {
     const copy = encodeSuperblock(LARGEST, 1);
     const [view, page, annex] = [
       new DataView(copy.buffer),

@@ -10,12 +10,15 @@ const EXAMINATION = "volume/integrity/examination.ts";
 const VERDICTS = "volume/integrity/verdicts.ts";
 const RESYNC = "volume/copying/resync.ts";
 const WRITE = "volume/requests/write.ts";
+const PORT = "volume/layer_port.ts";
+const MISMATCH = "mismatch_test.ts";
+const CHUNKS = "../snapshot/sealed_chunks_test.ts";
 
 const TABLE: readonly (readonly [name: string, finder: Finder, ...changes: Change[]])[] = [
   ["trust-one-stamp", "forgottenBreak", [
     EXAMINATION,
-    "if (yield this.#peer.compareStamp(this.#extent))",
-    "if (true)",
+    "peer !== null && (yield peer.compareStamp(this.#extent))",
+    "true",
   ]],
   ["write-keeps-seal", "writeAndSwitchover", [
     WRITE,
@@ -37,8 +40,12 @@ const TABLE: readonly (readonly [name: string, finder: Finder, ...changes: Chang
     "false",
   ]],
   ["seal-outlasts-growth", "growthAndCrashes", ["volume/disk/seals.ts", " + missing", ""]],
-  ["seal-decides-nothing", "sealedRot", [VERDICTS, "proof !== null", "false"]],
-  ["repair-contradicts-seal", "sealedRotAndBadSector", [VERDICTS, " && !isSealed", ""]],
+  ["seal-decides-nothing", "sealedRot", [VERDICTS, "evidence?.proof?.[index]", "undefined"]],
+  ["repair-contradicts-seal", "sealedRotAndBadSector", [
+    VERDICTS,
+    "!evidence?.isContradicted && ",
+    "",
+  ]],
   ["retire-before-flush", "scrubAndBlackout", [
     "volume/requests/activity_log.ts",
     "if (isUnflushed) this.#requestFlush();",
@@ -46,15 +53,19 @@ const TABLE: readonly (readonly [name: string, finder: Finder, ...changes: Chang
   ]],
   ["primary-wins-dispute", "disputeAndCrash", [
     VERDICTS,
-    "(own === null || peer === null) && ",
-    "",
+    "if (own === null || peer === null) {",
+    "if (true) {",
   ]],
   ["resync-copies-dispute", "disputeAndCrash", [
     RESYNC,
     "damage.isDisputed(first, first + runs[i + 1]!)",
     "false",
   ]],
-  ["bad-sector-ends-dispute", "disputeAndBadSector", [VERDICTS, " && !wasDisputed", ""]],
+  ["bad-sector-ends-dispute", "disputeAndBadSector", [
+    VERDICTS,
+    "isContradicted && !wasDisputed",
+    "isContradicted",
+  ]],
   ["answer-before-settled", "disputeAndWrite", [
     "volume/requests/client_queue.ts",
     "!this.#context.damage.isSettled",
@@ -89,7 +100,11 @@ const TABLE: readonly (readonly [name: string, finder: Finder, ...changes: Chang
     "damage.isVoid(first, first + runs[i + 1]!)",
     "false",
   ]],
-  ["void-block-in-snapshot", "voidUnderSnapshots", ["snapshot/reader.ts", '!== "void"', '!== ""']],
+  ["void-block-in-snapshot", "voidUnderSnapshots", [
+    "snapshot/reader.ts",
+    '=== "void" || damage',
+    '=== "" || damage',
+  ]],
   ["void-block-preserved", "voidUnderSnapshots", ["snapshot/store.ts", "(!isVoid)", "(true)"]],
   ["gap-returned", "voidUnderSnapshots", ["snapshot/store.ts", "gaps.has(chunk)", "false"]],
   ["snapshot-outlasts-void", "voidUnderSnapshots", [
@@ -98,7 +113,7 @@ const TABLE: readonly (readonly [name: string, finder: Finder, ...changes: Chang
     "false",
   ]],
   ["repair-passes-gate", "rotUnderSnapshots", ["snapshot/layer.ts", "if (restores)", "if (false)"]],
-  ["snapshot-ignores-seal", "rotUnderSnapshots", ["snapshot/reader.ts", "seal === sum", "true"]],
+  ["snapshot-ignores-seal", "rotUnderSnapshots", ["snapshot/reader.ts", "!isWrong", "true"]],
   ["partial-write-fails-disk", "healing_test.ts", [WRITE, "errno === EIO && ", "false && "]],
   ["late-error-forgotten", "healing_test.ts", [
     "volume/target/late_errors.ts",
@@ -110,6 +125,55 @@ const TABLE: readonly (readonly [name: string, finder: Finder, ...changes: Chang
     "now >= this.#probeAt",
     "false",
   ]],
+  ["dirty-bit-drops-confirmed-seal", "rotAndDetachedDisk", [
+    "volume/disk/stamps.ts",
+    " && !this.isConfirmed(extent)",
+    "",
+  ]],
+  ["resync-ignores-seal", "rotAndReplacedDisk", [
+    RESYNC,
+    "!this.#suspects!.admits(doubts)",
+    "false",
+  ]],
+  ["crash-keeps-confirmations", "detachedDiskAndCrashes", [
+    "volume/disk/format.ts",
+    "superblock.clean ?",
+    "true ?",
+  ]],
+  ["dirty-page-keeps-seal", "detachedDiskAndCrashes", [
+    "volume/disk/format.ts",
+    "bitmap.stamps.loaded((from) => bitmap.next(from));",
+    "",
+  ]],
+  ["scrub-replaces-seal", "sameRotTwice", ["volume/copying/verify.ts", "isWrong || ", ""]],
+  ["preserved-chunk-unchecked", "rotAndWrite", [
+    "snapshot/chunk_checks.ts",
+    "isWrong && ",
+    "false && ",
+  ]],
+  ["mismatch-not-listed", MISMATCH, [EXAMINATION, "if (evidence?.isContradicted)", "if (false)"]],
+  ["write-keeps-mismatch", MISMATCH, [WRITE, "damage.endMismatch(...whole);", ""]],
+  ["lone-seal-overwrites-peer", MISMATCH, [VERDICTS, " && evidence!.isShared", ""]],
+  ["void-copy-keeps-seal", MISMATCH, [
+    "volume/target/repair_server.ts",
+    "Copies.Peer) === 0",
+    "Copies.Peer) < 0",
+  ]],
+  ["seal-overrules-request", MISMATCH, [VERDICTS, " && !isOpposed", ""]],
+  ["seal-ends-dispute", MISMATCH, [VERDICTS, "if (!wasDisputed && ", "if ("]],
+  ["choice-keeps-seal", MISMATCH, [EXAMINATION, "yield* this.#unsealing();", "{}"]],
+  ["repairs-unlimited", MISMATCH, [VERDICTS, " && !isSpared", ""]],
+  ["wrong-disk-keeps-serving", MISMATCH, [EXAMINATION, "if (isConfirmed && ", "if (false && "]],
+  ["dropped-repair-is-copied", MISMATCH, [EXAMINATION, "findings[i]!.peer !== undefined", "true"]],
+  ["resync-seals-nothing", MISMATCH, [RESYNC, "if (isWhole)", "if (false)"]],
+  ["unconfirmed-seal-withholds", CHUNKS, [PORT, "return isConfirmed;", "return true;"]],
+  ["reader-forgets-mismatch", CHUNKS, [
+    PORT,
+    "if (isConfirmed) record(chunk);",
+    "if (isConfirmed) {}",
+  ]],
+  ["mismatch-in-snapshot", CHUNKS, ["snapshot/reader.ts", '=== "mismatched"', '=== ""']],
+  ["old-seal-judges-snapshot", CHUNKS, ["snapshot/store.ts", "this.#host.port.cut();", ""]],
 ];
 
 /** The mutations of the handling of damaged blocks. */

@@ -32,6 +32,21 @@ const move = (
   at: number,
 ) => ({ at, fault: "command", command: { type: "move", group: "web" } } as const);
 
+const outage = (
+  at: number,
+) => ({
+  at,
+  fault: "diskError",
+  node: "n1",
+  volume,
+  errno: EIO,
+  writeback: true,
+  for: 6000,
+} as const);
+const replace = (
+  at: number,
+) => ({ at, fault: "diskLoss", node: "n2", volume, seed: 1, down: 100 } as const);
+
 function world(faults: readonly TimedFault[], options: Partial<Options> = {}): DirectedWorld {
   const timing = { keepalive: 500, deadtime: 2000, duration: faults.at(-1)!.at + 8000 };
   const clients = { clients: 1, think: 100, writes: 0, hotBlocks: 8 };
@@ -50,6 +65,22 @@ export const SICK_WORLDS = {
   sealedRot: world([...SEALED, rot(11_000, "n1"), rot(11_001, "n2", 6)]),
   sealedRotAndBadSector: world([...SEALED, rot(11_000, "n1"), bad(11_001, "n2")]),
   rotUnderSnapshots: world([scrub(9000), rot(14_000, "n1"), rot(16_000, "n2", 6)], STORE),
+  sameRotTwice: world([...SEALED, rot(11_000, "n1"), rot(11_001, "n2")]),
+  rotAndDetachedDisk: world([...SEALED, rot(11_000, "n2"), outage(12_000), move(19_000)]),
+  rotAndReplacedDisk: world([...SEALED, rot(11_000, "n1"), replace(12_000)], STORE),
+  rotAndWrite: world([scrub(9000), rot(14_000, "n1"), write(14_001)], STORE),
+  // The Secondary forgets the break of its seal, and the detached disk has the old content.
+  detachedDiskAndCrashes: world([
+    ...SEALED,
+    outage(11_000),
+    write(14_000),
+    ...["n1", "n2"].map((node) => kill(14_020, node, 4000)),
+  ]),
+  rotAndBlackout: world([
+    ...SEALED,
+    rot(11_000, "n1"),
+    ...["n1", "n2"].map((node) => ({ ...kill(12_000, node), fault: "power" } as const)),
+  ], { ...STORE, power: "many" }),
   writeAndSwitchover: world([...SEALED, write(11_000), move(12_000)]),
   writeAndCrashes: world([...SEALED, write(11_000), kill(11_020, "n1"), kill(11_021, "n2", 6000)]),
   // The Secondary forgets the break of its seal, and later the write too.
@@ -85,7 +116,7 @@ export const SICK_WORLDS = {
   voidAndSwitchover: world([...VOID, move(32_000)]),
   voidAndLostWriteback: world([
     ...VOID,
-    { at: 32_000, fault: "diskError", node: "n1", volume, errno: EIO, writeback: true, for: 6000 },
+    outage(32_000),
   ]),
   voidUnderSnapshots: world([...VOID, cut(36_000), write(40_500)], STORE),
 } satisfies Record<string, DirectedWorld>;

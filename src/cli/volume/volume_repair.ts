@@ -23,14 +23,14 @@ const POLL_MS = 200;
 
 export const volumeRepairCommand = defineCommand(
   "repair",
-  message`Examine the lost and disputed blocks again, and list those that remain. Run this on the active node. The exit status is 1 if any remain.`,
+  message`Examine the lost, disputed and mismatched blocks again, and list those that remain. Run this on the active node. The exit status is 1 if any remain.`,
   object({
     volume: argument(volumeName, {
       description: message`The name of a volume in the configuration file.`,
     }),
     keep: optional(option("--keep", nodeName, {
       description:
-        message`Overwrite the other replica with this node's version of the blocks. Its version of a lost block may be out of date.`,
+        message`Overwrite the other replica with this node's version of the blocks, even if it contradicts their checksum. Its version of a lost block may be out of date.`,
     })),
     zero: option("--zero", { description: message`Overwrite the lost blocks with zeroes.` }),
     block: optional(option("--block", integer({ min: 0, metavar: "NUMBER" }), {
@@ -69,6 +69,12 @@ async function runRepair(options: RepairOptions): Promise<number> {
   }
   const scope = block === undefined ? {} : { block };
   let left = await repair(directory, name, scope);
+  if (keep !== undefined && nodes.length === 1 && !left.mismatched?.length) {
+    throw new CommandError(
+      `--keep needs two replicas, but volume ${name} has only one`,
+      EXIT.usage,
+    );
+  }
   if (zero ? left.lost.length > 0 : keep !== undefined && damageLines(left).length > 0) {
     for (const line of damageLines(left)) printLine(line);
     for (const line of warningLines(options, left)) printLine(line);
@@ -76,6 +82,8 @@ async function runRepair(options: RepairOptions): Promise<number> {
     confirm(
       zero
         ? "OVERWRITE the lost blocks with zeroes?"
+        : left.lost.length + left.disputed.length === 0 && !left.isUnlisted
+        ? `ACCEPT the data of ${keep}, although it contradicts its checksum?`
         : `OVERWRITE these blocks on ${other} with the data of ${keep}?`,
       options.yes,
     );
@@ -103,14 +111,13 @@ function checkUsage({ volume, keep, zero, block, clearErrors }: RepairOptions, n
   }
   if (keep === undefined) return;
   if (zero) refuse("--keep and --zero cannot be used together");
-  if (nodes.length === 1) refuse(`--keep needs two replicas, but volume ${volume} has only one`);
   if (!nodes.includes(keep)) {
     refuse(`${keep} has no replica of volume ${volume}. The replicas are on ${listed(nodes)}`);
   }
 }
 
 /** `isUnlisted` is also true for a difference that an older version has recorded. */
-type Remaining = Pick<IntegrityReport, "lost" | "disputed"> & {
+type Remaining = Pick<IntegrityReport, "lost" | "disputed" | "mismatched"> & {
   readonly isUnlisted: boolean;
   /** The node whose replica is disconnected or out of sync. */
   readonly absent: string | undefined;
@@ -135,7 +142,7 @@ export function warningLines({ keep }: Choice, { lost, absent }: Remaining): str
 
 /** Explains why damage remains. */
 export function adviceLine({ keep, zero }: Choice, { lost, absent }: Remaining): string {
-  if (zero && lost.length === 0) return "--zero does not change disputed blocks. Use --keep NODE.";
+  if (zero && lost.length === 0) return "--zero changes only lost blocks. Use --keep NODE.";
   if (absent !== undefined) {
     return `The replica on ${absent} is disconnected or out of sync. Check "bascule health".`;
   }
@@ -160,7 +167,7 @@ async function repair(directory: string, volume: string, order: RepairOrder): Pr
         `volume ${volume}: the repair was interrupted. Check "bascule status"`,
       );
     }
-    const { repairing, lost, disputed, unlisted } = status.integrity;
+    const { repairing, lost, disputed, unlisted, mismatched = [] } = status.integrity;
     const isWhole = order.block === undefined;
     if (repairing || isWhole && order.keep && unlisted && status.connection === "VerifySource") {
       continue;
@@ -169,19 +176,23 @@ async function repair(directory: string, volume: string, order: RepairOrder): Pr
     return {
       lost: lost.filter((block) => first <= block && block < end),
       disputed: clipped(disputed, first, end),
+      mismatched: clipped(mismatched, first, end),
       isUnlisted: isWhole && (unlisted || isDirty === true),
       absent: status.peers.find(({ disk }) => disk !== "UpToDate")?.node,
     };
   }
 }
 
-function damageLines({ lost, disputed, isUnlisted }: Remaining): string[] {
+function damageLines({ lost, disputed, mismatched = [], isUnlisted }: Remaining): string[] {
   const place = (block: number) => `block ${block} (byte offset ${block * BLOCK_BYTES})`;
+  const ranges = (kind: string, runs: readonly number[]) =>
+    runs.flatMap((first, i) =>
+      i % 2 === 0 ? [`  ${kind}: ${count(runs[i + 1]!, "block")} from ${place(first)}`] : []
+    );
   return [
     ...lost.map((block) => `  lost: ${place(block)}`),
-    ...disputed.flatMap((first, i) =>
-      i % 2 === 0 ? [`  disputed: ${count(disputed[i + 1]!, "block")} from ${place(first)}`] : []
-    ),
+    ...ranges("mismatched", mismatched),
+    ...ranges("disputed", disputed),
     ...(isUnlisted ? ["  disputed: further blocks, which are not listed"] : []),
   ];
 }

@@ -1,30 +1,30 @@
 /**
  * Checks the handling of damaged blocks while the faults occur. `scrub_ending.ts` checks the result.
  *
- * A client may read a rotten block, and a resync may copy one that is not known to differ. The other
+ * A client may read a rotten block, and a resync may copy one that has no valid seal. The other
  * checkers therefore see the intended value of such a block, and only this one sees the rot.
  */
 import { BLOCK_BYTES, EXTENT_BLOCKS } from "../../volume/disk/layout.ts";
-import { CHUNK_BLOCKS, combinedSum, stampOf } from "../../volume/disk/seals.ts";
+import { CHUNK_BLOCKS, combinedSum, piecesOf, stampOf } from "../../volume/disk/seals.ts";
 import type { VolumeIo, VolumeReport } from "../../volume/types.ts";
+import type { Volume } from "../../volume/volume.ts";
 import { Violation } from "../ground/violation.ts";
 import { intended } from "../hardware/block_values.ts";
 import type { Disk } from "../hardware/disk.ts";
 import type { IntegrityObserver, OpenReplica } from "../machine/plane_host.ts";
 import { membersOf, type Observed } from "./observed.ts";
+import { SealWatch } from "./seal_watch.ts";
 import { commonStamps, damageOn, disksOf } from "./stored_damage.ts";
 import { tapped } from "./taps.ts";
 
 /** The milliseconds between two checks of the seals. */
 const INTERVAL = 1500;
 
-type Reporting = OpenReplica & { readonly state: VolumeReport };
-
 const chunkOf = (block: number) => Math.floor(block / CHUNK_BLOCKS);
 
 /** What has ever happened to the blocks of one volume. */
 class Past {
-  /** The blocks that were lost or disputed. */
+  /** The blocks that were lost, disputed or mismatched. */
   readonly listed = new Set<number>();
   readonly lost = new Set<number>();
   /** The blocks about which an administrator has decided. */
@@ -37,12 +37,14 @@ class Past {
 
 export class IntegrityWatch implements IntegrityObserver {
   readonly #world: Observed;
+  readonly #seals: SealWatch;
   readonly #volumes = new Map<string, Past>();
   /** The disks that have failed as a whole, so that any of their blocks may have been unreadable. */
   readonly #failed = new Set<Disk>();
 
   constructor(world: Observed) {
     this.#world = world;
+    this.#seals = new SealWatch(world);
   }
 
   /** Checks the seals periodically. */
@@ -51,7 +53,11 @@ export class IntegrityWatch implements IntegrityObserver {
     this.#world.schedule.after(INTERVAL, () => this.start());
   }
 
-  watched(replica: OpenReplica, io: VolumeIo, buffer: (handle: number) => Int32Array): VolumeIo {
+  open(...[replica, io, buffer, open]: Parameters<IntegrityObserver["open"]>): Volume {
+    return this.#seals.open(replica, this.#watched(replica, io, buffer), buffer, open);
+  }
+
+  #watched(replica: OpenReplica, io: VolumeIo, buffer: (handle: number) => Int32Array): VolumeIo {
     const past = this.#past(replica.volume);
     const changes = (offset: number, length: number) => {
       for (let at = offset; at < offset + length; at += BLOCK_BYTES) {
@@ -82,7 +88,7 @@ export class IntegrityWatch implements IntegrityObserver {
     if (lost.has(block)) this.#world.history(volume).waive(block, this.#world.now);
   }
 
-  /** Whether a block has ever been lost or disputed. */
+  /** Whether a block has ever been in the damage list. */
   wasListed(volume: string, block: number): boolean {
     return this.#past(volume).listed.has(block);
   }
@@ -116,21 +122,29 @@ export class IntegrityWatch implements IntegrityObserver {
     }
   }
 
-  /** A read of a snapshot begins. Returns the check of each value that the read returns. */
-  snapshotCheck(replica: Reporting): (block: number, value: number) => void {
-    const { volume, disk: { surface }, machine } = replica;
-    const isSealed = () => replica.state.integrity!.coveredBytes === replica.state.size;
-    const [{ now }, rot, wasSealed] = [this.#world, new Set(surface.rot.keys()), isSealed()];
-    const { changed, listed } = this.#past(volume);
+  /**
+   * A read of a snapshot begins. Returns the check of each value that the read returns. Backups and
+   * rollbacks read in this way, and a rollback refuses a snapshot that `isSuspect`.
+   */
+  snapshotCheck(
+    replica: OpenReplica,
+    chunk: number,
+    isSuspect: () => boolean,
+  ): (block: number, value: number) => void {
+    const { volume, disk, disk: { surface }, machine } = replica;
+    const isWrong = () => this.#seals.contradicts(disk, chunk * CHUNK_BLOCKS);
+    const [{ now }, rot, wasWrong] = [this.#world, new Set(surface.rot.keys()), isWrong()];
+    const { changed } = this.#past(volume);
     return (block, value) => {
-      // A write preserves its chunk unchecked.
-      if (intended(value) === value || changed.has(chunkOf(block))) return;
-      if (!this.isSealable(volume, block)) return;
+      if (intended(value) === value || !this.isSealable(volume, block)) return;
       const isRepaired = !rot.has(block) && surface.harmedAt.get(block)! < now;
-      const isChecked = wasSealed && isSealed() &&
-        ![...listed].map(chunkOf).includes(chunkOf(block));
-      if (!isRepaired && !isChecked) return;
-      const what = `has rot in the ${isRepaired ? "repaired" : "sealed"} block ${block}`;
+      const why = changed.has(chunk)
+        ? this.#seals.wasPreservedWrong(disk, block) && !isSuspect() && "preserved"
+        : isRepaired
+        ? "repaired"
+        : wasWrong && isWrong() && "sealed";
+      if (!why) return;
+      const what = `has rot in the ${why} block ${block}`;
       throw new Violation("S1", `a snapshot of ${volume} on ${machine.name} ${what}`);
     };
   }
@@ -141,15 +155,13 @@ export class IntegrityWatch implements IntegrityObserver {
   }
 
   #reported({ volume }: OpenReplica, { integrity }: VolumeReport): void {
-    const [past, { lost, disputed }] = [this.#past(volume), integrity!];
+    const [past, { lost, disputed, mismatched = [] }] = [this.#past(volume), integrity!];
     for (const block of lost) {
       past.listed.add(block);
       past.lost.add(block);
       if (past.ordered.has(block)) this.ordered(volume, block);
     }
-    for (let i = 0; i < disputed.length; i += 2) {
-      for (let n = 0; n < disputed[i + 1]!; n++) past.listed.add(disputed[i]! + n);
-    }
+    for (const { first } of piecesOf([...disputed, ...mismatched], 1)) past.listed.add(first);
   }
 
   /** A dispute keeps an interrupted write on one side, so that either value may be read from now on. */

@@ -3,7 +3,7 @@
  * checked here. The others are left to `store_watch.ts`.
  */
 import type { Done, StoreIo } from "../../snapshot/types.ts";
-import type { VolumeIo, VolumeReport } from "../../volume/types.ts";
+import type { VolumeIo } from "../../volume/types.ts";
 import type { Volume } from "../../volume/volume.ts";
 import { Violation } from "../ground/violation.ts";
 import type { Disk } from "../hardware/disk.ts";
@@ -90,14 +90,16 @@ export class SnapshotWatch implements SnapshotObserver {
 
   /** Begins to read and check a chunk of a snapshot. It must be called on the replica's thread. */
   verify(
-    replica: StoringReplica & { readonly state: VolumeReport },
+    replica: StoringReplica,
     id: string,
     chunk: number,
   ): void {
     const { volume, machine: { name } } = replica;
     const order = this.#orders.get(id);
     const { options, integrity } = this.#world;
-    const checkRot = options.seals ? integrity.snapshotCheck(replica) : null;
+    const isSuspect = () =>
+      this.of(replica)!.layer!.snapshots.some((label) => label.id === id && label.suspect);
+    const checkRot = options.seals ? integrity.snapshotCheck(replica, chunk, isSuspect) : null;
     this.of(replica)!.verify(id, chunk, (block, value) => {
       checkRot?.(block, value);
       // Where two nodes may serve, the writes of clients do not form one history.

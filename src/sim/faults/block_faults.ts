@@ -45,8 +45,8 @@ export function drawRot(target: Target): Fault[] {
 export function drawRepair({ world, random, node, volume }: Target): Fault[] {
   const primary = planesOf(world).find((each) => each.volume === volume && each.serving);
   if (primary === undefined) return [];
-  const { lost, disputed } = primary.state.integrity!;
-  const blocks = [...lost, ...disputed.filter((_, i) => i % 2 === 0)];
+  const { lost, disputed, mismatched = [] } = primary.state.integrity!;
+  const blocks = [...lost, ...[...disputed, ...mismatched].filter((_, i) => i % 2 === 0)];
   if (blocks.length === 0) return [];
   const order = { block: random.pick(blocks), ...random.pick([{ keep: node }, { zero: true }]) };
   return [{ fault: "repair", node: primary.machine.name, volume, order }];

@@ -66,8 +66,13 @@ export interface SnapshotObserver {
 
 /** Observes how a volume treats damaged blocks. */
 export interface IntegrityObserver {
-  /** Returns the view of `io` that the volume must use. `buffer` returns the values in a buffer. */
-  watched(replica: OpenReplica, io: VolumeIo, buffer: (handle: number) => Int32Array): VolumeIo;
+  /** Calls `open` with a view of `io`. `buffer` returns the values in a buffer. */
+  open(
+    replica: OpenReplica,
+    io: VolumeIo,
+    buffer: (handle: number) => Int32Array,
+    open: (io: VolumeIo) => Volume,
+  ): Volume;
 }
 
 /** A data plane that accepts connections. */

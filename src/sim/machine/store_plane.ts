@@ -16,9 +16,9 @@ interface Plane extends StoringReplica, VolumeIo {
 export function openWithStore(plane: Plane, buffers: Buffers, init: VolumeInit): Volume {
   const { disk: { store, place }, machine: { world } } = plane;
   const buffer = (handle: number) => buffers.held(handle);
-  const watched = (io: VolumeIo) =>
-    world.options.seals ? world.integrity.watched(plane, io, buffer) : io;
-  const open = (io: VolumeIo) => openVolume(watched(io), init, place.open());
+  const plain = (io: VolumeIo) => openVolume(io, init, place.open());
+  const open = (io: VolumeIo) =>
+    world.options.seals ? world.integrity.open(plane, io, buffer, plain) : plain(io);
   if (store === null) return open(plane);
   return world.snapshots.open(plane, {
     io: plane,

@@ -1,4 +1,4 @@
-/** The problems of lost blocks, of disks with errors, and of scrubs that do not run. */
+/** The problems of lost and mismatched blocks, of disks with errors, and of scrubs that do not run. */
 import { count } from "../../base/format.ts";
 import { BLOCK_BYTES } from "../../volume/disk/layout.ts";
 import type { Problem } from "../health_types.ts";
@@ -11,6 +11,7 @@ export function damageProblems(survey: Survey, volume: VolumeStatus): Problem[] 
   const { name } = volume;
   return [
     ...lostData(survey, volume),
+    ...mismatch(survey, volume),
     ...diskErrors(survey, volume),
     ...survey.reports("scrub-overdue", name).slice(0, 1).map(({ node }) =>
       problem("scrub-overdue", "volume", name, {
@@ -65,6 +66,38 @@ function lostData(survey: Survey, volume: VolumeStatus): Problem[] {
           ...(hasPeer ? [olderCopy] : []),
           confirmed(active, "Replace the lost blocks with zeroes", `${repair} --zero`),
           manual(active, "Restore those files from a backup"),
+        ),
+      ],
+    });
+  });
+}
+
+function mismatch(survey: Survey, volume: VolumeStatus): Problem[] {
+  const { name } = volume;
+  const reports = survey.reports("checksum-mismatch", name)
+    .filter(({ node }) => volume.upToDate.length === 0 || volume.upToDate.includes(node));
+  return reports.slice(0, 1).map(({ node, values: [block = "0"] = [] }) => {
+    const active = survey.groupOf(volume)?.owner ?? node;
+    const repair = `bascule volume repair ${name}`;
+    return problem("checksum-mismatch", "volume", name, {
+      summary: `Some data of volume ${name} does not match its checksum`,
+      details: [`The first affected block is ${block}, at byte offset ${+block * BLOCK_BYTES}`],
+      consequence: "Clients may read wrong data, and backups that need these blocks fail",
+      remedies: [
+        remedy(
+          "Bring back any replica that is offline, because it may have the correct data",
+          run(active, "Try the blocks again, and list those that remain", repair),
+        ),
+        destructive(
+          active,
+          "Otherwise, restore the affected files",
+          manual(
+            active,
+            `Find the files of the listed blocks. For ext4, run "debugfs -R 'icheck BLOCK' DEVICE" ` +
+              `and "debugfs -R 'ncheck INODE' DEVICE"`,
+          ),
+          manual(active, "Check those files, and restore the damaged ones from a backup"),
+          confirmed(active, "Accept the present content", `${repair} --keep ${active}`),
         ),
       ],
     });

@@ -36,7 +36,11 @@ export function differenceProblems(survey: Survey, volume: VolumeStatus): Proble
 function unrepaired(survey: Survey, volume: VolumeStatus): Problem[] {
   const { name } = volume;
   const group = survey.groupOf(volume);
-  return survey.reports("replicas-differ", name).slice(0, 1).map(({ node, values }) => {
+  // The resync of a disk that has failed because of its wrong data will end the difference.
+  const hasFailed = survey.reports("disk-failed", name).length > 0;
+  const reports = survey.reports("replicas-differ", name)
+    .filter(({ values }) => values?.length || !hasFailed);
+  return reports.slice(0, 1).map(({ node, values }) => {
     const active = group?.owner ?? node;
     const other = survey.replicasOf(volume).find((each) => each !== active) ?? "the other node";
     if (values?.length) return disputed(name, active, other);
@@ -74,8 +78,11 @@ function disputed(name: string, active: string, other: string): Problem {
       confirmed(active, "Repair the replica", `${repair} --keep ${right}`),
     );
   return problem("replicas-differ", "volume", name, {
-    summary: `The replicas of volume ${name} differ, and no checksum shows which is right`,
-    details: [`"${repair}" on ${active} lists the blocks`],
+    summary: `The replicas of volume ${name} differ, and you must choose which is right`,
+    details: [
+      `"${repair}" on ${active} lists the blocks`,
+      "The event verify-differs reports whether one version matches a checksum",
+    ],
     consequence: "One replica is damaged, and snapshots and backups may contain the damage. " +
       "Clients read the version of the active node, and both versions are kept until you choose",
     remedies: [keep(active, other), keep(other, active)],

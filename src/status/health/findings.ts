@@ -146,13 +146,14 @@ function diskFindings(volume: VolumeStatus): Finding[] {
 
 /** A difference has values if the damage list holds it. Otherwise it consists of dirty blocks. */
 function damageFindings({ name, differs, integrity }: VolumeStatus): Finding[] {
-  const { lost = [], disputed = [], unlisted } = integrity ?? {};
+  const { lost = [], disputed = [], unlisted, mismatched = [] } = integrity ?? {};
   const difference = disputed.length > 0 || unlisted
     ? valued("replicas-differ", name, [String(disputed[0] ?? "")], "")
     : found("replicas-differ", name);
   const blocks = [lost.length, ...lost.slice(0, 3)].map(String);
   return [
     ...(lost.length > 0 ? [valued("data-lost", name, blocks)] : []),
+    ...(mismatched.length > 0 ? [valued("checksum-mismatch", name, [String(mismatched[0])])] : []),
     ...(differs ? [difference] : []),
   ];
 }

@@ -33,6 +33,11 @@ export const INTEGRITY_METRICS: Metrics = {
     "Number of blocks that differ between the replicas and wait for a decision.",
     ({ disputed }) => blocksOf(disputed),
   ),
+  volume_mismatched_blocks: gauge(
+    REPLICAS,
+    "Number of blocks in chunks that contradict their checksum and could not be repaired.",
+    ({ mismatched = [] }) => blocksOf(mismatched),
+  ),
   volume_read_errors_total: counter(
     REPLICAS,
     "Number of reads that failed on the disk of the scraped node.",

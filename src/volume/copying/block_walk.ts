@@ -18,6 +18,7 @@ import { FrameKind } from "../../wire/link_frames.ts";
 import { FLAG_COMPARE } from "../../wire/replication.ts";
 import type { VolumeContext } from "../context.ts";
 import { BLOCK_BYTES } from "../disk/layout.ts";
+import type { Doubts } from "../disk/seals.ts";
 import type { BatchLimits, ResyncThrottle } from "../throttle/resync_throttle.ts";
 import { type Op, OpKind, OpState, type OpTable, PeerState } from "../requests/operations.ts";
 import { makeTag, TagKind } from "../tags.ts";
@@ -115,7 +116,7 @@ export abstract class BlockWalk {
     let at = 0;
     // Copy these fields first, because a failed disk may end the batch from within `io.read`.
     const { runs, buffer } = op;
-    const fromMedium = op.kind === OpKind.Verify;
+    const fromMedium = this.readsMedium(op);
     for (let i = 0; i < runs.length; i += 2) {
       const length = runs[i + 1]! * BLOCK_BYTES;
       this.context.dataIoBegan();
@@ -133,7 +134,18 @@ export abstract class BlockWalk {
     op.localDone = true;
     if (!this.isCurrent(op)) this.end(op);
     else if (op.errno !== 0) this.unreadable(op, op.errno);
-    else this.read(op, this.context.io.sums(op.buffer, op.blocks));
+    else this.#check(op);
+  }
+
+  #check(op: Op): void {
+    const [{ io, seals }, seq] = [this.context, this.table.seqOf(op)];
+    const sums = io.sums(op.buffer, op.blocks);
+    seals.check(op.runs, sums.crcs, (doubts) => {
+      // A demotion during the lookup drops all operations together.
+      if (this.context.role !== "Primary" || this.table.bySeq(seq) !== op) return;
+      if (this.isCurrent(op)) this.read(op, sums, doubts);
+      else this.end(op);
+    });
   }
 
   /** Handles the peer's reply for a batch. Returns false if the reply violates the protocol. */
@@ -182,8 +194,10 @@ export abstract class BlockWalk {
   protected abstract nextBatch(maxBlocks: number): Runs;
   /** Called when a local read of the batch has failed. */
   protected abstract unreadable(op: Op, errno: number): void;
-  /** Called with the checksums when the batch has been read from the local disk. */
-  protected abstract read(op: Op, sums: BlockSums): void;
+  /** Whether the batch must bypass the page cache. */
+  protected abstract readsMedium(op: Op): boolean;
+  /** Called when the batch has been read from the local disk and compared with its seals. */
+  protected abstract read(op: Op, sums: BlockSums, doubts: Doubts): void;
   /**
    * Called with the peer's comparison. `differs` has a 1 for each differing block, and `equal`
    * counts the others.

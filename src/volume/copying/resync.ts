@@ -6,6 +6,9 @@
  * compared and the rest is sent directly. Bits are cleared only after the peer has flushed, so a
  * lost session or a power failure of the peer leaves them set.
  *
+ * Sealed chunks are checked before they are copied (`suspect_chunks.ts`). A resync of the whole volume
+ * reads every block, so it also seals the extents.
+ *
  * Disputed blocks are skipped. A block that the Primary cannot read is tried again at the end, and is
  * then recorded as lost on both replicas, so that the peer can join. The peer's copy is not used,
  * because it may lack an acknowledged write. An older peer cannot record the loss, and stays out of
@@ -14,14 +17,19 @@
 
 import type { BlockSums, Runs } from "../../wire/block_frames.ts";
 import type { VolumeContext } from "../context.ts";
-import { BLOCK_BYTES } from "../disk/layout.ts";
+import { blockSpan } from "../disk/damage_list.ts";
+import { BLOCK_BYTES, EXTENT_BLOCKS } from "../disk/layout.ts";
 import type { BatchLimits, ResyncThrottle } from "../throttle/resync_throttle.ts";
 import { type Op, OpKind, OpState, type OpTable, PeerState } from "../requests/operations.ts";
 import type { WalkProgress } from "../types.ts";
 import { BlockWalk, type WalkHost } from "./block_walk.ts";
 import { Copies } from "../../wire/integrity_frames.ts";
 import { recordLoss } from "../history/differences.ts";
+import { CHUNK_BLOCKS, type Doubts, piecesOf } from "../disk/seals.ts";
+import type { Healer } from "../integrity/healer.ts";
 import { probeDisk } from "../integrity/medium.ts";
+import { Sealing, type SealingHost } from "../integrity/sealing.ts";
+import { SuspectChunks } from "./suspect_chunks.ts";
 
 /**
  * The peer is asked to flush after this many blocks (8 MiB), so that its disk writes continuously
@@ -45,7 +53,8 @@ const MAX_UNREADABLE = 256;
 const RETRY_EVERY = 10_000;
 
 /** The parts of the replication link that a resync uses. */
-export interface ResyncHost extends WalkHost {
+export interface ResyncHost extends WalkHost, SealingHost {
+  readonly healer: Healer;
   /** Sends a FLUSH, and sets `op.peer`, `op.frames` and `op.sentAt`. */
   send(op: Op): void;
   /** Called when the peer has flushed all copied blocks and none is dirty any more. */
@@ -78,10 +87,17 @@ export class Resync extends BlockWalk {
   #stuckAt: number | null = null;
   /** Whether other blocks were readable when this round of retries began. */
   #diskWorks = false;
+  #suspects: SuspectChunks | null = null;
+  readonly #sealing: Sealing;
+  /** Whether all blocks were dirty when this resync, or an interrupted one, began. */
+  #isFull = false;
+  /** The checksums of the batches that may be sealed once the peer has them. */
+  readonly #crcs = new WeakMap<Runs, Uint32Array>();
 
   constructor(context: VolumeContext, table: OpTable, pace: ResyncThrottle, host: ResyncHost) {
     super(context, table, pace, host, OpKind.Resync);
     this.#host = host;
+    this.#sealing = new Sealing(context, host);
   }
 
   /** Starts a pass over the whole bitmap. The peer must be ready for the resync. */
@@ -97,6 +113,9 @@ export class Resync extends BlockWalk {
     this.#unreadable.clear();
     this.#diskWorks = false;
     this.#stuckAt = null;
+    this.#suspects = new SuspectChunks(this.context, this.#host.healer, () => this.startBatches());
+    this.#sealing.reset();
+    this.#isFull ||= this.context.bitmap.count === this.context.layout.blocks;
     this.beginPass(this.context.bitmap.count);
     this.startBatches();
   }
@@ -178,7 +197,7 @@ export class Resync extends BlockWalk {
   protected override get limits(): BatchLimits {
     const awaitsFlush = this.context.backlog.isFullForResync ||
       this.isFlushing && !this.hasMoreBlocks();
-    return awaitsFlush ? { blocks: 0, window: 0 } : super.limits;
+    return awaitsFlush || this.#suspects?.isExamining ? { blocks: 0, window: 0 } : super.limits;
   }
 
   protected hasMoreBlocks(): boolean {
@@ -197,16 +216,30 @@ export class Resync extends BlockWalk {
     while (left > 0 && runs.length / 2 < maxRuns) {
       const first = this.#nextBlock();
       if (first < 0) break;
-      const blocks = this.#runLength(first, left);
+      const length = this.#runLength(first, left);
+      // A seal can vouch only for a whole chunk.
+      const isCut = length === left && this.context.seals.covers(first + length - 1);
+      const blocks = isCut ? length - (first + length) % CHUNK_BLOCKS : length;
+      if (blocks <= 0) break;
       runs.push(first, blocks);
-      left -= blocks;
+      left -= length;
       this.#cursor = first + blocks;
+    }
+    for (const { first } of this.#isFull ? piecesOf(runs, EXTENT_BLOCKS) : []) {
+      const blocks = Math.min(EXTENT_BLOCKS, this.context.layout.blocks - first);
+      const isWhole = first % EXTENT_BLOCKS === 0 && this.#runLength(first, blocks) === blocks;
+      if (isWhole) this.#sealing.reading(first);
     }
     return runs;
   }
 
+  protected readsMedium({ runs }: Op): boolean {
+    return this.#suspects!.wasExamined(runs);
+  }
+
   protected unreadable(op: Op, errno: number): void {
     const { context } = this;
+    this.#sealing.failed(op.batch);
     // A disputed block has missed no write, so the copy of the peer must not become void.
     if (op.blocks === 1 && this.#withhold(op)) return;
     const what = `reading ${op.length} bytes at offset ${op.offset} failed`;
@@ -228,9 +261,18 @@ export class Resync extends BlockWalk {
     this.startBatches();
   }
 
-  protected read(op: Op, sums: BlockSums): void {
-    if (!this.context.damage.isEmpty && this.#withhold(op)) return;
+  protected read(op: Op, sums: BlockSums, doubts: Doubts): void {
+    const { damage } = this.context;
+    const isListed = !damage.isEmpty && damage.lists(...blockSpan(op.offset, op.length));
+    if (isListed || doubts.wrong.length + doubts.partial.length > 0) this.#sealing.failed(op.batch);
+    else if (this.#isFull) this.#crcs.set(op.batch, sums.crcs);
+    if (isListed && this.#withhold(op)) return;
     if (op.blocks === 1) this.#unreadable.delete(op.runs[0]!);
+    if (!this.#suspects!.admits(doubts)) {
+      this.end(op);
+      this.#suspects!.examine(doubts);
+      return this.startBatches();
+    }
     // One short range is cheap to compare, but scattered blocks would each cost the peer a read.
     const isCheap = op.blocks <= SAMPLE_BLOCKS && op.runs.length === 2;
     const compares = isCheap || op.batch === this.#sample || !this.#differing ||
@@ -262,7 +304,7 @@ export class Resync extends BlockWalk {
     const { isFullForResync } = this.context.backlog;
     if (!last && !isFullForResync && this.#copiedBlocks < CHECKPOINT_BLOCKS) return;
     if (this.#copied.length === 0) {
-      if (last) this.#finish();
+      if (last && !this.#suspects!.isExamining) this.#finish();
       return;
     }
     const op = this.table.acquire(OpKind.Checkpoint, -1, 0, 0);
@@ -342,6 +384,8 @@ export class Resync extends BlockWalk {
   #finishBatch(op: Op): void {
     for (const one of op.batch) this.#copied.push(one);
     for (let i = 1; i < op.batch.length; i += 2) this.#copiedBlocks += op.batch[i]!;
+    const crcs = this.#crcs.get(op.batch);
+    if (crcs !== undefined && this.isCurrent(op)) this.#sealing.equal(op.batch, crcs);
     this.end(op);
   }
 
@@ -352,8 +396,10 @@ export class Resync extends BlockWalk {
       if (!bitmap.has(block)) this.#unreadable.delete(block);
     }
     if (bitmap.count > this.#unreadable.size) {
-      // A flush from before this session did not reach the peer, and has set dirty bits behind the
-      // cursor. Make another pass.
+      // A batch was given up, or a flush from before this session did not reach the peer and has set
+      // dirty bits behind the cursor. Make another pass.
+      this.#suspects!.nextPass();
+      this.#sealing.reset();
       this.#cursor = 0;
       this.#stuckAt = null;
       this.total = this.done + bitmap.count;
@@ -365,6 +411,7 @@ export class Resync extends BlockWalk {
       return;
     }
     this.halt();
+    this.#isFull = false;
     this.context.changed = true;
     this.#host.resynced();
   }

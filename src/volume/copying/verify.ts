@@ -2,24 +2,25 @@
  * A verification, or scrub: both replicas read their medium and compare the checksums of all blocks
  * while clients keep working.
  *
- * Equal extents are sealed, and all other chunks are passed to the healer. Progress is saved in the
- * superblock periodically, so little work is repeated after an interruption or a restart.
+ * Chunks that differ or contradict their seal are passed to the healer, and the other extents are
+ * sealed. Progress is saved in the superblock periodically, so little work is repeated after an
+ * interruption or a restart.
  */
 
 import { count } from "../../base/format.ts";
 import type { Audit } from "../../wire/audit.ts";
-import type { BlockSums, Runs } from "../../wire/block_frames.ts";
+import { blocksOf, type BlockSums, type Runs } from "../../wire/block_frames.ts";
 import type { VolumeContext } from "../context.ts";
 import { BLOCK_BYTES } from "../disk/layout.ts";
 import { concludeRepair, nextPeriod } from "../history/differences.ts";
 import type { BatchLimits, ResyncThrottle } from "../throttle/resync_throttle.ts";
 import { type Op, OpKind, OpState, type OpTable } from "../requests/operations.ts";
 import { BlockWalk, type WalkHost } from "./block_walk.ts";
-import { CHUNK_BLOCKS } from "../disk/seals.ts";
+import { CHUNK_BLOCKS, type Doubts } from "../disk/seals.ts";
 import type { Healer } from "../integrity/healer.ts";
 import { nextScrubAt } from "../integrity/scrub_schedule.ts";
 import { Sealing, type SealingHost } from "../integrity/sealing.ts";
-import type { Side } from "../integrity/verdicts.ts";
+import { type Side, Weight } from "../integrity/verdicts.ts";
 
 /** The interval at which progress is saved in the superblock, in milliseconds. */
 const SAVE_INTERVAL_MS = 10_000;
@@ -54,6 +55,8 @@ export class Verify extends BlockWalk {
   readonly #sealing: Sealing;
   /** The chunks of this pass that the healer has not finished, by their first block. */
   #healing = new Set<number>();
+  /** The chunks that contradict their seal, in the batches that the peer has yet to answer. */
+  readonly #wrong = new Set<number>();
   /** The side that an administrator has chosen for differences without evidence. */
   #keep: Side | null = null;
   /** Whether an administrator is waiting for the result. */
@@ -171,13 +174,18 @@ export class Verify extends BlockWalk {
     this.compared(op, new Uint8Array(op.blocks).fill(1));
   }
 
-  protected read(op: Op, sums: BlockSums): void {
+  protected readsMedium(): boolean {
+    return true;
+  }
+
+  protected read(op: Op, sums: BlockSums, { wrong }: Doubts): void {
+    for (const chunk of wrong) this.#wrong.add(chunk);
     this.sendChecksums(op, sums, true);
   }
 
   protected compared(op: Op, differs: Uint8Array): void {
     if (!this.isCurrent(op)) return this.end(op);
-    const [{ damage, now }, first] = [this.context, op.batch[0]!];
+    const [{ damage, bitmap, now }, first] = [this.context, op.batch[0]!];
     this.done += op.blocks;
     this.pace.done(op.blocks * BLOCK_BYTES, "compared");
     if (this.pace.hasClients) {
@@ -186,17 +194,22 @@ export class Verify extends BlockWalk {
     const suspects = [];
     for (let i = 0; i < op.blocks; i += CHUNK_BLOCKS) {
       const isListed = !damage.isEmpty && damage.lists(first + i, first + i + CHUNK_BLOCKS);
-      if (isListed || differs.subarray(i, i + CHUNK_BLOCKS).includes(1)) suspects.push(first + i);
+      const isWrong = this.#wrong.delete((first + i) / CHUNK_BLOCKS);
+      if (isListed || isWrong || differs.subarray(i, i + CHUNK_BLOCKS).includes(1)) {
+        suspects.push(first + i);
+      }
     }
-    if (suspects.length === 0) this.#sealing.equal(first, op.sums!.crcs);
-    else this.#sealing.failed(first);
+    if (suspects.length + bitmap.count === 0) this.#sealing.equal(op.batch, op.sums!.crcs);
+    else this.#sealing.failed(op.batch);
     for (const block of suspects) this.#healing.add(block);
     this.end(op);
     for (const block of suspects) this.#heal(block);
   }
 
   #heal(block: number): void {
-    const [healing, { superblock }] = [this.#healing, this.context];
+    const [healing, { superblock, init }] = [this.#healing, this.context];
+    const isRequested = this.#keep !== null && (this.#isManual || !init.verify.repair);
+    const weight = isRequested ? Weight.Request : Weight.Setting;
     this.#host.healer.examine(block, block + 1, (verdicts) => {
       const { verify } = superblock.value;
       if (healing !== this.#healing || !this.active || !verify) return;
@@ -207,7 +220,7 @@ export class Verify extends BlockWalk {
       const [differing, unread] = [verify.differing + found - lost, (verify.unread ?? 0) + lost];
       if (found > 0) superblock.update({ verify: { ...verify, differing, unread } });
       this.startBatches();
-    }, () => this.#keep);
+    }, { side: () => this.#keep, weight });
   }
 
   protected copied(op: Op): void {
@@ -235,6 +248,7 @@ export class Verify extends BlockWalk {
   #startAt(block: number): void {
     this.#cursor = block;
     this.#healing = new Set();
+    this.#wrong.clear();
     this.#sealing.reset();
     this.#savedAt = this.context.now;
     this.context.changed = true;
@@ -284,7 +298,8 @@ export class Verify extends BlockWalk {
       if (this.#host.verifiable) concludeRepair(this.context);
       if (unread === 0) this.#beginPeriod({ checked });
       this.#sendAudit();
-      const level = unread > 0 || differing > 0 && !repaired
+      const mismatched = blocksOf(damage.mismatched);
+      const level = unread + mismatched > 0 || differing > 0 && !repaired
         ? "error"
         : repaired
         ? "warning"
@@ -299,8 +314,11 @@ export class Verify extends BlockWalk {
       const left = unread > 0
         ? `, not counting ${count(unread, "block")} that neither node can read`
         : "";
+      const wrong = mismatched > 0
+        ? `. The checksums do not match the data of ${count(mismatched, "block")}`
+        : "";
       const fix = level === "error" ? '. Run "bascule health", which shows what to do' : "";
-      const text = `verification finished: ${found}${left}${fix}`;
+      const text = `verification finished: ${found}${left}${wrong}${fix}`;
       this.context.logEvent(level, "verify-done", text, { differing, repair });
       if (copying && this.#host.verifiable) this.#host.repair();
     });

@@ -11,7 +11,10 @@
  *  8     4   peer
  * 12     4   page
  * 16    93   the stamps of the extents (stamps.ts)
- * 109   19   zero
+ * 109    3   zero
+ * 112    4   the term of the confirmations, or 0
+ * 116    4   bit n is set if the stamp of extent n of the page is confirmed
+ * 120    8   zero
  * 128 3968   bits: block b of the page is bit (b mod 32) of big-endian word (b div 32)
  * ```
  *
@@ -24,7 +27,6 @@ import {
   BITMAP_PAGE_BLOCKS,
   BITMAP_PAGE_HEADER,
   bitmapPageOffset,
-  BLOCK_BYTES,
   type Geometry,
   META_PAGE_BYTES,
 } from "./layout.ts";
@@ -35,7 +37,7 @@ const PAGE_WORDS = BITMAP_PAGE_BLOCKS / 32;
 
 /** The blocks that one peer may lack. Blocks are numbered from 0. */
 export class DirtyBitmap {
-  /** A dirty block may differ between the replicas, so it breaks the seal of its extent. */
+  /** A dirty bit may stand for the write that an unconfirmed stamp has missed, so it removes it. */
   readonly stamps: Stamps;
   #layout: Geometry;
   readonly #peer: number;
@@ -105,7 +107,7 @@ export class DirtyBitmap {
       const before = this.#words[at]!;
       const after = (before | bits) >>> 0;
       if (after === before) continue;
-      this.stamps.remove(at * 32 * BLOCK_BYTES, 1);
+      this.stamps.dropUnconfirmed(at * 32);
       this.#words[at] = after;
       this.#count += countBits(after) - countBits(before);
       this.#touch(at);
@@ -211,7 +213,7 @@ export class DirtyBitmap {
     if (first < 0 || end > this.#layout.blocks) {
       throw new Error(`blocks ${first} to ${end} are outside a volume of ${this.#layout.blocks}`);
     }
-    if (dirty) this.stamps.remove(first * BLOCK_BYTES, blocks * BLOCK_BYTES);
+    if (dirty) this.stamps.dropUnconfirmed(first, end);
     let block = first;
     while (block < end) {
       const at = wordOf(block);

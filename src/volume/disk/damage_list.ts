@@ -3,11 +3,13 @@
  *
  * - A *lost* block is one that no replica can supply. A copy of it is *void* if it has missed a
  *   write, and is then never returned although it may be readable.
- * - A *disputed* block differs without evidence of which side is right. Resyncs skip it.
+ * - A *disputed* block differs, and waits for an administrator's choice. Resyncs skip it.
+ * - A *mismatched* block lies in a chunk that contradicts its seal, and that no copy could repair.
+ *   Snapshots do not return it. Clients and resyncs use it, so the entry can never hide a write.
  *
- * The Primary maintains the list, and the Secondary stores a copy. An entry hides or withholds a
- * later write to its block, so its removal must be durable on all members before such a write is
- * acknowledged. The list is *settled* when that is so.
+ * The Primary maintains the list, and the Secondary stores a copy. A lost or disputed entry hides or
+ * withholds a later write to its block, so its removal must be durable on all members before such a
+ * write is acknowledged. The list is *settled* when that is so.
  */
 import { blocksOf, type Runs } from "../../wire/block_frames.ts";
 import { Copies, type Damage, DAMAGE_LIMITS } from "../../wire/integrity_frames.ts";
@@ -37,6 +39,7 @@ export class DamageList {
   readonly #store: (annex: Annex, done: () => void) => void;
   readonly #lost = new Map<number, Copies>();
   #disputed: Runs = [];
+  #mismatched: Runs = [];
   #unlisted = false;
   #hasChanged = false;
   #storedErrors: DiskErrors;
@@ -52,11 +55,16 @@ export class DamageList {
   }
 
   get value(): Damage {
-    return { lost: [...this.#lost].flat(), disputed: this.#disputed, unlisted: this.#unlisted };
+    return {
+      lost: [...this.#lost].flat(),
+      disputed: this.#disputed,
+      unlisted: this.#unlisted,
+      ...(this.#mismatched.length > 0 && { mismatched: this.#mismatched }),
+    };
   }
 
   get isEmpty(): boolean {
-    return this.#lost.size === 0 && !this.hasDisputes;
+    return this.#lost.size === 0 && !this.hasDisputes && this.#mismatched.length === 0;
   }
 
   get hasDisputes(): boolean {
@@ -65,6 +73,15 @@ export class DamageList {
 
   get disputedBlocks(): number {
     return blocksOf(this.#disputed);
+  }
+
+  /** The number of ranges that can still be disputed. */
+  get roomForDisputes(): number {
+    return DAMAGE_LIMITS.disputed - this.#disputed.length / 2;
+  }
+
+  get mismatched(): Runs {
+    return this.#mismatched;
   }
 
   /** The lost blocks from `first` to before `end`, in ascending order. */
@@ -85,16 +102,18 @@ export class DamageList {
 
   /** Whether any of these blocks is disputed. */
   isDisputed(first: number, end = first + 1): boolean {
-    const runs = this.#disputed;
-    for (let i = 0; i < runs.length && runs[i]! < end; i += 2) {
-      if (first < runs[i]! + runs[i + 1]!) return true;
-    }
-    return false;
+    return overlaps(this.#disputed, first, end);
   }
 
-  /** Whether any of these blocks is lost or disputed. */
+  /** Whether any of these blocks is mismatched. */
+  isMismatched(first: number, end = first + 1): boolean {
+    return overlaps(this.#mismatched, first, end);
+  }
+
+  /** Whether any of these blocks has an entry. */
   lists(first: number, end = first + 1): boolean {
-    return this.isDisputed(first, end) || this.lostIn(first, end).length > 0;
+    return this.isDisputed(first, end) || this.isMismatched(first, end) ||
+      this.lostIn(first, end).length > 0;
   }
 
   /** Records a lost block. Returns false if the list is full. */
@@ -108,17 +127,26 @@ export class DamageList {
   /** Records a disputed block. */
   dispute(block: number): void {
     if (this.isDisputed(block)) return;
-    const all = [...clipped(this.#disputed, 0, block), block, 1, ...clipped(this.#disputed, block)];
-    const runs: number[] = [];
-    for (let i = 0; i < all.length; i += 2) {
-      if (i > 0 && all[i - 2]! + all[i - 1]! === all[i]) runs[runs.length - 1]! += all[i + 1]!;
-      else runs.push(all[i]!, all[i + 1]!);
-    }
+    const runs = including(this.#disputed, block, block + 1);
     if (runs.length > 2 * DAMAGE_LIMITS.disputed) this.#overflow();
     else this.#setDisputed(runs);
   }
 
-  /** Removes these blocks from both lists. */
+  /** Records mismatched blocks. */
+  mismatch(first: number, end: number): void {
+    this.#setMismatched(including(this.#mismatched, first, end));
+  }
+
+  /** Removes these blocks from the mismatched ones. */
+  endMismatch(first: number, end = first + 1): void {
+    if (first >= end || !this.isMismatched(first, end)) return;
+    this.#setMismatched([
+      ...clipped(this.#mismatched, 0, first),
+      ...clipped(this.#mismatched, end),
+    ]);
+  }
+
+  /** Removes these blocks from the lost and the disputed ones. */
   remove(first: number, end = first + 1): void {
     for (const block of this.lostIn(first, end)) {
       this.#lost.delete(block);
@@ -208,18 +236,50 @@ export class DamageList {
     this.#hasChanged = true;
   }
 
+  /** A full list joins its two closest ranges, so that no block is forgotten. */
+  #setMismatched(runs: number[]): void {
+    if (runs.length > 2 * DAMAGE_LIMITS.mismatched) {
+      const gapBefore = (i: number) => runs[i]! - runs[i - 2]! - runs[i - 1]!;
+      let best = 2;
+      for (let i = 4; i < runs.length; i += 2) if (gapBefore(i) < gapBefore(best)) best = i;
+      runs.splice(best - 1, 3, runs[best]! + runs[best + 1]! - runs[best - 2]!);
+    }
+    this.#hasChanged ||= runs.join() !== this.#mismatched.join();
+    this.#mismatched = runs;
+  }
+
   #overflow(): void {
     this.overflows++;
     this.#hasChanged ||= !this.#unlisted;
     this.#unlisted = true;
   }
 
-  #load({ lost, disputed, unlisted }: Damage, view: (copies: Copies) => Copies): void {
+  #load(damage: Damage, view: (copies: Copies) => Copies): void {
+    const { lost, disputed, unlisted, mismatched = [] } = damage;
+    this.#mismatched = mismatched;
     this.#lost.clear();
     for (let i = 0; i < lost.length; i += 2) this.#lost.set(lost[i]!, view(lost[i + 1]!));
     this.#disputed = disputed;
     this.#unlisted = unlisted;
   }
+}
+
+function overlaps(runs: Runs, first: number, end: number): boolean {
+  for (let i = 0; i < runs.length && runs[i]! < end; i += 2) {
+    if (first < runs[i]! + runs[i + 1]!) return true;
+  }
+  return false;
+}
+
+/** These runs together with the blocks from `first` to before `end`. */
+function including(runs: Runs, first: number, end: number): number[] {
+  const all = [...clipped(runs, 0, first), first, end - first, ...clipped(runs, end)];
+  const joined: number[] = [];
+  for (let i = 0; i < all.length; i += 2) {
+    if (i > 0 && all[i - 2]! + all[i - 1]! === all[i]) joined[joined.length - 1]! += all[i + 1]!;
+    else joined.push(all[i]!, all[i + 1]!);
+  }
+  return joined;
 }
 
 /** The parts of these runs from block `first` to before `end`. */

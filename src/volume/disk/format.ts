@@ -191,16 +191,9 @@ export function readMetadata(region: Uint8Array, expected: Expected): Metadata {
     );
   }
   const damage: string[] = [];
-  const bitmaps = Array.from({ length: layout.maxPeers }, (_, peer) => {
-    const bitmap = new DirtyBitmap(layout, peer);
-    for (let page = 0; page < layout.bitmapPages; page++) {
-      const from = bitmapPageOffset(layout, peer, page);
-      if (!bitmap.loadPage(page, region.subarray(from, from + META_PAGE_BYTES))) {
-        damage.push(`bitmap page ${page} of peer ${peer}`);
-      }
-    }
-    return bitmap;
-  });
+  // A crash may have lost the removal of a stamp.
+  const term = superblock.clean ? superblock.term ?? 0 : 0;
+  const bitmaps = readBitmaps(region, layout, term, damage);
   const log = readLog(layout, region, superblock.logFrom);
   if (log.damage !== null) {
     damage.push(`activity log: ${log.damage}`);
@@ -216,6 +209,27 @@ export function readMetadata(region: Uint8Array, expected: Expected): Metadata {
     bitmaps,
     damage,
   };
+}
+
+/** Adds the descriptions of damaged pages to `damage`. */
+function readBitmaps(
+  region: Uint8Array,
+  layout: Geometry,
+  term: number,
+  damage: string[],
+): DirtyBitmap[] {
+  return Array.from({ length: layout.maxPeers }, (_, peer) => {
+    const bitmap = new DirtyBitmap(layout, peer);
+    bitmap.stamps.term = term;
+    for (let page = 0; page < layout.bitmapPages; page++) {
+      const from = bitmapPageOffset(layout, peer, page);
+      if (!bitmap.loadPage(page, region.subarray(from, from + META_PAGE_BYTES))) {
+        damage.push(`bitmap page ${page} of peer ${peer}`);
+      }
+    }
+    bitmap.stamps.loaded((from) => bitmap.next(from));
+    return bitmap;
+  });
 }
 
 function unusable(message: string): FaultError {

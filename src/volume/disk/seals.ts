@@ -1,12 +1,13 @@
 /**
- * Checksums of data at rest. A scrub *seals* an extent that is equal on both disks: it stores one
- * checksum for each chunk of 64 KiB. Any write or dirty bit breaks the seal, so clients compute no
+ * Checksums of data at rest. A scrub or a full resync *seals* an extent that is equal on both disks: it
+ * stores one checksum for each chunk of 64 KiB. Any write breaks the seal, so clients compute no
  * checksums. A record counts only if it matches the extent's stamp, so it need not be durable.
  *
- * A Secondary has no activity log, and may forget a break in a crash. A seal therefore decides a
- * difference only if both replicas have the same stamp.
+ * A Secondary has no activity log, and may forget a break in a crash. A seal is therefore *valid* only
+ * if its stamp is confirmed (see `stamps.ts`), or if both replicas have the same stamp.
  */
 import { crc32 } from "node:zlib";
+import type { Runs } from "../../wire/block_frames.ts";
 import type { SealStore } from "../integrity_types.ts";
 import { EXTENT_BLOCKS } from "./layout.ts";
 import { STAMP_MAX, type Stamps } from "./stamps.ts";
@@ -30,42 +31,122 @@ export function stampOf(sums: Uint32Array, extent: number, blocks: number): numb
   return 1 + (combinedSum(sums) + missing) % STAMP_MAX;
 }
 
+/** Consecutive blocks within one chunk or extent. `at` counts the blocks of the earlier pieces. */
+interface Piece {
+  readonly unit: number;
+  readonly first: number;
+  readonly blocks: number;
+  readonly at: number;
+}
+
+/** Divides runs at the boundaries of chunks or extents. */
+export function piecesOf(runs: Runs, unitBlocks: number): Piece[] {
+  const pieces: Piece[] = [];
+  for (let i = 0, at = 0; i < runs.length; i += 2) {
+    for (let first = runs[i]!, end = first + runs[i + 1]!; first < end;) {
+      const unit = Math.floor(first / unitBlocks);
+      const blocks = Math.min(end, (unit + 1) * unitBlocks) - first;
+      pieces.push({ unit, first, blocks, at });
+      first += blocks;
+      at += blocks;
+    }
+  }
+  return pieces;
+}
+
+/** The sealed chunks for which a read has not returned the sealed data. */
+export interface Doubts {
+  readonly wrong: number[];
+  /** The read has covered only a part of these chunks. */
+  readonly partial: number[];
+}
+
 /** The seals of one replica. */
 export class Seals {
   readonly #stamps: Stamps;
   readonly #store: SealStore | undefined;
-  readonly #stampOf: (sums: Uint32Array, extent: number) => number;
+  readonly #blocks: () => number;
   /** The record that was loaded last. A backup reads the chunks of an extent in order. */
   #recent: { extent: number; stamp: number; sums: Uint32Array } | null = null;
 
   constructor(stamps: Stamps, store: SealStore | undefined, blocks: () => number) {
-    this.#stampOf = (sums, extent) => stampOf(sums, extent, blocks());
     this.#stamps = stamps;
     this.#store = store;
+    this.#blocks = blocks;
   }
 
   /** Seals an extent whose chunks have these checksums now. */
   add(extent: number, sums: Uint32Array): void {
     if (this.#store === undefined) return;
-    this.#stamps.set(extent, this.#stampOf(sums, extent));
-    this.#store.save(extent, sums, () => this.#stamps.set(extent, 0));
+    this.#stamps.set(extent, stampOf(sums, extent, this.#blocks()), true);
+    this.#store.save(extent, sums, () => this.#stamps.drop(extent));
+  }
+
+  /** Whether the extent of a block has a stamp. */
+  covers(block: number): boolean {
+    return this.#stamps.of(Math.floor(block / EXTENT_BLOCKS)) !== 0;
+  }
+
+  /**
+   * Compares the checksums of blocks that have been read with their seals. Every read that is passed
+   * on to the peer, a snapshot or a copy comes here. `done` may be called at once.
+   */
+  check(runs: Runs, crcs: Uint32Array, done: (doubts: Doubts) => void): void {
+    const doubts: Doubts = { wrong: [], partial: [] };
+    const pieces = piecesOf(runs, CHUNK_BLOCKS).filter(({ first }) => this.covers(first));
+    const next = (index: number): void => {
+      if (index === pieces.length) return done(doubts);
+      const { unit: chunk, blocks, at } = pieces[index]!;
+      this.sumOf(chunk, (sum) => {
+        if (sum === null) return next(index + 1);
+        if (!this.#isWhole(chunk, blocks)) doubts.partial.push(chunk);
+        else if (sum !== combinedSum(crcs.subarray(at, at + blocks))) doubts.wrong.push(chunk);
+        next(index + 1);
+      });
+    };
+    next(0);
+  }
+
+  /**
+   * Checks a chunk that has not been written since `Stamps.forgetBroken`, although its extent may
+   * have been. `crcs` is called at once or never. `done` may be called at once.
+   */
+  checkUnwritten(chunk: number, crcs: () => Uint32Array, done: (isWrong: boolean) => void): void {
+    const extent = Math.floor(chunk / EXTENT_CHUNKS);
+    const stamp = this.#stamps.ofUnwritten(extent);
+    if (stamp === 0) return done(false);
+    const read = crcs();
+    if (!this.#isWhole(chunk, read.length)) return done(false);
+    this.#load(extent, stamp, (sums) => {
+      done(sums !== null && sums[chunk % EXTENT_CHUNKS] !== combinedSum(read));
+    });
   }
 
   /** Looks up the checksum of a chunk, or null if it has none. `done` may be called at once. */
   sumOf(chunk: number, done: (sum: number | null) => void): void {
-    const [extent, index] = [Math.floor(chunk / EXTENT_CHUNKS), chunk % EXTENT_CHUNKS];
-    const [stamp, recent] = [this.#stamps.of(extent), this.#recent];
-    if (stamp === 0 || this.#store === undefined) return done(null);
-    if (recent?.extent === extent && recent.stamp === stamp) return done(recent.sums[index]!);
-    this.#store.load(extent, (sums) => {
-      if (sums !== null && this.#stampOf(sums, extent) === this.#stamps.of(extent)) {
-        this.#recent = { extent, stamp: this.#stampOf(sums, extent), sums };
-        return done(sums[index]!);
-      }
+    const extent = Math.floor(chunk / EXTENT_CHUNKS);
+    const stamp = this.#stamps.of(extent);
+    this.#load(extent, stamp, (sums) => {
+      if (stamp === 0 || stamp !== this.#stamps.of(extent)) return done(null);
       // A backup now copies the extent unchecked. Without the seal, any damage that is found later
       // becomes a dispute, which marks that backup as suspect.
-      this.#stamps.set(extent, 0);
-      done(null);
+      if (sums === null) this.#stamps.drop(extent);
+      done(sums?.[chunk % EXTENT_CHUNKS] ?? null);
+    });
+  }
+
+  #isWhole(chunk: number, blocks: number): boolean {
+    return blocks === Math.min(CHUNK_BLOCKS, this.#blocks() - chunk * CHUNK_BLOCKS);
+  }
+
+  #load(extent: number, stamp: number, done: (sums: Uint32Array | null) => void): void {
+    const recent = this.#recent;
+    if (stamp === 0 || this.#store === undefined) return done(null);
+    if (recent?.extent === extent && recent.stamp === stamp) return done(recent.sums);
+    this.#store.load(extent, (sums) => {
+      if (sums === null || stampOf(sums, extent, this.#blocks()) !== stamp) return done(null);
+      this.#recent = { extent, stamp, sums };
+      done(sums);
     });
   }
 }

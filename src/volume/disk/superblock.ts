@@ -153,6 +153,11 @@ export interface Superblock {
    * voids the stamps that it does not maintain.
    */
   readonly scrubFrom?: number | undefined;
+  /**
+   * See `Stamps.term`. While it is set, `scrubFrom` is stored as `scrubs`, so that version 0.4.0 drops
+   * the stamps. That version would trust a stamp beside a dirty bit.
+   */
+  readonly term?: number | undefined;
   /** It is stored in the next page, and the additions hold its checksum. */
   readonly annex?: Annex | undefined;
 }
@@ -231,6 +236,8 @@ const ADDITIONS = {
   overwritten: optional(count),
   copied: optional(copiedShape),
   scrubFrom: optional(count),
+  scrubs: optional(count),
+  term: optional(count),
   annex: optional(count),
 };
 const additionsShape = object(ADDITIONS, "drop");
@@ -247,6 +254,7 @@ export function encodeSuperblock(superblock: Superblock, sequence: number): Uint
   }
   const annex = superblock.annex && encodeAnnex(superblock.annex);
   added.annex = annex && crc32(annex);
+  if (added.term !== undefined) [added.scrubs, added.scrubFrom] = [added.scrubFrom, undefined];
   const content = new TextEncoder().encode(JSON.stringify(first));
   const additions = new TextEncoder().encode(JSON.stringify(added));
   const bytes = content.length + additions.length;
@@ -305,11 +313,13 @@ export function decodeSuperblock(page: Uint8Array): SuperblockCopy {
   try {
     const first = shape(parse(HEADER_BYTES, end), "superblock");
     const json = added === 0 ? {} : parse(end, end + added);
-    const { annex: sum, ...additions } = additionsShape(json, "superblock");
+    const { annex: sum, scrubs, ...additions } = additionsShape(json, "superblock");
     const next = page.subarray(META_PAGE_BYTES, SUPERBLOCK_BYTES);
     if (sum !== undefined && sum !== crc32(next)) return { error: "wrong checksum of the annex" };
     const annex = sum !== undefined && { annex: decodeAnnex(next) };
-    return { superblock: { ...first, ...additions, ...annex }, sequence: Number(sequence) };
+    const schedule = scrubs !== undefined && { scrubFrom: scrubs };
+    const superblock = { ...first, ...additions, ...schedule, ...annex };
+    return { superblock, sequence: Number(sequence) };
   } catch (error) {
     if (error instanceof ShapeError || error instanceof SyntaxError) {
       return { error: error.message };

@@ -7,6 +7,7 @@ import type { VolumeContext } from "../context.ts";
 import { BLOCK_BYTES } from "../disk/layout.ts";
 import { Copies, type Damage } from "../../wire/integrity_frames.ts";
 import { clipped } from "../disk/damage_list.ts";
+import { CHUNK_BLOCKS } from "../disk/seals.ts";
 
 const FIRST: Audit = { period: 0, checked: 0, differs: false, doubts: [] };
 /** Beyond this number, the oldest ranges are merged. */
@@ -77,14 +78,37 @@ export function concludeRepair(context: VolumeContext): boolean {
   return true;
 }
 
-/** Records in the audit that a block differs, and that no evidence shows which side is right. */
-export function recordDoubt(context: VolumeContext, block: number): void {
+/**
+ * Records in the audit that a block differs and is not repaired automatically. `sealed` is the node
+ * whose copy matches the seal.
+ */
+export function recordDoubt(context: VolumeContext, block: number, sealed?: string): void {
   const { superblock, node, peerNode } = context;
   if (superblock.value.audit?.differs) return;
   superblock.update({ audit: withDifference(superblock.value.audit) });
-  const text = `block ${block} differs on ${node} and ${peerNode}, and no checksum shows which ` +
-    "is right";
+  const evidence = sealed === undefined
+    ? "no checksum shows which is right"
+    : `only the version on ${sealed} matches the recorded checksum`;
+  const text = `block ${block} differs on ${node} and ${peerNode}, and ${evidence}`;
   context.logEvent("error", "verify-differs", text, { block });
+}
+
+/**
+ * Records that a chunk contradicts a valid seal. `skipped` is the mask of its blocks that have been
+ * overwritten since. The caller must commit the damage list.
+ */
+export function recordMismatch(context: VolumeContext, chunk: number, skipped = 0): void {
+  const { damage, layout, node } = context;
+  const first = chunk * CHUNK_BLOCKS;
+  const blocks = Array.from({ length: CHUNK_BLOCKS }, (_, i) => first + i)
+    .filter((block, i) => block < layout.blocks && (skipped >> i & 1) === 0);
+  if (blocks.every((block) => damage.isMismatched(block))) return;
+  const [offset, isFirst] = [first * BLOCK_BYTES, damage.mismatched.length === 0];
+  for (const block of blocks) damage.mismatch(block, block + 1);
+  context.countErrors("corruptBlocks");
+  const text = `the 64 KiB at offset ${offset} on ${node} do not match their checksum, and no ` +
+    'correct copy is available. "bascule health" shows what to do';
+  if (isFirst) context.logEvent("error", "checksum-mismatch", text, { block: first, offset });
 }
 
 /** Protects a differing block. An older peer knows a difference only as a dirty block. */

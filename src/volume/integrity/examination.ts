@@ -3,13 +3,28 @@
  * media, judges each block, and rewrites the wrong copies on either replica.
  */
 import { Copies, Repair } from "../../wire/integrity_frames.ts";
-import type { VolumeContext } from "../context.ts";
+import { EIO, type VolumeContext } from "../context.ts";
 import { BLOCK_BYTES, EXTENT_BLOCKS } from "../disk/layout.ts";
 import { CHUNK_BLOCKS } from "../disk/seals.ts";
-import { recordDispute, recordDoubt, recordLoss } from "../history/differences.ts";
+import { recordDispute, recordDoubt, recordLoss, recordMismatch } from "../history/differences.ts";
 import type { BufferHandle } from "../types.ts";
 import { keepRejected, type Piece, readPiece, rewrite } from "./medium.ts";
-import { type Finding, judge, sealedSides, type Side, type Verdict } from "./verdicts.ts";
+import {
+  type Choice,
+  type Evidence,
+  type Finding,
+  judge,
+  type Side,
+  type Verdict,
+  weigh,
+  Weight,
+} from "./verdicts.ts";
+
+/**
+ * The most readable blocks of the served replica that seals replace in a row. After a crash, another
+ * system may have written to the disk, so an unconfirmed seal never replaces a whole chunk.
+ */
+export const MOST_REPLACED = { confirmed: 256, unconfirmed: CHUNK_BLOCKS - 1 } as const;
 
 /** Starts something, and passes its success to `next`. */
 export type Step = (next: (ok?: boolean) => void) => void;
@@ -24,14 +39,15 @@ export interface PeerSteps {
   compareStamp(extent: number): Step;
   /** Sends the audit, in order with the repairs. */
   sendAudit(): void;
+  /** Whether the peer could replace the local disk. */
+  isInSync(): boolean;
 }
 
 /** The blocks to examine. */
 export interface Subject {
   readonly first: number;
   readonly blocks: number;
-  /** The version that an administrator wants of a block for which there is no evidence. */
-  readonly choice: (block: number) => Side | null;
+  readonly choice: Choice;
   /** A write has reached only one replica, so a difference means nothing. */
   readonly isMidWrite: boolean;
 }
@@ -52,34 +68,48 @@ export class Examination {
 
   *run(): Steps<Verdict[]> {
     const { damage } = this.#context;
-    const { first, choice, isMidWrite } = this.#subject;
+    const { first, blocks, choice, isMidWrite } = this.#subject;
     const findings = yield* this.#finding();
-    const seal = isMidWrite ? null : yield* this.#agreeingOnSeal();
-    const verdicts = judge(findings, seal, (index) => choice(first + index));
     if (isMidWrite && findings.every(({ own, peer }) => own !== null && peer !== null)) return [];
-    const isUnanimous = verdicts.every(({ is }) => is === "intact");
-    if (seal !== null && isUnanimous && sealedSides(findings, seal) === null) {
-      // Two disks outvote one checksum.
-      this.#context.bitmap.stamps.set(this.#extent, 0);
-      yield this.#peer!.compareStamp(this.#extent);
-    }
-    const doubtful = verdicts.findIndex(({ is }) => is === "disputed" || is === "chosen");
-    if (doubtful >= 0) recordDoubt(this.#context, first + doubtful);
-    verdicts.forEach(({ is }, index) => {
-      if (is === "lost") recordLoss(this.#context, first + index);
-      if (is === "disputed") recordDispute(this.#context, first + index);
-    });
-    damage.commit();
-    if (doubtful >= 0) this.#peer!.sendAudit();
+    const evidence = isMidWrite ? null : yield* this.#weighing(findings);
+    const verdicts = judge(findings, evidence, choice, first);
+    this.#record(verdicts, evidence);
+    const accepted = choice.weight !== Weight.Order || evidence?.proof ? [] : findings
+      .map((_, index) => first + index)
+      .filter((block) => damage.isMismatched(block) && choice.side(block) !== null);
+    if (accepted.length > 0 || verdicts.some(({ is }) => is === "chosen")) yield* this.#unsealing();
     for (const side of ["own", "peer"] as const) yield* this.#repairing(side, findings, verdicts);
     verdicts.forEach(({ is }, index) => {
       const block = first + index;
       const needsPeer = damage.isDisputed(block) || damage.copiesOf(block) !== Copies.Both;
       if (is === "alone" ? !needsPeer : is !== "lost" && is !== "disputed") damage.remove(block);
     });
+    for (const block of accepted) damage.endMismatch(block);
+    if (evidence?.proof) damage.endMismatch(first, first + blocks);
     damage.commit();
     yield (next) => damage.whenStored(next);
     return verdicts;
+  }
+
+  /** Enters all that is not repaired automatically in the damage list and the audit. */
+  #record(verdicts: readonly Verdict[], evidence: Evidence | null): void {
+    const [context, { first }] = [this.#context, this.#subject];
+    const doubtful = verdicts.findIndex(({ is }) => is === "disputed" || is === "chosen");
+    if (doubtful >= 0) {
+      const side = evidence?.proof?.[doubtful];
+      recordDoubt(
+        context,
+        first + doubtful,
+        side && (side === "own" ? context.node : context.peerNode),
+      );
+    }
+    verdicts.forEach(({ is }, index) => {
+      if (is === "lost") recordLoss(context, first + index);
+      if (is === "disputed") recordDispute(context, first + index);
+    });
+    if (evidence?.isContradicted) recordMismatch(context, first / CHUNK_BLOCKS);
+    context.damage.commit();
+    if (doubtful >= 0) this.#peer!.sendAudit();
   }
 
   get #extent(): number {
@@ -123,32 +153,84 @@ export class Examination {
       const isCurrent = peer !== null && !wasDirty[i] && !bitmap.has(first + i);
       // A partial write needs a readable block on the peer, even if a resync has yet to copy it.
       const obstructs = this.#subject.isMidWrite && other[i] === false;
+      const spare = hasPeer ? crcs[CHUNK_BLOCKS + i]! : null;
       return {
         own: hasOwn ? crcs[i]! : null,
-        peer: !isCurrent && !obstructs ? undefined : hasPeer ? crcs[CHUNK_BLOCKS + i]! : null,
+        peer: !isCurrent && !obstructs ? undefined : spare,
+        spare,
         isEqual: hasOwn && hasPeer && digest(i) === digest(CHUNK_BLOCKS + i),
         wasDisputed: damage.isDisputed(first + i),
       };
     });
   }
 
-  /** Returns the checksum of the chunk if both replicas have sealed it. */
-  *#agreeingOnSeal(): Steps<number | null> {
-    const { seals, bitmap, peerHeals } = this.#context;
-    if (this.#peer === null || !peerHeals) return null;
-    let seal: number | null = null;
+  /** Compares the copies with the seal. Returns null unless the chunk has a valid one. */
+  *#weighing(findings: readonly Finding[]): Steps<Evidence | null> {
+    const [{ seals, bitmap: { stamps }, peerHeals }, { first }] = [this.#context, this.#subject];
+    let seal = null as number | null;
     yield (next) =>
-      seals.sumOf(this.#subject.first / CHUNK_BLOCKS, (sum) => {
+      seals.sumOf(first / CHUNK_BLOCKS, (sum) => {
         seal = sum;
         next();
       });
-    if (yield this.#peer.compareStamp(this.#extent)) return seal;
-    bitmap.stamps.set(this.#extent, 0);
-    return null;
+    const isConfirmed = stamps.isConfirmed(this.#extent);
+    const peer = peerHeals ? this.#peer : null;
+    const isShared = peer !== null && (yield peer.compareStamp(this.#extent));
+    if (peer !== null && !isShared) stamps.dropUnconfirmed(first);
+    if (seal === null || !isConfirmed && !isShared) return null;
+    const result = weigh(findings, seal);
+    const mayReplaceOwn = yield* this.#limiting(findings, result.proof ?? [], isConfirmed);
+    return { ...result, isShared, mayReplaceOwn };
+  }
+
+  /**
+   * Returns whether the proof may replace blocks of the served replica. If too many have been wrong,
+   * a healthy peer takes the place of the disk.
+   */
+  *#limiting(
+    findings: readonly Finding[],
+    proof: readonly Side[],
+    isConfirmed: boolean,
+  ): Steps<boolean> {
+    const [context, peer, { first, choice }] = [this.#context, this.#peer, this.#subject];
+    const { damage, corruption, now } = context;
+    const differs = findings.map(({ own, spare, isEqual }) =>
+      own !== null && spare !== null && !isEqual
+    );
+    const favouring = (side: Side) => proof.filter((each, i) => each === side && differs[i]).length;
+    const blocks = favouring("peer");
+    const wrong = corruption.add(now, blocks, peer?.isInSync() ? favouring("own") : 0);
+    const limit = isConfirmed ? MOST_REPLACED.confirmed : MOST_REPLACED.unconfirmed;
+    if (blocks === 0 || wrong.own <= limit) return true;
+    const isHealthy = () => peer!.isInSync() && damage.isEmpty && wrong.peer === 0;
+    if (isConfirmed && choice.weight === Weight.Setting && isHealthy()) {
+      context.countErrors("corruptBlocks", blocks);
+      // The resync that follows then keeps the present content in a snapshot.
+      recordDoubt(context, first + proof.indexOf("peer"), context.peerNode);
+      damage.commit();
+      peer!.sendAudit();
+      yield (next) => damage.whenStored(next);
+      yield (next) => {
+        if (isHealthy()) {
+          context.fail(`${wrong.own} blocks did not match their checksums`, EIO, true);
+        }
+        next();
+      };
+    }
+    // A resync would overwrite the correct copy of a block for which the list has no room.
+    return damage.roomForDisputes < blocks && findings.some((each) => each.peer === undefined);
+  }
+
+  /** The seal of either replica would turn against an administrator's choice later. */
+  *#unsealing(): Steps {
+    const { bitmap, bitmapWriter, peerHeals } = this.#context;
+    bitmap.stamps.drop(this.#extent);
+    yield (next) => bitmapWriter.flush(next);
+    if (this.#peer !== null && peerHeals) yield this.#peer.compareStamp(this.#extent);
   }
 
   /** Rewrites the wrong blocks of one side. Neighbours with the same reason share a write. */
-  *#repairing(side: Side, findings: readonly Finding[], verdicts: readonly Verdict[]): Steps {
+  *#repairing(side: Side, findings: readonly Finding[], verdicts: Verdict[]): Steps {
     const [context, { first, isMidWrite }] = [this.#context, this.#subject];
     const reasons = verdicts.map((verdict, i) => {
       if (!("right" in verdict) || verdict.right === side) return null;
@@ -162,11 +244,16 @@ export class Examination {
       while (reasons[end] === why) end++;
       if (why === null) continue;
       const piece = this.#piece(side === "own" ? "peer" : "own", from, end - from);
-      if (why === Repair.Chosen) context.bitmap.stamps.set(this.#extent, 0);
       if (side === "peer") yield this.#peer!.rewrite(piece, why);
       else {
         if (why === Repair.Chosen) yield (next) => keepRejected(context, next);
-        yield (next) => rewrite(context, piece, why, next);
+        if (yield (next) => rewrite(context, piece, why, next)) continue;
+        // A resync would overwrite the only correct copy.
+        for (let i = from; i < end; i++) {
+          if (findings[i]!.peer !== undefined) continue;
+          verdicts[i] = { is: "disputed" };
+          recordDispute(context, first + i);
+        }
       }
     }
   }

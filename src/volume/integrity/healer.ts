@@ -13,12 +13,12 @@ import type { Healing } from "../requests/write.ts";
 import type { BufferHandle } from "../types.ts";
 import { Examination, type PeerSteps, type Step, type Steps, type Subject } from "./examination.ts";
 import type { Piece } from "./medium.ts";
-import type { Verdict } from "./verdicts.ts";
+import { type Choice, type Verdict, Weight } from "./verdicts.ts";
 
 const AT_ONCE = 4;
 /** Further reports for which no caller waits are dropped. The next read or scrub repeats them. */
 const MOST_QUEUED = 2048;
-const NO_CHOICE = () => null;
+const NO_CHOICE: Choice = { side: () => null, weight: Weight.Setting };
 
 /** What the healer needs from the rest of the volume. */
 export interface HealerHost {
@@ -26,6 +26,7 @@ export interface HealerHost {
   session(): number;
   /** Whether this replica is Primary and has not begun to give up its operations. */
   isActive(): boolean;
+  isPeerInSync(): boolean;
   sendAudit(): void;
   /** Starts an operation that no longer has to wait for overlapping ones. */
   unblocked(op: Op): void;
@@ -65,7 +66,7 @@ export class Healer implements Healing {
   }
 
   /** Examines the chunks of the blocks from `first` to before `end`. `done` may be called at once. */
-  examine(first: number, end: number, done?: Outcome, choice: Job["choice"] = NO_CHOICE): void {
+  examine(first: number, end: number, done?: Outcome, choice = NO_CHOICE): void {
     const { blocks: size } = this.#context.layout;
     let [left, all]: [number, Verdict[] | null] = [1, []];
     const collect: Outcome = (verdicts) => {
@@ -216,6 +217,7 @@ export class Healer implements Healing {
         }),
       compareStamp: (extent) => ask("STAMPED", () => io.sendControl(PEER, stamp(extent))),
       sendAudit: this.#host.sendAudit,
+      isInSync: this.#host.isPeerInSync,
     };
   }
 }

@@ -38,18 +38,23 @@ const REASONS = {
 };
 
 /**
- * Writes the other replica's data durably, and reads it back into the buffer. `done` is also called
- * after a failure of the disk. No activity log entry is needed, because a torn repair leaves the
- * blocks no worse than they were.
+ * Writes the other replica's data durably, and reads it back into the buffer. `done` is told whether
+ * the disk has retained it, and is also called after a failure of the disk. No activity log entry is
+ * needed, because a torn repair leaves the blocks no worse than they were.
  */
-export function rewrite(context: VolumeContext, piece: Piece, why: Repair, done: () => void): void {
+export function rewrite(
+  context: VolumeContext,
+  piece: Piece,
+  why: Repair,
+  done: (isRetained: boolean) => void,
+): void {
   const { io, node, peerNode } = context;
   const { offset, length, buffer, at } = piece;
   const blocks = length / BLOCK_BYTES;
   const sums = () => io.sums(buffer, at / BLOCK_BYTES + blocks).crcs.slice(-blocks).join();
   const [expected, what] = [sums(), `${count(blocks, "block")} at offset ${offset}`];
   const readBack = (isReadable: boolean) => {
-    if (context.failure !== null) return done();
+    if (context.failure !== null) return done(false);
     const isRetained = isReadable && sums() === expected;
     context.futileRepairs = isRetained ? 0 : context.futileRepairs + 1;
     if (!isRetained && (why === Repair.Outdated || why === Repair.Chosen)) {
@@ -65,14 +70,15 @@ export function rewrite(context: VolumeContext, piece: Piece, why: Repair, done:
       const text = `rewrote ${what} on ${node} with the data of ${peerNode}, because `;
       const rule = why === Repair.Corrupt ? "corruption-repaired" : "read-repaired";
       const level = why === Repair.Corrupt ? "warning" : "info";
-      context.logEvent(level, rule, text + REASONS[why], { offset, bytes: length });
+      const isNews = why !== Repair.Corrupt || context.corruption.takeLogTurn(context.now);
+      if (isNews) context.logEvent(level, rule, text + REASONS[why], { offset, bytes: length });
     }
-    done();
+    done(isRetained);
   };
   const tag = tracked(context, (errno) => {
     if (errno !== 0) context.fail(`rewriting ${what} failed`, errno);
     if (context.failure === null) readPiece(context, piece, readBack);
-    else done();
+    else done(false);
   });
   if (why === Repair.Corrupt) context.countErrors("corruptBlocks", blocks);
   // Snapshots share these blocks, and need the repair as much as the volume does.

@@ -1,7 +1,8 @@
-/** Collects the checksums of a scrub, and seals the extents that are equal on both replicas. */
+/** Collects the checksums of a scrub or a resync, and seals the extents that both replicas hold. */
+import type { Runs } from "../../wire/block_frames.ts";
 import type { VolumeContext } from "../context.ts";
 import { EXTENT_BLOCKS } from "../disk/layout.ts";
-import { CHUNK_BLOCKS, combinedSum, EXTENT_CHUNKS } from "../disk/seals.ts";
+import { CHUNK_BLOCKS, combinedSum, EXTENT_CHUNKS, piecesOf } from "../disk/seals.ts";
 
 /** What sealing needs from the rest of the volume. */
 export interface SealingHost {
@@ -11,11 +12,11 @@ export interface SealingHost {
   retire(extent: number): void;
 }
 
-/** A batch consists of whole chunks of one extent. Batches may finish in any order. */
+/** Batches begin in ascending order, and may finish in any order. */
 export class Sealing {
   readonly #context: VolumeContext;
   readonly #host: SealingHost;
-  readonly #open = new Map<number, { readonly sums: Uint32Array; left: number }>();
+  readonly #open = new Map<number, { readonly crcs: Uint32Array; left: number }>();
 
   constructor(context: VolumeContext, host: SealingHost) {
     this.#context = context;
@@ -27,36 +28,42 @@ export class Sealing {
     this.#open.clear();
   }
 
-  /** Must be called before the batch that begins with this block is locked. */
+  /** The pass will read all of the extent that begins with this block, and has locked none of it. */
   reading(first: number): void {
     const { bitmap, layout, peerHeals, io } = this.#context;
     if (first % EXTENT_BLOCKS !== 0 || !peerHeals || io.seals === undefined) return;
     const left = Math.min(EXTENT_BLOCKS, layout.blocks - first);
-    this.#open.set(first / EXTENT_BLOCKS, { sums: new Uint32Array(EXTENT_CHUNKS), left });
+    this.#open.set(first / EXTENT_BLOCKS, { crcs: new Uint32Array(left), left });
     bitmap.stamps.watch(first / EXTENT_BLOCKS);
   }
 
-  /** A batch was not equal. Its extent keeps any earlier seal. */
-  failed(first: number): void {
-    this.#open.delete(Math.floor(first / EXTENT_BLOCKS));
+  /** A batch is not equal on both replicas, or is in doubt. Its extents keep any earlier seal. */
+  failed(runs: Runs): void {
+    for (const { unit } of piecesOf(runs, EXTENT_BLOCKS)) this.#open.delete(unit);
   }
 
-  /** Both replicas have returned blocks with these checksums. */
-  equal(first: number, crcs: Uint32Array): void {
-    const extent = Math.floor(first / EXTENT_BLOCKS);
-    const open = this.#open.get(extent);
-    if (open === undefined) return;
-    for (let i = 0; i < crcs.length; i += CHUNK_BLOCKS) {
-      const chunk = (first + i) % EXTENT_BLOCKS / CHUNK_BLOCKS;
-      open.sums[chunk] = combinedSum(crcs.subarray(i, i + CHUNK_BLOCKS));
+  /** Both replicas hold blocks with these checksums. */
+  equal(runs: Runs, crcs: Uint32Array): void {
+    for (const { unit: extent, first, blocks, at } of piecesOf(runs, EXTENT_BLOCKS)) {
+      const open = this.#open.get(extent);
+      // The volume may have grown since the extent was opened.
+      if (open === undefined || first % EXTENT_BLOCKS + blocks > open.crcs.length) continue;
+      open.crcs.set(crcs.subarray(at, at + blocks), first % EXTENT_BLOCKS);
+      open.left -= blocks;
+      if (open.left === 0) this.#seal(extent, open.crcs);
     }
-    open.left -= crcs.length;
-    if (open.left > 0) return;
-    this.#open.delete(extent);
+  }
+
+  #seal(extent: number, crcs: Uint32Array): void {
     const { bitmap, seals } = this.#context;
-    if (!bitmap.stamps.isUnchanged(extent) || bitmap.count > 0) return;
-    seals.add(extent, open.sums);
-    this.#host.sendSeal(extent, open.sums);
+    this.#open.delete(extent);
+    if (!bitmap.stamps.isUnchanged(extent)) return;
+    const sums = new Uint32Array(EXTENT_CHUNKS);
+    for (let i = 0; i < crcs.length; i += CHUNK_BLOCKS) {
+      sums[i / CHUNK_BLOCKS] = combinedSum(crcs.subarray(i, i + CHUNK_BLOCKS));
+    }
+    seals.add(extent, sums);
+    this.#host.sendSeal(extent, sums);
     this.#host.retire(extent);
   }
 }

@@ -135,7 +135,9 @@ export class WritePath {
   #overwroteDamage(op: Op): void {
     const { damage, detach } = this.#context;
     const end = op.offset + op.chunkOffset + op.chunkLength;
-    damage.remove(Math.ceil(op.offset / BLOCK_BYTES), Math.floor(end / BLOCK_BYTES));
+    const whole = [Math.ceil(op.offset / BLOCK_BYTES), Math.floor(end / BLOCK_BYTES)] as const;
+    damage.remove(...whole);
+    damage.endMismatch(...whole);
     // A resync must deliver a write that a disk has missed, even if it covers a part of a block.
     const isMissed = op.peer !== PeerState.Answered || detach !== Detach.No;
     if (isMissed) damage.endDispute(...blockSpan(op.offset, end - op.offset));

@@ -1,8 +1,10 @@
 /** Recovers the state that the previous agent process left on disk, before serving requests. */
 
+import { crc32 } from "node:zlib";
 import type { VolumeContext } from "../context.ts";
 import type { Metadata } from "../disk/format.ts";
 import { EXTENT_BLOCKS } from "../disk/layout.ts";
+import type { Superblock } from "../disk/superblock.ts";
 import { changeFound, noteChange } from "../history/outside_change.ts";
 import type { ActivityLog } from "../requests/activity_log.ts";
 import { zeroVacated } from "../size/growth.ts";
@@ -34,9 +36,7 @@ export function openReplica(context: VolumeContext, log: ActivityLog, metadata: 
   if (hasPeer && found.untracked === true) bitmap.fill();
   if (init.changed !== undefined) bitmap.fill();
   const { scrubFrom = context.wallClock } = found;
-  const areSealsKept = found.scrubFrom !== undefined && hasPeer &&
-    context.io.seals?.isNew === false;
-  if (!areSealsKept) bitmap.stamps.remove(0, layout.size);
+  const term = reviewSeals(context, found);
   if (init.unreadablePages) {
     const text = `${init.node} cannot read ${init.unreadablePages} of its pages of metadata`;
     context.readFailed(text);
@@ -53,7 +53,7 @@ export function openReplica(context: VolumeContext, log: ActivityLog, metadata: 
       const { bootId, node, watch, bound } = init;
       const { logFrom } = log;
       const begun = { clean: false, bootId, node, watch, bound, store, logFrom, untracked };
-      const kept = { rollback, copied, scrubFrom };
+      const kept = { rollback, copied, scrubFrom, term };
       superblock.update(
         { ...begun, ...storage, ...changeFound(context), ...kept, growing: undefined },
         () => {
@@ -73,4 +73,14 @@ export function openReplica(context: VolumeContext, log: ActivityLog, metadata: 
       );
     });
   });
+}
+
+/** Drops the seals if the disk may have been written without their removal. Returns the term. */
+function reviewSeals(context: VolumeContext, found: Superblock): number {
+  const { init, bitmap: { stamps }, layout, hasPeer, io } = context;
+  const isBypassed = found.scrubFrom === undefined || found.untracked || init.changed !== undefined;
+  if (isBypassed || !hasPeer || io.seals?.isNew !== false) {
+    for (let extent = 0; extent < layout.extents; extent++) stamps.drop(extent);
+  }
+  return stamps.term ||= crc32(init.freshStorage) || 1;
 }

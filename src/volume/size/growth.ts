@@ -68,6 +68,7 @@ export class Growth {
         return end();
       }
       const next = Math.min(from + ZERO_BYTES, size);
+      context.bitmap.stamps.remove(from, next - from);
       runSteps(context, zeroes(context, from, next), (errno) => {
         if (errno !== 0) {
           return context.fail("zeroing the space beyond the end of the Primary failed", errno);

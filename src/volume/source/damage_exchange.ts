@@ -35,7 +35,7 @@ export class DamageExchange {
     damage.unsettle();
     damage.commit();
     // Either a client has overwritten these blocks, or this replica has never learned of them.
-    const runs = theirs?.disputed ?? [];
+    const runs = [...theirs?.disputed ?? [], ...theirs?.mismatched ?? []];
     for (let i = 0; i < runs.length; i += 2) {
       const [first, end] = [runs[i]!, runs[i]! + runs[i + 1]!];
       if (!damage.isDisputed(first, end)) this.#parts.walks.healer.examine(first, end);

@@ -13,6 +13,7 @@ export function healerHost(
   return {
     session: () => source.streaming ? source.session : 0,
     isActive,
+    isPeerInSync: () => source.isPeerInSync,
     sendAudit: () => source.recordChanged(),
     unblocked: (op) => requests.unblocked(op),
   };

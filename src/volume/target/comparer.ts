@@ -127,7 +127,7 @@ export class Comparer {
   }
 
   #read(index: number, { runs, buffer, compareOnly }: Comparison): void {
-    const { io, bitmap } = this.#context;
+    const { io } = this.#context;
     const tag = makeTag(TagKind.Compared, index);
     this.#entries[index]!.pendingIo = runs.length / 2;
     let at = 0;
@@ -135,13 +135,12 @@ export class Comparer {
       const length = runs[i + 1]! * BLOCK_BYTES;
       this.#context.dataIoBegan();
       io.read(tag, runs[i]! * BLOCK_BYTES, length, buffer, at, compareOnly);
-      if (!compareOnly) bitmap.stamps.remove(runs[i]! * BLOCK_BYTES, length);
       at += length;
     }
   }
 
   #compareBlocks(index: number, entry: Comparison): void {
-    const { io } = this.#context;
+    const { io, bitmap } = this.#context;
     const { sums, compareOnly, runs, buffer } = entry;
     const blocks = sums.crcs.length;
     if (entry.unreadable) {
@@ -176,8 +175,10 @@ export class Comparer {
     entry.pendingIo = ranges.length / 2;
     const tag = makeTag(TagKind.Compared, index);
     for (let i = 0; i < ranges.length; i += 2) {
+      const [offset, length] = [ranges[i]! * BLOCK_BYTES, ranges[i + 1]! * BLOCK_BYTES];
+      bitmap.stamps.remove(offset, length);
       this.#context.dataIoBegan();
-      io.zero(tag, ranges[i]! * BLOCK_BYTES, ranges[i + 1]! * BLOCK_BYTES, false);
+      io.zero(tag, offset, length, false);
     }
   }
 

@@ -1,9 +1,9 @@
 /** The Secondary's part in recording and repairing damage. The Primary makes all decisions. */
-import { type Damage, Repair, REPAIR_FLAGS } from "../../wire/integrity_frames.ts";
+import { Copies, type Damage, Repair, REPAIR_FLAGS } from "../../wire/integrity_frames.ts";
 import { type ControlMessage, FrameKind } from "../../wire/link_frames.ts";
 import type { DataHeader } from "../../wire/replication.ts";
 import { PEER, type VolumeContext } from "../context.ts";
-import { BLOCK_BYTES } from "../disk/layout.ts";
+import { BLOCK_BYTES, EXTENT_BLOCKS } from "../disk/layout.ts";
 import { EXTENT_CHUNKS } from "../disk/seals.ts";
 import { keepRejected, rewrite } from "../integrity/medium.ts";
 import type { BufferHandle } from "../types.ts";
@@ -52,7 +52,7 @@ export class RepairServer {
     } else if (message.type === "STAMP") {
       const { session, seq, extent, stamp } = message;
       const agrees = stamps.of(extent) === stamp;
-      if (!agrees) stamps.set(extent, 0);
+      if (!agrees) stamps.drop(extent);
       io.sendControl(PEER, { type: "STAMPED", session, seq, agrees });
     }
   }
@@ -95,6 +95,11 @@ export class RepairServer {
       };
     };
     this.#told = told;
+    for (let i = 0; i < told.lost.length; i += 2) {
+      // The seal describes the content before the write that a void copy has missed.
+      const extent = Math.floor(told.lost[i]! / EXTENT_BLOCKS);
+      if ((told.lost[i + 1]! & Copies.Peer) === 0) context.bitmap.stamps.drop(extent);
+    }
     const [kept, proceed] = [new Set(told.lost.filter((_, i) => i % 2 === 0)), obstacle()];
     for (const block of damage.lostIn()) {
       if (!kept.has(block) && damage.isVoid(block)) {

@@ -126,7 +126,7 @@ export function doubtAbout(
   );
   if (
     views.some(({ integrity: it }) =>
-      it && (it.unlisted || it.lost.length + it.disputed.length > 0)
+      it && (it.unlisted || it.mismatched || it.lost.length + it.disputed.length > 0)
     )
   ) {
     return doubt(`it has damaged blocks. Run "bascule volume status ${volume.name}"`);
