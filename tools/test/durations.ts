@@ -148,6 +148,7 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/e2e/polling_test.ts": 15,
   "tests/e2e/power_test.ts": 39,
   "tests/e2e/prometheus_test.ts": 41,
+  "tests/e2e/profile_test.ts": 35,
   "tests/e2e/protocol_test.ts": 16,
   "tests/e2e/provider_test.ts": 80,
   "tests/e2e/push_test.ts": 70,

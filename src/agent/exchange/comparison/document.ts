@@ -40,8 +40,9 @@ export function keyOf({ group, leads, except, hasStorage, mounts }: Subject): st
 
 /** The profiles have the form of an empty inventory with a key of its own, which older agents ignore. */
 export function encodeInventories(inventories: Inventories, profiles: Profiles = {}): Uint8Array {
-  const entry = { roots: [], items: [], profiles };
-  return deflateRawSync(JSON.stringify({ ...inventories, profiles: entry }));
+  const entry = Object.keys(profiles).length > 0 &&
+    { profiles: { roots: [], items: [], profiles } };
+  return deflateRawSync(JSON.stringify({ ...inventories, ...entry }));
 }
 
 /** The profiles that a document contains. */
