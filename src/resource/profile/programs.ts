@@ -24,7 +24,7 @@ export async function programOf(pid: number): Promise<Program | null> {
   // A daemon that has changed its title has only one word.
   const script = words.slice(1).find((word) => /^[^-]/.test(word)) ?? words[0]!;
   const isInline = /^-\w*[ce]$/.test(words[words.indexOf(script) - 1] ?? "") ||
-    !/^[\w./:@+-]+$/.test(script);
+    !/^(\/.*\/)?[\w./:@+-]+$/.test(script);
   // An inline script or a title may contain a password.
   const digest = () => createHash("sha256").update(script).digest("hex").slice(0, 12);
   return { path, script: isInline ? `(text ${digest()})` : script };
