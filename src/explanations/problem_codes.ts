@@ -257,7 +257,7 @@ const TABLE = {
   ),
   "data-lost": critical("No up-to-date replica can read some blocks of a volume."),
   "checksum-mismatch": critical(
-    "Some blocks of a volume contradict their checksum, and no correct copy is available.",
+    "Some blocks of a volume contradict their checksum, and were not repaired automatically.",
   ),
   "disk-errors": warning(
     "A replica's disk has had read errors or has returned wrong data in the last 30 days.",

@@ -57,7 +57,14 @@ export const INTEGRITY_SHAPES = {
   /** From the Primary: replaces the list. The next FLUSH or JOIN makes it durable. */
   DAMAGE: object({ type: oneOf("DAMAGE"), session, damage: damageShape }, "drop"),
   /** From the Primary: after the preceding writes, the extent's chunks have these checksums. */
-  SEAL: object({ type: oneOf("SEAL"), session, extent: count, sums: list(count) }, "drop"),
+  SEAL: object({
+    type: oneOf("SEAL"),
+    session,
+    extent: count,
+    sums: list(count),
+    /** The size of the volume for which the checksums were made. Version 0.4.0 omits it. */
+    blocks: optional(count),
+  }, "drop"),
   /** From the Primary: its stamp of an extent. The Secondary drops a different one. */
   STAMP: object({ type: oneOf("STAMP"), session, seq: count, extent: count, stamp: count }, "drop"),
   /** The reply to STAMP. */

@@ -4,6 +4,7 @@ import { DamageList } from "../../src/volume/disk/damage_list.ts";
 import { EXTENT_BYTES } from "../../src/volume/disk/layout.ts";
 import { decodeSuperblock, encodeSuperblock } from "../../src/volume/disk/superblock.ts";
 import { MOST_REPLACED } from "../../src/volume/integrity/examination.ts";
+import { FrameKind } from "../../src/wire/link_frames.ts";
 import { RequestKind } from "../../src/volume/types.ts";
 import { DAMAGE_LIMITS } from "../../src/wire/integrity_frames.ts";
 import { DamagedPair, GOOD, ROT } from "./damaged_pair.ts";
@@ -205,4 +206,43 @@ Deno.test("version 0.4.0 finds no scrubFrom, and so drops the stamps", () => {
   const page = encodeSuperblock(sealed().pair.superblock(0), 1);
   assert.doesNotMatch(new TextDecoder().decode(page), /scrubFrom/);
   assert.equal(typeof decodeSuperblock(page).superblock!.scrubFrom, "number");
+});
+
+Deno.test("a repair without proof does not cost the rest of its extent the seal", () => {
+  // Breaks when --repair chooses a block that no copy can prove, and then copies other rot unchecked.
+  const it = sealed();
+  [it.rot(0, 3), it.rot(1, 3, ROT + 1), it.rot(0, 900)];
+  it.operate("verify-repair");
+  assert.deepEqual([it.values(3), it.values(900)], [[ROT, ROT + 1], [ROT, GOOD]]);
+});
+
+Deno.test("a block that a seal has proved wrong stays listed after a write removes the seal", () => {
+  // Breaks when a dispute forgets its evidence, so that the next --repair overwrites the correct copy.
+  const it = sealed();
+  it.rot(0, 33);
+  it.operate("verify-repair");
+  assert.deepEqual(it.integrity().mismatched, [32, 16]);
+  it.write(900);
+  it.operate("verify-repair");
+  assert.deepEqual(it.values(33), [ROT, GOOD]);
+});
+
+Deno.test("a seal that crosses a resize causes no mismatch", () => {
+  // Breaks when the Secondary, which grows first, applies the seal of a shorter extent.
+  const it = new DamagedPair({ extents: 2.5 });
+  let [holds, isHeld] = [true, false];
+  it.pair.world.filter = (to, message) => {
+    const { kind, offset, length } = message as { kind: number; offset: number; length: number };
+    const isLast = to === 0 && kind === FrameKind.Differs && offset + length === 10 << 20;
+    isHeld ||= isLast;
+    return !(holds && isLast);
+  };
+  it.nodes[0].volume!.handleCommand({ type: "operate", id: 0, what: "verify" });
+  it.until("the last answer of the scrub", () => isHeld);
+  for (const node of it.nodes) node.resize(16 << 20);
+  it.pair.settle(500);
+  holds = false;
+  it.pair.settle(1500);
+  [it.failOver(), it.revive(), it.operate("verify")];
+  assert.equal(it.integrity().mismatched, undefined);
 });

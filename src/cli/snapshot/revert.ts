@@ -44,6 +44,9 @@ async function revert({ config, node, volume }: Subject, yes: boolean): Promise<
             "started until you have repeated it",
         );
       }
+      if (label.suspect) {
+        printError("warning: that snapshot is listed as damaged, so some blocks may be wrong");
+      }
       confirm(`DISCARD all data that ${node} has received since that snapshot?`, yes);
     });
   } catch (error) {

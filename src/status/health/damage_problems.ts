@@ -93,6 +93,11 @@ function mismatch(survey: Survey, volume: VolumeStatus): Problem[] {
           "Otherwise, restore the affected files",
           manual(
             active,
+            "If the blocks are also disputed, the other replica may have the correct data. In that " +
+              "case, resolve the problem replicas-differ instead",
+          ),
+          manual(
+            active,
             `Find the files of the listed blocks. For ext4, run "debugfs -R 'icheck BLOCK' DEVICE" ` +
               `and "debugfs -R 'ncheck INODE' DEVICE"`,
           ),

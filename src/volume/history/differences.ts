@@ -97,7 +97,12 @@ export function recordDoubt(context: VolumeContext, block: number, sealed?: stri
  * Records that a chunk contradicts a valid seal. `skipped` is the mask of its blocks that have been
  * overwritten since. The caller must commit the damage list.
  */
-export function recordMismatch(context: VolumeContext, chunk: number, skipped = 0): void {
+export function recordMismatch(
+  context: VolumeContext,
+  chunk: number,
+  skipped = 0,
+  blamesDisk = true,
+): void {
   const { damage, layout, node } = context;
   const first = chunk * CHUNK_BLOCKS;
   const blocks = Array.from({ length: CHUNK_BLOCKS }, (_, i) => first + i)
@@ -105,9 +110,9 @@ export function recordMismatch(context: VolumeContext, chunk: number, skipped = 
   if (blocks.every((block) => damage.isMismatched(block))) return;
   const [offset, isFirst] = [first * BLOCK_BYTES, damage.mismatched.length === 0];
   for (const block of blocks) damage.mismatch(block, block + 1);
-  context.countErrors("corruptBlocks");
-  const text = `the 64 KiB at offset ${offset} on ${node} do not match their checksum, and no ` +
-    'correct copy is available. "bascule health" shows what to do';
+  if (blamesDisk) context.countErrors("corruptBlocks");
+  const text = `the 64 KiB at offset ${offset} on ${node} do not match their checksum, and were ` +
+    'not repaired. "bascule health" shows what to do';
   if (isFirst) context.logEvent("error", "checksum-mismatch", text, { block: first, offset });
 }
 

@@ -77,7 +77,10 @@ export class Examination {
     const accepted = choice.weight !== Weight.Order || evidence?.proof ? [] : findings
       .map((_, index) => first + index)
       .filter((block) => damage.isMismatched(block) && choice.side(block) !== null);
-    if (accepted.length > 0 || verdicts.some(({ is }) => is === "chosen")) yield* this.#unsealing();
+    const overrules = verdicts.some((each, i) =>
+      each.is === "chosen" && each.right !== evidence?.proof?.[i]
+    );
+    if (accepted.length > 0 || overrules) yield* this.#unsealing();
     for (const side of ["own", "peer"] as const) yield* this.#repairing(side, findings, verdicts);
     verdicts.forEach(({ is }, index) => {
       const block = first + index;
@@ -85,7 +88,10 @@ export class Examination {
       if (is === "alone" ? !needsPeer : is !== "lost" && is !== "disputed") damage.remove(block);
     });
     for (const block of accepted) damage.endMismatch(block);
-    if (evidence?.proof) damage.endMismatch(first, first + blocks);
+    if (isLeftWrong(verdicts, evidence)) {
+      // Another system may have written the blocks, so they do not count as errors of the disk.
+      recordMismatch(this.#context, first / CHUNK_BLOCKS, 0, false);
+    } else if (evidence?.proof) damage.endMismatch(first, first + blocks);
     damage.commit();
     yield (next) => damage.whenStored(next);
     return verdicts;
@@ -160,6 +166,7 @@ export class Examination {
         spare,
         isEqual: hasOwn && hasPeer && digest(i) === digest(CHUNK_BLOCKS + i),
         wasDisputed: damage.isDisputed(first + i),
+        wasMismatched: damage.isMismatched(first + i),
       };
     });
   }
@@ -257,4 +264,9 @@ export class Examination {
       }
     }
   }
+}
+
+/** Whether the local replica keeps a block that the seal has proved wrong, until an administrator decides. */
+function isLeftWrong(verdicts: readonly Verdict[], evidence: Evidence | null): boolean {
+  return verdicts.some(({ is }, i) => is === "disputed" && evidence?.proof?.[i] === "peer");
 }

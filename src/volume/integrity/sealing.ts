@@ -7,7 +7,7 @@ import { CHUNK_BLOCKS, combinedSum, EXTENT_CHUNKS, piecesOf } from "../disk/seal
 /** What sealing needs from the rest of the volume. */
 export interface SealingHost {
   /** Tells the peer to seal the extent too. */
-  sendSeal(extent: number, sums: Uint32Array): void;
+  sendSeal(extent: number, sums: Uint32Array, blocks: number): void;
   /** Removes an extent from the activity log, unless it has unflushed writes. */
   retire(extent: number): void;
 }
@@ -63,7 +63,7 @@ export class Sealing {
       sums[i / CHUNK_BLOCKS] = combinedSum(crcs.subarray(i, i + CHUNK_BLOCKS));
     }
     seals.add(extent, sums);
-    this.#host.sendSeal(extent, sums);
+    this.#host.sendSeal(extent, sums, this.#context.layout.blocks);
     this.#host.retire(extent);
   }
 }

@@ -15,6 +15,8 @@ export interface Finding {
   /** Whether both copies have the same bytes. */
   readonly isEqual: boolean;
   readonly wasDisputed: boolean;
+  /** The local copy has contradicted a seal, which a write elsewhere may have removed since. */
+  readonly wasMismatched: boolean;
 }
 
 /** `alone` means that the local copy is readable, and that there is nothing to compare it with. */
@@ -64,7 +66,7 @@ export function judge(
   first: number,
 ): Verdict[] {
   return findings.map((finding, index): Verdict => {
-    const { own, peer, isEqual, wasDisputed } = finding;
+    const { own, peer, isEqual, wasDisputed, wasMismatched } = finding;
     const [proven, wanted] = [evidence?.proof?.[index], choice.side(first + index)];
     if (proven !== "peer" && own === null && peer == null) return { is: "lost" };
     if (proven !== "peer" && peer === undefined) return { is: "alone" };
@@ -82,6 +84,8 @@ export function judge(
       const isOverruled = wasDisputed && choice.weight === Weight.Order;
       if (wanted !== proven && !isOverruled) return { is: "disputed" };
     }
+    const isRefuted = proven !== wanted && (evidence !== null || wasMismatched);
+    if (isRefuted && choice.weight !== Weight.Order) return { is: "disputed" };
     const isUsable = wanted !== null && finding[wanted] !== null;
     return isUsable ? { is: "chosen", right: wanted } : { is: "disputed" };
   });

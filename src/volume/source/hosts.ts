@@ -36,8 +36,14 @@ export function walksHost(
     recordChanged: () => source.recordChanged(),
     repair: () => source.repair(),
     healer,
-    sendSeal: (extent, sums) =>
-      source.sendControl({ type: "SEAL", session: source.session, extent, sums: [...sums] }),
+    sendSeal: (extent, sums, blocks) =>
+      source.sendControl({
+        type: "SEAL",
+        session: source.session,
+        extent,
+        sums: [...sums],
+        blocks,
+      }),
     retire: (extent) => log.retire(extent),
   };
 }

@@ -4,7 +4,7 @@ import { type ControlMessage, FrameKind } from "../../wire/link_frames.ts";
 import type { DataHeader } from "../../wire/replication.ts";
 import { PEER, type VolumeContext } from "../context.ts";
 import { BLOCK_BYTES, EXTENT_BLOCKS } from "../disk/layout.ts";
-import { EXTENT_CHUNKS } from "../disk/seals.ts";
+import { CHUNK_BLOCKS, EXTENT_CHUNKS } from "../disk/seals.ts";
 import { keepRejected, rewrite } from "../integrity/medium.ts";
 import type { BufferHandle } from "../types.ts";
 import type { LateErrors } from "./late_errors.ts";
@@ -46,8 +46,14 @@ export class RepairServer {
     if (message.type === "DAMAGE") this.#adopt(message.damage);
     else if (message.type === "HEALED") this.#end(message.seq);
     else if (message.type === "SEAL") {
-      const { extent, sums } = message;
-      const fits = extent < layout.extents && sums.length === EXTENT_CHUNKS;
+      const { extent, sums, blocks } = message;
+      // The Secondary grows first. The seal of a shorter extent has zeroes for the new chunks.
+      const hasLength = blocks === undefined
+        ? !sums.slice(0, Math.ceil(layout.blocks / CHUNK_BLOCKS) - extent * EXTENT_CHUNKS).includes(
+          0,
+        )
+        : blocks === layout.blocks;
+      const fits = hasLength && extent < layout.extents && sums.length === EXTENT_CHUNKS;
       if (fits) seals.add(extent, Uint32Array.from(sums));
     } else if (message.type === "STAMP") {
       const { session, seq, extent, stamp } = message;
