@@ -50,7 +50,7 @@ Deno.test("the cleanup at startup waits until maintenance mode ends", async () =
   groups.setMaintenance(false);
   await new Promise((resolve) => setTimeout(resolve));
   assert.deepEqual(done, ["sweep"]);
-  groups.close();
+  await groups.close();
 });
 
 Deno.test("a leftover service that cannot be stopped counts as active until a cleanup stops it", async () => {
@@ -80,7 +80,7 @@ Deno.test("a leftover service that cannot be stopped counts as active until a cl
   groups.record("web", record as unknown as GroupRecord);
   while (groups.active) await sleep(10);
   assert.equal(rules.at(-1), "leftover-swept");
-  groups.close();
+  await groups.close();
   await Deno.remove(dir, { recursive: true });
 });
 
@@ -110,7 +110,7 @@ Deno.test("a search ends although a stray copy cannot be stopped, and reports th
     await groups.search("web");
     assert.deepEqual(groups.strays("web"), []);
   } finally {
-    groups.close();
+    await groups.close();
     await Deno.remove(dir, { recursive: true });
   }
 });
@@ -153,7 +153,7 @@ Deno.test({
         await child.status;
       }
     }
-    groups.close();
+    await groups.close();
     await Deno.remove(dir, { recursive: true });
   },
 });
@@ -178,7 +178,7 @@ Deno.test("a volume that waits for an unresponsive replica is not stopped by for
   groups.stop("web", 1, false);
   await told("stopped");
   assert.deepEqual(events.at(-1), { type: "stopped", group: "web", epoch: 1, clean: true });
-  groups.close();
+  await groups.close();
   await Deno.remove(dir, { recursive: true });
 });
 
@@ -208,7 +208,7 @@ Deno.test("the active node stops a service that began at boot before it gives up
     assert.equal(await survivesWith({ node: "b" }), true);
     assert.equal(await survivesWith({ node: "a" }), false);
   } finally {
-    groups.close();
+    await groups.close();
     await Deno.remove(dir, { recursive: true });
   }
 });
@@ -242,7 +242,7 @@ Deno.test("after a failure of the core, a service is killed, except in maintenan
   } finally {
     groups.setMaintenance(false);
     await groups.abandon();
-    groups.close();
+    await groups.close();
     await Deno.remove(dir, { recursive: true });
   }
 });
@@ -269,7 +269,7 @@ Deno.test("a resource that a push has stopped in advance is listed until the pus
     groups.follow({ ...config, groups: [next] });
     assert.deepEqual(groups.resources("web"), []);
   } finally {
-    groups.close();
+    await groups.close();
     await Deno.remove(dir, { recursive: true });
   }
 });

@@ -11,7 +11,7 @@ const RECORD = { version: 1, epoch: 1, owner: null, volumes: {} };
 const unused = () => assert.fail("the group has no volume");
 
 /** Node a. A service runs while a file has its name, and cannot stop while `stuck` exists. */
-class Host implements Disposable {
+class Host implements AsyncDisposable {
   readonly dir = Deno.makeTempDirSync();
   groups!: Groups;
   events: ClusterEvent[] = [];
@@ -32,7 +32,7 @@ class Host implements Disposable {
 
   /** Replaces the agent process without stopping anything. */
   async boot(config: Config, maintenance = false): Promise<void> {
-    this.groups?.close();
+    await this.groups?.close();
     const events: ClusterEvent[] = this.events = [];
     this.groups = new Groups(config, "a", {
       ...{ promote: unused, demote: unused, health: unused, selfFence: unused, vacate: unused },
@@ -62,14 +62,14 @@ class Host implements Disposable {
     return existsSync(`${this.dir}/${name}`);
   }
 
-  [Symbol.dispose](): void {
-    this.groups.close();
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.groups.close();
     Deno.removeSync(this.dir, { recursive: true });
   }
 }
 
 Deno.test("a removed service that cannot stop stays reserved through a restart of the agent", async () => {
-  using host = new Host();
+  await using host = new Host();
   await host.boot(host.config(["job"]));
   await host.start();
   host.create("stuck");
@@ -92,7 +92,7 @@ Deno.test("a removed service that cannot stop stays reserved through a restart o
 
 Deno.test("a node that loses a group in maintenance mode still stops its stray copy", async () => {
   for (const restarts of [false, true]) {
-    using host = new Host();
+    await using host = new Host();
     await host.boot(host.config(["job"]));
     host.groups.setMaintenance(true);
     host.create("job");
@@ -107,7 +107,7 @@ Deno.test("a node that loses a group in maintenance mode still stops its stray c
 
 Deno.test("an agent that exits in maintenance mode stops a stray copy, or reports it", async () => {
   for (const hasStrays of [false, true]) {
-    using host = new Host();
+    await using host = new Host();
     await host.boot(host.config(["job"]));
     host.groups.setMaintenance(true);
     host.create("job");

@@ -368,10 +368,11 @@ export class Groups {
   }
 
   /** Cancels all timers, without stopping any resource. */
-  close(): void {
+  close(): Promise<void> {
     this.#strayWatch.close();
     for (const { leftovers } of this.#managed.values()) leftovers.close();
     for (const { runner } of this.#managed.values()) runner.close();
+    return this.profiles.close();
   }
 
   /**

@@ -4,7 +4,7 @@ import { mountPointOf } from "../../config/constraints/kind_traits.ts";
 import type { Config, ResourceConfig } from "../../config/types.ts";
 import { listeningSockets } from "../../os/net/listeners.ts";
 import { runningMs } from "../../os/process/running_time.ts";
-import { withTimeout } from "../../os/process/timers.ts";
+import { waitAtMost, withTimeout } from "../../os/process/timers.ts";
 import { isObservable, madePortable, observeService } from "../../resource/profile/observation.ts";
 import { ownersIn } from "../../resource/profile/owners.ts";
 import type { Accounts, Listener } from "../../resource/profile/profile_types.ts";
@@ -22,6 +22,8 @@ import { ProfileStore } from "./profile_store.ts";
 const PAUSE = { first: 500, growth: 4, usual: 60_000, most: 900_000, rounds: 300 } as const;
 /** The owners are searched this many milliseconds after a start, and then at this interval. */
 const OWNERS = { first: 2_000, interval: 3_600_000, timeout: 60_000 } as const;
+/** A round that waits for a hung process must not keep the agent from exiting. */
+const LAST_ROUND_MS = 5_000;
 
 interface Running {
   readonly resources: readonly ResourceConfig[];
@@ -80,6 +82,7 @@ export class ProfileWatch {
     for (const { steady } of this.#running.values()) steady.abort("the agent is stopping");
     this.#running.clear();
     clearTimeout(this.#timer);
+    await waitAtMost(LAST_ROUND_MS, this.#work);
     await this.store.close();
   }
 

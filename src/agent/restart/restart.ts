@@ -76,7 +76,7 @@ export async function restartInPlace(
     return `the agent was not restarted: ${refusal}. ${alternative(parts.outagesOfShutdown())}`;
   }
   parts.program.isHurried = tested.isHurried;
-  parts.groups.close();
+  void parts.groups.close();
   // Let the reply to the command be sent first.
   setTimeout(() => park(parts).then(parts.parked), 20);
   return null;
