@@ -388,14 +388,15 @@ class IoUringEngine extends BaseEngine {
     return true;
   }
 
-  #enter(minComplete: number, timeoutMs: number): void {
+  #enter(minComplete: number, timeoutMs: number, isRepeated = false): void {
     const result = this.#ring.submitAndWait(minComplete, timeoutMs);
-    if (result >= 0) return;
     // The call timed out or was interrupted, or completions must be read before more can be
     // submitted.
-    const { ETIME, EINTR, EBUSY, EAGAIN } = ERRNO;
-    if (result === -ETIME || result === -EINTR || result === -EBUSY || result === -EAGAIN) return;
-    throw new OsError("io_uring_enter", result);
+    if (result >= 0 || result === -ERRNO.ETIME || result === -ERRNO.EINTR) return;
+    if (result === -ERRNO.EBUSY || result === -ERRNO.EAGAIN) return;
+    if (isRepeated) throw new OsError("io_uring_enter", result);
+    // The runtime can overwrite errno before it is read. A real error occurs again.
+    this.#enter(minComplete, timeoutMs, true);
   }
 
   #issue(slot: number): void {
