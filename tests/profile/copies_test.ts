@@ -9,6 +9,7 @@ systemdTest(
   "a copy from a login is stopped, and one with a unit of its own is only reported",
   ["../profile/copy_scenario.ts"],
   60,
+  { needs: ["python3"] },
 );
 
 // Breaks when the mount point itself is skipped, or a file name is read as an option or as two names.

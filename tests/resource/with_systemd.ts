@@ -79,6 +79,13 @@ export function whyNotOn(system: System): string | undefined {
   return whyNot([...needs, ...scripts]) ?? (systemdMissing || undefined);
 }
 
+interface Options {
+  readonly judge?: (said: string) => void;
+  readonly system?: System;
+  /** The further programs that the test calls. */
+  readonly needs?: readonly string[];
+}
+
 let launcher: Promise<Uint8Array> | undefined;
 
 /**
@@ -89,9 +96,10 @@ export function systemdTest(
   name: string,
   [file = "", ...args]: readonly string[],
   seconds: number,
-  { judge, system }: { readonly judge?: (said: string) => void; readonly system?: System } = {},
+  { judge, system, needs = [] }: Options = {},
 ): void {
-  const reason = system === undefined ? systemdMissing || undefined : whyNotOn(system);
+  const reason = (system === undefined ? systemdMissing || undefined : whyNotOn(system)) ??
+    whyNot(needs);
   testUnless(reason, system === undefined ? name : `${name} (${system})`, async () => {
     // The Debian 13 root has no compiler.
     const built = await Deno.makeTempFile({ prefix: "bascule-launcher-" });

@@ -198,6 +198,7 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/portable/applets_test.ts": 13,
   "tests/portable/libc_test.ts": 7,
   "tests/power/systemd_test.ts": 15,
+  "tests/profile/copies_test.ts": 7,
   "tests/provider/aws_test.ts": 20,
   "tests/provider/hetzner_test.ts": 21,
   "tests/rehearsal/cluster_test.ts": 90,
