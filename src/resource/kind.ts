@@ -118,6 +118,8 @@ export interface StopResult {
 export interface ResourceKind {
   /** Whether its operations wait for systemd, whose stalls then extend their timeouts. */
   readonly usesSystemd?: boolean;
+  /** Whether the agent reports its failures as events, so that a periodic check only runs `health`. */
+  readonly isWatched?: boolean;
   /**
    * Checks whether the resource is running although this agent process did not start it, for
    * example after an agent crash or a boot. Unlike `monitor`, it may report `stopped` if the

@@ -76,6 +76,21 @@ Deno.test("adding a health check restarts nothing, and its secrets are not shown
   }
 });
 
+Deno.test("a volume accepts a health check, which restarts nothing when it is added", () => {
+  const volume = (shared: boolean) =>
+    `[volumes.v]\nsize = "8MiB"\nshared = ${shared}\n` +
+    [1, 2].map((n) => `replicas.n${n} = { disk = "/v", address = "192.0.2.${n}:7790" }\n`).join("");
+  for (const shared of [false, true]) {
+    const [before, after] = ["", ', health = ["/bin/ask"]']
+      .map((more) => parse(`kind = "volume", volume = "v"${more}`, volume(shared)));
+    assert.ok(after!.config, after!.messages);
+    assert.deepEqual(after!.resource!.healthCheck, { command: ["/bin/ask"], fall: 3 });
+    assert.equal(after!.resource!.monitorInterval, 5000);
+    assert.equal(diffConfigs(before!.config, after!.config, "n1").groups, undefined);
+    assert.deepEqual(after!.config.groups[1], before!.config.groups[1], "the Primary is not asked");
+  }
+});
+
 Deno.test("a hang is noticed by a health check, or by an endpoint that needs an answer", () => {
   const misses = (resource: string, more?: string) =>
     missesHangs(parse(resource, more).config.groups[0]!);

@@ -111,8 +111,8 @@ reports("a monitor_interval on a volume", [[
   '"volume:logs"',
   '{ kind = "volume", volume = "logs", monitor_interval = "5s" }',
 ]], [
-  "32:39: groups.web.resources[1].monitor_interval: unknown key; the valid keys are kind, " +
-  "volume, start_timeout, stop_timeout, restarts, restart_window",
+  "32:58: groups.web.resources[1].monitor_interval: this resource has no health check to run; " +
+  "add health = […]",
 ]);
 
 reports("an interface name that is too long", [[

@@ -5,7 +5,7 @@ import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { sleep } from "../../src/os/process/timers.ts";
 import { long, longIf } from "../long.ts";
 import { LAST_RELEASE, releasedExecutable } from "../released/releases.ts";
-import { type Cluster, withCluster } from "./cluster.ts";
+import { type Cluster, LONG_DEADTIME, withCluster } from "./cluster.ts";
 import { blocks, Ledger } from "./ledger.ts";
 import { e2eTest, must } from "./network.ts";
 import type { Node } from "./node.ts";
@@ -333,5 +333,27 @@ e2eTest(
       const tcp = `export = { address = "tcp://127.0.0.1:10809", tls = { psk = "${gate}.psk" } }`;
       cluster.reconfigure(["[volumes.data]", `[volumes.data]\n${tcp}`]);
       await refused(alpha, "config push", /gate\.psk does not exist on alpha/);
+    }),
+);
+
+long(e2eTest)(
+  "a health check is added to a running volume, and its failures restart and then move the group",
+  [],
+  () =>
+    withCluster({ sizeMiB: 8, deadtime: LONG_DEADTIME }, async (cluster) => {
+      const { alpha, beta, network } = cluster;
+      const [sick, passed] = [`${network.directory}/sick-`, `${network.directory}/passed`];
+      const health = ["/bin/sh", "-c", `[ ! -e ${sick}$BASCULE_NODE ] && touch ${passed}`];
+      const keys = `health = ${JSON.stringify(health)}, monitor_interval = "200ms"`;
+      const table = `{ kind = "volume", volume = "data", ${keys}, start_timeout = "10s" }`;
+      await cluster.start();
+      const ledger = await whileWriting(cluster, async () => {
+        await push(cluster, ['"volume:data"', table]);
+        await cluster.until("the check passes", () => existsSync(passed));
+      });
+      Deno.writeTextFileSync(`${sick}alpha`, "");
+      await cluster.waitForOwner(beta);
+      assert.ok(alpha.journal().some(({ rule }) => rule === "restart"));
+      await use(beta.socket, "data", (nbd) => ledger.verify(nbd));
     }),
 );

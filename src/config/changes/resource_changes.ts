@@ -82,6 +82,7 @@ function textOf(resource: ResourceConfig | undefined): string | undefined {
 
 /** Whether a health check asks the kind of resource, and does not only run `health`. */
 function hasOwnStatus(resource: ResourceConfig): boolean {
+  if (providesVolume(resource.kind)) return false;
   if (resource.kind === "process") return resource.health !== undefined;
   return resource.kind !== "command" || resource.status !== undefined;
 }

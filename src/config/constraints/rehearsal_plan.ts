@@ -41,7 +41,11 @@ export function planRehearsal(
   let missing: string | undefined;
   for (const resource of [...providers, ...resources]) {
     const [{ id, kind }, volume] = [resource, volumeOf(resource)];
-    if (resource.kind === "volume" && mounted.includes(resource.volume)) continue;
+    if (resource.kind === "volume" && mounted.includes(resource.volume)) {
+      const reason = "the sandbox has a snapshot in place of the volume";
+      if (resource.healthCheck) omitted.push({ id: `health of ${id}`, reason });
+      continue;
+    }
     const isNetwork = KIND_TRAITS[kind].provides === "network";
     const reason = skip.includes(id)
       ? "it is listed in skip"

@@ -185,8 +185,7 @@ function checkKind(
 
 function readVolume(reader: TableReader, context: ResourceContext): ResourceConfig | undefined {
   const volume = reader.required("volume", text, `"data"`);
-  reader.refused("health", "the agent watches a volume itself; set health on the service instead");
-  const base = readTimes(reader, false);
+  const base = readTimes(reader, false, context, "volume");
   return volume && volumeResource(volume, base, context);
 }
 
@@ -213,7 +212,7 @@ function readProcess(reader: TableReader, context: ResourceContext): ProcessReso
   const command = reader.required("command", argv, `["/usr/bin/web"]`);
   const execSettings = readExecSettings(reader);
   const signal = reader.optional("stop_signal", stopSignal);
-  const { healthCheck, ...base } = readTimes(reader, false, context, "health");
+  const { healthCheck, ...base } = readTimes(reader, false, context, "process");
   if (!id || !command) return undefined;
   warnOfEngine(command, context.problems);
   return {
@@ -236,7 +235,7 @@ function readCommand(reader: TableReader, context: ResourceContext): CommandReso
   const status = reader.optional("status", argv);
   const execSettings = readExecSettings(reader);
   const signal = reader.optional("stop_signal", stopSignal);
-  const base = readTimes(reader, status !== undefined, context, "status");
+  const base = readTimes(reader, status !== undefined, context, "command");
   if (!id || !start || !stop) return undefined;
   warnOfEngine(start, context.problems);
   return {
@@ -291,37 +290,33 @@ function mountTimes(): Times {
 
 /**
  * Reads timeouts, restart limits and `health`. `hasStatus` is whether the resource can be monitored
- * without `health`. Otherwise `probe` is the key to suggest if only the monitor keys are given. A volume
- * has neither, and accepts none of these keys.
+ * without `health`. `kind` names the kinds for which it may be false.
  */
 function readTimes(
   reader: TableReader,
   hasStatus: boolean,
-  context?: ResourceContext,
-  probe?: string,
+  context: ResourceContext,
+  kind?: "volume" | "process" | "command",
   defaults?: Times,
 ): Times {
-  const checks = hasStatus || probe ? reader : undefined;
-  const interval = checks?.optional("monitor_interval", duration(0));
-  const timeout = checks?.optional("monitor_timeout", duration());
-  const fall = checks?.optional("fall", integer(1, MAX_CHECKS));
-  const rise = checks?.optional("rise", integer(1, MAX_CHECKS));
-  const health = checks && readHealth(checks, fall?.value);
+  const interval = reader.optional("monitor_interval", duration(0));
+  const timeout = reader.optional("monitor_timeout", duration());
+  const fall = reader.optional("fall", integer(1, MAX_CHECKS));
+  const rise = reader.optional("rise", integer(1, MAX_CHECKS));
+  const health = readHealth(reader, fall?.value);
   const monitored = hasStatus || health !== undefined;
   const base = defaults ?? times(monitored);
   // The command of a process also decides when its start is complete.
-  const unused = probe === "health" && health && "command" in health.value ? undefined : health;
+  const unused = kind === "process" && health && "command" in health.value ? undefined : health;
   for (const field of monitored && interval?.value === 0 ? [fall, rise, unused] : []) {
     if (field === undefined) continue;
     const fix = "remove this key or set a monitor_interval";
-    context?.problems.error(field.at, `monitor_interval = "0s" disables health checks; ${fix}`);
+    context.problems.error(field.at, `monitor_interval = "0s" disables health checks; ${fix}`);
   }
   for (const field of monitored ? [] : [interval, timeout, fall, rise]) {
     if (field === undefined) continue;
-    context?.problems.error(
-      field.at,
-      `this resource has no health check to run; add ${probe} = […]`,
-    );
+    const key = kind === "command" ? "status" : "health";
+    context.problems.error(field.at, `this resource has no health check to run; add ${key} = […]`);
   }
   return {
     startTimeout: reader.optional("start_timeout", duration())?.value ?? base.startTimeout,

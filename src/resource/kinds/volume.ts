@@ -8,6 +8,7 @@ import { MissingPrerequisite } from "../process/prerequisite_watch.ts";
 
 /** Implements `"volume:NAME"` and attachments to shared volumes. */
 export class VolumeKind implements ResourceKind {
+  readonly isWatched = true;
   readonly #currentControl: () => VolumeControl;
 
   constructor(config: VolumeResource | AttachmentResource, context: ResourceContext) {

@@ -63,7 +63,7 @@ export async function perform(
         return { unclean: !clean };
       }
       case "monitor":
-        return await checkHealth(performer, signal);
+        return resource.isWatched ? {} : await checkHealth(performer, signal);
     }
   } catch (error) {
     if (action === "start") {
