@@ -42,7 +42,7 @@ function server() {
     state.status = status;
     await eventually(`${count} responses with ${status}`, () => state.requests >= end);
   };
-  const test = { url: "http://shop.example/", port: http.addr.port, fall: 2 };
+  const test = { url: "http://shop.example/health", port: http.addr.port, fall: 2 };
   return { state, answer, test, [Symbol.asyncDispose]: () => http.shutdown() };
 }
 
@@ -61,6 +61,33 @@ withDirectory("failures restart a service, unless it answers that it is busy", a
   assert.equal(group.starts(), 2);
   http.state.status = 500;
   await eventually("the failure", () => group.told.some((line) => /^failed.*limit/.test(line)));
+});
+
+withDirectory("an error of the start page is reported, but restarts no web server", async () => {
+  await using http = server();
+  await using group = await started({ ...http.test, url: "http://shop.example/" });
+  await http.answer(200, 1);
+  await http.answer(500, 5);
+  assert.match(group.doubt(), /status 500/);
+  assert.equal(group.starts(), 1);
+});
+
+withDirectory("a volume is restarted for its health check, and not for its status", async () => {
+  // Breaks when the check asks the replica, whose report may lag behind the agent's own decisions.
+  await using http = server();
+  const times = { ...TIMES, startTimeout: 60_000, monitorInterval: 20, healthCheck: http.test };
+  const { runner, told } = stage([{ kind: "volume", id: "volume:v", volume: "v", ...times }], {
+    health: () => ({ state: "stopped" }),
+  });
+  const steps = () => told.filter((line) => /mote/.test(line));
+  runner.start(record(1));
+  await http.answer(200, 3);
+  assert.deepEqual(steps(), ["promote v"]);
+  http.state.status = 500;
+  await eventually("the restart", () => steps().length === 3);
+  runner.stop({ forced: false, epoch: 1 });
+  await eventually("the stop", () => told.includes("stopped 1 clean"));
+  runner.close();
 });
 
 withDirectory("failures during maintenance mode do not count after it", async () => {

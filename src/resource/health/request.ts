@@ -128,7 +128,8 @@ function httpOf(url: URL, { isStrict, declined, busy }: RequestOptions): Convers
     judge(more) {
       const result = reader.take(more);
       if (reader.hasBadStatus) declined?.();
-      if (reader.isBusy) busy?.();
+      // The error of a start page is that of an application, which a restart of its server does not cure.
+      if (reader.isBusy || reader.hasBadStatus && url.pathname + url.search === "/") busy?.();
       return result;
     },
   };
