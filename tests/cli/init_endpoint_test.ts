@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { configurationOf } from "../../src/cli/init/answers.ts";
 import { proposedEndpoint, withObservedHealth } from "../../src/cli/init/endpoint.ts";
-import { observeService } from "../../src/cli/init/running_service.ts";
+import { probeService } from "../../src/cli/init/running_service.ts";
 import type { Listener } from "../../src/os/net/listeners.ts";
 
 type Files = Readonly<Record<string, string>>;
@@ -73,7 +73,7 @@ Deno.test("init proposes no endpoint without evidence", () => {
 function observed(service: string, sockets: string, mute = /^$/) {
   const listeners = sockets.split(", ").map((each) => each.split(" "))
     .map(([protocol, address, port]) => ({ protocol, address, port: Number(port) }) as Listener);
-  return observeService(service, ["192.0.2.3/24"], {
+  return probeService(service, ["192.0.2.3/24"], {
     listenersOf: () => Promise.resolve(listeners),
     answers: ({ url }) => Promise.resolve(!mute.test(url)),
   });

@@ -6,7 +6,7 @@ import {
   portable,
   takesClients,
 } from "../../src/resource/profile/conflicts.ts";
-import type { Listener } from "../../src/resource/profile/profile_types.ts";
+import type { Listener } from "../../src/os/net/listeners.ts";
 
 const virtual = ["192.0.2.50", "192.0.2.51"];
 const present = () => ["192.0.2.1/25", "192.0.2.2/25", "192.168.122.1/24"];

@@ -359,7 +359,7 @@ export class Groups {
 
   /** See {@linkcode StrayWatch.warnings}. */
   strayWarnings(group: string): StrayWarnings {
-    return this.#strayWatch.warnings(group);
+    return this.#strayWatch.warnings(group, this.profiles.failure(group));
   }
 
   /** Whether resources that could not be adopted are being left alone until maintenance mode ends. */

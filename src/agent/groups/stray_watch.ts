@@ -80,9 +80,14 @@ export class StrayWatch {
     });
   }
 
-  /** The fields of a group's status that report hidden files and gaps in the protection. */
-  warnings(group: string): StrayWarnings {
-    const { hiddenFiles = [], hiddenMail, failure } = this.#groups.get(group)?.runner.strays ?? {};
+  /**
+   * The fields of a group's status that report hidden files and gaps in the protection.
+   *
+   * @param unobserved why the profile, on which the search depends, is outdated
+   */
+  warnings(group: string, unobserved: string | undefined): StrayWarnings {
+    const { hiddenFiles = [], hiddenMail, failure = unobserved } =
+      this.#groups.get(group)?.runner.strays ?? {};
     const missingGates = this.#units.get(group)?.flatMap((it) => this.#record.ungated(it)) ?? [];
     return {
       ...(hiddenFiles.length > 0 && { hiddenFiles }),

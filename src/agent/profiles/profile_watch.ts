@@ -2,12 +2,12 @@
 import { errorMessage } from "../../base/errors.ts";
 import { mountPointOf } from "../../config/constraints/kind_traits.ts";
 import type { Config, ResourceConfig } from "../../config/types.ts";
-import { listeningSockets } from "../../os/net/listeners.ts";
+import { type Listener, listeningSockets } from "../../os/net/listeners.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import { waitAtMost, withTimeout } from "../../os/process/timers.ts";
 import { isObservable, madePortable, observeService } from "../../resource/profile/observation.ts";
 import { ownersIn } from "../../resource/profile/owners.ts";
-import type { Accounts, Listener } from "../../resource/profile/profile_types.ts";
+import type { Accounts } from "../../resource/profile/profile_types.ts";
 import { Recollection } from "../../resource/profile/recollection.ts";
 import { addressesOf } from "../../resource/resource_addresses.ts";
 import { processesOf, type Starter } from "../../resource/resource_processes.ts";
@@ -24,6 +24,8 @@ const PAUSE = { first: 500, growth: 4, usual: 60_000, most: 900_000, rounds: 300
 const OWNERS = { first: 2_000, interval: 3_600_000, timeout: 60_000 } as const;
 /** A round that waits for a hung process must not keep the agent from exiting. */
 const LAST_ROUND_MS = 5_000;
+/** An observation that has failed or hung for this many milliseconds is reported. */
+const PATIENCE_MS = 120_000;
 
 interface Running {
   readonly resources: readonly ResourceConfig[];
@@ -32,6 +34,10 @@ interface Running {
   readonly steady: AbortController;
   readonly since: number;
   observedAt: number;
+  /** When the attempts since the last observation began. */
+  triedSince: number;
+  /** The error of the last attempt. */
+  error?: string | undefined;
   ownersDue: number;
   /** The owners that the next round records. */
   owners?: Accounts | undefined;
@@ -72,9 +78,21 @@ export class ProfileWatch {
     this.#running.delete(group);
     if (!resources?.some(isObservable)) return;
     const since = runningMs();
-    const times = { since, observedAt: -Infinity, ownersDue: since + OWNERS.first };
+    const times = {
+      since,
+      observedAt: -Infinity,
+      triedSince: since,
+      ownersDue: since + OWNERS.first,
+    };
     this.#running.set(group, { resources, starter, steady: new AbortController(), ...times });
     this.#observeAfter(this.#pause = PAUSE.first);
+  }
+
+  /** Why the profile of a running group is outdated, so that copies on its ports may go unnoticed. */
+  failure(group: string, now = runningMs()): string | undefined {
+    const { triedSince = Infinity, error } = this.#running.get(group) ?? {};
+    if (now - triedSince < PATIENCE_MS) return undefined;
+    return `its processes cannot be observed: ${error ?? "the observation does not finish"}`;
   }
 
   /** Ends the observations, and waits for the last write. */
@@ -99,13 +117,18 @@ export class ProfileWatch {
     const due = [...this.#running].filter(([, { since, observedAt }]) =>
       began - since < PAUSE.usual || began - observedAt > PAUSE.usual / 2
     );
-    try {
-      const sockets = due.length > 0 ? await listeningSockets() : [];
-      const listening = madePortable(sockets, this.virtualAddresses);
-      await Promise.all(due.map(([group, running]) => this.#observe(group, running, listening)));
-    } catch (error) {
-      logText("warning", `${this.#node} cannot observe its services: ${errorMessage(error)}`);
-    }
+    for (const [, running] of due) running.triedSince = Math.min(running.triedSince, began);
+    const sockets = due.length > 0 ? listeningSockets() : Promise.resolve([]);
+    const listening = sockets.then((all) => madePortable(all, this.virtualAddresses));
+    await Promise.all(due.map(async ([group, running]) => {
+      try {
+        await this.#observe(group, running, await listening);
+        [running.triedSince, running.error] = [Infinity, undefined];
+      } catch (error) {
+        running.error = errorMessage(error);
+        logText("warning", `${this.#node} cannot observe ${group}: ${running.error}`);
+      }
+    }));
     // A group that has started meanwhile has set the timer.
     if (timer !== this.#timer) return;
     this.#pause = Math.min(this.#pause * PAUSE.growth, PAUSE.usual);

@@ -7,7 +7,7 @@ import { needsAnswer } from "../../base/service_protocols.ts";
 import type { Config } from "../../config/types.ts";
 import type { Answers } from "./answers.ts";
 import { listenersOf, type ReadFiles } from "./listeners.ts";
-import { type Observed, observeService, unitOf } from "./running_service.ts";
+import { type Observed, probeService, unitOf } from "./running_service.ts";
 
 /** Among several ports, only these are known to be meant for clients. */
 const WEB_PORTS = [443, 80];
@@ -15,9 +15,9 @@ const WEB_PORTS = [443, 80];
 /** What the running services have answered, by the values of `--service`. */
 export type Observations = ReadonlyMap<string, Observed>;
 
-export async function observeServices({ services, addresses }: Answers): Promise<Observations> {
+export async function probeServices({ services, addresses }: Answers): Promise<Observations> {
   const found = new Map<string, Observed>();
-  for (const service of services) found.set(service, await observeService(service, addresses));
+  for (const service of services) found.set(service, await probeService(service, addresses));
   return found;
 }
 

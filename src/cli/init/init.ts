@@ -25,7 +25,7 @@ import {
   configurationOf,
   DEFAULT_NAME,
 } from "./answers.ts";
-import { endpointFor, healthOffers, observeServices, withObservedHealth } from "./endpoint.ts";
+import { endpointFor, healthOffers, probeServices, withObservedHealth } from "./endpoint.ts";
 import { fenceAgentOption } from "./fence_option.ts";
 import { interview } from "./interview.ts";
 import { monitoringNotes } from "./monitoring.ts";
@@ -199,7 +199,7 @@ async function runInit(options: InitOptions): Promise<number> {
   const sized = asks
     ? await interview(unasked)
     : { ...unasked, size: given.size ?? sizeThatFits(unasked) };
-  const observed = await observeServices(sized);
+  const observed = await probeServices(sized);
   const answers = withObservedHealth({
     ...sized,
     endpoint: sized.endpoint ?? (asks ? undefined : endpointFor(sized, observed)),

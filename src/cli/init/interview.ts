@@ -3,7 +3,7 @@ import { CommandError } from "../../base/exit.ts";
 import { printError, writeText } from "../base/output.ts";
 import { ownAddresses } from "../../admin/own_addresses.ts";
 import { answerErrors, type Answers, DEFAULT_NAME } from "./answers.ts";
-import { endpointFor, observeServices } from "./endpoint.ts";
+import { endpointFor, probeServices } from "./endpoint.ts";
 import { isMysql, MYSQL_ADVICE } from "./monitoring.ts";
 import { sizeThatFits } from "./own_disk.ts";
 import { gatewayOf } from "../../admin/host_checks/gateway.ts";
@@ -111,7 +111,7 @@ const QUESTIONS: readonly Question[] = [{
     'Endpoint, or "none"',
   applies: ({ addresses }) => addresses.length > 0,
   warning: ({ services }) => services.some(isMysql) ? MYSQL_ADVICE : undefined,
-  proposal: async (answers) => endpointFor(answers, await observeServices(answers)),
+  proposal: async (answers) => endpointFor(answers, await probeServices(answers)),
   optional: true,
   parse: (endpoint) => ({ endpoint }),
 }, {

@@ -37,7 +37,7 @@ export function unitOf(service: string): string | undefined {
 }
 
 /** `addresses` are the virtual IP addresses, as they were typed. */
-export async function observeService(
+export async function probeService(
   service: string,
   addresses: readonly string[],
   machine: Machine = THIS_MACHINE,

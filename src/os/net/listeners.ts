@@ -5,7 +5,7 @@ import { socketInodesOf } from "../process/open_sockets.ts";
 import { inSlices } from "../process/turns.ts";
 import { dumpOf, NETLINK } from "./netlink_socket.ts";
 
-/** A socket that waits for clients. */
+/** A socket that waits for clients. Profiles store it, so the property names are a format. */
 export interface Listener {
   readonly protocol: "tcp" | "udp" | "unix";
   /** An IP address, `*` for all addresses of its family, or the absolute path of a Unix socket. */

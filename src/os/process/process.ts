@@ -217,3 +217,13 @@ export function readFromProcess(pid: number, file: "environ" | "cmdline"): Promi
   // The process may have exited, or belong to another user.
   return Deno.readTextFile(`/proc/${pid}/${file}`).catch(() => "");
 }
+
+/** The executable of a process, or null if it has exited or cannot be examined. */
+export function executableOf(pid: number): string | null {
+  try {
+    // A package upgrade replaces the executable of a running process.
+    return Deno.readLinkSync(`/proc/${pid}/exe`).replace(/ \(deleted\)$/, "");
+  } catch {
+    return null;
+  }
+}

@@ -1,6 +1,6 @@
 /** Decides whether a socket conflicts with the listeners of a service. It performs no I/O. */
 import { formatIp, ipBytes } from "../../base/ip.ts";
-import type { Listener } from "./profile_types.ts";
+import type { Listener } from "../../os/net/listeners.ts";
 
 const ANY_ADDRESS = "*";
 

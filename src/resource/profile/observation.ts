@@ -4,13 +4,14 @@ import type { ResourceConfig } from "../../config/types.ts";
 import { cgroupNameOf } from "../../os/process/cgroup.ts";
 import { readKernelFile } from "../../os/process/kernel_file.ts";
 import { socketInodesOf } from "../../os/process/open_sockets.ts";
-import { parentOf, type ProcessIdentity } from "../../os/process/process.ts";
+import { executableOf, parentOf, type ProcessIdentity } from "../../os/process/process.ts";
 import { inSlices } from "../../os/process/turns.ts";
 import { hasDropIn } from "../process/unit_mark.ts";
 import { namesOf } from "./account_names.ts";
 import { portable } from "./conflicts.ts";
-import type { Listener, Program, ServiceProfile } from "./profile_types.ts";
-import { executableOf, programOf } from "./programs.ts";
+import type { Listener } from "../../os/net/listeners.ts";
+import type { Program, ServiceProfile } from "./profile_types.ts";
+import { programOf } from "./programs.ts";
 
 /** Of a service with more processes, only the oldest are examined. */
 const MAX_PROCESSES = 500;

@@ -2,15 +2,7 @@
  * What the active node has observed of a group's services. Profiles are exchanged between the nodes
  * and stored, so the property names are a format.
  */
-
-/** A socket on which a service waits for clients. */
-export interface Listener {
-  readonly protocol: "tcp" | "udp" | "unix";
-  /** An IP address, `*` for all addresses, the subnet of the node's own address, or a socket's path. */
-  readonly address: string;
-  /** 0 for a Unix socket. */
-  readonly port: number;
-}
+import type { Listener } from "../../os/net/listeners.ts";
 
 /** A program of a service. */
 export interface Program {
@@ -33,6 +25,7 @@ export interface ServiceProfile extends Accounts {
   /** The systemd units that contain its processes. */
   readonly units: readonly string[];
   readonly programs: readonly Program[];
+  /** A subnet stands for the node's own address in it. */
   readonly listeners: readonly Listener[];
 }
 

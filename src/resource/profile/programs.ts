@@ -1,19 +1,9 @@
 /** Identifies the program that a process runs. */
 import { createHash } from "node:crypto";
 import { basename } from "node:path";
-import { readFromProcess } from "../../os/process/process.ts";
+import { executableOf, readFromProcess } from "../../os/process/process.ts";
 import { isGenericProgram } from "../process/generic_programs.ts";
 import type { Program } from "./profile_types.ts";
-
-/** The executable of a process, or null if it has exited or cannot be examined. */
-export function executableOf(pid: number): string | null {
-  try {
-    // A package upgrade replaces the executable of a running process.
-    return Deno.readLinkSync(`/proc/${pid}/exe`).replace(/ \(deleted\)$/, "");
-  } catch {
-    return null;
-  }
-}
 
 /** The program of a process, or null if it has exited. */
 export async function programOf(pid: number): Promise<Program | null> {

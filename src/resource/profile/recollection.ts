@@ -4,7 +4,8 @@
  * Sessions come and go with their programs and accounts, so those are remembered for a day. Listeners
  * decide which processes are stopped, so they follow the service within a few observations.
  */
-import type { Accounts, Listener, Profile, ServiceProfile } from "./profile_types.ts";
+import type { Listener } from "../../os/net/listeners.ts";
+import type { Accounts, Profile, ServiceProfile } from "./profile_types.ts";
 
 /** The most entries of each list. The newest ones are left out. */
 export const MAX_ENTRIES = 200;

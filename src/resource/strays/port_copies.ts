@@ -4,10 +4,16 @@
  * one of the service. Another instance of the program with its own ports is therefore no copy.
  */
 import type { ResourceConfig } from "../../config/types.ts";
-import { listeningSockets } from "../../os/net/listeners.ts";
+import { type Listener, listeningSockets } from "../../os/net/listeners.ts";
 import { cgroupNameOf } from "../../os/process/cgroup.ts";
 import { socketInodesOf } from "../../os/process/open_sockets.ts";
-import { allPids, isRunning, killProcess, parentOf } from "../../os/process/process.ts";
+import {
+  allPids,
+  executableOf,
+  isRunning,
+  killProcess,
+  parentOf,
+} from "../../os/process/process.ts";
 import { waitAtMost, withTimeout } from "../../os/process/timers.ts";
 import { inSlices } from "../../os/process/turns.ts";
 import { type FileUser, nameUsers, othersAmong } from "../mount/file_users.ts";
@@ -22,8 +28,8 @@ import {
   takesClients,
 } from "../profile/conflicts.ts";
 import { madePortable } from "../profile/observation.ts";
-import type { Listener, Profile, ServiceProfile } from "../profile/profile_types.ts";
-import { executableOf, programKey, programOf } from "../profile/programs.ts";
+import type { Profile, ServiceProfile } from "../profile/profile_types.ts";
+import { programKey, programOf } from "../profile/programs.ts";
 import { processesOf, type Starter } from "../resource_processes.ts";
 import { isMarked, keeperOf } from "./starters.ts";
 

@@ -9,7 +9,12 @@
 
 import { basename } from "node:path";
 import { listeningSockets, socketsOf } from "../../os/net/listeners.ts";
-import { isRunning, parentOf, type ProcessIdentity } from "../../os/process/process.ts";
+import {
+  executableOf,
+  isRunning,
+  parentOf,
+  type ProcessIdentity,
+} from "../../os/process/process.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import type { UnitState } from "./systemctl.ts";
 import { unitProcesses } from "./unit_processes.ts";
@@ -175,9 +180,9 @@ async function examine(processes: readonly ProcessIdentity[]): Promise<Examined[
     const sockets = open.filter((it) =>
       (listeners!.get(it)?.port ?? Infinity) < FIRST_ASSIGNED_PORT
     );
-    const path = await Deno.readLink(`/proc/${identity.pid}/exe`).catch(() => null);
+    const path = executableOf(identity.pid);
     if (path === null || !isRunning(identity)) continue;
-    found.push({ identity, program: basename(path.replace(/ \(deleted\)$/, "")), sockets });
+    found.push({ identity, program: basename(path), sockets });
   }
   return found;
 }
