@@ -3,6 +3,7 @@
  * 256 × n. The file is never flushed, because a record counts only if it matches its stamp.
  */
 import { existsSync, statfsSync } from "node:fs";
+import { statePath } from "../base/state_entries.ts";
 import { openDisk } from "../os/disk/files.ts";
 import { closeQuietly } from "../os/libc.ts";
 import { Slab } from "../os/memory.ts";
@@ -42,7 +43,7 @@ export class SealFile implements SealStore {
   constructor(plane: PlaneParts, directory: string, volume: string) {
     this.#plane = plane;
     this.#directory = directory;
-    this.#path = `${directory}/checksums-${volume}`;
+    this.#path = statePath(directory, `checksums-${volume}`);
     try {
       this.#allowedBytes = Deno.statSync(this.#path).size;
       this.#fd = openDisk(this.#path);

@@ -12,6 +12,8 @@
  * Missing evidence is never an alarm: older programs leave none, and a power loss destroys some.
  */
 import { createHash, randomBytes } from "node:crypto";
+import { type StateName, statePath } from "../base/state_entries.ts";
+import { readState } from "../os/disk/read_state.ts";
 import { replaceFile, syncDirectory } from "../os/disk/durable_file.ts";
 import type { Superblock } from "../volume/disk/superblock.ts";
 import { count, object, optional, text } from "../wire/shape.ts";
@@ -71,7 +73,7 @@ export class ChangeDetector {
   /** Must be told of every write to the disk. */
   readonly sectors: SectorWatch;
   readonly #init: DetectorInit;
-  readonly #name: string;
+  readonly #name: StateName;
   readonly #watchPath: string;
   readonly #stampOf: (path: string, bootId: string) => WriteStamp;
 
@@ -131,7 +133,7 @@ export class ChangeDetector {
   /** Removes the note of a detected change, once the superblock records that change durably. */
   opened(): void {
     if (this.#read()?.changed === undefined) return;
-    Deno.removeSync(`${this.#init.state}/${this.#name}`);
+    Deno.removeSync(statePath(this.#init.state, this.#name));
     syncDirectory(this.#init.state);
   }
 
@@ -206,12 +208,7 @@ export class ChangeDetector {
   }
 
   #read(): Evidence | null {
-    try {
-      const stored = Deno.readTextFileSync(`${this.#init.state}/${this.#name}`);
-      return evidenceShape(JSON.parse(stored), this.#name);
-    } catch {
-      // A missing or damaged file is no evidence.
-      return null;
-    }
+    // A missing or damaged file is no evidence.
+    return readState(statePath(this.#init.state, this.#name), evidenceShape);
   }
 }

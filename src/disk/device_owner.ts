@@ -1,4 +1,5 @@
 /** Determines which NBD devices belong to one volume of one agent, and which are free. */
+import { statePath } from "../base/state_entries.ts";
 import { bootId } from "../os/clock.ts";
 import { readAttribute } from "./block_device.ts";
 
@@ -30,7 +31,7 @@ export class DeviceOwner {
 
   constructor({ cluster, node, state, volume }: DeviceIdentity, sysfs = "/sys/block") {
     this.backend = `bascule:${cluster}:${node}:${state}:${volume}`;
-    this.#file = `${state}/device-${volume}`;
+    this.#file = statePath(state, `device-${volume}`);
     this.#sysfs = sysfs;
   }
 

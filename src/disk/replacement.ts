@@ -4,6 +4,8 @@
  * The agent renews the metadata when it opens that disk. Until then, the previous disk stays valid.
  */
 import { createHash, randomBytes } from "node:crypto";
+import { type StatePath, statePath } from "../base/state_entries.ts";
+import { readState } from "../os/disk/read_state.ts";
 import { bootId } from "../os/clock.ts";
 import { tryRemove } from "../os/best_effort.ts";
 import { syncFolderOf, writeFileAtomically } from "../os/disk/durable_file.ts";
@@ -25,8 +27,8 @@ const requestShape = object({
   destroys: optional(text(1, 128)),
 }, "drop");
 
-function pathOf({ stateFile, location }: Subject): string {
-  return `${stateFile.directory}/replacement-${location.volume}.json`;
+function pathOf({ stateFile, location }: Subject): StatePath {
+  return statePath(stateFile.directory, `replacement-${location.volume}.json`);
 }
 
 /** Whether the metadata knows of no write that only this replica has. */
@@ -101,10 +103,6 @@ function digestOf(disk: string): string {
 }
 
 function readRequest(subject: Subject): ReturnType<typeof requestShape> | null {
-  try {
-    return requestShape(JSON.parse(Deno.readTextFileSync(pathOf(subject))), "request");
-  } catch {
-    // Without a readable request the disk is refused, and the command can be repeated.
-    return null;
-  }
+  // Without a readable request the disk is refused, and the command can be repeated.
+  return readState(pathOf(subject), requestShape);
 }

@@ -4,10 +4,12 @@
  * data disk would appear intact, and the peer would send only the changes since the last
  * connection.
  */
+import { type StateName, statePath } from "../base/state_entries.ts";
+import { readStateStrictly } from "../os/disk/read_state.ts";
 import { SEE_HEALTH } from "../protocol/wording.ts";
 import { replaceFile } from "../os/disk/durable_file.ts";
 import { newestSuperblock } from "../volume/disk/superblock.ts";
-import { count, flag, map, object, optional, ShapeError, text } from "../wire/shape.ts";
+import { count, flag, map, object, optional, text } from "../wire/shape.ts";
 import { type ReplicaLocation, WrongDisk } from "./disk.ts";
 import { type DiskIdentity, diskIdentity } from "./identity.ts";
 
@@ -39,7 +41,7 @@ export const replicaStateShape = object({
 export class ReplicaStateFile {
   readonly #location: ReplicaLocation;
   readonly directory: string;
-  readonly #name: string;
+  readonly #name: StateName;
   readonly isReplicated: boolean;
 
   /**
@@ -143,14 +145,7 @@ export class ReplicaStateFile {
   }
 
   #read(): StoredState | null {
-    try {
-      const text = Deno.readTextFileSync(`${this.directory}/${this.#name}`);
-      return replicaStateShape(JSON.parse(text), this.#name);
-    } catch (error) {
-      const damaged = error instanceof SyntaxError || error instanceof ShapeError;
-      // A damaged file is treated like a missing one. It is rewritten once the volume has opened.
-      if (damaged || error instanceof Deno.errors.NotFound) return null;
-      throw error;
-    }
+    // A damaged file is treated like a missing one. It is rewritten once the volume has opened.
+    return readStateStrictly(statePath(this.directory, this.#name), replicaStateShape);
   }
 }

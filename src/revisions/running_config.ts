@@ -4,12 +4,13 @@
  * configuration therefore follows a crash or a power loss.
  */
 import { resolve } from "node:path";
+import { statePath } from "../base/state_entries.ts";
+import { readState } from "../os/disk/read_state.ts";
 import { directoryDespiteErrors } from "../config/file.ts";
 import { loadConfig, loadText } from "../config/load.ts";
 import type { ConfigSelection } from "../config/selection.ts";
 import type { Config } from "../config/types.ts";
 import { DEFAULT_PATHS } from "../config/values/default_paths.ts";
-import { readTextOrEmpty } from "../os/best_effort.ts";
 import { replaceFileInBackground, syncDirectoryInBackground } from "../os/disk/durable_file.ts";
 import { object, optional, text } from "../wire/shape.ts";
 
@@ -69,7 +70,7 @@ export async function storeRunningConfig(state: string, stored: RunningConfig): 
 /** Lets the next agent use the file. This needs no free space. */
 export async function forgetRunningConfig(state: string, isDurable = true): Promise<boolean> {
   try {
-    await Deno.remove(`${state}/${NAME}`);
+    await Deno.remove(statePath(state, NAME));
   } catch (error) {
     if (error instanceof Deno.errors.NotFound) return false;
     throw error;
@@ -78,11 +79,7 @@ export async function forgetRunningConfig(state: string, isDurable = true): Prom
   return true;
 }
 
-function readRunningConfig(state: string): RunningConfig | undefined {
-  try {
-    return shape(JSON.parse(readTextOrEmpty(`${state}/${NAME}`)), NAME);
-  } catch {
-    // The previous agent has stopped in order, or the file is damaged.
-    return undefined;
-  }
+/** Returns null if the previous agent has stopped in order, or if the file is damaged. */
+function readRunningConfig(state: string): RunningConfig | null {
+  return readState(statePath(state, NAME), shape);
 }

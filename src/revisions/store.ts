@@ -2,6 +2,7 @@
  * The revisions of one node. The agent and the commands that copy files both add to them. No method
  * blocks its thread, because the agent's heartbeats must not wait for the disk.
  */
+import { statePath } from "../base/state_entries.ts";
 import type { Config } from "../config/types.ts";
 import { replaceFileInBackground, syncDirectoryInBackground } from "../os/disk/durable_file.ts";
 import { count, flag, list, object, optional, ShapeError, text } from "../wire/shape.ts";
@@ -40,7 +41,7 @@ export class RevisionStore {
 
   constructor(stateDirectory: string) {
     this.#state = stateDirectory;
-    this.directory = `${stateDirectory}/revisions`;
+    this.directory = statePath(stateDirectory, "revisions");
   }
 
   /** The revisions that are not damaged, the newest first. */

@@ -1,4 +1,5 @@
 /** The entries of the event log, and how they are read from its two files. */
+import type { StateName } from "../base/state_entries.ts";
 import type { LogEvent } from "../protocol/messages.ts";
 import type { OutageTiming } from "../protocol/outage_timing.ts";
 
@@ -23,9 +24,9 @@ export interface JournalEntry {
 }
 
 /** The name of the current file of the event log. */
-export const FILE = "journal.jsonl";
+export const FILE: StateName = "journal.jsonl";
 /** The name of the previous, rotated file. */
-export const OLD_FILE = "journal.1.jsonl";
+export const OLD_FILE: StateName = "journal.1.jsonl";
 /** The number of bytes that the search for a page skips at a time. */
 const CHUNK_BYTES = 64 * 1024;
 

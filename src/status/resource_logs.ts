@@ -5,6 +5,7 @@
  */
 import { Buffer } from "node:buffer";
 import { dirname } from "node:path";
+import { statePath } from "../base/state_entries.ts";
 import { errorMessage } from "../base/errors.ts";
 import { pause, waitAtMost } from "../os/process/timers.ts";
 import type { LogEvent } from "../protocol/messages.ts";
@@ -35,7 +36,7 @@ export function logFilesOf(
   group: string,
   id: string,
 ): { now: string; before: string } {
-  const now = `${state}/logs/${group}/${fileNameOf(id)}.log`;
+  const now = `${statePath(state, "logs")}/${group}/${fileNameOf(id)}.log`;
   return { now, before: `${now}.1` };
 }
 

@@ -24,6 +24,7 @@ import { createKeyFile } from "../../src/config/secrets/key_file.ts";
 import { sleep } from "../../src/os/process/timers.ts";
 import { basculeExecutable } from "../executable.ts";
 import { keepLogs } from "../failure_logs.ts";
+import { unlistedEntries } from "../state_entries.ts";
 import { type HostPlan, must, Network } from "./network.ts";
 import { Node } from "./node.ts";
 
@@ -94,6 +95,8 @@ export async function withCluster(
     const states = options.stateOnDisk ? undefined : await network.inMemory("memory");
     cluster = new Cluster(network, executable, options, states);
     await test(cluster);
+    const unlisted = cluster.nodes.flatMap(({ state }) => unlistedEntries(state));
+    assert.deepEqual(unlisted, [], "list these entries in src/base/state_entries.ts");
   } catch (error) {
     const words = cluster?.logTails() ?? "";
     const kept = keepLogs(cluster?.nodes.flatMap(({ logFiles }) => logFiles) ?? []);

@@ -1,13 +1,14 @@
 /** The background writes of small state files. */
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
+import { statePath } from "../../src/base/state_entries.ts";
 import { LazyFile } from "../../src/os/disk/lazy_file.ts";
 import { until } from "../wait.ts";
 
 Deno.test("a failed write is repeated, after a pause and before the exit", async () => {
   // Breaks when a file stays outdated after a full disk, until its content changes again.
   const directory = Deno.makeTempDirSync();
-  const path = `${directory}/file`;
+  const path = statePath(directory, "links");
   const file = new LazyFile(path);
   const { rename } = Deno;
   const failOnce = () =>

@@ -17,7 +17,7 @@ import { readState } from "../../src/backup/offsite/state.ts";
 import { ProgressFile } from "../../src/admin/update/progress_file.ts";
 import { copiesText, readCopies } from "../../src/status/timeline/stored_copies.ts";
 import { entriesShape } from "../../src/agent/health/acknowledgement_table.ts";
-import { parseFindings } from "../../src/agent/host/inspector.ts";
+import { findingsShape } from "../../src/agent/host/inspector.ts";
 import { RevisionStore } from "../../src/revisions/store.ts";
 import { rehearsalRecord } from "../../src/status/rehearsal_status.ts";
 import { CODECS } from "./codecs.ts";
@@ -75,7 +75,7 @@ const READERS: Record<string, (directory: string, path: string) => unknown> = {
   },
   "revisions/7.json": async (directory) => (await new RevisionStore(directory).list())[0],
   "acknowledgements.json": (_, path) => entriesShape(readJson(path), path),
-  "inspection.json": (_, path) => parseFindings(Deno.readTextFileSync(path)),
+  "inspection.json": (_, path) => findingsShape(readJson(path), path),
   "rehearsals.json": (_, path) =>
     readJson(path).map((each: { digest: string }) => (
       { ...rehearsalRecord(each, path), digest: each.digest }

@@ -1,7 +1,10 @@
 /** Stores how far a rolling update has come, so that it can continue after a failure or a reboot. */
+import { type StatePath, statePath } from "../../base/state_entries.ts";
+import { readState } from "../../os/disk/read_state.ts";
 import { writeFileAtomically } from "../../os/disk/durable_file.ts";
 import { CommandError } from "../../base/exit.ts";
 import { reasonOf, statIfExists } from "../../os/disk/file_errors.ts";
+import { list, name, object, oneOf, optional, orNull, type Shape, text } from "../../wire/shape.ts";
 
 /** The steps for one node, in order. */
 export const STEPS = ["standby", "run", "reboot", "rejoin"] as const;
@@ -23,15 +26,22 @@ export interface Progress {
   readonly current: Current | null;
 }
 
+const string = text(0, Infinity);
+const shape: Shape<Progress> = object({
+  began: string,
+  done: list(name),
+  current: orNull(object({ node: name, step: oneOf(...STEPS), bootId: optional(string) }, "drop")),
+}, "drop");
+
 /** The file `update.json` in the state directory. Only one command at a time can have it open. */
 export class ProgressFile implements Disposable {
-  readonly #path: string;
+  readonly #path: StatePath;
   readonly #lock: Deno.FsFile;
 
   constructor(directory: string) {
-    this.#path = `${directory}/update.json`;
+    this.#path = statePath(directory, "update.json");
     try {
-      this.#lock = Deno.openSync(`${directory}/update.lock`, {
+      this.#lock = Deno.openSync(statePath(directory, "update.lock"), {
         create: true,
         write: true,
         mode: 0o600,
@@ -51,14 +61,8 @@ export class ProgressFile implements Disposable {
   /** Returns the progress of an unfinished update, or null. */
   read(): Progress | null {
     if (statIfExists(this.#path) === undefined) return null;
-    try {
-      const { began, done, current } = JSON.parse(Deno.readTextFileSync(this.#path)) as Progress;
-      if (Array.isArray(done) && (current === null || STEPS.includes(current.step))) {
-        return { began, done, current };
-      }
-    } catch {
-      // The error below covers a file that is not JSON, too.
-    }
+    const progress = readState(this.#path, shape);
+    if (progress !== null) return progress;
     throw new CommandError(`${this.#path} is damaged. Repeat the command with --start-over`);
   }
 

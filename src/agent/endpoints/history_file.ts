@@ -1,12 +1,12 @@
 /** Keeps the results of the endpoints in the state directory. Its loss affects only the statistics. */
+import { type StatePath, statePath } from "../../base/state_entries.ts";
+import { readState } from "../../os/disk/read_state.ts";
 import { bootId } from "../../os/clock.ts";
 import { stated } from "../../status/endpoints/history.ts";
 import type { EndpointObserver } from "../../status/endpoints/observer.ts";
 import { statedSpan } from "../../wire/network_shapes.ts";
 import { count, flag, list, map, name, object, text } from "../../wire/shape.ts";
 import { LazyFile } from "../../os/disk/lazy_file.ts";
-
-const FILE = "endpoints.json";
 
 const totals = object({
   age: count,
@@ -34,23 +34,19 @@ const shape = object({
 
 /** The file of one node. `now` is always its monotonic time. */
 export class HistoryFile {
-  readonly #path: string;
+  readonly #path: StatePath;
   readonly #file: LazyFile;
 
   constructor(directory: string) {
-    this.#path = `${directory}/${FILE}`;
+    this.#path = statePath(directory, "endpoints.json");
     this.#file = new LazyFile(this.#path);
   }
 
   /** Fills the observers, given by group, with what the previous agent stored. */
   restore(observers: ReadonlyMap<string, EndpointObserver>, now: number): void {
-    let stored;
-    try {
-      stored = shape(JSON.parse(Deno.readTextFileSync(this.#path)), FILE);
-    } catch {
-      // The file is missing or damaged. The other nodes send their results again.
-      return;
-    }
+    const stored = readState(this.#path, shape);
+    // Without the file, the other nodes send their results again.
+    if (stored === null) return;
     const isSameBoot = stored.boot === bootId() && stored.uptime <= now;
     // A clock that was set back must not put the results into the future.
     const wallTime = Math.max(Date.now(), stored.at);

@@ -11,6 +11,7 @@
  *
  * @module
  */
+import { statePath } from "../../base/state_entries.ts";
 import type { NodeIncarnation } from "../../protocol/messages.ts";
 import { isAlive, type ReadonlyPeer } from "../../cluster/queries.ts";
 import { Postponement } from "../../os/process/urgency.ts";
@@ -83,7 +84,7 @@ export class Exchange {
     own.restore(asLogged(journal.newest(KEPT)), this.#clock.now());
     own.clockOffset = 0;
     this.#copies = new Map(readCopies(paths.state, Date.now()).map((log) => [log.node, log]));
-    this.#file = new LazyFile(`${paths.state}/${COPIES_FILE}`);
+    this.#file = new LazyFile(statePath(paths.state, COPIES_FILE));
     this.#host = {
       own,
       firstId: journal.last + 1,

@@ -3,12 +3,15 @@
  * or its script is broken on every node, and that the nodes reset in turn. The group is then banned
  * from this node for a while.
  */
+import { statePath } from "../../base/state_entries.ts";
+import { readState } from "../../os/disk/read_state.ts";
 import type { PastFailure } from "../../protocol/events.ts";
 import type { ClusterEvent } from "../../protocol/events.ts";
 import type { LogEvent } from "../../protocol/messages.ts";
 import type { Config } from "../../config/types.ts";
 import { bootId, boottimeMs } from "../../os/clock.ts";
 import { replaceFile } from "../../os/disk/durable_file.ts";
+import { count, list, name, object, text } from "../../wire/shape.ts";
 
 /** Name of the file in the state directory. */
 const FILE = "self-fences";
@@ -30,6 +33,11 @@ interface Entry {
   /** The id of the boot that the reset ended. */
   readonly boot: string;
 }
+
+const string = text(0, Infinity);
+const shape = list<Entry>(
+  object({ group: name, reason: string, count, cleanups: count, at: count, boot: string }, "drop"),
+);
 
 /** The messages of a node that resets itself because the resources `left` did not stop. */
 export function selfFenceTexts(node: string, group: string, left: string) {
@@ -93,13 +101,9 @@ export class SelfFences {
     }
   }
 
-  #read(): Entry[] {
-    try {
-      return JSON.parse(Deno.readTextFileSync(`${this.#directory}/${FILE}`));
-    } catch {
-      // The file is missing or damaged. At worst, earlier resets are not counted.
-      return [];
-    }
+  #read(): readonly Entry[] {
+    // If the file is missing or damaged, earlier resets are not counted.
+    return readState(statePath(this.#directory, FILE), shape) ?? [];
   }
 }
 

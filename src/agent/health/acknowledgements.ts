@@ -2,10 +2,11 @@
  * Stores the acknowledgements, and exchanges them like the ledger of notifications: heartbeats carry a
  * digest, and while the digests differ, a copy of each heartbeat carries one entry.
  */
+import { statePath } from "../../base/state_entries.ts";
+import { readState } from "../../os/disk/read_state.ts";
 import type { AcknowledgeCommand } from "../../api/commands.ts";
 import type { Config } from "../../config/types.ts";
 import { type Code, CODES } from "../../explanations/problem_codes.ts";
-import { readTextOrEmpty } from "../../os/best_effort.ts";
 import { LazyFile } from "../../os/disk/lazy_file.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import type { Frame, LogEvent } from "../../protocol/messages.ts";
@@ -42,9 +43,10 @@ export class Acknowledgements {
     private readonly node: string,
     private readonly note: (note: LogEvent) => void,
   ) {
-    const path = `${config().paths.state}/acknowledgements.json`;
+    const path = statePath(config().paths.state, "acknowledgements.json");
     this.#file = new LazyFile(path);
-    this.#table.merge(parse(readTextOrEmpty(path) || "[]"));
+    // The other nodes supply the entries of a damaged file. Until then, the warnings are shown.
+    this.#table.merge(readState(path, entriesShape) ?? []);
   }
 
   /** The keys of the status document. */
@@ -168,7 +170,7 @@ export class Acknowledgements {
   }
 }
 
-/** The other nodes supply the entries of a damaged file. Until then, the warnings are shown. */
+/** Invalid entries of a peer are ignored. */
 function parse(text: string): readonly Entry[] {
   try {
     return entriesShape(JSON.parse(text), "acknowledgements");

@@ -5,6 +5,8 @@
  *
  * @module
  */
+import { statePath } from "../../base/state_entries.ts";
+import { readStateInBackground } from "../../os/disk/read_state.ts";
 import { isDemoMachine } from "../../os/demo_machine.ts";
 import { errorMessage } from "../../base/errors.ts";
 import { isBind } from "../../config/groups/bind_mounts.ts";
@@ -22,7 +24,7 @@ import type { StatusDocument } from "../../status/types.ts";
 import { AgentError } from "../agent_error.ts";
 import { ownOpenRcService } from "../openrc.ts";
 import { ConflictWatch, otherHolders } from "./conflict_watch.ts";
-import { InspectionRecord, Inspector, parseFindings } from "./inspector.ts";
+import { findingsShape, InspectionRecord, Inspector } from "./inspector.ts";
 import { SpaceWatch } from "./space_watch.ts";
 
 const INTERVAL = { variable: "BASCULE_INSPECTION_INTERVAL", usual: "5m" } as const;
@@ -62,11 +64,11 @@ export class HostWatch {
     this.#parts = parts;
     this.#inspected = parts.configs.running;
     this.#conflicts = new ConflictWatch((resource) => otherHolders(resource, parts.node));
-    const path = `${this.#inspected.config.paths.state}/inspection.json`;
+    const path = statePath(this.#inspected.config.paths.state, "inspection.json");
     this.#file = new LazyFile(path);
     // Without the file, the next inspections find the same again.
-    Deno.readTextFile(path).then((text) => this.#record.restore(parseFindings(text), runningMs()))
-      .catch(() => {});
+    void readStateInBackground(path, findingsShape)
+      .then((findings) => findings && this.#record.restore(findings, runningMs()));
   }
 
   /** Adds `host` to a status document. `keyFault` is the reason why the key file was refused. */

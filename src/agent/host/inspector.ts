@@ -6,7 +6,7 @@ import type { PathsConfig } from "../../config/types.ts";
 import type { Finding } from "../../protocol/config_hints.ts";
 import { runJob } from "../../resource/process/job.ts";
 import { finding } from "../../wire/fault_shapes.ts";
-import { list } from "../../wire/shape.ts";
+import { list, type Shape } from "../../wire/shape.ts";
 
 const TIMEOUT_MS = 120_000;
 /** A changed result is checked again after this share of the interval. */
@@ -25,10 +25,8 @@ export interface InspectionOrder {
   readonly program?: string;
 }
 
-/** Parses stored findings. The value of a finding is the group whose start would be refused. */
-export function parseFindings(text: string): readonly Finding[] {
-  return list(finding)(JSON.parse(text), "findings");
-}
+/** Validates stored findings. The value of a finding is the group whose start would be refused. */
+export const findingsShape: Shape<readonly Finding[]> = list(finding);
 
 /** Confirms findings, and decides when the next inspection is due. It reads no clock. */
 export class InspectionRecord {

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { statePath } from "../../base/state_entries.ts";
 import { waitAtMost } from "../../os/process/timers.ts";
 import type { Frame, LogEvent } from "../../protocol/messages.ts";
 import type { Config } from "../../config/types.ts";
@@ -28,7 +29,6 @@ const RESOLVE_INTERVAL = 600_000;
 /** How an agent ends. `left`: cleanly, but a resource is still running. */
 export type End = "in order" | "left" | "failed";
 
-const FILE = "notifications.json";
 /** All of the following times are in milliseconds. */
 const TICK = 200;
 const DEFAULTS = { delay: 5000, reminder: 24 * 3600_000 } as const;
@@ -70,7 +70,7 @@ export class Notifications {
     this.#node = node;
     this.#note = note;
     this.#events = new RecentEvents(node);
-    const path = `${config.paths.state}/${FILE}`;
+    const path = statePath(config.paths.state, "notifications.json");
     this.#file = new LazyFile(path);
     this.#notifier = new Notifier(settingsOf(config, node), stored(path), boottimeMs());
     this.#storedVersion = this.#notifier.ledger.version;

@@ -1,4 +1,6 @@
 /** The newest profile of each group that this node knows. The profiles survive a reboot. */
+import { statePath } from "../../base/state_entries.ts";
+import { readState } from "../../os/disk/read_state.ts";
 import { LazyFile } from "../../os/disk/lazy_file.ts";
 import type { Profile } from "../../resource/profile/profile_types.ts";
 import type { Content } from "../../resource/profile/recollection.ts";
@@ -46,9 +48,10 @@ export class ProfileStore {
 
   /** @param directory the agent's state directory */
   constructor(directory: string, groups: readonly string[]) {
-    const path = `${directory}/${PROFILES_FILE}`;
+    const path = statePath(directory, PROFILES_FILE);
     this.#file = new LazyFile(path, WRITE_DELAY);
-    this.current = read(path);
+    // Without the file, the active node records the profiles again, and its peers send theirs.
+    this.current = readState(path, profilesShape) ?? {};
     this.follow(groups);
   }
 
@@ -90,14 +93,5 @@ export class ProfileStore {
 
   #replace(profiles: Profiles): void {
     this.#file.keep(JSON.stringify(this.current = profiles));
-  }
-}
-
-function read(path: string): Profiles {
-  try {
-    return profilesShape(JSON.parse(Deno.readTextFileSync(path)), PROFILES_FILE);
-  } catch {
-    // The active node records the profiles again, and its peers send theirs.
-    return {};
   }
 }

@@ -1,5 +1,7 @@
 /** Starts the rehearsals of this node one at a time, keeps their results, and deletes their snapshots. */
 import { createHash } from "node:crypto";
+import { statePath } from "../../base/state_entries.ts";
+import { readState } from "../../os/disk/read_state.ts";
 import { present } from "../../backup/schedule/age_file.ts";
 import type { ScheduleContext } from "../../backup/schedule/schedule_context.ts";
 import { errorMessage } from "../../base/errors.ts";
@@ -10,7 +12,6 @@ import {
   whyNoRehearsal,
 } from "../../config/constraints/rehearsal_plan.ts";
 import type { Config, GroupConfig } from "../../config/types.ts";
-import { readTextOrEmpty } from "../../os/best_effort.ts";
 import { LazyFile } from "../../os/disk/lazy_file.ts";
 import { cgroupDirectory, cgroupNameOf, destroyCgroup } from "../../os/process/cgroup.ts";
 import { waitAtMost } from "../../os/process/timers.ts";
@@ -28,10 +29,16 @@ import {
 import type { StatusDocument } from "../../status/types.ts";
 import type { LayerCommand } from "../../volume/layer_types.ts";
 import type { VolumeReport } from "../../volume/types.ts";
+import { list, name, object } from "../../wire/shape.ts";
 import { RehearsalHistory, whyNotNow } from "./rehearsal_history.ts";
 
 /** Milliseconds: the default time limit, and the pause between attempts to delete a snapshot. */
 const [TIMEOUT, DELETION] = [1_800_000, 5000];
+
+const digested = object({ digest: name }, "drop");
+const storedRecords = list((value, path) => (
+  { ...digested(value, path), record: rehearsalRecord(value, path) }
+));
 
 /** Lists and deletes the snapshots of this node's volumes. */
 interface Stores {
@@ -75,17 +82,13 @@ export class Rehearsals {
     this.#node = node;
     this.#volumes = volumes;
     this.#note = note;
-    const path = `${context.config.paths.state}/rehearsals.json`;
+    const path = statePath(context.config.paths.state, "rehearsals.json");
     this.#file = new LazyFile(path);
     this.#name = REHEARSAL + digestOf([node, path]);
-    try {
-      for (const { digest, ...stored } of JSON.parse(readTextOrEmpty(path) || "[]")) {
-        const record = rehearsalRecord(stored, "record");
-        const entry = this.#entry(record.group, record.source);
-        if (entry && entry.digest === digest) entry.history.record = record;
-      }
-    } catch {
-      // A damaged file counts as empty, so a schedule rehearses again.
+    // A damaged file counts as empty, so a schedule rehearses again.
+    for (const { digest, record } of readState(path, storedRecords) ?? []) {
+      const entry = this.#entry(record.group, record.source);
+      if (entry && entry.digest === digest) entry.history.record = record;
     }
     void this.#removeCgroup();
   }

@@ -3,6 +3,7 @@
  * may have a shorter deadtime than a window that is still open. This is a separate file because
  * older versions must still be able to read the voter's log.
  */
+import { statePath } from "../../base/state_entries.ts";
 import { HOLD } from "../../cluster/queries.ts";
 import { replaceFile } from "../../os/disk/durable_file.ts";
 import { replaceUrgentFile } from "../../os/disk/urgent_file.ts";
@@ -22,7 +23,7 @@ export function recoverHold(directory: string, deadtime: number): number {
 function readHold(directory: string): number {
   try {
     // Older versions write the file in place, so a crash may have left it empty.
-    const length = Number(Deno.readTextFileSync(`${directory}/${FILE}`));
+    const length = Number(Deno.readTextFileSync(statePath(directory, FILE)));
     return Number.isSafeInteger(length) && length > 0 ? length : HOLD;
   } catch (error) {
     return error instanceof Deno.errors.NotFound ? 0 : HOLD;

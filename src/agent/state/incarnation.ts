@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { statePath } from "../../base/state_entries.ts";
 import { replaceFile } from "../../os/disk/durable_file.ts";
 import { AgentError } from "../agent_error.ts";
 
@@ -20,7 +21,7 @@ const FILE = "incarnation";
  * @throws if the file exists but is unreadable, because a guess could reuse an incarnation
  */
 export function raiseIncarnation(directory: string, wallClockSeconds: number): number {
-  const path = `${directory}/${FILE}`;
+  const path = statePath(directory, FILE);
   const next = Math.max(readIncarnation(path) + 1, Math.floor(wallClockSeconds));
   replaceFile(directory, FILE, new TextEncoder().encode(`${next}\n`)).close();
   return next;

@@ -3,6 +3,8 @@
  * that it has run, and the reservations of its voter. No decision waits for this file to be
  * written.
  */
+import { statePath } from "../../base/state_entries.ts";
+import { readStateStrictly } from "../../os/disk/read_state.ts";
 import { type FenceMethod, QUORUM_MODES } from "../../config/types.ts";
 import type { FileMemory } from "../../protocol/config_hints.ts";
 import { reservation } from "../../wire/messages.ts";
@@ -16,9 +18,10 @@ import {
   oneOf,
   optional,
   type Shape,
-  ShapeError,
   text,
 } from "../../wire/shape.ts";
+import { readTextOrEmpty } from "../../os/best_effort.ts";
+import { statIfExists } from "../../os/disk/file_errors.ts";
 import { LazyFile } from "../../os/disk/lazy_file.ts";
 
 const FILE = "known-files.json";
@@ -61,7 +64,7 @@ export class KnownFiles {
   /** @param directory the agent's state directory */
   constructor(directory: string) {
     this.#directory = directory;
-    this.#file = new LazyFile(`${directory}/${FILE}`, DELAY_MS);
+    this.#file = new LazyFile(statePath(directory, FILE), DELAY_MS);
   }
 
   /**
@@ -69,19 +72,14 @@ export class KnownFiles {
    * or damaged.
    */
   read(): FileMemory {
-    const text = this.#text(FILE);
-    if (text === null) {
-      const [ran = ""] = (this.#text(EARLIER_FILE) ?? "").split("\n");
-      return { ran: /^\w{1,64}$/.test(ran) ? [ran] : [], reservations: [] };
-    }
-    try {
-      return shape(JSON.parse(text), FILE);
-    } catch (error) {
-      if (error instanceof SyntaxError || error instanceof ShapeError) {
-        return { ran: [], reservations: [] };
-      }
-      throw error;
-    }
+    const path = statePath(this.#directory, FILE);
+    const stored = readStateStrictly(path, shape);
+    if (stored !== null) return stored;
+    const isOlder = statIfExists(path) === undefined;
+    const [ran = ""] = isOlder
+      ? readTextOrEmpty(statePath(this.#directory, EARLIER_FILE)).split("\n")
+      : [];
+    return { ran: /^\w{1,64}$/.test(ran) ? [ran] : [], reservations: [] };
   }
 
   /** Stores `memory` in the background, after any write that is in progress. */
@@ -92,14 +90,5 @@ export class KnownFiles {
   /** Resolves when the last write has ended. */
   close(): Promise<void> {
     return this.#file.written();
-  }
-
-  #text(file: string): string | null {
-    try {
-      return Deno.readTextFileSync(`${this.#directory}/${file}`);
-    } catch (error) {
-      if (error instanceof Deno.errors.NotFound) return null;
-      throw error;
-    }
   }
 }

@@ -1,10 +1,13 @@
 /** What an agent has learned about reaching its peers, and needs before it hears them again. */
+import { statePath } from "../../base/state_entries.ts";
+import { readState } from "../../os/disk/read_state.ts";
 import { formatEndpoint, type HostPort } from "../../base/ip.ts";
 import { parseEndpoint } from "../../config/values/address.ts";
 import { LazyFile } from "../../os/disk/lazy_file.ts";
+import { list, map, name, object, text } from "../../wire/shape.ts";
 
-/** Name of the file in the state directory. */
-const FILE = "links";
+const string = text(0, Infinity);
+const shape = object({ unencrypted: list(name), addresses: map(string, string) }, "drop");
 
 /** The file is a cache. If it is lost, the next heartbeats of the peers restore it. */
 export class LinkMemory {
@@ -12,14 +15,15 @@ export class LinkMemory {
   /** The nodes whose agents are too old to decrypt frames. */
   readonly #unencrypted: Set<string>;
   /** The address that worked last, by the path's name. */
-  readonly #addresses: Map<string, unknown>;
+  readonly #addresses: Map<string, string>;
 
   /** @param maybeOlder the nodes that are assumed not to decrypt frames if there is no file */
   constructor(directory: string, maybeOlder: readonly string[]) {
-    const stored = read(`${directory}/${FILE}`);
-    this.#file = new LazyFile(`${directory}/${FILE}`);
-    this.#unencrypted = stored?.unencrypted ?? new Set(maybeOlder);
-    this.#addresses = stored?.addresses ?? new Map();
+    const path = statePath(directory, "links");
+    const stored = readState(path, shape);
+    this.#file = new LazyFile(path);
+    this.#unencrypted = new Set(stored?.unencrypted ?? maybeOlder);
+    this.#addresses = new Map(Object.entries(stored?.addresses ?? {}));
     if (stored === null) this.#write();
   }
 
@@ -35,7 +39,7 @@ export class LinkMemory {
   }
 
   address(path: string): HostPort | null {
-    const read = parseEndpoint(String(this.#addresses.get(path)));
+    const read = parseEndpoint(this.#addresses.get(path) ?? "");
     return "error" in read ? null : { host: read.value.ip.text, port: read.value.port };
   }
 
@@ -54,14 +58,5 @@ export class LinkMemory {
   #write(): void {
     const addresses = Object.fromEntries(this.#addresses);
     this.#file.keep(JSON.stringify({ unencrypted: [...this.#unencrypted], addresses }));
-  }
-}
-
-function read(path: string): { unencrypted: Set<string>; addresses: Map<string, unknown> } | null {
-  try {
-    const { unencrypted, addresses } = JSON.parse(Deno.readTextFileSync(path));
-    return { unencrypted: new Set(unencrypted), addresses: new Map(Object.entries(addresses)) };
-  } catch {
-    return null;
   }
 }

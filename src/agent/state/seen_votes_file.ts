@@ -5,11 +5,12 @@
  *
  * @module
  */
+import { type StatePath, statePath } from "../../base/state_entries.ts";
+import { readStateStrictly } from "../../os/disk/read_state.ts";
 import type { SeenVotes } from "../../protocol/messages.ts";
-import { count, map, object, optional, ShapeError, text } from "../../wire/shape.ts";
+import { count, map, object, optional, text } from "../../wire/shape.ts";
 import { LazyFile } from "../../os/disk/lazy_file.ts";
 
-const FILE = "seen-votes.json";
 /** Every vote changes the file. One write covers all votes of a switchover, after its outage. */
 const DELAY_MS = 200;
 const shape = map(
@@ -25,12 +26,12 @@ const shape = map(
 
 /** Reads the file of seen votes, and writes it in the background. */
 export class SeenVotesFile {
-  readonly #path: string;
+  readonly #path: StatePath;
   readonly #file: LazyFile;
 
   /** @param directory the agent's state directory */
   constructor(directory: string) {
-    this.#path = `${directory}/${FILE}`;
+    this.#path = statePath(directory, "seen-votes.json");
     this.#file = new LazyFile(this.#path, DELAY_MS);
   }
 
@@ -39,13 +40,7 @@ export class SeenVotesFile {
    * or invalid.
    */
   read(): Readonly<Record<string, SeenVotes>> {
-    try {
-      return shape(JSON.parse(Deno.readTextFileSync(this.#path)), FILE);
-    } catch (error) {
-      const isOld = error instanceof SyntaxError || error instanceof ShapeError;
-      if (isOld || error instanceof Deno.errors.NotFound) return {};
-      throw error;
-    }
+    return readStateStrictly(this.#path, shape) ?? {};
   }
 
   /** Stores `seen` after any write in progress. Only the newest queued value is written. */

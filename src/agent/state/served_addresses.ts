@@ -3,6 +3,7 @@
  * network configuration adds such an address at boot, two machines could have it. The agent
  * therefore removes the recorded addresses, and no others.
  */
+import { type StatePath, statePath } from "../../base/state_entries.ts";
 import type { AddressRecord } from "../../resource/service_address.ts";
 import { LazyFile } from "../../os/disk/lazy_file.ts";
 
@@ -11,7 +12,7 @@ const FILE = "addresses";
 
 /** The virtual IP addresses that groups have used on this node. The list survives reboots. */
 export class ServedAddresses implements AddressRecord {
-  readonly #path: string;
+  readonly #path: StatePath;
   readonly #file: LazyFile;
   readonly #addresses: Set<string>;
 
@@ -21,7 +22,7 @@ export class ServedAddresses implements AddressRecord {
    * and counts as the machine's own again.
    */
   constructor(directory: string, configured: readonly string[]) {
-    this.#path = `${directory}/${FILE}`;
+    this.#path = statePath(directory, FILE);
     this.#file = new LazyFile(this.#path);
     this.#addresses = new Set(this.#read().filter((address) => configured.includes(address)));
   }

@@ -5,6 +5,8 @@
  */
 import { createHmac } from "node:crypto";
 import { existsSync } from "node:fs";
+import { type StatePath, statePath } from "../../base/state_entries.ts";
+import { readState } from "../../os/disk/read_state.ts";
 import type { ClusterKeys } from "../../config/secrets/key_file.ts";
 import type { Config } from "../../config/types.ts";
 import { replaceFileInBackground, writeFileAtomically } from "../../os/disk/durable_file.ts";
@@ -18,7 +20,9 @@ type Owner = ReturnType<typeof ownerShape>;
 /** Throws an {@linkcode AgentError} if the directory holds the votes of a different cluster. */
 export function requireOwnState(directory: string, cluster: string, keys: ClusterKeys): void {
   const owner = readOwner(directory);
-  if (owner === null || owner.cluster === cluster || !existsSync(`${directory}/voter.log`)) return;
+  if (
+    owner === null || owner.cluster === cluster || !existsSync(statePath(directory, "voter.log"))
+  ) return;
   if (fingerprints(keys).some((each) => owner.keys.includes(each))) return;
   throw new AgentError(
     `${directory} holds the state of cluster ${owner.cluster}, which has a different key than ` +
@@ -58,8 +62,8 @@ function contentOf(cluster: string, keys: ClusterKeys): string {
   return JSON.stringify({ cluster, keys: fingerprints(keys) });
 }
 
-function pathOf(directory: string): string {
-  return `${directory}/${NAME}`;
+function pathOf(directory: string): StatePath {
+  return statePath(directory, NAME);
 }
 
 function fingerprints({ keys }: ClusterKeys): string[] {
@@ -69,10 +73,6 @@ function fingerprints({ keys }: ClusterKeys): string[] {
 }
 
 function readOwner(directory: string): Owner | null {
-  try {
-    return ownerShape(JSON.parse(Deno.readTextFileSync(pathOf(directory))), "owner");
-  } catch {
-    // Older versions record no owner.
-    return null;
-  }
+  // Older versions record no owner.
+  return readState(pathOf(directory), ownerShape);
 }

@@ -4,6 +4,7 @@
  * problem would therefore go unnoticed until the agent next starts.
  */
 
+import { statePath } from "../../base/state_entries.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import type { Fault } from "../../base/causes.ts";
 import { errorMessage, hasErrorCode } from "../../base/errors.ts";
@@ -73,9 +74,9 @@ export class StateWatch {
 
   async #find(): Promise<Found | null> {
     const directory = this.#directory;
-    const probe = `${directory}/probe`;
+    const probe = statePath(directory, "probe");
     try {
-      await Deno.stat(`${directory}/voter.log`);
+      await Deno.stat(statePath(directory, "voter.log"));
       await Deno.writeFile(probe, PROBE, { mode: 0o600 });
       // Empty the file instead of removing it, because a vanishing file would make a backup of the
       // directory fail.

@@ -16,6 +16,7 @@
  * system has flushed the writes of other programs, which can delay heartbeats for seconds.
  */
 import { Buffer } from "node:buffer";
+import type { StateName } from "../../base/state_entries.ts";
 import { errorMessage, hasErrorCode } from "../../base/errors.ts";
 import type { VoterLogRecord } from "../../protocol/messages.ts";
 import { replaceFile, syncDirectory, writeAt } from "../../os/disk/durable_file.ts";
@@ -35,9 +36,9 @@ import {
 import { lockAfterExit } from "../../os/process/blocked_exit.ts";
 import { AgentError } from "../agent_error.ts";
 
-const LOG = "voter.log";
-const MARK = "voter.mark";
-const LOCK = "voter.lock";
+const LOG: StateName = "voter.log";
+const MARK: StateName = "voter.mark";
+const LOCK: StateName = "voter.lock";
 /**
  * The size in bytes above which the log is compacted at run time. The same amount is preallocated.
  */

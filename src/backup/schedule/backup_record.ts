@@ -1,4 +1,6 @@
 /** The file in which the `backup` or `offsite` commands leave their results for the local agent. */
+import { type StatePath, statePath } from "../../base/state_entries.ts";
+import { readStateInBackground } from "../../os/disk/read_state.ts";
 import { replaceVolatileFileInBackground } from "../../os/disk/durable_file.ts";
 import type { CopyKind } from "../../snapshot/names.ts";
 import { count, list, name, object, optional, text } from "../../wire/shape.ts";
@@ -40,19 +42,15 @@ export function newestCopy(
 
 /** The record of one volume. It is only a cache, because the destination has the facts. */
 export class BackupRecordFile {
-  readonly #path: string;
+  readonly #path: StatePath;
 
   constructor(state: string, kind: CopyKind, volume: string) {
-    this.#path = `${state}/${kind}-${volume}.json`;
+    this.#path = statePath(state, `${kind}-${volume}.json`);
   }
 
   /** A missing or damaged file counts as empty. */
   async read(): Promise<BackupRecord> {
-    try {
-      return shape(JSON.parse(await Deno.readTextFile(this.#path)), "record");
-    } catch {
-      return {};
-    }
+    return await readStateInBackground(this.#path, shape) ?? {};
   }
 
   /** Changes some fields. The caller must hold the destination's lock. */

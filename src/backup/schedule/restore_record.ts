@@ -1,4 +1,6 @@
 /** The file in which a restore test leaves its result for the local agent. */
+import { type StatePath, statePath } from "../../base/state_entries.ts";
+import { readStateInBackground } from "../../os/disk/read_state.ts";
 import { replaceVolatileFileInBackground } from "../../os/disk/durable_file.ts";
 import { belongs, type Copy, type History } from "../../wire/copy_origin.ts";
 import { count, name, object, optional, text } from "../../wire/shape.ts";
@@ -26,19 +28,15 @@ export function ofHistory(record: RestoreRecord, history?: History | null): Rest
 
 /** The record of one volume. It survives a restart, so that a failure stays visible. */
 export class RestoreRecordFile {
-  readonly #path: string;
+  readonly #path: StatePath;
 
   constructor(state: string, volume: string) {
-    this.#path = `${state}/restore-test-${volume}.json`;
+    this.#path = statePath(state, `restore-test-${volume}.json`);
   }
 
   /** A missing or damaged file counts as empty. */
   async read(): Promise<RestoreRecord> {
-    try {
-      return shape(JSON.parse(await Deno.readTextFile(this.#path)), "record");
-    } catch {
-      return {};
-    }
+    return await readStateInBackground(this.#path, shape) ?? {};
   }
 
   /** Records that this backup has just passed the test. */

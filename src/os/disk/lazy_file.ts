@@ -1,5 +1,6 @@
 /** A small file in the state directory that is written in the background. */
 import { basename, dirname } from "node:path";
+import type { StatePath } from "../../base/state_entries.ts";
 import { replaceFileInBackground } from "./durable_file.ts";
 import { pause, waitAtMost } from "../process/timers.ts";
 
@@ -12,7 +13,7 @@ const RETRY = { first: 500, longest: 30_000 } as const;
 
 /** Replaces a file atomically, without making the caller wait. A failed write is repeated. */
 export class LazyFile {
-  readonly #path: string;
+  readonly #path: StatePath;
   readonly #delayMs: number;
   #hurry = new AbortController();
   #next: string | null = null;
@@ -21,7 +22,7 @@ export class LazyFile {
   #failures = 0;
 
   /** @param delayMs how long a write waits, so that its syncs do not slow down the current votes */
-  constructor(path: string, delayMs = 0) {
+  constructor(path: StatePath, delayMs = 0) {
     this.#path = path;
     this.#delayMs = delayMs;
   }

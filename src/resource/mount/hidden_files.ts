@@ -2,6 +2,7 @@
  * Finds the files that were written to a mount point while it was not mounted, and remembers them
  * until an administrator has acknowledged them. Older files are usual, because packages create them.
  */
+import { statePath } from "../../base/state_entries.ts";
 import { errorMessage } from "../../base/errors.ts";
 import { count } from "../../base/format.ts";
 import { quote } from "../../base/quote.ts";
@@ -37,10 +38,10 @@ export class HiddenFiles {
   constructor(path: string, state: string, context: ResourceContext) {
     this.#path = path;
     this.#context = context;
-    this.#stamp = `${state}/mounted.${fileNameOf(path)}`;
-    this.#sizes = `${state}/sizes.${fileNameOf(path)}`;
-    this.#mailRecord = `${state}/hidden-mail.${fileNameOf(path)}`;
-    this.#record = `${state}/hidden.${fileNameOf(path)}`;
+    this.#stamp = statePath(state, `mounted.${fileNameOf(path)}`);
+    this.#sizes = statePath(state, `sizes.${fileNameOf(path)}`);
+    this.#mailRecord = statePath(state, `hidden-mail.${fileNameOf(path)}`);
+    this.#record = statePath(state, `hidden.${fileNameOf(path)}`);
   }
 
   /** Describes the hidden files that have not been acknowledged, or is null. */

@@ -3,6 +3,7 @@
  * cluster that is administered without `bascule apply` has no gates, which is not a fault.
  */
 import { existsSync } from "node:fs";
+import { statePath } from "../../base/state_entries.ts";
 import { bypassedGates, gatePath, hasAlternativeGate, installedGates } from "./start_gate.ts";
 
 /** The file `gates` in a state directory, with one unit per line. */
@@ -15,7 +16,7 @@ export class GateRecord {
 
   constructor(state: string) {
     this.#state = state;
-    this.#file = `${state}/gates`;
+    this.#file = statePath(state, "gates");
   }
 
   /** Which of a resource's unit and its parts were found without a working gate, and still are. */

@@ -2,7 +2,9 @@
  * The file in which an agent stores its copies of the other nodes' logs. The last events of a failed
  * node therefore remain available after the local agent has stopped or restarted.
  */
-import { count, list, name, object, orNull, type Shape, ShapeError } from "../../wire/shape.ts";
+import { statePath } from "../../base/state_entries.ts";
+import { readState } from "../../os/disk/read_state.ts";
+import { count, list, name, object, orNull, type Shape } from "../../wire/shape.ts";
 import { NodeLog, timedEvent } from "./node_log.ts";
 
 /** The name of the file in the state directory. */
@@ -32,22 +34,12 @@ export function copiesText(logs: readonly NodeLog[], step: number): string {
 
 /** The stored copies. A file that is missing, unreadable or damaged holds none. */
 export function readCopies(directory: string, now: number): NodeLog[] {
-  let text: string;
-  try {
-    text = Deno.readTextFileSync(`${directory}/${COPIES_FILE}`);
-  } catch {
-    return [];
-  }
-  try {
-    return copies(JSON.parse(text), COPIES_FILE).map(({ node, events, ...stored }) => {
-      const log = new NodeLog(node);
-      log.restore(events, now);
-      log.completeAt = stored.completeAt === null ? null : Math.min(stored.completeAt, now);
-      log.clockOffset = stored.clockOffset;
-      return log;
-    });
-  } catch (error) {
-    if (error instanceof SyntaxError || error instanceof ShapeError) return [];
-    throw error;
-  }
+  const logs = readState(statePath(directory, COPIES_FILE), copies) ?? [];
+  return logs.map(({ node, events, ...stored }) => {
+    const log = new NodeLog(node);
+    log.restore(events, now);
+    log.completeAt = stored.completeAt === null ? null : Math.min(stored.completeAt, now);
+    log.clockOffset = stored.clockOffset;
+    return log;
+  });
 }

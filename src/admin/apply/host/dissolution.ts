@@ -2,6 +2,8 @@
  * Removes what makes a machine a node. Once a disk is used directly, a later agent must not take any
  * replica or vote of the former cluster for current, or it would overwrite the newer data.
  */
+import { resolve } from "node:path";
+import { stateEntryOf, statePath } from "../../../base/state_entries.ts";
 import { CommandError } from "../../../base/exit.ts";
 import type { Config, VolumeConfig } from "../../../config/types.ts";
 import { lockDisk, releaseDisk } from "../../../disk/disk.ts";
@@ -12,9 +14,6 @@ import { statIfExists } from "../../../os/disk/file_errors.ts";
 import { internalMetadataOffset, metadataSize } from "../../../volume/disk/layout.ts";
 
 const PIECE_BYTES = 1 << 20;
-/** The state directory may also hold backing files, so only these names are moved. */
-const STATE_FILES =
-  /^(voter\.(log|mark)|hold|checksums-[^.]+|(owner|known-files|seen-votes|running-config|(apply|replica|replacement|disk)-.+)\.json)$/;
 
 /** Erases the metadata of the local replica, and leaves its data as it is. */
 export function dissolveReplica(config: Config, volume: VolumeConfig, node: string): void {
@@ -37,10 +36,19 @@ export function dissolveReplica(config: Config, volume: VolumeConfig, node: stri
 }
 
 /** Moves the votes and the records of the replicas into the subdirectory `released`. */
-export function forgetCluster({ paths: { state }, file }: Config, keepsFile: boolean): void {
-  Deno.mkdirSync(`${state}/released`, { recursive: true, mode: 0o700 });
-  for (const name of namesIn(state).filter((name) => STATE_FILES.test(name))) {
-    Deno.renameSync(`${state}/${name}`, `${state}/released/${name}`);
+export function forgetCluster(
+  { paths: { state }, file, volumes }: Config,
+  keepsFile: boolean,
+): void {
+  const released = statePath(state, "released");
+  // The state directory may also hold backing files, whose names the administrator has chosen.
+  const disks = volumes.flatMap(({ replicas }) => replicas)
+    .flatMap(({ disk, metaDisk, store }) => [disk, metaDisk, store ?? []].flat());
+  const isDisk = (name: string) => disks.some((disk) => resolve(disk) === resolve(state, name));
+  Deno.mkdirSync(released, { recursive: true, mode: 0o700 });
+  for (const name of namesIn(state)) {
+    if (!stateEntryOf(name)?.ofCluster || isDisk(name)) continue;
+    Deno.renameSync(`${state}/${name}`, `${released}/${name}`);
   }
   syncDirectory(state);
   if (keepsFile || statIfExists(file) === undefined) return;

@@ -1,5 +1,7 @@
 /** The files that `bascule apply` reads and keeps in a node's state directory. */
 import { Buffer } from "node:buffer";
+import { statePath } from "../../../base/state_entries.ts";
+import { readStateStrictly } from "../../../os/disk/read_state.ts";
 import type { Config } from "../../../config/types.ts";
 import { syncDirectory, writeFileAtomically } from "../../../os/disk/durable_file.ts";
 import { statIfExists } from "../../../os/disk/file_errors.ts";
@@ -24,7 +26,7 @@ type Name =
 
 const HISTORY_LENGTH = 100;
 
-const pathOf = ({ paths }: Config, name: Name) => `${paths.state}/apply-${name}.json`;
+const pathOf = ({ paths }: Config, name: Name) => statePath(paths.state, `apply-${name}.json`);
 
 /** Creates the state directory, which does not exist before the agent's first start. */
 export function makeStateDirectory({ paths }: Config): void {
@@ -33,12 +35,7 @@ export function makeStateDirectory({ paths }: Config): void {
 
 /** Returns a stored value, or null if it is missing or damaged. */
 export function recall<T>(config: Config, name: Name): T | null {
-  try {
-    return JSON.parse(Deno.readTextFileSync(pathOf(config, name)));
-  } catch (error) {
-    if (error instanceof Deno.errors.NotFound || error instanceof SyntaxError) return null;
-    throw error;
-  }
+  return readStateStrictly(pathOf(config, name), (value) => value as T);
 }
 
 /** Durably stores a value. Null removes it. */
@@ -66,12 +63,12 @@ export function rememberApplied({ config, text }: Target): void {
 
 /** Whether an agent has ever run on this node. */
 export function hasVoted({ paths }: Config): boolean {
-  return statIfExists(`${paths.state}/voter.log`) !== undefined;
+  return statIfExists(statePath(paths.state, "voter.log")) !== undefined;
 }
 
 /** Whether an agent on this node has ever opened a replica of the volume. */
 export function hasOpened({ paths }: Config, volume: string): boolean {
-  return statIfExists(`${paths.state}/replica-${volume}.json`) !== undefined;
+  return statIfExists(statePath(paths.state, `replica-${volume}.json`)) !== undefined;
 }
 
 /**
@@ -80,7 +77,9 @@ export function hasOpened({ paths }: Config, volume: string): boolean {
  */
 export function votedVolumes(config: Config): string[] {
   if (!hasVoted(config)) return [];
-  const log = Buffer.from(Deno.readFileSync(`${config.paths.state}/voter.log`)).toString("latin1");
+  const log = Buffer.from(Deno.readFileSync(statePath(config.paths.state, "voter.log"))).toString(
+    "latin1",
+  );
   const found = [...log.matchAll(/"([^"]+)":\{[^{}]*"upToDate"/g)].map(([, name]) => name);
   return config.volumes.map(({ name }) => name).filter((name) => found.includes(name));
 }

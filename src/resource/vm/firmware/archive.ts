@@ -9,6 +9,7 @@
  * @module
  */
 import { basename } from "node:path";
+import { statePath } from "../../../base/state_entries.ts";
 import { flushFile, ifMissing, putFile } from "./files.ts";
 import { hasOutrun, isSubstitute, type Lineage } from "./lineage.ts";
 import { bytesOf, type Memory, ownState, readState, type State, versionOf } from "./record.ts";
@@ -16,7 +17,7 @@ import { fileStore, type Store } from "./store.ts";
 
 /** The directory in which a node keeps the copies of a guest's files. */
 export function guestDirectory(stateDirectory: string, name: string): string {
-  return `${stateDirectory}/guests/${name}`;
+  return `${statePath(stateDirectory, "guests")}/${name}`;
 }
 
 /** The guest whose files are saved. */
