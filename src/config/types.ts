@@ -434,6 +434,8 @@ export interface GroupConfig {
   readonly name: string;
   /** Node names in order of preference. */
   readonly prefer: readonly string[];
+  /** The node that runs the services before the cluster does. Only `bascule apply` uses it. */
+  readonly origin?: string;
   /** With `after`, a preferred node must have been healthy for that many milliseconds. */
   readonly failback: Failback;
   /**

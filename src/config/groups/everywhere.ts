@@ -19,7 +19,7 @@ export function checkEverywhere(
   reader: TableReader,
   problems: Problems,
 ): void {
-  for (const key of ["prefer", "failback", "ping", "requires_fence"]) {
+  for (const key of ["prefer", "failback", "ping", "requires_fence", "origin"]) {
     reader.refused(key, `${NEVER_MOVES}; remove this key`);
   }
   reader.refused(

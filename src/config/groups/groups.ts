@@ -143,6 +143,7 @@ function readGroup(
     if (fence?.value) checkFences(fence, candidates, context);
     checkNodeList(prefer, resources === undefined ? undefined : able, context);
     checkPreferred(prefer, able, candidates, problems);
+    const origin = readOrigin(reader, resources && candidates, problems);
     if (resources === undefined) return undefined;
     checkInterfaces(resources, candidates, problems);
     checkProvided(resources, candidates, context);
@@ -164,6 +165,7 @@ function readGroup(
       candidates,
       ...served,
       ...rehearsal,
+      ...origin,
       ...(checks.length > 0 && { checks }),
     };
     if (everywhere.has(name)) checkEverywhere(group, resources, reader, problems);
@@ -184,6 +186,23 @@ function checkPreferred(
       `${value} is not listed in nodes; add it to nodes, or remove it from prefer`,
     );
   }
+}
+
+function readOrigin(
+  reader: TableReader,
+  candidates: readonly string[] | undefined,
+  problems: Problems,
+): Pick<GroupConfig, "origin"> {
+  const origin = reader.optional("origin", text);
+  if (origin === undefined) return {};
+  if (candidates?.length && !candidates.includes(origin.value)) {
+    problems.error(
+      origin.at,
+      `${origin.value} cannot run this group; name the one of ${candidates.join(", ")} that ` +
+        "runs the services now, or remove origin if the cluster already has them",
+    );
+  }
+  return { origin: origin.value };
 }
 
 /** Defaults are left out, because they would change the hash of existing files. */
