@@ -48,7 +48,7 @@ long(siteTest)("the only network is renumbered, also after an interruption", asy
   assert.equal(await admin.pids(), pids);
 });
 
-long(siteTest)(
+siteTest(
   "both replicas move to larger disks, and one node finally keeps the data",
   async (admin) => {
     await setUp(admin);
@@ -129,7 +129,7 @@ long(siteTest)(
   },
 );
 
-long(siteTest)("a lost site is rebuilt from the newest complete set of backups", async (admin) => {
+siteTest("a lost site is rebuilt from the newest complete set of backups", async (admin) => {
   const backup = (name: string) =>
     `\\n[volumes.${name}.backup]\\nto = "ssh://root@10.88.0.9/var/vault"`;
   await admin.init();
@@ -159,7 +159,7 @@ long(siteTest)("a lost site is rebuilt from the newest complete set of backups",
   await admin.sh("node2", "qemu-io -rU -f raw -c 'read -P 1 0 8M' /var/data.img");
 }, { programs: ["qemu-io"] });
 
-long(siteTest)("one command upgrades a cluster that the last release has set up", async (admin) => {
+siteTest("one command upgrades a cluster that the last release has set up", async (admin) => {
   const hosts = ["node1", "node2", "witness"];
   for (const host of hosts) await admin.sh(host, UNINSTALL);
   await Deno.copyFile(

@@ -7,7 +7,7 @@ import { randomBytes } from "node:crypto";
 import { readAt } from "../../src/disk/disk_content.ts";
 import { writeAt } from "../../src/os/disk/durable_file.ts";
 import { SeededRandom } from "../../src/sim/ground/seeded_random.ts";
-import { long } from "../long.ts";
+import { longIf } from "../long.ts";
 import { type Cluster, withCluster } from "./cluster.ts";
 import { e2eTest, must } from "./network.ts";
 import type { Node } from "./node.ts";
@@ -131,7 +131,7 @@ const FAULTS: Record<string, Fault> = {
 };
 
 for (const [name, fault] of Object.entries(FAULTS)) {
-  long(e2eTest)(
+  longIf(name !== "a crash of both nodes", e2eTest)(
     `old content on one disk never wins after ${name}`,
     SNAPSHOT_TOOLS,
     () =>

@@ -1,7 +1,6 @@
 /** The last replica has a bad sector, and the administrator saves the rest. */
 import assert from "node:assert/strict";
 import { SICK_DISK_NEEDS, SickDisk } from "../dataplane/sick_disk.ts";
-import { long } from "../long.ts";
 import { withCluster } from "./cluster.ts";
 import { e2eTest, must } from "./network.ts";
 import { addStores, refused, waitForStores } from "./snapshots.ts";
@@ -10,7 +9,7 @@ const AT = 9 << 20;
 const NAMED = new RegExp(`unreadable: ${AT} to ${AT + 4095}`);
 
 // Breaks when a bad sector is taken for a dropped snapshot, or a command conceals the loss.
-long(e2eTest)(
+e2eTest(
   "a bad sector costs a backup one block",
   SICK_DISK_NEEDS,
   () =>

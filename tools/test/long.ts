@@ -12,6 +12,17 @@ export const LONG = "long";
 /** The name of a long test begins with this text when it runs, so that a filter can select it. */
 export const LONG_PREFIX = "[long] ";
 
+/** The files that start real agents only in the full set, each with the reason why CI can omit it. */
+export const ONLY_LONG: Readonly<Record<string, string>> = {
+  "tests/apply/random_edits_test.ts":
+    "The fixed plan of the soak test kills and repeats one apply.",
+  "tests/apply/reports_test.ts": "These are further variants of the edits in tests/apply.",
+  "tests/e2e/hung_store_test.ts":
+    "It waits for the timeouts of systemd. tests/snapshot/layer_test.ts shows that no write is lost.",
+  "tests/e2e/slow_network_test.ts":
+    "Each test waits for three trials. tests/dataplane/path_judge_test.ts simulates them.",
+};
+
 const LONG_MODULE = "tests/long.ts";
 const imports = new Map<string, string[]>();
 
@@ -38,6 +49,11 @@ function exists(path: string): boolean {
 /** Whether tests of this file run more seeds, rounds or steps in the full set. */
 export function isShortened(file: string): boolean {
   return modulesOf(file).has("tests/size.ts");
+}
+
+/** Whether a file can have long tests, and uses the executable from which all real agents start. */
+export function mayOmitAgents(file: string): boolean {
+  return modulesOf(file).isSupersetOf(new Set([LONG_MODULE, "tests/executable.ts"]));
 }
 
 /** Whether the full set runs more of this file than the other sets do. */
