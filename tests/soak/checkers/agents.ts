@@ -96,7 +96,7 @@ export const growth: CheckerFactory = (site, find) => {
       const idle: Deno.Conn[] = [];
       while (idle.length < 90) {
         idle.push(await Deno.connect({ transport: "unix", path }));
-        await Deno.writeTextFile(`${machine.node.state}/leak${idle.length}`, "");
+        await Deno.writeTextFile(`${machine.directory}/run/leak${idle.length}`, "");
         if (idle.length % 10 === 0) await sample(machine);
       }
       return () => idle.forEach((connection) => connection.close());
