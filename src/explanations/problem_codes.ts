@@ -130,6 +130,9 @@ const TABLE = {
   "config-intermediate": warning(
     "`bascule apply` has not completed an edit that needs several stages.",
   ),
+  "config-unverified": warning(
+    "`bascule apply` has ended before it has verified the revision that the cluster runs.",
+  ),
   "config-not-applied": warning(
     "The configuration file of a node differs from the configuration that the node runs.",
   ),

@@ -99,6 +99,27 @@ for (const [name, [make, formats]] of Object.entries(JOBS)) {
   });
 }
 
+// Breaks when a request for the undo leaves a part of the edit on some node.
+Deno.test("the undo can be requested at any order", async () => {
+  for (const text of [WITH_WAL, BASE.replace("[nodes]", "realtime = false\n$&")]) {
+    for (let limit = 0;; limit++) {
+      const model = await edited(text);
+      let left = limit;
+      model.beforeOrder = () => model.wantsUndo ||= left-- === 0;
+      const error = await model.apply("a").then(() => null, (error) => error);
+      const hosts = Object.values(model.hosts);
+      const expected = error === null ? text : BASE;
+      assert.ok(
+        hosts.every(({ running, pending }) => running === expected && !pending),
+        `${limit}`,
+      );
+      if (error === null) break;
+      assert.match(error.message, /the run was interrupted/);
+      assert.equal(model.hosts.b!.file, BASE);
+    }
+  }
+});
+
 Deno.test("doubts about data and outdated files are refused before any order", async () => {
   const photos = (node: string, volume: string) => ({ hosts }: Model) =>
     hosts[node]!.disks.set(`/dev/${node}-${volume}`, { data: "photos" });

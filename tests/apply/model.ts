@@ -61,6 +61,8 @@ export class Model implements Nodes {
   breaksAt = 0;
   /** Called before each order. */
   beforeOrder: (order: Order) => void = () => {};
+  /** Whether the administrator has asked for the undo. */
+  wantsUndo = false;
   #pushed: string | null = null;
   #target!: Target;
 
@@ -68,7 +70,14 @@ export class Model implements Nodes {
   async apply(self: string, dryRun = false): Promise<Plan> {
     this.time = 0;
     const pause = () => Promise.resolve(void (this.time += 1000));
-    const ports: Ports = { nodes: this, timeout: 60_000, say() {}, pause, now: () => this.time };
+    const ports: Ports = {
+      nodes: this,
+      timeout: 60_000,
+      say() {},
+      pause,
+      now: () => this.time,
+      wantsUndo: () => Promise.resolve(this.wantsUndo),
+    };
     const text = this.hosts[self]!.file!;
     const choices = { self, adopt: this.adopt, ignoreChecks: false };
     try {
@@ -89,6 +98,10 @@ export class Model implements Nodes {
 
   status(node: string): Promise<StatusDocument | null> {
     return Promise.resolve(this.#statusOf(node));
+  }
+
+  returnTo(): never {
+    assert.fail("these hosts report no revisions");
   }
 
   probe(): never {

@@ -129,6 +129,14 @@ const SHARED: readonly (readonly [string, Change])[] = [
   ["DEGRADED ping-failed:node2", node({ node2: { reach: { "192.0.2.254": false } } })],
   ["DEGRADED config-mismatch:node1", { ...config({}), ...node({ node1: { config: "bbbb" } }) }],
   ["DEGRADED config-intermediate:web", { intermediate: true }],
+  [
+    "DEGRADED config-unverified:web",
+    node({
+      node2: {
+        findings: [{ code: "config-unverified", name: "", detail: "", values: ["2", "1"] }],
+      },
+    }),
+  ],
   ["DEGRADED voters-outdated:web", config({ voters: "witness has no vote yet" })],
   ["DEGRADED push-waiting:web", config({ waitsFor: "witness to join" })],
   ["OK file-differs:web:/s", { files: [{ path: "/s", hashes: { node1: "aa", node2: "bb" } }] }],

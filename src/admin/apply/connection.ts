@@ -1,6 +1,8 @@
 /** The connection to the session on one node: a child process locally, and ssh otherwise. */
 import { selfCommand } from "../../os/process/self.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
+import { shellQuote } from "../../base/quote.ts";
+import { currentAuthor } from "../../revisions/revision.ts";
 import { resolved } from "../own_addresses.ts";
 import { lastErrorLine, type SshOptions, startOn } from "../../os/process/ssh.ts";
 import { Channel, Disconnected, logIn, NO_SUCH_COMMAND, type Protocol } from "../remote/channel.ts";
@@ -46,7 +48,8 @@ export class Connection {
   static local(identity: Identity): Promise<Connection> {
     const [program, ...args] = [...selfCommand(), "config", "session"];
     const piped = { stdin: "piped", stdout: "piped", stderr: "piped" } as const;
-    const child = new Deno.Command(program!, { args, ...piped, detached: true }).spawn();
+    const env = { BASCULE_AUTHOR: currentAuthor() };
+    const child = new Deno.Command(program!, { args, env, ...piped, detached: true }).spawn();
     return new Connection(child).#greet(identity, "local");
   }
 
@@ -57,7 +60,7 @@ export class Connection {
     return await logIn(login, `. If ${name} is down, add --without ${name}`, async (host) => {
       if (login.upgrades) return await this.#upload(host, identity, ssh);
       try {
-        const child = startOn(host, ["sh", "-c", RUN_INSTALLED], ssh);
+        const child = startSession(host, RUN_INSTALLED, [], ssh);
         return await new Connection(child).#greet(identity, "installed");
       } catch (error) {
         const isMissing = error instanceof Disconnected && error.code === NO_SUCH_COMMAND;
@@ -70,8 +73,8 @@ export class Connection {
   static async #upload(host: string, identity: Identity, ssh: SshOptions): Promise<Connection> {
     if (!isStandalone()) throw new CommandError("bascule was not found. Install it");
     using file = await Deno.open(Deno.execPath());
-    const command = ["sh", "-c", RUN_UPLOADED, Deno.build.arch, `${(await file.stat()).size}`];
-    const child = startOn(host, command, ssh);
+    const words = [Deno.build.arch, `${(await file.stat()).size}`];
+    const child = startSession(host, RUN_UPLOADED, words, ssh);
     // If the transfer fails, the missing reply reports the reason.
     await file.readable.pipeTo(child.stdin, { preventClose: true }).catch(() => {});
     return await new Connection(child).#greet(identity, "uploaded");
@@ -106,6 +109,17 @@ export class Connection {
     this.#pings = setInterval(() => this.#channel.send({ action: "ping" }), PING_INTERVAL_MS);
     return this;
   }
+}
+
+/** A run that finds the node locked reads the author from the environment of the session. */
+function startSession(
+  host: string,
+  script: string,
+  words: readonly string[],
+  ssh: SshOptions,
+): Deno.ChildProcess {
+  const named = `export BASCULE_AUTHOR=${shellQuote(currentAuthor())}; ${script}`;
+  return startOn(host, ["sh", "-c", named, ...words], { ...ssh, outlivesTerminal: true });
 }
 
 async function explainEnd(

@@ -1,10 +1,11 @@
 /** Plans a whole run: the intermediate configurations that an edit needs, and then the edit itself. */
+import { tryChanges } from "./change_trial.ts";
 import type { Target } from "./facts.ts";
 import { type Job, planJob } from "./job.ts";
 import { testNetwork } from "./network_trial.ts";
 import { conflicts } from "./plan/conflicts.ts";
 import { interruptedByMove, withDependentUnits } from "./plan/interruptions.ts";
-import { makePlan } from "./plan/plan.ts";
+import { differencesOf, makePlan } from "./plan/plan.ts";
 import { afterFormats, afterMoves, afterStage } from "./plan/prediction.ts";
 import { type Choices, Situation, step } from "./plan/situation.ts";
 import type { Stage } from "./plan/stage.ts";
@@ -18,19 +19,37 @@ export interface Course extends Job {
   readonly stages: readonly Stage[];
 }
 
-/** Inspects the nodes, plans the run, and tests the ports and addresses that it will begin to use. */
+/** Inspects the nodes, plans the run, and tests the scripts, checks, ports and addresses that are new. */
 export async function prepare(ports: Ports, target: Target, choices: Choices): Promise<Course> {
   const direct = await planJob(ports, target, choices);
   if (choices.release !== undefined) return { ...direct, stages: [] };
-  const situation = new Situation(target, direct.survey, choices);
+  // The undo must not keep a service waiting for tests whose results would not stop it.
+  const trial = choices.provenance?.undoes !== undefined || direct.plan.steps.length === 0
+    ? { flaws: [], checks: [], notes: [] }
+    : await tryChanges(
+      ports.nodes,
+      new Situation(target, direct.survey, choices),
+      direct.plan.pending.groups,
+    );
+  const survey = { ...direct.survey, checks: trial.checks };
+  const situation = new Situation(target, survey, choices);
   const stages = stagesOf(situation);
-  const plan = stages.length === 0 ? direct.plan : await planStages(ports, situation, stages);
+  const plan = stages.length > 0
+    ? await planStages(ports, situation, stages)
+    : trial.checks.length > 0
+    ? makePlan(target, survey, choices)
+    : direct.plan;
   const configs = stages.length === 0 ? [target] : stages.map((it) => it.target);
   const found = plan.steps.length === 0 || plan.obstacles.length > 0
     ? []
     : await testNetwork(ports.nodes, situation, configs.map(({ config }) => config));
   const key = choices.ignoreChecks || situation.isWayBack ? "notes" : "obstacles";
-  return { ...direct, stages, plan: { ...plan, [key]: [...plan[key], ...found] } };
+  const tested = { ...plan, [key]: [...plan[key], ...trial.flaws, ...found] };
+  // A refusal shows only the obstacles, and a failed check may be their cause.
+  const shown = tested.obstacles.length > 0 && trial.checks.some(({ failure }) => failure)
+    ? "obstacles"
+    : "notes";
+  return { ...direct, stages, plan: { ...tested, [shown]: [...tested[shown], ...trial.notes] } };
 }
 
 /** Conflicts are judged once for the whole run, because each stage replaces the files. */
@@ -44,12 +63,12 @@ async function planStages(
   situation: Situation,
   stages: readonly Stage[],
 ): Promise<Plan> {
-  const { target, choices } = situation;
+  const { target, choices, survey: { checks = [] } } = situation;
   const done: (Job & { stage: Stage })[] = [];
   const steps: Step[] = [];
   for (const stage of stages) {
     const own = choicesFor(stage, target, choices);
-    const before = done.reduce(afterStage, await nodes.survey(stage.target));
+    const before = done.reduce(afterStage, { ...await nodes.survey(stage.target), checks });
     const earlier = new Situation(stage.target, before, own);
     const moves = stage.moves.map(({ group, to }) => {
       const active = earlier.activeGroups.find(({ name }) => name === group)!;
@@ -78,7 +97,7 @@ async function planStages(
   return {
     ...last,
     revision: done[0]!.plan.revision + stages.length - 1,
-    differences: situation.changeLines,
+    differences: differencesOf(situation),
     steps,
     notes: [...new Set([...stages.flatMap(({ notes = [] }) => notes), ...all("notes")])],
     obstacles: [...conflicts(situation), ...all("obstacles")],

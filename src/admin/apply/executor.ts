@@ -27,18 +27,23 @@ const CLEANUP_MS = 10_000;
 export class Execution {
   /** Whether this run, or an interrupted one, has begun to take resources from the system. */
   hasTakenOver: boolean;
+  /** Whether the nodes keep the copied files, so that only an undo can take them back. */
+  isCommitted = false;
   /** Whether the groups have been seen running with the configuration. */
   isVerified = false;
   readonly #ports: Ports;
   readonly #watch: Watch;
   /** A failing group keeps moving between nodes, which must not stop its rescue. */
   readonly #isRestoring: boolean;
+  /** A return to an earlier revision clears the failures of the groups that it changes. */
+  readonly #isReturning: boolean;
 
   constructor(ports: Ports, readonly job: Job, isRestoring = false) {
     this.#ports = ports;
     this.hasTakenOver = job.survey.hosts.some(({ pending }) => pending?.taken?.length);
     this.#watch = new Watch(ports, job.survey);
     this.#isRestoring = isRestoring;
+    this.#isReturning = isRestoring || job.choices.provenance?.returnsTo !== undefined;
   }
 
   /**
@@ -50,10 +55,12 @@ export class Execution {
     const firstNoticeable = steps.find((step) => !isPreparation(step));
     const total = done + steps.length + later;
     for (const step of steps) {
+      await this.#ports.beforeStep?.();
       if (step === firstNoticeable) await this.#commit(pending);
       this.#ports.say(`[${++done}/${total}] ${step.node}: ${describeStep(step)}`);
       await this.#perform(step);
     }
+    await this.#ports.beforeStep?.();
     await this.#remember(null);
   }
 
@@ -61,6 +68,7 @@ export class Execution {
   async perform(steps: readonly Step[], total = steps.length, done = 0): Promise<void> {
     const firstStart = steps.find((step) => "service" in step);
     for (const [index, step] of steps.entries()) {
+      await this.#ports.beforeStep?.();
       if (step === firstStart) await checkStopped(this.#ports, this.job, steps);
       this.#ports.say(`[${done + index + 1}/${total}] ${step.node}: ${describeStep(step)}`);
       await this.#perform(step);
@@ -177,6 +185,7 @@ export class Execution {
     await this.#recheck();
     // The record of the failed run stays, so that an interrupted restore can be repeated.
     if (!this.#isRestoring) await this.#remember(pending);
+    this.isCommitted = true;
     const [{ nodes }, { survey, plan }] = [this.#ports, this.job];
     await recordRevision(this.#ports, this.job);
     // The agent of version 0.3.0 always starts with the file.
@@ -222,13 +231,19 @@ export class Execution {
   }
 
   async #verify(): Promise<void> {
-    const { target, plan: { pending }, choices } = this.job;
+    const { target, plan: { pending }, choices, survey } = this.job;
     await this.#watch.configuration(target.config.hash);
     // A group that was down may be banned for a cause that has been removed since.
-    const retried = new Set(pending.guarded);
+    const isRepair = this.#isReturning || survey.hosts.some((host) => host.pending !== null);
+    const retried = new Set(isRepair ? [] : pending.guarded);
+    // The groups start sooner, and a group that then fails back is still watched.
+    for (const group of this.#isReturning ? pending.groups : []) {
+      await this.#liftBans(group, choices.self);
+    }
     for (;;) {
       try {
-        await this.#watch.groups(target, pending.groups, choices.provenance?.goal !== undefined);
+        const isStage = choices.provenance?.goal !== undefined;
+        await this.#watch.groups(target, pending.groups, isStage, pending.guarded);
         if (await this.#startNewGroups()) await this.#watch.groups(target, pending.groups);
         this.isVerified = true;
         break;
@@ -268,7 +283,7 @@ export class Execution {
       groups.some(({ name, failed = {}, resources }) =>
         name === group &&
         (Object.keys(failed).length > 0 ||
-          this.#isRestoring && resources.some((it) => it.recentRestarts))
+          this.#isReturning && resources.some((it) => it.recentRestarts))
       );
     if (!(await this.#watch.until(() => undefined)).some(isBanned)) return false;
     await nodes.order(node, { action: "command", command: { type: "cleanup", group } });

@@ -114,6 +114,10 @@ export interface Pending {
   readonly hash: string;
   /** The text of the configuration to restore if one of the `guarded` groups does not start. */
   readonly previous: string | null;
+  /** The revision whose scripts are restored with it. */
+  readonly previousRevision?: number | undefined;
+  /** The revision that the run has not verified yet. Absent up to version 0.4.0. */
+  readonly revision?: number;
   /** The groups that must be seen running. */
   readonly groups: readonly string[];
   readonly guarded: readonly string[];
@@ -131,6 +135,8 @@ export interface Pending {
 export interface HostFacts {
   readonly node: string;
   readonly hasProgram: boolean;
+  /** The session can test scripts and run checks. Absent up to version 0.4.0. */
+  readonly triesChanges?: boolean;
   /** Present only with `--upgrade`. */
   readonly upgrade?: UpgradeFacts;
   readonly hasSystemd?: boolean;
@@ -195,8 +201,17 @@ export interface Incoming {
   readonly from?: string | undefined;
 }
 
+/** The result of one attempt of a new or changed check. */
+export interface TriedCheck {
+  readonly node: string;
+  readonly check: string;
+  readonly failure: string | null;
+}
+
 /** The state of all nodes that are not skipped. */
 export interface Survey {
+  /** These results replace those that the agents report. */
+  readonly checks?: readonly TriedCheck[];
   readonly incoming?: readonly Incoming[];
   readonly hosts: readonly HostFacts[];
   /** The removed nodes that ssh reaches, and whose agents are still running. */

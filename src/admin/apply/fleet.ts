@@ -4,6 +4,7 @@ import { decodeStatus } from "../../api/released_answers.ts";
 import type { Config } from "../../config/types.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { CommandError } from "../../base/exit.ts";
+import { pause } from "../../os/process/timers.ts";
 import { addressesOf, boundAddressesOf } from "../own_addresses.ts";
 import { Disconnected } from "../remote/channel.ts";
 import { type CopyOptions, onAll, pack } from "../remote/copy.ts";
@@ -21,7 +22,11 @@ import type { Draft } from "./plan/situation.ts";
 export interface FleetOptions extends CopyOptions {
   readonly files?: string | undefined;
   readonly upgrade?: boolean;
+  /** The time, by `performance.now()`, until which a node that another run has locked is awaited. */
+  readonly waitsUntil?: number;
 }
+
+const LOCK_POLL_MS = 500;
 
 /** What a run applies, and where that comes from. */
 export interface Origin {
@@ -39,8 +44,8 @@ export interface Origin {
  */
 export class Fleet implements Nodes, AsyncDisposable {
   readonly #config: Config;
-  readonly #origin: Origin;
-  readonly #options: FleetOptions;
+  #origin: Origin;
+  #options: FleetOptions;
   readonly #members: readonly Login[];
   /** Null for a removed node that cannot be reached. */
   readonly #connections = new Map<string, Connection | null>();
@@ -68,9 +73,13 @@ export class Fleet implements Nodes, AsyncDisposable {
       this.#connections.set(login.name, await connection);
     }, () => "Nothing was changed");
     // With a fixed order, one of two simultaneous runs gets all the locks.
-    for (const node of [...this.#connections.keys()].sort()) {
-      await this.#ask(node, { action: "lock" });
-    }
+    for (const node of [...this.#connections.keys()].sort()) await this.#lock(node);
+  }
+
+  returnTo(revision: Revision): void {
+    this.#origin = { ...this.#origin, draft: {}, revision };
+    this.#options = { ...this.#options, files: undefined };
+    this.#shipments.clear();
   }
 
   async survey(target: Target): Promise<Survey> {
@@ -132,6 +141,21 @@ export class Fleet implements Nodes, AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await Promise.all(this.#connections.values().map((each) => each?.close()));
+  }
+
+  async #lock(node: string): Promise<void> {
+    const { waitsUntil, terminal } = this.#options;
+    for (let said = "";; await pause(LOCK_POLL_MS)) {
+      try {
+        return void await this.#ask(node, { action: "lock" });
+      } catch (error) {
+        if (!(error instanceof CommandError) || error.cause instanceof Disconnected) throw error;
+        const { message } = error;
+        if (waitsUntil === undefined) throw new CommandError(`${message}, or add --wait 10m`);
+        if (performance.now() >= waitsUntil) throw error;
+        if (message !== said) terminal.printError(`Waiting for the lock of ${said = message}`);
+      }
+    }
   }
 
   #ask(node: string, request: Request): Promise<unknown> {

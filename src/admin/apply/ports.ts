@@ -1,5 +1,6 @@
 /** The interfaces through which the executor acts. */
 import type { StatusDocument } from "../../status/types.ts";
+import type { Revision } from "../../revisions/revision.ts";
 import type { Survey, Target } from "./facts.ts";
 import type { Order, Probe } from "./requests.ts";
 
@@ -7,6 +8,8 @@ import type { Order, Probe } from "./requests.ts";
 export interface Nodes {
   /** Compares every node with a configuration, to which all later orders refer. */
   survey(target: Target): Promise<Survey>;
+  /** Makes later surveys use the scripts of a revision, instead of the files that the run has brought. */
+  returnTo(revision: Revision): void;
   /** Null while the node's agent does not answer. */
   status(node: string): Promise<StatusDocument | null>;
   order(node: string, order: Order): Promise<void>;
@@ -24,4 +27,8 @@ export interface Ports {
   pause(): Promise<void>;
   /** Milliseconds of a monotonic clock. */
   now(): number;
+  /** Whether the administrator has asked for the undo. An open offer may be awaited first. */
+  wantsUndo?(awaitsAnswer: boolean): Promise<boolean>;
+  /** Called before each step. It throws to end the run. */
+  beforeStep?(): Promise<void>;
 }

@@ -37,7 +37,9 @@ export type Probe =
     readonly paths: readonly { readonly from: Socket; readonly to: HostPort }[];
     readonly token: string;
   }
-  | { readonly action: "find-holders"; readonly ids: readonly string[] };
+  | { readonly action: "find-holders"; readonly ids: readonly string[] }
+  | { readonly action: "test-scripts"; readonly paths: readonly string[] }
+  | { readonly action: "run-checks"; readonly names: readonly string[] };
 
 /** The first request. It has no secrets, because the machine has not confirmed its identity yet. */
 export interface Greeting extends Login {

@@ -1,17 +1,23 @@
 /** Carries out the stages of a run, and undoes a run that has harmed a service or a node. */
 import { CommandError } from "../../base/exit.ts";
 import { parseConfig } from "../../config/parse.ts";
-import { choicesFor, type Course, prepare } from "./course.ts";
+import type { Revision } from "../../revisions/revision.ts";
+import { choicesFor, type Course } from "./course.ts";
 import { Execution } from "./executor.ts";
 import { type Job, planAgain, planJob, requireApproved } from "./job.ts";
+import { changesScriptOf } from "./plan/changed_files.ts";
 import { giveBackSteps, undoSetUpSteps } from "./plan/release.ts";
 import { Situation } from "./plan/situation.ts";
 import type { Ports } from "./ports.ts";
 import { describeStep, type Step } from "./steps.ts";
 import { GroupFailed, Harmed, Watch } from "./watch.ts";
+import { prepareReturn } from "./way_back.ts";
 
 /** The change has failed, and the previous state is in effect again. */
 export class Restored extends CommandError {}
+
+/** The administrator has asked for the undo. */
+class Interrupted extends Harmed {}
 
 /**
  * Carries out a plan that has no obstacles.
@@ -23,19 +29,41 @@ export async function execute(ports: Ports, course: Course): Promise<void> {
     return await new Execution(ports, course).perform(course.plan.steps);
   }
   const executions: Execution[] = [];
+  const attended = endingOnRequest(ports);
   try {
-    await travel(ports, course, (job) => {
-      executions.push(new Execution(ports, job));
+    await travel(attended, course, (job) => {
+      executions.push(new Execution(attended, job));
       return executions.at(-1)!;
     });
   } catch (error) {
-    const current = executions.at(-1);
+    const isRequested = error instanceof Interrupted;
+    const current = executions.findLast(({ isCommitted }) => isCommitted || !isRequested);
     const verified = executions.filter(({ isVerified }) => isVerified).map(({ job }) => job.target);
     if (!(error instanceof CommandError) || current === undefined) throw error;
     const hasGap = course.stages.some((it) => it.leavesGap && verified.includes(it.target)) &&
       !verified.includes(course.target);
     await undo(ports, course, current, hasGap ? new Harmed(error.message) : error);
   }
+}
+
+/** Whether a request can undo the run. */
+export function canUndo(
+  { choices, plan: { pending: { previous, isSetUp, taken = [] } } }: Course,
+): boolean {
+  return choices.release === undefined &&
+    (previous !== null || isSetUp === true && taken.some(({ wasRunning }) => wasRunning));
+}
+
+/** A step is never left halfway. An open offer delays the next step, but not a necessary undo. */
+function endingOnRequest(ports: Ports): Ports {
+  const check = async (awaitsAnswer: boolean) => {
+    if (await ports.wantsUndo?.(awaitsAnswer)) throw new Interrupted("the run was interrupted");
+  };
+  return {
+    ...ports,
+    pause: () => ports.pause().then(() => check(false)),
+    beforeStep: () => check(true),
+  };
 }
 
 async function travel(ports: Ports, course: Course, begin: (job: Job) => Execution): Promise<void> {
@@ -120,11 +148,15 @@ async function undo(
     throw stopped.length === 0 ? error : new CommandError([error.message, ...stopped].join("\n"));
   }
   ports.say(`Restoring the previous configuration, because ${error.message}`);
-  const saved = choices.draft
-    ? []
-    : [`Your edit is in ${target.config.file}.rejected on ${choices.self}`];
-  if (!choices.draft) {
+  const saved: string[] = [];
+  if (!choices.draft && target.text !== previous) {
     await ports.nodes.order(choices.self, { action: "save-rejected", text: target.text });
+    saved.push(`Your edit is in ${target.config.file}.rejected on ${choices.self}`);
+  }
+  const earlier = previousRevisionOf(job);
+  if (earlier && changesScriptOf(new Situation(job.target, job.survey, job.choices), earlier)) {
+    const command = `bascule config diff ${earlier.number} ${job.plan.revision}`;
+    saved.push(`To see the rejected scripts, run "${command}"`);
   }
   await attempt(restore(ports, job, previous), ...saved);
   const restored = ["The previous configuration was restored", ...saved].join(". ");
@@ -139,21 +171,32 @@ async function undoSetUp(ports: Ports, { target, choices, plan }: Job): Promise<
   await new Execution(ports, job).perform(steps);
 }
 
+function previousRevisionOf({ target, survey, choices, plan }: Job): Revision | undefined {
+  // Version 0.3.0 cannot take the scripts of a revision.
+  if (survey.hosts.some(({ revisions }) => !revisions)) return undefined;
+  return new Situation(target, survey, choices).revisions
+    .find(({ number }) => number === plan.pending.previousRevision);
+}
+
 async function restore(ports: Ports, failed: Job, text: string): Promise<void> {
   const { target: { config: { file, paths } }, choices: { self, draft, provenance } } = failed;
-  const target = { config: parseConfig(text, file, paths).config!, text };
+  const revision = previousRevisionOf(failed);
+  if (revision !== undefined) ports.nodes.returnTo(revision);
   const { author } = provenance ?? {};
-  const course = await prepare(ports, target, {
+  const course = await prepareReturn(ports, {
+    config: parseConfig(text, file, paths).config!,
+    text,
+  }, {
     ...{ self, draft, adopt: new Map(), ignoreChecks: true, overwrite: true },
     provenance: { ...(author && { author }), undoes: failed.plan.revision },
-  });
+  }, revision?.number);
   const { obstacles, steps } = course.plan;
   if (obstacles.length > 0) throw new CommandError(obstacles.join("\n"));
   const onDisk = steps.find((step) => "disk" in step);
   if (onDisk) throw new CommandError(`${onDisk.node} would have to ${describeStep(onDisk)}`);
   await travel(ports, course, (job) => {
     // A stage on the way back still has the group that has failed.
-    const groups = job.target === target ? job.plan.pending.groups : [];
+    const groups = job.target === course.target ? job.plan.pending.groups : [];
     const pending = { ...job.plan.pending, groups, previous: null, guarded: [] };
     return new Execution(ports, { ...job, plan: { ...job.plan, pending } }, true);
   });

@@ -18,6 +18,8 @@ const STEADY_MS = 3_000;
 /** Replicas with different settings may be unable to connect until both agents have restarted. */
 const RECONNECT_MS = 30_000;
 const LOST_REPLICA = ["disk-failed", "disk-changed", "replica-unavailable"];
+const IN_TRANSITION = ["taking", "starting", "stopping"];
+const LASTING = ["banned", "standby", "unfit", "constraint", "unreachable", "unconfigured"];
 
 /** A wait has reached its time limit. */
 export class TimedOut extends CommandError {}
@@ -46,6 +48,23 @@ const problemsOf = (statuses: Statuses) =>
     // An acknowledged resync must still be awaited.
     .filter((each) => each.severity !== "info" || each.acknowledged && isResync(each));
 const isResync = ({ code, overdue }: Problem) => code === "resync-running" && !overdue;
+
+/** Whether every candidate has an objection that no wait will remove. */
+function hasNoNode(statuses: Statuses, name: string): boolean {
+  const groups = statuses.flatMap(({ groups }) => groups);
+  // A check may be waiting for another group.
+  if (groups.some(({ state }) => IN_TRANSITION.includes(state))) return false;
+  const views = groups.filter((it) => it.name === name && it.candidates?.length);
+  return views.length > 0 &&
+    views.every(({ state, candidates, checks = [] }) =>
+      state !== "running" && candidates!.every(({ objection }) =>
+        objection?.code === "check-failed"
+          // A service may need a while to choose its primary.
+          ? checks.some((it) => it.name === objection.check && it.expect === undefined)
+          : LASTING.includes(objection?.code ?? "")
+      )
+    );
+}
 
 /** Polls the agents of all surveyed nodes. */
 export class Watch {
@@ -91,7 +110,7 @@ export class Watch {
       const short = statuses.find(({ quorum }) => !quorum.have || quorum.votes < quorum.expected);
       if (short !== undefined) return `${short.node} does not reach all voters`;
       const busy = statuses.flatMap(({ groups }) => groups)
-        .find(({ state }) => ["taking", "starting", "stopping"].includes(state));
+        .find(({ state }) => IN_TRANSITION.includes(state));
       if (busy !== undefined) return `group ${busy.name} is ${busy.state}`;
       // A change that has cost one node its replica would do the same to the next node.
       const harm = problemsOf(statuses).find(({ id, code }) =>
@@ -182,9 +201,15 @@ export class Watch {
   /**
    * Waits until these groups have been running steadily with their configured resources.
    *
+   * @param guarded those that were running, and whose outage must end as soon as possible
    * @throws {GroupFailed} at the first failure of one of them, or at the time limit
    */
-  async groups({ config }: Target, names: readonly string[], isStage = false): Promise<void> {
+  async groups(
+    { config }: Target,
+    names: readonly string[],
+    isStage = false,
+    guarded: readonly string[] = [],
+  ): Promise<void> {
     const { now, timeout } = this.#ports;
     const wanted = config.groups.filter(({ name, candidates }) =>
       names.includes(name) && candidates.some((node) => this.#mayRun(node))
@@ -193,15 +218,27 @@ export class Watch {
     // The agent may notice that a service has exited only at a health check.
     const checks = wanted.flatMap(({ resources }) => resources).filter(runsPrograms)
       .map(({ monitorInterval, fall = 1 }) => monitorInterval * fall);
+    const required = (config.checks ?? []).filter(({ name }) =>
+      wanted.some(({ checks }) => checks?.some((it) => it.name === name && it.weight === undefined))
+    );
+    checks.push(
+      ...required.map((it) => Math.max(it.interval, "timeout" in it ? it.timeout : 0) * it.fall),
+    );
+    // A check that has failed during the change needs this long to pass again.
+    const recovery = STEADY_MS +
+      Math.max(0, ...required.map(({ interval, rise }) => interval * rise));
     // A stage adds no resource, and the service of a moved one is waiting for the next stage.
     const steady = isStage ? 0 : Math.min(STEADY_MS + Math.max(0, ...checks), timeout / 2);
-    let [since, restarts, late] = [now(), 0, ""];
+    let [since, hopeAt, restarts, late] = [now(), now(), 0, ""];
     await this.until((statuses) => {
       if (statuses.some(({ maintenance }) => maintenance)) throw new CommandError(IN_MAINTENANCE);
       const waits = wanted.flatMap(({ name, resources }) => {
         const why = this.#whyDown(statuses, name, resources.map(({ id }) => id));
         return why === undefined ? [] : [{ name, why }];
       });
+      const lost = waits.find(({ name }) => guarded.includes(name) && hasNoNode(statuses, name));
+      if (lost === undefined) hopeAt = now();
+      else if (now() - hopeAt >= recovery) throw new GroupFailed(lost.name, lost.why);
       const count = statuses.flatMap(({ groups }) => groups).filter((it) => names.includes(it.name))
         .flatMap(({ resources }) => resources).reduce((sum, it) => sum + (it.restarts ?? 0), 0);
       if (waits.length > 0 || count !== restarts) since = now();

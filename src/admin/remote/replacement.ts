@@ -4,7 +4,12 @@ import { basename, dirname, join } from "node:path";
 import { syncFolderOf, writeNewFile } from "../../os/disk/durable_file.ts";
 import { CommandError } from "../../base/exit.ts";
 import { reasonOf, statIfExists } from "../../os/disk/file_errors.ts";
+import { readTextOrEmpty } from "../../os/best_effort.ts";
+import { lockHolders } from "../../os/process/lock_holders.ts";
 import type { FileTransfer } from "./messages.ts";
+
+const APPLYING = '"bascule apply" is running';
+const COPYING = "another copy is in progress";
 
 interface Entry {
   /** The path with symbolic links resolved, so that the links themselves are not replaced. */
@@ -20,10 +25,23 @@ interface Entry {
 export function lockFolderOf(file: string): Deno.FsFile {
   const folder = Deno.openSync(dirname(file));
   if (folder.tryLockSync(true)) return folder;
+  const [pid] = lockHolders(folder.statSync().ino);
   folder.close();
-  throw new CommandError(
-    `${file}: another copy is in progress, or "bascule apply" is running. Try again when it has finished`,
-  );
+  const reason = pid === undefined ? `${COPYING}, or ${APPLYING}` : describeHolder(pid);
+  throw new CommandError(`${file} is locked, because ${reason}. Try again when it has finished`);
+}
+
+/** The process itself is asked, so that no record can outlive it, and older versions are named too. */
+function describeHolder(pid: number): string {
+  const [words = [], variables = []] = ["cmdline", "environ"]
+    .map((name) => readTextOrEmpty(`/proc/${pid}/${name}`).split("\0"));
+  const valueOf = (name: string) =>
+    variables.find((it) => it.startsWith(`${name}=`))?.slice(name.length + 1);
+  const author = valueOf("BASCULE_AUTHOR") ?? valueOf("SUDO_USER");
+  const client = valueOf("SSH_CONNECTION")?.split(" ")[0];
+  const origin = [author && `by ${author}`, client && `from ${client}`].filter(Boolean).join(" ");
+  const details = [...origin ? [`started ${origin}`] : [], `process ${pid} on ${Deno.hostname()}`];
+  return `${words.includes("session") ? APPLYING : COPYING} (${details.join(", ")})`;
 }
 
 /**
@@ -62,9 +80,7 @@ export class Replacement {
       if (former && (former.mode! & 0o777) === mode && bytes.equals(Deno.readFileSync(path))) {
         return undefined;
       }
-      const realPath = former
-        ? Deno.realPathSync(path)
-        : join(Deno.realPathSync(dirname(path)), basename(path));
+      const realPath = realPathOf(path);
       const staged = siblingPath(realPath, "new");
       if (this.#entries.some((entry) => entry.realPath === realPath)) {
         if (bytes.equals(Deno.readFileSync(staged))) return staged;
@@ -81,6 +97,11 @@ export class Replacement {
       if (former) Deno.linkSync(realPath, siblingPath(realPath, "undo"));
       return staged;
     });
+  }
+
+  /** The temporary file of a path that has been staged. */
+  draftOf(path: string): string {
+    return siblingPath(realPathOf(path), "new");
   }
 
   /**
@@ -135,6 +156,11 @@ export class Replacement {
  */
 export function siblingPath(realPath: string, what: "new" | "undo" | "old"): string {
   return join(dirname(realPath), `.${basename(realPath)}.bascule-${what}`);
+}
+
+function realPathOf(path: string): string {
+  if (statIfExists(path) !== undefined) return Deno.realPathSync(path);
+  return join(Deno.realPathSync(dirname(path)), basename(path));
 }
 
 function removeDrafts(realPath: string): void {

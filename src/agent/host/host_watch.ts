@@ -26,6 +26,7 @@ import { ownOpenRcService } from "../openrc.ts";
 import { ConflictWatch, otherHolders } from "./conflict_watch.ts";
 import { findingsShape, InspectionRecord, Inspector } from "./inspector.ts";
 import { SpaceWatch } from "./space_watch.ts";
+import { UnverifiedWatch } from "./unverified_watch.ts";
 
 const INTERVAL = { variable: "BASCULE_INSPECTION_INTERVAL", usual: "5m" } as const;
 const ROUNDS_PER_INTERVAL = 15;
@@ -49,6 +50,7 @@ export class HostWatch {
   readonly #service = ownService();
   readonly #record = new InspectionRecord(this.#interval, runningMs());
   readonly #space = new SpaceWatch();
+  readonly #unverified = new UnverifiedWatch();
   readonly #conflicts: ConflictWatch;
   readonly #inspector = new Inspector();
   readonly #file: LazyFile;
@@ -85,6 +87,7 @@ export class HostWatch {
         .filter(({ code, name }) => code === "host-unchecked" || isOwn(name)),
       ...lasts ? [{ code: "agent-cannot-start", name: "key", detail: keyFault! }] : [],
       ...this.#ofRound,
+      ...this.#unverified.findings,
       ...fault && !document.stateFault
         ? [{ code: "config-unrecorded", name: "", detail: fault }]
         : [],
@@ -101,6 +104,7 @@ export class HostWatch {
   observe(document: StatusDocument): void {
     if (this.#isClosed) return;
     const now = runningMs();
+    void this.#unverified.observe(this.#parts.configs.running.config);
     if (now >= this.#roundAt) void this.#round(document);
     if (this.#inspected !== this.#parts.configs.running) this.recheck();
     if (!this.#isInspecting && (this.#isWanted || now >= this.#record.dueAt)) void this.#inspect();

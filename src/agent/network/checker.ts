@@ -1,6 +1,11 @@
 /** Runs the named checks of this node, and reports their results after `rise` and `fall`. */
 import { errorMessage } from "../../base/errors.ts";
-import type { CheckConfig, CommandCheck, UrlCheck } from "../../config/check_types.ts";
+import type {
+  CheckConfig,
+  CommandCheck,
+  InstanceCheck,
+  UrlCheck,
+} from "../../config/check_types.ts";
 import { canonical } from "../../config/syntax/canonical.ts";
 import { formatDuration } from "../../config/syntax/units.ts";
 import {
@@ -125,12 +130,7 @@ export class Checker {
   }
 
   #probeOf(check: CheckConfig, signal: AbortSignal): () => Attempt | Promise<Attempt> {
-    if ("command" in check) return commandProbe(check, this.#node, signal);
-    if ("url" in check) return () => request(check, signal);
-    if ("interface" in check) {
-      const { interface: named } = check;
-      return () => carrierOf(typeof named === "string" ? named : named[this.#node]!);
-    }
+    if (!("instance" in check)) return probeOf(check, this.#node, signal);
     const name = instanceName(check.instance, this.#node);
     // A failure would stop healthy groups while a restarted agent adopts the instance, or after a
     // push that adds the instance together with its check.
@@ -155,6 +155,31 @@ export class Checker {
       .map(([name, bar]) => [unpromotableKey(name, bar), false]);
     this.#events.results(Object.fromEntries([...entries, ...silent, ...bars]));
   }
+}
+
+/** Why a check fails at one attempt, or null. A check with `expect` fails only without an answer. */
+export async function attemptOnce(
+  check: Exclude<CheckConfig, InstanceCheck>,
+  node: string,
+): Promise<string | null> {
+  const { succeeded, detail, isUnanswered } = await probeOf(
+    check,
+    node,
+    new AbortController().signal,
+  )();
+  const fails = check.expect === undefined ? succeeded === check.invert : isUnanswered;
+  return fails ? detail : null;
+}
+
+function probeOf(
+  check: Exclude<CheckConfig, InstanceCheck>,
+  node: string,
+  signal: AbortSignal,
+): () => Attempt | Promise<Attempt> {
+  if ("command" in check) return commandProbe(check, node, signal);
+  if ("url" in check) return () => request(check, signal);
+  const { interface: named } = check;
+  return () => carrierOf(typeof named === "string" ? named : named[node]!);
 }
 
 async function request(check: UrlCheck, signal: AbortSignal): Promise<Attempt> {

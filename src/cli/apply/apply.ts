@@ -14,12 +14,15 @@ import { pause } from "../../os/process/timers.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { nodeName, volumeName } from "../base/names.ts";
-import { printError, printLine, writeText } from "../base/output.ts";
+import { statIfExists } from "../../os/disk/file_errors.ts";
+import { Attendance, Output, readAnswer } from "./attendance.ts";
+import type { Ports } from "../../admin/apply/ports.ts";
+import { prepareReturn } from "../../admin/apply/way_back.ts";
 import { checkAmong } from "../../admin/remote/copy.ts";
-import { prepare } from "../../admin/apply/course.ts";
+import type { Course } from "../../admin/apply/course.ts";
 import { isStandalone } from "../../admin/apply/host/programs.ts";
 import { recordRevision, requireApproved } from "../../admin/apply/job.ts";
-import { execute, Restored } from "../../admin/apply/run.ts";
+import { canUndo, execute, Restored } from "../../admin/apply/run.ts";
 import { type Subject, subjectOf, type SubjectOptions } from "../../admin/apply/subject.ts";
 import { Fleet } from "../../admin/apply/fleet.ts";
 import type { Choices } from "../../admin/apply/plan/situation.ts";
@@ -42,6 +45,7 @@ interface ApplyOptions extends SubjectOptions {
   readonly empty: readonly string[];
   readonly ignoreChecks: boolean;
   readonly timeout: string | undefined;
+  readonly wait: string | undefined;
 }
 
 /** How far a run has come, for `--json`. */
@@ -57,9 +61,9 @@ export const applyCommand = defineCommand(
     brief: message`Set up or change the cluster, so that it matches the configuration file.`,
     description:
       `The command inspects all nodes over ssh, prints a plan with the services that each step
-      interrupts, and carries it out after confirmation. It never overwrites data. If it is
-      interrupted, run it again. If a changed group does not start, it restores the previous
-      configuration.`,
+      interrupts, and carries it out after confirmation. It never overwrites data. If a changed
+      group does not start, it returns to the previous revision. It continues after a hangup, and
+      Ctrl-C offers the undo. If it is killed, run it again.`,
   },
   object({
     file: optional(argument(path({ metavar: "FILE" }), {
@@ -120,6 +124,10 @@ export const applyCommand = defineCommand(
       description:
         message`How long to wait for agents and groups. A running resync is not limited. The default is 5m.`,
     })),
+    wait: optional(option("--wait", string({ metavar: "DURATION" }), {
+      description:
+        message`How long to wait for another run that has locked a node. By default, the command fails at once.`,
+    })),
     ...sshOptions,
   }),
   runApply,
@@ -127,15 +135,28 @@ export const applyCommand = defineCommand(
 
 async function runApply(options: ApplyOptions): Promise<number> {
   const report: Report = { outcome: "refused" };
+  const output = new Output();
+  const { printLine, printError } = output;
+  const terminal = { ...options.terminal, printLine, printError };
   try {
-    return await apply(options, report);
+    const wait = options.wait &&
+      { waitsUntil: performance.now() + durationOf("--wait", options.wait) };
+    return await apply({ ...options, ...wait, terminal, file: fileOf(options) }, report, output);
   } catch (error) {
     if (error instanceof Error) report.error = error.message;
     if (error instanceof Restored) report.outcome = "restored";
     throw error;
   } finally {
     if (options.json) printLine(JSON.stringify(jsonOf(report), null, 2));
+    await output.flushed();
   }
+}
+
+/** A release sets the file aside, and must still be repeatable. */
+function fileOf({ file, config, release }: ApplyOptions): string | undefined {
+  const released = `${config}.released`;
+  return file ??
+    (release && !statIfExists(config) && statIfExists(released) ? released : undefined);
 }
 
 function jsonOf({ outcome, plan, error }: Report): object {
@@ -158,49 +179,72 @@ function jsonOf({ outcome, plan, error }: Report): object {
   };
 }
 
-async function apply(options: ApplyOptions, report: Report): Promise<number> {
+async function apply(options: ApplyOptions, report: Report, output: Output): Promise<number> {
   const timeout = durationOf("--timeout", options.timeout ?? "5m");
   const subject = await subjectOf(options);
-  const { target, remark } = subject;
+  const { target, remark, revision } = subject;
   checkCombination(subject, options);
   const choices = choicesOf(subject, options);
-  const say = options.json ? printError : printLine;
-  if (remark !== undefined) say(`Note: ${remark}.`);
+  const say = options.json ? output.printError : output.printLine;
   await using nodes = new Fleet(subject, options);
   await nodes.open();
+  // The run that held the lock may have replaced the file, and this one must not revert that.
+  if (!subject.draft && (await subjectOf(options)).target.text !== target.text) {
+    await nodes[Symbol.asyncDispose]();
+    return await apply(options, report, output);
+  }
   const ports = { nodes, timeout, say, pause: () => pause(POLL_MS), now: () => performance.now() };
-  const job = await prepare(ports, target, choices);
+  const plan = () => prepareReturn(ports, target, choices, revision?.number);
+  const job = await plan();
+  if (remark !== undefined && job.target.config.hash !== revision?.hash) say(`Note: ${remark}.`);
   const { steps, obstacles } = report.plan = job.plan;
   if (obstacles.length > 0) {
     const title = "The configuration cannot be applied, so nothing was changed:";
     throw new CommandError([title, ...obstacles].join("\n  "));
   }
-  for (const line of planLines(job.plan)) say(line);
   report.outcome = steps.length === 0 ? "unchanged" : "pending";
+  if (steps.length === 0 && options.release !== undefined) {
+    say("Nothing to do: the cluster has already ended.");
+    return EXIT.done;
+  }
+  for (const line of planLines(job.plan)) say(line);
   if (options.dryRun) return steps.length === 0 ? EXIT.done : EXIT.pending;
   if (steps.length === 0) {
-    // A script may have changed, although no other node needs a copy.
+    // A script that no group uses may have changed, although no other node needs a copy.
     await recordRevision(ports, job);
     return conclude(ports, await currentProblems(ports, choices.self));
   }
   if (options.yes !== true) {
-    await askToContinue();
-    requireApproved((await prepare(ports, target, choices)).plan, steps);
+    await askToContinue(output);
+    requireApproved((await plan()).plan, steps);
   }
+  return await carryOut(ports, job, report, new Attendance(output, canUndo(job)));
+}
+
+async function carryOut(
+  ports: Ports,
+  job: Course,
+  report: Report,
+  attendance: Attendance,
+): Promise<number> {
+  const { choices: { release }, plan: { revision } } = job;
   report.outcome = "failed";
-  await execute(ports, job).catch((error) => {
-    if (!(error instanceof CommandError) || error instanceof Restored) throw error;
-    throw new CommandError(`${error.message}\nFix the cause, then run the same command again`);
-  });
+  await attendance.during(
+    execute({ ...ports, wantsUndo: attendance.wantsUndo }, job).catch((error) => {
+      if (!(error instanceof CommandError) || error instanceof Restored) throw error;
+      throw new CommandError(`${error.message}\nFix the cause, then run the same command again`);
+    }),
+  );
   report.outcome = "applied";
-  if (options.release !== undefined) {
-    say(
-      `The cluster has ended. ${options.release} runs the services, and bascule can be uninstalled.`,
+  if (release !== undefined) {
+    ports.say(
+      `The cluster has ended. ${release} runs the services, and bascule can be uninstalled.`,
     );
     return EXIT.done;
   }
-  say(`The configuration is applied as revision ${job.plan.revision}.`);
-  return await awaitHealth(ports, job);
+  ports.say(`The configuration is applied as revision ${revision}.`);
+  // A resync can take hours, and the nodes stay locked while it is awaited.
+  return await attendance.whileAttended(() => awaitHealth(ports, job)) ?? EXIT.done;
 }
 
 function checkCombination({ draft, target: { config } }: Subject, options: ApplyOptions): void {
@@ -245,12 +289,9 @@ function choicesOf(
   return { self, draft, provenance, adopt, empty, ignoreChecks, overwrite, restore, release };
 }
 
-/** The answer is read asynchronously, because the sessions end if their pings stop. */
-async function askToContinue(): Promise<void> {
+async function askToContinue(output: Output): Promise<void> {
   const question = "Carry out this plan?";
   if (!Deno.stdin.isTerminal()) return confirm(question, false);
-  writeText(Deno.stderr, `${question} Type yes: `);
-  const line = new Uint8Array(256);
-  const answer = new TextDecoder().decode(line.subarray(0, await Deno.stdin.read(line) ?? 0));
-  if (answer.trim() !== "yes") throw new CommandError("nothing was changed");
+  output.write(Deno.stderr, `${question} Type yes: `);
+  if (await readAnswer() !== "yes") throw new CommandError("nothing was changed");
 }

@@ -3,6 +3,7 @@
  * SIGKILL. Until the disk responds, its process cannot be reaped or execute another program, and keeps
  * every descriptor and lock that it has not closed.
  */
+import { lockHolders } from "./lock_holders.ts";
 import { statOf } from "./process.ts";
 import { sleep } from "./timers.ts";
 
@@ -25,15 +26,4 @@ export function lockAfterExit(path: string, { ino }: Deno.FileInfo): string | nu
   const pid = lockHolders(ino).find((each) => statOf(each)?.state === "Z");
   if (pid === undefined) return null;
   return `${path} is locked by process ${pid}, which has exited but is still waiting for a disk`;
-}
-
-/** The device is not compared, because btrfs and overlayfs report a different one to stat(2). */
-function lockHolders(inode: number | null): number[] {
-  try {
-    const locks = Deno.readTextFileSync("/proc/locks").matchAll(/: FLOCK\D+(\d+) \w+:\w+:(\d+) /g);
-    return [...locks].filter((lock) => Number(lock[2]) === inode).map((lock) => Number(lock[1]));
-  } catch {
-    // A restricted /proc hides the list.
-    return [];
-  }
 }

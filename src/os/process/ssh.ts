@@ -9,6 +9,11 @@ export const SSH_FAILED = 255;
 /** These settings keep ssh from prompting, and from waiting indefinitely for a dead machine. */
 const SETTINGS = ["BatchMode=yes", "ConnectTimeout=10", "ServerAliveInterval=10"];
 
+const NO_SSH = 'ssh is not installed. On Debian, run "apt install openssh-client"';
+/** ssh keeps ignoring these signals. In a session of its own, a jump host could not ask for a password. */
+const IGNORING_TERMINAL =
+  `command -v ssh >/dev/null || { echo "$0" >&2; exit 1; }; trap '' HUP INT; exec ssh "$@"`;
+
 const BEGIN = "bascule: the file begins";
 const END = "bascule: the file ends";
 
@@ -16,13 +21,15 @@ const END = "bascule: the file ends";
 export interface SshOptions {
   readonly sshConfig: string | undefined;
   readonly sudo: boolean;
+  /** The connection is not ended by Ctrl-C or by a hangup of the terminal, but only by its owner. */
+  readonly outlivesTerminal?: boolean;
 }
 
 /** Starts `command` on a host, with all three streams piped. */
 export function startOn(
   host: string,
   command: readonly string[],
-  { sshConfig, sudo }: SshOptions,
+  { sshConfig, sudo, outlivesTerminal }: SshOptions,
 ): Deno.ChildProcess {
   const args = [
     ...(sshConfig === undefined ? [] : ["-F", sshConfig]),
@@ -33,10 +40,13 @@ export function startOn(
     shellLine(...(sudo ? ["sudo", "-n"] : []), ...command),
   ];
   try {
-    return spawnOrdinary("ssh", { args, stdin: "piped", stdout: "piped", stderr: "piped" });
+    const piped = { stdin: "piped", stdout: "piped", stderr: "piped" } as const;
+    return outlivesTerminal
+      ? spawnOrdinary("/bin/sh", { args: ["-c", IGNORING_TERMINAL, NO_SSH, ...args], ...piped })
+      : spawnOrdinary("ssh", { args, ...piped });
   } catch (error) {
     if (!(error instanceof Deno.errors.NotFound)) throw error;
-    throw new CommandError('ssh is not installed. On Debian, run "apt install openssh-client"');
+    throw new CommandError(NO_SSH);
   }
 }
 

@@ -1,6 +1,6 @@
 /** The problems that the agents find by inspecting their machines. See `src/agent/host`. */
 import type { Problem } from "../health_types.ts";
-import { manual, problem, remedy, run } from "./problem.ts";
+import { apply, manual, problem, remedy, run } from "./problem.ts";
 import type { Report, Survey } from "./survey.ts";
 
 const OF_NODES = {
@@ -28,6 +28,7 @@ export function hostProblems(survey: Survey): Problem[] {
   const found = [
     ...codes.flatMap((code) => survey.reports(code).map((each) => ofNode(code, each))),
     ...survey.reports("config-unrecorded").map(unrecorded),
+    ...survey.reports("config-unverified").map((each) => unverified(survey, each)),
     ...[...survey.reports("file-system-full"), ...survey.reports("file-system-filling")].map(space),
     ...survey.reports("address-conflict").map(conflict),
   ];
@@ -58,6 +59,22 @@ function unrecorded({ node, detail }: Report): Problem {
       "Repair the state directory. The agent retries automatically",
       manual(node, "Check the free space and the permissions of the state directory"),
     )],
+  });
+}
+
+function unverified(
+  { document }: Survey,
+  { node, values: [number, previous] = [] }: Report,
+): Problem {
+  const title = number ? `revision ${number}` : "the configuration";
+  const back = apply(node, "Apply the previous revision", "--revision", previous ?? "");
+  return problem("config-unverified", "cluster", document.cluster, {
+    summary: `"bascule apply" ended before it had verified ${title}`,
+    consequence: "The change may be incomplete, and it is not undone if a group fails",
+    remedies: [
+      remedy("Complete the run", apply(node, "Verify the change")),
+      ...previous ? [remedy(`To undo the change, return to revision ${previous}`, back)] : [],
+    ],
   });
 }
 

@@ -35,6 +35,7 @@ import { readParcel, takeInventory } from "./inventory.ts";
 import { findHolders } from "./addresses.ts";
 import { obey } from "./orders.ts";
 import { PortProbes } from "./port_probes.ts";
+import { type FileProbe, tryStaged } from "./trial.ts";
 import { inspectUpgrade } from "./upgrade.ts";
 
 /** A sender that has not even sent a ping for this long is considered dead. */
@@ -115,6 +116,9 @@ class Session {
         );
       case "find-holders":
         return findHolders(this.#target!.config, this.#greeting.name, request.ids);
+      case "test-scripts":
+      case "run-checks":
+        return this.#try(request);
       case "retire-agent":
         return this.#retire();
       default:
@@ -144,6 +148,17 @@ class Session {
     await removeGates(this.#state);
   }
 
+  async #try(probe: FileProbe): Promise<(string | null)[]> {
+    const [{ name }, trial] = [this.#greeting, new Replacement()];
+    try {
+      const staged = stageFiles(trial, name, this.#target!).paths
+        .map((path) => [path, trial.draftOf(path)] as const);
+      return await tryStaged(probe, this.#target!.config, name, new Map(staged));
+    } finally {
+      trial.undo();
+    }
+  }
+
   async #survey(request: SurveyRequest): Promise<HostFacts> {
     const { name, file, paths } = this.#greeting;
     const trial = new Replacement();
@@ -159,7 +174,8 @@ class Session {
     const copies = await findCopies(config, facts, request.parcels);
     const upgrade = this.#greeting.upgrades && this.#hasProgram &&
       await inspectUpgrade(config, facts.status);
-    return { ...facts, copies, ...(upgrade && { upgrade }), hasProgram: this.#hasProgram };
+    const abilities = { hasProgram: this.#hasProgram, triesChanges: true };
+    return { ...facts, copies, ...(upgrade && { upgrade }), ...abilities };
   }
 
   #obey(order: Order): unknown {

@@ -3,6 +3,8 @@ import { isDeepStrictEqual } from "node:util";
 import { supervisionOf } from "../../../config/changes/resource_changes.ts";
 import type { ChangeFacts } from "../../../config/changes/change.ts";
 import { constraintsOf } from "../../../config/constraints/constraints.ts";
+import { checksOn } from "../../../config/constraints/check_results.ts";
+import { scriptsIn } from "../../../resource/host/named_files.ts";
 import type { GroupStatus } from "../../../status/types.ts";
 import type { HostFacts } from "../facts.ts";
 import type { Interruption, Step } from "../steps.ts";
@@ -75,6 +77,33 @@ export function interruptedByChange(situation: Situation): Interruption[] {
     return resources.length === 0 ? [] : [{ group: group.name, resources }];
   });
   return withFollowers(situation, direct);
+}
+
+/** A check uses its new script at once, and may then move the groups of the node. */
+export function interruptedByCopy(
+  situation: Situation,
+  node: string,
+  files: readonly string[],
+): Interruption[] {
+  const changed = checksOn(situation.config, node).filter((check) =>
+    "command" in check && scriptsIn(check.command).some((path) => files.includes(path))
+  );
+  const groups = situation.activeGroups.filter(({ checks = [] }) =>
+    checks.some(({ name }) => changed.some((it) => it.name === name))
+  );
+  return withFollowers(situation, groups.map(whole));
+}
+
+/** Those of these groups that may fail back once the return to a revision has lifted their bans. */
+export function interruptedByCleanup(
+  situation: Situation,
+  names: readonly string[],
+): Interruption[] {
+  if (situation.choices.provenance?.returnsTo === undefined) return [];
+  const groups = situation.activeGroups.filter((group) =>
+    names.includes(group.name) && failbackNodes(situation, group).some((it) => group.failed?.[it])
+  );
+  return withFollowers(situation, groups.map(whole));
 }
 
 /** An agent of version 0.3.0 or earlier restarts a resource whose timeouts or health checks change. */

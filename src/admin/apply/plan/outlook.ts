@@ -91,7 +91,7 @@ function placed(situation: Situation, at: Places, lost?: string): Places {
 
 /** Why a node cannot run a group once the plan has been carried out and the resyncs have ended. */
 function objectionTo(
-  { status, skipped }: Situation,
+  { status, skipped, survey }: Situation,
   group: GroupConfig,
   node: string,
 ): string | null {
@@ -103,9 +103,10 @@ function objectionTo(
   // The run lifts the bans of a group that is down.
   if (objection?.code === "banned" && present!.state === "running") return against!;
   if (unfit) return `cannot run any group (${unfit})`;
-  const failed = group.checks?.find(({ name, weight }) =>
-    weight === undefined && checks[name] === false
-  );
+  const failed = group.checks?.find(({ name, weight }) => {
+    const tried = survey.checks?.find((it) => it.node === node && it.check === name);
+    return weight === undefined && (tried ? tried.failure !== null : checks[name] === false);
+  });
   return failed ? `fails the required check ${failed.name}` : null;
 }
 

@@ -8,14 +8,22 @@
  * @module
  */
 import { reportedHealth } from "../../../status/health/health.ts";
+import { isStoppedByOperator } from "../../../status/health/survey.ts";
 import type { Pending, Survey, Target } from "../facts.ts";
 import type { Plan, Step } from "../steps.ts";
 import { restartSteps, retireSteps, startSteps, upgradeNotes } from "./agents.ts";
 import { fallbackFor } from "./fallback.ts";
-import { interruptedByChange, uncontrolled, withDependentUnits } from "./interruptions.ts";
+import { changedFiles, changesScriptOf, groupsUsing, presentRevision } from "./changed_files.ts";
+import {
+  interruptedByChange,
+  interruptedByCleanup,
+  interruptedByCopy,
+  uncontrolled,
+  withDependentUnits,
+} from "./interruptions.ts";
 import { moveSteps } from "./new_volumes.ts";
 import { refusals } from "./refusals.ts";
-import { type Choices, Situation, step } from "./situation.ts";
+import { type Choices, groupOfVolume, Situation, step } from "./situation.ts";
 import { diskSteps, growingVolumes, volumeNotes } from "./volumes.ts";
 import { revisionNumber } from "./numbering.ts";
 import { outlookOf } from "./outlook.ts";
@@ -25,7 +33,8 @@ import { takenResources, takenSoFar, takeOverSteps } from "./take_over.ts";
 export function makePlan(target: Target, survey: Survey, choices: Choices): Plan {
   const situation = new Situation(target, survey, choices);
   const { hosts, obstacles, notes } = situation;
-  const pending = pendingOf(situation);
+  const revision = revisionNumber(situation);
+  const pending = { ...pendingOf(situation), revision };
   const retire = retireSteps(situation);
   const moves = moveSteps(situation);
   const disks = Object.groupBy(diskSteps(situation), (each) => phaseOf(situation, each));
@@ -33,7 +42,9 @@ export function makePlan(target: Target, survey: Survey, choices: Choices): Plan
     ...hostSteps(situation),
     ...disks.first ?? [],
     ...hosts.filter(({ files }) => files.length > 0)
-      .map(({ node, files }) => step(node, { action: "copy", files })),
+      .map(({ node, files }) =>
+        step(node, { action: "copy", files }, interruptedByCopy(situation, node, files))
+      ),
     ...disks.afterCopy ?? [],
     ...takeOverSteps(situation),
     ...disks.afterUnmount ?? [],
@@ -52,7 +63,8 @@ export function makePlan(target: Target, survey: Survey, choices: Choices): Plan
       step(situation.ownerOf(volume) ?? choices.self, { action: "grow", volume })
     ),
   ];
-  const hasWork = changes.length + last.length > 0 || hosts.some((host) => host.pending !== null);
+  const hasWork = changes.length + last.length > 0 || hosts.some((host) => host.pending !== null) ||
+    groupsUsing(target.config, changedFiles(situation)).length > 0;
   if (hasWork) obstacles.push(...refusals(situation));
   const findings = hosts.flatMap(({ node, findings }) => findings.map((it) => `${node}: ${it}`));
   (hasWork && !choices.ignoreChecks && !situation.isWayBack ? obstacles : notes).push(...findings);
@@ -60,17 +72,28 @@ export function makePlan(target: Target, survey: Survey, choices: Choices): Plan
     notes.push(`${node} is skipped. Run this command again when it is back`);
   }
   notes.push(...volumeNotes(situation), ...upgradeNotes(situation));
-  const steps = hasWork ? [...changes, step(choices.self, { action: "verify" }), ...last] : [];
+  const verify = step(
+    choices.self,
+    { action: "verify" },
+    interruptedByCleanup(situation, pending.groups),
+  );
+  const steps = hasWork ? [...changes, verify, ...last] : [];
   const outlook = hasWork ? outlookOf(situation, steps) : [];
   return {
     outlook,
-    differences: situation.changeLines,
+    differences: differencesOf(situation),
     steps: steps.map((each) => withDependentUnits(situation, each)),
     notes,
     obstacles: [...new Set(obstacles)],
     pending,
-    revision: revisionNumber(situation),
+    revision,
   };
+}
+
+/** The changed settings and files. A new cluster has nothing to compare with. */
+export function differencesOf(situation: Situation): string[] {
+  const files = situation.status === undefined ? [] : changedFiles(situation);
+  return [...situation.changeLines, ...files.map((path) => `${path} is new or has changed`)];
 }
 
 /** A restore needs the copied keys and credentials, and an adoption needs an unused disk. */
@@ -107,10 +130,21 @@ function pendingOf(situation: Situation): Pending {
   const taken = takenSoFar(situation);
   // Only machines that are no cluster yet may be taken apart again after a failure.
   const isSetUp = hosts.every((it) => !it.status && (!it.hasVoted || it.wasUndone === true));
-  if (unfinished !== undefined) return { ...unfinished, grows, leaving, taken, isSetUp };
+  const users = [...groupsUsing(config, changedFiles(situation)), ...repairedByReturn(situation)];
+  if (unfinished !== undefined) {
+    const added = [...new Set(users)].filter((name) => !unfinished.groups.includes(name));
+    const running = added.filter((name) => isAlive(situation, name));
+    const [groups, guarded] = [[...unfinished.groups, ...added], [
+      ...unfinished.guarded,
+      ...running,
+    ]];
+    return { ...unfinished, groups, guarded, grows, leaving, taken, isSetUp };
+  }
   const names = config.groups.map(({ name }) => name);
   const changes = hosts.flatMap(({ node }) => situation.differences(node).groups ?? []);
-  const affected = [...changes, ...interruptedByChange(situation)].map(({ group }) => group);
+  const affected = [...changes, ...interruptedByChange(situation)].map(({ group }) => group).concat(
+    users,
+  );
   const inherited = hosts.flatMap(({ pending }) => pending?.groups ?? []);
   const groups = names.filter((name) =>
     !status?.quorum.have || affected.includes(name) || inherited.includes(name)
@@ -121,15 +155,14 @@ function pendingOf(situation: Situation): Pending {
   // The running configuration is no refuge for a group that an earlier run has not seen working.
   const guarded = groups.filter((group) =>
     affected.includes(group) && !inherited.includes(group) &&
-    (replaces || activeGroups.some(({ name }) => name === group))
+    (replaces || isAlive(situation, group))
   );
-  const previous = previousText(situation, guarded.length > 0);
   const problems = situation.statuses.flatMap((each) => reportedHealth(each).problems).map((
     { id },
   ) => id);
   return {
     hash: config.hash,
-    previous,
+    ...wayBackOf(situation, guarded.length > 0),
     groups,
     guarded,
     grows,
@@ -140,14 +173,42 @@ function pendingOf(situation: Situation): Pending {
   };
 }
 
-function previousText(situation: Situation, isNeeded: boolean): string | null {
-  const { config, status, notes, choices } = situation;
+/** A group that is failing over counts, because an edited script may just have stopped it on one node. */
+function isAlive({ activeGroups, status }: Situation, group: string): boolean {
+  return activeGroups.some(({ name }) => name === group) ||
+    (status?.groups ?? []).some((it) =>
+      it.name === group && !isStoppedByOperator(it) &&
+      it.candidates?.some(({ against }) => against === null)
+    );
+}
+
+/** A group may have failed because of the settings of its volumes. */
+function repairedByReturn(situation: Situation): string[] {
+  const { choices, hosts, config } = situation;
+  if (choices.provenance?.returnsTo === undefined) return [];
+  return hosts.map(({ node }) => situation.differences(node).changes)
+    .flatMap(({ live, restart }) => [...live, ...restart])
+    .filter(({ section }) => section === "volumes")
+    .flatMap(({ name = "" }) => groupOfVolume(config, name)?.name ?? []);
+}
+
+function wayBackOf(
+  situation: Situation,
+  isNeeded: boolean,
+): Pick<Pending, "previous" | "previousRevision"> {
+  const { config, status, notes, choices, beforeStages, revisions } = situation;
+  const revision = beforeStages
+    ? revisions.find(({ isApplied, goal }) => isApplied && goal === undefined)
+    : presentRevision(situation);
+  const hasScripts = revision !== undefined && changesScriptOf(situation, revision);
   // The cluster has already taken the change, and only a returning node has missed it.
-  if (status?.config?.running === config.hash) return null;
-  const previous = situation.beforeStages ?? situation.known(status?.config?.running);
+  if (status?.config?.running === config.hash && !hasScripts) return { previous: null };
+  const previous = beforeStages ?? situation.known(status?.config?.running);
   const fallback = previous && fallbackFor(previous, situation.target, choices.self);
-  if (fallback !== undefined) return fallback.config.hash === config.hash ? null : fallback.text;
-  if (!isNeeded) return null;
+  if (fallback !== undefined && (hasScripts || fallback.config.hash !== config.hash)) {
+    return { previous: fallback.text, previousRevision: revision?.number };
+  }
+  if (fallback !== undefined || !isNeeded) return { previous: null };
   const why = previous === undefined
     ? "no node has its file any more"
     : "it does not fit the parts of the edit that cannot be undone";
@@ -155,5 +216,5 @@ function previousText(situation: Situation, isNeeded: boolean): string | null {
     `If a changed group does not start, the previous configuration cannot be restored, ` +
       `because ${why}`,
   );
-  return null;
+  return { previous: null };
 }

@@ -9,7 +9,7 @@ import { listed } from "../../../base/format.ts";
 import { constraintsOf } from "../../../config/constraints/constraints.ts";
 import { isForeignInstance } from "../../../config/constraints/instances.ts";
 import type { ResourceConfig, VolumeConfig } from "../../../config/types.ts";
-import type { Survey, Taken, Target } from "../facts.ts";
+import type { HostFacts, Survey, Taken, Target } from "../facts.ts";
 import type { Plan, Step } from "../steps.ts";
 import { interruptedOn, withDependentUnits } from "./interruptions.ts";
 import { IN_MAINTENANCE } from "./refusals.ts";
@@ -22,6 +22,8 @@ export function releasePlan(target: Target, survey: Survey, choices: Choices): P
   const situation = new Situation(target, survey, choices);
   const { config, hosts, obstacles, notes, status, statuses, skipped } = situation;
   const keeper = choices.release!;
+  const plan = emptyPlan(config.hash);
+  if (skipped.length === 0 && hosts.every(isReleased)) return plan;
   if (skipped.length > 0) {
     obstacles.push(
       `${
@@ -51,16 +53,7 @@ export function releasePlan(target: Target, survey: Survey, choices: Choices): P
   if (config.volumes.some((it) => it.backup ?? it.offsite)) {
     notes.push("No further backups will be made");
   }
-  const pending = {
-    hash: config.hash,
-    previous: null,
-    groups: [],
-    guarded: [],
-    grows: [],
-    leaving: [],
-    problems: [],
-  };
-  return { differences: [], steps, notes, obstacles, pending, revision: 0, outlook: [] };
+  return { ...plan, steps, notes, obstacles };
 }
 
 /** The steps that undo a setup, or why there are none. */
@@ -89,6 +82,33 @@ export function undoSetUpSteps(situation: Situation, taken: readonly Taken[]): S
     ...giveBackSteps(taken),
     ...situation.hosts.map(({ node }) => step(node, end)),
   ];
+}
+
+function emptyPlan(hash: string): Plan {
+  const pending = {
+    hash,
+    previous: null,
+    groups: [],
+    guarded: [],
+    grows: [],
+    leaving: [],
+    problems: [],
+  };
+  return {
+    differences: [],
+    steps: [],
+    notes: [],
+    obstacles: [],
+    pending,
+    revision: 0,
+    outlook: [],
+  };
+}
+
+/** The configuration file is the last thing that a release sets aside. */
+function isReleased({ status, hasVoted, fileHash, replicas }: HostFacts): boolean {
+  return status === null && !hasVoted && fileHash === null &&
+    replicas.every(({ disk }) => disk.holds !== "replica");
 }
 
 function tooOld({ hosts }: Situation): string[] {
