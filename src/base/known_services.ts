@@ -1,4 +1,4 @@
-/** The protocols of packaged services, for the health checks that `init` and `import` propose. */
+/** What is known about packaged services, for the groups that `add`, `init` and `import` propose. */
 
 /**
  * By the name of a unit, an init script or a resource agent. Proxies are left out, because the failure
@@ -20,4 +20,9 @@ const SCHEMES: readonly (readonly [RegExp, readonly string[]])[] = [
 export function schemesOfService(name: string): readonly string[] {
   const plain = name.replace(/^.*\/|@.*|\.service$/g, "");
   return SCHEMES.find(([pattern]) => pattern.test(plain))?.[1] ?? [];
+}
+
+/** Whether a file server confirms an upload without flushing it to its disk. */
+export function acknowledgesUnflushed(name: string): boolean {
+  return /^(smbd?|vsftpd|proftpd|pure-ftpd)$/.test(name);
 }

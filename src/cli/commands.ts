@@ -12,6 +12,7 @@ import { type Command, commandFamily } from "./base/command.ts";
 
 const LOADERS: Readonly<Record<string, () => Promise<Command>>> = {
   "init": async () => (await import("./init/init.ts")).initCommand,
+  "add": async () => (await import("./add/add.ts")).addCommand,
   "apply": async () => (await import("./apply/apply.ts")).applyCommand,
   "run": async () => (await import("./run.ts")).runCommand,
   "restart": async () => (await import("./operate/restart.ts")).restartCommand,

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { configurationOf } from "../../src/cli/init/answers.ts";
 import { proposedEndpoint, withObservedHealth } from "../../src/cli/init/endpoint.ts";
-import { probeService } from "../../src/cli/init/running_service.ts";
+import { probeService } from "../../src/admin/discovery/probe.ts";
 import type { Listener } from "../../src/os/net/listeners.ts";
 
 type Files = Readonly<Record<string, string>>;

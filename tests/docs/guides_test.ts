@@ -41,7 +41,8 @@ Deno.test("a step without a host, or with several commands, is rejected", () => 
 });
 
 Deno.test("the configurations of the guides have neither errors nor warnings", () => {
-  for (const name of NAMES) {
+  // The group of this guide is written by "bascule add".
+  for (const name of NAMES.filter((each) => each !== "any-service")) {
     const files = configurationsOf(name);
     assert.notEqual(files.length, 0, `${name} has no configuration`);
     assert.match(files.at(-1)!, /^endpoint = /m, name);

@@ -87,6 +87,7 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/demo/demo_test.ts": 21,
   "tests/demo/options_test.ts": 33,
   "tests/demo/tutorial_test.ts": 75,
+  "tests/discovery/add_test.ts": 15,
   "tests/disk/volume_create_test.ts": 11,
   "tests/e2e/active_active_test.ts": 13,
   "tests/e2e/address_test.ts": 15,

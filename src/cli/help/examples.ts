@@ -20,6 +20,7 @@ export const EXAMPLES: readonly string[] = [
   "demo --interactive",
   "init",
   "init --server node1=192.0.2.1 --server node2=192.0.2.2 --witness-node witness=192.0.2.9 --service nginx --address 192.0.2.3/24",
+  "add postfix dovecot --address 192.0.2.3/24 --disk /dev/vg0/mail",
   "check --host",
   "apply --dry-run",
   "apply draft.toml",

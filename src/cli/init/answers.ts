@@ -2,7 +2,7 @@
  * The answers given to `init`, and the configuration that they produce. They are validated in the
  * same way as by `check`.
  */
-import { needsAnswer, protocolOf } from "../../base/service_protocols.ts";
+import type { Discovery } from "../../admin/discovery/discovery.ts";
 import { dirname, join } from "node:path";
 import { formatEndpoint } from "../../base/ip.ts";
 import { tomlArray, tomlKey, tomlString } from "../../base/quote.ts";
@@ -10,6 +10,7 @@ import { withoutLineReference } from "../../config/syntax/problem.ts";
 import { parseIp } from "../../config/values/address.ts";
 import { parseConfig } from "../../config/parse.ts";
 import type { PathsConfig } from "../../config/types.ts";
+import { from, groupTables, type TextWithOption } from "../add/group_tables.ts";
 import { FENCE_AGENT_FORM, fenceAgentOf } from "./fence_option.ts";
 import { channelTables, dashboardTable, destinationError } from "./monitoring.ts";
 import { DEFAULT_PORT, isQualifiedName } from "../../config/sections/udp_link.ts";
@@ -42,14 +43,14 @@ export interface Answers {
   readonly endpoint?: string | undefined;
   /** The URL of the health check of each service that has one. */
   readonly health?: ReadonlyMap<string, string>;
+  /** This machine, if the services have been examined on it. */
+  readonly origin?: string;
+  readonly found?: Discovery;
   /** The networks that may read the dashboard. */
   readonly dashboard?: readonly string[];
   /** Each entry is a mail address, `KIND=URL` or `KIND=@FILE`. */
   readonly notify?: readonly string[];
 }
-
-/** A configuration line or an error message, with the command-line option that caused it. */
-export type TextWithOption = readonly [text: string, option?: string];
 
 /** The default name of the cluster and of its group. */
 export const DEFAULT_NAME = "main";
@@ -106,7 +107,7 @@ export function combinationErrors(answers: Answers): string[] {
     disks.length === 0 && answers.metaDisk !== undefined && "--meta-disk requires --disk",
     (answers.ping ?? []).length > 0 && groupLines(answers).length === 0 &&
     "--ping applies to a group, so it requires --address, --service or --disk",
-    endpointLines(answers).length > 0 && groupLines(answers).length === 0 &&
+    (answers.endpoint ?? "none") !== "none" && groupLines(answers).length === 0 &&
     "--endpoint applies to a group, so it requires --address, --service or --disk",
   ].filter((gap) => gap !== false);
 }
@@ -211,84 +212,29 @@ function linesOf(answers: Answers): TextWithOption[] {
     ...from("--dashboard", ...dashboardTable(answers.dashboard ?? [], port)),
     ...from("--notify", ...channelTables(answers.notify ?? [])),
     ...nodes,
-    ...volumeLines(answers),
     ...groupLines(answers),
   ];
 }
 
-/**
- * The default size is a placeholder, because the disk is validated before the size is asked for.
- */
-function volumeLines(
-  { servers, disks, metaDisk, size = "1GiB", port = DEFAULT_PORT }: Answers,
-): TextWithOption[] {
-  if (disks.length === 0) return [];
+/** The default size is a placeholder, because the disk is validated before the size is asked for. */
+function groupLines(answers: Answers): TextWithOption[] {
+  const { cluster = DEFAULT_NAME, servers, disks, metaDisk, size = "1GiB", services } = answers;
+  const { port = DEFAULT_PORT, ping = [], endpoint, mount, addresses, origin, found } = answers;
   const pair = servers.slice(0, 2).map(machineOf);
   // Replicate over the last network that both servers have, because clients usually use the first.
   const network = Math.min(...pair.map(({ hosts }) => hosts.length)) - 1;
-  const replicas = pair.map(({ name, hosts }, index) =>
-    `${tomlKey(name)} = { disk = ${tomlString(disks[index] ?? disks[0]!)}, ` +
-    (metaDisk === undefined ? "" : `meta_disk = ${tomlString(metaDisk)}, `) +
-    `address = ${tomlString(formatEndpoint({ host: hosts[network]!, port: port + 1 }))} }`
-  );
-  return [
-    ...from("--size", "", "[volumes.data]", `size = ${tomlString(size)}`),
-    ...from("--disk", "", "[volumes.data.replicas]", ...replicas),
-  ];
-}
-
-function groupLines(answers: Answers): TextWithOption[] {
-  const { cluster = DEFAULT_NAME, servers, disks, mount, services, addresses, ping = [] } = answers;
-  const entry = (resource: string) => `  ${tomlString(resource)},`;
-  const resources = [
-    ...(disks.length === 0 ? [] : from("--disk", entry("volume:data"))),
-    ...(mount === undefined ? [] : from("--mount", entry(`mount:${mount}`))),
-    ...from(
-      "--service",
-      ...services.map((name, index) => {
-        const resource = name.includes(":") ? name : `systemd:${name}`;
-        // Clients use the service that starts last.
-        const checked = withHealth(resource, answers.health?.get(name)) ??
-          (index === services.length - 1 && withHealth(resource, answers.endpoint));
-        return checked ? `  ${checked},` : entry(resource);
-      }),
-    ),
-    ...from("--address", ...addresses.map((address) => entry(`ip:${address}`))),
-  ];
-  if (resources.length === 0) return [];
-  const prefer = (disks.length === 0 ? servers : servers.slice(0, 2)).map((text) =>
-    machineOf(text).name
-  );
-  return [
-    ...from("--cluster", "", `[groups.${tomlKey(cluster)}]`),
-    [`prefer = ${tomlArray(prefer)}`, "--server"],
-    ...(ping.length === 0 ? [] : from("--ping", `ping = ${tomlArray(ping)}`)),
-    ...endpointLines(answers),
-    ["# Resources start in this order and stop in reverse order."],
-    ["resources = ["],
-    ...resources,
-    ["]"],
-  ];
-}
-
-/** The table form of a service with a health check, if the URL needs its answer. */
-function withHealth(resource: string, url = ""): string | undefined {
-  const [, kind = "", name = ""] = /^(systemd|lsb|container|compose):([\w.@-]+)$/.exec(resource) ??
-    [];
-  if (kind === "" || !protocolOf(url) || !needsAnswer(url)) return undefined;
-  const key = kind === "systemd" ? "unit" : kind === "lsb" ? "script" : "name";
-  const value = tomlString(kind === "lsb" ? `/etc/init.d/${name}` : name);
-  return `{ kind = "${kind}", ${key} = ${value}, health = ${tomlString(url)} }`;
-}
-
-function endpointLines({ endpoint = "none" }: Answers): TextWithOption[] {
-  return endpoint === "none" ? [] : from(
-    "--endpoint",
-    "# The other nodes request this regularly. If they all fail, the verdict is DOWN.",
-    `endpoint = ${tomlString(endpoint)}`,
-  );
-}
-
-function from(option: string, ...lines: string[]): TextWithOption[] {
-  return lines.map((line) => [line, option]);
+  const replicas = pair.map(({ name: node, hosts }, index) => {
+    const address = formatEndpoint({ host: hosts[network]!, port: port + 1 });
+    return { node, disk: disks[index] ?? disks[0]!, metaDisk, address };
+  });
+  // Clients use the service that starts last.
+  const health = new Map([[services.at(-1) ?? "", endpoint ?? ""], ...answers.health ?? []]);
+  const names = (disks.length === 0 ? servers.map(machineOf) : pair).map(({ name }) => name);
+  return groupTables({
+    ...{ mount, services, addresses, ping, health, origin, found },
+    name: cluster,
+    prefer: origin === undefined ? names : [...new Set([origin, ...names])],
+    volume: disks.length === 0 ? undefined : { name: "data", size, replicas },
+    endpoints: endpoint === "none" ? [] : endpoint === undefined ? undefined : [endpoint],
+  }).map(([line, option = ""]) => [line, option === "--name" ? "--cluster" : option]);
 }

@@ -7,7 +7,7 @@ import { needsAnswer } from "../../base/service_protocols.ts";
 import type { Config } from "../../config/types.ts";
 import type { Answers } from "./answers.ts";
 import { listenersOf, type ReadFiles } from "./listeners.ts";
-import { type Observed, probeService, unitOf } from "./running_service.ts";
+import { type Observed, probeService, unitOf } from "../../admin/discovery/probe.ts";
 
 /** Among several ports, only these are known to be meant for clients. */
 const WEB_PORTS = [443, 80];

@@ -32,6 +32,9 @@ import { monitoringNotes } from "./monitoring.ts";
 import { nextSteps } from "./next_steps.ts";
 import { neededMetaDisk, sizeThatFits } from "./own_disk.ts";
 import { checkCanCreate, reportMissingPrerequisites, writeFiles } from "./this_machine.ts";
+import { withServices } from "./services.ts";
+import { directoryOptions } from "../add/proposal.ts";
+import type { Choices } from "../../admin/discovery/directories.ts";
 import { becomeWitness } from "./witness.ts";
 import { gatewayOf } from "../../admin/host_checks/gateway.ts";
 import { identifyLocalNode } from "../../admin/own_addresses.ts";
@@ -100,12 +103,18 @@ const answerOptions = object({
       message`A separate file or device for the metadata of the volume. Default: a file in the state directory, if a file system fills the local device.`,
     ),
   ),
-  mount: optional(text("--mount", "DIR", message`The mount point of the volume.`)),
+  mount: optional(
+    text(
+      "--mount",
+      "DIR",
+      message`The mount point of the volume. Without it, each data directory of the services gets a bind mount.`,
+    ),
+  ),
   services: multiple(
     text(
       "--service",
       "NAME",
-      message`A systemd unit, or a resource such as lsb:apache2. Repeat the option for several services, in start order. A well-known server that is running on this machine gets a health check.`,
+      message`A systemd unit, or a resource such as lsb:apache2. Repeat the option for several services, in start order. The units of this machine are examined as by "bascule add".`,
     ),
   ),
   addresses: multiple(
@@ -156,6 +165,7 @@ export const initCommand = defineCommand(
   },
   object({
     given: answerOptions,
+    ...directoryOptions,
     witness: option("--witness", {
       description:
         message`Set up this machine as the witness of a cluster that is already configured.`,
@@ -172,8 +182,8 @@ export const initCommand = defineCommand(
   (options) => runInit({ ...options, config: resolve(options.config) }),
 );
 
-interface InitOptions extends GlobalOptions, SshOptions {
-  readonly given: Omit<Answers, "file" | "paths" | "health">;
+interface InitOptions extends GlobalOptions, SshOptions, Choices {
+  readonly given: Omit<Answers, "file" | "paths" | "health" | "origin" | "found">;
   readonly witness: boolean;
   readonly from: string | undefined;
 }
@@ -199,14 +209,17 @@ async function runInit(options: InitOptions): Promise<number> {
   const sized = asks
     ? await interview(unasked)
     : { ...unasked, size: given.size ?? sizeThatFits(unasked) };
-  const observed = await probeServices(sized);
+  const typed = { ...sized, metaDisk: sized.metaDisk ?? neededMetaDisk(sized) };
+  refuse(combinationErrors(typed));
+  refuseErrors(typed);
+  const examined = await withServices(typed, options);
+  const observed = await probeServices(examined);
+  const isProposed = !examined.found?.endpoints.length;
   const answers = withObservedHealth({
-    ...sized,
-    endpoint: sized.endpoint ?? (asks ? undefined : endpointFor(sized, observed)),
-    metaDisk: sized.metaDisk ?? neededMetaDisk(sized),
+    ...examined,
+    endpoint: examined.endpoint ?? (isProposed ? endpointFor(examined, observed) : undefined),
   }, observed);
-  refuse(combinationErrors(answers));
-  refuse(answerErrors(answers).map(([why, option]) => option ? `${option}: ${why}` : why));
+  refuseErrors(answers);
   const written = configurationOf(answers);
   const { config, problems } = parseConfig(written, file);
   const remarks = problems.map((problem) => formatProblem(file, problem));
@@ -225,16 +238,20 @@ async function runInit(options: InitOptions): Promise<number> {
 }
 
 /** Names the protections that the questions would have offered. */
-function offers({ addresses, ping, endpoint, dashboard, notify }: Answers): string[] {
+function offers({ addresses, ping, endpoint, found, dashboard, notify }: Answers): string[] {
   const gateway = ping?.length ? undefined : gatewayOf(addresses);
   return [
     gateway !== undefined &&
     `To fail over when a server loses its gateway, add ping = ["${gateway}"] to the group.`,
-    endpoint === undefined && addresses.length > 0 &&
+    endpoint === undefined && !found?.endpoints.length && addresses.length > 0 &&
     'To test that clients are served, add endpoint = "tcp://ADDRESS:PORT" to the group (--endpoint).',
     !dashboard?.length && "To get a dashboard, add a [status] table (--dashboard).",
     !notify?.length && "To be notified of problems, add a [notify.channels.NAME] table (--notify).",
   ].filter((offer) => offer !== false);
+}
+
+function refuseErrors(answers: Answers): void {
+  refuse(answerErrors(answers).map(([why, option]) => option ? `${option}: ${why}` : why));
 }
 
 function refuse(reasons: readonly string[]): void {

@@ -20,6 +20,8 @@ interface Question {
   readonly proposal?: (answers: Answers) => Promise<string | undefined> | string | undefined;
   /** "none" skips the question, and so does Enter if there is no proposal. */
   readonly optional?: true;
+  /** What that records, if a missing answer would otherwise be filled in later. */
+  readonly none?: Partial<Answers>;
   readonly parse: (typed: string, answers: Answers) => Partial<Answers>;
 }
 
@@ -84,7 +86,8 @@ const QUESTIONS: readonly Question[] = [{
   proposal: sizeThatFits,
   parse: (size) => ({ size }),
 }, {
-  text: "Mount point of the volume",
+  text: "Without a mount point, the data of the services are found and moved to the volume.\n" +
+    "Mount point of the volume",
   applies: hasVolume,
   optional: true,
   parse: (mount) => ({ mount }),
@@ -113,6 +116,7 @@ const QUESTIONS: readonly Question[] = [{
   warning: ({ services }) => services.some(isMysql) ? MYSQL_ADVICE : undefined,
   proposal: async (answers) => endpointFor(answers, await probeServices(answers)),
   optional: true,
+  none: { endpoint: "none" },
   parse: (endpoint) => ({ endpoint }),
 }, {
   text: "\nEvery node can serve a read-only dashboard, which has no login.\n" +
@@ -143,7 +147,7 @@ async function ask(question: Question, answers: Answers): Promise<Answers> {
   const hint = proposal !== undefined ? ` [${proposal}]` : question.optional ? " [none]" : "";
   for (let text = question.text;; text = text.split("\n").at(-1)!) {
     const typed = readAnswer(`${text}${hint}: `) || proposal;
-    if (question.optional && (typed ?? "none") === "none") return answers;
+    if (question.optional && (typed ?? "none") === "none") return { ...answers, ...question.none };
     if (typed === undefined) continue;
     const next = { ...answers, ...question.parse(typed, answers) };
     const mistakes = answerErrors(next);

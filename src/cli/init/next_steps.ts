@@ -5,7 +5,7 @@ import { statIfExists } from "../../os/disk/file_errors.ts";
 import { addressesOf } from "../../admin/own_addresses.ts";
 import { shellLine } from "../../base/quote.ts";
 import { nodeOfHost } from "../../config/selection.ts";
-import { inspectLocalDisk } from "./own_disk.ts";
+import { inspectLocalDisk } from "../add/local_disk.ts";
 
 const UNIT_FOLDERS = ["/etc/systemd/system", "/lib/systemd/system"];
 

@@ -10,7 +10,7 @@ import { CommandError } from "../../base/exit.ts";
 import { reasonOf, statIfExists } from "../../os/disk/file_errors.ts";
 import { printError, printLine } from "../base/output.ts";
 import { checkKey } from "../../admin/remote/named_files.ts";
-import { inspectLocalDisk } from "./own_disk.ts";
+import { inspectLocalDisk } from "../add/local_disk.ts";
 
 /**
  * Throws a {@link CommandError} if the configuration file exists or cannot be created. Callers

@@ -158,8 +158,11 @@ async function jobRunsOnActiveNode(site: Site): Promise<void> {
   assert.match(await mustRun(site, "node2", exit), /=[1-9]/);
 }
 
-/** Gives each replica the snapshot store that a rehearsal needs. */
-const WITH_STORES: Change = [':6941" }', ':6941", store = "/var/lib/bascule/data.store" }'];
+/** A job that only node1 has, and that must follow the group. */
+const JOB = `cd /etc/systemd/system
+printf '[Service]\\nType=oneshot\\nExecStart=/usr/bin/mariadb-check --analyze app\\n' >analyze.service
+printf '[Timer]\\nOnCalendar=daily\\n' >analyze.timer`;
+const WITH_JOB: Change = ["bascule add mariadb", "bascule add mariadb analyze.timer"];
 
 /** Breaks when the sandbox cannot mount the volume, or the start gate refuses the rehearsed units. */
 async function rehearsesOnPassiveNode(site: Site): Promise<void> {
@@ -170,7 +173,8 @@ async function rehearsesOnPassiveNode(site: Site): Promise<void> {
 /** One trial for each procedure. */
 export const guidesOn = (debian: Debian): Trial[] => [
   guide(debian, "any-service", SMALL_MARIADB, async (site) => {
-    await follow(site, guideText("any-service"), [...PLAIN_DISK, WITH_STORES]);
+    await mustRun(site, "node1", JOB);
+    await follow(site, guideText("any-service"), [...PLAIN_DISK, WITH_JOB]);
     await jobRunsOnActiveNode(site);
     await rehearsesOnPassiveNode(site);
   }),

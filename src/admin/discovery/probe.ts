@@ -36,6 +36,12 @@ export function unitOf(service: string): string | undefined {
   return /^(?:systemd:|lsb:)?([\w.@-]+?)(?:\.service)?$/.exec(service)?.[1];
 }
 
+/** The virtual IP addresses that a URL can contain, from the form in which they were typed. */
+export function virtualAddresses(addresses: readonly string[]): string[] {
+  return addresses.flatMap((text) => parseIp(text.split(/[/%]/)[0]!) ?? [])
+    .filter((ip) => !isLinkLocal(ip)).map(({ text }) => text);
+}
+
 /** `addresses` are the virtual IP addresses, as they were typed. */
 export async function probeService(
   service: string,
@@ -45,8 +51,7 @@ export async function probeService(
   const unit = unitOf(service) ?? "";
   const schemes = schemesOfService(unit);
   if (schemes.length === 0) return {};
-  const virtual = addresses.flatMap((text) => parseIp(text.split(/[/%]/)[0]!) ?? [])
-    .filter((ip) => !isLinkLocal(ip)).map(({ text }) => text);
+  const virtual = virtualAddresses(addresses);
   const listeners = (await machine.listenersOf(unit))
     .filter(({ protocol }) => protocol === (schemes[0] === "dns" ? "udp" : "tcp"));
   let found: Observed = {};
@@ -86,7 +91,7 @@ function portsToTry(
 }
 
 /** BIND opens a socket for each address of the machine, and for each one that is added later. */
-function followsInterfaces(bound: readonly string[], virtual: string): boolean {
+export function followsInterfaces(bound: readonly string[], virtual: string): boolean {
   const family = virtual.includes(":") ? "IPv6" : "IPv4";
   const own = Deno.networkInterfaces().filter((each) => each.family === family);
   return own.length > 1 && own.every(({ address }) => bound.includes(address));

@@ -1,0 +1,130 @@
+/** Finds what would not work any more if some services moved to another node. */
+import { basename } from "node:path";
+import { listed } from "../../base/format.ts";
+import { formatEndpoint } from "../../base/ip.ts";
+import { schemesOfService } from "../../base/known_services.ts";
+import { shellLine } from "../../base/quote.ts";
+import { isLoopback, parseIp } from "../../config/values/address.ts";
+import { namesIn, readTextOrEmpty } from "../../os/best_effort.ts";
+import { type Listener, listeningSockets, socketsOf } from "../../os/net/listeners.ts";
+import { cgroupNameOf } from "../../os/process/cgroup.ts";
+import { descriptorInfo } from "../../os/process/held_file.ts";
+import { allPids } from "../../os/process/process.ts";
+import { openLinks } from "../../resource/mount/file_users.ts";
+import { isUp, showUnits } from "../../resource/systemd/systemctl.ts";
+import { followsInterfaces } from "./probe.ts";
+import { nameOf, type Service } from "./service.ts";
+import { refersTo } from "./settings.ts";
+
+const DATABASES = ["mysql", "postgresql", "redis", "ldap"];
+const CRON_FOLDERS = ["d", "hourly", "daily", "weekly", "monthly"].map((it) => `/etc/cron.${it}`);
+const CRONTABS = ["/var/spool/cron/crontabs", "/var/spool/cron"];
+
+/** The service that contains a process, unless it is one of these. */
+function otherServiceOf(pid: number, services: readonly Service[]): string | undefined {
+  const Id = cgroupNameOf(pid).split("/").findLast((name) => name.endsWith(".service"));
+  const isOwn = services.some(({ units }) => units.some((unit) => unit.Id === Id));
+  return Id === undefined || isOwn ? undefined : nameOf({ Id });
+}
+
+/** The other services that have files open for writing in a directory. */
+export async function otherWriters(path: string, services: readonly Service[]): Promise<string[]> {
+  const others = new Set<string>();
+  for (const { pid, link } of await openLinks([path])) {
+    const other = link.includes("/fd/") && otherServiceOf(pid, services);
+    // The process may have closed the file.
+    if (other && (await descriptorInfo(link).catch(() => undefined))?.isWritable) others.add(other);
+  }
+  return [...others];
+}
+
+/** Whether clients can reach a service at one of these virtual IP addresses on any node. */
+export function reachableListeners(
+  { name, profile: { listeners } }: Service,
+  virtual: readonly string[],
+): Listener[] {
+  const follows = schemesOfService(name)[0] === "dns" &&
+    virtual.some((ip) => followsInterfaces(listeners.map(({ address }) => address), ip));
+  return listeners.filter(({ protocol, address }) =>
+    protocol !== "unix" && (follows || address === "*" || virtual.includes(address))
+  );
+}
+
+/** Reports the ports that are open only at the node's own addresses. */
+export function addressObstacles(
+  services: readonly Service[],
+  virtual: readonly string[],
+): string[] {
+  const reachable = services.flatMap((each) => reachableListeners(each, virtual));
+  return services.flatMap(({ name, profile: { listeners } }) => {
+    // A service behind another one, such as a database, needs only the loopback interface.
+    const bound = listeners.filter(({ protocol, address, port }) =>
+      protocol !== "unix" && address !== "*" && !reachable.some((it) => it.port === port) &&
+      (!isLoopback(parseIp(address)!) || virtual.length > 0 && reachable.length === 0)
+    ).map(({ address: host, port }) => formatEndpoint({ host, port }));
+    return bound.length === 0 ? [] : [
+      `${name} listens only on ${listed([...new Set(bound)])}, so clients would not reach it on ` +
+      "the virtual IP address. Make it listen on all addresses, and restart it",
+    ];
+  });
+}
+
+/** Reports the jobs that also run on a passive node, which does not have the data. */
+export async function jobObstacles(
+  services: readonly Service[],
+  data: readonly string[],
+  signal: AbortSignal,
+): Promise<string[]> {
+  const packaged = new Set(services.flatMap((each) => each.packaged));
+  const users = services.flatMap((each) => each.users);
+  const programs = [...packaged].filter((path) => /^(\/usr)?\/s?bin\/[\w.-]{5,}$/.test(path));
+  const words = [...data, ...users, ...programs.map((path) => basename(path))];
+  const mention = new RegExp(`(?<![\\w-])(${words.map(RegExp.escape).join("|")})(?![\\w-])`);
+  const isRelated = (path: string) => {
+    const text = readTextOrEmpty(path).replace(/^\s*#.*/gm, "");
+    const isOwn = path.startsWith("/var/") ? users.includes(basename(path)) : packaged.has(path);
+    return text.trim() !== "" && (isOwn || words.length > 0 && mention.test(text));
+  };
+  const files = ["/etc/crontab", ...[...CRON_FOLDERS, ...CRONTABS].flatMap(filesIn)];
+  const timers = [...packaged].filter((path) => /\/system\/[^/@]+\.timer$/.test(path))
+    .map((path) => basename(path))
+    .filter((id) => !services.some(({ units }) => units.some(({ Id }) => Id === id)));
+  const test = data[0] && shellLine("mountpoint", "-q", data[0]);
+  const guard = test ? `, or let it begin with "${test} &&"` : "";
+  return [
+    ...files.filter(isRelated).map((path) =>
+      `The job in ${path} does not follow the group to another node. Replace it by a systemd ` +
+      `timer in the group${guard}`
+    ),
+    ...(await showUnits([...new Set(timers)], signal)).filter(isUp).map(({ Id }) =>
+      `${Id} does not follow the group to another node. If it works on the data, add it as a service`
+    ),
+  ];
+}
+
+function filesIn(folder: string): string[] {
+  return namesIn(folder).filter((name) => !name.startsWith(".")).map((name) => `${folder}/${name}`);
+}
+
+/**
+ * Reports the services of this machine that these ones refer to. A database is reported in any case,
+ * because an application keeps its address in files that no package names.
+ */
+export async function dependencyObstacles(services: readonly Service[]): Promise<string[]> {
+  const listening = await listeningSockets();
+  const found = new Map<string, string>();
+  for (const pid of allPids()) {
+    const other = otherServiceOf(pid, services);
+    if (other === undefined || found.has(other) || /^(systemd-|dbus|bascule)/.test(other)) continue;
+    const sockets = (await socketsOf(pid)).flatMap((inode) => listening.get(inode) ?? []);
+    const file = services.flatMap(({ settings }) => settings)
+      .find((each) => sockets.some((socket) => refersTo(each, socket)));
+    if (file !== undefined) found.set(other, `${file.path} refers to ${other}, which`);
+    else if (sockets.length > 0 && DATABASES.includes(schemesOfService(other)[0]!)) {
+      found.set(other, `The database ${other} runs on this machine, and`);
+    }
+  }
+  return [...found].map(([other, subject]) =>
+    `${subject} is not in the group. If the group needs it or its data, add ${other} as a service`
+  );
+}

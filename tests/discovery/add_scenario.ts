@@ -1,0 +1,95 @@
+/** Services with data in several places, run by add_test.ts beside a systemd of its own. */
+import assert from "node:assert/strict";
+import { parseConfig } from "../../src/config/parse.ts";
+import { bascule } from "../cli/program.ts";
+import { numberIn } from "../resource/fixtures.ts";
+import { systemctl, unit } from "../resource/systemd_units.ts";
+
+/** Keeps a file open for writing, and listens on a port that no other test can have. */
+const SERVER = `import os, socket, sys, time
+name, address, port, *paths = sys.argv[1:]
+files = [open(path, "a") for path in paths]
+server = socket.create_server((address, int(port)))
+print(os.getpid(), file=open(f"/run/{name}.pid", "w"), flush=True)
+time.sleep(1000)`;
+function write(path: string, text: string): void {
+  Deno.mkdirSync(path.replace(/\/[^/]*$/, ""), { recursive: true });
+  Deno.writeTextFileSync(path, text);
+}
+async function start(name: string, words: string, ...more: string[]): Promise<void> {
+  unit(`${name}.service`, [
+    `ExecStart=/usr/bin/python3 -S /run/server.py ${name} ${words}`,
+    ...more,
+  ]);
+  await systemctl("start", name);
+  await numberIn(`/run/${name}.pid`);
+}
+
+const SHARE = '/srv/My "Share"';
+write("/run/server.py", SERVER);
+for (const path of ["/var/lib/shop/db/rows", "/var/log/shop/log", "/opt/shop/cart"]) {
+  write(path, "");
+}
+Deno.mkdirSync(SHARE, { recursive: true });
+write("/srv/uploads/a", "");
+write("/etc/shop.conf", "uploads = /srv/uploads\ncache = 127.0.0.1:4003\n");
+write("/etc/cron.d/shop", "0 3 * * * root find /srv/uploads -delete\n");
+const files = "/var/lib/shop/db/rows /var/log/shop/log /opt/shop/cart";
+await start("shop", `0.0.0.0 4001 ${files}`, "Environment=SETTINGS=/etc/shop.conf");
+await start("indexer", "127.0.0.1 4002 /var/lib/shop/index");
+await start("cache", "127.0.0.1 4003");
+
+const FILE = "/etc/bascule/bascule.toml";
+const NODES = [
+  "--server",
+  "a=127.0.0.1",
+  "--server",
+  "b=192.0.2.2",
+  "--witness-node",
+  "w=192.0.2.9",
+];
+const GROUP = ["--address", "192.0.2.3/24", "--disk", "/var/shop.img", "--size", "64MiB"];
+const CHOICES = ["--local", "/opt/shop", "--data", SHARE];
+const groupIn = (path: string) => parseConfig(Deno.readTextFileSync(path), path).config!.groups[0]!;
+
+const created = await bascule("init", ...NODES);
+assert.equal(created[0], 0, created[2]);
+const original = `${Deno.readTextFileSync(FILE)}# A remark without a final line break`;
+Deno.writeTextFileSync(FILE, original);
+Deno.chmodSync(FILE, 0o640);
+
+// Breaks when data are left out, or taken from another service, without a decision.
+for (
+  const [more, reason] of [
+    [[], /\/opt\/shop may hold data: shop writes to it.*--local \/opt\/shop/],
+    [CHOICES, /\/var\/lib\/shop is also written by indexer/],
+  ] as const
+) {
+  const [code, , said] = await bascule("add", "shop", ...GROUP, ...more);
+  assert.equal(code, 2, said);
+  assert.match(said, reason);
+  assert.equal(Deno.readTextFileSync(FILE), original);
+}
+
+const [code, shown, warned] = await bascule("add", "shop", "indexer", ...GROUP, ...CHOICES);
+assert.equal(code, 0, warned);
+assert.match(shown, /\/srv\/uploads +\/etc\/shop.conf names it\n[^]*\/var\/log\/shop +logs\n/);
+assert.match(warned, /The job in \/etc\/cron.d\/shop/);
+assert.match(warned, /\/etc\/shop.conf refers to cache, which is not in the group/);
+assert.ok(Deno.readTextFileSync(FILE).startsWith(original));
+assert.equal(Deno.statSync(FILE).mode! & 0o777, 0o640);
+const group = groupIn(FILE);
+const bound = [SHARE, "/srv/uploads", "/var/lib/shop"].map((path) => `mount:${path}`);
+const services = ["systemd:shop", "systemd:indexer", "ip:192.0.2.3/24"];
+const idsOf = ({ resources }: typeof group) => resources.slice(2).map(({ id }) => id);
+assert.deepEqual(idsOf(group), [...bound, ...services]);
+assert.deepEqual([group.origin, group.prefer], ["a", ["a", "b"]]);
+assert.match(JSON.stringify(group.endpoint), /tcp:\/\/192\.0\.2\.3:4001/);
+
+const [, , unreachable] = await bascule("add", "cache", "--address", "192.0.2.4/24", "--dry-run");
+assert.match(unreachable, /cache listens only on 127\.0\.0\.1:4003/);
+
+const first = ["-c", "/etc/first/bascule.toml", "--service", "shop", "--service", "indexer"];
+const initialized = await bascule("init", ...NODES, ...GROUP, ...CHOICES, ...first);
+assert.equal(initialized[0], 0, initialized[2]);
+assert.deepEqual(idsOf(groupIn(first[1]!)), idsOf(group));
