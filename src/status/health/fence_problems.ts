@@ -1,4 +1,5 @@
 /** The problems of fence devices, which every data node checks at intervals. */
+import { shellLine } from "../../base/quote.ts";
 import { manual, problem, remedy, run } from "./problem.ts";
 import type { Report, Survey } from "./survey.ts";
 import type { Problem, Remedy } from "../health_types.ts";
@@ -41,6 +42,6 @@ function repair({ node, name }: Report, how: string): Remedy {
   return remedy(
     "Repair the fence device",
     manual(name, how),
-    run(node, "Check the devices", `bascule fence --check ${name}`),
+    run(node, "Check the devices", shellLine("bascule", "fence", "--check", name)),
   );
 }

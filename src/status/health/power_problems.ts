@@ -1,4 +1,5 @@
 /** The problems of UPSes. A UPS that several nodes share causes one problem. */
+import { shellLine } from "../../base/quote.ts";
 import { hasFlag, isOnBattery } from "../../protocol/power_supply.ts";
 import type { Supply, UpsReading, UpsReport } from "../../protocol/power.ts";
 import { formatDuration, listed } from "../../base/format.ts";
@@ -96,7 +97,7 @@ function unreadable({ document }: Survey, failed: readonly Sight[]): Problem[] {
       run(
         first.node,
         "Test the connection",
-        `upsc ${first.id.replace(`@${first.node}`, "@localhost")}`,
+        shellLine("upsc", first.id.replace(`@${first.node}`, "@localhost")),
       ),
     )],
   })];

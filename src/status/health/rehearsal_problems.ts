@@ -1,4 +1,5 @@
 /** The results of rehearsals, as problems and in the forecast. They never rule out a failover. */
+import { shellLine } from "../../base/quote.ts";
 import type { Problem, Readiness } from "../health_types.ts";
 import { rehearsalName } from "../rehearsal_status.ts";
 import { manual, problem, remedy, run } from "./problem.ts";
@@ -62,7 +63,11 @@ function repeat({ name, node, values: [source] = [] }: Report) {
   return remedy(
     "Remove the cause, and rehearse again",
     manual(node, "Correct the reported error"),
-    run(node, "Rehearse", `bascule rehearse ${name}${source === "backup" ? " --backup" : ""}`),
+    run(
+      node,
+      "Rehearse",
+      shellLine("bascule", "rehearse", name, ...source === "backup" ? ["--backup"] : []),
+    ),
   );
 }
 

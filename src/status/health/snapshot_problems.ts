@@ -1,4 +1,5 @@
 /** The problems of a volume's snapshots. */
+import { shellLine } from "../../base/quote.ts";
 import { RESTORE_MARK } from "../../snapshot/names.ts";
 import type { Problem } from "../health_types.ts";
 import type { VolumeStatus } from "../types.ts";
@@ -82,7 +83,7 @@ function unfinishedRollback(survey: Survey, volume: VolumeStatus): Problem[] {
         remedies: [remedy("If the restore was interrupted, repeat it", restore)],
       });
     }
-    const command = `bascule snapshot rollback ${name} ${source}`;
+    const command = shellLine("bascule", "snapshot", "rollback", name, source);
     return problem("rollback-unfinished", "volume", name, {
       summary: `The rollback of volume ${name} to snapshot ${source} has not finished`,
       consequence,
