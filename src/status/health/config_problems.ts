@@ -1,6 +1,7 @@
 /** The problems of configuration files, and of the scripts and certificates that they name. */
 import { restartKind } from "../../config/changes/restart_kind.ts";
 import { listed } from "../../base/format.ts";
+import { shellLine } from "../../base/quote.ts";
 import type { StatusDocument } from "../types.ts";
 import { apply, copy, manual, problem, remedy, restart, run } from "./problem.ts";
 import { isActiveNode, type Report, type Survey } from "./survey.ts";
@@ -76,9 +77,23 @@ function reference({ document: { config, groups }, online }: Survey): string | n
 function source(survey: Survey): string | undefined {
   const edited = [...survey.reports("config-invalid"), ...survey.reports("config-not-applied")];
   const hash = reference(survey);
-  return survey.online.find(({ name, config }) =>
+  const holders = survey.online.filter(({ name, config }) =>
     config === hash && !edited.some(({ node }) => node === name)
-  )?.name ?? survey.reports("restart-required")[0]?.node;
+  );
+  // A witness lacks the scripts of the groups.
+  return (holders.find(({ role }) => role !== "witness") ?? holders[0])?.name ??
+    survey.reports("restart-required")[0]?.node;
+}
+
+/** The one command that brings nodes up to date that have missed a push. It skips offline nodes. */
+export function updateRemedies(survey: Survey, outdated: readonly string[] = []): Remedy[] {
+  const from = source(survey);
+  if (from === undefined || outdated.length === 0) return [];
+  const without = survey.offline.flatMap(({ name }) => ["--without", name]);
+  const step = survey.document.maintenance
+    ? run(from, "Copy the file", shellLine("bascule", "config", "push", "--copy", ...without))
+    : apply(from, "Apply the file", ...without);
+  return [remedy(`Bring ${listed(outdated)} up to date`, step)];
 }
 
 /** `bascule apply` refuses to run in maintenance mode, and needs every node. */
@@ -188,13 +203,19 @@ function mismatches(survey: Survey): Problem[] {
     .map((node) => {
       const barred = groups.filter(({ oldFile }) => oldFile?.includes(node));
       const fixes = restoreFile(survey, node, `Give ${node}`, true);
+      const byHand = fixes.slice(-1).map((it) => ({
+        ...it,
+        text: "If you cannot use that command, copy the file.",
+      }));
       return problem("config-mismatch", "node", node, {
         summary: `${node} runs a different configuration from ${cluster}`,
         consequence: barred.length === 0
           ? `After a failover, ${node} would use its own version`
           : `${listed(barred.map(({ name }) => name))} cannot fail over to ${node}, whose ` +
             "outdated configuration has different addresses or volumes",
-        remedies: [...fixes, applyFile(survey, node, "--overwrite")],
+        remedies: barred.length > 0
+          ? [...updateRemedies(survey, [node]), ...byHand]
+          : [...fixes, applyFile(survey, node, "--overwrite")],
       });
     });
 }

@@ -1,4 +1,5 @@
 /** The problems of groups: a group is not serving, or could not run on one of its nodes. */
+import { updateRemedies } from "./config_problems.ts";
 import { banDetails, withOutput } from "./failure_details.ts";
 import { listed } from "../../base/format.ts";
 import type { GroupStatus } from "../types.ts";
@@ -170,6 +171,7 @@ function waysToStart(survey: Survey, group: GroupStatus): Remedy[] {
     survey.volumesOf(group).every((volume) => survey.isInSync(volume, name))
   );
   const restore = [
+    ...updateRemedies(survey, group.oldFile),
     ...resting.map(({ name }) =>
       remedy(
         `Let ${name} run the group`,

@@ -11,7 +11,7 @@ import { withAcknowledgements } from "./acknowledged.ts";
 import { hostProblems } from "./host_problems.ts";
 import { CODES } from "../../explanations/problem_codes.ts";
 import { comparisonProblems } from "./comparison_problems.ts";
-import { configProblems } from "./config_problems.ts";
+import { configProblems, updateRemedies } from "./config_problems.ts";
 import { fenceProblems } from "./fence_problems.ts";
 import { forecastOf } from "./forecast.ts";
 import { groupProblems } from "./group_problems.ts";
@@ -125,12 +125,13 @@ function blocked(survey: Survey, group: GroupStatus, { ready, reason }: Readines
   // A node that is late or shutting down either recovers or becomes a problem of its own shortly.
   const planned = survey.document.starting ||
     survey.online.some(({ name }) => !survey.isSteady(name));
+  const updates = updateRemedies(survey, group.oldFile);
   return [problem(isConfigured ? "no-failover-target" : "failover-blocked", "group", name, {
     summary: `Group ${name} cannot fail over`,
     details: [reason],
     consequence: `${name} stops if ${owner} fails`,
     planned,
-    remedies: isConfigured ? [] : [remedy(
+    remedies: isConfigured || updates.length > 0 ? updates : [remedy(
       "Find the cause",
       manual(owner, `Remove the obstacle that "bascule explain ${name}" shows`),
     )],
