@@ -19,7 +19,7 @@ const IMPORTS = {
   attachment: "config protocol wire volume",
   disk: "os config protocol wire volume snapshot",
   resource: "explanations os config protocol nbd_client disk",
-  revisions: "os config wire resource",
+  revisions: "os config protocol wire resource",
   dataplane: "explanations os config protocol wire nbd volume snapshot attachment disk",
   status: "explanations os config protocol cluster wire volume snapshot attachment resource",
   api: "os config protocol wire volume snapshot status",

@@ -194,6 +194,8 @@ export class Agent {
     for (const event of pastFailures(init)) agent.#dispatch(event);
     agent.health.subscribe((_health, document) => {
       agent.#hooks.observe(document, agent.#groups);
+      agent.#requests.observe();
+      init.configs.review();
       agent.#volumes.snapshots.observe(document, agent.#shell.state.config);
     });
     void agent.#groups.sweep(agent.#recordKnown.promise);
@@ -218,10 +220,10 @@ export class Agent {
     });
   }
 
-  #receptionPorts({ note, alerts, acknowledgements }: AgentInit): ReceptionPorts {
+  #receptionPorts({ note, alerts, acknowledgements, configs }: AgentInit): ReceptionPorts {
     return {
       note,
-      notices: [acknowledgements, alerts],
+      notices: [configs, acknowledgements, alerts],
       frame: (link, frame) => this.#dispatch({ type: "frame", link, frame }),
       exchangeReceived: (datagram) => this.#exchange.receive(datagram),
     };

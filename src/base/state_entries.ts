@@ -68,8 +68,16 @@ export const STATE_SECTIONS = {
     "seen-push": ofNode("earlier versions", "record", "The predecessor of `known-files.json`."),
   },
   "Progress of commands": {
-    "apply-applied.json": ofCluster("`apply`", "record", "The last configuration that worked."),
-    "apply-history.json": ofCluster("`apply`", "record", "The hashes of those that worked."),
+    "apply-applied.json": ofCluster(
+      "earlier versions",
+      "record",
+      "The last configuration that worked.",
+    ),
+    "apply-history.json": ofCluster(
+      "earlier versions",
+      "record",
+      "The hashes of those that worked.",
+    ),
     "apply-pending.json": ofCluster("`apply`", "safeguard", "The remaining work of a run."),
     "apply-undone.json": ofCluster("`apply`", "record", "Marks a change that was undone."),
     "apply-keeper.json": ofCluster(

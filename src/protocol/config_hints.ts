@@ -64,6 +64,26 @@ export interface Finding {
   readonly output?: readonly string[];
 }
 
+/** A revision without its content. */
+export interface RevisionEntry {
+  readonly number: number;
+  /** The beginning of the configuration's hash. */
+  readonly hash: string;
+  /** 0 if it was only copied, 1 if it was applied, and 2 if a command has also numbered it. */
+  readonly rank: number;
+  /** Seconds since 1970. */
+  readonly time: number;
+}
+
+/** The sender's history of revisions. See `revisions/agreement.ts`. */
+export interface RevisionHint {
+  readonly digest: string;
+  /** Some revisions, the newest first. They are sent while the digest of a peer differs. */
+  readonly entries?: readonly RevisionEntry[];
+  /** Digests of the sender's present scripts, which accompany `entries`. */
+  readonly scripts?: readonly string[];
+}
+
 /** The fields of a heartbeat that concern the sender's configuration. */
 export interface ConfigHints {
   /** The hash of the running configuration. */
@@ -72,6 +92,7 @@ export interface ConfigHints {
    * The hash of the configuration file, if it is valid and differs from the running configuration.
    */
   readonly fileHash?: string;
+  readonly revisions?: RevisionHint;
   /** The sender knows that this file was pushed, and applies it as soon as its groups allow. */
   readonly applying?: boolean;
   /**

@@ -35,20 +35,30 @@ export function summaryOf(revision: Revision, previous: Revision | undefined): s
 }
 
 /**
- * The keys that the first of `texts` has changed, and that a draft would set back. The other texts
- * are its predecessors, the newest first.
+ * The keys that the first `count` of `texts` have changed, and that a draft would set back. The texts
+ * are successive versions, the newest first.
  */
-export function undoneKeys(draft: string, texts: readonly string[]): string[] {
-  const [wanted, latest, ...earlier] = [draft, ...texts].map(settingsIn);
-  if (earlier[0] === undefined) return [];
-  return changedKeys(earlier[0], latest!).filter((key) => {
-    const [want, is, was] = [wanted!, latest!, earlier[0]!].map((each) => each.get(key));
+export function undoneKeys(draft: string, texts: readonly string[], count = 1): string[] {
+  const [wanted, ...versions] = [draft, ...texts].map(settingsIn);
+  const [latest, ...earlier] = versions;
+  const steps = earlier.slice(0, count);
+  return [...new Set(steps.flatMap((each) => changedKeys(each, latest!)))].filter((key) => {
+    const [want, is] = [wanted!.get(key), latest!.get(key)];
     if (isSame(want, is)) return false;
     if (earlier.some((each) => isSame(each.get(key), want))) return true;
     // Two people often add to the same list of resources.
-    if (!Array.isArray(want) || !Array.isArray(is) || !Array.isArray(was)) return false;
-    const has = (all: unknown[], one: unknown) => all.some((each) => isSame(each, one));
-    const changed = [...is, ...was].filter((one) => has(is, one) !== has(was, one));
-    return changed.length > 0 && changed.every((one) => has(want, one) === has(was, one));
+    return steps.map((each) => each.get(key)).some((was) => {
+      if (!Array.isArray(want) || !Array.isArray(is) || !Array.isArray(was)) return false;
+      const has = (all: unknown[], one: unknown) => all.some((each) => isSame(each, one));
+      const changed = [...is, ...was].filter((one) => has(is, one) !== has(was, one));
+      return changed.length > 0 && changed.every((one) => has(want, one) === has(was, one));
+    });
   });
+}
+
+/** The keys that have changed from `before` to `after`, and that a draft has with other values. */
+export function missedKeys(draft: string, before: string, after: string): string[] {
+  const [wanted, latest] = [settingsIn(draft), settingsIn(after)];
+  return changedKeys(settingsIn(before), latest)
+    .filter((key) => !isSame(wanted.get(key), latest.get(key)));
 }

@@ -4,8 +4,9 @@ import { CommandError, EXIT } from "../base/exit.ts";
 import { parseConfig } from "../config/parse.ts";
 import { type ConfigSelection, findLocalNode, openText } from "../config/selection.ts";
 import { reasonOf } from "../os/disk/file_errors.ts";
+import { splitDraft } from "./drafts.ts";
 import { readOwnFiles } from "./own_files.ts";
-import { type Revision, type RevisionFile, splitDraft } from "./revision.ts";
+import type { Revision, RevisionFile } from "./revision.ts";
 import { stateDirectory } from "./running_config.ts";
 import { RevisionStore } from "./store.ts";
 
@@ -43,7 +44,7 @@ export class History {
     if (revisions.length > 0) return new History(revisions, store, options);
     throw new CommandError(
       `${store.directory} has no revisions. Run this command on a node. The first revision is ` +
-        "recorded when its agent starts",
+        "recorded when its agent has joined the cluster",
     );
   }
 

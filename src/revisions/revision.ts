@@ -15,8 +15,10 @@ export interface RevisionFile {
 /** Who has made a revision, and how. An agent knows none of this. */
 export interface Provenance {
   readonly author?: string;
-  /** The draft, as `HOST:PATH`. */
+  /** The draft, as `HOST:PATH` or as `BASCULE_SOURCE` names it. */
   readonly source?: string;
+  /** The short hash of the configuration that the draft was made from. */
+  readonly base?: string;
   /** The value of `apply --revision`. */
   readonly returnsTo?: number;
   /** The failed revision that this one has replaced automatically. */
@@ -33,21 +35,21 @@ export interface Revision extends Provenance {
   readonly hash: string;
   readonly text: string;
   readonly files: readonly RevisionFile[];
-  /** False if the node has received the files, but its agent has never run them. */
+  /** False if the files were copied, but no agent is known to have run them. */
   readonly isApplied: boolean;
+  /** Whether `apply` has carried out all steps towards it. */
+  readonly isCompleted?: boolean;
 }
 
-const BASE_LINE = /^# This draft is based on revision (\d+)\..*\r?\n/m;
-
-/** The text of a revision, with the line by which `apply` recognizes an outdated draft. */
-export function draftOf({ number, text }: Revision): string {
-  return `# This draft is based on revision ${number}.\n${splitDraft(text).text}`;
+/** Who has made a revision, and how. */
+export function provenanceOf(revision: Revision): Provenance {
+  const keys = ["author", "source", "base", "returnsTo", "undoes", "goal"];
+  return Object.fromEntries(Object.entries(revision).filter(([key]) => keys.includes(key)));
 }
 
-/** Separates a draft from the number of the revision that it was made from. */
-export function splitDraft(draft: string): { text: string; base?: number } {
-  const base = BASE_LINE.exec(draft)?.[1];
-  return { text: draft.replace(BASE_LINE, ""), ...(base && { base: Number(base) }) };
+/** Identifies a configuration in drafts and heartbeats. */
+export function shortHash(hash: string): string {
+  return hash.slice(0, 12);
 }
 
 /** The SHA-256 hash of a file's content. */

@@ -80,6 +80,7 @@ export async function forgetRunningConfig(state: string, isDurable = true): Prom
 }
 
 /** Returns null if the previous agent has stopped in order, or if the file is damaged. */
-function readRunningConfig(state: string): RunningConfig | null {
+/** The configuration of the running agent, or of one that has crashed. */
+export function readRunningConfig(state: string): RunningConfig | null {
   return readState(statePath(state, NAME), shape);
 }

@@ -6,11 +6,15 @@ import { statePath } from "../base/state_entries.ts";
 import type { Config } from "../config/types.ts";
 import { replaceFileInBackground, syncDirectoryInBackground } from "../os/disk/durable_file.ts";
 import { count, flag, list, object, optional, ShapeError, text } from "../wire/shape.ts";
+import { RevisionIndex, type Surroundings } from "./agreement.ts";
 import { readOwnFiles } from "./own_files.ts";
-import { digestOf, type Provenance, type Revision } from "./revision.ts";
+import { digestOf, type Provenance, type Revision, shortHash } from "./revision.ts";
 
 /** Older revisions are deleted. */
 export const REVISIONS_KEPT = 100;
+
+/** A directory that has changed within this many milliseconds may change again unnoticed. */
+const STAMP_MS = 100;
 
 const string = text(0, Infinity);
 const shape = object({
@@ -20,7 +24,9 @@ const shape = object({
   text: string,
   files: list(object({ path: string, digest: text(64, 64), isStored: flag, mode: count }, "drop")),
   isApplied: flag,
+  isCompleted: optional(flag),
   author: optional(string),
+  base: optional(string),
   source: optional(string),
   returnsTo: optional(count),
   undoes: optional(count),
@@ -65,49 +71,103 @@ export class RevisionStore {
     return content && digestOf(content) === digest ? content : null;
   }
 
-  /** Records the files that the node has just received. A repeated `number` adds nothing. */
-  async received(file: NodeFile, provenance: Provenance, number?: number): Promise<void> {
-    using _lock = await this.#lock();
-    const all = await this.list();
-    const { hash } = file.config;
-    if (all[0]?.number === number && all[0]?.hash === hash) return;
-    // A script takes effect without the agent.
-    const isApplied = all.find((each) => each.isApplied)?.hash === hash;
-    await this.#add(file, { ...provenance, isApplied }, number);
+  /** A value that stays the same while the revisions do, or undefined if that cannot be told. */
+  async stamp(): Promise<number | undefined> {
+    const changed = (await Deno.stat(this.directory).catch(() => null))?.mtime?.getTime();
+    return changed !== undefined && Math.abs(Date.now() - changed) > STAMP_MS ? changed : undefined;
   }
 
-  /** Records that the node's agent runs a configuration. Returns whether that is only a stage. */
-  async applied(file: NodeFile): Promise<boolean> {
+  /** Records the files that the node has just received. A repeated `number` adds no revision. */
+  async received(file: NodeFile, provenance: Provenance, number = 0): Promise<void> {
     using _lock = await this.#lock();
-    const { hash } = file.config;
+    const [all, { hash }] = [await this.list(), file.config];
+    const [latest] = all;
+    if (latest?.number === number && latest.hash === hash) {
+      // The agent may have learned the number from another node a moment ago.
+      if (latest.author === undefined) await this.#store({ ...latest, ...provenance });
+      return;
+    }
+    // A script takes effect without the agent.
+    const isApplied = all.find((each) => each.isApplied)?.hash === hash;
+    await this.#add(file, { ...provenance, isApplied }, Math.max(number, await this.nextNumber()));
+  }
+
+  /** Records that `apply` has completed a configuration. */
+  async completed(file: NodeFile): Promise<void> {
+    using _lock = await this.#lock();
+    const [{ hash }, marks] = [file.config, { isApplied: true, isCompleted: true }];
     const last = (await this.list()).find((each) => each.isApplied || each.hash === hash);
-    if (last?.hash !== hash) await this.#add(file, { isApplied: true });
-    else if (!last.isApplied) await this.#store({ ...last, isApplied: true });
-    return last?.hash === hash && last.goal !== undefined;
+    if (last?.hash === hash) await this.#store({ ...last, ...marks });
+    else await this.#add(file, marks, await this.nextNumber());
+  }
+
+  /** Makes the next change that the agent's knowledge calls for. */
+  async amend(file: NodeFile, around: Surroundings, scripts: readonly string[]): Promise<void> {
+    using _lock = await this.#lock();
+    const all = await this.list();
+    const change = new RevisionIndex(all).amendment(around, scripts);
+    if (change === null) return;
+    const present = all.find(({ number }) => number === change.number);
+    if (change.action === "withdraw") await this.#withdraw(present!);
+    else if (present !== undefined) await this.#store({ ...present, isApplied: true });
+    else await this.#add(file, { isApplied: true }, change.number);
+  }
+
+  /** Stores an earlier revision of another node. A revision that this node has keeps its own files. */
+  async import(revision: Revision, scripts: readonly Uint8Array[]): Promise<void> {
+    using _lock = await this.#lock();
+    const checked = shape(revision, "revision");
+    const present = (await this.list()).find(({ number }) => number === checked.number);
+    if (present?.hash === checked.hash) {
+      return await this.#store({
+        ...present,
+        ...checked,
+        text: present.text,
+        files: present.files,
+      });
+    }
+    if (present !== undefined) await this.#withdraw(present);
+    for (const content of scripts) await this.#storeScript(content);
+    await this.#store(checked);
+  }
+
+  /** The number after the highest one of this node. */
+  async nextNumber(): Promise<number> {
+    return ((await this.#numbers())[0] ?? 0) + 1;
   }
 
   async #add(
     { node, config, text }: NodeFile,
-    details: Provenance & { isApplied: boolean },
-    wanted = 0,
+    details: Provenance & Pick<Revision, "isApplied" | "isCompleted">,
+    number: number,
   ): Promise<void> {
     const own = await readOwnFiles(config, node);
-    for (const { isStored, digest, content } of own) {
-      if (isStored && !await this.script(digest)) await this.#write(`${digest}.script`, content);
-    }
-    const numbers = await this.#numbers();
-    const number = Math.max(wanted, (numbers[0] ?? 0) + 1);
+    for (const { isStored, content } of own) if (isStored) await this.#storeScript(content);
     const files = own.map(({ content: _, ...file }) => file);
     await this.#store({ number, time: Date.now(), hash: config.hash, ...details, files, text });
-    if (numbers.length >= REVISIONS_KEPT) await this.#prune(numbers.slice(REVISIONS_KEPT - 1));
+    const numbers = await this.#numbers();
+    if (numbers.length > REVISIONS_KEPT) await this.#prune(numbers[REVISIONS_KEPT]!);
   }
 
-  async #prune(numbers: readonly number[]): Promise<void> {
-    for (const number of numbers) await Deno.remove(`${this.directory}/${number}.json`);
-    const used = (await this.list()).flatMap(({ files }) => files).map(({ digest }) => digest);
+  async #storeScript(content: Uint8Array): Promise<void> {
+    const digest = digestOf(content);
+    if (!await this.script(digest)) await this.#write(`${digest}.script`, content);
+  }
+
+  /** The file is kept, because this node may have the only copy of its text. */
+  async #withdraw({ number, hash }: Revision): Promise<void> {
+    const path = `${this.directory}/${number}`;
+    await Deno.rename(`${path}.json`, `${path}.${shortHash(hash)}.withdrawn`);
+    await syncDirectoryInBackground(this.directory);
+  }
+
+  /** Deletes the revisions up to a number, and the scripts that only they use. */
+  async #prune(last: number): Promise<void> {
+    const used = (await this.list()).filter(({ number }) => number > last)
+      .flatMap(({ files }) => files).map(({ digest }) => `${digest}.script`);
     for (const name of await this.#names()) {
-      const [digest = "", type] = name.split(".");
-      if (type === "script" && !used.includes(digest)) {
+      const isOld = /^\d+\.(json|\w+\.withdrawn)$/.test(name) && parseInt(name) <= last;
+      if (isOld || name.endsWith(".script") && !used.includes(name)) {
         await Deno.remove(`${this.directory}/${name}`);
       }
     }

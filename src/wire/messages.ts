@@ -188,6 +188,11 @@ const heartbeat = shapeOf<Heartbeat>()(object({
   ),
   configHash: id,
   fileHash: optional(id),
+  revisions: optional(object({
+    digest: id,
+    entries: optional(list(object({ number: count, hash: id, rank: count, time: count }, "drop"))),
+    scripts: optional(list(id)),
+  }, "drop")),
   applying: optional(flag),
   pushed: optional(object({ hash: id, groups: list(id), supersedes: optional(list(id)) }, "drop")),
   layout: optional(map(name, list(id))),

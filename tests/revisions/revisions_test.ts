@@ -4,8 +4,7 @@ import { ConfigRecorder } from "../../src/agent/state/config_recorder.ts";
 import { loadText } from "../../src/config/load.ts";
 import { undoneKeys } from "../../src/revisions/changes.ts";
 import { keptConfig, storeRunningConfig } from "../../src/revisions/running_config.ts";
-import { REVISIONS_KEPT, RevisionStore } from "../../src/revisions/store.ts";
-import { eventually } from "../resource/fixtures.ts";
+import { type NodeFile, REVISIONS_KEPT, RevisionStore } from "../../src/revisions/store.ts";
 import type { ReadonlyState } from "../../src/cluster/queries.ts";
 
 function fileIn(state: string, seconds: number) {
@@ -24,6 +23,10 @@ function stateTest(name: string, body: (state: string, store: RevisionStore) => 
   });
 }
 
+/** Lets the agent of a cluster without other nodes record a file. */
+const run = (store: RevisionStore, file: NodeFile) =>
+  store.amend(file, { running: file.config.hash, isAgreed: true, peers: [] }, []);
+
 const shown = async (store: RevisionStore) =>
   (await store.list()).map(({ number, isApplied, author = "" }) =>
     `${number} ${isApplied} ${author}`.trim()
@@ -31,25 +34,25 @@ const shown = async (store: RevisionStore) =>
 
 stateTest("a command and the agent record the same change once", async (state, store) => {
   const [first, second] = [fileIn(state, 1), fileIn(state, 2)];
-  await store.applied(first);
+  await run(store, first);
   await store.received(second, { author: "root@b" }, 5);
-  await store.applied(first);
+  await run(store, first);
   assert.deepEqual(await shown(store), ["5 false root@b", "1 true"]);
-  await Promise.all([store.applied(second), store.applied(second), store.received(second, {}, 5)]);
-  await store.applied(first);
+  await Promise.all([run(store, second), run(store, second), store.received(second, {}, 5)]);
+  await run(store, first);
   assert.deepEqual(await shown(store), ["6 true", "5 true root@b", "1 true"]);
 });
 
 stateTest("damaged revisions and scripts are never returned", async (state, store) => {
   Deno.writeTextFileSync(`${state}/alert`, "echo");
-  for (const seconds of [1, 2]) await store.applied(fileIn(state, seconds));
+  for (const seconds of [1, 2]) await run(store, fileIn(state, seconds));
   const { digest } = (await store.list())[0]!.files[0]!;
   for (const name of ["2.json", `${digest}.script`]) {
     Deno.truncateSync(`${store.directory}/${name}`, 2);
   }
   assert.equal(await store.script(digest), null);
-  await store.applied(fileIn(state, 2));
-  assert.deepEqual(await shown(store), ["3 true", "1 true"]);
+  await run(store, fileIn(state, 2));
+  assert.deepEqual(await shown(store), ["2 true", "1 true"]);
   assert.equal(new TextDecoder().decode((await store.script(digest))!), "echo");
 });
 
@@ -88,20 +91,19 @@ stateTest(
 for (const waitsFor of [null, "b"]) {
   stateTest(
     `a restart ${waitsFor ? "does not force a waiting push" : "applies the file"}`,
-    async (state, store) => {
+    async (state) => {
       const recorder = new ConfigRecorder(fileIn(state, 1), "a", ({ text }) => assert.fail(text));
       const { config, text } = fileIn(state, 2);
       recorder.begin();
       recorder.offer(config, text);
-      recorder.observe({ shutdown: null, transition: { waitsFor } } as ReadonlyState);
+      const cluster = { pushed: config, registers: new Map([["cluster", {}]]), quorumSince: null };
+      const rest = { shutdown: null, transition: { waitsFor }, membership: { peers: new Map() } };
+      recorder.observe({ ...cluster, ...rest } as unknown as ReadonlyState);
       await recorder.release();
       assert.deepEqual([startWith(state, 2), startWith(state, 3)], [
         waitsFor ? "waiting-push" : "file",
         "file",
       ]);
-      await eventually("the revision", async () => (await store.list()).length === 1);
-      // This waits for the recorder's lock.
-      await store.applied(fileIn(state, 1));
     },
   );
 }

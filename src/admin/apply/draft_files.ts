@@ -23,6 +23,8 @@ export interface Shipment {
 /** Where the files can come from. */
 export interface Sources {
   readonly inventories: readonly Inventory[];
+  /** A data node never receives a script from one of these, unless the command runs on it. */
+  readonly witnesses: readonly string[];
   /** The node on which the command runs. */
   readonly local: string | undefined;
   /** A local directory that has files under the paths that they have on the nodes. */
@@ -106,7 +108,10 @@ async function fromNode(sources: Sources, file: NamedFile): Promise<Shipment[]> 
       it.revisions[0]?.number ?? 0,
       isRecorded(it),
     ].map(Number);
-  const [source] = inventories.filter(digestOn).sort((one, other) =>
+  const isTrusted = (node: string) => node === local || !sources.witnesses.includes(node);
+  const maySupply = ({ node }: Inventory) =>
+    kind === "key" || isTrusted(node) || file.nodes.every((it) => sources.witnesses.includes(it));
+  const [source] = inventories.filter(digestOn).filter(maySupply).sort((one, other) =>
     ranks(other).map((rank, index) => rank - ranks(one)[index]!).find(Boolean) ?? 0
   );
   if (source === undefined) return kind === "key" ? [newKey(inventories, file)] : [];

@@ -16,7 +16,7 @@ import type { Order, Probe, Request } from "./requests.ts";
 import type { NamedFile } from "../../resource/host/named_files.ts";
 import { digestOf, type Revision, type RevisionFile } from "../../revisions/revision.ts";
 import { draftFiles, type Shipment } from "./draft_files.ts";
-import type { Draft } from "./plan/situation.ts";
+import type { Draft } from "../../revisions/drafts.ts";
 
 /** The options that determine how the nodes are reached, and which files they receive. */
 export interface FleetOptions extends CopyOptions {
@@ -121,6 +121,12 @@ export class Fleet implements Nodes, AsyncDisposable {
     }, () => "No plan can be made without the files of every node");
   }
 
+  /** The content of a script in a node's history, in Base64. */
+  async script(node: string, stored: RevisionFile): Promise<string> {
+    const file = { path: stored.path, kind: "script", nodes: [node] } as const;
+    return (await this.#ask(node, { action: "read", file, stored }) as FileTransfer).base64;
+  }
+
   probe(node: string, probe: Probe): Promise<readonly (string | null)[]> {
     return this.#ask(node, probe) as Promise<(string | null)[]>;
   }
@@ -186,6 +192,7 @@ export class Fleet implements Nodes, AsyncDisposable {
     const { files: directory, except } = this.#options;
     const sources = {
       inventories: await this.inventories(target),
+      witnesses: target.config.nodes.filter(({ witness }) => witness).map(({ name }) => name),
       local,
       directory,
       revision,

@@ -1,5 +1,6 @@
 /** Plans the way from the present state of the nodes to one configuration. */
 import { CommandError } from "../../base/exit.ts";
+import { provenanceOf } from "../../revisions/revision.ts";
 import type { Survey, Target } from "./facts.ts";
 import { makePlan } from "./plan/plan.ts";
 import { releasePlan } from "./plan/release.ts";
@@ -74,11 +75,11 @@ export async function recordRevision(
   { nodes }: Ports,
   { survey, plan, choices }: Job,
 ): Promise<void> {
-  const order = {
-    action: "record",
-    number: plan.revision,
-    provenance: choices.provenance ?? {},
-  } as const;
+  // A run that brings a revision to further nodes has not made it.
+  const made = survey.hosts.map(({ revisions }) => revisions?.[0])
+    .find((it) => it?.number === plan.revision && it.author !== undefined);
+  const provenance = made ? provenanceOf(made) : choices.provenance ?? {};
+  const order = { action: "record", number: plan.revision, provenance } as const;
   for (const { node, revisions } of survey.hosts) {
     if (revisions && revisions[0]?.number !== plan.revision) await nodes.order(node, order);
   }

@@ -5,7 +5,7 @@ import type { FileTransfer } from "../remote/messages.ts";
 import type { Login, Pending, Socket } from "./facts.ts";
 import type { HostWork } from "./steps.ts";
 import type { NamedFile } from "../../resource/host/named_files.ts";
-import type { Provenance, RevisionFile } from "../../revisions/revision.ts";
+import type { Provenance, Revision, RevisionFile } from "../../revisions/revision.ts";
 import type { HostPort } from "../../base/ip.ts";
 
 /** The prefix of every message, which includes the version of this protocol. */
@@ -25,6 +25,8 @@ export type Order =
   /** Null records that the configuration has been applied completely. */
   | { readonly action: "remember"; readonly pending: Pending | null }
   | { readonly action: "record"; readonly number: number; readonly provenance: Provenance }
+  /** An earlier revision of another node, with the contents of its scripts in Base64. */
+  | { readonly action: "import"; readonly revision: Revision; readonly scripts: readonly string[] }
   | { readonly action: "name-keeper"; readonly keeper: string }
   | { readonly action: "save-rejected"; readonly text: string }
   | { readonly action: "command"; readonly command: AgentCommand };

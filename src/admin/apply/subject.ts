@@ -4,13 +4,13 @@ import { resolve } from "node:path";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { loadText } from "../../config/load.ts";
 import { openText, refuseFile } from "../../config/selection.ts";
+import { splitDraft } from "../../revisions/drafts.ts";
 import { findRevision, History } from "../../revisions/history.ts";
 import {
   currentAuthor,
   newestHistory,
   type Provenance,
   type Revision,
-  splitDraft,
 } from "../../revisions/revision.ts";
 import { RevisionStore } from "../../revisions/store.ts";
 import { identifyLocalNode } from "../own_addresses.ts";
@@ -41,10 +41,13 @@ export async function subjectOf(options: SubjectOptions): Promise<Subject> {
   const [local, author] = [identifyLocalNode(config, options)?.name, currentAuthor()];
   const subject = { target: { config, text }, local, provenance: { author } };
   if (options.file !== undefined && (!local || resolve(file) !== resolve(options.config))) {
+    const named = Deno.env.get("BASCULE_SOURCE")?.replace(/\p{Cc}/gu, " ");
+    const source = named || `${hostname()}:${resolve(file)}`;
     return {
       ...subject,
-      draft: { base },
-      provenance: { author, source: `${hostname()}:${resolve(file)}` },
+      // Several people may use one path, so it counts only if nothing else identifies the draft.
+      draft: { base, source: named || !base?.hash ? source : undefined },
+      provenance: { author, source, ...(base?.hash && { base: base.hash }) },
     };
   }
   if (local === undefined) {

@@ -22,7 +22,7 @@ import type { FileTransfer } from "./messages.ts";
 import { RemoteNode } from "./remote_node.ts";
 import { lockFolderOf } from "./replacement.ts";
 import { currentAuthor } from "../../revisions/revision.ts";
-import { recordCopy } from "./record_copy.ts";
+import { nextRevision, recordCopy } from "./record_copy.ts";
 
 /** The nodes and files to skip, and the ssh settings. */
 export interface CopyOptions extends ConfigSelection, SshOptions, Interactive {
@@ -74,8 +74,8 @@ export async function copyToNodes(
     // Without a difference, the files are no new revision.
     const author = differing.flat().length > 0 ? currentAuthor() : undefined;
     if (!options.dryRun) {
-      await replaceOnAll(remotes, author);
-      await recordCopy(config, identifyLocalNode(config, options)?.name, author);
+      const number = await replaceOnAll(remotes, author, await nextRevision(config));
+      await recordCopy(config, identifyLocalNode(config, options)?.name, { author, number });
     }
     for (const [index, paths] of differing.entries()) {
       const news = `${options.dryRun ? "would receive" : "received"} ${paths.join(", ")}`;
@@ -97,20 +97,27 @@ export async function copyToNodes(
   }
 }
 
-async function replaceOnAll(remotes: readonly RemoteNode[], author?: string): Promise<void> {
+/** Returns the number of the revision, which is at least `lowest`. */
+async function replaceOnAll(
+  remotes: readonly RemoteNode[],
+  author: string | undefined,
+  lowest: number,
+): Promise<number> {
   const again = "Fix the problem, then run the same command again";
-  await onAll(remotes, (remote) => remote.ask({ type: "replace" }), async () => {
+  const free = await onAll(remotes, (remote) => remote.ask({ type: "replace" }), async () => {
     const isBack = await Promise.all(remotes.map((remote) => remote.close()));
     const unsure = remotes.filter((_, index) => !isBack[index]).map(({ name }) => name).join(", ");
     return unsure === ""
       ? "The previous files were restored on every node"
       : `The previous files were restored, except possibly on ${unsure}. ${again}`;
   });
+  const number = Math.max(lowest, ...free.flat().map(Number).filter(Number.isSafeInteger));
   await onAll(
     remotes,
-    (remote) => remote.ask({ type: "keep", author }),
+    (remote) => remote.ask({ type: "keep", author, number }),
     () => `All other nodes have the new files, but the configuration was not applied. ${again}`,
   );
+  return number;
 }
 
 async function reportMissingPrerequisites(remote: RemoteNode, terminal: Terminal): Promise<void> {

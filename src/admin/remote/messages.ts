@@ -57,9 +57,11 @@ export type CopyRequest =
   /** No secret is sent until the machine has confirmed that it is this node. */
   | { readonly type: "greet"; readonly node: string; readonly addresses: readonly string[] }
   | { readonly type: "stage"; readonly hash: string; readonly parcels: readonly FileTransfer[] }
-  | { readonly type: "replace" | "inspect" }
+  /** The reply is the lowest number that the node can give to the revision, except in 0.4.0. */
+  | { readonly type: "replace" }
+  | { readonly type: "inspect" }
   /** With an author, the files become a revision. */
-  | { readonly type: "keep"; readonly author?: string | undefined }
+  | { readonly type: "keep"; readonly author?: string | undefined; readonly number?: number }
   /** Asks which prerequisite the node is missing to start the group with the new configuration. */
   | { readonly type: "lack"; readonly group: string }
   /**

@@ -24,7 +24,7 @@ import { toInstance } from "./witness_instance.ts";
 import { providersOf } from "../../resource/preflight.ts";
 import { encodeMessage, messagesIn, nextWithin } from "./channel.ts";
 import { ServiceFiles } from "./service_files.ts";
-import { recordCopy } from "./record_copy.ts";
+import { nextRevision, recordCopy } from "./record_copy.ts";
 
 /**
  * A sender that is silent for this long is considered dead. This exceeds the time for which the
@@ -72,10 +72,10 @@ class Receiver {
         return this.#stage(toInstance(request.parcels), request.hash);
       case "replace":
         this.#files.replace();
-        return [];
+        return [`${await nextRevision(this.#config!)}`];
       case "keep":
         this.#files.commit();
-        await recordCopy(this.#config!, this.#node, request.author);
+        await recordCopy(this.#config!, this.#node, request);
         return [];
       case "stageKey":
         this.#stageKey(toInstance([request.parcel])[0]!);

@@ -1,18 +1,20 @@
 /** Stores each configuration that the agent applies: for its successor, and as a revision. */
 import { errorMessage } from "../../base/errors.ts";
 import type { Config } from "../../config/types.ts";
-import type { LogEvent } from "../../protocol/messages.ts";
+import type { Frame, LogEvent } from "../../protocol/messages.ts";
 import {
   forgetRunningConfig,
   type StartConfig,
   storeRunningConfig,
 } from "../../revisions/running_config.ts";
-import { RevisionStore } from "../../revisions/store.ts";
-import type { ReadonlyState } from "../../cluster/queries.ts";
+import { knownCluster, type ReadonlyState } from "../../cluster/queries.ts";
 import type { StatusDocument } from "../../status/types.ts";
+import { RevisionKeeper, surroundingsOf } from "./revision_keeper.ts";
 
-/** Milliseconds after which a failed write is repeated, and a stage is checked again. */
-const RETRY_MS = { failure: 5000, stage: 60_000 } as const;
+/** Milliseconds after which a failed write is repeated. */
+const RETRY_MS = 5000;
+
+type Write = "running" | "revision";
 
 const KEPT = {
   "crash": "the previous agent did not stop in order. To apply the file, run " +
@@ -28,25 +30,30 @@ export class ConfigRecorder {
   #running: StartConfig;
   #inFile: StartConfig | undefined;
   #marks: Promise<unknown> = Promise.resolve();
-  /** These have their own queue, so that a script on a hung file system cannot delay a stop. */
-  #revisions: Promise<unknown> = Promise.resolve();
+  /** Its writes have their own queue, so that a script on a hung file system cannot delay a stop. */
+  readonly #keeper: RevisionKeeper;
+  #cluster: ReadonlyState | undefined;
+  /** The facts for which the revisions were last reviewed. */
+  #reviewed = "";
+  #reviews = 0;
   #retry: ReturnType<typeof setTimeout> | undefined;
   #isReleased = false;
-  #isStage = false;
-  #fault: string | undefined;
+  /** The last failure of each kind of write, until that write succeeds. */
+  readonly #failures = new Map<Write, { text: string; at: number; isRepeated: boolean }>();
   /** The hash of a push that waits, and that a restart must not force. */
   #awaits: string | undefined;
 
   constructor(start: StartConfig, node: string, note: (note: LogEvent) => void) {
     this.#running = start;
     this.#state = start.config.paths.state;
+    this.#keeper = new RevisionKeeper(this.#state);
     this.#node = node;
     this.#note = note;
   }
 
   /** The key for the status document. */
   get status(): Pick<StatusDocument, "intermediate"> {
-    return this.#isStage ? { intermediate: true } : {};
+    return this.#keeper.isStage(this.#running.config.hash) ? { intermediate: true } : {};
   }
 
   /** The configuration that the agent has applied last. */
@@ -56,7 +63,7 @@ export class ConfigRecorder {
 
   /** Why the configuration could not be stored, if a retry has failed too. */
   get fault(): string | undefined {
-    return this.#fault;
+    return this.#failures.values().find(({ isRepeated }) => isRepeated)?.text;
   }
 
   /** The agent has started. */
@@ -75,14 +82,37 @@ export class ConfigRecorder {
   }
 
   /** Called after each step of the core. */
-  observe({ shutdown, transition }: ReadonlyState): void {
+  observe(state: ReadonlyState): void {
+    const { shutdown, transition, pushed, membership, quorumSince } = this.#cluster = state;
     if (!shutdown) this.#awaits = transition.waitsFor ? this.#inFile?.config.hash : undefined;
+    let facts = `${pushed.hash} ${knownCluster(state)?.version} ${quorumSince}`;
+    for (const { heartbeat: said } of membership.peers.values()) {
+      facts += ` ${said?.configHash} ${said?.revisions?.digest} ${!said?.revisions?.entries}`;
+    }
+    if (facts !== this.#reviewed) this.review();
+    this.#reviewed = facts;
   }
+
+  /** Updates the revisions. It is also called periodically, because commands add to them. */
+  review(): void {
+    if (this.#reviews++ === 0) void this.#updateRevisions();
+  }
+
+  /** Adds the summary of the revisions to a heartbeat. */
+  frames(frame: Frame): Frame[] {
+    if (frame.body.type !== "HEARTBEAT") return [frame];
+    const revisions = this.#keeper.hint(this.#cluster ? surroundingsOf(this.#cluster).peers : []);
+    return [revisions ? { ...frame, body: { ...frame.body, revisions } } : frame];
+  }
+
+  /** The core already keeps the last heartbeat of each node. */
+  hear(): void {}
 
   /** The agent has applied a configuration. */
   follow({ hash }: Config): void {
     if (hash === this.#running.config.hash || hash !== this.#inFile?.config.hash) return;
     this.#running = this.#inFile;
+    this.#reviewed = "";
     this.#record();
   }
 
@@ -105,31 +135,41 @@ export class ConfigRecorder {
     await this.#marks;
   }
 
-  #record(isRetry = false): void {
-    const { config, config: { file }, text } = this.#running;
-    let hasFailed = false;
-    const repeat = () => {
-      clearTimeout(this.#retry);
-      const delay = hasFailed ? RETRY_MS.failure : RETRY_MS.stage;
-      Deno.unrefTimer(this.#retry = setTimeout(() => this.#record(true), delay));
-    };
-    const failed = (error: unknown) => {
-      if (!isRetry) this.#report(error);
-      else if (!hasFailed) this.#fault = errorMessage(error);
-      hasFailed = true;
-      repeat();
-    };
+  #record(): void {
+    const { config: { file }, text } = this.#running;
     if (this.#isReleased) return;
-    this.#marks = this.#marks.then(() => storeRunningConfig(this.#state, { file, text }))
-      .catch(failed);
-    this.#revisions = Promise.all([this.#marks, this.#revisions])
-      .then(() => new RevisionStore(this.#state).applied({ node: this.#node, config, text }))
-      // A later run may make the stage final, which changes nothing that the agent would notice.
-      .then((isStage) => (this.#isStage = isStage) && repeat())
-      .then(() => {
-        if (!hasFailed) this.#fault = undefined;
-      })
-      .catch(failed);
+    clearTimeout(this.#retry);
+    this.#marks = this.#marks.then(async () => {
+      if (await this.#try("running", () => storeRunningConfig(this.#state, { file, text }))) return;
+      Deno.unrefTimer(this.#retry = setTimeout(() => this.#record(), RETRY_MS));
+    });
+  }
+
+  async #updateRevisions(): Promise<void> {
+    for (let done = 0; done < this.#reviews;) {
+      done = this.#reviews;
+      const failedAt = this.#failures.get("revision")?.at ?? -Infinity;
+      if (!this.#cluster || this.#isReleased || performance.now() < failedAt + RETRY_MS) break;
+      const [{ config, text }, around] = [this.#running, surroundingsOf(this.#cluster)];
+      if (config.hash !== around.running) break;
+      const file = { node: this.#node, config, text };
+      await this.#try("revision", () => this.#keeper.update(file, around));
+    }
+    this.#reviews = 0;
+  }
+
+  /** Returns whether the write has succeeded. */
+  async #try(kind: Write, write: () => Promise<void>): Promise<boolean> {
+    try {
+      await write();
+      this.#failures.delete(kind);
+      return true;
+    } catch (error) {
+      if (this.#failures.size === 0) this.#report(error);
+      const isRepeated = this.#failures.has(kind);
+      this.#failures.set(kind, { text: errorMessage(error), at: performance.now(), isRepeated });
+      return false;
+    }
   }
 
   #report(error: unknown): void {

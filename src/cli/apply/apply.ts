@@ -24,6 +24,7 @@ import { isStandalone } from "../../admin/apply/host/programs.ts";
 import { recordRevision, requireApproved } from "../../admin/apply/job.ts";
 import { canUndo, execute, Restored } from "../../admin/apply/run.ts";
 import { type Subject, subjectOf, type SubjectOptions } from "../../admin/apply/subject.ts";
+import { shareHistory } from "../../admin/apply/shared_history.ts";
 import { Fleet } from "../../admin/apply/fleet.ts";
 import type { Choices } from "../../admin/apply/plan/situation.ts";
 import { planLines } from "./plan_text.ts";
@@ -212,6 +213,7 @@ async function apply(options: ApplyOptions, report: Report, output: Output): Pro
   if (steps.length === 0) {
     // A script that no group uses may have changed, although no other node needs a copy.
     await recordRevision(ports, job);
+    await shareHistory(nodes, job.target, say);
     return conclude(ports, await currentProblems(ports, choices.self));
   }
   if (options.yes !== true) {
@@ -222,7 +224,7 @@ async function apply(options: ApplyOptions, report: Report, output: Output): Pro
 }
 
 async function carryOut(
-  ports: Ports,
+  ports: Ports & { readonly nodes: Fleet },
   job: Course,
   report: Report,
   attendance: Attendance,
@@ -242,6 +244,7 @@ async function carryOut(
     );
     return EXIT.done;
   }
+  await shareHistory(ports.nodes, job.target, ports.say);
   ports.say(`The configuration is applied as revision ${revision}.`);
   // A resync can take hours, and the nodes stay locked while it is awaited.
   return await attendance.whileAttended(() => awaitHealth(ports, job)) ?? EXIT.done;

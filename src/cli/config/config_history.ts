@@ -14,7 +14,7 @@ import { path } from "@optique/run/valueparser";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { summaryOf } from "../../revisions/changes.ts";
 import { History } from "../../revisions/history.ts";
-import { draftOf } from "../../revisions/revision.ts";
+import { draftOf } from "../../revisions/drafts.ts";
 import { formatTime } from "../../status/logging.ts";
 import { defineCommand } from "../base/command.ts";
 import type { GlobalOptions } from "../base/options.ts";
@@ -72,13 +72,7 @@ async function runHistory(options: GlobalOptions & { json: boolean }): Promise<n
     author: revision.author ?? null,
     source: revision.source ?? null,
     hash: revision.hash,
-    state: revision === current
-      ? "current"
-      : revisions.some(({ undoes }) => undoes === revision.number)
-      ? "undone"
-      : revision.isApplied
-      ? revision.goal === undefined ? "replaced" : "stage"
-      : "copied",
+    state: revision === current ? "current" : revision.isApplied ? "replaced" : "copied",
     changes: summaryOf(revision, revisions[index + 1]),
   })).reverse();
   const rows = entries.map(({ number, time, author, state, changes }) => {

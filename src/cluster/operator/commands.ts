@@ -79,7 +79,9 @@ export function handleCommand(state: ClusterState, id: number, command: Operator
     state,
     command.type === "hold" ? "debug" : "info",
     "command",
-    `An administrator requested ${requestText(command)}`,
+    command.type === "push" && command.unanimous
+      ? `All nodes run configuration ${command.hash.slice(0, 12)}, so ${state.self.node} pushes it`
+      : `An administrator requested ${requestText(command)}`,
     known,
   );
   const deadline = state.now + timeout;
@@ -208,7 +210,7 @@ function progressOf(state: ClusterState, pending: PendingCommand): Progress {
     case "maintenance":
       return maintenance(state, pending, command);
     case "push":
-      return push(state, pending, command.hash);
+      return push(state, pending, command);
     case "cleanup":
       return withRecord(state, pending, command, (group) => cleanup(state, pending, group));
     case "stop":

@@ -1,8 +1,15 @@
 /** `config push`, which records the hash of a configuration. See `voters/config_push.ts`. */
+import type { OperatorCommand } from "../../protocol/operator_command.ts";
 import { awaitedStop, stoppingRemnants } from "../register/remnants.ts";
 import { type ClusterState, knownCluster } from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
-import { isRunByAll, lacksFile, pushRefusal, pushWaitsFor } from "../voters/config_push.ts";
+import {
+  isRunByAll,
+  isUnpushedConsensus,
+  lacksFile,
+  pushRefusal,
+  pushWaitsFor,
+} from "../voters/config_push.ts";
 import {
   clusterChange,
   ensureCurrent,
@@ -18,7 +25,11 @@ const COPY_TIMEOUT_MS = 3000;
 const OBSTACLE_TIMEOUT_MS = 10_000;
 
 /** Records the hash, and waits for as much of the change as needs no restart. */
-export function push(state: ClusterState, pending: PendingCommand, hash: string): Progress {
+export function push(
+  state: ClusterState,
+  pending: PendingCommand,
+  { hash, unanimous }: Extract<OperatorCommand, { type: "push" }>,
+): Progress {
   const config = [state.pushed, state.file?.config].find((each) => each?.hash === hash);
   if (config === undefined) {
     return {
@@ -30,6 +41,8 @@ export function push(state: ClusterState, pending: PendingCommand, hash: string)
   }
   const record = knownCluster(state);
   if (!ensureCurrent(state, "cluster", pending) || record === null) return "waiting";
+  // The agent must never override a push that an administrator has made in the meantime.
+  if (unanimous && (config !== state.pushed || !isUnpushedConsensus(state))) return { done: true };
   if (record.config !== hash) {
     if (pending.recorded) {
       return {

@@ -5,11 +5,14 @@ import { readStateStrictly } from "../../../os/disk/read_state.ts";
 import type { Config } from "../../../config/types.ts";
 import { syncDirectory, writeFileAtomically } from "../../../os/disk/durable_file.ts";
 import { statIfExists } from "../../../os/disk/file_errors.ts";
-import type { Target } from "../facts.ts";
+import type { Revision } from "../../../revisions/revision.ts";
+import { type NodeFile, RevisionStore } from "../../../revisions/store.ts";
 
 /**
- * `applied` is the text of the last configuration that worked, `history` the hashes of all such
- * configurations, `pending` the remaining work of a run, and `format-VOLUME` the progress of a new
+ * Versions up to 0.4.0 wrote `applied`, the text of the last configuration that worked, and `history`,
+ * the hashes of all such configurations. The revisions now record both.
+ *
+ * `pending` is the remaining work of a run, and `format-VOLUME` the progress of a new
  * file system. `taken` is the former state of the resources that a run has taken over, `restore-VOLUME`
  * the set of a restored backup, and `upgraded` the incarnation of an agent whose executable was replaced.
  * `HostFacts` describes `undone` and `keeper`.
@@ -23,8 +26,6 @@ type Name =
   | "taken"
   | "upgraded"
   | `${"format" | "restore"}-${string}`;
-
-const HISTORY_LENGTH = 100;
 
 const pathOf = ({ paths }: Config, name: Name) => statePath(paths.state, `apply-${name}.json`);
 
@@ -50,11 +51,16 @@ export function remember(config: Config, name: Name, value: unknown): void {
   }
 }
 
+/** The hashes of the configurations that runs have completed on this node, the latest first. */
+export function completedHashes(config: Config, revisions: readonly Revision[]): string[] {
+  const hashes = revisions.filter(({ isCompleted }) => isCompleted).map(({ hash }) => hash);
+  return [...new Set([...hashes, ...recall<string[]>(config, "history") ?? []])];
+}
+
 /** Records that a configuration has been applied completely. */
-export function rememberApplied({ config, text }: Target): void {
-  const history = new Set([config.hash, ...recall<string[]>(config, "history") ?? []]);
-  remember(config, "applied", text);
-  remember(config, "history", [...history].slice(0, HISTORY_LENGTH));
+export async function rememberApplied(file: NodeFile): Promise<void> {
+  const { config } = file;
+  await new RevisionStore(config.paths.state).completed(file);
   for (const { name } of config.volumes) {
     remember(config, `format-${name}`, null);
     remember(config, `restore-${name}`, null);

@@ -91,14 +91,14 @@ async function keepRecords(order: Order, file: NodeFile): Promise<unknown> {
       return forgetRunningConfig(config.paths.state);
     case "record":
       return revisions.received(file, order.provenance, order.number);
+    case "import":
+      return revisions.import(order.revision, order.scripts.map((it) => Uint8Array.fromBase64(it)));
     case "name-keeper":
       return remember(config, "keeper", order.keeper);
     case "remember":
       for (const name of ["undone", "keeper"] as const) remember(config, name, null);
       if (order.pending === null) {
-        // An agent of an older version records no revisions.
-        await revisions.applied(file);
-        rememberApplied(file);
+        await rememberApplied(file);
         forgetTaken(config, resourcesOn(config, node).map(({ id }) => id));
       }
       return remember(config, "pending", order.pending);

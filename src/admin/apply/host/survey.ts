@@ -10,12 +10,13 @@ import { siblingPath } from "../../remote/replacement.ts";
 import type { HostFacts, Pending } from "../facts.ts";
 import { inspectAgentService } from "./agent_service.ts";
 import { inspectReplica } from "./disk_facts.ts";
-import { hasOpened, hasVoted, recall, votedVolumes } from "./memory.ts";
+import { completedHashes, hasOpened, hasVoted, recall, votedVolumes } from "./memory.ts";
 import { inspectMountPoints } from "./mount_points.ts";
 import { findStrays, inspectServices } from "./services.ts";
 import { missingGates } from "./start_gates.ts";
 import { parseConfig } from "../../../config/parse.ts";
 import { readOwnFiles } from "../../../revisions/own_files.ts";
+import { readRunningConfig } from "../../../revisions/running_config.ts";
 import { RevisionStore } from "../../../revisions/store.ts";
 import { mountOf } from "../../../config/groups/mounts.ts";
 import { hasSystemd } from "../../../resource/systemd/systemctl.ts";
@@ -74,7 +75,6 @@ export async function surveyHost(
     keeper: recall<string>(config, "keeper"),
     remembers: [...votedVolumes(config), ...lost.map(({ volume }) => volume)],
     ...await inspectVersions(config, node),
-    history: recall<string[]>(config, "history") ?? [],
     pending: recall<Pending>(config, "pending"),
     files,
     replicas,
@@ -91,14 +91,20 @@ export async function surveyHost(
 async function inspectVersions(
   config: Config,
   node: string,
-): Promise<Pick<HostFacts, "texts" | "revisions" | "fileHash" | "digests">> {
+): Promise<Pick<HostFacts, "texts" | "history" | "revisions" | "fileHash" | "digests">> {
   const revisions = await new RevisionStore(config.paths.state).list();
   const present = readText(config.file);
   const backup = readText(siblingPath(realPath(config.file), "old"));
-  const running = revisions.find(({ isApplied }) => isApplied)?.text;
+  const texts = [
+    revisions.find(({ isApplied }) => isApplied)?.text,
+    // An edit that only this node runs is no revision.
+    readRunningConfig(config.paths.state)?.text,
+    revisions.find(({ isCompleted }) => isCompleted)?.text ?? recall<string>(config, "applied"),
+  ];
   const own = await readOwnFiles(config, node);
   return {
-    texts: [running, recall<string>(config, "applied"), present, backup].flatMap((it) => it ?? []),
+    texts: [...texts, present, backup].flatMap((it) => it ?? []),
+    history: completedHashes(config, revisions),
     revisions,
     fileHash: present?.trim() ? parseConfig(present, config.file).config?.hash ?? "invalid" : null,
     digests: Object.fromEntries(own.map(({ path, digest }) => [path, digest])),

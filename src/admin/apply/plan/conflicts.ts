@@ -1,11 +1,10 @@
 /** Finds the work of other people that a run would overwrite. `--overwrite` permits that. */
 import { resolve } from "node:path";
-import { listed } from "../../../base/format.ts";
 import { parseConfig } from "../../../config/parse.ts";
-import { undoneKeys } from "../../../revisions/changes.ts";
+import { type Draft, whyOutdated } from "../../../revisions/drafts.ts";
 import { digestIn, type Revision, titleOf } from "../../../revisions/revision.ts";
 import type { HostFacts, Incoming } from "../facts.ts";
-import type { Draft, Situation } from "./situation.ts";
+import type { Situation } from "./situation.ts";
 
 /** One sentence for each conflict. */
 export function conflicts(situation: Situation): string[] {
@@ -14,7 +13,7 @@ export function conflicts(situation: Situation): string[] {
   const outdated = () =>
     draft
       ? outdatedDraft(situation, draft)
-      : [...outdatedFile(situation), ...missedRun(situation), ...editedStage(situation)];
+      : [...outdatedFile(situation), ...editedStage(situation)];
   return [
     ...provenance?.returnsTo === undefined ? outdated() : [],
     ...hosts.filter((host) => hasUnappliedEdit(situation, host))
@@ -79,61 +78,34 @@ function fileConflict(situation: Situation, file: Incoming, host: HostFacts): st
     "first. To discard that change, add --overwrite";
 }
 
-/**
- * A draft from `config show` states its base. Any other draft is outdated if it sets back the latest
- * change. In both cases, a draft includes the revisions that were made from the same file.
- */
-function outdatedDraft(situation: Situation, { base }: Draft): string[] {
-  const { revisions: all, config, target, choices: { provenance } } = situation;
-  const changes = all.filter((each) =>
-    each.isApplied && each.undoes === undefined && each.goal === undefined &&
-    !all.some(({ undoes }) => undoes === each.number)
-  ).filter(({ hash }, index, kept) => hash !== kept[index + 1]?.hash);
-  const [latest] = changes;
-  const own = all.find(({ source }) => source === provenance?.source)?.number ?? 0;
-  if (!latest || latest.hash === config.hash || latest.number <= Math.max(own, base ?? 0)) {
-    return [];
-  }
+function outdatedDraft({ revisions, target }: Situation, draft: Draft): string[] {
+  const why = whyOutdated(target.text, draft, revisions);
   const advice = 'Make your edit in a new draft from "bascule config show", or add --overwrite';
-  if (base !== undefined) {
-    const last = Math.max(own, base);
-    if (all.find(({ number }) => number === last)?.hash === latest.hash) return [];
-    return [`The draft is based on revision ${last}, but ${titleOf(latest)} is newer. ${advice}`];
-  }
-  const keys = undoneKeys(target.text, changes.map(({ text }) => text));
-  if (keys.length === 0) return [];
-  return [`The draft would undo the change of ${listed(keys)} in ${titleOf(latest)}. ${advice}`];
-}
-
-/** Without quorum, only the records of earlier runs reveal a node that was skipped or removed. */
-function missedRun(situation: Situation): string[] {
-  const { config, choices: { self }, hosts, status } = situation;
-  const [last] = situation.host(self)!.history;
-  const other = hosts.find(({ history, files }) =>
-    last !== undefined && history.indexOf(last) > 0 && files.includes(resolve(config.file)) &&
-    !situation.host(self)!.history.includes(history[0]!)
-  );
-  if (status?.quorum.have || situation.unfinished || other === undefined) return [];
-  return [
-    `${self} has missed a change, so its file may be out of date. ` +
-    `Run "bascule apply" on ${other.node}`,
-  ];
+  return why === null ? [] : [`${why}. ${advice}`];
 }
 
 /** Keeps a node with an old file from undoing a change that was made on another node. */
 function outdatedFile(situation: Situation): string[] {
-  const { config: { hash }, choices: { self }, status } = situation;
+  const { config: { hash }, choices: { self }, hosts, status, statuses } = situation;
   const current = status?.config?.pushed ?? status?.config?.running ?? hash;
-  if (hash === current) return [];
+  const host = situation.host(self)!;
+  const [own, past] = [host.status?.config, pastOf(host)];
   // A node that has had the cluster's file may revert it, or may have restarted with an edit.
-  const { pending, history, status: local } = situation.host(self)!;
-  const own = local?.config;
-  const tookPart = pending?.hash === current || history[0] === current;
-  const isStale = own === undefined || own.missed || own.running !== current && !tookPart;
-  const other = situation.statuses.find(({ config }) => config?.running === current)?.node;
-  if (!isStale || other === undefined || situation.unfinished || situation.isWayBack) return [];
-  return [
-    `${self} does not run the cluster's configuration, so its file may be out of date. ` +
-    `Run "bascule apply" on ${other}`,
+  const hasHadIt = own && !own.missed &&
+    [own.running, host.pending?.hash, past[0]].includes(current);
+  const isStale = hash !== current && !hasHadIt && !situation.isWayBack;
+  // Without quorum, only the histories reveal a node that was skipped or removed.
+  const isAhead = (other: HostFacts) =>
+    !status?.quorum.have && other.files.includes(resolve(situation.config.file)) &&
+    pastOf(other).indexOf(past[0]!) > 0 && !past.includes(pastOf(other)[0]!);
+  const other = isStale && statuses.find(({ config }) => config?.running === current) ||
+    hosts.find(isAhead);
+  return other === undefined || situation.unfinished ? [] : [
+    `${self} has missed a change, so its file may be out of date. Run "bascule apply" on ${other.node}`,
   ];
+}
+
+/** The hashes of the configurations that a node has run, the latest first. */
+function pastOf({ revisions = [], history }: HostFacts): string[] {
+  return [...revisions.filter(({ isApplied }) => isApplied).map(({ hash }) => hash), ...history];
 }

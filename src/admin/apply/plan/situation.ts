@@ -10,13 +10,8 @@ import type { Config, GroupConfig, VolumeConfig } from "../../../config/types.ts
 import type { GroupStatus, StatusDocument } from "../../../status/types.ts";
 import type { HostFacts, Login, Pending, Survey, Target } from "../facts.ts";
 import type { Interruption, Step, Work } from "../steps.ts";
+import type { Draft } from "../../../revisions/drafts.ts";
 import { newestHistory, type Provenance, type Revision } from "../../../revisions/revision.ts";
-
-/** A configuration that is not the file of a node. */
-export interface Draft {
-  /** The revision that it was made from, if it says so. */
-  readonly base?: number | undefined;
-}
 
 /** The administrator's choices. */
 export interface Choices {
@@ -77,9 +72,14 @@ export class Situation {
     this.status = this.statuses[0];
     this.skipped = config.nodes.map(({ name }) => name).filter((name) => !this.host(name));
     // A node that was lost during a run keeps its record, although the others have finished.
-    const isFinished = hosts.some(({ pending, history }) => !pending && history[0] === config.hash);
+    // The hash does not tell if only a script has changed, so the number is compared too.
+    const isFinished = ({ revision = 0 }: Pending) =>
+      hosts.some(({ pending, history, revisions = [] }) =>
+        !pending && history[0] === config.hash &&
+        (revisions.find((it) => it.isCompleted)?.number ?? revision) >= revision
+      );
     this.unfinished = hosts.flatMap(({ pending }) => pending ?? [])
-      .map((pending) => isFinished ? { ...pending, previous: null } : pending)
+      .map((pending) => isFinished(pending) ? { ...pending, previous: null } : pending)
       .find(({ hash }) => hash === config.hash);
     this.#known = [...new Set(hosts.flatMap(({ texts }) => texts))].flatMap((text) => {
       const parsed = parseConfig(text, config.file, config.paths).config;
