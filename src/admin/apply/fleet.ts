@@ -157,9 +157,11 @@ export class Fleet implements Nodes, AsyncDisposable {
       } catch (error) {
         if (!(error instanceof CommandError) || error.cause instanceof Disconnected) throw error;
         const { message } = error;
-        if (waitsUntil === undefined) throw new CommandError(`${message}, or add --wait 10m`);
+        if (waitsUntil === undefined) {
+          throw new CommandError(`${message}. To wait for it, add --wait 10m`);
+        }
         if (performance.now() >= waitsUntil) throw error;
-        if (message !== said) terminal.printError(`Waiting for the lock of ${said = message}`);
+        if (message !== said) terminal.printError(`Waiting: ${said = message}`);
       }
     }
   }

@@ -10,6 +10,7 @@ import type { FileTransfer } from "./messages.ts";
 
 const APPLYING = '"bascule apply" is running';
 const COPYING = "another copy is in progress";
+const EITHER = `${COPYING}, or ${APPLYING}`;
 
 interface Entry {
   /** The path with symbolic links resolved, so that the links themselves are not replaced. */
@@ -27,8 +28,8 @@ export function lockFolderOf(file: string): Deno.FsFile {
   if (folder.tryLockSync(true)) return folder;
   const [pid] = lockHolders(folder.statSync().ino);
   folder.close();
-  const reason = pid === undefined ? `${COPYING}, or ${APPLYING}` : describeHolder(pid);
-  throw new CommandError(`${file} is locked, because ${reason}. Try again when it has finished`);
+  const reason = pid === undefined ? EITHER : describeHolder(pid);
+  throw new CommandError(`${file} is locked, because ${reason}. The lock ends with that command`);
 }
 
 /** The process itself is asked, so that no record can outlive it, and older versions are named too. */
@@ -41,7 +42,10 @@ function describeHolder(pid: number): string {
   const client = valueOf("SSH_CONNECTION")?.split(" ")[0];
   const origin = [author && `by ${author}`, client && `from ${client}`].filter(Boolean).join(" ");
   const details = [...origin ? [`started ${origin}`] : [], `process ${pid} on ${Deno.hostname()}`];
-  return `${words.includes("session") ? APPLYING : COPYING} (${details.join(", ")})`;
+  if (words.includes("session")) return `${APPLYING} (${details.join(", ")})`;
+  // A script may take the lock with flock(1) on behalf of either command.
+  const reason = words.includes("config") ? COPYING : EITHER;
+  return `${reason} (${[...details, `program ${basename(words[0] ?? "")}`].join(", ")})`;
 }
 
 /**
