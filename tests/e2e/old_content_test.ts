@@ -7,7 +7,9 @@ import { randomBytes } from "node:crypto";
 import { readAt } from "../../src/disk/disk_content.ts";
 import { writeAt } from "../../src/os/disk/durable_file.ts";
 import { SeededRandom } from "../../src/sim/ground/seeded_random.ts";
-import { longIf } from "../long.ts";
+import { basculeExecutable } from "../executable.ts";
+import { long, longIf } from "../long.ts";
+import { LAST_RELEASE, releasedExecutable } from "../released/releases.ts";
 import { type Cluster, withCluster } from "./cluster.ts";
 import { e2eTest, must } from "./network.ts";
 import type { Node } from "./node.ts";
@@ -73,6 +75,16 @@ class Model {
     assert.equal((await active.volume())!.integrity!.mismatched, undefined);
     await must(active.command("volume", "repair", "data", "--keep", other.name, "--yes"));
     for (const node of [victim, other]) this.#assertDisk(node);
+  }
+
+  /** Damages the extent that was never written again. Its checksums must still repair it. */
+  async rotOn(victim: Node): Promise<void> {
+    const active = await this.active();
+    using file = Deno.openSync(victim.disk, { write: true });
+    writeAt(file, SIZE - EXTENT / 2, randomBytes(BLOCK));
+    file.syncSync();
+    await this.#scrub(active);
+    for (const node of [victim, this.#cluster.other(victim)]) this.#assertDisk(node);
   }
 
   #assertDisk({ name, disk }: Node): void {
@@ -144,5 +156,101 @@ for (const [name, fault] of Object.entries(FAULTS)) {
         await fault(cluster, model, alpha, beta);
         for (const victim of [beta, alpha]) await model.undoOn(victim);
       }),
+  );
+}
+
+/** Ends the agents of both data nodes, and starts them with these programs. */
+type Install = (how: "stop" | "kill", alpha: Version, beta: Version) => Promise<Node>;
+type Version = "released" | "current";
+
+interface VersionChange {
+  /** The version of all nodes at first. */
+  readonly from: Version;
+  run(model: Model, install: Install, cluster: Cluster): Promise<void>;
+}
+
+const VERSION_CHANGES: Record<string, VersionChange> = {
+  "an upgrade with the checksum files of": {
+    from: "released",
+    async run(model, install, { alpha, beta }) {
+      await model.write(alpha);
+      await install("stop", "current", "current");
+      for (const victim of [alpha, beta]) await model.rotOn(victim);
+    },
+  },
+  "an upgrade after a crash of": {
+    from: "released",
+    async run(model, install, { alpha }) {
+      await model.write(alpha);
+      await install("kill", "current", "current");
+    },
+  },
+  "writes on an active node with": {
+    from: "current",
+    async run(model, install, cluster) {
+      await install("stop", "released", "current");
+      await writeAlone(cluster, model, cluster.alpha);
+    },
+  },
+  "writes beside a passive node with": {
+    from: "current",
+    async run(model, install, cluster) {
+      await install("stop", "current", "released");
+      await writeAlone(cluster, model, cluster.alpha);
+    },
+  },
+  "a downgrade, writes and an upgrade from": {
+    from: "current",
+    async run(model, install) {
+      await model.write(await install("stop", "released", "released"));
+      await install("stop", "current", "current");
+    },
+  },
+  "a downgrade, a scrub, writes and a crash of": {
+    from: "current",
+    async run(model, install) {
+      await model.write(await install("stop", "released", "released"));
+      await model.seal();
+      await model.write(await model.active());
+      await install("kill", "current", "current");
+    },
+  },
+};
+
+/** Both versions seal the volume together. The passive node then misses writes. */
+async function writeAlone(cluster: Cluster, model: Model, node: Node): Promise<void> {
+  await must((await model.active()).command("move", "web", node.name));
+  await cluster.waitForOwner(node);
+  await model.seal();
+  await model.rotOn(node);
+  await cluster.other(node).stop();
+  await model.write(node);
+  cluster.other(node).start();
+}
+
+for (const [name, { from, run }] of Object.entries(VERSION_CHANGES)) {
+  long(e2eTest)(
+    `old content on one disk never wins after ${name} ${LAST_RELEASE}`,
+    [...SNAPSHOT_TOOLS, "xz", "cc"],
+    async () => {
+      const programs = { released: await releasedExecutable(), current: await basculeExecutable() };
+      await withCluster({ sizeMiB: SIZE >> 20 }, async (cluster) => {
+        const [model, { alpha, beta, nodes }] = [new Model(cluster), cluster];
+        const install: Install = async (how, ...versions) => {
+          if (how === "kill") for (const node of [beta, alpha]) node.pause();
+          for (const node of [beta, alpha]) await node[how]();
+          [alpha.executable, beta.executable] = [programs[versions[0]], programs[versions[1]]];
+          for (const node of [beta, alpha]) node.start();
+          return await model.active();
+        };
+        addStores(cluster, 'size = "32MiB"');
+        for (const node of nodes) node.executable = programs[from];
+        await cluster.start();
+        await model.write(alpha, true);
+        await model.seal();
+        await run(model, install, cluster);
+        for (const victim of [beta, alpha]) await model.undoOn(victim);
+      });
+    },
   );
 }
