@@ -1,7 +1,7 @@
 /** Summarizes a replica's scrubs, checksums and repairs for the status and the dashboard. */
 import { count, formatDuration } from "../base/format.ts";
 import { blocksOf } from "../wire/block_frames.ts";
-import { count as number, object, orNull } from "../wire/shape.ts";
+import { count as number, object, optional, orNull } from "../wire/shape.ts";
 import type { VolumeStatus } from "./types.ts";
 
 /** Validates a summary. */
@@ -14,6 +14,8 @@ export const integrityShape = object({
   repairedBlocks: number,
   lostBlocks: number,
   disputedBlocks: number,
+  /** Absent if there are none. */
+  mismatchedBlocks: optional(number),
 }, "drop");
 
 /** The summary of one replica. */
@@ -32,6 +34,7 @@ export function integrityOf(
     repairedBlocks: integrity.repairedBlocks,
     lostBlocks: integrity.lost.length,
     disputedBlocks: blocksOf(integrity.disputed),
+    ...(integrity.mismatched && { mismatchedBlocks: blocksOf(integrity.mismatched) }),
   };
 }
 
@@ -45,7 +48,7 @@ export function errorCounts(readErrors: number, corrupt: number, repaired: numbe
 export function integrityLines(summary: IntegritySummary | undefined, now: number): string[] {
   if (summary === undefined) return [];
   const { scrubbedAt, nextScrubAt, readErrors, corruptBlocks, repairedBlocks } = summary;
-  const { coveredPercent, lostBlocks, disputedBlocks } = summary;
+  const { coveredPercent, lostBlocks, disputedBlocks, mismatchedBlocks = 0 } = summary;
   const scrubs = [
     scrubbedAt === null
       ? "not scrubbed yet"
@@ -61,6 +64,7 @@ export function integrityLines(summary: IntegritySummary | undefined, now: numbe
     ...(hasErrors ? [errorCounts(readErrors, corruptBlocks, repairedBlocks)] : []),
     ...(lostBlocks > 0 ? [`${count(lostBlocks, "block")} lost`] : []),
     ...(disputedBlocks > 0 ? [`${count(disputedBlocks, "block")} disputed`] : []),
+    ...(mismatchedBlocks > 0 ? [`${count(mismatchedBlocks, "block")} mismatched`] : []),
   ];
 }
 

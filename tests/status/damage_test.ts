@@ -42,13 +42,15 @@ Deno.test("the remedies for a dispute keep either side without a move", () => {
 
 Deno.test("the dashboard and the metrics receive the last scrub, the repairs and the coverage", () => {
   const verified = { at: 5000, differing: 0, repaired: false };
-  const document = { ...HEALTHY, ...volume({ integrity: INTEGRITY, size: 4 << 20, verified }) };
+  const integrity = { ...INTEGRITY, mismatched: [32, 16] };
+  const document = { ...HEALTHY, ...volume({ integrity, size: 4 << 20, verified }) };
   const [report] = nodeReport(reportOf(document, 1), "report").volumes;
   assert.deepEqual(integrityLines(report!.integrity, 3 * 86_400_000), [
     "scrubbed 3 days ago, checksums cover 75 %, a scrub is due",
     "3 read errors, 1 corrupt block, 2 blocks repaired",
     "4 blocks lost",
     "2 blocks disputed",
+    "16 blocks mismatched",
   ]);
   assert.match(metricsText(document), /last_scrub_timestamp_seconds{volume="data"} 5\n/);
   assert.match(metricsText(document), /disputed_blocks{volume="data"} 2\n/);
