@@ -58,11 +58,12 @@ export class SealFile implements SealStore {
     this.#startNext();
   }
 
-  save(extent: number, sums: Uint32Array, failed: () => void): void {
+  save(...[extent, sums, failed, replaces]: Parameters<SealStore["save"]>): void {
     // The extents of one scrub mostly ascend, so the file is rarely looked up.
     if (extent <= this.#lastSaved && this.#busyTicks === null) this.#closeIfDeleted();
     this.#lastSaved = extent;
     if (!this.#makeRoom((extent + 1) * RECORD_BYTES)) return failed();
+    this.#queue.push({ extent, sums: null, done: (old) => old !== null && replaces(old) });
     this.#queue.push({ extent, sums, done: (stored) => stored === null && failed() });
     this.#startNext();
   }

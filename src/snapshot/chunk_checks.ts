@@ -46,9 +46,10 @@ export class ChunkChecks<Snapshot extends Reader> {
   begin({ chunk, readers, crcs, written }: Preserved<Snapshot>): void {
     const [port, offset] = [this.#host.port(), chunk * CHUNK_BYTES];
     if (port.damageIn(offset, CHUNK_BYTES) === "mismatched") return this.#distrust(readers, offset);
+    if (port.sealOf(chunk) !== "confirmed") return;
     const check = { chunk, waiters: [] as (() => void)[] };
     this.#running.add(check);
-    port.checkPreserved(chunk, crcs, (isWrong) => {
+    port.check(chunk, crcs(), (isWrong) => {
       if (isWrong && this.#host.isOpen() && !port.history().clean) {
         this.#distrust(readers, offset);
         port.preservedWrong(chunk, written());

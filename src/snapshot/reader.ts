@@ -100,7 +100,7 @@ export class SnapshotReader {
     const stop = Math.min(start + CHUNK_BYTES, port.size());
     const isListed = port.damageIn(start, CHUNK_BYTES) !== null;
     // The seal of a chunk with known damage would withhold the intact blocks too.
-    const isSealed = !isListed && port.isSealed(chunk);
+    const isSealed = !isListed && port.sealOf(chunk) !== null;
     const from = isSealed ? start : Math.max(start, read.from);
     const end = isSealed ? stop : Math.min(stop, read.end, size);
     let isGood = true;

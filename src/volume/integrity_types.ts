@@ -50,6 +50,11 @@ export interface SealStore {
   readonly isNew: boolean;
   /** `done` is called after this has returned, and within a few seconds. */
   load(extent: number, done: (sums: Uint32Array | null) => void): void;
-  /** `failed` may be called at once or later. */
-  save(extent: number, sums: Uint32Array, failed: () => void): void;
+  /** `failed` may be called at once or later. `replaces` receives any earlier record. */
+  save(
+    extent: number,
+    sums: Uint32Array,
+    failed: () => void,
+    replaces: (old: Uint32Array) => void,
+  ): void;
 }

@@ -58,7 +58,7 @@ function sealPort(
   { source, target, upkeep }: ReportedParts,
 ): Pick<
   LayerPort,
-  "isSealed" | "check" | "upholdSeal" | "cut" | "checkPreserved" | "preservedWrong"
+  "sealOf" | "check" | "upholdSeal" | "cut" | "preservedWrong"
 > {
   const { seals, damage, bitmap: { stamps } } = context;
   const record = (chunk: number, skipped?: number) => {
@@ -68,18 +68,22 @@ function sealPort(
     else recordMismatch(context, chunk, skipped);
     damage.commit();
   };
+  const confirmed = (chunk: number) => stamps.ofUnwritten(Math.floor(chunk / EXTENT_CHUNKS));
+  const stampFor = (chunk: number) =>
+    confirmed(chunk) || stamps.of(Math.floor(chunk / EXTENT_CHUNKS));
   return {
-    isSealed: (chunk) => seals.covers(chunk * CHUNK_BLOCKS),
-    check: (chunk, crcs, done) =>
-      seals.check([chunk * CHUNK_BLOCKS, crcs.length], crcs, ({ wrong }) => done(wrong.length > 0)),
+    sealOf: (chunk) => confirmed(chunk) ? "confirmed" : stampFor(chunk) ? "unconfirmed" : null,
+    check(chunk, crcs, done) {
+      const runs = [chunk * CHUNK_BLOCKS, crcs.length];
+      seals.check(runs, crcs, ({ wrong }) => done(wrong.length > 0), () => stampFor(chunk));
+    },
     upholdSeal(chunk) {
-      const isConfirmed = stamps.isConfirmed(Math.floor(chunk / EXTENT_CHUNKS));
+      const isConfirmed = confirmed(chunk) !== 0;
       if (isConfirmed) record(chunk);
       else stamps.dropUnconfirmed(chunk * CHUNK_BLOCKS);
       return isConfirmed;
     },
     cut: () => stamps.forgetBroken(),
-    checkPreserved: (chunk, crcs, done) => seals.checkUnwritten(chunk, crcs, done),
     preservedWrong(chunk, written) {
       // The write has broken the seal, so only a comparison can find what remains of the damage.
       if (!source.isPeerInSync && target.followedSession === 0) return record(chunk, written);

@@ -78,9 +78,12 @@ export interface LayerPort {
   setCopied(copied: Copied | undefined, done?: () => void): void;
   /** The worst entry of the damage list for a range of bytes. See `disk/damage_list.ts`. */
   damageIn(offset: number, length: number): "void" | "mismatched" | "listed" | null;
-  /** Whether the extent of a chunk is sealed. Seals and snapshots have chunks of the same size. */
-  isSealed(chunk: number): boolean;
-  /** Compares the checksums of a chunk's blocks with its seal. `done` may be called at once. */
+  /**
+   * The seal of a chunk that has not been written since `cut`, although its extent may have been.
+   * Seals and snapshots have chunks of the same size.
+   */
+  sealOf(chunk: number): "confirmed" | "unconfirmed" | null;
+  /** Compares the checksums of a chunk's blocks with that seal. `done` may be called at once. */
   check(chunk: number, crcs: Uint32Array, done: (isWrong: boolean) => void): void;
   /**
    * A chunk still contradicts its seal after `heal`. Records that and returns true, or drops the seal
@@ -89,8 +92,6 @@ export interface LayerPort {
   upholdSeal(chunk: number): boolean;
   /** A snapshot begins, so the seals that earlier writes have broken do not describe it. */
   cut(): void;
-  /** Like `check`, for a chunk that is being preserved. `crcs` is called at once or never. */
-  checkPreserved(chunk: number, crcs: () => Uint32Array, done: (isWrong: boolean) => void): void;
   /** A preserved chunk was wrong. `written` is the mask of its blocks that have been replaced. */
   preservedWrong(chunk: number, written: number): void;
   /** Counts and logs a failed read of a chunk. */

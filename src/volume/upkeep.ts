@@ -57,7 +57,7 @@ export class Upkeep {
   get report(): IntegrityReport {
     const context = this.#context;
     const { damage, bitmap, layout, wallClock, superblock, role } = context;
-    const [{ disputed, unlisted, mismatched }, { lastErrorAt }] = [damage.value, damage.errors];
+    const { value: { disputed, unlisted }, mismatched, errors: { lastErrorAt } } = damage;
     const due = nextScrubAt(context);
     this.#hasShownRepair ||= this.#isRepairing;
     return {
@@ -66,7 +66,7 @@ export class Upkeep {
       lost: damage.lostIn(),
       disputed,
       unlisted,
-      ...(mismatched && { mismatched }),
+      ...(mismatched.length > 0 && { mismatched }),
       repairing: this.#isRepairing,
       coveredBytes: Math.min(layout.size, bitmap.stamps.count * EXTENT_BYTES),
       nextScrubAt: due,

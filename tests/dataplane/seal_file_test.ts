@@ -15,11 +15,18 @@ withDirectory("the next scrub recreates a deleted file of checksums", async (dir
   try {
     for (const scrub of [1, 2]) {
       const sums = new Uint32Array(EXTENT_CHUNKS).fill(scrub);
-      file.save(0, sums, assert.fail);
+      file.save(0, sums, assert.fail, () => assert.fail("the file is new"));
       while (operations.pending > 0) engine.wait(100, operations.done);
       assert.deepEqual(await Deno.readFile(path), new Uint8Array(sums.buffer));
       await Deno.remove(path);
     }
+    const replaced: number[] = [];
+    for (const scrub of [3, 4]) {
+      const sums = new Uint32Array(EXTENT_CHUNKS).fill(scrub);
+      file.save(0, sums, assert.fail, ([old]) => replaced.push(old!));
+    }
+    while (operations.pending > 0) engine.wait(100, operations.done);
+    assert.deepEqual(replaced, [3]);
   } finally {
     engine.destroy(1000, operations.discard);
     file.close();

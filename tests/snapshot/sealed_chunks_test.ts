@@ -49,6 +49,18 @@ Deno.test("the snapshot of a backup is dropped if a wrong chunk enters the store
   assert.deepEqual(story.names, [["backup-b"], []]);
 });
 
+Deno.test("a write beside a chunk does not keep its snapshot from being checked", () => {
+  // Breaks when a backup of a busy volume copies wrong data without a report.
+  const story = sealed();
+  story.snapshot("first");
+  story.world.setLink(false);
+  story.pair.settle(5000);
+  story.world.nodes[0].disk.write(BLOCK, ROT, true);
+  [story.begin(2), story.pair.settle(5000)];
+  assert.deepEqual([isReadable(story, 0, 1), mismatched(story, 0)], [false, [16, 16]]);
+  assert.equal(isReadable(story, 0, 2), true);
+});
+
 Deno.test("a seal that was broken before a snapshot says nothing about that snapshot", () => {
   const story = sealed();
   [story.write(1), story.snapshot("first"), story.write(1), story.pair.settle(200)];

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { DamageList } from "../../src/volume/disk/damage_list.ts";
 import { EXTENT_BYTES } from "../../src/volume/disk/layout.ts";
+import { areConfusable } from "../../src/volume/disk/seals.ts";
 import { decodeSuperblock, encodeSuperblock } from "../../src/volume/disk/superblock.ts";
 import { MOST_REPLACED } from "../../src/volume/integrity/examination.ts";
 import { FrameKind } from "../../src/wire/link_frames.ts";
@@ -143,8 +144,22 @@ Deno.test("a full list of mismatches joins its closest ranges", () => {
   const list = new DamageList(undefined, () => {});
   for (let i = 0; i < DAMAGE_LIMITS.mismatched; i++) list.mismatch(100 * i, 100 * i + 16);
   list.mismatch(220, 236);
-  assert.equal(list.mismatched.length, 2 * DAMAGE_LIMITS.mismatched);
-  assert.deepEqual(list.mismatched.slice(2, 8), [100, 16, 200, 36, 300, 16]);
+  const stored = list.value.mismatched!;
+  assert.equal(stored.length, 2 * DAMAGE_LIMITS.mismatched);
+  assert.deepEqual(stored.slice(2, 8), [100, 16, 200, 36, 300, 16]);
+});
+
+Deno.test("more mismatches than the stored list can hold end with their overwrites", () => {
+  // Breaks when the intact blocks between joined ranges remain listed.
+  const it = sealed();
+  const chunks = Array.from({ length: DAMAGE_LIMITS.mismatched + 10 }, (_, i) => 32 * i);
+  for (const first of chunks) [it.rot(0, first), it.rot(1, first)];
+  it.operate("verify");
+  assert.deepEqual(it.integrity().mismatched, chunks.flatMap((first) => [first, 16]));
+  for (const first of chunks) it.write(first + 4, 8);
+  for (const first of chunks) [it.write(first, 4), it.write(first + 12, 4)];
+  it.pair.settle(1000);
+  assert.deepEqual([0, 1].map((i) => it.integrity(i).mismatched), [undefined, undefined]);
 });
 
 Deno.test("a seal that opposes --repair makes a dispute, which only --keep ends", () => {
@@ -227,11 +242,11 @@ Deno.test("a block that a seal has proved wrong stays listed after a write remov
   assert.deepEqual(it.values(33), [ROT, GOOD]);
 });
 
-Deno.test("a seal that crosses a resize causes no mismatch", () => {
-  // Breaks when the Secondary, which grows first, applies the seal of a shorter extent.
+function sealDuringResize(isReleased: boolean): DamagedPair {
   const it = new DamagedPair({ extents: 2.5 });
   let [holds, isHeld] = [true, false];
   it.pair.world.filter = (to, message) => {
+    if (isReleased && "sums" in message) delete (message as { blocks?: number }).blocks;
     const { kind, offset, length } = message as { kind: number; offset: number; length: number };
     const isLast = to === 0 && kind === FrameKind.Differs && offset + length === 10 << 20;
     isHeld ||= isLast;
@@ -244,5 +259,36 @@ Deno.test("a seal that crosses a resize causes no mismatch", () => {
   holds = false;
   it.pair.settle(1500);
   [it.failOver(), it.revive(), it.operate("verify")];
-  assert.equal(it.integrity().mismatched, undefined);
+  return it;
+}
+
+Deno.test("a seal that crosses a resize causes no mismatch, even if it is from version 0.4.0", () => {
+  // Breaks when the Secondary, which grows first, applies the seal of a shorter extent.
+  for (const isReleased of [false, true]) {
+    assert.equal(sealDuringResize(isReleased).integrity().mismatched, undefined);
+  }
+});
+
+Deno.test("a choice that the seal confirms leaves the seal", () => {
+  const it = sealed();
+  it.records[1].clear();
+  [it.pair.fail(1, false), it.revive(), it.rot(1, 33), it.operate("verify-repair")];
+  assert.deepEqual([it.values(33), covered(it)[0]], [[GOOD, GOOD], 2]);
+});
+
+Deno.test("changes that cancel out in the stamp do not bring the old checksums back", () => {
+  // Breaks when the cache, or the file after a crash, still has a record that fits the new stamp.
+  for (const losesRecord of [false, true]) {
+    const it = sealed();
+    // The first extent has no seal during a scrub, so the cache keeps the record of the second.
+    const scrub = () => [it.write(0), it.operate("verify")];
+    scrub();
+    const [old, value] = [it.records[0].get(1)!, it.write(1024 + 13)];
+    for (const index of [0, 1]) it.rot(index, 1024 + 28, value);
+    scrub();
+    assert.ok(areConfusable(old, it.records[0].get(1)!));
+    if (losesRecord) it.records[0].set(1, old);
+    for (let round = 0; round < 3; round++) scrub();
+    assert.deepEqual([it.integrity().mismatched, covered(it)], [undefined, [2, 2]]);
+  }
 });

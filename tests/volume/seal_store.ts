@@ -10,7 +10,10 @@ export function sealStore(
 ): SealStore {
   return {
     isNew: records.size === 0,
-    save: (extent, sums) => records.set(extent, sums),
+    save(extent, sums, _failed, replaces) {
+      if (records.has(extent)) replaces(records.get(extent)!);
+      records.set(extent, sums);
+    },
     load: (extent, done) =>
       world().pending.push({ what: "seal", node, run: () => done(records.get(extent) ?? null) }),
   };

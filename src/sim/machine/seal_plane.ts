@@ -10,6 +10,10 @@ export function sealStoreOf(plane: StoringReplica, { world }: PlaneHost): SealSt
   return {
     isNew: sealRecords.size === 0,
     load: (extent, done) => later(() => done(sealRecords.get(extent) ?? null)),
-    save: (extent, sums) => later(() => sealRecords.set(extent, sums)),
+    save: (extent, sums, _failed, replaces) =>
+      later(() => {
+        if (sealRecords.has(extent)) replaces(sealRecords.get(extent)!);
+        sealRecords.set(extent, sums);
+      }),
   };
 }

@@ -24,6 +24,9 @@ const NO_ERRORS: DiskErrors = {
   lastErrorAt: 0,
 };
 
+/** The most ranges of mismatched blocks in memory, which bounds the cost of each change. */
+const MOST_MISMATCHED = 1024;
+
 /** The first block of a range of bytes, and the block after its last. */
 export function blockSpan(offset: number, length: number): [first: number, end: number] {
   return [Math.floor(offset / BLOCK_BYTES), Math.ceil((offset + length) / BLOCK_BYTES)];
@@ -59,7 +62,8 @@ export class DamageList {
       lost: [...this.#lost].flat(),
       disputed: this.#disputed,
       unlisted: this.#unlisted,
-      ...(this.#mismatched.length > 0 && { mismatched: this.#mismatched }),
+      ...(this.#mismatched.length > 0 &&
+        { mismatched: coarsened(this.#mismatched, DAMAGE_LIMITS.mismatched) }),
     };
   }
 
@@ -80,6 +84,7 @@ export class DamageList {
     return DAMAGE_LIMITS.disputed - this.#disputed.length / 2;
   }
 
+  /** More exact than the list in `value`, so that an overwrite can end each entry. */
   get mismatched(): Runs {
     return this.#mismatched;
   }
@@ -236,15 +241,9 @@ export class DamageList {
     this.#hasChanged = true;
   }
 
-  /** A full list joins its two closest ranges, so that no block is forgotten. */
-  #setMismatched(runs: number[]): void {
-    if (runs.length > 2 * DAMAGE_LIMITS.mismatched) {
-      const gapBefore = (i: number) => runs[i]! - runs[i - 2]! - runs[i - 1]!;
-      let best = 2;
-      for (let i = 4; i < runs.length; i += 2) if (gapBefore(i) < gapBefore(best)) best = i;
-      runs.splice(best - 1, 3, runs[best]! + runs[best + 1]! - runs[best - 2]!);
-    }
-    this.#hasChanged ||= runs.join() !== this.#mismatched.join();
+  #setMismatched(exact: Runs): void {
+    const [runs, before] = [coarsened(exact, MOST_MISMATCHED), this.#mismatched];
+    this.#hasChanged ||= runs.length !== before.length || runs.some((n, i) => n !== before[i]);
     this.#mismatched = runs;
   }
 
@@ -269,6 +268,18 @@ function overlaps(runs: Runs, first: number, end: number): boolean {
     if (first < runs[i]! + runs[i + 1]!) return true;
   }
   return false;
+}
+
+/** Joins the closest runs until at most `most` remain, so that no block is forgotten. */
+function coarsened(runs: Runs, most: number): Runs {
+  if (runs.length <= 2 * most) return runs;
+  const gapBefore = (i: number) => runs[i]! - runs[i - 2]! - runs[i - 1]!;
+  const starts = Array.from({ length: runs.length / 2 - 1 }, (_, i) => 2 * i + 2)
+    .sort((a, b) => gapBefore(b) - gapBefore(a)).slice(0, most - 1).sort((a, b) => a - b);
+  return [0, ...starts].flatMap((from, i) => {
+    const last = (starts[i] ?? runs.length) - 2;
+    return [runs[from]!, runs[last]! + runs[last + 1]! - runs[from]!];
+  });
 }
 
 /** These runs together with the blocks from `first` to before `end`. */

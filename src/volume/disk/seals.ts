@@ -31,6 +31,16 @@ export function stampOf(sums: Uint32Array, extent: number, blocks: number): numb
   return 1 + (combinedSum(sums) + missing) % STAMP_MAX;
 }
 
+/**
+ * Whether two different records have the same stamp. That is no accident: CRCs are linear, so equal
+ * changes to two blocks can cancel out. A crash could bring the older record back, so the newer one
+ * counts only from the next scrub on.
+ */
+export function areConfusable(one: Uint32Array, other: Uint32Array): boolean {
+  return combinedSum(one) % STAMP_MAX === combinedSum(other) % STAMP_MAX &&
+    one.some((sum, i) => sum !== other[i]);
+}
+
 /** Consecutive blocks within one chunk or extent. `at` counts the blocks of the earlier pieces. */
 interface Piece {
   readonly unit: number;
@@ -78,8 +88,10 @@ export class Seals {
   /** Seals an extent whose chunks have these checksums now. */
   add(extent: number, sums: Uint32Array): void {
     if (this.#store === undefined) return;
+    const giveUp = () => this.#stamps.drop(extent);
     this.#stamps.set(extent, stampOf(sums, extent, this.#blocks()), true);
-    this.#store.save(extent, sums, () => this.#stamps.drop(extent));
+    this.#recent = null;
+    this.#store.save(extent, sums, giveUp, (old) => areConfusable(old, sums) && giveUp());
   }
 
   /** Whether the extent of a block has a stamp. */
@@ -88,16 +100,24 @@ export class Seals {
   }
 
   /**
-   * Compares the checksums of blocks that have been read with their seals. Every read that is passed
-   * on to the peer, a snapshot or a copy comes here. `done` may be called at once.
+   * Compares the checksums of blocks that have just been read with their seals. Every read that is
+   * passed on to the peer, a snapshot or a copy comes here. `stampIn` gives the stamp that describes
+   * the read, even if a write removes it during the lookup. `done` may be called at once.
    */
-  check(runs: Runs, crcs: Uint32Array, done: (doubts: Doubts) => void): void {
+  check(
+    runs: Runs,
+    crcs: Uint32Array,
+    done: (doubts: Doubts) => void,
+    stampIn = (extent: number) => this.#stamps.of(extent),
+  ): void {
     const doubts: Doubts = { wrong: [], partial: [] };
-    const pieces = piecesOf(runs, CHUNK_BLOCKS).filter(({ first }) => this.covers(first));
+    const pieces = piecesOf(runs, CHUNK_BLOCKS)
+      .map((piece) => ({ piece, stamp: stampIn(Math.floor(piece.first / EXTENT_BLOCKS)) }))
+      .filter(({ stamp }) => stamp !== 0);
     const next = (index: number): void => {
       if (index === pieces.length) return done(doubts);
-      const { unit: chunk, blocks, at } = pieces[index]!;
-      this.sumOf(chunk, (sum) => {
+      const { piece: { unit: chunk, blocks, at }, stamp } = pieces[index]!;
+      this.#lookUp(chunk, stamp, (sum) => {
         if (sum === null) return next(index + 1);
         if (!this.#isWhole(chunk, blocks)) doubts.partial.push(chunk);
         else if (sum !== combinedSum(crcs.subarray(at, at + blocks))) doubts.wrong.push(chunk);
@@ -107,30 +127,20 @@ export class Seals {
     next(0);
   }
 
-  /**
-   * Checks a chunk that has not been written since `Stamps.forgetBroken`, although its extent may
-   * have been. `crcs` is called at once or never. `done` may be called at once.
-   */
-  checkUnwritten(chunk: number, crcs: () => Uint32Array, done: (isWrong: boolean) => void): void {
-    const extent = Math.floor(chunk / EXTENT_CHUNKS);
-    const stamp = this.#stamps.ofUnwritten(extent);
-    if (stamp === 0) return done(false);
-    const read = crcs();
-    if (!this.#isWhole(chunk, read.length)) return done(false);
-    this.#load(extent, stamp, (sums) => {
-      done(sums !== null && sums[chunk % EXTENT_CHUNKS] !== combinedSum(read));
-    });
-  }
-
   /** Looks up the checksum of a chunk, or null if it has none. `done` may be called at once. */
   sumOf(chunk: number, done: (sum: number | null) => void): void {
     const extent = Math.floor(chunk / EXTENT_CHUNKS);
     const stamp = this.#stamps.of(extent);
+    this.#lookUp(chunk, stamp, (sum) => done(stamp === this.#stamps.of(extent) ? sum : null));
+  }
+
+  #lookUp(chunk: number, stamp: number, done: (sum: number | null) => void): void {
+    const extent = Math.floor(chunk / EXTENT_CHUNKS);
+    if (stamp === 0) return done(null);
     this.#load(extent, stamp, (sums) => {
-      if (stamp === 0 || stamp !== this.#stamps.of(extent)) return done(null);
       // A backup now copies the extent unchecked. Without the seal, any damage that is found later
       // becomes a dispute, which marks that backup as suspect.
-      if (sums === null) this.#stamps.drop(extent);
+      if (sums === null && stamp === this.#stamps.of(extent)) this.#stamps.drop(extent);
       done(sums?.[chunk % EXTENT_CHUNKS] ?? null);
     });
   }
@@ -141,7 +151,7 @@ export class Seals {
 
   #load(extent: number, stamp: number, done: (sums: Uint32Array | null) => void): void {
     const recent = this.#recent;
-    if (stamp === 0 || this.#store === undefined) return done(null);
+    if (this.#store === undefined) return done(null);
     if (recent?.extent === extent && recent.stamp === stamp) return done(recent.sums);
     this.#store.load(extent, (sums) => {
       if (sums === null || stampOf(sums, extent, this.#blocks()) !== stamp) return done(null);
