@@ -14,6 +14,8 @@ import type { World } from "./world.ts";
 
 /** The mean time between two actions, in deadtimes. */
 const INTERVAL = 0.05;
+/** The interval in worlds whose rot must last until a copy meets it. A read would repair it. */
+const LONG_INTERVAL = 2;
 /** A repaired store must work again within this many milliseconds. It is tried every 30 s. */
 const RECOVERY = 40_000;
 /** The maximum number of snapshot chunks that one action reads. */
@@ -39,8 +41,9 @@ export class SnapshotUser {
 
   /** Acts from time to time, until `stop`. */
   start(): void {
-    const { schedule, options: { deadtime } } = this.#world;
-    schedule.after(this.#random.around(INTERVAL * deadtime), () => {
+    const { schedule, options: { deadtime, weights } } = this.#world;
+    const interval = weights.rottenCopy > 0 ? LONG_INTERVAL : INTERVAL;
+    schedule.after(this.#random.around(interval * deadtime), () => {
       if (this.#isStopped) return;
       const planes = this.#planes;
       if (planes.length > 0) this.#act(this.#random.pick(planes));
@@ -91,7 +94,8 @@ export class SnapshotUser {
     const { name, kind } = label;
     this.#read(plane, label, READ_CHUNKS);
     watch.verifyChanges(label, random.pick(snapshots.slice(snapshots.indexOf(label))));
-    if (kind === "manual" && snapshots.length > this.#keeps && random.is(this.#creates)) {
+    const isOwn = kind === "manual" || kind === "before-rollback";
+    if (isOwn && snapshots.length > this.#keeps && random.is(this.#creates)) {
       this.#order(plane, name, { what: "delete", name });
     }
   }

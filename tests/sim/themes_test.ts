@@ -26,6 +26,7 @@ const REACHES: Readonly<Record<Theme, readonly Rule[]>> = {
   uplinks: ["network-lost", "connectivity"],
   roles: ["check-required"],
   sick: ["read-repaired", "corruption-repaired", "verify-differs", "data-lost"],
+  copies: ["rollback", "snapshot-incomplete", "corruption-repaired"],
   guarded: ["config"],
   instances: ["instance-waits"],
   shared: ["attached", "evicted", "attachment-awaited"],

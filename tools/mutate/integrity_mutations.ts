@@ -11,6 +11,9 @@ const VERDICTS = "volume/integrity/verdicts.ts";
 const RESYNC = "volume/copying/resync.ts";
 const WRITE = "volume/requests/write.ts";
 const PORT = "volume/layer_port.ts";
+const SEALS = "volume/disk/seals.ts";
+const REPAIRS = "volume/target/repair_server.ts";
+const ROLLBACK = "snapshot/rollback.ts";
 const MISMATCH = "mismatch_test.ts";
 const CHUNKS = "../snapshot/sealed_chunks_test.ts";
 
@@ -174,6 +177,45 @@ const TABLE: readonly (readonly [name: string, finder: Finder, ...changes: Chang
   ]],
   ["mismatch-in-snapshot", CHUNKS, ["snapshot/reader.ts", '=== "mismatched"', '=== ""']],
   ["old-seal-judges-snapshot", CHUNKS, ["snapshot/store.ts", "this.#host.port.cut();", ""]],
+  ["repair-forgets-mismatch", MISMATCH, [VERDICTS, " || wasMismatched", ""]],
+  ["repair-without-proof", MISMATCH, [VERDICTS, "evidence !== null || ", ""]],
+  ["wrong-dispute-not-listed", MISMATCH, [
+    EXAMINATION,
+    "(isLeftWrong(verdicts, evidence))",
+    "(false)",
+  ]],
+  ["wrong-dispute-blames-disk", MISMATCH, [EXAMINATION, ", 0, false)", ")"]],
+  ["proven-choice-drops-seal", MISMATCH, [
+    EXAMINATION,
+    " && each.right !== evidence?.proof?.[i]",
+    "",
+  ]],
+  ["seal-crosses-resize", MISMATCH, [REPAIRS, "blocks === layout.blocks", "true"]],
+  ["old-seal-crosses-resize", MISMATCH, [REPAIRS, "? !sums.slice", "? true || !sums.slice"]],
+  ["confusable-record-counts", MISMATCH, [SEALS, "areConfusable(old, sums) && giveUp()", "{}"]],
+  ["replaced-record-cached", MISMATCH, [SEALS, "this.#recent = null;", ""]],
+  ["joined-mismatch-remains", MISMATCH, [
+    "volume/disk/damage_list.ts",
+    "exact, MOST_MISMATCHED",
+    "exact, DAMAGE_LIMITS.mismatched",
+  ]],
+  ["broken-seal-checks-nothing", CHUNKS, [PORT, "confirmed(chunk) || ", ""]],
+  ["rollback-to-damaged-snapshot", "rotAndRollback", [
+    ROLLBACK,
+    "isSuspect(snapshot.label, this.#keeper.port.history())",
+    "false",
+  ], [ROLLBACK, "(run.snapshot.label.suspect)", "(false)"]],
+  ["damage-mark-not-stored", "rotBlackoutAndRollback", [
+    "snapshot/store.ts",
+    'state === "ready")\n.map(({ serial, label }) => ({ serial, label }))',
+    'state === "ready").map(({ serial, label: { suspect, ...label } }) => ({ serial, label }))',
+  ]],
+  ["backup-keeps-damaged-snapshot", "rotDuringBackup", [
+    "snapshot/chunk_checks.ts",
+    "copies.length > 0",
+    "false",
+  ]],
+  ["mismatch-in-backup", "rotAndBackupAlone", ["snapshot/reader.ts", '=== "mismatched"', '=== ""']],
 ];
 
 /** The mutations of the handling of damaged blocks. */

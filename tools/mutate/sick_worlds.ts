@@ -47,6 +47,14 @@ const replace = (
   at: number,
 ) => ({ at, fault: "diskLoss", node: "n2", volume, seed: 1, down: 100 } as const);
 
+const blackout = (at: number) =>
+  ["n1", "n2"].map((node) => ({ ...kill(at, node), fault: "power" } as const));
+const snapshot = (at: number) => ({ at, fault: "snapshot", volume, name: "kept" } as const);
+const rollback = (
+  at: number,
+) => ({ at, fault: "rollback", volume, name: "kept", undo: false } as const);
+const backup = (at: number) => ({ at, fault: "backup", node: "n1", volume } as const);
+
 function world(faults: readonly TimedFault[], options: Partial<Options> = {}): DirectedWorld {
   const timing = { keepalive: 500, deadtime: 2000, duration: faults.at(-1)!.at + 8000 };
   const clients = { clients: 1, think: 100, writes: 0, hotBlocks: 8 };
@@ -55,6 +63,8 @@ function world(faults: readonly TimedFault[], options: Partial<Options> = {}): D
 
 const STORE = { storeSlots: 48 };
 const SEALED = [write(8000), scrub(9000)];
+/** A write moves rot into the store before any read has met it. */
+const PRESERVED = [scrub(9000), snapshot(10_000), rot(11_000, "n1"), write(11_001)];
 /** Each replica has the only correct copy of one block. */
 const DISPUTED = [write(8000, 1), rot(9000, "n1"), rot(9001, "n2", 6), scrub(10_000)];
 /** Only n1 has a write, and cannot read it. A write before the end of the session could still arrive. */
@@ -69,6 +79,25 @@ export const SICK_WORLDS = {
   rotAndDetachedDisk: world([...SEALED, rot(11_000, "n2"), outage(12_000), move(19_000)]),
   rotAndReplacedDisk: world([...SEALED, rot(11_000, "n1"), replace(12_000)], STORE),
   rotAndWrite: world([scrub(9000), rot(14_000, "n1"), write(14_001)], STORE),
+  rotAndRollback: world([...PRESERVED, rollback(12_000)], STORE),
+  rotBlackoutAndRollback: world(
+    [...PRESERVED, ...blackout(13_000), rollback(22_000)],
+    { ...STORE, power: "many" },
+  ),
+  // The rot and the write fall between the snapshot of the backup and its last read.
+  rotDuringBackup: world(
+    [scrub(9000), backup(11_000), rot(11_400, "n1", 1000), write(11_401, 1000)],
+    { ...STORE, blocks: 1024 },
+  ),
+  // The write breaks the seal, so only the entry keeps the rot out of the second backup.
+  rotAndBackupAlone: world([
+    scrub(9000),
+    { ...cut(10_000), for: 14_000 },
+    rot(15_000, "n1"),
+    backup(16_000),
+    write(18_000, 20),
+    backup(19_000),
+  ], { ...STORE, blocks: 32 }),
   // The Secondary forgets the break of its seal, and the detached disk has the old content.
   detachedDiskAndCrashes: world([
     ...SEALED,
@@ -79,7 +108,7 @@ export const SICK_WORLDS = {
   rotAndBlackout: world([
     ...SEALED,
     rot(11_000, "n1"),
-    ...["n1", "n2"].map((node) => ({ ...kill(12_000, node), fault: "power" } as const)),
+    ...blackout(12_000),
   ], { ...STORE, power: "many" }),
   writeAndSwitchover: world([...SEALED, write(11_000), move(12_000)]),
   writeAndCrashes: world([...SEALED, write(11_000), kill(11_020, "n1"), kill(11_021, "n2", 6000)]),
@@ -101,7 +130,7 @@ export const SICK_WORLDS = {
   scrubAndBlackout: world([
     ...[1, 2, 3, 4, 5].map((block) => write(8000 + block, block)),
     scrub(9000),
-    ...["n1", "n2"].map((node) => ({ ...kill(11_000, node), fault: "power" } as const)),
+    ...blackout(11_000),
   ], { power: "many", think: 1e9 }),
   growthAndCrashes: world([
     ...SEALED,

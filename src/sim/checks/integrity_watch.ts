@@ -122,30 +122,38 @@ export class IntegrityWatch implements IntegrityObserver {
     }
   }
 
+  /** A replica lists a snapshot. */
+  listed({ disk }: OpenReplica, snapshot: string): void {
+    this.#seals.listed(disk, snapshot);
+  }
+
+  /** Rot has been written to both disks, so that a later seal may describe it. */
+  spoil(volume: string, block: number): void {
+    this.#past(volume).spoiled.add(chunkOf(block));
+  }
+
   /**
-   * A read of a snapshot begins. Returns the check of each value that the read returns. Backups and
-   * rollbacks read in this way, and a rollback refuses a snapshot that `isSuspect`.
+   * A read of a snapshot begins. The result gives the objection to a value that the read returns, or
+   * null. A snapshot that `isSuspect` may return the rot that a write has moved into the store.
    */
-  snapshotCheck(
-    replica: OpenReplica,
+  rotCheck(
+    { volume, disk, disk: { surface } }: OpenReplica,
+    snapshot: string,
     chunk: number,
     isSuspect: () => boolean,
-  ): (block: number, value: number) => void {
-    const { volume, disk, disk: { surface }, machine } = replica;
+  ): (block: number, value: number) => string | null {
     const isWrong = () => this.#seals.contradicts(disk, chunk * CHUNK_BLOCKS);
-    const [{ now }, rot, wasWrong] = [this.#world, new Set(surface.rot.keys()), isWrong()];
+    const [{ now }, rot, wasWrong] = [this.#world, new Map(surface.rot), isWrong()];
     const { changed } = this.#past(volume);
     return (block, value) => {
-      if (intended(value) === value || !this.isSealable(volume, block)) return;
+      if (intended(value) === value || !this.isSealable(volume, block)) return null;
       const isRepaired = !rot.has(block) && surface.harmedAt.get(block)! < now;
-      const why = changed.has(chunk)
-        ? this.#seals.wasPreservedWrong(disk, block) && !isSuspect() && "preserved"
-        : isRepaired
+      const why = this.#seals.wasPreservedWrong(disk, snapshot, block, value)
+        ? !isSuspect() && "preserved"
+        : isRepaired && !changed.has(chunk)
         ? "repaired"
-        : wasWrong && isWrong() && "sealed";
-      if (!why) return;
-      const what = `has rot in the ${why} block ${block}`;
-      throw new Violation("S1", `a snapshot of ${volume} on ${machine.name} ${what}`);
+        : wasWrong && isWrong() && rot.get(block) === value && "sealed";
+      return why ? `has rot in the ${why} block ${block}` : null;
     };
   }
 
@@ -179,7 +187,7 @@ export class IntegrityWatch implements IntegrityObserver {
     const { volume, disk, disk: { surface }, machine } = replica;
     const isCorrect = disk.cache[block] === intended(value) && !surface.rot.has(block);
     const why = isCorrect && this.#protection(replica, block, restores);
-    this.#past(volume).spoiled.add(chunkOf(block));
+    this.spoil(volume, block);
     if (!why) return;
     throw new Violation(
       "damage",

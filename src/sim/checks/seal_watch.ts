@@ -3,7 +3,13 @@
  * such report is unfounded. It does not read the stamps, but follows the seals of each disk itself.
  */
 import { BLOCK_BYTES, EXTENT_BLOCKS } from "../../volume/disk/layout.ts";
-import { CHUNK_BLOCKS, combinedSum, EXTENT_CHUNKS, piecesOf } from "../../volume/disk/seals.ts";
+import {
+  areConfusable,
+  CHUNK_BLOCKS,
+  combinedSum,
+  EXTENT_CHUNKS,
+  piecesOf,
+} from "../../volume/disk/seals.ts";
 import { newestSuperblock } from "../../volume/disk/superblock.ts";
 import { RequestKind, type VolumeIo } from "../../volume/types.ts";
 import type { Volume } from "../../volume/volume.ts";
@@ -18,21 +24,49 @@ import { tap, tapped } from "./taps.ts";
 const extentOf = (block: number) => Math.floor(block / EXTENT_BLOCKS);
 const chunkOf = (block: number) => Math.floor(block / CHUNK_BLOCKS);
 
+/** Within this many milliseconds, the mark of a damaged snapshot is durable. */
+const MARKING_TIME = 1000;
+
+/** Rot that contradicted its seal when a write was about to move it into the store. */
+interface PreservedRot {
+  readonly block: number;
+  readonly value: number;
+  readonly at: number;
+  /** The snapshots that were listed at that time. */
+  readonly snapshots: ReadonlySet<string>;
+}
+
 /** The seals on which one disk can rely. */
 class Held {
   /** The checksums of the extents that were not written or reported since they were sealed. */
   readonly seals = new Map<number, Uint32Array>();
   /** The extents of the clients' writes that are in progress, by request. */
   readonly writing = new Map<number, number[]>();
-  /** The chunks that contradicted their seal when they were first written, since the last cut. */
-  readonly preservedWrong = new Set<number>();
-  readonly writtenChunks = new Set<number>();
+  /** The checksums of the chunks that were not written, although their extent may have been. */
+  readonly unwritten = new Map<number, number>();
+  readonly snapshots = new Set<string>();
+  preservedWrong: PreservedRot[] = [];
+  /** When the volume last ran. */
+  ranAt = 0;
   isPrimary = false;
   size = 0;
 
   forget(): void {
     this.seals.clear();
-    this.preservedWrong.clear();
+    this.interrupt();
+  }
+
+  /** The checks that are in progress end, and so does the memory of broken seals. */
+  interrupt(): void {
+    this.preservedWrong = this.preservedWrong.filter(({ at }) => at < this.ranAt - MARKING_TIME);
+    this.forgetBroken();
+  }
+
+  forgetBroken(isAffected = (_extent: number) => true): void {
+    for (const chunk of this.unwritten.keys()) {
+      const extent = Math.floor(chunk / EXTENT_CHUNKS);
+      if (isAffected(extent) && !this.seals.has(extent)) this.unwritten.delete(chunk);
+    }
   }
 
   sealOf(extent: number): Uint32Array | undefined {
@@ -57,11 +91,12 @@ export class SealWatch {
   ): Volume {
     const [{ disk }, held] = [replica, this.#of(replica.disk)];
     if (!newestSuperblock(disk.metadata).superblock?.clean || io.seals!.isNew) held.forget();
-    held.preservedWrong.clear();
     held.isPrimary = false;
     for (const id of held.writing.keys()) this.#answered(held, id);
+    held.interrupt();
     tap(io.seals!, "save", (extent, sums) => this.#sealing(replica, extent, sums));
     const volume = open(this.#watched(replica, io, buffer));
+    tap(volume, "tick", () => held.ranAt = this.#world.now);
     tap(volume, "request", (id, kind, offset, length) => {
       if (kind === RequestKind.Read || kind === RequestKind.Flush) return;
       const pieces = piecesOf([offset / BLOCK_BYTES, length / BLOCK_BYTES], EXTENT_BLOCKS);
@@ -73,20 +108,30 @@ export class SealWatch {
   /** Whether the chunk of a block contradicts a seal on which its disk can rely. */
   contradicts(disk: Disk, block: number): boolean {
     const sums = this.#of(disk).sealOf(extentOf(block));
-    const first = chunkOf(block) * CHUNK_BLOCKS;
+    return this.#differs(disk, chunkOf(block), sums?.[chunkOf(block) % EXTENT_CHUNKS]);
+  }
+
+  listed(disk: Disk, snapshot: string): void {
+    this.#of(disk).snapshots.add(snapshot);
+  }
+
+  /** Whether a snapshot that returns this value must be marked as damaged. */
+  wasPreservedWrong(disk: Disk, snapshot: string, block: number, value: number): boolean {
+    return this.#of(disk).preservedWrong.some((each) =>
+      each.block === block && each.value === value && each.snapshots.has(snapshot)
+    );
+  }
+
+  #differs(disk: Disk, chunk: number, sum: number | undefined): boolean {
+    const first = chunk * CHUNK_BLOCKS;
     const length = Math.min(CHUNK_BLOCKS, this.#of(disk).size / BLOCK_BYTES - first);
-    if (sums === undefined || length <= 0) return false;
+    if (sum === undefined || length <= 0) return false;
     const { crcs } = valueSums(
       Array.from({ length }, (_, i) => disk.at(first + i)),
       length,
       EXACT_SUMS,
     );
-    return sums[chunkOf(block) % EXTENT_CHUNKS] !== combinedSum(crcs);
-  }
-
-  /** Whether the snapshots that have this block in the store must be marked as damaged. */
-  wasPreservedWrong(disk: Disk, block: number): boolean {
-    return this.#of(disk).preservedWrong.has(chunkOf(block));
+    return sum !== combinedSum(crcs);
   }
 
   #of(disk: Disk): Held {
@@ -101,7 +146,7 @@ export class SealWatch {
         tap(port, "cut", () => {
           // The seals that are broken by now no longer count for snapshots.
           for (const extent of [...held.writing.values()].flat()) held.seals.delete(extent);
-          held.preservedWrong.clear();
+          held.forgetBroken();
         }));
     }
     return tapped(io, {
@@ -124,8 +169,10 @@ export class SealWatch {
         if (failure !== undefined || size !== held.size) held.forget();
         [held.isPrimary, held.size] = [role === "Primary", size];
         const listed = [...lost.flatMap((block) => [block, 1]), ...disputed, ...mismatched];
-        for (const { unit } of piecesOf(listed, EXTENT_BLOCKS)) held.seals.delete(unit);
-        if (listed.length > 0) held.preservedWrong.clear();
+        for (const { unit } of piecesOf(listed, EXTENT_BLOCKS)) {
+          held.seals.delete(unit);
+          held.forgetBroken((extent) => extent === unit);
+        }
       },
     });
   }
@@ -138,16 +185,16 @@ export class SealWatch {
   #changing({ disk }: OpenReplica, offset: number, length: number): void {
     const held = this.#of(disk);
     const pieces = piecesOf([offset / BLOCK_BYTES, length / BLOCK_BYTES], CHUNK_BLOCKS);
-    const writing = [...held.writing];
-    // This write itself does not keep the store from checking the chunk.
-    held.writing.clear();
     for (const { unit, first } of pieces) {
-      const isFirst = !held.writtenChunks.has(unit);
-      if (isFirst && this.contradicts(disk, first)) held.preservedWrong.add(unit);
-      held.writtenChunks.add(unit);
+      const isWrong = this.#differs(disk, unit, held.unwritten.get(unit));
+      for (const [block, value] of isWrong ? disk.surface.rot : []) {
+        if (chunkOf(block) !== unit) continue;
+        const snapshots = new Set(held.snapshots);
+        held.preservedWrong.push({ block, value, at: this.#world.now, snapshots });
+      }
+      held.unwritten.delete(unit);
+      held.seals.delete(extentOf(first));
     }
-    for (const [id, extents] of writing) held.writing.set(id, extents);
-    for (const { first } of pieces) held.seals.delete(extentOf(first));
   }
 
   #sealing({ disk, volume, machine }: OpenReplica, extent: number, sums: Uint32Array): void {
@@ -157,7 +204,9 @@ export class SealWatch {
       const what = `replaces the seal of extent ${extent} of ${volume} without a write or a report`;
       throw new Violation("seal", `${machine.name} ${what}`);
     }
+    if (areConfusable(disk.sealRecords.get(extent) ?? sums, sums)) return held.forget();
     held.seals.set(extent, sums);
+    sums.forEach((sum, i) => held.unwritten.set(extent * EXTENT_CHUNKS + i, sum));
   }
 
   /** A resync delivers a value to this replica. */

@@ -18,6 +18,7 @@ import { type Change, type Image, StoreWatch } from "./store_watch.ts";
 import type { CheckedWorld } from "./split_brain_watch.ts";
 import { tap, tapped, tappedWrites } from "./taps.ts";
 import { intended } from "../hardware/block_values.ts";
+import { CopyWatch, type Repository } from "./copy_watch.ts";
 import type { IntegrityWatch } from "./integrity_watch.ts";
 
 /** More milliseconds than this between two ticks mean that the thread was paused. */
@@ -49,6 +50,9 @@ export class SnapshotWatch implements SnapshotObserver {
   readonly #stores = new Map<StoreDisk, { readonly watch: StoreWatch; readonly disk: Disk }>();
   /** The expected content of the snapshots of each volume. */
   readonly #images = new Map<string, Map<string, Image>>();
+  readonly #copies = new WeakMap<StoringReplica, CopyWatch>();
+  /** By volume. */
+  readonly #repositories = new Map<string, Repository>();
   /** By the id of the snapshot. */
   readonly #orders = new Map<string, Order>();
 
@@ -61,13 +65,23 @@ export class SnapshotWatch implements SnapshotObserver {
     return store === null ? undefined : this.#stores.get(store)?.watch;
   }
 
+  /** The checker of a replica's rollbacks and backups, if it has a store. */
+  copiesOf(replica: StoringReplica): CopyWatch | undefined {
+    return this.#copies.get(replica);
+  }
+
   open(replica: StoringReplica, opening: Opening): Volume {
     const watch = this.#watchFor(replica);
     const open = (io: VolumeIo) => opening.open(this.#reportingWrites(replica, opening, io));
     if (opening.store === null) return watch.open({ ...opening, open });
     const orders = new Map<number, Order>();
     const pending = { finished: 0, store: 0, disk: 0 };
+    const copies = this.#copiesFor(replica, watch);
     const io = tapped(opening.io, {
+      report: (report) => {
+        copies.reported(report);
+        for (const { id } of report.store!.snapshots) this.#world.integrity.listed(replica, id);
+      },
       sendToCluster: (ask) => {
         const order = ask.type === "operated" && ask.error === null && orders.get(ask.id);
         if (order) order.ended = this.#world.now;
@@ -76,12 +90,15 @@ export class SnapshotWatch implements SnapshotObserver {
     const store = counted(opening.store, pending);
     // A block that is being borrowed has the same time limit as an operation of the store.
     tap(store, "send", ({ type }) => type === "BORROW" && pending.store++);
-    const volume = watch.open({ ...opening, open, io, store });
+    const openWatched = (io: VolumeIo) => copies.open(io, opening, open);
+    const volume = watch.open({ ...opening, open: openWatched, io, store });
     tap(volume, "control", (_, { type }) => type === "LENT" && pending.store--);
     tap(volume, "handleCommand", (order) => {
       if (order.type !== "snapshot" || order.what !== "cut") return;
       const times = { began: this.#world.now, ended: Infinity };
-      orders.set(order.id, times);
+      copies.cutting(order.label.id);
+      // The commands among the faults have no number by which their answer could be recognized.
+      if (order.id > 0) orders.set(order.id, times);
       this.#orders.set(order.label.id, times);
     });
     tap(volume, "tick", delayCheck(replica, opening, watch, pending));
@@ -99,12 +116,13 @@ export class SnapshotWatch implements SnapshotObserver {
     const { options, integrity } = this.#world;
     const isSuspect = () =>
       this.of(replica)!.layer!.snapshots.some((label) => label.id === id && label.suspect);
-    const checkRot = options.seals ? integrity.snapshotCheck(replica, chunk, isSuspect) : null;
+    const checkRot = options.seals ? integrity.rotCheck(replica, id, chunk, isSuspect) : null;
     this.of(replica)!.verify(id, chunk, (block, value) => {
-      checkRot?.(block, value);
+      const where = `snapshot ${id} of ${volume} on ${name}`;
+      const objection = checkRot?.(block, value);
+      if (objection) throw new Violation("S1", `${where} ${objection}`);
       // Where two nodes may serve, the writes of clients do not form one history.
       if (order === undefined || this.#world.survivors !== null) return;
-      const where = `snapshot ${id} of ${volume} on ${name}`;
       this.#world.history(volume).checkSnapshot(block, intended(value), order, where);
     });
   }
@@ -113,6 +131,15 @@ export class SnapshotWatch implements SnapshotObserver {
     return tappedWrites(io, buffer, (_, first, values) => {
       this.#world.replicas.writes(replica, first, values);
     });
+  }
+
+  #copiesFor(replica: StoringReplica, store: StoreWatch): CopyWatch {
+    const repository = this.#repositories.get(replica.volume) ??
+      { snapshot: null, image: new Map() };
+    this.#repositories.set(replica.volume, repository);
+    const copies = new CopyWatch(this.#world, replica, store, repository);
+    this.#copies.set(replica, copies);
+    return copies;
   }
 
   #watchFor({ disk, volume }: StoringReplica): StoreWatch {

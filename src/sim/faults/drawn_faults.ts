@@ -16,6 +16,7 @@ import type { Machine } from "../machine/machine.ts";
 import type { World } from "../world.ts";
 import type { Fault } from "./faults.ts";
 import { drawBadSector, drawRepair, drawRot } from "./block_faults.ts";
+import { drawRottenCopy } from "./copy_faults.ts";
 
 /** The target of a fault, and the context for choosing its details. */
 interface FaultContext {
@@ -170,6 +171,7 @@ const DRAWS: Readonly<Record<FaultName, Draw>> = {
   badSector: ofReplica(drawBadSector),
   rot: ofReplica(drawRot),
   repair: ofReplica(drawRepair),
+  rottenCopy: ofReplica(drawRottenCopy),
   diskHang: ofReplica(({ node, volume, during }) => [
     { fault: "diskHang", node, volume, for: during(0.5, 12) },
   ]),

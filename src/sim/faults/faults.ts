@@ -131,6 +131,17 @@ export type Fault =
     readonly block: number;
   }
   | { readonly fault: "scrub"; readonly node: string; readonly volume: string }
+  /** An administrator takes a snapshot on the active node, and does not delete it. */
+  | { readonly fault: "snapshot"; readonly volume: string; readonly name: string }
+  /** An administrator rolls back to a snapshot, and abandons the rollback if it is interrupted. */
+  | {
+    readonly fault: "rollback";
+    readonly volume: string;
+    readonly name: string;
+    readonly undo: boolean;
+  }
+  /** A backup runs on this node. */
+  | { readonly fault: "backup"; readonly node: string; readonly volume: string }
   /** An administrator decides about a lost or disputed block. */
   | {
     readonly fault: "repair";
@@ -333,6 +344,9 @@ export const FAULT_NAMES: ReadonlySet<string> = new Set<Fault["fault"]>([
   "repair",
   "write",
   "scrub",
+  "snapshot",
+  "rollback",
+  "backup",
 ]);
 
 /** A fault and when it happens. */

@@ -21,6 +21,7 @@ import { disturb } from "./network_faults.ts";
 import { changeDisk, isOutdated } from "./replaced_disks.ts";
 import { harmStore } from "./store_faults.ts";
 import { harmBlock, orderRepair, writeBlock } from "./block_faults.ts";
+import { runCopyCommand } from "./copy_faults.ts";
 
 /** The number of deadtimes from the end of the fault phase to the last repair. */
 export const REPAIR_TIME = 12;
@@ -238,6 +239,10 @@ export class Injector {
           id: 0,
           what: "verify",
         });
+      case "snapshot":
+      case "rollback":
+      case "backup":
+        return runCopyCommand(this.#world, fault);
       case "repair":
         return orderRepair(this.#world, fault.node, fault.volume, fault.order);
       case "diskLoss":

@@ -18,6 +18,7 @@ export const THEMED_FAULTS = [
   "rot",
   "lostWriteback",
   "repair",
+  "rottenCopy",
 ] as const;
 
 /** All kinds of fault that can be generated randomly. */

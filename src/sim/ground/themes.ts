@@ -27,6 +27,7 @@ export const THEMES = [
   "guarded",
   "sick",
   "settings",
+  "copies",
 ] as const;
 
 /** The subject of a world. */
@@ -228,6 +229,7 @@ const SKETCHES: Readonly<Record<Theme, (random: SeededRandom) => Sketch>> = {
     sometimes: ["kill", "power", "replicationCut", "sessionReset", "slowDisk", "move"],
   }),
   sick: sickDisks,
+  copies: rottenCopies,
   volumes: (random) => ({
     layout: random.pick([TWO_VOLUMES, TWO_VOLUMES, TWO_VOLUMES, ...TWO_GROUPS]),
     slowStart: random.pick([0, 2, 2]),
@@ -257,6 +259,25 @@ function sickDisks(random: SeededRandom): Sketch {
     faultInterval: random.pick([500, 1500]),
     always: random.pick<FaultName[]>([["badSector"], ["rot"], ["badSector", "rot"]]),
     sometimes: ["kill", "fuse", "shutdown", "isolate", "repair", ...replication, ...disks],
+  };
+}
+
+/** Rot meets the steps that copy data. Writes are rare, so that most of it contradicts a seal. */
+function rottenCopies(random: SeededRandom): Sketch {
+  return {
+    layout: WEB,
+    seals: true,
+    duration: 50_000,
+    scrubEvery: 12_000,
+    blocks: random.pick([16, 40]),
+    hotBlocks: 6,
+    writes: random.pick([0.03, 0.15]),
+    storeSlots: 48,
+    power: random.is(0.3) ? "many" : "none",
+    metaDisk: random.pick(["internal", DEFAULT_OPTIONS.metaDisk]),
+    faultInterval: random.pick([6000, 10_000]),
+    always: ["rottenCopy"],
+    sometimes: ["kill", "shutdown", "move", "rot", "repair"],
   };
 }
 

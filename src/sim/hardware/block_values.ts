@@ -23,6 +23,11 @@ export function intended(value: number): number {
   return value < -NOISE ? ~value % NOISE : value;
 }
 
+/** The value under which a block is written again. Rot remains rot, and is as unique as `written`. */
+export function rewritten(value: number, written: number): number {
+  return intended(value) === value ? written : rotten(written, NOISE + written);
+}
+
 function apparent(value: number): number {
   return value < -NOISE ? Math.floor(~value / NOISE) : value;
 }
