@@ -141,6 +141,9 @@ export class Store {
   allowsWrite(offset: number, end: number): boolean {
     if (this.firstUnsaved(offset, end) >= 0) return false;
     const newest = this.#snapshots.at(-1);
+    // After a growth, a part of the last chunk can change without a copy.
+    const tailEnd = Math.ceil(this.#extent / CHUNK_BYTES) * CHUNK_BYTES;
+    if (offset >= this.#extent && offset < tailEnd) this.#host.port.cut();
     if (newest) this.table.markWritten(offset, Math.min(end, this.#extent), newest.serial);
     return true;
   }

@@ -90,7 +90,7 @@ export interface LayerPort {
    * if it is unconfirmed.
    */
   upholdSeal(chunk: number): boolean;
-  /** A snapshot begins, so the seals that earlier writes have broken do not describe it. */
+  /** The seals that earlier writes have broken no longer count, as when a snapshot begins. */
   cut(): void;
   /** A preserved chunk was wrong. `written` is the mask of its blocks that have been replaced. */
   preservedWrong(chunk: number, written: number): void;

@@ -61,6 +61,20 @@ Deno.test("a write beside a chunk does not keep its snapshot from being checked"
   assert.equal(isReadable(story, 0, 2), true);
 });
 
+Deno.test("a write just beyond the end of a snapshot causes no mismatch in its last chunk", () => {
+  // Breaks when a broken seal judges a chunk that was written without a copy to the store.
+  const story = new Story(16, { extents: 1016 / 1024 }, true);
+  story.snapshot("first");
+  for (const node of story.world.nodes) node.resize(8 << 20);
+  story.pair.settle(1500);
+  story.world.nodes[0].volume!.handleCommand({ type: "operate", id: 0, what: "verify" });
+  story.pair.settle(1500);
+  assert.equal(story.world.nodes[0].report!.integrity!.coveredBytes, 8 << 20);
+  story.world.request(0, RequestKind.Write, 1020);
+  story.pair.settle(200);
+  assert.deepEqual([isReadable(story, 0, 63), mismatched(story, 0)], [true, undefined]);
+});
+
 Deno.test("a seal that was broken before a snapshot says nothing about that snapshot", () => {
   const story = sealed();
   [story.write(1), story.snapshot("first"), story.write(1), story.pair.settle(200)];

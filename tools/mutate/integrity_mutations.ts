@@ -176,7 +176,11 @@ const TABLE: readonly (readonly [name: string, finder: Finder, ...changes: Chang
     "if (isConfirmed) {}",
   ]],
   ["mismatch-in-snapshot", CHUNKS, ["snapshot/reader.ts", '=== "mismatched"', '=== ""']],
-  ["old-seal-judges-snapshot", CHUNKS, ["snapshot/store.ts", "this.#host.port.cut();", ""]],
+  ["old-seal-judges-snapshot", CHUNKS, [
+    "snapshot/store.ts",
+    "snapshot]); this.#host.port.cut();",
+    "snapshot]);",
+  ]],
   ["repair-forgets-mismatch", MISMATCH, [VERDICTS, " || wasMismatched", ""]],
   ["repair-without-proof", MISMATCH, [VERDICTS, "evidence !== null || ", ""]],
   ["wrong-dispute-not-listed", MISMATCH, [
@@ -216,6 +220,7 @@ const TABLE: readonly (readonly [name: string, finder: Finder, ...changes: Chang
     "false",
   ]],
   ["mismatch-in-backup", "rotAndBackupAlone", ["snapshot/reader.ts", '=== "mismatched"', '=== ""']],
+  ["broken-seal-judges-tail", CHUNKS, ["snapshot/store.ts", "offset < tailEnd", "false"]],
 ];
 
 /** The mutations of the handling of damaged blocks. */
