@@ -237,7 +237,7 @@ for (const [name, { from, run }] of Object.entries(VERSION_CHANGES)) {
       await withCluster({ sizeMiB: SIZE >> 20 }, async (cluster) => {
         const [model, { alpha, beta, nodes }] = [new Model(cluster), cluster];
         const install: Install = async (how, ...versions) => {
-          if (how === "kill") for (const node of [beta, alpha]) node.pause();
+          for (const node of how === "kill" ? [beta, alpha] : []) node.pause();
           for (const node of [beta, alpha]) await node[how]();
           [alpha.executable, beta.executable] = [programs[versions[0]], programs[versions[1]]];
           for (const node of [beta, alpha]) node.start();

@@ -4,6 +4,7 @@ import { planesOf } from "../checks/health.ts";
 import { disksOf } from "../checks/stored_damage.ts";
 import type { SeededRandom } from "../ground/seeded_random.ts";
 import { NOISE, rotten } from "../hardware/block_values.ts";
+import type { Machine } from "../machine/machine.ts";
 import type { World } from "../world.ts";
 import type { Fault, Undo } from "./faults.ts";
 import { RequestKind } from "../../volume/types.ts";
@@ -73,6 +74,11 @@ export function harmBlock(
     surface.rot.set(block, rotten(value, fault.value));
   }
   surface.harmedAt.set(block, world.now);
+}
+
+/** Runs `bascule volume verify` on a machine whose agent runs. */
+export function orderScrub({ agent }: Machine, volume: string): void {
+  agent!.volumes.get(volume)?.order({ type: "operate", id: 0, what: "verify" });
 }
 
 /** Runs `bascule volume repair` for one block. */

@@ -20,7 +20,7 @@ import { isRestoreDetectable, mayLoseVoterState, originalOf } from "./state_loss
 import { disturb } from "./network_faults.ts";
 import { changeDisk, isOutdated } from "./replaced_disks.ts";
 import { harmStore } from "./store_faults.ts";
-import { harmBlock, orderRepair, writeBlock } from "./block_faults.ts";
+import { harmBlock, orderRepair, orderScrub, writeBlock } from "./block_faults.ts";
 import { runCopyCommand } from "./copy_faults.ts";
 
 /** The number of deadtimes from the end of the fault phase to the last repair. */
@@ -234,11 +234,7 @@ export class Injector {
       case "write":
         return writeBlock(this.#world, fault);
       case "scrub":
-        return machine.agent!.volumes.get(fault.volume)?.order({
-          type: "operate",
-          id: 0,
-          what: "verify",
-        });
+        return orderScrub(machine, fault.volume);
       case "snapshot":
       case "rollback":
       case "backup":
