@@ -90,6 +90,11 @@ export const STATE_SECTIONS = {
       "safeguard",
       "The former state of the services that a run has taken over.",
     ),
+    "apply-installed.json": ofNode(
+      "`apply`",
+      "record",
+      "When packages were installed for a new group, and whether that has ended.",
+    ),
     "apply-upgraded.json": ofCluster("`apply`", "record", "Marks an agent that must restart."),
     "apply-format-VOLUME.json": ofCluster(
       "`apply`",

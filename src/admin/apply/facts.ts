@@ -3,6 +3,7 @@ import type { Config } from "../../config/types.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import type { NamedFile } from "../../resource/host/named_files.ts";
 import type { Revision } from "../../revisions/revision.ts";
+import type { PreparationFacts } from "./blueprint.ts";
 import type { HostPort } from "../../base/ip.ts";
 
 /** A configuration together with the text of its file. */
@@ -179,6 +180,8 @@ export interface HostFacts {
   readonly needsGates?: boolean;
   /** The running resources, other than systemd units, that the node's agent does not know. */
   readonly strays: readonly string[];
+  /** Present if the node is a candidate of a new group whose origin is another node. */
+  readonly preparation?: PreparationFacts | undefined;
   /** The problems that `check --host` reports and that no step removes. */
   readonly findings: readonly string[];
 }

@@ -17,6 +17,8 @@ import type { NamedFile } from "../../resource/host/named_files.ts";
 import { digestOf, type Revision, type RevisionFile } from "../../revisions/revision.ts";
 import { draftFiles, type Shipment } from "./draft_files.ts";
 import type { Draft } from "../../revisions/drafts.ts";
+import type { Blueprint } from "./blueprint.ts";
+import { arrivingGroups } from "./plan/preparation.ts";
 
 /** The options that determine how the nodes are reached, and which files they receive. */
 export interface FleetOptions extends CopyOptions {
@@ -50,6 +52,8 @@ export class Fleet implements Nodes, AsyncDisposable {
   /** Null for a removed node that cannot be reached. */
   readonly #connections = new Map<string, Connection | null>();
   readonly #shipments = new Map<Target, Shipment[]>();
+  /** Each is made once, because the services are stopped later in the run. */
+  readonly #blueprints = new Map<string, Blueprint | null>();
 
   constructor(origin: Origin, options: FleetOptions) {
     const config = this.#config = origin.target.config;
@@ -88,14 +92,21 @@ export class Fleet implements Nodes, AsyncDisposable {
     const parcelsFor = (node: string) =>
       shipments.filter(({ nodes }) => nodes.includes(node)).map(({ parcel }) => parcel);
     const { hash } = target.config;
-    const answers = await onAll(
-      this.#members,
-      ({ name }) =>
-        this.#connections.get(name)!.ask({ action: "survey", hash, parcels: parcelsFor(name) }),
-      () => "No plan can be made without the state of every node",
-    ) as HostFacts[];
-    // The executable on a node may be an earlier release, which passes the status on as it is.
-    const hosts = answers.map((it) => ({ ...it, status: it.status && decodeStatus(it.status) }));
+    const ask = async (node: string, blueprints: readonly Blueprint[] = []) => {
+      const request = { action: "survey", hash, parcels: parcelsFor(node), blueprints } as const;
+      const facts = await this.#connections.get(node)!.ask(request) as HostFacts;
+      // The executable on a node may be an earlier release, which passes the status on as it is.
+      return { ...facts, status: facts.status && decodeStatus(facts.status) };
+    };
+    const failure = () => "No plan can be made without the state of every node";
+    const first = await onAll(this.#members, ({ name }) => ask(name), failure);
+    const blueprintsFor = await this.#describeServices(target.config, first);
+    const hosts = await onAll(this.#members, async ({ name }) => {
+      const blueprints = blueprintsFor(name);
+      return blueprints.length > 0
+        ? await ask(name, blueprints)
+        : first.find(({ node }) => node === name)!;
+    }, failure);
     const leaving: Login[] = [];
     for (const login of removedNodes(target.config, hosts)) {
       if (await this.#runsAgent(login)) leaving.push(login);
@@ -172,6 +183,22 @@ export class Fleet implements Nodes, AsyncDisposable {
       if (!(cause instanceof CommandError)) throw cause;
       throw new CommandError(`${node}: ${cause.message}`, cause.exitCode, { cause });
     });
+  }
+
+  /** Only the facts of all nodes show which groups are new. Returns the blueprints for each node. */
+  async #describeServices(
+    config: Config,
+    hosts: readonly HostFacts[],
+  ): Promise<(node: string) => Blueprint[]> {
+    const groups = arrivingGroups(config, hosts)
+      .filter(({ origin }) => hosts.some(({ node }) => node === origin));
+    for (const { name: group, origin } of groups.filter((it) => !this.#blueprints.has(it.name))) {
+      const answer = await this.#ask(origin!, { action: "describe-services", group });
+      this.#blueprints.set(group, answer as Blueprint | null);
+    }
+    return (node) =>
+      groups.filter(({ origin, candidates }) => origin !== node && candidates.includes(node))
+        .flatMap(({ name }) => this.#blueprints.get(name) ?? []);
   }
 
   /** The files are read once, so that an edit during the run cannot become a part of it. */

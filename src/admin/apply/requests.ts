@@ -2,6 +2,7 @@
 import type { AgentCommand } from "../../api/commands.ts";
 import type { PathsConfig } from "../../config/types.ts";
 import type { FileTransfer } from "../remote/messages.ts";
+import type { Blueprint } from "./blueprint.ts";
 import type { Login, Pending, Socket } from "./facts.ts";
 import type { HostWork } from "./steps.ts";
 import type { NamedFile } from "../../resource/host/named_files.ts";
@@ -65,7 +66,13 @@ export type Request =
     readonly file: NamedFile;
     readonly stored?: RevisionFile | undefined;
   }
-  | { readonly action: "survey"; readonly hash: string; readonly parcels: readonly FileTransfer[] };
+  | { readonly action: "describe-services"; readonly group: string }
+  | {
+    readonly action: "survey";
+    readonly hash: string;
+    readonly parcels: readonly FileTransfer[];
+    readonly blueprints?: readonly Blueprint[];
+  };
 
 /** The result of a request, or the reason why it has failed. A restore first reports its progress. */
 export type Reply = { readonly value?: unknown; readonly progress?: string } | {

@@ -1,5 +1,7 @@
 /** The steps of a plan, and how they are shown. */
 import { listed } from "../../base/format.ts";
+import { isPreparationWork, type PreparationWork } from "./blueprint.ts";
+import { describePreparation } from "./preparation_text.ts";
 import type { ChosenBackup, Pending } from "./facts.ts";
 
 /** The steps that create a replica. */
@@ -7,6 +9,7 @@ export type DiskAction = "create-replica" | "format" | "unformat" | "adopt";
 
 /** A change that one node makes on its own. */
 export type HostWork =
+  | PreparationWork
   | { readonly action: "install-program" | "install-unit" }
   | { readonly action: "upgrade-program"; readonly version: string }
   | { readonly action: "start-agent" | "retire-agent" | "gate-units" | "abandon" }
@@ -46,6 +49,10 @@ export type Work =
  * `transition`, the cluster may no longer be in the state for which the plan was made.
  */
 export const STEP_KINDS: Record<Work["action"], "preparation" | "transition" | "other"> = {
+  "renumber-accounts": "preparation",
+  "create-accounts": "preparation",
+  "install-packages": "preparation",
+  "copy-service-files": "preparation",
   "install-program": "preparation",
   "install-unit": "preparation",
   "create-mount-point": "preparation",
@@ -114,11 +121,12 @@ export interface Plan {
 
 /** Whether a return to the previous revision leaves the effect of a step in place. */
 export function isIrreversible({ action }: Work): boolean {
-  return action === "grow" || action === "dissolve" || action === "forget-cluster";
+  return ["grow", "dissolve", "forget-cluster", "renumber-accounts"].includes(action);
 }
 
 /** Describes a step in the imperative. */
 export function describeStep(step: Work): string {
+  if (isPreparationWork(step)) return describePreparation(step);
   switch (step.action) {
     case "install-program":
       return "install the bascule executable";

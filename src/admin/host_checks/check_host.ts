@@ -28,6 +28,7 @@ import { systemProgramFindings } from "./system_programs.ts";
 import { secretFindings } from "../../backup/secrets.ts";
 import { platformFindings } from "./platform/platform.ts";
 import { providersOf } from "../../resource/preflight.ts";
+import { runsPrograms } from "../../config/constraints/kind_traits.ts";
 import { boundAddressOf } from "../../config/constraints/link_addresses.ts";
 import { isTcpPortTaken } from "../../os/net/sockets.ts";
 
@@ -38,6 +39,8 @@ export interface Planned {
   readonly disables: readonly string[];
   /** The ids of the addresses, mounts and volumes that it takes from the operating system. */
   readonly takes?: readonly string[];
+  /** The groups for which it creates accounts, installs packages or copies files. */
+  readonly prepares?: readonly string[];
 }
 
 const NO_PLAN: Planned = { paths: [], disables: [] };
@@ -98,8 +101,10 @@ async function equipment(config: Config, node: NodeConfig, planned: Planned): Pr
   const own = config.volumes.filter(({ replicas }) =>
     replicas.some((one) => one.node === node.name)
   );
+  // The new packages and accounts may include sendmail, or the program or the user of a check.
+  const isPrepared = !planned.prepares?.length;
   return [
-    ...await unknownOwners(volumesServedOn(config, node.name)),
+    ...isPrepared ? await unknownOwners(volumesServedOn(config, node.name)) : [],
     ...disks(config, node.name, planned),
     ...(await Promise.all(
       own.filter(({ name }) => !planned.takes?.includes(`volume:${name}`)).map((volume) =>
@@ -112,8 +117,8 @@ async function equipment(config: Config, node: NodeConfig, planned: Planned): Pr
     ...await systemProgramFindings(config, node.name),
     ...serialLines(node),
     ...watchdogDevice(config, node.name),
-    ...await channels(config, node.name),
-    ...await checksAndHooks(config, node.name, planned),
+    ...isPrepared ? await channels(config, node.name) : [],
+    ...isPrepared ? await checksAndHooks(config, node.name, planned) : [],
   ];
 }
 
@@ -212,6 +217,7 @@ async function services(config: Config, node: string, planned: Planned): Promise
       if (awaits(planned, ...pathsOf(resource, planned)) || planned.takes?.includes(resource.id)) {
         continue;
       }
+      if (planned.prepares?.includes(name) && runsPrograms(resource)) continue;
       const texts = resource.kind === "systemd" && planned.disables.length > 0
         ? await unitFindings(resource, planned.disables)
         : await findingsOf(resource, resources.slice(0, index), node, config, providers);

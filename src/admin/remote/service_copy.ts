@@ -71,10 +71,15 @@ export async function runCopyFiles(options: Options): Promise<number> {
   }
 }
 
-/** Reads files for a copy. Each follows its directories, and a link follows its target. */
+/**
+ * Reads files for a copy. Each follows its directories, and a link follows its target.
+ *
+ * @param refused receives the reason why a file is left out. By default, that reason is thrown.
+ */
 export async function packServiceFiles(
   config: Config,
   paths: readonly string[],
+  refused?: (error: CommandError) => void,
 ): Promise<ServiceFile[]> {
   const view = new FileView(mountsOf(config));
   const files = new Map<string, ServiceFile>();
@@ -103,8 +108,11 @@ export async function packServiceFiles(
   };
   for (const path of paths) {
     await add(resolve(path), false).catch((error) => {
-      if (error instanceof CommandError) throw error;
-      throw new CommandError(`${path} cannot be read: ${reasonOf(error)}`, EXIT.usage);
+      const reason = error instanceof CommandError
+        ? error
+        : new CommandError(`${path} cannot be read: ${reasonOf(error)}`, EXIT.usage);
+      if (refused === undefined) throw reason;
+      refused(reason);
     });
   }
   return [...files.values()];

@@ -57,14 +57,8 @@ export class ServiceFiles {
   /** Saves all previous files, and then renames the new ones. Returns a line about each. */
   async replace(): Promise<string[]> {
     const lines = this.#staged.map((path) => {
-      const [former, kept] = [read(path), join(this.#keptIn, path)];
-      if (former === undefined) return `created ${path}`;
-      Deno.mkdirSync(dirname(kept), { recursive: true, mode: 0o700 });
-      write(kept, former);
-      for (let each = kept; each.startsWith(dirname(this.#keptIn)); each = dirname(each)) {
-        syncFolderOf(each);
-      }
-      return `replaced ${path}, and kept the previous file as ${kept}`;
+      if (!exists(path)) return `created ${path}`;
+      return `replaced ${path}, and kept the previous file as ${this.#keep(path)}`;
     });
     for (const folder of this.#newFolders.splice(0)) syncFolderOf(folder);
     for (const path of this.#staged) {
@@ -78,10 +72,27 @@ export class ServiceFiles {
     return [...lines, ...this.#unchanged.map((path) => `${path} is already the same`)];
   }
 
+  /** Moves a file or a link to the previous files of this copy, which must have been staged. */
+  setAside(path: string): void {
+    this.#keep(path);
+    Deno.removeSync(path);
+    syncFolderOf(path);
+  }
+
   /** Removes whatever has not been put in place. */
   close(): void {
     for (const path of this.#staged.splice(0)) removeDraft(path);
     for (const folder of this.#newFolders.splice(0)) Deno.removeSync(folder);
+  }
+
+  #keep(path: string): string {
+    const kept = join(this.#keptIn, path);
+    Deno.mkdirSync(dirname(kept), { recursive: true, mode: 0o700 });
+    write(kept, read(path)!);
+    for (let each = kept; each.startsWith(dirname(this.#keptIn)); each = dirname(each)) {
+      syncFolderOf(each);
+    }
+    return kept;
   }
 
   async #stageOne(file: ServiceFile, view: FileView): Promise<boolean> {
@@ -113,6 +124,24 @@ export class ServiceFiles {
     write(siblingPath(path, "new"), next);
     return former !== undefined && former.modified > next.modified && !isSame("base64", "link");
   }
+}
+
+/** How the local file or link differs from one that was received. It changes nothing. */
+export async function compareWithLocal(
+  file: ServiceFile,
+): Promise<"same" | "missing" | "other-content" | "other-access"> {
+  if (!exists(file.path)) return "missing";
+  if (Deno.lstatSync(file.path).isDirectory) return "other-content";
+  const own = read(file.path)!;
+  if (own.base64 !== file.base64 || own.link !== file.link) return "other-content";
+  // An owner may not have been created yet.
+  const ids = await idsOf(file).catch(() => undefined);
+  const attributes = file.link === undefined
+    ? await unpackAttributes(file, own.attributes).catch(() => undefined)
+    : {};
+  const isSame = own.mode === file.mode && own.uid === ids?.uid && own.gid === ids.gid &&
+    isDeepStrictEqual(own.attributes, attributes);
+  return isSame ? "same" : "other-access";
 }
 
 /** Owners are copied by name, because the ids of system accounts often differ between machines. */

@@ -38,6 +38,7 @@ const POLL_MS = 300;
 
 interface ApplyOptions extends SubjectOptions {
   readonly overwrite: boolean;
+  readonly renumber: boolean;
   readonly restore: boolean;
   readonly release: string | undefined;
   readonly yes: boolean | undefined;
@@ -90,7 +91,12 @@ export const applyCommand = defineCommand(
       }),
     ),
     overwrite: option("--overwrite", {
-      description: message`Continue despite a conflict with a newer revision or an unapplied edit.`,
+      description:
+        message`Continue despite a conflict with a newer revision, an unapplied edit, or a file of a new group's service that was changed on another node.`,
+    }),
+    renumber: option("--renumber", {
+      description:
+        message`Change the IDs of the accounts that collide with those on the origin of a new group, and the owners of their files. The origin is not changed.`,
     }),
     upgrade: option("--upgrade", {
       description:
@@ -288,8 +294,9 @@ function choicesOf(
     }
     adopt.set(volume, node);
   }
-  const { empty, ignoreChecks, overwrite, restore, release } = options;
-  return { self, draft, provenance, adopt, empty, ignoreChecks, overwrite, restore, release };
+  const { empty, ignoreChecks, overwrite, renumber, restore, release } = options;
+  const permits = { ignoreChecks, overwrite, renumber };
+  return { self, draft, provenance, adopt, empty, restore, release, ...permits };
 }
 
 async function askToContinue(output: Output): Promise<void> {

@@ -14,6 +14,7 @@ import { statIfExists } from "../../../os/disk/file_errors.ts";
 import { checkIdentity, stageFiles } from "../../remote/receive.ts";
 import { lockFolderOf, Replacement } from "../../remote/replacement.ts";
 import { refuseFile } from "../../../config/selection.ts";
+import { isPreparationWork } from "../blueprint.ts";
 import type { HostFacts, Inventory, Target } from "../facts.ts";
 import {
   type Greeting,
@@ -36,6 +37,8 @@ import { findHolders } from "./addresses.ts";
 import { obey } from "./orders.ts";
 import { PortProbes } from "./port_probes.ts";
 import { type FileProbe, tryStaged } from "./trial.ts";
+import { describeServices } from "./preparation/origin.ts";
+import { prepareNode } from "./preparation/preparation.ts";
 import { inspectUpgrade } from "./upgrade.ts";
 
 /** A sender that has not even sent a ping for this long is considered dead. */
@@ -108,6 +111,8 @@ class Session {
         );
       case "survey":
         return this.#survey(request);
+      case "describe-services":
+        return describeServices(this.#target!.config, request.group);
       case "listen":
         return this.#probes.listen(request.sockets, request.token);
       case "reach":
@@ -170,7 +175,7 @@ class Session {
     }
     const config = parseConfig(staged.text, file, paths).config!;
     this.#target = { ...request, config, text: staged.text };
-    const facts = await surveyHost(config, name, staged.paths);
+    const facts = await surveyHost(config, name, staged.paths, request.blueprints);
     const copies = await findCopies(config, facts, request.parcels);
     const upgrade = this.#greeting.upgrades && this.#hasProgram &&
       await inspectUpgrade(config, facts.status);
@@ -181,6 +186,12 @@ class Session {
   #obey(order: Order): unknown {
     const { name: node, file, paths, origin } = this.#greeting;
     const { config, text } = this.#target!;
+    // The sender waits for as long as it receives progress. Version 0.3.0 would take it for the reply.
+    const printError = (progress: string) =>
+      this.#terminal.printLine(encodeMessage(MARK, { progress }));
+    if (isPreparationWork(order)) {
+      return prepareNode(order, { config, node }, this.#target!.blueprints ?? [], printError);
+    }
     switch (order.action) {
       case "install-program":
         installProgram();
@@ -194,9 +205,6 @@ class Session {
       case "keep-files":
         return this.#files.commit();
     }
-    // The sender waits for as long as it receives progress. Version 0.3.0 would take it for the reply.
-    const printError = (progress: string) =>
-      this.#terminal.printLine(encodeMessage(MARK, { progress }));
     const terminal = order.action === "restore"
       ? { ...this.#terminal, printError }
       : this.#terminal;

@@ -40,7 +40,7 @@ async function gatedUnits(config: Config, node: string) {
 }
 
 /** Maps each unit whose gate is missing or out of date to the text of that gate. */
-export async function missingGates(config: Config, node: string): Promise<Map<string, string>> {
+async function missingGates(config: Config, node: string): Promise<Map<string, string>> {
   const program = ["/usr/bin/bascule", PROGRAM].find((path) => statIfExists(path)) ??
     Deno.execPath();
   const missing = new Map<string, string>();
@@ -52,6 +52,17 @@ export async function missingGates(config: Config, node: string): Promise<Map<st
     if (readText(gatePath(Id)) !== text || !loaded.includes(gatePath(Id))) missing.set(Id, text);
   }
   return missing;
+}
+
+/** The units of the `prepared` groups may not have been installed yet. */
+export async function needsGates(
+  config: Config,
+  node: string,
+  prepared: readonly string[],
+): Promise<boolean> {
+  const groups = config.groups.filter(({ name }) => prepared.includes(name));
+  return hasSystemd() && mainUnits({ ...config, groups }, node).length > 0 ||
+    (await missingGates(config, node)).size > 0;
 }
 
 /** Writes the missing gates. This does not affect a running unit. */

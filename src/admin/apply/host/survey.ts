@@ -13,7 +13,7 @@ import { inspectReplica } from "./disk_facts.ts";
 import { completedHashes, hasOpened, hasVoted, recall, votedVolumes } from "./memory.ts";
 import { inspectMountPoints } from "./mount_points.ts";
 import { findStrays, inspectServices } from "./services.ts";
-import { missingGates } from "./start_gates.ts";
+import { needsGates } from "./start_gates.ts";
 import { parseConfig } from "../../../config/parse.ts";
 import { readOwnFiles } from "../../../revisions/own_files.ts";
 import { readRunningConfig } from "../../../revisions/running_config.ts";
@@ -21,6 +21,9 @@ import { RevisionStore } from "../../../revisions/store.ts";
 import { mountOf } from "../../../config/groups/mounts.ts";
 import { hasSystemd } from "../../../resource/systemd/systemctl.ts";
 import { bootFindings, systemAddresses } from "./addresses.ts";
+import type { Blueprint } from "../blueprint.ts";
+import { preparationWork } from "../plan/preparation.ts";
+import { inspectPreparation } from "./preparation/preparation.ts";
 import { spaceFindings } from "./free_space.ts";
 
 /** The agent's status, or null if no agent is running. Throws if the agent does not answer. */
@@ -41,6 +44,7 @@ export async function surveyHost(
   config: Config,
   node: string,
   files: readonly string[],
+  blueprints: readonly Blueprint[] = [],
 ): Promise<Omit<HostFacts, "hasProgram">> {
   const status = await agentStatus(config.paths.runtime);
   if (status !== null) checkAgent(status, config, node);
@@ -61,8 +65,12 @@ export async function surveyHost(
   const takes = replicas.filter(({ disk }) => "isMounted" in disk)
     .flatMap(({ volume }) => [`volume:${volume}`, mountOf(config.groups, volume)!.id])
     .concat(taken.map(({ id }) => id));
+  const preparation = blueprints.length > 0
+    ? await inspectPreparation(config, node, blueprints)
+    : undefined;
+  const prepares = preparation && preparationWork(preparation).length > 0 ? preparation.groups : [];
   const findings = [
-    ...await hostFindings(config, own, { paths, disables, takes }),
+    ...await hostFindings(config, own, { paths, disables, takes, prepares }),
     ...taken.flatMap(bootFindings),
     ...spaceFindings(config, node),
   ];
@@ -82,8 +90,9 @@ export async function surveyHost(
     services,
     addresses: addresses.map(({ id }) => id),
     hasSystemd: hasSystemd(),
-    needsGates: (await missingGates(config, node)).size > 0,
+    needsGates: await needsGates(config, node, prepares),
     strays: await findStrays(config, node, status),
+    preparation,
     findings,
   };
 }

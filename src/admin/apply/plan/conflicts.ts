@@ -5,6 +5,7 @@ import { type Draft, whyOutdated } from "../../../revisions/drafts.ts";
 import { digestIn, type Revision, titleOf } from "../../../revisions/revision.ts";
 import type { HostFacts, Incoming } from "../facts.ts";
 import type { Situation } from "./situation.ts";
+import { changedFileConflicts } from "./preparation.ts";
 
 /** One sentence for each conflict. */
 export function conflicts(situation: Situation): string[] {
@@ -18,6 +19,7 @@ export function conflicts(situation: Situation): string[] {
     ...provenance?.returnsTo === undefined ? outdated() : [],
     ...hosts.filter((host) => hasUnappliedEdit(situation, host))
       .map(({ node }) => editText("The configuration file", node)),
+    ...changedFileConflicts(situation),
     ...incoming.flatMap((file) =>
       hosts.filter(({ files }) => files.includes(file.path))
         .flatMap((host) => fileConflict(situation, file, host) ?? [])

@@ -22,6 +22,7 @@ import {
   withDependentUnits,
 } from "./interruptions.ts";
 import { moveSteps } from "./new_volumes.ts";
+import { preparationSteps } from "./preparation.ts";
 import { refusals } from "./refusals.ts";
 import { type Choices, groupOfVolume, Situation, step } from "./situation.ts";
 import { diskSteps, growingVolumes, volumeNotes } from "./volumes.ts";
@@ -39,6 +40,7 @@ export function makePlan(target: Target, survey: Survey, choices: Choices): Plan
   const moves = moveSteps(situation);
   const disks = Object.groupBy(diskSteps(situation), (each) => phaseOf(situation, each));
   const changes = [
+    ...preparationSteps(situation),
     ...hostSteps(situation),
     ...disks.first ?? [],
     ...hosts.filter(({ files }) => files.length > 0)

@@ -101,6 +101,7 @@ function hostAfter(host: HostFacts, { stage, survey }: Done): HostFacts {
       ...new Set([...host.files.filter((it) => !before.files.includes(it)), resolve(config.file)]),
     ],
     replicas: host.replicas.map(filled),
+    preparation: before.preparation ? undefined : host.preparation,
     needsGates: !before.needsGates && host.needsGates === true,
   };
 }

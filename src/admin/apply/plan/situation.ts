@@ -21,6 +21,8 @@ export interface Choices {
   readonly provenance?: Provenance;
   /** Whether newer revisions and unapplied edits may be overwritten. */
   readonly overwrite?: boolean;
+  /** Whether accounts may be given the ids that they have on the origin of a new group. */
+  readonly renumber?: boolean;
   /** For each volume to adopt, the node that has its data. */
   readonly adopt: ReadonlyMap<string, string>;
   /** The new volumes that may start empty although they may have copies. */

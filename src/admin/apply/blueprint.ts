@@ -1,0 +1,129 @@
+/** What a new group's services need on a node, and the work that makes a node like their origin. */
+import type { ServiceFile } from "../remote/messages.ts";
+
+/** The two tables of accounts. */
+export type AccountKind = "user" | "group";
+
+/** A group of the origin. */
+export interface WantedGroup {
+  readonly name: string;
+  readonly id: number;
+  /** Files with this id move between the nodes, so no other id will do. */
+  readonly isFixed: boolean;
+}
+
+/** A user of the origin. */
+export interface WantedUser extends WantedGroup {
+  readonly group: string;
+  readonly furtherGroups: readonly string[];
+  readonly comment: string;
+  readonly home: string;
+  /** Present if the home directory belongs to the user, and is not on a group's mount. */
+  readonly homeMode?: number;
+  readonly shell: string;
+  /** The hash, if the services let people log in. */
+  readonly password?: string;
+  /** The day on which the account expires, as in shadow(5). */
+  readonly expires?: string;
+}
+
+/** The accounts that the services need. */
+export interface WantedAccounts {
+  readonly users: readonly WantedUser[];
+  readonly groups: readonly WantedGroup[];
+  /** All ids of the origin. An id that another node chooses avoids them, for the sake of later groups. */
+  readonly usedIds: readonly number[];
+}
+
+/** A package of the origin. */
+export interface WantedPackage {
+  readonly name: string;
+  readonly version: string;
+  readonly depends: readonly string[];
+  /** The version that the agents compare, if they compare this package. */
+  readonly compared?: string;
+}
+
+/** The services of one group on its origin. It contains secrets, so it is never stored or printed. */
+export interface Blueprint extends WantedAccounts {
+  readonly group: string;
+  readonly origin: string;
+  readonly packageFormat: "deb" | "rpm" | null;
+  readonly packages: readonly WantedPackage[];
+  readonly files: readonly ServiceFile[];
+  /** The paths below which the nodes must have the same files, and the files that the origin has there. */
+  readonly roots: readonly string[];
+  readonly present: readonly string[];
+  /** The programs without a package, which only run on this architecture. */
+  readonly programs: readonly string[];
+  readonly architecture: string;
+  readonly obstacles: readonly string[];
+}
+
+/** An existing account that gets another id. */
+export interface Renumbering {
+  readonly kind: AccountKind;
+  readonly name: string;
+  readonly from: number;
+  readonly to: number;
+}
+
+/** An account and the id with which it is created. */
+export interface NewAccount {
+  readonly name: string;
+  readonly id: number;
+}
+
+/** The additions to the accounts of a node. */
+export interface AccountAdditions {
+  readonly users: readonly NewAccount[];
+  readonly groups: readonly NewAccount[];
+  readonly memberships: readonly { readonly user: string; readonly group: string }[];
+  /** The users who get the password that they have on the origin. */
+  readonly passwords: readonly string[];
+}
+
+/** What a node lacks of the blueprints. */
+export interface PreparationFacts {
+  readonly groups: readonly string[];
+  readonly origins: readonly string[];
+  /** Why accounts must be renumbered, one sentence for each. */
+  readonly collisions: readonly string[];
+  readonly renumberings: readonly Renumbering[];
+  /** The units that must be stopped meanwhile. */
+  readonly restarts: readonly string[];
+  readonly additions: AccountAdditions;
+  /** Null if nothing is to be installed. Empty if only an interrupted installation is to be finished. */
+  readonly packages: readonly string[] | null;
+  /** The files that are missing or differ, and those that the origin does not have. */
+  readonly differing: readonly string[];
+  readonly surplus: readonly string[];
+  /** Those of both lists that are neither as packaged nor the result of an installation by `apply`. */
+  readonly changedLocally: readonly string[];
+  readonly obstacles: readonly string[];
+  readonly notes: readonly string[];
+}
+
+/** The steps that prepare a node. The node takes the details from the blueprints of the latest survey. */
+export type PreparationWork =
+  | {
+    readonly action: "renumber-accounts";
+    readonly renumberings: readonly Renumbering[];
+    readonly restarts: readonly string[];
+  }
+  | { readonly action: "create-accounts" } & AccountAdditions
+  | { readonly action: "install-packages"; readonly packages: readonly string[] }
+  | {
+    readonly action: "copy-service-files";
+    readonly origins: readonly string[];
+    /** The directories and single files that are known to change. */
+    readonly places: readonly string[];
+    /** The locally changed files that may be replaced or set aside. */
+    readonly overwrites: readonly string[];
+  };
+
+/** Whether a step is one of those that prepare a node. */
+export function isPreparationWork(work: { readonly action: string }): work is PreparationWork {
+  return ["renumber-accounts", "create-accounts", "install-packages", "copy-service-files"]
+    .includes(work.action);
+}

@@ -1,0 +1,112 @@
+/** Compares the configuration files of this node with the blueprints, and makes them equal. */
+import { basename, dirname, join, resolve } from "node:path";
+import { CommandError } from "../../../../base/exit.ts";
+import { count, listed } from "../../../../base/format.ts";
+import { isWithin } from "../../../../os/disk/mount_table.ts";
+import { isLocalFile, matcherOf } from "../../../../resource/comparison/exclusions.ts";
+import { FileView } from "../../../../resource/comparison/file_view.ts";
+import { FileCollection } from "../../../../resource/comparison/files.ts";
+import { mountsOf } from "../../../../resource/comparison/subjects.ts";
+import { referencedFiles } from "../../../../resource/host/named_files.ts";
+import { hasSystemd } from "../../../../resource/systemd/systemctl.ts";
+import type { ServiceFile } from "../../../remote/messages.ts";
+import { compareWithLocal, exists, ServiceFiles } from "../../../remote/service_files.ts";
+import type { Blueprint, PreparationFacts } from "../../blueprint.ts";
+import { replacedFolder } from "../../plan/preparation.ts";
+import { abridged } from "../../preparation_text.ts";
+import { runProgram } from "../programs.ts";
+import { openDatabase } from "./package_database.ts";
+import { installedFileTest, type Site } from "./package_work.ts";
+
+type FileFacts = Pick<PreparationFacts, "differing" | "surplus" | "changedLocally">;
+
+const isFolder = ({ base64, link }: ServiceFile) => base64 === undefined && link === undefined;
+
+function filesOf({ blueprints }: Site): ServiceFile[] {
+  return [...new Map(blueprints.flatMap(({ files }) => files).map((it) => [it.path, it])).values()];
+}
+
+/** Changes nothing. */
+export async function inspectFiles(site: Site): Promise<FileFacts> {
+  const { config, blueprints, query } = site;
+  const [differing, atRisk]: [string[], string[]] = [[], []];
+  for (const file of filesOf(site).filter((each) => !isFolder(each))) {
+    const result = await compareWithLocal(file);
+    if (result !== "same") differing.push(file.path);
+    if (result === "other-content") atRisk.push(file.path);
+  }
+  const surplus = [];
+  for (const blueprint of blueprints) surplus.push(...await surplusFiles(site, blueprint));
+  const isInstalled = installedFileTest(config);
+  const doubtful = [...atRisk, ...surplus].filter((path) => !isInstalled(path));
+  const regular = doubtful.filter((path) => Deno.lstatSync(path).isFile);
+  const packaged = await (await openDatabase(query))?.unchanged(regular) ?? [];
+  const changed = doubtful.filter((path) => !packaged.includes(path));
+  // A machine keeps a file such as /etc/mailname, but a compiled table must follow its source.
+  const compared = config.groups.flatMap(({ compare = [] }) => compare);
+  const own = changed.filter((path) => isLocalFile(path, compared));
+  return {
+    differing: differing.filter((path) => !own.includes(path) || path.endsWith(".db")),
+    surplus: [...new Set(surplus)],
+    changedLocally: [...new Set(changed.filter((path) => !own.includes(path)))],
+  };
+}
+
+/** A default site or module that was disabled on the origin would change the service, or break it. */
+async function surplusFiles(site: Site, { group, roots, present }: Blueprint): Promise<string[]> {
+  const { config, query } = site;
+  const { compare = [], compareExcept = [] } = config.groups.find(({ name }) => name === group)!;
+  const [view, isExcepted] = [new FileView(mountsOf(config)), matcherOf(compareExcept)];
+  const found = new FileCollection(view, query, (it) => isExcepted(it) || isLocalFile(it, compare));
+  for (const root of roots) found.add(root);
+  await found.read(false);
+  const kept = new Set([
+    ...present,
+    ...[...filesOf(site), ...referencedFiles(config)].map(({ path }) => path),
+    resolve(config.cluster.keyFile),
+  ]);
+  const surplus = [];
+  for (const { name } of found.items.filter(({ name }) => !kept.has(name))) {
+    const path = join((await view.resolve(dirname(name))).path, basename(name));
+    const isSettings = /^(\/usr\/local)?\/etc\//.test(path) ||
+      compare.some((it) => isWithin(path, it));
+    const isCompared = roots.some((root) => isWithin(path, root));
+    if (isSettings && isCompared && !kept.has(path)) surplus.push(path);
+  }
+  return surplus;
+}
+
+/** @param overwrites the locally changed files that the administrator has given up */
+export async function copyFiles(
+  site: Site,
+  overwrites: readonly string[],
+  say: (line: string) => void,
+): Promise<void> {
+  const { config } = site;
+  const { differing, surplus, changedLocally } = await inspectFiles(site);
+  const unasked = changedLocally.filter((path) => !overwrites.includes(path));
+  if (unasked.length > 0) {
+    throw new CommandError(`${abridged(unasked)} changed after the plan was made`);
+  }
+  // The folder for the previous files is private, and its parent must not inherit that.
+  Deno.mkdirSync(dirname(config.file), { recursive: true });
+  const replaced = differing.filter(exists).length;
+  const copy = new ServiceFiles();
+  try {
+    await copy.stage({
+      files: filesOf(site).filter((file) => isFolder(file) || differing.includes(file.path))
+        // Postfix warns about a table that is older than its source, which may just have been installed.
+        .map((file) => file.path.endsWith(".db") ? { ...file, modified: Date.now() } : file),
+      mounts: mountsOf(config),
+      configFile: resolve(config.file),
+    });
+    await copy.replace();
+    for (const path of surplus) copy.setAside(path);
+  } finally {
+    copy.close();
+  }
+  // A generator may read the configuration, as that of Postfix does.
+  if (hasSystemd()) await runProgram("systemctl", "daemon-reload");
+  say(`created ${count(differing.length - replaced, "file")}, and replaced ${replaced}`);
+  if (surplus.length > 0) say(`moved ${listed(surplus)} to ${replacedFolder(config)}`);
+}

@@ -1,0 +1,105 @@
+/** The questions to dpkg and rpm that concern many packages or files at once. */
+import { createHash } from "node:crypto";
+import { readTextOrEmpty } from "../../../../os/best_effort.ts";
+import { FileView } from "../../../../resource/comparison/file_view.ts";
+import {
+  findManager,
+  type Package,
+  type PackageManager,
+  type Query,
+} from "../../../../resource/comparison/packages.ts";
+
+/** The algorithms by the length of their digests. rpm records the one that built the package. */
+const ALGORITHMS = new Map([[32, "md5"], [40, "sha1"], [64, "sha256"], [128, "sha512"]]);
+
+/** The package manager of this machine, with further questions. */
+export interface PackageDatabase extends PackageManager {
+  readonly format: "deb" | "rpm";
+  /** The completely installed packages, with the versions by which they are requested. */
+  installed(): Promise<Package[]>;
+  /** The package of each of these files that has one. */
+  ownersOf(paths: readonly string[]): Promise<Map<string, string>>;
+  /** Those of these regular files that have the content that their package has delivered. */
+  unchanged(paths: readonly string[]): Promise<string[]>;
+}
+
+/** Null if the machine has neither dpkg nor rpm. */
+export async function openDatabase(query: Query): Promise<PackageDatabase | null> {
+  const view = new FileView([]);
+  const manager = await findManager(view, query);
+  if (manager === null) return null;
+  const isDebian = (await view.resolve("/var/lib/dpkg/status")).info?.size;
+  return isDebian ? dpkgDatabase(manager, query) : rpmDatabase(manager, query);
+}
+
+function dpkgDatabase(manager: PackageManager, query: Query): PackageDatabase {
+  // With a merged /usr, the database may have either spelling.
+  const short = (path: string) => path.replace(/^\/usr(?=\/(s?bin|lib\w*)\/)/, "");
+  return {
+    ...manager,
+    format: "deb",
+    async installed() {
+      const format = "${db:Status-Status}\\t${Package}\\t${Version}\\n";
+      const rows = (await query("dpkg-query", "-W", "-f", format)).map((it) => it.split("\t"));
+      const versions = new Map(
+        rows.filter(([state]) => /^(installed|triggers-)/.test(state!)).map((
+          it,
+        ) => [it[1]!, it[2]!]),
+      );
+      return (await manager.describe([])).filter(({ name }) => versions.has(name))
+        .map((each) => ({ ...each, version: versions.get(each.name)! }));
+    },
+    async ownersOf(paths) {
+      const names = new Set(paths.map(short).flatMap((path) => [path, `/usr${path}`]));
+      const patterns = [...names].map((path) => path.replace(/[*?[\\]/g, "\\$&"));
+      const owners = new Map<string, string>();
+      for (const line of paths.length > 0 ? await query("dpkg-query", "-S", ...patterns) : []) {
+        const [, name, path] = /^([\w.+-]+)(?::\w+)?(?:, .*)?: (\/.*)/.exec(line) ?? [];
+        if (name !== undefined) owners.set(short(path!), name);
+      }
+      const owned = paths.filter((path) => owners.has(short(path)));
+      return new Map(owned.map((path) => [path, owners.get(short(path))!]));
+    },
+    async unchanged(paths) {
+      const conffiles = (await query("dpkg-query", "-W", "-f", "${Conffiles}\\n"))
+        .map((line) => line.replace(/^ ?(\/.*) ([0-9a-f]{32})( \S+)*$/, "$2 $1"));
+      // Samba and Dovecot install their files through ucf(1).
+      return matching(paths, [
+        ...conffiles,
+        ...readTextOrEmpty("/var/lib/ucf/hashfile").split("\n"),
+      ]);
+    },
+  };
+}
+
+function rpmDatabase(manager: PackageManager, query: Query): PackageDatabase {
+  const files = async (tag: string, paths: readonly string[]) =>
+    paths.length > 0
+      ? await query("rpm", "-q", "--qf", `[%{${tag}} %{FILENAMES}\\n]`, "-f", ...paths)
+      : [];
+  return {
+    ...manager,
+    format: "rpm",
+    installed: () => manager.describe(["-a"]),
+    async ownersOf(paths) {
+      const wanted = new Set(paths);
+      const pairs = (await files("=NAME", paths)).map((line) => line.split(/ (.*)/));
+      return new Map(
+        pairs.filter(([, path]) => wanted.has(path!)).map(([name, path]) => [path!, name!]),
+      );
+    },
+    unchanged: async (paths) => matching(paths, await files("FILEDIGESTS", paths)),
+  };
+}
+
+/** Each of the `lines` has a digest and a path. */
+function matching(paths: readonly string[], lines: readonly string[]): string[] {
+  const recorded = Map.groupBy(lines.map((line) => line.split(/ +(.*)/)), ([, path]) => path);
+  return paths.filter((path) =>
+    recorded.get(path)?.some(([digest = ""]) =>
+      ALGORITHMS.has(digest.length) &&
+      createHash(ALGORITHMS.get(digest.length)!).update(Deno.readFileSync(path)).digest("hex") ===
+        digest
+    )
+  );
+}

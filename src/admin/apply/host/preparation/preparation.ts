@@ -1,0 +1,105 @@
+/** The part of a session that prepares its node for the services of new groups. */
+import { shellLine } from "../../../../base/quote.ts";
+import { withTimeout } from "../../../../os/process/timers.ts";
+import { type Query, queryWith } from "../../../../resource/comparison/packages.ts";
+import { mountsOf } from "../../../../resource/comparison/subjects.ts";
+import type { Config } from "../../../../config/types.ts";
+import type {
+  Blueprint,
+  PreparationFacts,
+  PreparationWork,
+  WantedAccounts,
+  WantedGroup,
+} from "../../blueprint.ts";
+import { accountCommands, planAccounts } from "../../plan/accounts.ts";
+import { presentAccounts } from "./account_tables.ts";
+import { createAccounts, renumberAccounts, usersOfIds } from "./account_work.ts";
+import { copyFiles, inspectFiles } from "./file_work.ts";
+import { hasProgram } from "./installers.ts";
+import { inspectPackages, installPackages } from "./package_work.ts";
+
+const QUERY_TIMEOUT_MS = 120_000;
+/** The sender waits only for as long as it receives progress. */
+const PROGRESS_INTERVAL_MS = 60_000;
+
+const query: Query = (...command) =>
+  withTimeout(QUERY_TIMEOUT_MS, (signal) => queryWith(signal)(...command));
+
+/** Of two descriptions of an account, the stricter one counts. */
+function accountsOf(blueprints: readonly Blueprint[]): WantedAccounts {
+  const merged = <T extends WantedGroup>(all: T[]) =>
+    [...Map.groupBy(all, ({ name }) => name).values()].map((same): T =>
+      Object.assign({}, ...same, same.find(({ isFixed }) => isFixed))
+    );
+  return {
+    users: merged(blueprints.flatMap(({ users }) => users)),
+    groups: merged(blueprints.flatMap(({ groups }) => groups)),
+    usedIds: blueprints.flatMap(({ usedIds }) => usedIds),
+  };
+}
+
+/** Finds what this node lacks. It changes nothing. */
+export async function inspectPreparation(
+  config: Config,
+  node: string,
+  blueprints: readonly Blueprint[],
+): Promise<PreparationFacts> {
+  const [site, wanted] = [{ config, node, blueprints, query }, accountsOf(blueprints)];
+  const accounts = planAccounts(wanted, await presentAccounts(wanted, query));
+  const { restarts, obstacles: inUse } = await usersOfIds(accounts.renumberings);
+  const commands = accountCommands(accounts.additions, wanted).map((it) => shellLine(...it));
+  const lacksTools = commands.length > 0 && !await hasProgram("useradd");
+  const { packages, obstacles, notes } = await inspectPackages(site);
+  const files = await inspectFiles(site);
+  const unfit = blueprints.filter(({ architecture }) => architecture !== Deno.build.arch)
+    .flatMap(({ programs }) => programs);
+  const local = [
+    ...accounts.obstacles,
+    ...inUse,
+    ...lacksTools
+      ? [
+        `useradd is missing. Install the package shadow, or do the equivalent of "${
+          commands.join("; ")
+        }"`,
+      ]
+      : [],
+    ...unfit.filter((path) => files.differing.includes(path)).map((path) =>
+      `${path} must be built for ${Deno.build.arch}. Install it, and list it in the key compare_except`
+    ),
+  ];
+  return {
+    groups: blueprints.map(({ group }) => group),
+    origins: [...new Set(blueprints.map(({ origin }) => origin))],
+    ...{ ...accounts, ...files, restarts, packages, notes },
+    obstacles: [
+      ...blueprints.flatMap(({ obstacles }) => obstacles),
+      ...local.map((text) => `${node}: ${text}`),
+      ...obstacles,
+    ],
+  };
+}
+
+/** Carries out a step. */
+export async function prepareNode(
+  work: PreparationWork,
+  { config, node }: { readonly config: Config; readonly node: string },
+  blueprints: readonly Blueprint[],
+  say: (line: string) => void,
+): Promise<void> {
+  const site = { config, node, blueprints, query };
+  const timer = setInterval(() => say("the step is still running"), PROGRESS_INTERVAL_MS);
+  try {
+    switch (work.action) {
+      case "renumber-accounts":
+        return await renumberAccounts(work.renumberings, work.restarts, mountsOf(config));
+      case "create-accounts":
+        return await createAccounts(work, accountsOf(blueprints));
+      case "install-packages":
+        return await installPackages(site, work.packages, say);
+      case "copy-service-files":
+        return await copyFiles(site, work.overwrites, say);
+    }
+  } finally {
+    clearInterval(timer);
+  }
+}
