@@ -36,6 +36,7 @@ interface Running {
   observedAt: number;
   /** When the attempts since the last observation began. */
   triedSince: number;
+  isBusy?: boolean;
   /** The error of the last attempt. */
   error?: string | undefined;
   ownersDue: number;
@@ -114,26 +115,39 @@ export class ProfileWatch {
   /** The groups are observed together, so that they share one survey of the processes. */
   async #round(): Promise<void> {
     const [began, timer] = [runningMs(), this.#timer];
-    const due = [...this.#running].filter(([, { since, observedAt }]) =>
-      began - since < PAUSE.usual || began - observedAt > PAUSE.usual / 2
+    const due = [...this.#running].filter(([, { since, observedAt, isBusy }]) =>
+      !isBusy && (began - since < PAUSE.usual || began - observedAt > PAUSE.usual / 2)
     );
-    for (const [, running] of due) running.triedSince = Math.min(running.triedSince, began);
     const sockets = due.length > 0 ? listeningSockets() : Promise.resolve([]);
     const listening = sockets.then((all) => madePortable(all, this.virtualAddresses));
-    await Promise.all(due.map(async ([group, running]) => {
-      try {
-        await this.#observe(group, running, await listening);
-        [running.triedSince, running.error] = [Infinity, undefined];
-      } catch (error) {
-        running.error = errorMessage(error);
-        logText("warning", `${this.#node} cannot observe ${group}: ${running.error}`);
-      }
-    }));
+    // A process that hangs must not delay the observation of the other groups.
+    await waitAtMost(
+      PAUSE.usual,
+      Promise.all(due.map((each) => this.#attempt(...each, listening))),
+    );
     // A group that has started meanwhile has set the timer.
     if (timer !== this.#timer) return;
     this.#pause = Math.min(this.#pause * PAUSE.growth, PAUSE.usual);
     const cost = this.#pause < PAUSE.usual ? 0 : PAUSE.rounds * (runningMs() - began);
     this.#observeAfter(Math.min(Math.max(this.#pause, cost), PAUSE.most));
+  }
+
+  /** Never rejects. */
+  async #attempt(
+    group: string,
+    running: Running,
+    listening: Promise<Map<number, Listener>>,
+  ): Promise<void> {
+    running.isBusy = true;
+    running.triedSince = Math.min(running.triedSince, runningMs());
+    try {
+      await this.#observe(group, running, await listening);
+      [running.triedSince, running.error] = [Infinity, undefined];
+    } catch (error) {
+      running.error = errorMessage(error);
+      logText("warning", `${this.#node} cannot observe ${group}: ${running.error}`);
+    }
+    running.isBusy = false;
   }
 
   async #observe(group: string, running: Running, listening: Map<number, Listener>): Promise<void> {
