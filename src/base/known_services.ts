@@ -26,3 +26,8 @@ export function schemesOfService(name: string): readonly string[] {
 export function acknowledgesUnflushed(name: string): boolean {
   return /^(smbd?|vsftpd|proftpd|pure-ftpd)$/.test(name);
 }
+
+/** Whether a service usually keeps the data of other services. */
+export function isDatabase(name: string): boolean {
+  return ["mysql", "postgresql", "redis", "ldap"].includes(schemesOfService(name)[0] ?? "");
+}

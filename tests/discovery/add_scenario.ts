@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { parseConfig } from "../../src/config/parse.ts";
 import { bascule } from "../cli/program.ts";
+import { must } from "../e2e/network.ts";
 import { numberIn } from "../resource/fixtures.ts";
 import { systemctl, unit } from "../resource/systemd_units.ts";
 
@@ -32,7 +33,12 @@ for (const path of ["/var/lib/shop/db/rows", "/var/log/shop/log", "/opt/shop/car
 }
 Deno.mkdirSync(SHARE, { recursive: true });
 write("/srv/uploads/a", "");
-write("/etc/shop.conf", "uploads = /srv/uploads\ncache = 127.0.0.1:4003\n");
+Deno.symlinkSync("/srv/uploads", "/var/uploads");
+write("/srv/tables/a", "");
+Deno.symlinkSync("/srv/tables", "/var/lib/shop/db/tablespace");
+write("/srv/mounted/inner/a", "");
+await must(["mount", "-t", "tmpfs", "inner", "/srv/mounted/inner"]);
+write("/etc/shop.conf", "uploads = /var/uploads\ncache = 127.0.0.1:4003\n");
 write("/etc/cron.d/shop", "0 3 * * * root find /srv/uploads -delete\n");
 const files = "/var/lib/shop/db/rows /var/log/shop/log /opt/shop/cart";
 await start("shop", `0.0.0.0 4001 ${files}`, "Environment=SETTINGS=/etc/shop.conf");
@@ -49,7 +55,7 @@ const NODES = [
   "w=192.0.2.9",
 ];
 const GROUP = ["--address", "192.0.2.3/24", "--disk", "/var/shop.img", "--size", "64MiB"];
-const CHOICES = ["--local", "/opt/shop", "--data", SHARE];
+const CHOICES = ["--local", "/opt/shop", "--data", SHARE, "--data", "/var/uploads"];
 const groupIn = (path: string) => parseConfig(Deno.readTextFileSync(path), path).config!.groups[0]!;
 
 const created = await bascule("init", ...NODES);
@@ -62,7 +68,10 @@ Deno.chmodSync(FILE, 0o640);
 for (
   const [more, reason] of [
     [[], /\/opt\/shop may hold data: shop writes to it.*--local \/opt\/shop/],
-    [CHOICES, /\/var\/lib\/shop is also written by indexer/],
+    [
+      ["--local", "/opt/shop", "--data", "/srv/mounted"],
+      /\/var\/lib\/shop is also used by indexer.*\n\/srv\/mounted cannot move.*\n.*link \/var\/uploads/,
+    ],
   ] as const
 ) {
   const [code, , said] = await bascule("add", "shop", ...GROUP, ...more);
@@ -79,7 +88,9 @@ assert.match(warned, /\/etc\/shop.conf refers to cache, which is not in the grou
 assert.ok(Deno.readTextFileSync(FILE).startsWith(original));
 assert.equal(Deno.statSync(FILE).mode! & 0o777, 0o640);
 const group = groupIn(FILE);
-const bound = [SHARE, "/srv/uploads", "/var/lib/shop"].map((path) => `mount:${path}`);
+const bound = [SHARE, "/srv/tables", "/srv/uploads", "/var/lib/shop"].map((path) =>
+  `mount:${path}`
+);
 const services = ["systemd:shop", "systemd:indexer", "ip:192.0.2.3/24"];
 const idsOf = ({ resources }: typeof group) => resources.slice(2).map(({ id }) => id);
 assert.deepEqual(idsOf(group), [...bound, ...services]);

@@ -47,7 +47,7 @@ Deno.test("every directory that a service writes to is shown, even if it stays l
 });
 
 Deno.test("home directories and /opt need a decision, which a part of them also gives", () => {
-  const clues = ["named /home", "uses /home/ann/mail", "uses /opt/app"];
+  const clues = ["home /home", "uses /opt/app"];
   assert.deepEqual(places(clues), ["open /home", "open /opt/app"]);
   assert.deepEqual(places(clues, { data: ["/home"], local: ["/opt"] }), [
     "volume /home",
@@ -57,6 +57,24 @@ Deno.test("home directories and /opt need a decision, which a part of them also 
     "local /home",
     "local /opt/app",
     "volume /opt/app/data",
+  ]);
+});
+
+Deno.test("a directory is questioned if its place or its only clue leaves a doubt", () => {
+  const clues = ["home /export/ann", "named /srv", "uses /usr/share/nginx/html"];
+  assert.deepEqual(places(clues), ["open /export/ann", "open /srv", "open /usr/share/nginx"]);
+  assert.deepEqual(places(["named /library/books"]), ["volume /library/books"]);
+  const instance = {
+    path: "/var/lib/postgresql/15/shop",
+    kind: "uses",
+    why: "",
+    isOfInstance: true,
+  } as const;
+  assert.equal(directoriesOf([instance], { data: [], local: [] })[0]!.place, "open");
+  // Breaks when the choice of one part drops another one that the service writes to.
+  assert.deepEqual(places(["uses /home/app/db"], { data: ["/home/app/files"] }), [
+    "open /home/app",
+    "volume /home/app/files",
   ]);
 });
 

@@ -10,10 +10,15 @@ export interface Clue {
   /** A directory, without symbolic links. */
   readonly path: string;
   /**
-   * `uses`: the service works there, or its unit or account says so. `named`: its settings mention the
-   * directory, perhaps for another purpose. `packaged`: its package contains the directory.
+   * `uses`: the service writes there, or its unit or account says so. `named`: it refers to the
+   * directory, perhaps for another purpose. `packaged`: its package contains the directory. `home`: it
+   * keeps files in the home directories there.
    */
-  readonly kind: "uses" | "named" | "packaged";
+  readonly kind: "uses" | "named" | "packaged" | "home";
+  /** The symbolic link through which the service reaches the directory. */
+  readonly link?: string;
+  /** The service is one instance of a template, whose siblings may use the directories around it. */
+  readonly isOfInstance?: boolean;
   /** A clause that refers to the directory as "it". */
   readonly why: string;
 }
@@ -25,6 +30,8 @@ export interface Directory {
   readonly reasons: readonly string[];
   /** Why it is local, or why the clues do not decide. */
   readonly remark?: string;
+  /** The directories in it that the services use. */
+  readonly used?: readonly string[];
 }
 
 /** The directories that the administrator has added or dropped. */
@@ -43,7 +50,7 @@ const LOCAL: readonly (readonly [RegExp, string])[] = [
   [/^(\/(?:run|tmp|var\/tmp|dev|proc|sys)(?:\/[^/]+)?)(\/|$)/, "temporary files"],
   [/^(\/var\/log(?:\/[^/]+)?)(\/|$)/, "logs"],
   [/^((?:\/usr\/local)?\/etc(?:\/[^/]+)?)(\/|$)/, "configuration, which the nodes compare"],
-  [/^(\/(?:usr|boot|s?bin|lib\w*)(?:\/[^/]+){0,2})(\/|$)/, "programs"],
+  [/^(\/(?:usr|boot|s?bin|lib(?:x?32|64)?)(?:\/[^/]+){0,2})(\/|$)/, "programs"],
   [/^(\/var\/backups)(\/|$)/, "backups"],
   [
     new RegExp(`^(/var/(?:lib|spool|cache)/(?:${MACHINE_STATE}))(/|$)`),
@@ -70,8 +77,19 @@ export function directoriesOf(
   const all = [...found, ...added].sort((a, b) => a.path < b.path ? -1 : 1);
   const absorbs = (outer: Directory, inner: Directory) =>
     outer !== inner && isWithin(inner.path, outer.path) &&
-    (outer.place === "volume" || outer.place === inner.place);
+    (outer.place === "volume" || outer.place === "local" && inner.place === "local");
   return all.filter((each) => !all.some((outer) => absorbs(outer, each)));
+}
+
+/** The symbolic links that lead to the data, and that neither the volume nor every system has. */
+export function linksTo(data: readonly string[], clues: readonly Clue[]): string[] {
+  const isData = (path: string) => data.some((each) => isWithin(path, each));
+  const links = clues.flatMap(({ path, link }) =>
+    link && isData(path) && !isData(link) && !path.startsWith("/var/lib/private/") ? link : []
+  );
+  return [...new Set(links)].filter((link) =>
+    !/^\/(var(\/spool)?\/mail$|(var\/)?run\b|etc\/)/.test(link)
+  );
 }
 
 /** Why a directory cannot be replaced by a bind mount, if there is a reason. */
@@ -96,33 +114,38 @@ function rootOf(path: string): string {
 function judge(path: string, clues: readonly Clue[], foreign?: string): Directory | undefined {
   const has = (kind: Clue["kind"]) => clues.some((each) => each.kind === kind);
   const reasons = [...new Set(clues.map(({ why }) => why))];
-  const local = (remark: string) => ({ path, place: "local", reasons, remark } as const);
-  const open = (remark: string) => ({ path, place: "open", reasons, remark } as const);
-  const what = localKind(path)?.[1];
-  if (what !== undefined) return has("uses") ? local(what) : undefined;
-  if (COMMON.test(path)) {
-    return has("uses") && path !== "/" ? local("it also belongs to other programs") : undefined;
-  }
-  if (foreign !== undefined) return local(foreign);
-  if (/^\/(home|root)(\/|$)/.test(path)) {
-    return open("on a passive node, users would lack these files, including their SSH keys");
-  }
-  if (path.startsWith("/opt/")) {
-    if (has("uses") || has("named")) return open("it may hold the program instead of its data");
-    return undefined;
-  }
-  const isCache = path.startsWith("/var/cache/") && !has("named");
-  return isCache ? local("a cache") : { path, place: "volume", reasons };
+  const what = localKind(path)?.[1] ?? (COMMON.test(path) && "it also belongs to other programs");
+  const mayBeData = what === "programs" && whyUnmovable(path) === undefined;
+  if (what && (!has("uses") || path === "/")) return undefined;
+  const isCache = path.startsWith("/var/cache/") && !has("named") && "a cache";
+  const whyLocal = !mayBeData && what || foreign || isCache;
+  if (whyLocal) return { path, place: "local", reasons, remark: whyLocal };
+  const remark = doubtAbout(path, clues);
+  if (remark === undefined) return { path, place: "volume", reasons };
+  const used = [...new Set(clues.flatMap((each) => each.kind === "uses" ? each.path : []))];
+  return { path, place: "open", reasons, remark, used };
 }
 
-/** A choice of a part also answers the question about the whole. */
+function doubtAbout(path: string, clues: readonly Clue[]): string | undefined {
+  if (/^\/(home|root)(\/|$)/.test(path) || clues.some(({ kind }) => kind === "home")) {
+    return "on a passive node, users would lack these files, including their SSH keys";
+  }
+  if (path.startsWith("/opt/") || localKind(path)) return "it may also hold the program itself";
+  if (clues.some((each) => each.isOfInstance && each.kind === "uses" && each.path !== path)) {
+    return "other instances of the service may use it too";
+  }
+  const isOnlyNamed = path.lastIndexOf("/") === 0 && clues.every(({ kind }) => kind === "named");
+  return isOnlyNamed ? "the service may refer to it for another purpose" : undefined;
+}
+
+/** A choice of parts answers the question about the whole, unless it leaves out a part in use. */
 function obey(directory: Directory, { data, local }: Choices): Directory {
-  const { path, place, reasons } = directory;
+  const { path, place, reasons, used = [] } = directory;
   if (data.includes(path)) return { path, place: "volume", reasons };
   if (place === "local") return directory;
-  const isDropped = local.some((each) => isWithin(path, each));
-  const isNarrowed = place === "open" && data.some((each) => isWithin(each, path));
-  return isDropped || isNarrowed
-    ? { path, place: "local", reasons, remark: "your choice" }
-    : directory;
+  const isIn = (chosen: readonly string[], part: string) => chosen.some((it) => isWithin(part, it));
+  const isNarrowed = place === "open" && data.some((each) => isWithin(each, path)) &&
+    used.every((part) => part === path || isIn([...data, ...local], part));
+  const isDropped = isNarrowed || isIn(local, path);
+  return isDropped ? { path, place: "local", reasons, remark: "your choice" } : directory;
 }

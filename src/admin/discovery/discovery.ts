@@ -10,31 +10,27 @@
  * @module
  */
 import { formatEndpoint } from "../../base/ip.ts";
-import { acknowledgesUnflushed, schemesOfService } from "../../base/known_services.ts";
+import { acknowledgesUnflushed, isDatabase, schemesOfService } from "../../base/known_services.ts";
 import { mountPointOf } from "../../config/constraints/kind_traits.ts";
 import type { GroupConfig } from "../../config/types.ts";
-import { isWithin, mountTable } from "../../os/disk/mount_table.ts";
+import { isWithin, type Mount, mountTable } from "../../os/disk/mount_table.ts";
 import { withTimeout } from "../../os/process/timers.ts";
-import { unitsIn } from "../../resource/systemd/systemctl.ts";
-import { cluesOf } from "./clues.ts";
-import {
-  type Choices,
-  type Clue,
-  directoriesOf,
-  type Directory,
-  type ForeignTest,
-} from "./directories.ts";
+import { FileView } from "../../resource/comparison/file_view.ts";
+import { isUp, unitsIn } from "../../resource/systemd/systemctl.ts";
+import { cluesBehindLinks, cluesOf } from "./clues.ts";
+import { type Choices, type Clue, directoriesOf, type Directory, linksTo } from "./directories.ts";
 import {
   addressObstacles,
   dependencyObstacles,
   jobObstacles,
-  otherWriters,
+  otherUsers,
   reachableListeners,
 } from "./obstacles.ts";
 import { probeService, virtualAddresses } from "./probe.ts";
 import { examineService, type Service, unitsNamed } from "./service.ts";
 
 const TIMEOUT_MS = 300_000;
+const DEVICE = /\/run\/bascule\/|\/dev\/nbd/;
 const NETWORK_TYPES =
   /^(nfs\d?|cifs|smb\d|ceph|fuse\..*|9p|afs|lustre|ocfs2|gfs2|virtiofs|autofs)$/;
 
@@ -46,7 +42,8 @@ export interface Inquiry {
   readonly addresses: readonly string[];
   /** The groups that the cluster already has. */
   readonly groups: readonly GroupConfig[];
-  /** Returns the administrator's choices, and may ask about the open ones among the directories. */
+  readonly choices: Choices;
+  /** Returns the final choices, and may ask about the open ones among the directories. */
   decide(directoriesWith: (choices: Choices) => Directory[]): Choices;
 }
 
@@ -61,33 +58,52 @@ export interface Discovery {
   readonly needsAddress: boolean;
   /** The services that acknowledge a file before it is durable. */
   readonly unflushed: readonly string[];
-  /** The other services that write to a directory of the volume, by directory. */
+  /** The other services that use a directory of the volume, by directory. */
   readonly sharers: ReadonlyMap<string, readonly string[]>;
+  /** The mount points that prevent the move of a chosen directory. */
+  readonly mounts: readonly string[];
+  /** The symbolic links through which the services reach their data. Another node lacks them. */
+  readonly links: readonly string[];
+  /** Whether a service is configured for the device or the export of a volume, and not for files. */
+  readonly usesDevice: boolean;
   /** Sentences without their final period. */
   readonly warnings: readonly string[];
 }
 
 /** Rejects with a {@linkcode CommandError} if a service does not exist. */
 export async function discover(inquiry: Inquiry): Promise<Discovery> {
-  const whyForeign = await foreignTest(inquiry.groups);
-  const { services, clues } = await withTimeout(TIMEOUT_MS, async (signal) => {
-    const services = await servicesOf(inquiry, signal);
-    const clues: Clue[] = [];
-    for (const each of services) clues.push(...await cluesOf(each, whyForeign, signal));
-    return { services, clues };
+  const table = await mountTable();
+  const foreign = foreignMounts(inquiry.groups, table);
+  const whyForeign = (path: string) => [...foreign].find(([mount]) => isWithin(path, mount))?.[1];
+  const view = new FileView([...foreign.keys()]);
+  const clues: Clue[] = [];
+  const services = await withTimeout(TIMEOUT_MS, async (signal) => {
+    const all = await servicesOf(inquiry.services, [...foreign.keys()], signal);
+    for (const each of all) clues.push(...await cluesOf(each, view, signal));
+    return all;
   });
   const directoriesWith = (choices: Choices) => directoriesOf(clues, choices, whyForeign);
+  const dataIn = (all: Directory[]) => all.flatMap((it) => it.place === "volume" ? it.path : []);
+  for (const path of dataIn(directoriesWith(inquiry.choices))) {
+    clues.push(...await cluesBehindLinks(path, view));
+  }
   const directories = directoriesWith(inquiry.decide(directoriesWith));
-  const data = directories.filter(({ place }) => place === "volume").map(({ path }) => path);
+  const data = dataIn(directories);
   const sharers = new Map<string, string[]>();
-  for (const path of data) {
-    const others = await otherWriters(path, services);
+  for (const path of data.filter((each) => !view.isMounted(each))) {
+    const others = await otherUsers(path, services);
     if (others.length > 0) sharers.set(path, others);
   }
+  const mounts = [...foreign.keys(), ...table.map(({ path }) => path)].filter((mount) =>
+    data.some((path) => isWithin(mount, path) || foreign.has(mount) && isWithin(path, mount))
+  );
   const virtual = virtualAddresses(inquiry.addresses);
   const names = services.map(({ name }) => name);
   return {
     ...{ services: names, directories, sharers },
+    mounts: [...new Set(mounts)],
+    links: linksTo(data, clues),
+    usesDevice: services.some(({ settings }) => settings.some(({ text }) => DEVICE.test(text))),
     ...await testsOf(services, inquiry.addresses),
     needsAddress: services.some(({ profile }) =>
       profile.listeners.some(({ address }) => virtual.includes(address))
@@ -102,23 +118,28 @@ export async function discover(inquiry: Inquiry): Promise<Discovery> {
   };
 }
 
-async function foreignTest(groups: readonly GroupConfig[]): Promise<ForeignTest> {
-  const table = await mountTable();
-  return (path) => {
-    const group = groups.find(({ resources }) =>
-      resources.some((each) => isWithin(path, mountPointOf(each) ?? "\0"))
-    );
-    if (group) return `it is on a mount of the group ${group.name}, so add together_with`;
-    const type = table.findLast((mount) => isWithin(path, mount.path))?.type ?? "";
-    return NETWORK_TYPES.test(type) ? `it is on ${type}, which each node must mount` : undefined;
-  };
+/** The mount points that are never entered, because they may not respond, and what each one is. */
+function foreignMounts(
+  groups: readonly GroupConfig[],
+  table: readonly Mount[],
+): Map<string, string> {
+  return new Map([
+    ...table.filter(({ type }) => NETWORK_TYPES.test(type))
+      .map(({ path, type }) => [path, `it is on ${type}, which each node must mount`] as const),
+    ...groups.flatMap(({ name, resources }) =>
+      resources.flatMap((each) => mountPointOf(each) ?? []).map((path) =>
+        [path, `it is on a mount of the group ${name}, so add together_with`] as const
+      )
+    ),
+  ]);
 }
 
 /** Keeps the given order, unless a unit must start after a later one. */
-async function servicesOf({ services, groups }: Inquiry, signal: AbortSignal): Promise<Service[]> {
-  const mounts = groups.flatMap(({ resources }) =>
-    resources.flatMap((it) => mountPointOf(it) ?? [])
-  );
+async function servicesOf(
+  services: readonly string[],
+  mounts: readonly string[],
+  signal: AbortSignal,
+): Promise<Service[]> {
   const waiting: Service[] = [];
   for (const name of services) {
     for (const unit of await unitsNamed(name, signal)) {
@@ -146,7 +167,9 @@ async function testsOf(
     const found = await probeService(service.name, addresses);
     if (found.health !== undefined) health.set(service.name, found.health);
     const endpoint = found.endpoint ?? connectionTest(service, virtualAddresses(addresses));
-    if (endpoint !== undefined) endpoints.add(endpoint);
+    // A firewall may well hide a database that is behind another service.
+    const isBehind = isDatabase(service.name) && service !== services.at(-1);
+    if (endpoint !== undefined && !isBehind) endpoints.add(endpoint);
   }
   return { health, endpoints: [...endpoints] };
 }
@@ -162,12 +185,13 @@ function connectionTest(service: Service, virtual: readonly string[]): string | 
 }
 
 function weakEvidence({ name, units, processes, failure }: Service): string[] {
-  const isStopped = processes.length === 0 && units[0]!.Id.endsWith(".service");
+  const isUnseen = processes.length === 0 && units[0]!.Id.endsWith(".service");
+  const state = isUp(units[0]!) ? "has no processes" : "is not running";
   return [
-    ...isStopped
+    ...isUnseen
       ? [
-        `${name} is not running, so it has no health check, and only its unit, its packages and ` +
-        "its settings show where its data are. Check the directories, or start it and try again",
+        `${name} ${state}, so it gets no health check, and only its unit, its packages and its ` +
+        "settings show where its data are. Check the directories",
       ]
       : [],
     ...failure === undefined ? [] : [`The settings of ${name} were not all read: ${failure}`],

@@ -2,7 +2,7 @@
 import { basename } from "node:path";
 import { listed } from "../../base/format.ts";
 import { formatEndpoint } from "../../base/ip.ts";
-import { schemesOfService } from "../../base/known_services.ts";
+import { isDatabase, schemesOfService } from "../../base/known_services.ts";
 import { shellLine } from "../../base/quote.ts";
 import { isLoopback, parseIp } from "../../config/values/address.ts";
 import { namesIn, readTextOrEmpty } from "../../os/best_effort.ts";
@@ -12,11 +12,11 @@ import { descriptorInfo } from "../../os/process/held_file.ts";
 import { allPids } from "../../os/process/process.ts";
 import { openLinks } from "../../resource/mount/file_users.ts";
 import { isUp, showUnits } from "../../resource/systemd/systemctl.ts";
+import { builtInClues } from "./clues.ts";
 import { followsInterfaces } from "./probe.ts";
 import { nameOf, type Service } from "./service.ts";
 import { refersTo } from "./settings.ts";
 
-const DATABASES = ["mysql", "postgresql", "redis", "ldap"];
 const CRON_FOLDERS = ["d", "hourly", "daily", "weekly", "monthly"].map((it) => `/etc/cron.${it}`);
 const CRONTABS = ["/var/spool/cron/crontabs", "/var/spool/cron"];
 
@@ -27,13 +27,18 @@ function otherServiceOf(pid: number, services: readonly Service[]): string | und
   return Id === undefined || isOwn ? undefined : nameOf({ Id });
 }
 
-/** The other services that have files open for writing in a directory. */
-export async function otherWriters(path: string, services: readonly Service[]): Promise<string[]> {
-  const others = new Set<string>();
+/** The other services that write to a directory, work in it, or are known to use it. */
+export async function otherUsers(path: string, services: readonly Service[]): Promise<string[]> {
+  const running = allPids().flatMap((pid) => otherServiceOf(pid, services) ?? []);
+  const others = new Set(
+    running.filter((name) => builtInClues(name).some((it) => it.path === path)),
+  );
   for (const { pid, link } of await openLinks([path])) {
-    const other = link.includes("/fd/") && otherServiceOf(pid, services);
-    // The process may have closed the file.
-    if (other && (await descriptorInfo(link).catch(() => undefined))?.isWritable) others.add(other);
+    const other = otherServiceOf(pid, services);
+    // A login shell belongs to one of these.
+    if (other === undefined || /^(ssh|cron|user@|getty@)/.test(other)) continue;
+    const info = link.includes("/fd/") && await descriptorInfo(link).catch(() => undefined);
+    if (link.endsWith("/cwd") || info && info.isWritable) others.add(other);
   }
   return [...others];
 }
@@ -64,7 +69,7 @@ export function addressObstacles(
     ).map(({ address: host, port }) => formatEndpoint({ host, port }));
     return bound.length === 0 ? [] : [
       `${name} listens only on ${listed([...new Set(bound)])}, so clients would not reach it on ` +
-      "the virtual IP address. Make it listen on all addresses, and restart it",
+      "another node. Make it listen on all addresses, and restart it",
     ];
   });
 }
@@ -90,7 +95,7 @@ export async function jobObstacles(
     .map((path) => basename(path))
     .filter((id) => !services.some(({ units }) => units.some(({ Id }) => Id === id)));
   const test = data[0] && shellLine("mountpoint", "-q", data[0]);
-  const guard = test ? `, or let it begin with "${test} &&"` : "";
+  const guard = test ? `, or let it run "${test} || exit 0" first` : "";
   return [
     ...files.filter(isRelated).map((path) =>
       `The job in ${path} does not follow the group to another node. Replace it by a systemd ` +
@@ -120,7 +125,7 @@ export async function dependencyObstacles(services: readonly Service[]): Promise
     const file = services.flatMap(({ settings }) => settings)
       .find((each) => sockets.some((socket) => refersTo(each, socket)));
     if (file !== undefined) found.set(other, `${file.path} refers to ${other}, which`);
-    else if (sockets.length > 0 && DATABASES.includes(schemesOfService(other)[0]!)) {
+    else if (sockets.length > 0 && isDatabase(other)) {
       found.set(other, `The database ${other} runs on this machine, and`);
     }
   }

@@ -14,18 +14,27 @@ const PATH = /(?<![\w./~}%$*)-])\/[\w.@+-]+(?:\/[\w.@+-]+)*/g;
 const VALUE = /[=:][ \t]*(\/[^\n"']*?)[ \t]*$|"(\/[^\n"]+)"/gm;
 /** The notations of Dovecot, Postfix, Samba, Apache and the FTP servers. */
 const IN_HOMES =
-  /(?<![\w/])~\/\w|%h\/|%\{home\}|^[ \t]*(home_mailbox[ \t]*=[ \t]*\S|\[homes\]|UserDir[ \t]+(?!disabled)\w|local_enable=YES|DefaultRoot[ \t]+~)/im;
+  /(?<![\w/])~\/\w|%h\/|%\{home\}|^[ \t]*(home_mailbox[ \t]*=[ \t]*\S|\[homes\]|UserDir[ \t]+(?!disabled)\w|local_enable=YES|dc_localdelivery='maildir_home'|DefaultRoot[ \t]+~)/im;
 
 /** Returns undefined for a script, a binary file, or a file that is not about the service. */
 export function settingsIn(path: string, content: string): SettingsFile | undefined {
   if (FOREIGN.test(path) || content.startsWith("#!") || content.includes("\0")) return undefined;
-  return { path, text: content.replace(/(^|[ \t])#.*|^[ \t]*(;|\/\/).*/gm, "") };
+  return {
+    path,
+    text: content.replace(/(^|[ \t])#.*|^[ \t]*(;|\/\/|location |<Location).*/gm, ""),
+  };
 }
 
 /** The absolute paths that a file mentions. A path with a variable ends before that variable. */
 export function pathsIn({ text }: SettingsFile): string[] {
   const values = [...text.matchAll(VALUE)].map((match) => match[1] ?? match[2]!);
   return [...new Set([...text.match(PATH) ?? [], ...values])];
+}
+
+/** The directories from which nginx or Apache serves files. */
+export function documentRootsIn({ text }: SettingsFile): string[] {
+  return [...text.matchAll(/^[ \t]*(?:root|DocumentRoot)[ \t]+"?(\/[^\n";$]*)/gm)]
+    .map((match) => match[1]!.trim());
 }
 
 /** Whether a file makes its service keep data in the users' home directories. */

@@ -12,7 +12,7 @@ import { shellLine } from "../../base/quote.ts";
 import { DEFAULT_CONFIG_FILE } from "../../config/file.ts";
 import { loadText } from "../../config/load.ts";
 import { localNode, openText, refuseFile } from "../../config/selection.ts";
-import { withoutLineReference } from "../../config/syntax/problem.ts";
+import { formatProblem, withoutLineReference } from "../../config/syntax/problem.ts";
 import type { Config } from "../../config/types.ts";
 import { hasSystemd } from "../../resource/systemd/systemctl.ts";
 import { defineCommand } from "../base/command.ts";
@@ -21,7 +21,7 @@ import { printError, printLine } from "../base/output.ts";
 import { type GroupDraft, groupTables } from "./group_tables.ts";
 import { inspectLocalDisk, largestVolumeOn } from "./local_disk.ts";
 import { replicasFor } from "./placement.ts";
-import { dataOf, directoryOptions, propose, showProposal } from "./proposal.ts";
+import { dataOf, directoryOptions, propose, requireOutside, showProposal } from "./proposal.ts";
 
 const text = (name: `--${NonEmptyString}`, metavar: NonEmptyString, description: Message) =>
   option(name, string({ metavar }), { description });
@@ -112,7 +112,12 @@ async function runAdd(options: AddOptions): Promise<number> {
   if (dataOf(found).length === 0 && plain.volume !== undefined) {
     refuse("no data were found. Specify their directory with --data, or omit --disk");
   }
+  requireOutside(found, [...options.disks, options.store ?? "", resolve(file)]);
   const after = withGroup(before, { ...plain, services: found.services, found }, options);
+  const known = problems.map(({ message }) => message);
+  for (const each of loadText(after, options.config, options.paths).problems) {
+    if (!known.includes(each.message)) printError(formatProblem(file, each));
+  }
   if (dryRun) {
     printLine(after.slice(before.length).trim());
     return EXIT.done;

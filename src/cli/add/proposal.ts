@@ -15,6 +15,7 @@ import { askLine, printError, printLine } from "../base/output.ts";
 
 /** The reasons that are shown for one directory. */
 const SHOWN_REASONS = 3;
+const ATTEMPTS = 5;
 
 /** The options that add and drop directories. */
 export const directoryOptions = {
@@ -32,30 +33,58 @@ export const directoryOptions = {
  * needs an answer, and no other service may write there.
  */
 export async function propose(
-  inquiry: Omit<Inquiry, "decide">,
+  inquiry: Omit<Inquiry, "choices" | "decide">,
   given: Choices,
   moves: boolean,
 ): Promise<Discovery> {
   const choices = { data: given.data.map(movable), local: given.local.map(realPath) };
   const found = await discover({
     ...inquiry,
+    choices,
     decide: (directoriesWith) => moves ? decide(choices, directoriesWith) : choices,
   });
+  if (moves) refuse(conflictsOf(found, choices, given.data.map((path) => resolve(path))));
+  return found;
+}
+
+/** `typed` are the values of `--data`, before their symbolic links were followed. */
+function conflictsOf(found: Discovery, { local }: Choices, typed: readonly string[]): string[] {
   const data = dataOf(found);
-  refuse([
-    ...choices.local.flatMap((path) =>
+  const narrow = (path: string) =>
+    `${shellLine("--local", path)}, and --data for each part that belongs on the volume`;
+  return [
+    ...local.flatMap((path) =>
       data.filter((outer) => isWithin(path, outer)).map((outer) =>
-        `${path} cannot stay local, because it is part of ${outer}. Add ` +
-        `${shellLine("--local", outer)}, and --data for each part that belongs on the volume`
+        `${path} cannot stay local, because it is part of ${outer}. Add ${narrow(outer)}`
       )
     ),
-    ...[...moves ? found.sharers : []].map(([path, others]) =>
-      `${path} is also written by ${listed(others)}, which would lose its data. Add ` +
-      `${listed(others)} to the services. Or add ${shellLine("--local", path)}, and --data for ` +
-      "each part that belongs on the volume"
+    ...[...found.sharers].map(([path, others]) =>
+      `${path} is also used by ${listed(others)}, which would lose its data. Add ` +
+      `${listed(others)} to the services. Or add ${narrow(path)}`
     ),
-  ]);
-  return found;
+    ...found.mounts.map((mount) => {
+      const path = data.find((each) => isWithin(mount, each) || isWithin(each, mount))!;
+      return `${path} cannot move, because a file system is mounted on ${mount}. Add ` +
+        `${
+          narrow(path)
+        }. A local disk can also become a volume itself, with "bascule apply --adopt"`;
+    }),
+    ...found.links.filter((link) => !typed.includes(link)).map((link) =>
+      `The services reach their data through the symbolic link ${link}. Without it, the other node ` +
+      `would start them with other data. Create the link there with ` +
+      `"${shellLine("ln", "-sT", Deno.readLinkSync(link), link)}", and add ${
+        shellLine("--data", link)
+      }`
+    ),
+  ];
+}
+
+/** Refuses files of the cluster that would themselves move to the volume. */
+export function requireOutside(found: Discovery, files: readonly string[]): void {
+  refuse(files.flatMap((file) =>
+    dataOf(found).filter((path) => isWithin(file, path))
+      .map((path) => `${file} is in ${path}, which moves to the volume. Choose another path for it`)
+  ));
 }
 
 /** The directories that belong on the volume. */
@@ -75,6 +104,11 @@ export function showProposal({ directories, warnings }: Discovery, print = print
   };
   section("These directories belong on the volume (to drop one, add --local DIR):", "volume");
   section("These stay on each node (to replicate one, add --data DIR):", "local");
+  if (directories.length > 0) {
+    print(
+      "Add any directory with --data that only the application knows, such as one for uploads.",
+    );
+  }
   for (const warning of warnings) printError(`warning: ${warning}`);
 }
 
@@ -85,8 +119,11 @@ export function reasonsOf({ reasons }: Directory): string {
 
 function decide(given: Choices, directoriesWith: (choices: Choices) => Directory[]): Choices {
   const open = directoriesWith(given).filter(({ place }) => place === "open");
-  const doubt = (each: Directory) =>
-    `${each.path} may hold data: ${reasonsOf(each)}. However, ${each.remark}`;
+  const doubt = (each: Directory) => {
+    const parts = (each.used ?? []).filter((part) => part !== each.path).slice(0, SHOWN_REASONS);
+    const where = parts.length === 0 ? "" : `, in ${listed(parts)}`;
+    return `${each.path} may hold data${where}: ${reasonsOf(each)}. However, ${each.remark}`;
+  };
   if (!Deno.stdin.isTerminal()) {
     refuse(
       open.map((each) =>
@@ -97,11 +134,20 @@ function decide(given: Choices, directoriesWith: (choices: Choices) => Directory
   }
   const [data, local] = [[...given.data], [...given.local]];
   for (const each of open) {
-    const answer = askLine(`${doubt(each)}.\nKeep ${each.path} on the volume? Type yes or no: `);
-    if (!/^(y(es)?|no?)$/i.test(answer)) refuse(["the answer must be yes or no"]);
-    (/^y/i.test(answer) ? data : local).push(each.path);
+    if (data.some((outer) => isWithin(each.path, outer))) continue;
+    printError(`${doubt(each)}.`);
+    (askYesOrNo(`Keep ${each.path} on the volume?`) ? data : local).push(each.path);
   }
   return { data, local };
+}
+
+/** The end of the input looks like an empty answer, so the attempts are limited. */
+function askYesOrNo(question: string): boolean {
+  for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
+    const answer = askLine(`${question} Type yes or no: `);
+    if (/^(y(es)?|no?)$/i.test(answer)) return /^y/i.test(answer);
+  }
+  throw new CommandError("The question was not answered. Nothing was written", EXIT.usage);
 }
 
 function realPath(path: string): string {

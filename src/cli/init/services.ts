@@ -1,5 +1,7 @@
 /** Lets `init` examine the services of this machine in the same way as `add`. */
 import type { Choices } from "../../admin/discovery/directories.ts";
+import type { Discovery } from "../../admin/discovery/discovery.ts";
+import { errorMessage } from "../../base/errors.ts";
 import { unitOf } from "../../admin/discovery/probe.ts";
 import { unitsNamed } from "../../admin/discovery/service.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
@@ -7,7 +9,7 @@ import { listed } from "../../base/format.ts";
 import { isWithin } from "../../os/disk/mount_table.ts";
 import { withTimeout } from "../../os/process/timers.ts";
 import { hasSystemd } from "../../resource/systemd/systemctl.ts";
-import { dataOf, propose, showProposal } from "../add/proposal.ts";
+import { dataOf, propose, requireOutside, showProposal } from "../add/proposal.ts";
 import { printError } from "../base/output.ts";
 import { type Answers, machineOf } from "./answers.ts";
 import { ownDisk, ownPosition } from "./own_disk.ts";
@@ -21,29 +23,53 @@ const TIMEOUT_MS = 60_000;
 export async function withServices(answers: Answers, choices: Choices): Promise<Answers> {
   const { servers, addresses, disks, mount } = answers;
   const services = await localUnits(answers);
-  const isManual = mount !== undefined || Boolean(ownDisk(answers)?.content);
-  const moves = services.length > 0 && disks.length > 0 && !isManual;
-  if (!moves && choices.data.length > 0) {
-    throw new CommandError(
-      "init: --data requires an empty --disk, no --mount, and systemd services of this machine",
-      EXIT.usage,
-    );
+  const isManual = mount !== undefined || Boolean(ownDisk(answers)?.content) ||
+    answers.services.some((each) => /\.mount$|^mount:|Filesystem/.test(each));
+  const inquiry = { services, addresses, groups: [] };
+  if (disks.length === 0 || isManual || services.length === 0) {
+    if (choices.data.length > 0) {
+      const why =
+        "--data requires an empty --disk, no --mount, and systemd services of this machine";
+      throw new CommandError(`init: ${why}`, EXIT.usage);
+    }
+    if (disks.length > 0 && !isManual && answers.services.length > 0) {
+      warnOfBareVolume("only root can examine the services, and only systemd units of this server");
+    }
+    if (services.length > 0) await advise(propose(inquiry, choices, false), mount);
+    return answers;
   }
-  if (services.length === 0) return answers;
-  const found = await propose({ services, addresses, groups: [] }, choices, moves);
-  const omitted = found.directories.filter(({ path, place }) =>
-    !moves && place !== "local" && !isWithin(path, mount ?? "\0")
-  ).map(({ path }) => path);
-  if (omitted.length > 0) {
-    printError(
-      `warning: the data in ${listed(omitted)} will not be replicated. To keep them on a volume, ` +
-        "specify an empty --disk and no --mount",
-    );
+  const found = await propose(inquiry, choices, true);
+  if (found.usesDevice) return answers;
+  showProposal(found);
+  if (dataOf(found).length === 0) {
+    warnOfBareVolume("no data of the services were found");
+    return answers;
   }
-  showProposal(moves ? found : { ...found, directories: [] });
-  if (isManual || moves && dataOf(found).length === 0) return answers;
+  requireOutside(found, [...disks, answers.file]);
   const origin = machineOf(servers[ownPosition(answers)]!).name;
   return { ...answers, services: found.services, origin, found };
+}
+
+function warnOfBareVolume(why: string): void {
+  printError(`warning: the volume is not mounted, and no files move to it, because ${why}`);
+}
+
+/** Reports the data that the answers leave out. A failure of the examination prevents nothing. */
+async function advise(examination: Promise<Discovery>, mount: string | undefined): Promise<void> {
+  try {
+    const found = await examination;
+    const omitted = found.directories.filter(({ path, place }) =>
+      place !== "local" && (mount === undefined || !isWithin(path, mount))
+    ).map(({ path }) => path);
+    const warning =
+      `the data in ${listed(omitted)} are replicated only if they are on a mount of ` +
+      "the group. To move them to a volume, specify an empty --disk and no --mount";
+    for (const each of [...omitted.length > 0 ? [warning] : [], ...found.warnings]) {
+      printError(`warning: ${each}`);
+    }
+  } catch (error) {
+    printError(`warning: the services could not be examined: ${errorMessage(error)}`);
+  }
 }
 
 /** The services, if all of them are units that can be examined on this server. */
