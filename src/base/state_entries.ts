@@ -95,6 +95,11 @@ export const STATE_SECTIONS = {
       "record",
       "When packages were installed for a new group, and whether that has ended.",
     ),
+    "apply-copies": ofNode(
+      "`apply`",
+      "safeguard",
+      "The progress of copies from the origin of a group, and the places of the originals.",
+    ),
     "apply-upgraded.json": ofCluster("`apply`", "record", "Marks an agent that must restart."),
     "apply-format-VOLUME.json": ofCluster(
       "`apply`",

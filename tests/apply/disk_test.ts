@@ -29,7 +29,7 @@ function nodeIn(
       }),
     holds: async () =>
       Object.values((await inspectReplica(config, volume, volume.replicas[0]!)).disk).join(),
-    run: (action: DiskAction) => prepareDisk(config, volume, "a", action),
+    run: (action: DiskAction) => prepareDisk(config, volume, "a", { action }),
   };
 }
 

@@ -74,6 +74,7 @@ export const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   "resource-agents": ["resource-agents", "/usr/lib/ocf/resource.d/heartbeat/IPaddr2"],
   "rpm": ["rpmbuild"],
   "rpmlint": ["rpmlint"],
+  "rsync": ["rsync"],
   "sudo": ["sudo"],
   "swtpm-tools": ["swtpm_setup"],
   "systemd": ["systemctl", "systemd-analyze"],

@@ -7,6 +7,7 @@
  */
 import type { StatusDocument } from "../../status/types.ts";
 import { CommandError } from "../../base/exit.ts";
+import { confirmFailover, copyData } from "./data_move.ts";
 import type { Pending } from "./facts.ts";
 import { type Job, recheck, recordRevision } from "./job.ts";
 import { isCutOff, isUsed } from "./plan/agents.ts";
@@ -82,6 +83,11 @@ export class Execution {
         return await nodes.order(step.node, { action: "replace-files" });
       case "push":
         return await this.#push(step.node);
+      case "copy-data":
+        return await copyData(this.#ports, step);
+      case "confirm-failover":
+        return await confirmFailover(this.#ports, this.job, step);
+      case "finish-copy":
       case "take-over":
         this.hasTakenOver = true;
         return await nodes.order(step.node, step);

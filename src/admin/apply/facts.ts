@@ -43,6 +43,8 @@ export type DiskFacts =
   | { readonly holds: "data" | "formatted"; readonly content: string }
   /** The operating system has mounted the disk where the group will mount the volume. */
   | { readonly holds: "data"; readonly content: string; readonly isMounted: true }
+  /** The disk has received the directories of the origin, and is no replica yet. */
+  | { readonly holds: "data"; readonly content: string; readonly copy: CopyState }
   | { readonly holds: "unusable"; readonly why: string };
 
 /** One node's side of a volume. */
@@ -54,6 +56,37 @@ export interface ReplicaFacts {
   readonly unformattable: string | null;
   /** Why the data on the disk does not fit into the volume. */
   readonly unadoptable: string | null;
+}
+
+/** How far the copy of an origin's directories has come. */
+export type CopyState = "none" | "partial" | "complete";
+
+/** The owner and the mode of a directory. */
+export interface Ownership {
+  readonly uid: number;
+  readonly gid: number;
+  readonly mode: number;
+}
+
+/** The directories that a node has for a volume whose origin it is. */
+export interface OriginFacts {
+  readonly volume: string;
+  readonly copy: CopyState;
+  /** Whether a run has begun to set the directories aside. */
+  readonly isAside: boolean;
+  /** `kept` is the directory that receives the original. */
+  readonly directories: readonly {
+    readonly path: string;
+    readonly kept: string;
+    readonly like: Ownership;
+  }[];
+  /** Why the directories cannot be copied, or their copy must not be served. */
+  readonly flaws: readonly string[];
+  /** Measured only before the first pass. */
+  readonly size?: { readonly bytes: number; readonly files: number };
+  /** Names the processes outside the group that use the directories. */
+  readonly users?: string;
+  readonly lacksRsync?: boolean;
 }
 
 /** The content of a repository or an off-site location, for a volume that may be new. */
@@ -99,6 +132,8 @@ export interface Taken {
   readonly wasRunning: boolean;
   /** The volume that a mounted disk becomes. */
   readonly volume?: string;
+  /** The volume is instead a copy of local directories, which are set aside. */
+  readonly isCopy?: true;
 }
 
 /** A service of a group that the operating system has started, or would start at boot. */
@@ -170,6 +205,8 @@ export interface HostFacts {
   readonly replicas: readonly ReplicaFacts[];
   /** Absent up to version 0.3.0. */
   readonly copies?: readonly CopyFacts[];
+  /** Absent up to version 0.4.0. */
+  readonly originals?: readonly OriginFacts[];
   readonly missingMountPoints: readonly string[];
   /** The mount points that contain files and are not mounted. */
   readonly filledMountPoints: readonly string[];

@@ -40,6 +40,8 @@ export type Probe =
     readonly paths: readonly { readonly from: Socket; readonly to: HostPort }[];
     readonly token: string;
   }
+  /** The only element is the progress of `copy-data`, or null after its end. */
+  | { readonly action: "copy-progress" }
   | { readonly action: "find-holders"; readonly ids: readonly string[] }
   | { readonly action: "test-scripts"; readonly paths: readonly string[] }
   | { readonly action: "run-checks"; readonly names: readonly string[] };

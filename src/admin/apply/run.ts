@@ -3,6 +3,7 @@ import { CommandError } from "../../base/exit.ts";
 import { parseConfig } from "../../config/parse.ts";
 import type { Revision } from "../../revisions/revision.ts";
 import { choicesFor, type Course } from "./course.ts";
+import { copiesToReturn, dataReturnSteps, stopCopiedGroups } from "./data_return.ts";
 import { Execution } from "./executor.ts";
 import { type Job, planAgain, planJob, requireApproved } from "./job.ts";
 import { changesScriptOf } from "./plan/changed_files.ts";
@@ -120,7 +121,11 @@ async function undo(
 ): Promise<never> {
   const { previous, guarded, taken = [], isSetUp } = job.plan.pending;
   const stopped = (hasTakenOver && !isVerified ? taken : []).filter(({ wasRunning }) => wasRunning)
-    .map(({ node, id }) => `${id} no longer runs on ${node} outside the cluster`);
+    .map(({ node, id, isCopy }) =>
+      isCopy
+        ? `the original data of ${id} may be set aside on ${node}, and out of date`
+        : `${id} no longer runs on ${node} outside the cluster`
+    );
   const attempt = (work: Promise<void>, ...more: string[]) =>
     work.catch((cause) => {
       if (!(cause instanceof CommandError)) throw cause;
@@ -142,7 +147,7 @@ async function undo(
       ),
     );
   }
-  const isHarm = error instanceof Harmed ||
+  const isHarm = error instanceof Harmed || stopped.length > 0 && copiesToReturn(job).length > 0 ||
     error instanceof GroupFailed && guarded.includes(error.group);
   if (!isHarm || previous === null) {
     throw stopped.length === 0 ? error : new CommandError([error.message, ...stopped].join("\n"));
@@ -160,7 +165,7 @@ async function undo(
   }
   await attempt(restore(ports, job, previous), ...saved);
   const restored = ["The previous configuration was restored", ...saved].join(". ");
-  const remaining = taken.some(({ volume }) => volume !== undefined) ? stopped : [];
+  const remaining = taken.some(({ volume, isCopy }) => volume && !isCopy) ? stopped : [];
   throw new Restored([error.message, restored, ...remaining].join("\n"));
 }
 
@@ -180,6 +185,7 @@ function previousRevisionOf({ target, survey, choices, plan }: Job): Revision | 
 
 async function restore(ports: Ports, failed: Job, text: string): Promise<void> {
   const { target: { config: { file, paths } }, choices: { self, draft, provenance } } = failed;
+  const proven = await stopCopiedGroups(ports, failed);
   const revision = previousRevisionOf(failed);
   if (revision !== undefined) ports.nodes.returnTo(revision);
   const { author } = provenance ?? {};
@@ -200,11 +206,15 @@ async function restore(ports: Ports, failed: Job, text: string): Promise<void> {
     const pending = { ...job.plan.pending, groups, previous: null, guarded: [] };
     return new Execution(ports, { ...job, plan: { ...job.plan, pending } }, true);
   });
-  await new Execution(ports, failed).perform(unitsToGiveBack(failed, course));
+  const { before, after } = await dataReturnSteps(ports, failed, proven);
+  const units = unitsToGiveBack(failed, course);
+  await new Execution(ports, failed).perform([...before, ...units, ...after]);
 }
 
 /** A unit whose file system has become a volume stays stopped, because it would not find its data. */
-function unitsToGiveBack({ plan: { pending: { taken = [] } } }: Job, { target }: Job): Step[] {
+function unitsToGiveBack(failed: Job, { target }: Job): Step[] {
+  const copies = copiesToReturn(failed);
+  const taken = (failed.plan.pending.taken ?? []).filter((it) => !copies.includes(it));
   if (taken.some(({ volume }) => volume !== undefined)) return [];
   const kept = target.config.groups.flatMap(({ resources }) => resources).map(({ id }) => id);
   return giveBackSteps(taken.filter(({ id }) => !kept.includes(id)));

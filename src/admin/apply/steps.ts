@@ -2,7 +2,7 @@
 import { listed } from "../../base/format.ts";
 import { isPreparationWork, type PreparationWork } from "./blueprint.ts";
 import { describePreparation } from "./preparation_text.ts";
-import type { ChosenBackup, Pending } from "./facts.ts";
+import type { ChosenBackup, Ownership, Pending } from "./facts.ts";
 
 /** The steps that create a replica. */
 export type DiskAction = "create-replica" | "format" | "unformat" | "adopt";
@@ -22,10 +22,19 @@ export type HostWork =
     readonly backup: ChosenBackup;
   }
   | { readonly action: "restart-agent"; readonly inPlace: boolean }
-  | { readonly action: "create-mount-point"; readonly path: string }
+  | { readonly action: "create-mount-point"; readonly path: string; readonly like?: Ownership }
   | { readonly action: "take-over"; readonly service: string; readonly stops: boolean }
   | { readonly action: "create-store" | "grow"; readonly volume: string }
-  | { readonly action: DiskAction | "dissolve"; readonly volume: string; readonly disk: string };
+  | { readonly action: "copy-data"; readonly volume: string; readonly paths: readonly string[] }
+  | { readonly action: "finish-copy"; readonly volume: string }
+  | { readonly action: "erase"; readonly volume: string; readonly disk: string }
+  | {
+    readonly action: DiskAction | "dissolve";
+    readonly volume: string;
+    readonly disk: string;
+    /** The file system is to receive this many files from the origin before it becomes a replica. */
+    readonly files?: number;
+  };
 
 /** What a step does. */
 export type Work =
@@ -41,6 +50,11 @@ export type Work =
   | { readonly action: "switch-over"; readonly group: string; readonly to: string }
   | { readonly action: "check-data"; readonly volumes: readonly string[] }
   | { readonly action: "await-resync"; readonly volumes: readonly string[] }
+  | {
+    readonly action: "confirm-failover";
+    readonly group: string;
+    readonly originals: readonly string[];
+  }
   | { readonly action: "push" }
   | { readonly action: "verify" | "await-agent" };
 
@@ -63,7 +77,9 @@ export const STEP_KINDS: Record<Work["action"], "preparation" | "transition" | "
   "adopt": "preparation",
   "restore": "preparation",
   "copy": "preparation",
+  "copy-data": "preparation",
   "take-over": "transition",
+  "finish-copy": "transition",
   "start-agent": "transition",
   "await-agent": "transition",
   "retire-agent": "transition",
@@ -72,7 +88,9 @@ export const STEP_KINDS: Record<Work["action"], "preparation" | "transition" | "
   "upgrade-program": "other",
   "check-data": "other",
   "await-resync": "other",
+  "confirm-failover": "other",
   "dissolve": "other",
+  "erase": "other",
   "give-back": "other",
   "hand-over": "other",
   "forget-cluster": "other",
@@ -124,9 +142,27 @@ export function isIrreversible({ action }: Work): boolean {
   return ["grow", "dissolve", "forget-cluster", "renumber-accounts"].includes(action);
 }
 
+const COPY_ACTIONS = ["copy-data", "finish-copy", "confirm-failover", "erase"] as const;
+type CopyWork = Work & { readonly action: typeof COPY_ACTIONS[number] };
+const isAboutCopy = (work: Work): work is CopyWork => COPY_ACTIONS.some((it) => it === work.action);
+
+function describeCopyStep(step: CopyWork): string {
+  switch (step.action) {
+    case "copy-data":
+      return `copy ${listed(step.paths)} to volume ${step.volume}, while the services run`;
+    case "finish-copy":
+      return `set the originals aside, and copy their last changes to volume ${step.volume}`;
+    case "confirm-failover":
+      return `wait for the first resync, and test that group ${step.group} can fail over`;
+    case "erase":
+      return `erase the copy of volume ${step.volume} on ${step.disk}`;
+  }
+}
+
 /** Describes a step in the imperative. */
 export function describeStep(step: Work): string {
   if (isPreparationWork(step)) return describePreparation(step);
+  if (isAboutCopy(step)) return describeCopyStep(step);
   switch (step.action) {
     case "install-program":
       return "install the bascule executable";
@@ -156,7 +192,9 @@ export function describeStep(step: Work): string {
       return `${step.stops ? "stop and disable" : "disable"} ${step.service}`;
     case "give-back":
     case "hand-over":
-      return `let the operating system run ${step.service}`;
+      return step.service.startsWith("volume:")
+        ? `put the original directories back, with everything written to ${step.service}`
+        : `let the operating system run ${step.service}`;
     case "upgrade-program":
       return `replace the bascule executable by version ${step.version}`;
     case "restore":

@@ -145,13 +145,7 @@ function readGroup(
     checkPreferred(prefer, able, candidates, problems);
     const origin = readOrigin(reader, resources && candidates, problems);
     if (resources === undefined) return undefined;
-    checkInterfaces(resources, candidates, problems);
-    checkProvided(resources, candidates, context);
-    checkMigration(resources, context.quorum, problems);
-    checkStateVolumes(resources, context.volumes.volumes, problems);
-    checkComposeFiles(resources, problems);
-    checkStorageOrder(resources, problems);
-    checkHealthAddresses(resources, problems);
+    checkResources(resources, candidates, context);
     const group: GroupConfig = {
       name,
       prefer: prefer.map((field) => field.value),
@@ -171,6 +165,21 @@ function readGroup(
     if (everywhere.has(name)) checkEverywhere(group, resources, reader, problems);
     return group;
   });
+}
+
+function checkResources(
+  resources: Field<readonly ResourceConfig[]>,
+  candidates: readonly string[],
+  context: GroupContext,
+): void {
+  const { problems } = context;
+  checkInterfaces(resources, candidates, problems);
+  checkProvided(resources, candidates, context);
+  checkMigration(resources, context.quorum, problems);
+  checkStateVolumes(resources, context.volumes.volumes, problems);
+  checkComposeFiles(resources, problems);
+  checkStorageOrder(resources, problems);
+  checkHealthAddresses(resources, problems);
 }
 
 function checkPreferred(

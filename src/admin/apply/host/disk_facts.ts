@@ -27,6 +27,7 @@ import { offsiteImageAt } from "../../../backup/offsite/adoption.ts";
 import type { DiskFacts, ReplicaFacts } from "../facts.ts";
 import { whyUnformattable } from "./file_system.ts";
 import { hasOpened, recall } from "./memory.ts";
+import { copyStateOf } from "./origin/record.ts";
 import { mountOf } from "../../../config/groups/mounts.ts";
 import { formatSize } from "../../../config/syntax/units.ts";
 import { holdersOf } from "../../../disk/holders.ts";
@@ -113,6 +114,8 @@ function inspectDisk(config: Config, volume: VolumeConfig, replica: ReplicaConfi
   releaseDisk(lockDisk(disk.path, { direct: false }).fd);
   const content = describeContent(disk);
   if (content === null) return { holds: "nothing" };
+  const copy = copyStateOf(config, replica.disk);
+  if (copy !== "none") return { holds: "data", content: `a ${copy} copy of local files`, copy };
   if (digest !== null) return { holds: isAsFormatted() ? "formatted" : "data", content };
   // The remains of an interrupted mkfs cannot be told from data that was written afterwards.
   const erase = disk.block ? ["blkdiscard", "--zeroout", "--force"] : ["truncate", "-s", "0"];

@@ -1,7 +1,7 @@
 /** Carries out the steps that write to a disk. Each one inspects the disk again first. */
 import type { Config, VolumeConfig } from "../../../config/types.ts";
 import { bind } from "../../../disk/binding.ts";
-import { setFileSize } from "../../../disk/disk.ts";
+import { lockDisk, releaseDisk, setFileSize } from "../../../disk/disk.ts";
 import { BLANK_CHECK_BYTES } from "../../../disk/disk_content.ts";
 import { requestReplacement } from "../../../disk/replacement.ts";
 import { createStore } from "../../../disk/store_file.ts";
@@ -13,8 +13,10 @@ import { CommandError } from "../../../base/exit.ts";
 import { offsiteImageAt } from "../../../backup/offsite/adoption.ts";
 import type { DiskAction } from "../steps.ts";
 import { digestOf, type FormatMark, inspectReplica } from "./disk_facts.ts";
-import { makeFileSystem } from "./file_system.ts";
+import { dissolveReplica } from "./dissolution.ts";
+import { makeFileSystem, typeOf } from "./file_system.ts";
 import { makeStateDirectory, remember } from "./memory.ts";
+import { readRecord, uuidOf, writeRecord } from "./origin/record.ts";
 import { runRestore } from "../../../backup/jobs/restore.ts";
 import type { Interactive } from "../../../base/terminal.ts";
 import type { ConfigSelection } from "../../../config/selection.ts";
@@ -30,25 +32,27 @@ const REQUIRED: Readonly<Record<DiskAction, readonly string[]>> = {
   "adopt": ["data", "formatted"],
 };
 
-/** Creates a store or a replica on the local node. */
+/** Creates a store or a replica on the local node. With `files`, a format prepares a copy instead. */
 export async function prepareDisk(
   config: Config,
   volume: VolumeConfig,
   node: string,
-  action: "create-store" | DiskAction,
+  { action, files }: { readonly action: "create-store" | DiskAction; readonly files?: number },
 ): Promise<void> {
   const replica = volume.replicas.find((each) => each.node === node)!;
   makeStateDirectory(config);
   if (action === "create-store") return void createStore(volume, replica.store!, false);
   const { disk } = await inspectReplica(config, volume, replica);
-  if (!REQUIRED[action].includes(disk.holds === "replica" ? disk.use : disk.holds)) {
+  const isPartial = "copy" in disk && disk.copy === "partial";
+  if (isPartial || !REQUIRED[action].includes(disk.holds === "replica" ? disk.use : disk.holds)) {
     throw new CommandError(`${replica.disk} has changed since the plan was made, and was not used`);
   }
   const former = action === "create-replica" ? examineReplica(config, volume, node) : null;
   if (former !== null) return requestReplacement(former, former.superblock, false);
+  if (files !== undefined) return await formatForCopy(config, volume, node, files);
   if (action === "format") await format(config, volume, replica.disk);
   // Force only overwrites what this command has itself written to a blank disk.
-  const force = action !== "create-replica" && disk.holds !== "data";
+  const force = action !== "create-replica" && (disk.holds !== "data" || "copy" in disk);
   const keepData = action === "format" || action === "adopt";
   createReplica(volume, node, { keepData, force, offsiteImageAt });
   if (action === "unformat") eraseBeginning(volume, replica.disk);
@@ -95,14 +99,36 @@ export async function restoreDisk(
   remember(config, `format-${name}`, null);
 }
 
-async function format(config: Config, volume: VolumeConfig, disk: string): Promise<void> {
+/** The disk is left without metadata, so that no agent can serve the copy before its last pass. */
+async function formatForCopy(config: Config, volume: VolumeConfig, node: string, files: number) {
+  const { disk } = volume.replicas.find((each) => each.node === node)!;
+  const [type, aside] = [typeOf(config, volume.name), readRecord(config, disk)?.aside ?? []];
+  dissolveReplica(config, volume, node);
+  await format(config, volume, disk, files);
+  writeRecord(config, disk, { type, uuid: uuidOf(disk, type), isComplete: false, aside });
+  remember(config, `format-${volume.name}`, null);
+}
+
+/** Makes the disk of a dissolved replica blank. */
+export function eraseDisk(config: Config, volume: VolumeConfig, node: string): void {
+  const { disk } = volume.replicas.find((each) => each.node === node)!;
+  if (examineReplica(config, volume, node) !== null) {
+    throw new CommandError(`${disk} is a replica, and was not erased`);
+  }
+  using held = new DisposableStack();
+  const { block } = held.adopt(lockDisk(disk, { direct: false }), ({ fd }) => releaseDisk(fd));
+  if (block) eraseBeginning(volume, disk);
+  else setFileSize(disk, 0);
+}
+
+async function format(config: Config, volume: VolumeConfig, disk: string, files = 0) {
   const mark = (value: FormatMark) => remember(config, `format-${volume.name}`, value);
   mark({ disk, digest: null });
   makeIfMissing(disk, []);
   const { isFile, size } = Deno.statSync(disk);
   if (isFile && size < volume.size) setFileSize(disk, volume.size);
   if (isFile) syncFolderOf(disk);
-  await makeFileSystem(config, volume, disk);
+  await makeFileSystem(config, volume, disk, files);
   mark({ disk, digest: digestOf(disk, volume) });
 }
 

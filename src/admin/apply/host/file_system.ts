@@ -4,13 +4,20 @@
  */
 import { usersOf } from "../../../config/constraints/shared.ts";
 import { mountOf } from "../../../config/groups/mounts.ts";
+import { layoutOf } from "../../../config/groups/origin.ts";
 import type { Config, VolumeConfig } from "../../../config/types.ts";
 import { FILE_SYSTEMS, SPARE_SLOTS, toolsOf } from "../../../resource/mount/file_systems.ts";
 import { missingPrograms } from "../../../resource/process/program_needs.ts";
 import { mountPointsWithin } from "./mount_points.ts";
 import { runProgram } from "./programs.ts";
 
-const typeOf = ({ groups }: Config, volume: string) => mountOf(groups, volume)?.type ?? "ext4";
+/** ext4 cannot add inodes later, and by default has one for this many bytes. */
+const BYTES_PER_INODE = 16_384;
+
+/** The type of a new volume's file system. */
+export function typeOf({ groups }: Config, volume: string): string {
+  return (mountOf(groups, volume) ?? layoutOf(groups, volume)?.mount)?.type ?? "ext4";
+}
 
 /** Why this node cannot create the volume's file system, or null if it can. */
 export async function whyUnformattable(config: Config, volume: string): Promise<string | null> {
@@ -26,11 +33,12 @@ export async function makeFileSystem(
   config: Config,
   { name, size }: VolumeConfig,
   disk: string,
+  files: number,
 ): Promise<void> {
   const type = typeOf(config, name) as typeof FILE_SYSTEMS[number];
   const blocks = `${size / 4096}`;
   const place = {
-    ext4: [disk, blocks],
+    ext4: [...2 * files > size / BYTES_PER_INODE ? ["-N", `${2 * files}`] : [], disk, blocks],
     xfs: ["-K", "-d", `size=${size}`, disk],
     btrfs: ["-b", `${size}`, disk],
     ocfs2: ["-N", `${usersOf(config.groups, name).length + SPARE_SLOTS}`, disk, blocks],

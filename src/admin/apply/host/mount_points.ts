@@ -1,11 +1,12 @@
 /** Finds the mount points that have to be created. */
 import { relative } from "node:path";
 import { isBind } from "../../../config/groups/bind_mounts.ts";
+import { layoutOf } from "../../../config/groups/origin.ts";
 import type { Config, MountResource } from "../../../config/types.ts";
 import { isWithin, mountTable } from "../../../os/disk/mount_table.ts";
 import { providersOf } from "../../../resource/preflight.ts";
 import { statIfExists } from "../../../os/disk/file_errors.ts";
-import type { HostFacts } from "../facts.ts";
+import type { HostFacts, Ownership } from "../facts.ts";
 
 interface Point {
   readonly path: string;
@@ -31,19 +32,34 @@ export function mountPointsWithin(config: Config, volume: string): string[] {
     .flatMap(({ path, parent }) => parent?.volume === volume ? [relative(parent.path, path)] : []);
 }
 
-/** A mount point on another volume is visible only on the node that has mounted that volume. */
+/**
+ * A mount point on another volume is visible only on the node that has mounted that volume.
+ *
+ * @param unserved the volumes that this node has never served. An origin copies only directories.
+ */
 export async function inspectMountPoints(
   config: Config,
   node: string,
+  unserved: readonly string[],
 ): Promise<Pick<HostFacts, "missingMountPoints" | "filledMountPoints">> {
   const mounted = new Set((await mountTable()).map(({ path }) => path));
   const visible = pointsOn(config, node)
     .filter(({ path, parent }) => !mounted.has(path) && (!parent || mounted.has(parent.path)));
-  const paths = [...new Set(visible.map(({ path }) => path))];
+  const binds = unserved.flatMap((volume) => layoutOf(config.groups, volume)?.binds ?? []);
+  const paths = [...new Set([...visible, ...binds].map(({ path }) => path))];
   return {
     missingMountPoints: paths.filter((path) => statIfExists(path) === undefined),
     filledMountPoints: paths.filter((path) =>
       statIfExists(path)?.isDirectory && [...Deno.readDirSync(path)].length > 0
     ),
   };
+}
+
+/** Leaves a directory as it is if it exists, because a package may have created it since the plan. */
+export function createMountPoint(path: string, like: Ownership | undefined): void {
+  if (statIfExists(path) !== undefined) return;
+  Deno.mkdirSync(path, { recursive: true });
+  if (like === undefined) return;
+  Deno.chownSync(path, like.uid, like.gid);
+  Deno.chmodSync(path, like.mode);
 }

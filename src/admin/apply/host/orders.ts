@@ -13,9 +13,11 @@ import { runRestart } from "../../restart/restart.ts";
 import { runVolumeResize } from "../../volume/resize.ts";
 import type { Order } from "../requests.ts";
 import { controlAgent } from "./agent_service.ts";
-import { prepareDisk, restoreDisk } from "./disk_work.ts";
+import { eraseDisk, prepareDisk, restoreDisk } from "./disk_work.ts";
 import { dissolveReplica, forgetCluster } from "./dissolution.ts";
 import { remember, rememberApplied } from "./memory.ts";
+import { createMountPoint } from "./mount_points.ts";
+import { disownCopy, finishCopy, forgetCopies, returnData } from "./origin/transfer.ts";
 import { handOver } from "./plain_system.ts";
 import { syncFileSystem } from "./programs.ts";
 import { resourcesOn } from "./services.ts";
@@ -35,22 +37,32 @@ export async function obey(
     case "upgrade-program":
       return upgradeProgram(config, await agentStatus(paths.runtime));
     case "create-mount-point":
-      Deno.mkdirSync(order.path, { recursive: true });
+      createMountPoint(order.path, order.like);
       return syncFileSystem(order.path);
     case "create-store":
     case "create-replica":
     case "format":
     case "unformat":
-    case "adopt":
-      return prepareDisk(config, findVolume(config, order.volume), node, order.action);
+    case "adopt": {
+      const work = { ...order, action: order.action };
+      return prepareDisk(config, findVolume(config, order.volume), node, work);
+    }
     case "restore":
       return restoreDisk(file, findVolume(config, order.volume), order.backup, options);
+    case "finish-copy":
+      return finishCopy({ config, node, volume: order.volume }, options.terminal.printError);
+    case "erase":
+      return eraseDisk(config, findVolume(config, order.volume), node);
     case "dissolve":
+      disownCopy({ config, node, volume: order.volume });
       return dissolveReplica(config, findVolume(config, order.volume), node);
     case "take-over":
       return takeOver(config, node, order);
-    case "give-back":
-      return giveBack(config, node, order.service);
+    case "give-back": {
+      const [, volume] = /^volume:(.*)/.exec(order.service) ?? [];
+      if (volume === undefined) return giveBack(config, node, order.service);
+      return returnData({ config, node, volume }, options.terminal.printError);
+    }
     case "hand-over":
       return handOver(config, node, order.service);
     case "gate-units":
@@ -99,6 +111,7 @@ async function keepRecords(order: Order, file: NodeFile): Promise<unknown> {
       for (const name of ["undone", "keeper"] as const) remember(config, name, null);
       if (order.pending === null) {
         await rememberApplied(file);
+        await forgetCopies(config, node);
         forgetTaken(config, resourcesOn(config, node).map(({ id }) => id));
       }
       return remember(config, "pending", order.pending);
@@ -106,6 +119,7 @@ async function keepRecords(order: Order, file: NodeFile): Promise<unknown> {
       remember(config, "undone", true);
       return remember(config, "pending", null);
     case "forget-cluster":
+      await forgetCopies(config, node);
       return forgetCluster(config, order.keepsFile);
     default:
       throw new CommandError("the installed bascule is too old for this step. Upgrade it");

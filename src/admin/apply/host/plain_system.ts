@@ -98,11 +98,12 @@ async function mountAtBoot({ volumes }: Config, node: string, mount: MountResour
 }
 
 /** Writes a field as fstab(5) and the kernel's table of mounts do. */
-function escaped(field: string): string {
+export function escaped(field: string): string {
   return field.replace(/[ \t\n\\]/g, (it) => `\\${it.charCodeAt(0).toString(8).padStart(3, "0")}`);
 }
 
-async function isMounted(path: string): Promise<boolean> {
+/** Whether a path is a mount point. */
+export async function isMounted(path: string): Promise<boolean> {
   return (await mountTable()).some((each) => each.path === path);
 }
 

@@ -35,6 +35,7 @@ import { stateDirectory } from "../../../revisions/running_config.ts";
 import { readParcel, takeInventory } from "./inventory.ts";
 import { findHolders } from "./addresses.ts";
 import { obey } from "./orders.ts";
+import { EarlyCopy } from "./origin/transfer.ts";
 import { PortProbes } from "./port_probes.ts";
 import { type FileProbe, tryStaged } from "./trial.ts";
 import { describeServices } from "./preparation/origin.ts";
@@ -62,7 +63,7 @@ export async function runSession(terminal: Terminal): Promise<number> {
       }
     }
   } finally {
-    session?.close();
+    await session?.close();
   }
   return EXIT.done;
 }
@@ -74,6 +75,7 @@ class Session {
   readonly #terminal: Terminal;
   readonly #files = new Replacement();
   readonly #probes = new PortProbes();
+  #copy: EarlyCopy | undefined;
   #hasProgram: boolean;
   #lock: Deno.FsFile | undefined;
   #target: Target & SurveyRequest | undefined;
@@ -124,6 +126,8 @@ class Session {
       case "test-scripts":
       case "run-checks":
         return this.#try(request);
+      case "copy-progress":
+        return [this.#copy!.progress()];
       case "retire-agent":
         return this.#retire();
       default:
@@ -131,7 +135,8 @@ class Session {
     }
   }
 
-  close(): void {
+  async close(): Promise<void> {
+    await this.#copy?.end();
     this.#probes.close();
     this.#files.undo();
     this.#lock?.close();
@@ -202,10 +207,12 @@ class Session {
         stageFiles(this.#files, node, this.#target!);
         this.#lock ??= lockFolderOf(file);
         return this.#files.replace();
+      case "copy-data":
+        return void (this.#copy = new EarlyCopy({ config, node, volume: order.volume }));
       case "keep-files":
         return this.#files.commit();
     }
-    const terminal = order.action === "restore"
+    const terminal = ["restore", "finish-copy", "give-back"].includes(order.action)
       ? { ...this.#terminal, printError }
       : this.#terminal;
     return obey(order, { node, config, text }, {

@@ -12,6 +12,7 @@ import { inspectAgentService } from "./agent_service.ts";
 import { inspectReplica } from "./disk_facts.ts";
 import { completedHashes, hasOpened, hasVoted, recall, votedVolumes } from "./memory.ts";
 import { inspectMountPoints } from "./mount_points.ts";
+import { inspectOriginals } from "./origin/inspection.ts";
 import { findStrays, inspectServices } from "./services.ts";
 import { needsGates } from "./start_gates.ts";
 import { parseConfig } from "../../../config/parse.ts";
@@ -54,7 +55,9 @@ export async function surveyHost(
     if (own !== undefined) replicas.push(await inspectReplica(config, volume, own));
   }
   const lost = replicas.filter((it) => it.disk.holds !== "replica" && hasOpened(config, it.volume));
-  const points = await inspectMountPoints(config, node);
+  const unserved = replicas.filter(({ disk }) => !("use" in disk) || disk.use !== "served");
+  const points = await inspectMountPoints(config, node, unserved.map(({ volume }) => volume));
+  const originals = await inspectOriginals(config, node, replicas, status);
   const { services, disables } = await inspectServices(config, node);
   // The checks that these paths postpone are made after the copy, and can still prevent the push.
   const paths = [...files, ...points.missingMountPoints, config.paths.state];
@@ -64,7 +67,12 @@ export async function surveyHost(
   const taken = status === null ? addresses : [];
   const takes = replicas.filter(({ disk }) => "isMounted" in disk)
     .flatMap(({ volume }) => [`volume:${volume}`, mountOf(config.groups, volume)!.id])
-    .concat(taken.map(({ id }) => id));
+    .concat(taken.map(({ id }) => id))
+    .concat(
+      originals.flatMap((it) => it.flaws.length === 0 ? it.directories : []).map(({ path }) =>
+        `mount:${path}`
+      ),
+    );
   const preparation = blueprints.length > 0
     ? await inspectPreparation(config, node, blueprints)
     : undefined;
@@ -86,6 +94,7 @@ export async function surveyHost(
     pending: recall<Pending>(config, "pending"),
     files,
     replicas,
+    originals,
     ...points,
     services,
     addresses: addresses.map(({ id }) => id),

@@ -10,6 +10,7 @@ import { formatSize } from "../../../config/syntax/units.ts";
 import type { VolumeConfig } from "../../../config/types.ts";
 import type { Target } from "../facts.ts";
 import { create, holdsData, moveSteps } from "./new_volumes.ts";
+import { copyOf } from "./origin.ts";
 import { isKnown, type Side, sidesOf } from "./sides.ts";
 import { groupOfVolume, Situation } from "./situation.ts";
 import { type Edit, edited, type Stage } from "./stage.ts";
@@ -87,7 +88,7 @@ function gainedVolumes(situation: Situation, from: Target, name: string): Volume
  */
 function isWorthStaging(situation: Situation, volumes: readonly VolumeConfig[]): boolean {
   const isPossible = (volume: VolumeConfig) =>
-    volume.replicas.length > 1 && !volume.shared &&
+    volume.replicas.length > 1 && !volume.shared && !copyOf(situation, volume) &&
     sidesOf(situation, volume).every((side) =>
       side.disk.holds !== "unusable" && !mayBeInUse(situation, side)
     );

@@ -10,6 +10,7 @@ import type { GroupConfig, VolumeConfig } from "../../../config/types.ts";
 import type { Step } from "../steps.ts";
 import { againstEmpty, copyNotes, restoreStep } from "./copies.ts";
 import { interruptedByMove, interruptedOn } from "./interruptions.ts";
+import { copyOf, copySteps } from "./origin.ts";
 import { diskStep, isKnown, type Side, sidesOf, stateOf } from "./sides.ts";
 import { groupOfVolume, type Situation, step } from "./situation.ts";
 
@@ -40,7 +41,16 @@ export function create(situation: Situation, volume: VolumeConfig, sides: Side[]
     sides[0]!;
   const { restore, empty = [] } = situation.choices;
   const restores = restore && volume.backup && !seed && !empty.includes(volume.name);
-  const first = restores
+  const copy = copyOf(situation, volume);
+  if (copy && seed && holdsData(seed) && seed.node !== copy.origin) {
+    return `${seed.path} on ${seed.node} holds data. Correct the path, or erase the disk`;
+  }
+  if (copy && !mayRun(situation, copy.group.name, copy.origin)) {
+    return `its origin ${copy.origin} cannot run the group now. Run "bascule status"`;
+  }
+  const first = copy
+    ? copySteps(situation, volume, copy, sides)
+    : restores
     ? restoreStep(situation, volume, home)
     : seed && (seed === home || holdsData(seed))
     ? adopt(situation, seed, home)
@@ -96,6 +106,9 @@ function newDisksOf(situation: Situation, group: GroupConfig): Side[][] {
 /** The node with content for a new volume that cannot be created again on another node. */
 function fixedHomeOf(situation: Situation, group: GroupConfig): string | undefined {
   return newDisksOf(situation, group).flatMap((sides) => {
+    const volume = situation.config.volumes.find(({ name }) => name === sides[0]?.volume);
+    const origin = volume && copyOf(situation, volume)?.origin;
+    if (origin !== undefined) return sides.filter(({ node }) => node === origin);
     const isInUse = sides.some((side) => stateOf(side) === "empty");
     return sides.filter((side) => holdsData(side) || isInUse && isFormatted(side));
   })[0]?.node;
@@ -130,6 +143,10 @@ function adopt({ choices }: Situation, seed: Side, home: Side): Step[] | string 
     return `${path} on ${node} holds ${disk.content}. Correct the path, or add --adopt ` +
       `${volume}=${node} to keep that data as the content of the volume. If you do not ` +
       "need the data, erase the disk first";
+  }
+  if ("copy" in disk && disk.copy === "partial") {
+    return `${path} on ${node} holds ${disk.content}. Set origin = "${node}" in the group to ` +
+      "complete it, or erase the disk";
   }
   if (unadoptable !== null) return `on ${node}, ${unadoptable}`;
   if (seed !== home) {

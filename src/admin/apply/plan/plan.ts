@@ -27,6 +27,7 @@ import { refusals } from "./refusals.ts";
 import { type Choices, groupOfVolume, Situation, step } from "./situation.ts";
 import { diskSteps, growingVolumes, volumeNotes } from "./volumes.ts";
 import { revisionNumber } from "./numbering.ts";
+import { confirmationSteps, mountPointStep } from "./origin.ts";
 import { outlookOf } from "./outlook.ts";
 import { takenResources, takenSoFar, takeOverSteps } from "./take_over.ts";
 
@@ -64,6 +65,7 @@ export function makePlan(target: Target, survey: Survey, choices: Choices): Plan
     ...pending.grows.map((volume) =>
       step(situation.ownerOf(volume) ?? choices.self, { action: "grow", volume })
     ),
+    ...confirmationSteps(situation),
   ];
   const hasWork = changes.length + last.length > 0 || hosts.some((host) => host.pending !== null) ||
     groupsUsing(target.config, changedFiles(situation)).length > 0;
@@ -106,11 +108,11 @@ function phaseOf(situation: Situation, step: Step): "first" | "afterCopy" | "aft
   return isMounted ? "afterUnmount" : "first";
 }
 
-function hostSteps({ hosts }: Situation): Step[] {
-  return hosts.flatMap(({ node, hasProgram, service, status, missingMountPoints }) => [
+function hostSteps(situation: Situation): Step[] {
+  return situation.hosts.flatMap(({ node, hasProgram, service, status, missingMountPoints }) => [
     ...hasProgram ? [] : [step(node, { action: "install-program" })],
     ...service !== "missing" || status !== null ? [] : [step(node, { action: "install-unit" })],
-    ...missingMountPoints.map((path) => step(node, { action: "create-mount-point", path })),
+    ...missingMountPoints.map((path) => mountPointStep(situation, node, path)),
   ]);
 }
 

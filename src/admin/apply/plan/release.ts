@@ -77,9 +77,11 @@ export function undoSetUpSteps(situation: Situation, taken: readonly Taken[]): S
   const end = volumes.length === 0
     ? { action: "abandon" } as const
     : { action: "forget-cluster", keepsFile: true } as const;
+  const dissolutions = dissolveSteps(situation, keeper, checked);
   return doubt ?? [
-    ...dissolveSteps(situation, keeper, checked),
+    ...dissolutions,
     ...giveBackSteps(taken),
+    ...erasureSteps(dissolutions, taken),
     ...situation.hosts.map(({ node }) => step(node, end)),
   ];
 }
@@ -195,9 +197,7 @@ function dissolveSteps(
       isWitness(node) ? [] : interruptedOn(situation, all.slice(0, index + 1)),
     )
   );
-  const dissolve = (isKeeper: boolean) =>
-    sides.filter(({ node, disk }) => (node === keeper) === isKeeper && disk.holds === "replica")
-      .map(({ node, volume, path }) => step(node, { action: "dissolve", volume, disk: path }));
+  const dissolve = (isKeeper: boolean) => dissolutionSteps(situation, keeper, volumes, isKeeper);
   return [
     ...retire.slice(0, peers.length),
     ...volumes.length === 0
@@ -207,6 +207,28 @@ function dissolveSteps(
     ...retire.slice(peers.length),
     ...dissolve(true),
   ];
+}
+
+/** Erases the metadata of the keeper's replicas, or of all others. */
+export function dissolutionSteps(
+  situation: Situation,
+  keeper: string,
+  volumes: readonly VolumeConfig[],
+  isKeeper: boolean,
+): Step[] {
+  return volumes.flatMap((volume) => sidesOf(situation, volume))
+    .filter(({ node, disk }) => (node === keeper) === isKeeper && disk.holds === "replica")
+    .map(({ node, volume, path }) => step(node, { action: "dissolve", volume, disk: path }));
+}
+
+/** Once the origin has its data back, the disks of the other replicas become blank again. */
+export function erasureSteps(dissolutions: readonly Step[], taken: readonly Taken[]): Step[] {
+  return dissolutions.flatMap((each) =>
+    each.action === "dissolve" &&
+      taken.some((it) => it.isCopy && it.volume === each.volume && it.node !== each.node)
+      ? [{ ...each, action: "erase" }]
+      : []
+  );
 }
 
 /** The resources that the keeper's operating system will run, in start order. */

@@ -3,6 +3,7 @@ import { mountOf } from "../../../config/groups/mounts.ts";
 import type { HostFacts, Taken } from "../facts.ts";
 import type { Step } from "../steps.ts";
 import { uncontrolled } from "./interruptions.ts";
+import { lastPassSteps, takenDirectories } from "./origin.ts";
 import { type Situation, step } from "./situation.ts";
 
 /** Units come first, because they use the mounts and the addresses. */
@@ -19,7 +20,7 @@ export function takenResources(situation: Situation): Taken[] {
       wasRunning: true,
     })),
     ...mountsOn(situation, host),
-  ]);
+  ]).concat(situation.hosts.flatMap(({ node }) => takenDirectories(situation, node)));
 }
 
 /** Includes what an interrupted run has taken, unless the cluster has been running it since. */
@@ -27,8 +28,10 @@ export function takenSoFar(situation: Situation): Taken[] {
   const { hosts, status } = situation;
   const running = status?.groups.filter(({ state }) => state === "running")
     .flatMap(({ resources }) => resources).map(({ id }) => id);
+  // Originals stay aside until their run has ended, so its undo must still return them.
+  const hasCopy = situation.unfinished?.taken?.some(({ isCopy }) => isCopy);
   const earlier = hosts.flatMap(({ pending }) => pending?.taken ?? []).filter(({ id }) =>
-    !running?.includes(id)
+    hasCopy || !running?.includes(id)
   );
   const byPlace = Map.groupBy(
     [...earlier, ...takenResources(situation)],
@@ -51,7 +54,9 @@ function mountsOn({ config }: Situation, { node, replicas }: HostFacts): Taken[]
 
 /** One step for each resource. */
 export function takeOverSteps(situation: Situation): Step[] {
-  return takenResources(situation).map(({ node, id, wasRunning: stops }) => {
+  return takenResources(situation).flatMap((taken) => {
+    if (taken.isCopy) return lastPassSteps(situation, taken);
+    const { node, id, wasRunning: stops } = taken;
     const interrupts = uncontrolled(situation, situation.host(node)!, stops ? [id] : []);
     return step(node, { action: "take-over", service: id, stops }, interrupts);
   });

@@ -9,6 +9,7 @@ import { isStoppedByOperator } from "../../../status/health/survey.ts";
 import type { Step } from "../steps.ts";
 import { interruptedByReturn } from "./interruptions.ts";
 import { create } from "./new_volumes.ts";
+import { whyCopyIsUnsafe } from "./origin.ts";
 import { diskStep, isKnown, type Side, sidesOf, stateOf } from "./sides.ts";
 import { groupOfVolume, type Situation, step } from "./situation.ts";
 
@@ -24,6 +25,8 @@ export function diskSteps(situation: Situation): Step[] {
       disk.holds === "unusable" ? [`on ${node}, ${disk.why}`] : []
     );
     if (flaws.length > 0) return flaws.flatMap(refuse);
+    const unsafe = whyCopyIsUnsafe(situation, volume);
+    if (unsafe !== null) return refuse(unsafe);
     const steps = isKnown(situation, volume)
       ? whyUnmountable(situation, volume, sides) ?? rebuild(situation, volume, sides)
       : create(situation, volume, sides);

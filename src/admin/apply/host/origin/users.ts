@@ -1,0 +1,72 @@
+/** Finds the processes that would keep working on the original directories. */
+import { CommandError } from "../../../../base/exit.ts";
+import { listed } from "../../../../base/format.ts";
+import { readText } from "../../../../config/file.ts";
+import type { GroupConfig } from "../../../../config/types.ts";
+import { runToEnd } from "../../../../os/process/run_program.ts";
+import { pause } from "../../../../os/process/timers.ts";
+import { type FileUser, nameUsers, usersOf } from "../../../../resource/mount/file_users.ts";
+import { majorAndMinor } from "../../../../os/disk/mount_table.ts";
+import { hasSystemd } from "../../../../resource/systemd/systemctl.ts";
+import { dependentsOf, stateOfUnit } from "../services.ts";
+
+/** Milliseconds for a brief user, such as a delivery of mail, and for a unit that is stopping. */
+const PATIENCE_MS = { brief: 3_000, stopping: 300_000 } as const;
+
+/** A reader or a working directory counts too, because either can lead to a write by relative path. */
+async function usersIn(paths: readonly string[]): Promise<FileUser[]> {
+  if (paths.length === 0) return [];
+  const own = paths.map((path) => majorAndMinor(Deno.statSync(path).dev));
+  // In a container, the same path is on a different file system.
+  const devices = async (pid: number) =>
+    (await Promise.all(
+      paths.map((path) => Deno.stat(`/proc/${pid}/root${path}`).catch(() => null)),
+    ))
+      .flatMap((info) => info ? majorAndMinor(info.dev) : []);
+  const users = await usersOf(paths.map((path) => ({ path })), (text) => {
+    throw new CommandError(text);
+  });
+  const found = [];
+  for (const user of users) {
+    const seen = await devices(user.pid);
+    if (seen.length === 0 || seen.some((each) => own.includes(each))) found.push(user);
+  }
+  return found;
+}
+
+/** Names the users that do not stop together with the group's units, or returns null. */
+export async function foreignUsers(
+  { resources }: GroupConfig,
+  paths: readonly string[],
+): Promise<string | null> {
+  const units: string[] = [];
+  for (const each of hasSystemd() ? resources.filter((it) => it.kind === "systemd") : []) {
+    const state = await stateOfUnit(each.unit);
+    const dependents = await dependentsOf(state);
+    units.push(state.Id, ...dependents.map((id) => `${id.replace(/^systemd:/, "")}.service`));
+  }
+  const isForeign = ({ pid }: FileUser) => {
+    const names = readText(`/proc/${pid}/cgroup`)?.split(/[/\n]/);
+    return names !== undefined && !names.some((name) => units.includes(name));
+  };
+  const first = (await usersIn(paths)).filter(isForeign);
+  if (first.length === 0) return null;
+  await pause(1_000);
+  const lasting = (await usersIn(paths)).filter(({ pid }) => first.some((it) => it.pid === pid));
+  return lasting.length === 0 ? null : nameUsers(lasting);
+}
+
+/** Waits until no process uses these directories. systemd stops the parts of a unit after the unit. */
+export async function awaitUnused(paths: readonly string[]): Promise<void> {
+  for (const since = performance.now();; await pause(100)) {
+    const isStopping = hasSystemd() &&
+      /\sstop\s/.test((await runToEnd(["systemctl", "list-jobs", "--no-legend"], 60_000)).stdout);
+    const [users, waited] = [await usersIn(paths), performance.now() - since];
+    if (users.length === 0) return;
+    if (waited < PATIENCE_MS[isStopping ? "stopping" : "brief"]) continue;
+    throw new CommandError(
+      `${listed(paths)} cannot be moved, because ${nameUsers(users)} would keep using the ` +
+        "original files. End these processes, or add their service to the group",
+    );
+  }
+}

@@ -1,0 +1,140 @@
+/** A running service moves into a cluster with real agents, while a client writes to it. */
+import assert from "node:assert/strict";
+import { long } from "../long.ts";
+import {
+  append,
+  assertNothingLost,
+  awaitWrites,
+  DATA,
+  PROGRAMS,
+  startServer,
+  tables,
+} from "./origin_site.ts";
+import { type Administrator, FILE, interruptedBy, siteTest } from "./site.ts";
+
+const SIZE_MIB = 32;
+const test = (name: string, body: (admin: Administrator) => Promise<void>) =>
+  siteTest(name, body, { programs: PROGRAMS });
+const isOriginal = `! findmnt ${DATA}/log && ! ls -d ${DATA}/*.before-bascule`;
+
+async function reboot(admin: Administrator, host: string): Promise<void> {
+  for (const on of [false, true]) await admin.site.power(host, on);
+  await admin.sh(host, "until [ -e /dev/data ]; do sleep 0.1; done");
+}
+
+// Breaks when a write between the first pass and the start in the cluster is lost.
+test("every acknowledged item survives the copy and a power cut of the origin", async (admin) => {
+  await startServer(admin, SIZE_MIB);
+  await append(admin, tables(SIZE_MIB));
+  const output = await admin.sh("node1", "bascule apply --yes --timeout 90s");
+  assert.match(output, /INTERRUPTS app \(systemd:app\)/);
+  assert.match(output, /stays in \S+log.before-bascule and \S+files.before-bascule on node1/);
+  assert.match(output, /Group app runs on node1, and can fail over to node2/);
+  assert.equal(await admin.sh("node2", `stat -c '%u %g %a' ${DATA}/files`), "1234 567 2750\n");
+  await awaitWrites(admin);
+  await admin.site.power("node1", false);
+  await assertNothingLost(admin, "node2");
+  assert.equal(await admin.sh("node2", `stat -c '%u %g %a' ${DATA}/files`), "1234 567 2750\n");
+  await admin.site.power("node1", true);
+  await admin.sh("node1", `touch ${DATA}/log/writable; rm ${DATA}/log/writable`);
+});
+
+// Breaks when a repeated run copies the originals over a volume that has served.
+long(test)("a copy completes after a kill and a power cut at every step", async (admin) => {
+  await startServer(admin, SIZE_MIB);
+  await append(admin, tables(SIZE_MIB));
+  for (const word of ["format the new", "while the services", "empty replica", "write "]) {
+    await admin.killAt(word);
+    if (word === "while the services") await reboot(admin, "node1");
+    await admin.sh("node1", isOriginal);
+    await assertNothingLost(admin, "node1");
+  }
+  for (const word of ["stop and disable", "originals aside", "keep the data"]) {
+    await admin.killAt(word);
+    await reboot(admin, "node1");
+    await admin.sh("node1", "! systemctl is-active app");
+  }
+  for (const word of ["start the agent", "push", "verify"]) await admin.killAt(word);
+  await assertNothingLost(admin, "node1");
+  await admin.killAt("first resync");
+  assert.deepEqual(interruptedBy(await admin.apply("applied")), []);
+  await admin.sh("node1", "bascule move app node2");
+  await admin.apply("unchanged");
+  await assertNothingLost(admin, "node2");
+});
+
+// Breaks when an undo lets the service continue on the originals as they were.
+long(test)(
+  "a failed setup returns the writes to the volume, and can be repeated",
+  async (admin) => {
+    await startServer(admin, SIZE_MIB);
+    // This directory is a file system of its own.
+    await admin.sh(
+      "node1",
+      `mkfs.ext4 -q /var/own.img 8M; echo '/var/own.img ${DATA}/files ext4 loop' >/etc/fstab
+    mount ${DATA}/files; echo kept >${DATA}/files/word`,
+    );
+    await append(admin, tables(SIZE_MIB, '"systemd:broken"'));
+    await admin.apply("restored");
+    await admin.sh("node1", `${isOriginal} && grep ' ${DATA}/files ' /etc/fstab /proc/mounts`);
+    await assertNothingLost(admin, "node1");
+    await admin.edit('s/"systemd:broken"//');
+    await admin.apply("applied");
+    await admin.sh("node1", `bascule move app node2; grep files.before-bascule/files /etc/fstab`);
+    await assertNothingLost(admin, "node2");
+    assert.equal(await admin.sh("node2", `cat ${DATA}/files/word`), "kept\n");
+  },
+);
+
+// Breaks when a process that keeps the originals open is overlooked, or a failure leaves a service down.
+long(test)("a running cluster gives the data back after each kind of failure", async (admin) => {
+  await startServer(admin, SIZE_MIB);
+  await admin.apply("applied");
+  await admin.sh("node1", `systemd-run -q -u stray --working-directory ${DATA}/files sleep 1d`);
+  await append(admin, tables(SIZE_MIB));
+  await admin.refuses(/pid \d+ \(sleep\) can use the files from outside the group/);
+  assert.match((await admin.apply("restored", "--yes --ignore-checks")).error!, /would keep using/);
+  await admin.sh("node1", `${isOriginal} && systemctl stop stray`);
+  await assertNothingLost(admin, "node1");
+
+  await append(admin, tables(SIZE_MIB, '"systemd:broken"'));
+  await admin.apply("restored");
+  await admin.sh("node1", isOriginal);
+  await assertNothingLost(admin, "node1");
+  await admin.sh("node1", `sed 's/"systemd:broken"//' ${FILE}.rejected >${FILE}`);
+  await admin.refuses(/Give the volume a new name/);
+
+  await admin.edit("s/volumes.data/volumes.new/; s/volume:data/volume:new/; s|/dev/data|/dev/new|");
+  for (const host of ["node1", "node2"]) {
+    await admin.sh(
+      host,
+      `rm /dev/loop* /dev/fuse /dev/data /run/device.loop
+      sed -i 's|data.sock data|new.sock new|; s|/dev/data|/dev/new|' /etc/device.sh
+      systemctl restart device; until [ -e /dev/new ]; do sleep 0.1; done`,
+    );
+  }
+  await admin.apply("applied");
+  await admin.sh("node1", "bascule move app node2");
+  await assertNothingLost(admin, "node2");
+});
+
+// Breaks when agents that restart with the new file serve a blank or incomplete replica.
+long(test)("no node serves the volume before it has all of the data", async (admin) => {
+  await startServer(admin, SIZE_MIB);
+  await admin.apply("applied");
+  await admin.sh("node1", `head -c 16M /dev/urandom >${DATA}/files/large`);
+  await append(admin, tables(SIZE_MIB).replace(/^size.*/m, '$&\nresync.rate_max = "1MiB"'));
+  const staysDown = "sleep 12; ! systemctl is-active app && ! findmnt /srv/volume";
+  await admin.killAt("stop and disable");
+  await admin.sh("node2", "systemctl restart bascule");
+  await admin.sh("node1", "systemctl restart bascule");
+  await admin.sh("node2", staysDown);
+  await admin.killAt("verify");
+  await awaitWrites(admin);
+  await admin.site.power("node1", false);
+  await admin.sh("node2", staysDown);
+  await reboot(admin, "node1");
+  await admin.apply("applied");
+  await admin.sh("node1", "bascule move app node2");
+  await assertNothingLost(admin, "node2");
+});
