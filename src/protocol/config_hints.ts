@@ -80,7 +80,7 @@ export interface RevisionHint {
   readonly digest: string;
   /** Some revisions, the newest first. They are sent while the digest of a peer differs. */
   readonly entries?: readonly RevisionEntry[];
-  /** Digests of the sender's present scripts, which accompany `entries`. */
+  /** Digests of the sender's present scripts, if a peer has another number for its file. */
   readonly scripts?: readonly string[];
 }
 

@@ -23,6 +23,9 @@ export interface Surroundings {
   readonly peers: readonly { readonly running: string; readonly hint?: RevisionHint | undefined }[];
 }
 
+/** The marks of the present scripts, or undefined if they have not been read. */
+export type Marks = readonly string[] | undefined;
+
 /** A change of the local history. */
 export interface Amendment {
   readonly action: "record" | "withdraw";
@@ -60,25 +63,27 @@ export class RevisionIndex {
     this.digest = markOf(this.#entries.map((it) => [it.number, it.hash, it.rank > 0]).join());
   }
 
-  /** Whether a peer has another history. */
-  differsFrom(peers: Surroundings["peers"]): boolean {
-    return peers.some(({ hint }) => hint !== undefined && hint.digest !== this.digest);
+  /** Whether a peer has the current configuration under another number, so that scripts matter. */
+  comparesScripts(peers: Surroundings["peers"]): boolean {
+    const own = currentOf(this.#entries);
+    return peers.flatMap(({ hint }) => currentOf(hint?.entries ?? []) ?? [])
+      .some(({ number, hash }) => hash === own?.hash && number !== own.number);
   }
 
   /** The digest, and while another history differs, the newest, the current and one more entry. */
-  hint(peers: Surroundings["peers"], scripts: readonly string[], turn: number): RevisionHint {
+  hint(peers: Surroundings["peers"], scripts: Marks, turn: number): RevisionHint {
     const [{ digest }, all] = [this, this.#entries];
-    if (!this.differsFrom(peers)) return { digest };
+    if (peers.every(({ hint }) => hint === undefined || hint.digest === digest)) return { digest };
     const entries = all.filter((each, index) =>
       index === 0 || each === currentOf(all) || index === turn % all.length
     );
-    return { digest, entries, scripts: scripts.slice(0, SCRIPTS_STATED) };
+    return { digest, entries, ...(scripts && { scripts: scripts.slice(0, SCRIPTS_STATED) }) };
   }
 
   /** The next change that brings this history in line with the agent, its scripts and its peers. */
   amendment(
     { running, isAgreed, peers }: Surroundings,
-    scripts: readonly string[],
+    scripts: Marks,
   ): Amendment | null {
     const [own, hash] = [this.#entries, shortHash(running)];
     const received = own.find((each) => each.rank > 0 || each.hash === hash);
@@ -110,7 +115,7 @@ export class RevisionIndex {
     if (number === current.number) return null;
     // The node has missed a revision with the same configuration, which may have changed a script.
     const shared = peers.flatMap(({ hint }) => hint?.scripts ?? []);
-    return scripts.every((each) => shared.includes(each)) ? { action: "record", number } : null;
+    return scripts?.every((each) => shared.includes(each)) ? { action: "record", number } : null;
   }
 }
 

@@ -6,7 +6,7 @@ import { statePath } from "../base/state_entries.ts";
 import type { Config } from "../config/types.ts";
 import { replaceFileInBackground, syncDirectoryInBackground } from "../os/disk/durable_file.ts";
 import { count, flag, list, object, optional, ShapeError, text } from "../wire/shape.ts";
-import { RevisionIndex, type Surroundings } from "./agreement.ts";
+import { type Marks, RevisionIndex, type Surroundings } from "./agreement.ts";
 import { readOwnFiles } from "./own_files.ts";
 import { digestOf, type Provenance, type Revision, shortHash } from "./revision.ts";
 
@@ -102,7 +102,7 @@ export class RevisionStore {
   }
 
   /** Makes the next change that the agent's knowledge calls for. */
-  async amend(file: NodeFile, around: Surroundings, scripts: readonly string[]): Promise<void> {
+  async amend(file: NodeFile, around: Surroundings, scripts: Marks): Promise<void> {
     using _lock = await this.#lock();
     const all = await this.list();
     const change = new RevisionIndex(all).amendment(around, scripts);

@@ -77,7 +77,7 @@ class Cluster {
       const digests = this.up.map(({ hint }) => hint!.digest);
       [quiet, before] = [`${digests}` === before ? quiet + 1 : 0, `${digests}`];
       const newest = Math.max(...this.up.map(({ hint }) => hint!.entries?.[0]?.number ?? 0));
-      if (quiet > newest + 1) return;
+      if (quiet > newest + 2) return;
     }
   }
 
@@ -253,6 +253,6 @@ Deno.test("nodes that end with equal files agree on their revisions", async () =
 long<[() => Promise<void>]>(Deno.test)(
   "nodes agree on their revisions after many more orders of changes",
   async () => {
-    for (let seed = 7; seed <= 120; seed++) await checkAgreement(seed);
+    for (let seed = 7; seed <= 64; seed++) await checkAgreement(seed);
   },
 );

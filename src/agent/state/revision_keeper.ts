@@ -1,7 +1,12 @@
 /** Keeps the node's revisions in line with the cluster. `revisions/agreement.ts` has the rules. */
 import { isAlive, knownCluster, type ReadonlyState } from "../../cluster/queries.ts";
 import type { RevisionHint } from "../../protocol/config_hints.ts";
-import { RevisionIndex, scriptMarks, type Surroundings } from "../../revisions/agreement.ts";
+import {
+  type Marks,
+  RevisionIndex,
+  scriptMarks,
+  type Surroundings,
+} from "../../revisions/agreement.ts";
 import { readOwnFiles } from "../../revisions/own_files.ts";
 import type { Revision } from "../../revisions/revision.ts";
 import { type NodeFile, RevisionStore } from "../../revisions/store.ts";
@@ -33,7 +38,7 @@ export class RevisionKeeper {
   #current: Pick<Revision, "hash" | "goal"> | undefined;
   #stamp: number | undefined;
   /** They are read only while they are needed, and never before the index that they accompany. */
-  #scripts: readonly string[] = [];
+  #scripts: Marks;
   #turn = 0;
 
   constructor(stateDirectory: string) {
@@ -56,10 +61,9 @@ export class RevisionKeeper {
     try {
       for (let round = 0; round < MAX_ROUNDS; round++) {
         const index = await this.#read();
-        const own = index.differsFrom(around.peers)
-          ? await readOwnFiles(file.config, file.node)
-          : [];
-        const scripts = this.#scripts = scriptMarks(own);
+        const scripts = this.#scripts = index.comparesScripts(around.peers)
+          ? scriptMarks(await readOwnFiles(file.config, file.node))
+          : undefined;
         if (!index.amendment(around, scripts)) return;
         this.#stamp = undefined;
         await this.#store.amend(file, around, scripts);
@@ -75,7 +79,7 @@ export class RevisionKeeper {
     if (this.#index && stamp !== undefined && stamp === this.#stamp) return this.#index;
     const revisions = await this.#store.list();
     const index = new RevisionIndex(revisions);
-    if (index.digest !== this.#index?.digest) this.#scripts = [];
+    if (index.digest !== this.#index?.digest) this.#scripts = undefined;
     this.#current = revisions.find(({ isApplied }) => isApplied);
     this.#stamp = stamp;
     return this.#index = index;
