@@ -81,3 +81,15 @@ Deno.test("a check is tried with its new script", async () => {
   assert.deepEqual(await failing(0), [false, true, false]);
   assert.deepEqual(await failing(1), [true, false, false]);
 });
+
+// Breaks when a witness must install the interpreter of a script that it never runs.
+Deno.test("a fence script is not tested on a witness", async () => {
+  const fence = [{ command: ["/opt/fence"], timeout: 1000 }];
+  const config = { ...CONFIG, nodes: CONFIG.nodes.map((node) => ({ ...node, fence })) };
+  const probe = { action: "test-scripts", paths: ["/opt/fence"] } as const;
+  await withScript("#!/bin/missing\n", 0o755, async (file) => {
+    const staged = new Map([["/opt/fence", file]]);
+    assert.match((await tryStaged(probe, config, "a", staged))[0]!, /interpreter/);
+    assert.deepEqual(await tryStaged(probe, config, "w", staged), [null]);
+  });
+});

@@ -17,7 +17,10 @@ export function tryStaged(
 ): Promise<(string | null)[]> {
   const future = (path: string) => staged.get(path) ?? path;
   if (probe.action === "test-scripts") {
-    return Promise.all(probe.paths.map((path) => flawOf(config, path, future(path))));
+    // A witness receives the fence scripts, but never runs them.
+    const isWitness = config.nodes.some(({ name, witness }) => name === node && witness);
+    const nodes = config.nodes.map((each) => isWitness ? { ...each, fence: [] } : each);
+    return Promise.all(probe.paths.map((path) => flawOf({ ...config, nodes }, path, future(path))));
   }
   return Promise.all(probe.names.map(async (name) => {
     const check = checksOn(config, node).find((each) => each.name === name)!;
