@@ -27,7 +27,7 @@ import { offsiteImageAt } from "../../../backup/offsite/adoption.ts";
 import type { DiskFacts, ReplicaFacts } from "../facts.ts";
 import { whyUnformattable } from "./file_system.ts";
 import { hasOpened, recall } from "./memory.ts";
-import { copyStateOf } from "./origin/record.ts";
+import { copyStateOf } from "./copy_record.ts";
 import { mountOf } from "../../../config/groups/mounts.ts";
 import { formatSize } from "../../../config/syntax/units.ts";
 import { holdersOf } from "../../../disk/holders.ts";

@@ -16,7 +16,7 @@ import { digestOf, type FormatMark, inspectReplica } from "./disk_facts.ts";
 import { dissolveReplica } from "./dissolution.ts";
 import { makeFileSystem, typeOf } from "./file_system.ts";
 import { makeStateDirectory, remember } from "./memory.ts";
-import { readRecord, uuidOf, writeRecord } from "./origin/record.ts";
+import { readRecord, uuidOf, writeRecord } from "./copy_record.ts";
 import { runRestore } from "../../../backup/jobs/restore.ts";
 import type { Interactive } from "../../../base/terminal.ts";
 import type { ConfigSelection } from "../../../config/selection.ts";

@@ -7,7 +7,7 @@ import { statIfExists } from "../../../../os/disk/file_errors.ts";
 import { parseFstab } from "../../../host_checks/fstab.ts";
 import { editFstab, escaped, isMounted } from "../plain_system.ts";
 import { runProgram } from "../programs.ts";
-import type { Original } from "./record.ts";
+import type { Original } from "../copy_record.ts";
 
 /** The directory, which only root can enter, that receives an original. */
 export const shelterOf = (path: string): string => `${path}.before-bascule`;

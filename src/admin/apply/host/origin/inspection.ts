@@ -15,7 +15,7 @@ import { runToEnd } from "../../../../os/process/run_program.ts";
 import type { StatusDocument } from "../../../../status/types.ts";
 import type { OriginFacts, ReplicaFacts } from "../../facts.ts";
 import { isAt, keptPath, mountsOn, shelterOf } from "./aside.ts";
-import { copyStateOf, type Original, readRecord, UUID_OFFSETS } from "./record.ts";
+import { copyStateOf, type Original, readRecord, UUID_OFFSETS } from "../copy_record.ts";
 import { foreignUsers } from "./users.ts";
 
 /** The sender waits 15 minutes for a survey. */

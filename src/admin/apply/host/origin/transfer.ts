@@ -15,7 +15,7 @@ import { runProgram } from "../programs.ts";
 import { keptPath, putBack, releaseMountPoint, setAside } from "./aside.ts";
 import { directoriesOf, diskOf } from "./inspection.ts";
 import { PartialTransfer, type Pass, runPass } from "./passes.ts";
-import { copyStateOf, folderOf, readRecord, removeRecord, writeRecord } from "./record.ts";
+import { copyStateOf, folderOf, readRecord, removeRecord, writeRecord } from "../copy_record.ts";
 import { awaitUnused } from "./users.ts";
 
 /** Further passes follow while one takes longer than this, because the service has written meanwhile. */

@@ -1,13 +1,13 @@
 /** What the origin remembers about the copy of its directories on one backing disk. */
-import { type StatePath, statePath } from "../../../../base/state_entries.ts";
-import type { DataDirectory } from "../../../../config/groups/origin.ts";
-import type { Config } from "../../../../config/types.ts";
-import { tryReadAt } from "../../../../disk/disk_content.ts";
-import { syncFolderOf, writeFileAtomically } from "../../../../os/disk/durable_file.ts";
-import { statIfExists } from "../../../../os/disk/file_errors.ts";
-import { readStateStrictly } from "../../../../os/disk/read_state.ts";
-import type { CopyState } from "../../facts.ts";
-import { makeStateDirectory } from "../memory.ts";
+import { type StatePath, statePath } from "../../../base/state_entries.ts";
+import type { DataDirectory } from "../../../config/groups/origin.ts";
+import type { Config } from "../../../config/types.ts";
+import { tryReadAt } from "../../../disk/disk_content.ts";
+import { syncFolderOf, writeFileAtomically } from "../../../os/disk/durable_file.ts";
+import { statIfExists } from "../../../os/disk/file_errors.ts";
+import { readStateStrictly } from "../../../os/disk/read_state.ts";
+import type { CopyState } from "../facts.ts";
+import { makeStateDirectory } from "./memory.ts";
 
 /** A directory of the origin that is being set aside, or has been. */
 export interface Original extends DataDirectory {
