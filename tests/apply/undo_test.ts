@@ -60,7 +60,7 @@ long(siteTest)("the status reports an unverified revision, and its remedy works"
   await admin.sh(
     "witness",
     `until bascule status --json >/run/log; grep -q config-unverified /run/log &&
-      [ $(grep -o '"group-banned:[^"]*"' /run/log | sort -u | wc -l) != 0 ]; do sleep 0.3; done`,
+      grep -Eq 'group-(banned|failed)' /run/log; do sleep 0.3; done`,
   );
   assert.match(await admin.sh("witness", "cat /run/log"), /bascule apply --revision 1/);
   await admin.apply("applied", "--yes --revision 1", "witness");
