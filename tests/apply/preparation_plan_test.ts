@@ -81,7 +81,10 @@ Deno.test("a changed file and an existing account are touched only on request", 
   const { obstacles } = await planOf(collision, { ignoreChecks: true, overwrite: true });
   assert.match(obstacles.join(), /user ntp from 104 to 998 on b, add --renumber/);
   assert.deepEqual((await planOf(collision, { renumber: true })).obstacles, []);
-  assert.match((await planOf(collision, { renumber: true }, "b")).obstacles.join(), /its running/);
+  assert.match(
+    (await planOf(collision, { renumber: true }, "b")).obstacles.join(),
+    /that run on b/,
+  );
 });
 
 Deno.test("nothing is copied from the origin of a group that the cluster has had", async () => {

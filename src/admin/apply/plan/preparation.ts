@@ -93,7 +93,7 @@ export function changedFileConflicts({ hosts, config }: Situation): string[] {
 function renumberingObstacles(
   { choices, hosts, activeGroups }: Situation,
   node: string,
-  { collisions, renumberings, restarts, origins }: PreparationFacts,
+  { collisions, renumberings, origins }: PreparationFacts,
 ): string[] {
   if (renumberings.length === 0) return [];
   const problem = `On ${node}, the files from ${listed(origins)} would have the wrong owners: ` +
@@ -107,10 +107,10 @@ function renumberingObstacles(
       `${problem}. To change ${describeRenumberings(renumberings)} on ${node}, add --renumber`,
     ];
   }
-  // Such a unit may be one that manages the network.
-  if (restarts.length === 0 || activeGroups.every(({ owner }) => owner !== node)) return [];
+  // A service may have looked up an id at its start, and a restarted unit may manage the network.
+  if (activeGroups.every(({ owner }) => owner !== node)) return [];
   return [
-    `--renumber must restart ${listed(restarts)} on ${node}, which could disturb its running ` +
-    `groups. Move them to another node first, with "bascule move GROUP NODE"`,
+    `--renumber could disturb the groups that run on ${node}. ` +
+    `Move them to another node first, with "bascule move GROUP NODE"`,
   ];
 }

@@ -60,14 +60,17 @@ export async function usersOfIds(
   const [units, obstacles] = [new Set<string>(), new Map<string, string>()];
   for (const pid of renumberings.length > 0 ? allPids() : []) {
     const status = readKernelFile(`/proc/${pid}/status`) ?? "";
-    const used = renumberings.find(({ kind, from }) =>
-      new RegExp(`^${kind === "user" ? "Uid" : "Gid"}:.*\\b${from}\\b`, "m").test(status)
-    );
-    if (used === undefined || /^State:\s+Z/m.test(status)) continue;
-    const names = cgroupNameOf(pid).split("/");
+    const inLine = (user: string, group: string) =>
+      renumberings.find(({ kind, from }) =>
+        new RegExp(`^${kind === "user" ? user : group}:.*\\b${from}\\b`, "m").test(status)
+      );
+    // A daemon with the old id as a further group could read the files of the new owner.
+    if (!inLine("Uid", "(Gid|Groups)") || /^State:\s+Z/m.test(status)) continue;
+    const [names, used] = [cgroupNameOf(pid).split("/"), inLine("Uid", "Gid")];
     const unit = names.includes("system.slice") && names.find((it) => it.endsWith(".service"));
-    if (unit && !isClusterCgroup(names)) units.add(unit);
-    else {
+    // Without pam_systemd, the sessions belong to the unit of sshd.
+    if (unit && !isClusterCgroup(names) && !/^sshd?[.@]/.test(unit)) units.add(unit);
+    else if (used !== undefined) {
       const account = `${used.kind} ${used.name}`;
       obstacles.set(
         account,
