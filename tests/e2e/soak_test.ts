@@ -22,6 +22,7 @@ async function assertPasses(checkers: object, minutes: number, settings: Partial
     keepAgents: false,
     only: [],
     changes: 1,
+    ways: 0,
     logs,
     ...settings,
   }, AbortSignal.timeout(60_000 * minutes));

@@ -1,4 +1,5 @@
 /** The programme of faults: each round breaks the cluster, repairs it and changes it. */
+import { testDeliveries } from "./checkers/agreement.ts";
 import { testChange } from "./checkers/interruptions.ts";
 import { followRemedies } from "./checkers/remedies.ts";
 import { CHECKERS } from "./checkers/table.ts";
@@ -31,5 +32,5 @@ async function playRound(site: Site): Promise<boolean> {
     // After a failed change, the nodes may have different files.
     if (!await site.attempt(() => testChange(site, change).then(() => true))) return false;
   }
-  return true;
+  return await site.attempt(() => testDeliveries(site, plan.deliveries)) ?? false;
 }

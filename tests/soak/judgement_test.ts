@@ -1,6 +1,8 @@
 /** The pure parts of the soak test. */
 import assert from "node:assert/strict";
 import { growing, type Usage } from "./checkers/agents.ts";
+import { disagreement } from "./checkers/agreement.ts";
+import { WAYS } from "./features/ways.ts";
 import { ACTIONS, FEATURES } from "./features/table.ts";
 import { dataOf, flawOf, imageAfter, offsetOf, SLOTS } from "./history.ts";
 import { unplanned } from "./observation.ts";
@@ -51,7 +53,8 @@ Deno.test("plans follow from the seed, use every action, and can spare the agent
   const draw = (keepAgents: boolean) =>
     Array.from(
       { length: 100 },
-      (_, round) => drawPlan({ seed: 1, mode: "fencing", keepAgents, only: [], changes: 1 }, round),
+      (_, round) =>
+        drawPlan({ seed: 1, mode: "fencing", keepAgents, only: [], changes: 1, ways: 6 }, round),
     );
   assert.deepEqual(draw(false), draw(false));
   const used = new Set(draw(false).flatMap(({ entries }) => entries.map(({ action }) => action)));
@@ -59,8 +62,32 @@ Deno.test("plans follow from the seed, use every action, and can spare the agent
     [...used].sort(),
     FEATURES.flatMap((it) => Object.keys(it.actions ?? {})).sort(),
   );
-  for (const { entries, cutsPower } of draw(true)) {
+  for (const { deliveries } of draw(false)) {
+    assert.deepEqual(deliveries.map(({ way }) => way).sort(), Object.keys(WAYS).sort());
+  }
+  for (const { entries, cutsPower, deliveries } of draw(true)) {
+    assert.ok(!deliveries.some(({ way, fault }) => way === "restart" || fault));
     const actions = entries.map(({ action }) => ACTIONS[action]!);
     assert.ok(!cutsPower && !actions.some((it) => it.endsAgent || it.partitions));
   }
+});
+
+Deno.test("histories agree if each number has one meaning, and only apply must fill their gaps", () => {
+  // Each letter is the hash of the revision at that position. The last revision is the current one.
+  const judge = (complete: boolean, ...nodes: string[]) =>
+    disagreement(
+      nodes.map((hashes) =>
+        [...hashes].map((hash, number) => (
+          { number, hash, state: number === hashes.length - 1 ? "current" : "replaced" }
+        )).filter(({ hash }) => hash !== " ")
+      ),
+      "c",
+      complete,
+    );
+  assert.equal(judge(true, "abc", "abc"), undefined);
+  assert.equal(judge(false, "abc", "a c"), undefined);
+  assert.match(judge(true, "abc", "a c")!, /lacks revision 1/);
+  assert.match(judge(false, "abc", "axc")!, /revision 1 has two meanings/);
+  assert.match(judge(false, "abc", "ac")!, /current numbers differ/);
+  assert.match(judge(false, "ab", "ab")!, /differs from the files/);
 });

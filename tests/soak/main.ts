@@ -29,6 +29,7 @@ const options = run(
     round: withDefault(option("--round", integer({ min: 1 })), 1),
     deadtime: withDefault(option("--deadtime", float({ min: 2, metavar: "SECONDS" })), 3),
     changes: withDefault(option("--changes", integer({ min: 0 })), 1),
+    ways: withDefault(option("--ways", integer({ min: 0 })), 2),
     keepAgents: option("--keep-agents"),
     only: multiple(option("--only", choice(NAMES, { metavar: "ACTION" }))),
     mistakes: option("--mistakes"),
@@ -41,7 +42,7 @@ const options = run(
 
 /** Gives each mode an equal share of the time. A cluster that cannot be repaired is replaced. */
 async function soak(logs: string, signal: AbortSignal): Promise<Result[]> {
-  const { seed, keepAgents, changes, minutes } = options;
+  const { seed, keepAgents, changes, ways, minutes } = options;
   const only = [...options.only, ...options.mistakes ? Object.keys(mistakes.actions!) : []];
   const modes = options.modes.length > 0
     ? options.modes
@@ -49,7 +50,7 @@ async function soak(logs: string, signal: AbortSignal): Promise<Result[]> {
   const routine = options.routine && { routine: await routineSettings(options.executable) };
   const deadtime = 1000 * options.deadtime;
   const delay = 4 * deadtime + 10_000;
-  const common = { seed, keepAgents, only, changes, logs, deadtime, delay, ...routine };
+  const common = { seed, keepAgents, only, changes, ways, logs, deadtime, delay, ...routine };
   const [begun, results] = [Date.now(), [] as Result[]];
   let firstRound = options.round;
   for (const [index, mode] of modes.entries()) {

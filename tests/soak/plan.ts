@@ -2,6 +2,7 @@
 import { SeededRandom } from "../../src/sim/ground/seeded_random.ts";
 import { type EditName, EDITS } from "./features/edits.ts";
 import { ACTIONS } from "./features/table.ts";
+import { shuffled, type WayName, WAYS } from "./features/ways.ts";
 import type { Settings } from "./settings.ts";
 
 /** One action of a plan. */
@@ -26,6 +27,17 @@ export interface Change {
   readonly seed: number;
 }
 
+/** A change of the configuration in one of the six ways. */
+export interface Delivery {
+  readonly way: WayName;
+  /** An active node loses power right after the change, or is off during the whole change. */
+  readonly fault?: "failover" | "absence";
+  /** Whether the terminal of `bascule apply` is closed. */
+  readonly hangsUp?: boolean;
+  /** Determines the edits and the nodes. */
+  readonly seed: number;
+}
+
 /** One round. */
 export interface Plan {
   readonly entries: readonly Entry[];
@@ -35,6 +47,8 @@ export interface Plan {
   readonly cutsPower: boolean;
   /** They follow the repair, so that no fault can explain an interruption. */
   readonly changes: readonly Change[];
+  /** They follow the changes. */
+  readonly deliveries: readonly Delivery[];
 }
 
 /** Many of the durations are near the deadtime, where a fault ends just as it is detected. */
@@ -50,6 +64,7 @@ const FIXED_FAULTS: Plan = {
   ],
   cutsPower: true,
   changes: [{ edits: ["revision", "volume", "grow", "keep", "deadtime"], seed: 1 }],
+  deliveries: [{ way: "push", seed: 1 }],
 };
 
 const FIXED_MISTAKES: Plan = {
@@ -65,6 +80,7 @@ const FIXED_MISTAKES: Plan = {
   isSequential: true,
   cutsPower: false,
   changes: [],
+  deliveries: [],
 };
 
 /** The rounds that CI plays. */
@@ -72,7 +88,7 @@ export const FIXED_PLANS: readonly Plan[] = [FIXED_FAULTS, FIXED_MISTAKES];
 
 /** Returns the plan of a random round. */
 export function drawPlan(
-  settings: Pick<Settings, "seed" | "mode" | "keepAgents" | "only" | "changes">,
+  settings: Pick<Settings, "seed" | "mode" | "keepAgents" | "only" | "changes" | "ways">,
   round: number,
 ): Plan {
   const { seed, mode, keepAgents, only } = settings;
@@ -95,7 +111,22 @@ export function drawPlan(
   }));
   const cutsPower = !keepAgents && random.is(lasting > 0 ? 0.8 : 0.2);
   const changes = Array.from({ length: settings.changes }, () => drawChange(random));
-  return { entries, cutsPower, changes };
+  return { entries, cutsPower, changes, deliveries: drawDeliveries(random, settings) };
+}
+
+/** No way is repeated before all others have been used. */
+function drawDeliveries(
+  random: SeededRandom,
+  { ways, keepAgents }: Pick<Settings, "ways" | "keepAgents">,
+): Delivery[] {
+  const names = (Object.keys(WAYS) as WayName[]).filter((way) => !keepAgents || way !== "restart");
+  const order = Array.from({ length: ways }, () => shuffled(names, random)).flat();
+  return order.slice(0, ways).map((way) => ({
+    way,
+    ...(!keepAgents && random.is(0.4) && { fault: random.pick(["failover", "absence"] as const) }),
+    hangsUp: way.startsWith("apply") && random.is(0.5),
+    seed: random.below(2 ** 32),
+  }));
 }
 
 function drawChange(random: SeededRandom): Change {

@@ -19,6 +19,8 @@ export interface Settings {
   readonly only: readonly string[];
   /** How many changes are made with `bascule apply` after the repair of each round. */
   readonly changes: number;
+  /** How many further changes follow, each in one of the six ways. */
+  readonly ways: number;
   /** Plays the fixed plan instead of random rounds, and then proves that each checker can fail. */
   readonly fixed: boolean;
   /** If set, only routine work happens, on machines with this Debian root and this executable. */

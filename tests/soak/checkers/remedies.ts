@@ -114,8 +114,10 @@ async function attendTo(
   site: Site,
   machine: Machine,
   triedAt: Map<string, number>,
+  isIgnored: (code: string) => boolean,
 ): Promise<void> {
   for (const { id, code, since, remedies } of machine.status?.health?.problems ?? []) {
+    if (isIgnored(code)) continue;
     if (remedies.length === 0 || Date.now() - Date.parse(since ?? "") < REACTION_TIME) continue;
     const key = code === WORN_DISK ? `${id} on ${machine.name}` : id;
     if (Date.now() - (triedAt.get(key) ?? 0) < RETRY_TIME) continue;
@@ -143,14 +145,17 @@ export function isHealthy({ machines, clients }: Site, since: number): boolean {
 }
 
 /** Follows the remedies of all nodes, and returns whether the cluster became healthy. */
-export async function followRemedies(site: Site): Promise<boolean> {
+export async function followRemedies(
+  site: Site,
+  isIgnored = (_code: string) => false,
+): Promise<boolean> {
   const { machines, settings: { deadtime } } = site;
   // Without any agent, the only advice is that of `bascule status` to start one.
   if (!machines.some(({ pid }) => pid)) await runOn(site, machines[0]!, "systemctl start bascule");
   const triedAt = new Map<string, number>();
   const isRepaired = await becomes(site.limits.repair, async () => {
     const since = Date.now();
-    for (const machine of machines) await attendTo(site, machine, triedAt);
+    for (const machine of machines) await attendTo(site, machine, triedAt, isIgnored);
     // The cluster must stay healthy for a deadtime, because the last fault may take that long to
     // show.
     return await becomes(1500, () => isHealthy(site, since)) &&

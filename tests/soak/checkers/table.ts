@@ -1,6 +1,7 @@
 /** The checkers of the soak test. */
 import type { CheckerFactory } from "../types.ts";
 import { crashes, growth, stackTraces } from "./agents.ts";
+import { agreement } from "./agreement.ts";
 import { backups, offsite, replicas, snapshots, writes } from "./data.ts";
 import { commits, foreignDisks } from "./database.ts";
 import { forecast } from "./forecast.ts";
@@ -12,6 +13,7 @@ import { waitingClients } from "./waiting_clients.ts";
 /** The checkers by name. They are sabotaged in this order, so the most destructive ones are last. */
 export const CHECKERS: Readonly<Record<string, CheckerFactory>> = {
   "stack-traces": stackTraces,
+  agreement,
   interruptions,
   "waiting-clients": waitingClients,
   growth,

@@ -36,7 +36,7 @@ function idleService({ directory }: Site, name: string): string {
 }
 
 /** These edits need no work on disks, so the remedies can complete them with a push. */
-const PUSHABLE = {
+export const PUSHABLE = {
   "revision": (text, _, random) =>
     toml.increased(text, toml.revisionKey(random.pick(["web", "app", "job", "all"])), 1),
   "resource": (text, site, random) =>

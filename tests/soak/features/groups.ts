@@ -1,6 +1,7 @@
 /** Groups with their services and constraints, the faults of services, and commands for groups. */
 import assert from "node:assert/strict";
 import { pidsBelow } from "../../../src/os/process/cgroup.ts";
+import { sleep } from "../../../src/os/process/timers.ts";
 import { shellLine } from "../../../src/base/quote.ts";
 import { VIRTUAL_ADDRESS } from "../../e2e/cluster.ts";
 import { must } from "../../e2e/network.ts";
@@ -9,6 +10,9 @@ import { signal } from "../machine.ts";
 import { OBSERVER } from "../site.ts";
 import type { Action, Feature, Turn } from "../types.ts";
 import * as toml from "./toml.ts";
+
+/** The name of the trace of a copy that an administrator has started on a passive node. */
+const MANUAL = "manual";
 
 function signalService({ site, group }: Turn, name: Deno.Signal): void {
   const pid = Number(textOf(`${site.directory}/traces/${group}`).slice(-20).split(" ").at(-1));
@@ -43,6 +47,22 @@ export const groups: Feature = {
       holds: ({ server, group }) => [`${group} on ${server.name}`],
       begin: ({ server, group }) => flag(`${server.directory}/broken-${group}`),
     },
+    "manual-copy": {
+      needsRemedy: true,
+      holds: () => ["manual copy"],
+      async begin({ site, random }) {
+        const { group, port } = random.pick(site.visitors);
+        const server = site.passive(group);
+        const [program, ...args] = toml.serviceCommand(site, port);
+        const daemon = "start-stop-daemon --pidfile /run/manual.pid";
+        await site.run(
+          server,
+          `BASCULE_NODE=${server.name} BASCULE_GROUP=${MANUAL} ${daemon} --start --background ` +
+            `--make-pidfile --startas ${program} -- ${shellLine(...args)}`,
+        );
+        return () => site.run(server, `${daemon} --stop --remove-pidfile`);
+      },
+    },
     "move": reversible(({ group }) => [`move ${group}`, `unmove ${group}`]),
     "stop": reversible(({ group }) => [`stop ${group}`, `start ${group}`]),
     "standby": reversible((
@@ -62,7 +82,11 @@ export const groups: Feature = {
       },
     },
   },
-  verify(site) {
+  async verify(site) {
+    const traced = () => textOf(`${site.directory}/traces/${MANUAL}`).length;
+    const before = traced();
+    await sleep(500);
+    assert.equal(traced(), before, "a manually started copy of a service is still running");
     for (const { group, answer } of site.visitors) {
       const expected = `${site.active(group).name} ${
         toml.numberAfter(site, toml.revisionKey(group))
