@@ -38,11 +38,11 @@ export async function confirmFailover(
   const watch = new Watch(ports, survey);
   const settings = config.groups.find(({ name }) => name === group)!;
   const volumes = config.volumes.filter(({ name }) => ownVolumes(settings).includes(name));
+  await watch.resync(target, volumes.map(({ name }) => name));
   ports.say(
     `The original data stays in ${listed(originals)} on ${node}. No service uses it. Delete it ` +
       "when you no longer need it.",
   );
-  await watch.resync(target, volumes.map(({ name }) => name));
   const { owner, reason, doubt } = await readinessOf(ports, job, group);
   const passive = settings.candidates.filter((each) => each !== owner);
   if (reason !== null) return ports.say(`Group ${group} CANNOT fail over: ${reason}.`);
