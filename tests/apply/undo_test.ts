@@ -39,7 +39,7 @@ async function assertRestored(admin: Administrator): Promise<void> {
 }
 
 // Breaks when only the configuration file is tested, watched or restored.
-long(siteTest)("a changed script is tested, and is undone if its group fails", async (admin) => {
+siteTest("a changed script is tested, and is undone if its group fails", async (admin) => {
   await setUpWithScript(admin);
   await admin.refuses(/node2: .*svc has a syntax error/, await draftWith(admin, "if true"));
   const { error } = await admin.apply("restored", await draftWith(admin, "test $1 = stop"));

@@ -25,6 +25,7 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/apply/recovery_test.ts": 96,
   "tests/apply/stages_test.ts": 60,
   "tests/apply/start_gate_test.ts": 68,
+  "tests/apply/undo_test.ts": 40,
   "tests/backup/latest_test.ts": 6,
   "tests/backup/model_test.ts": 6,
   "tests/backup/recovery_test.ts": 11,
