@@ -63,13 +63,28 @@ Deno.test("the running file does not replace a pushed file that a node still has
   assert.equal(world.view("a").records.cluster?.config, COPIED.hash);
 });
 
-Deno.test("a witness that is replaced by copies and restarts gets its vote", () => {
+// Breaks when the agents remove a voter without the refusals of a manual push.
+Deno.test("a witness that is replaced by copies and restarts needs a manual push", () => {
   const world = pushedWorld();
   const swapped = makeConfig({ hash: "swapped", nodes: ["a", "b", "v"], witnesses: ["v"] });
   world.addNode("v", swapped);
   world.start("v");
   restart(world, swapped, ["b", "a"]);
-  assert.equal(pushedAfterTurn(world), swapped.hash);
+  assert.equal(pushedAfterTurn(world), FIRST.hash);
+  command(world, { type: "push", hash: swapped.hash });
   const voters = () => world.view("a").records.cluster!.voters.map(({ node }) => node).sort();
   world.until("v replaces w", () => voters().join() === "a,b,v", 20 * DEADTIME);
+});
+
+// Breaks when the voters change by themselves during maintenance.
+Deno.test("a node that is added by copies and restarts gets its vote after maintenance", () => {
+  const world = pushedWorld();
+  const grown = makeConfig({ hash: "grown", nodes: ["a", "b", "w", "v"], witnesses: ["w", "v"] });
+  command(world, { type: "maintenance", on: true });
+  world.addNode("v", grown);
+  world.start("v");
+  restart(world, grown, ["w", "b", "a"]);
+  assert.equal(pushedAfterTurn(world), FIRST.hash);
+  command(world, { type: "maintenance", on: false });
+  assert.equal(pushedAfterTurn(world), grown.hash);
 });
