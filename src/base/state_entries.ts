@@ -54,7 +54,7 @@ export const STATE_SECTIONS = {
     "probe": ofNode("agent", "cache", "An empty file that tests whether the disk is writable."),
   },
   "Configuration": {
-    "revisions": ofNode("agent and commands", "record", "The revisions, with their scripts."),
+    "revisions": ofCluster("agent and commands", "record", "The revisions, with their scripts."),
     "running-config.json": ofCluster(
       "agent",
       "safeguard",

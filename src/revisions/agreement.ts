@@ -38,9 +38,13 @@ export function entryOf({ number, hash, isApplied, author, time }: Revision): Re
   return { number, hash: shortHash(hash), rank, time: Math.floor(time / 1000) };
 }
 
-/** Orders the claims to one number, the strongest first. All nodes reach the same result. */
+/**
+ * Orders the claims to one number, the strongest first. All nodes reach the same result. The earlier
+ * of two applied revisions wins, because a new node of version 0.4.0 began to count at 1.
+ */
 export function byClaim(one: RevisionEntry, other: RevisionEntry): number {
-  return other.rank - one.rank || other.time - one.time ||
+  const byTime = one.rank > 0 ? one.time - other.time : other.time - one.time;
+  return other.rank - one.rank || byTime ||
     Number(other.hash > one.hash) - Number(other.hash < one.hash);
 }
 

@@ -72,13 +72,17 @@ Deno.test("a release sets the cluster's entries aside, and leaves all other file
   using node = temporaryNode("state/checksums-archive.img");
   const { config, state } = node;
   const moved = `apply-pending.json apply-restore-db.1.json checksums-db.1 disk-db.1.json hold
-    known-files.json owner.json replacement-db.1.json replica-db.1.json running-config.json
-    seen-votes.json voter.log voter.mark`.split(/\s+/);
+    known-files.json owner.json replacement-db.1.json replica-db.1.json revisions
+    running-config.json seen-votes.json voter.log voter.mark`.split(/\s+/);
   const kept = `checksums-archive.img db.1.meta disk-1.img incarnation journal.jsonl
     voter.lock`.split(/\s+/);
-  for (const name of [...moved, ...kept]) Deno.writeTextFileSync(`${state}/${name}`, name);
+  for (const name of [...moved, ...kept].filter((it) => it !== "revisions")) {
+    Deno.writeTextFileSync(`${state}/${name}`, name);
+  }
   // Breaks when a later agent would find old votes, or a backing file is taken for an entry.
   for (const keepsFile of [true, false, false]) {
+    Deno.mkdirSync(`${state}/revisions`);
+    Deno.writeTextFileSync(`${state}/revisions/1.json`, "");
     forgetCluster(config, keepsFile);
     assert.deepEqual(namesIn(`${state}/released`), moved);
     assert.deepEqual(namesIn(state), [...kept, "released"].sort());

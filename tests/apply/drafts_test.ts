@@ -114,7 +114,7 @@ long(siteTest)("the work of another administrator is never overwritten silently"
   await admin.sh("node2", `bascule config show | sed '${BROKEN}' >/var/draft`);
   await admin.apply("restored", "--yes /var/draft", "node2");
   assert.deepEqual((await admin.history()).slice(-2), [
-    "4 replaced groups.web.resources",
+    "4 undone groups.web.resources",
     "5 current undoes revision 4",
   ]);
   await admin.sh("node2", `sed -i 's/"systemd:broken", //; s/8m/9m/' /var/draft`);

@@ -167,6 +167,24 @@ Deno.test("a replaced node learns the current number, and gets the rest from app
     assert.deepEqual(await cluster.histories(), Array(3).fill("1:0 2:1 3:2"));
   }));
 
+// Breaks when the numbers of a node that has counted for itself evict the history of the others.
+Deno.test("a replaced node of version 0.4.0 gives up its own numbers", () =>
+  withCluster(async (cluster) => {
+    for (const version of [1, 2, 3]) {
+      await cluster.copy(cluster.nodes, version, 0);
+      await cluster.settle();
+    }
+    const node = cluster.nodes[1]!;
+    const late = (await node.store.list()).slice(0, 2);
+    Deno.removeSync(node.state, { recursive: true });
+    for (const it of late) {
+      await node.store.import({ ...it, number: it.number - 2, time: it.time + 60_000 }, []);
+    }
+    node.restart();
+    await cluster.settle();
+    assert.deepEqual(await cluster.histories(), ["1:0 2:1 3:2 4:3", "4:3", "1:0 2:1 3:2 4:3"]);
+  }));
+
 // Breaks when a node with an old script claims the revision that has replaced that script.
 Deno.test("a node records a missed revision only when it has its scripts", () =>
   withCluster(async (cluster) => {

@@ -218,8 +218,10 @@ async function apply(options: ApplyOptions, report: Report, output: Output): Pro
   if (options.dryRun) return steps.length === 0 ? EXIT.done : EXIT.pending;
   if (steps.length === 0) {
     // A script that no group uses may have changed, although no other node needs a copy.
-    await recordRevision(ports, job);
-    await shareHistory(nodes, job.target, say);
+    if (choices.release === undefined) {
+      await recordRevision(ports, job);
+      await shareHistory(nodes, job.target, say);
+    }
     return conclude(ports, await currentProblems(ports, choices.self));
   }
   if (options.yes !== true) {

@@ -15,6 +15,7 @@ import { CommandError, EXIT } from "../../base/exit.ts";
 import { summaryOf } from "../../revisions/changes.ts";
 import { History } from "../../revisions/history.ts";
 import { draftOf } from "../../revisions/drafts.ts";
+import type { Revision } from "../../revisions/revision.ts";
 import { formatTime } from "../../status/logging.ts";
 import { defineCommand } from "../base/command.ts";
 import type { GlobalOptions } from "../base/options.ts";
@@ -82,9 +83,21 @@ async function runHistory(options: GlobalOptions & { json: boolean }): Promise<n
     const summary = changes.slice(0, CHANGES_SHOWN).join(", ") + more;
     return [`${number}`, formatTime(time).replace(/\.\d+$/, ""), author ?? "-", state, summary];
   });
-  if (options.json) printLine(JSON.stringify({ revisions: entries }, null, 2));
+  const detailed = entries.map((it) => ({ ...it, state: jsonState(revisions, it) }));
+  if (options.json) printLine(JSON.stringify({ revisions: detailed }, null, 2));
   else formatTable(["REVISION", "TIME", "AUTHOR", "STATE", "CHANGES"], rows).forEach(printLine);
   return EXIT.done;
+}
+
+/** Programs may rely on the two further states that version 0.4.0 has reported. */
+export function jsonState(
+  revisions: readonly Pick<Revision, "number" | "undoes" | "goal">[],
+  { number, state }: { readonly number: number; readonly state: string },
+): string {
+  if (state === "current") return state;
+  if (revisions.some(({ undoes }) => undoes === number)) return "undone";
+  const isStage = revisions.some((it) => it.number === number && it.goal !== undefined);
+  return state === "replaced" && isStage ? "stage" : state;
 }
 
 async function runShow(

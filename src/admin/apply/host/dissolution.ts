@@ -35,7 +35,7 @@ export function dissolveReplica(config: Config, volume: VolumeConfig, node: stri
   throw new CommandError(`${path} still has metadata of volume ${volume.name}`);
 }
 
-/** Moves the votes and the records of the replicas into the subdirectory `released`. */
+/** Moves the votes, the revisions and the records of the replicas into the subdirectory `released`. */
 export function forgetCluster(
   { paths: { state }, file, volumes }: Config,
   keepsFile: boolean,
@@ -48,6 +48,10 @@ export function forgetCluster(
   Deno.mkdirSync(released, { recursive: true, mode: 0o700 });
   for (const name of namesIn(state)) {
     if (!stateEntryOf(name)?.ofCluster || isDisk(name)) continue;
+    // A rename replaces a file of an earlier release, but not a directory.
+    if (statIfExists(`${released}/${name}`)?.isDirectory) {
+      Deno.removeSync(`${released}/${name}`, { recursive: true });
+    }
     Deno.renameSync(`${state}/${name}`, `${released}/${name}`);
   }
   syncDirectory(state);
