@@ -93,3 +93,27 @@ Deno.test("a fence script is not tested on a witness", async () => {
     assert.deepEqual(await tryStaged(probe, config, "w", staged), [null]);
   });
 });
+
+// Breaks when an interpreter is sought in the wrong directory, or taken from another script.
+Deno.test("the interpreter of a script is that of its own command", async () => {
+  const config = configOf(`[cluster]
+name = "web"
+quorum = "survivor"
+[nodes]
+a = { links = ["udp://192.0.2.1:6940"] }
+b = { links = ["udp://192.0.2.2:6940"] }
+[groups.web]
+resources = [
+  { kind = "process", name = "a", command = [".venv/bin/python", "run"], directory = "/opt/a" },
+]
+[groups.mail]
+resources = [
+  { kind = "process", name = "b", command = ["/missing/python", "/opt/b/job"] },
+  { kind = "process", name = "c", command = ["/opt/c/job"] },
+]`);
+  await withScript("#!/bin/sh\n", 0o755, async (file) => {
+    assert.equal(await flawOf(config, "/opt/a/run", file), null);
+    assert.match((await flawOf(config, "/opt/b/job", file))!, /interpreter/);
+    assert.equal(await flawOf(config, "/opt/c/job", file), null);
+  });
+});

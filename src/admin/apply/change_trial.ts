@@ -1,10 +1,12 @@
 /** Tests changed scripts and runs new checks on every node, before anything is stopped. */
+import { resolve } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import type { CheckConfig } from "../../config/check_types.ts";
 import { checksOn } from "../../config/constraints/check_results.ts";
 import { scriptsIn } from "../../resource/host/named_files.ts";
 import type { HostFacts, TriedCheck } from "./facts.ts";
 import { changedFilesOn } from "./plan/changed_files.ts";
+import { preparationWork } from "./plan/preparation.ts";
 import type { Situation } from "./plan/situation.ts";
 import type { Nodes } from "./ports.ts";
 
@@ -27,7 +29,8 @@ export async function tryChanges(
   const all = trials.flatMap(({ checks }) => checks);
   const { config: { groups }, choices, status } = situation;
   // A check may test a service that only this run starts or repairs.
-  const isFinal = ({ check }: TriedCheck) =>
+  const isFinal = ({ node, check }: TriedCheck) =>
+    !awaitsDelivery(situation, situation.host(node)!, check) &&
     !choices.ignoreChecks && !situation.isWayBack && status?.quorum.have &&
     groups.filter(({ name }) => changing.includes(name))
       .every(({ checks }) => checks?.some(({ name }) => name === check));
@@ -44,6 +47,14 @@ export async function tryChanges(
   };
 }
 
+/** A check is tried with its own new script, but may need anything else that its node will receive. */
+function awaitsDelivery({ config }: Situation, host: HostFacts, name: string): boolean {
+  const check = checksOn(config, host.node).find((each) => each.name === name)!;
+  const tried = [resolve(config.file), ..."command" in check ? scriptsIn(check.command) : []];
+  return host.files.some((path) => !tried.includes(path)) ||
+    host.preparation !== undefined && preparationWork(host.preparation).length > 0;
+}
+
 async function tryOn(nodes: Nodes, situation: Situation, host: HostFacts): Promise<Trial> {
   const { node, triesChanges } = host;
   const paths = changedFilesOn(situation, host);
@@ -55,10 +66,13 @@ async function tryOn(nodes: Nodes, situation: Situation, host: HostFacts): Promi
   }
   const flaws = await nodes.probe(node, { action: "test-scripts", paths });
   const failures = await nodes.probe(node, { action: "run-checks", names });
+  const found = paths.flatMap((path, at) => flaws[at] ? [`${node}: ${path} ${flaws[at]}`] : []);
+  // The packages that the run installs may bring the interpreter.
+  const isEarly = Boolean(host.preparation?.packages);
   return {
-    flaws: paths.flatMap((path, at) => flaws[at] ? [`${node}: ${path} ${flaws[at]}`] : []),
+    flaws: isEarly ? [] : found,
     checks: names.map((check, at) => ({ node, check, failure: failures[at] ?? null })),
-    notes: [],
+    notes: isEarly ? found : [],
   };
 }
 

@@ -30,6 +30,8 @@ export interface Sources {
   /** A local directory that has files under the paths that they have on the nodes. */
   readonly directory: string | undefined;
   readonly revision: Revision | undefined;
+  /** Selects the scripts of the revision that replace existing files. The default is all. */
+  readonly restores?: ((path: string) => boolean) | undefined;
   read(node: string, file: NamedFile, stored?: RevisionFile): Promise<FileTransfer>;
 }
 
@@ -81,11 +83,18 @@ async function fromRevision(sources: Sources, file: NamedFile): Promise<Shipment
   });
   if (copies.length === 0) return null;
   const shipments: Shipment[] = [];
-  for (const { node } of receiversOf(sources, file)) {
-    const copy = copies.find((each) => each.node === node) ?? copies[0]!;
-    shipments.push({ parcel: await read(copy.node, file, copy.stored), nodes: [node] });
+  for (const { node, files } of receiversOf(sources, file)) {
+    const exists = files.some(({ path, digest }) => path === file.path && digest);
+    if (exists && sources.restores?.(file.path) === false) continue;
+    const copy = copies.find((each) => each.node === node) ??
+      copies.find((each) => isTrusted(sources, each.node));
+    if (copy) shipments.push({ parcel: await read(copy.node, file, copy.stored), nodes: [node] });
   }
   return shipments;
+}
+
+function isTrusted({ local, witnesses }: Sources, node: string): boolean {
+  return node === local || !witnesses.includes(node);
 }
 
 /** A node does not list a file that belongs to one of its packages. */
@@ -108,9 +117,9 @@ async function fromNode(sources: Sources, file: NamedFile): Promise<Shipment[]> 
       it.revisions[0]?.number ?? 0,
       isRecorded(it),
     ].map(Number);
-  const isTrusted = (node: string) => node === local || !sources.witnesses.includes(node);
   const maySupply = ({ node }: Inventory) =>
-    kind === "key" || isTrusted(node) || file.nodes.every((it) => sources.witnesses.includes(it));
+    kind === "key" || isTrusted(sources, node) ||
+    file.nodes.every((it) => sources.witnesses.includes(it));
   const [source] = inventories.filter(digestOn).filter(maySupply).sort((one, other) =>
     ranks(other).map((rank, index) => rank - ranks(one)[index]!).find(Boolean) ?? 0
   );

@@ -39,6 +39,8 @@ export interface Origin {
   readonly draft?: Draft;
   /** The revision whose scripts are restored. */
   readonly revision?: Revision;
+  /** Selects among those scripts. */
+  readonly restores?: (path: string) => boolean;
 }
 
 /**
@@ -80,8 +82,8 @@ export class Fleet implements Nodes, AsyncDisposable {
     for (const node of [...this.#connections.keys()].sort()) await this.#lock(node);
   }
 
-  returnTo(revision: Revision): void {
-    this.#origin = { ...this.#origin, draft: {}, revision };
+  returnTo(revision: Revision, restores: (path: string) => boolean): void {
+    this.#origin = { ...this.#origin, draft: {}, revision, restores };
     this.#options = { ...this.#options, files: undefined };
     this.#shipments.clear();
   }
@@ -203,7 +205,7 @@ export class Fleet implements Nodes, AsyncDisposable {
 
   /** The files are read once, so that an edit during the run cannot become a part of it. */
   async #pack(target: Target): Promise<Shipment[]> {
-    const { draft, local, revision, target: main } = this.#origin;
+    const { draft, local, revision, restores, target: main } = this.#origin;
     const names = this.#members.map(({ name }) => name);
     const base64 = new TextEncoder().encode(target.text).toBase64();
     if (draft === undefined) {
@@ -225,6 +227,7 @@ export class Fleet implements Nodes, AsyncDisposable {
       local,
       directory,
       revision,
+      restores,
       read,
     };
     const path = resolve(this.#config.file);

@@ -8,8 +8,8 @@ import type { Order, Probe } from "./requests.ts";
 export interface Nodes {
   /** Compares every node with a configuration, to which all later orders refer. */
   survey(target: Target): Promise<Survey>;
-  /** Makes later surveys use the scripts of a revision, instead of the files that the run has brought. */
-  returnTo(revision: Revision): void;
+  /** Makes later surveys use some scripts of a revision, instead of the files that the run has brought. */
+  returnTo(revision: Revision, restores: (path: string) => boolean): void;
   /** Null while the node's agent does not answer. */
   status(node: string): Promise<StatusDocument | null>;
   order(node: string, order: Order): Promise<void>;

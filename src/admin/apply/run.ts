@@ -5,8 +5,9 @@ import type { Revision } from "../../revisions/revision.ts";
 import { choicesFor, type Course } from "./course.ts";
 import { copiesToReturn, dataReturnSteps, stopCopiedGroups } from "./data_return.ts";
 import { Execution } from "./executor.ts";
+import type { Taken } from "./facts.ts";
 import { type Job, planAgain, planJob, requireApproved } from "./job.ts";
-import { changesScriptOf } from "./plan/changed_files.ts";
+import { changesScriptOf, isRestoredBy } from "./plan/changed_files.ts";
 import { giveBackSteps, undoSetUpSteps } from "./plan/release.ts";
 import { Situation } from "./plan/situation.ts";
 import type { Ports } from "./ports.ts";
@@ -47,12 +48,17 @@ export async function execute(ports: Ports, course: Course): Promise<void> {
   }
 }
 
-/** Whether a request can undo the run. */
+/** Whether a request can undo the run. A running cluster cannot give back an adopted disk. */
 export function canUndo(
   { choices, plan: { pending: { previous, isSetUp, taken = [] } } }: Course,
 ): boolean {
+  if (!isSetUp && taken.some(isAdoption)) return false;
   return choices.release === undefined &&
     (previous !== null || isSetUp === true && taken.some(({ wasRunning }) => wasRunning));
+}
+
+function isAdoption({ volume, isCopy }: Taken): boolean {
+  return volume !== undefined && !isCopy;
 }
 
 /** A step is never left halfway. An open offer delays the next step, but not a necessary undo. */
@@ -115,17 +121,18 @@ async function requireUnedited(ports: Ports, { target }: Course, stage: Job): Pr
 
 async function undo(
   ports: Ports,
-  { target, choices }: Course,
+  { target, choices, survey }: Course,
   { job, hasTakenOver, isVerified }: Execution,
   error: CommandError,
 ): Promise<never> {
   const { previous, guarded, taken = [], isSetUp } = job.plan.pending;
-  const stopped = (hasTakenOver && !isVerified ? taken : []).filter(({ wasRunning }) => wasRunning)
+  const down = (hasTakenOver ? taken : []).filter(({ wasRunning }) => wasRunning)
     .map(({ node, id, isCopy }) =>
       isCopy
         ? `the original data of ${id} may be set aside on ${node}, and out of date`
         : `${id} no longer runs on ${node} outside the cluster`
     );
+  const stopped = isVerified ? [] : down;
   const attempt = (work: Promise<void>, ...more: string[]) =>
     work.catch((cause) => {
       if (!(cause instanceof CommandError)) throw cause;
@@ -150,6 +157,9 @@ async function undo(
   const isHarm = error instanceof Harmed || stopped.length > 0 && copiesToReturn(job).length > 0 ||
     error instanceof GroupFailed && guarded.includes(error.group);
   if (!isHarm || previous === null) {
+    if (error instanceof Interrupted) {
+      stopped.push('Nothing was undone. To complete the run, repeat "bascule apply"');
+    }
     throw stopped.length === 0 ? error : new CommandError([error.message, ...stopped].join("\n"));
   }
   ports.say(`Restoring the previous configuration, because ${error.message}`);
@@ -163,9 +173,13 @@ async function undo(
     const command = `bascule config diff ${earlier.number} ${job.plan.revision}`;
     saved.push(`To see the rejected scripts, run "${command}"`);
   }
-  await attempt(restore(ports, job, previous), ...saved);
+  const failing = error instanceof GroupFailed ? [error.group] : [];
+  // The files that an interrupted run has copied are not known.
+  const suspects = survey.hosts.some((it) => it.pending) ? job.plan.pending.groups : failing;
+  const restores = isRestoredBy(target.config, [...survey.hosts, ...job.survey.hosts], suspects);
+  await attempt(restore(ports, job, previous, restores), ...saved);
   const restored = ["The previous configuration was restored", ...saved].join(". ");
-  const remaining = taken.some(({ volume, isCopy }) => volume && !isCopy) ? stopped : [];
+  const remaining = taken.some(isAdoption) ? down : [];
   throw new Restored([error.message, restored, ...remaining].join("\n"));
 }
 
@@ -183,11 +197,16 @@ function previousRevisionOf({ target, survey, choices, plan }: Job): Revision | 
     .find(({ number }) => number === plan.pending.previousRevision);
 }
 
-async function restore(ports: Ports, failed: Job, text: string): Promise<void> {
+async function restore(
+  ports: Ports,
+  failed: Job,
+  text: string,
+  restores: (path: string) => boolean,
+): Promise<void> {
   const { target: { config: { file, paths } }, choices: { self, draft, provenance } } = failed;
   const proven = await stopCopiedGroups(ports, failed);
   const revision = previousRevisionOf(failed);
-  if (revision !== undefined) ports.nodes.returnTo(revision);
+  if (revision !== undefined) ports.nodes.returnTo(revision, restores);
   const { author } = provenance ?? {};
   const course = await prepareReturn(ports, {
     config: parseConfig(text, file, paths).config!,

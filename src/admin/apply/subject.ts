@@ -96,5 +96,8 @@ async function revisionsFor(options: SubjectOptions): Promise<readonly Revision[
   }
   await using fleet = new Fleet({ target, local: undefined, draft: {} }, options);
   await fleet.open();
-  return newestHistory(await fleet.inventories(target));
+  // A return runs the commands of the revision, so a witness must not supply it.
+  const witnesses = target.config.nodes.filter(({ witness }) => witness).map(({ name }) => name);
+  const inventories = await fleet.inventories(target);
+  return newestHistory(inventories.filter(({ node }) => !witnesses.includes(node)));
 }

@@ -1,5 +1,5 @@
 /** Tests what can be tested of a script without running it: its mode, interpreter and syntax. */
-import { basename } from "node:path";
+import { basename, isAbsolute, resolve } from "node:path";
 import type { Config } from "../../../config/types.ts";
 import { statIfExists } from "../../../os/disk/file_errors.ts";
 import { isWithin } from "../../../os/disk/mount_table.ts";
@@ -44,6 +44,8 @@ export async function flawOf(
   if (line.endsWith("\0")) return "has Windows line endings. Convert them with dos2unix";
   const interpreter = named ?? interpreterOf(line);
   if (interpreter === undefined || isOnMount(config, interpreter)) return null;
+  // Such a path depends on the working directory of the command.
+  if (interpreter.includes("/") && !isAbsolute(interpreter)) return null;
   // A resource with its own PATH may find another program of that name.
   const setsPath = values.some((value) => Object.hasOwn(value, "PATH"));
   if (setsPath && !interpreter.startsWith("/")) return null;
@@ -77,9 +79,8 @@ function* valuesIn(value: unknown): Generator<object> {
 function interpreterIn(value: object, path: string): string | undefined {
   const [program, first] = Array.isArray(value) ? value : [];
   if (typeof program !== "string" || typeof first !== "string" || program === path) return;
-  return basename(first) === basename(path) && scriptsIn([program, path]).includes(path)
-    ? program
-    : undefined;
+  const isSame = isAbsolute(first) ? resolve(first) === path : basename(first) === basename(path);
+  return isSame && scriptsIn([program, path]).includes(path) ? program : undefined;
 }
 
 /** Returns undefined if the options of env(1) hide the interpreter. */

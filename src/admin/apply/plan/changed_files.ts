@@ -35,6 +35,25 @@ export function changesScriptOf(situation: Situation, revision: Revision): boole
   return revision.files.some(({ path, isStored }) => isStored && changed.includes(path));
 }
 
+/**
+ * Selects the scripts that an undo takes back: those that the run has copied, and those of the groups
+ * that have failed. Any other script may have been corrected by hand since the last revision.
+ */
+export function isRestoredBy(
+  config: Config,
+  hosts: readonly Pick<HostFacts, "files">[],
+  failed: readonly string[],
+): (path: string) => boolean {
+  return (path) =>
+    hosts.some(({ files }) => files.includes(path)) ||
+    groupsUsing(config, [path]).some((name) => failed.includes(name));
+}
+
+/** Whether a file is a script, and not a certificate or secret, of which no revision has a copy. */
+export function isScript(config: Config, path: string): boolean {
+  return referencedFiles(config).some((it) => it.path === path && it.kind === "script");
+}
+
 /** The groups whose resources, checks or volumes use one of these files. */
 export function groupsUsing(config: Config, paths: readonly string[]): string[] {
   if (paths.length === 0) return [];

@@ -43,13 +43,21 @@ function editText(file: string, node: string): string {
     "To discard it, add --overwrite";
 }
 
-function hasUnappliedEdit({ config, status }: Situation, host: HostFacts): boolean {
+function hasUnappliedEdit(
+  { config, status, statuses, hosts }: Situation,
+  host: HostFacts,
+): boolean {
   const { status: own, pending, revisions: [latest] = [], fileHash = own?.config?.file } = host;
   // Nothing is known about the file of a node that is new, or that has an older version.
   if (!fileHash || own === null && latest === undefined) return false;
   const restored = pending?.previous && parseConfig(pending.previous, config.file).config?.hash;
   const running = own?.config?.running ?? host.revisions?.find((it) => it.isApplied)?.hash;
-  return ![config.hash, running, status?.config?.pushed, latest?.hash, pending?.hash, restored]
+  // An edit with which only some agents were restarted is no revision, so no other copy of it exists.
+  const isKept = host.revisions === undefined ||
+    statuses.every((it) => it.config?.running === running) ||
+    hosts.some((it) => pastOf(it).includes(fileHash));
+  if (fileHash === running && isKept) return false;
+  return ![config.hash, status?.config?.pushed, latest?.hash, pending?.hash, restored]
     .includes(fileHash);
 }
 

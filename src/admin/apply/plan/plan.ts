@@ -13,7 +13,13 @@ import type { Pending, Survey, Target } from "../facts.ts";
 import type { Plan, Step } from "../steps.ts";
 import { restartSteps, retireSteps, startSteps, upgradeNotes } from "./agents.ts";
 import { fallbackFor } from "./fallback.ts";
-import { changedFiles, changesScriptOf, groupsUsing, presentRevision } from "./changed_files.ts";
+import {
+  changedFiles,
+  changesScriptOf,
+  groupsUsing,
+  isScript,
+  presentRevision,
+} from "./changed_files.ts";
 import {
   interruptedByChange,
   interruptedByCleanup,
@@ -67,15 +73,17 @@ export function makePlan(target: Target, survey: Survey, choices: Choices): Plan
     ),
     ...confirmationSteps(situation),
   ];
+  // A certificate that was renewed on every node leaves nothing to do.
+  const scripts = changedFiles(situation).filter((path) => isScript(target.config, path));
   const hasWork = changes.length + last.length > 0 || hosts.some((host) => host.pending !== null) ||
-    groupsUsing(target.config, changedFiles(situation)).length > 0;
+    groupsUsing(target.config, scripts).length > 0;
   if (hasWork) obstacles.push(...refusals(situation));
   const findings = hosts.flatMap(({ node, findings }) => findings.map((it) => `${node}: ${it}`));
   (hasWork && !choices.ignoreChecks && !situation.isWayBack ? obstacles : notes).push(...findings);
   for (const node of situation.skipped) {
     notes.push(`${node} is skipped. Run this command again when it is back`);
   }
-  notes.push(...volumeNotes(situation), ...upgradeNotes(situation));
+  notes.push(...volumeNotes(situation), ...upgradeNotes(situation), ...secretNotes(situation));
   const verify = step(
     choices.self,
     { action: "verify" },
@@ -85,7 +93,7 @@ export function makePlan(target: Target, survey: Survey, choices: Choices): Plan
   const outlook = hasWork ? outlookOf(situation, steps) : [];
   return {
     outlook,
-    differences: differencesOf(situation),
+    differences: hasWork ? differencesOf(situation) : situation.changeLines,
     steps: steps.map((each) => withDependentUnits(situation, each)),
     notes,
     obstacles: [...new Set(obstacles)],
@@ -98,6 +106,14 @@ export function makePlan(target: Target, survey: Survey, choices: Choices): Plan
 export function differencesOf(situation: Situation): string[] {
   const files = situation.status === undefined ? [] : changedFiles(situation);
   return [...situation.changeLines, ...files.map((path) => `${path} is new or has changed`)];
+}
+
+/** A revision has only the checksum of a certificate or secret. */
+function secretNotes({ config, hosts }: Situation): string[] {
+  const replaced = hosts.flatMap(({ files, digests = {} }) => files.filter((it) => it in digests));
+  return [...new Set(replaced)]
+    .filter((path) => !isScript(config, path) && groupsUsing(config, [path]).length > 0)
+    .map((path) => `If a group fails with the new ${path}, the previous file is not restored`);
 }
 
 /** A restore needs the copied keys and credentials, and an adoption needs an unused disk. */
