@@ -95,7 +95,9 @@ export async function discover(inquiry: Inquiry): Promise<Discovery> {
     if (others.length > 0) sharers.set(path, others);
   }
   const mounts = [...foreign.keys(), ...table.map(({ path }) => path)].filter((mount) =>
-    data.some((path) => isWithin(mount, path) || foreign.has(mount) && isWithin(path, mount))
+    data.some((path) =>
+      isWithin(mount, path) && mount !== path || foreign.has(mount) && isWithin(path, mount)
+    )
   );
   const virtual = virtualAddresses(inquiry.addresses);
   const names = services.map(({ name }) => name);

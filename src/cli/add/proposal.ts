@@ -65,9 +65,7 @@ function conflictsOf(found: Discovery, { local }: Choices, typed: readonly strin
     ...found.mounts.map((mount) => {
       const path = data.find((each) => isWithin(mount, each) || isWithin(each, mount))!;
       return `${path} cannot move, because a file system is mounted on ${mount}. Add ` +
-        `${
-          narrow(path)
-        }. A local disk can also become a volume itself, with "bascule apply --adopt"`;
+        narrow(path);
     }),
     ...found.links.filter((link) => !typed.includes(link)).map((link) =>
       `The services reach their data through the symbolic link ${link}. Without it, the other node ` +

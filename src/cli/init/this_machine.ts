@@ -5,7 +5,7 @@ import { createKeyFile } from "../../config/secrets/key_file.ts";
 import { secretsOf } from "../../agent/fencing/fence_agent.ts";
 import { type Config, devicesOf, type NodeConfig } from "../../config/types.ts";
 import { createFolderOf, writeNewFile } from "../../os/disk/durable_file.ts";
-import { hostFindings } from "../../admin/host_checks/check_host.ts";
+import { hostFindings, type Planned } from "../../admin/host_checks/check_host.ts";
 import { CommandError } from "../../base/exit.ts";
 import { reasonOf, statIfExists } from "../../os/disk/file_errors.ts";
 import { printError, printLine } from "../base/output.ts";
@@ -76,9 +76,18 @@ export async function reportMissingPrerequisites(
   config: Config,
   here: NodeConfig | undefined,
 ): Promise<void> {
-  const lacks = [...await hostFindings(config, here), ...unusableDisks(config, here)];
+  const findings = await hostFindings(config, here, plannedFor(config));
+  const lacks = [...findings, ...unusableDisks(config, here)];
   for (const text of lacks) printError(`warning: ${text}`);
   if (lacks.length === 0) printLine(`This machine meets all prerequisites for ${here?.name}`);
+}
+
+/** For a group with an origin, `apply` creates the mount points and takes the units over. */
+function plannedFor({ groups }: Config): Planned {
+  const moving = groups.filter(({ origin }) => origin !== undefined);
+  const mounts = moving.flatMap(({ resources }) => resources).filter((it) => it.kind === "mount");
+  const prepares = moving.map(({ name }) => name);
+  return { paths: [], disables: [], takes: mounts.map(({ id }) => id), prepares };
 }
 
 function unusableDisks({ volumes }: Config, here: NodeConfig | undefined): string[] {
