@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { inspectReplica } from "../../src/admin/apply/host/disk_facts.ts";
 import { prepareDisk } from "../../src/admin/apply/host/disk_work.ts";
 import { dissolveReplica } from "../../src/admin/apply/host/dissolution.ts";
-import { inspectOriginals } from "../../src/admin/apply/host/origin/inspection.ts";
+import { inspectOriginals, openCopies } from "../../src/admin/apply/host/origin/inspection.ts";
 import { EarlyCopy, finishCopy, returnData } from "../../src/admin/apply/host/origin/transfer.ts";
 import { pause } from "../../src/os/process/timers.ts";
 import { configOf } from "../config/sample.ts";
@@ -40,7 +40,7 @@ os.setxattr("one/link", "system.posix_acl_access", acl)'`;
 const rewrite = (word: string) =>
   `time=$(stat -c %y one/same); echo ${word} >one/same; touch -d "$time" one/same`;
 
-function originIn(dir: string, binds = ["one", "two [2]"]) {
+function originIn(dir: string, binds = ["one", "two [2]"], size = "16MiB") {
   const mounts = binds.map((it) =>
     `{ kind = "mount", path = "${dir}/${it}", bind = "${dir}/root/x/${it}" }`
   );
@@ -51,9 +51,13 @@ function originIn(dir: string, binds = ["one", "two [2]"]) {
     nodes.c.links = ["udp://192.0.2.3:6940"]
     groups.web = { origin = "a", resources = ["volume:data", "mount:${dir}/root", ${mounts}] }
     [volumes.data]
-    size = "16MiB"
+    size = "${size}"
     replicas.a = { disk = "${dir}/disk", address = "192.0.2.1:6941" }`);
   const [volume, transfer] = [config.volumes[0]!, { config, node: "a", volume: "data" }];
+  const facts = async () => {
+    const replica = await inspectReplica(config, volume, volume.replicas[0]!);
+    return (await inspectOriginals(config, "a", [replica], null))[0]!;
+  };
   return {
     format: () => prepareDisk(config, volume, "a", { action: "format", files: 10 }),
     adopt: () => prepareDisk(config, volume, "a", { action: "adopt" }),
@@ -65,10 +69,9 @@ function originIn(dir: string, binds = ["one", "two [2]"]) {
       const copy = new EarlyCopy(transfer);
       while (copy.progress() !== null) await pause(20);
     },
-    async flaws() {
-      const replica = await inspectReplica(config, volume, volume.replicas[0]!);
-      return (await inspectOriginals(config, "a", [replica], null))[0]!.flaws.join("\n");
-    },
+    facts,
+    flaws: async () => (await facts()).flaws.join("\n"),
+    open: () => openCopies({ ...config, volumes: [], groups: [] }),
     onVolume: (script: string) =>
       sh(
         dir,
@@ -99,6 +102,9 @@ copyTest("a copy and its way back preserve every property and every write", asyn
   await assert.rejects(origin.finish(), /has changed since the plan/);
   await assert.rejects(origin.copy(), /has changed since the plan/);
 
+  assert.deepEqual(origin.open().map((it) => [it.disk, it.layout.length]), [[`${dir}/disk`, 3]]);
+  await assert.rejects(origin.format(), /has changed since the plan/);
+
   await origin.adopt();
   await assert.rejects(origin.giveBack(), /the originals stay aside/);
   origin.dissolve();
@@ -107,6 +113,7 @@ copyTest("a copy and its way back preserve every property and every write", asyn
   await origin.giveBack();
   assert.equal(await sh(dir, DESCRIBE), served);
   assert.equal(await sh(dir, "ls root; ls -d *.before-bascule || :"), "top\n");
+  assert.deepEqual(origin.open(), []);
 });
 
 // Breaks when a page that is already dirty takes further writes without a new ctime.
@@ -160,5 +167,33 @@ copyTest("a directory that cannot move is refused", async (dir) => {
   const flaws = await originIn(dir, ["alias", "file", "missing", "state", "two [2]"]).flaws();
   for (const why of ["resolves to", "not a dir", "does not exist", "node needs", "earlier copy"]) {
     assert.ok(flaws.includes(why), `${why}: ${flaws}`);
+  }
+});
+
+// Breaks when a larger size leaves the file system of a partial copy as it was.
+copyTest("a partial copy is formatted again for a new size", async (dir) => {
+  await originIn(dir).format();
+  const larger = originIn(dir, undefined, "32MiB");
+  assert.equal((await larger.facts()).isOutdated, true);
+  await larger.format();
+  const { copy, isOutdated } = await larger.facts();
+  assert.deepEqual([copy, isOutdated], ["partial", false]);
+});
+
+// Breaks when a container that has no file open keeps its access to the originals.
+copyTest("a mount in another namespace counts as a user", async (dir) => {
+  for (const point of ["root", "one"]) {
+    const script = `mount --bind one ${point}; cd /; echo; read line`;
+    const options = { cwd: dir, stdin: "piped", stdout: "piped" } as const;
+    const args = ["--mount", "sh", "-ec", script];
+    const holder = new Deno.Command("unshare", { args, ...options }).spawn();
+    try {
+      for await (const _ of holder.stdout) break;
+      const { users } = await originIn(dir).facts();
+      assert.equal(users, point === "root" ? `pid ${holder.pid} (sh)` : undefined);
+    } finally {
+      await holder.stdin.close();
+      await holder.status;
+    }
   }
 });

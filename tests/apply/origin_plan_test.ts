@@ -1,7 +1,14 @@
 /** The plan of a copy from the origin, against the model: an interruption at every order, and refusals. */
 import assert from "node:assert/strict";
-import type { CopyState, OriginFacts, Survey, Target } from "../../src/admin/apply/facts.ts";
-import { releasePlan } from "../../src/admin/apply/plan/release.ts";
+import type {
+  CopyState,
+  DiskFacts,
+  OriginFacts,
+  Survey,
+  Target,
+} from "../../src/admin/apply/facts.ts";
+import { releasePlan, undoSetUpSteps } from "../../src/admin/apply/plan/release.ts";
+import { Situation } from "../../src/admin/apply/plan/situation.ts";
 import type { Order } from "../../src/admin/apply/requests.ts";
 import { configOf } from "../config/sample.ts";
 import { Killed, Model } from "./model.ts";
@@ -50,7 +57,26 @@ class Origin extends Model {
         ? { ...it, disk: { ...it.disk, copy: this.copy } }
         : it
     );
-    return { ...rest, hosts: [{ ...a!, replicas, originals }, ...others] };
+    const layout = [{ path: "/srv", place: "" }, { path: "/var/mail", place: "mail" }];
+    const open = { disk: DISK, folder: "/copies/data", kept: ["/kept/mail"], layout };
+    const openCopies = this.copy === "complete" ? [{ ...open, isComplete: true }] : [];
+    return { ...rest, hosts: [{ ...a!, replicas, originals, openCopies }, ...others] };
+  }
+
+  /** Runs the command until it is about to give this order. */
+  async killAt(action: Order["action"]): Promise<this> {
+    this.beforeOrder = (order) => {
+      if (order.action === action) throw new Killed();
+    };
+    await assert.rejects(this.apply("a"), Killed);
+    this.beforeOrder = () => {};
+    return this;
+  }
+
+  async situation(): Promise<Situation> {
+    const target = { config: configOf(FILE), text: FILE };
+    const choices = { self: "a", release: "a", adopt: new Map(), ignoreChecks: false };
+    return new Situation(target, await this.survey(target), choices);
   }
 
   override probe(): never {
@@ -159,4 +185,100 @@ Deno.test("an incomplete copy is neither adopted, served nor released", async ()
   assert.match(obstacles.join(), /not known to be up to date/);
   model.hosts.a!.disks.get(DISK)!.replica = { served: false, size: 8 << 20 };
   assert.match(await obstaclesOf(model), /the copy on it is incomplete/);
+});
+
+const WITHOUT_GROUP = FILE.slice(0, FILE.indexOf("[groups.web]"));
+
+// Breaks when a run succeeds although the originals stay aside.
+Deno.test("only a configuration that continues an interrupted copy is accepted", async () => {
+  const model = await new Origin().killAt("adopt");
+  for (
+    const file of [
+      WITHOUT_GROUP,
+      FILE.replace(DISK, "/dev/other"),
+      FILE.replace(`${BIND}, `, ""),
+      FILE.replaceAll("/srv", "/mnt"),
+      FILE.replace('origin = "a"', ""),
+    ]
+  ) {
+    model.hosts.a!.file = file;
+    assert.match(await obstaclesOf(model), /the copy to \/dev\/a-data has not ended/, file);
+  }
+  model.hosts.a!.file = FILE;
+  assert.equal(await obstaclesOf(model), "");
+});
+
+// Breaks when the return to the earlier file succeeds with the service down.
+Deno.test("the units of an abandoned copy are given back", async () => {
+  const model = await new Origin().killAt("finish-copy");
+  model.hosts.a!.file = WITHOUT_GROUP;
+  assert.ok((await actionsOf(model)).includes("a give-back"));
+});
+
+// Breaks when a unit that was added between two runs starts before its data has returned.
+Deno.test("the data is given back before any unit", async () => {
+  const model = await new Origin().killAt("take-over");
+  for (const host of Object.values(model.hosts)) {
+    host.pending = { ...host.pending!, taken: host.pending!.taken!.filter((it) => it.isCopy) };
+  }
+  const { taken = [] } = (await model.apply("a", true)).pending;
+  assert.deepEqual(taken.map(({ id }) => id), ["systemd:app", "systemd:app", "volume:data"]);
+});
+
+// Breaks when a repeated setup has no way back, or a verified cluster can be taken apart.
+Deno.test("a setup with a copy can be undone until it is verified", async () => {
+  const model = await new Origin().killAt("command");
+  assert.equal((await model.apply("a", true)).pending.isSetUp, true);
+  model.beforeOrder = (order) => {
+    if (order.action === "remember" && order.pending === null) throw new Killed();
+  };
+  await assert.rejects(model.apply("a"), Killed);
+  assert.equal((await model.apply("a", true)).pending.isSetUp, false);
+});
+
+// Breaks when the failure of the new disk keeps the intact originals from their service.
+Deno.test("a failed disk obstructs the undo only after the last pass", async () => {
+  for (const action of ["finish-copy", "adopt"] as const) {
+    const model = await new Origin().killAt(action);
+    const { target, survey, choices, hosts: [a, ...others] } = await model.situation();
+    const disk: DiskFacts = { holds: "unusable", why: "I/O error" };
+    const hosts = [{ ...a!, replicas: a!.replicas.map((it) => ({ ...it, disk })) }, ...others]
+      .map((it) => ({ ...it, revisions: [] }));
+    const situation = new Situation(target, { ...survey, hosts }, choices);
+    const steps = undoSetUpSteps(situation, a!.pending!.taken!);
+    assert.equal(typeof steps === "string", action === "adopt");
+  }
+});
+
+// Breaks when the proof of an interrupted undo lets a release hide newer originals.
+Deno.test("a copy that was returned is not released", async () => {
+  const { target, survey, choices } = await (await new Origin().killAt("finish-copy")).situation();
+  const hosts = survey.hosts.map((it) => ({ ...it, keeper: "a" }));
+  const { obstacles } = releasePlan(target, { ...survey, hosts }, choices);
+  assert.match(obstacles.join(), /incomplete or outdated copy/);
+});
+
+/** A running cluster, in which the group of the copy can be stopped. */
+class Stoppable extends Origin {
+  isStopped = false;
+
+  override async status(node: string) {
+    const status = await super.status(node);
+    if (status === null || !this.isStopped) return status;
+    const stop = { owner: null, state: "stopped", why: { rule: "operator-stop" } };
+    return { ...status, groups: status.groups.map((it) => Object.assign(it, stop)) };
+  }
+
+  override order(node: string, order: Order): Promise<void> {
+    if (order.action === "command" && order.command.type === "start") this.isStopped = false;
+    return super.order(node, order);
+  }
+}
+
+// Breaks when a run accepts the stop with which an interrupted undo has begun.
+Deno.test("a repeated run starts the group of its copy", async () => {
+  const model = await new Stoppable().killAt("command");
+  model.isStopped = true;
+  await model.apply("a");
+  assert.equal(model.isStopped, false);
 });

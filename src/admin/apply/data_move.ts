@@ -39,13 +39,15 @@ export async function confirmFailover(
   const settings = config.groups.find(({ name }) => name === group)!;
   const volumes = config.volumes.filter(({ name }) => ownVolumes(settings).includes(name));
   await watch.resync(target, volumes.map(({ name }) => name));
-  ports.say(
-    `The original data stays in ${listed(originals)} on ${node}. No service uses it. Delete it ` +
-      "when you no longer need it.",
-  );
+  const kept = `The original data stays in ${listed(originals)} on ${node}`;
   const { owner, reason, doubt } = await readinessOf(ports, job, group);
   const passive = settings.candidates.filter((each) => each !== owner);
-  if (reason !== null) return ports.say(`Group ${group} CANNOT fail over: ${reason}.`);
+  if (owner === "") {
+    throw new CommandError(
+      `group ${group} is not running. Run "bascule explain ${group}". ${kept}`,
+    );
+  }
+  if (reason !== null) return ports.say(`Group ${group} CANNOT fail over: ${reason}. ${kept}.`);
   let proof =
     `It was not rehearsed, because a rehearsal needs snapshots. Test it with "bascule drill ${group}".`;
   for (const each of volumes.every(({ snapshots }) => snapshots) ? passive : []) {
@@ -58,6 +60,7 @@ export async function confirmFailover(
   const caveat = doubt === undefined ? "" : ` It might not work there: ${doubt}.`;
   ports.say(`Group ${group} runs on ${owner}, and can fail over to ${listed(passive)}.${caveat}`);
   ports.say(proof);
+  ports.say(`${kept}. No service uses it. Delete it when you no longer need it.`);
 }
 
 async function readinessOf(ports: Ports, { survey }: Job, group: string) {
@@ -69,12 +72,11 @@ async function readinessOf(ports: Ports, { survey }: Job, group: string) {
   const timeout = Math.min(ports.timeout, READINESS_MS);
   await new Watch({ ...ports, timeout }, survey).until((statuses) => {
     const active = statuses.find(({ node, groups }) =>
-      groups.some((it) => it.name === group && it.owner === node)
+      groups.some((it) => it.name === group && it.owner === node && it.state === "running")
     );
     const own = active && reportedHealth(active).failover.find((it) => it.group === group);
-    if (own) {
-      found = { owner: active.node, reason: own.ready ? null : own.reason, doubt: own.doubt };
-    }
+    const reason = own?.ready ? null : own?.reason ?? "its agent does not report it as ready";
+    found = { owner: active?.node ?? "", reason, doubt: own?.doubt };
     return found.reason === null ? undefined : `group ${group} cannot fail over: ${found.reason}`;
   }).catch((error) => {
     if (!(error instanceof TimedOut)) throw error;

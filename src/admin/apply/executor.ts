@@ -32,6 +32,8 @@ export class Execution {
   isCommitted = false;
   /** Whether the groups have been seen running with the configuration. */
   isVerified = false;
+  /** Whether further work follows the plan, so that the caller must call {@link finish}. */
+  keepsRecord = false;
   readonly #ports: Ports;
   readonly #watch: Watch;
   /** A failing group keeps moving between nodes, which must not stop its rescue. */
@@ -62,6 +64,11 @@ export class Execution {
       await this.#perform(step);
     }
     await this.#ports.beforeStep?.();
+    if (!this.keepsRecord) await this.finish();
+  }
+
+  /** Erases the record of the run. The latest survey must have been for its configuration. */
+  async finish(): Promise<void> {
     await this.#remember(null);
   }
 
@@ -259,16 +266,27 @@ export class Execution {
         if (!await this.#liftBans(error.group, choices.self)) throw error;
       }
     }
+    // From now on, no later run may take the cluster apart.
+    if (pending.isSetUp && pending.taken?.some(({ isCopy }) => isCopy)) {
+      await this.#remember({ ...pending, isSetUp: false });
+    }
     for (const group of pending.groups) {
       if (!pending.guarded.includes(group)) await this.#liftBans(group, choices.self);
     }
   }
 
-  /** A stop outlives its group, and keeps a new group of that name down. Returns whether one did. */
+  /**
+   * A stop outlives its group, and keeps a new group of that name down. Returns whether one did. A
+   * group counts as new until its copy has ended, because an interrupted undo may have stopped it.
+   */
   async #startNewGroups(): Promise<boolean> {
     const before = this.job.survey.hosts.flatMap(({ status }) => status ?? []);
     if (this.#isRestoring || before.length === 0) return false;
-    const old = before.flatMap(({ groups }) => groups).map(({ name }) => writtenName(name));
+    const copied = this.job.plan.steps.flatMap((it) =>
+      it.action === "confirm-failover" ? it.group : []
+    );
+    const old = before.flatMap(({ groups }) => groups).map(({ name }) => writtenName(name))
+      .filter((name) => !copied.includes(name));
     const stopped = (await this.#watch.until(() => undefined)).flatMap(({ groups }) => groups)
       .filter((it) => isStoppedByOperator(it) && !old.includes(writtenName(it.name)));
     for (const group of new Set(stopped.map(({ name }) => name))) {

@@ -1,4 +1,5 @@
 /** The state of the nodes, from which `bascule apply` makes its plan. */
+import type { DataDirectory } from "../../config/groups/origin.ts";
 import type { Config } from "../../config/types.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import type { NamedFile } from "../../resource/host/named_files.ts";
@@ -87,6 +88,20 @@ export interface OriginFacts {
   /** Names the processes outside the group that use the directories. */
   readonly users?: string;
   readonly lacksRsync?: boolean;
+  /** The file system of the partial copy has another size or type than the volume. */
+  readonly isOutdated?: boolean;
+}
+
+/** A copy whose originals are aside, whether or not the configuration still has its volume. */
+export interface OpenCopy {
+  readonly disk: string;
+  /** Holds the record of the copy. */
+  readonly folder: string;
+  readonly isComplete: boolean;
+  /** The present places of the originals. */
+  readonly kept: readonly string[];
+  /** The volume's own mount and its bind mounts, as they were for the last pass. */
+  readonly layout: readonly DataDirectory[];
 }
 
 /** The content of a repository or an off-site location, for a volume that may be new. */
@@ -207,6 +222,7 @@ export interface HostFacts {
   readonly copies?: readonly CopyFacts[];
   /** Absent up to version 0.4.0. */
   readonly originals?: readonly OriginFacts[];
+  readonly openCopies?: readonly OpenCopy[];
   readonly missingMountPoints: readonly string[];
   /** The mount points that contain files and are not mounted. */
   readonly filledMountPoints: readonly string[];

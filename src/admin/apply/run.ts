@@ -219,15 +219,21 @@ async function restore(
   if (obstacles.length > 0) throw new CommandError(obstacles.join("\n"));
   const onDisk = steps.find((step) => "disk" in step);
   if (onDisk) throw new CommandError(`${onDisk.node} would have to ${describeStep(onDisk)}`);
+  // A later run needs the record to give the units back, if this one is interrupted.
+  const keepsRecord = copiesToReturn(failed).length > 0;
   await travel(ports, course, (job) => {
     // A stage on the way back still has the group that has failed.
     const groups = job.target === course.target ? job.plan.pending.groups : [];
     const pending = { ...job.plan.pending, groups, previous: null, guarded: [] };
-    return new Execution(ports, { ...job, plan: { ...job.plan, pending } }, true);
+    const execution = new Execution(ports, { ...job, plan: { ...job.plan, pending } }, true);
+    return Object.assign(execution, { keepsRecord });
   });
   const { before, after } = await dataReturnSteps(ports, failed, proven);
   const units = unitsToGiveBack(failed, course);
   await new Execution(ports, failed).perform([...before, ...units, ...after]);
+  if (!keepsRecord) return;
+  await new Execution(ports, await planAgain(ports, course, course.target, course.choices))
+    .finish();
 }
 
 /** A unit whose file system has become a volume stays stopped, because it would not find its data. */

@@ -39,6 +39,11 @@ export function layoutOf(groups: readonly GroupConfig[], volume: string): Origin
   return { group, origin: group.origin, mount, binds };
 }
 
+/** The volume's own mount point, followed by those of its bind mounts. */
+export function placesOf({ mount, binds }: OriginLayout): DataDirectory[] {
+  return [{ path: mount.path, place: "" }, ...binds];
+}
+
 /** Why the directories cannot be copied to the volume on any machine. */
 export function layoutFlaws({ group, mount, binds }: OriginLayout): string[] {
   const [mounts, paths] = [mountsOf(group), [mount, ...binds].map(({ path }) => path)];

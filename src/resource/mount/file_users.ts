@@ -303,7 +303,7 @@ function namespaceOf(pid: string): string | undefined {
 }
 
 /** Formats a list such as `pid 123 (bash), pid 124 (tail)`. */
-export function nameUsers(users: readonly FileUser[]): string {
+export function nameUsers(users: readonly Pick<FileUser, "pid" | "program">[]): string {
   const names = users.slice(0, NAMED).map(({ pid, program }) => `pid ${pid} (${program})`);
   if (users.length > NAMED) names.push(`${users.length - NAMED} more`);
   return names.join(", ");

@@ -3,6 +3,7 @@ import { type StatePath, statePath } from "../../../base/state_entries.ts";
 import type { DataDirectory } from "../../../config/groups/origin.ts";
 import type { Config } from "../../../config/types.ts";
 import { tryReadAt } from "../../../disk/disk_content.ts";
+import { namesIn } from "../../../os/best_effort.ts";
 import { syncFolderOf, writeFileAtomically } from "../../../os/disk/durable_file.ts";
 import { statIfExists } from "../../../os/disk/file_errors.ts";
 import { readStateStrictly } from "../../../os/disk/read_state.ts";
@@ -20,6 +21,8 @@ export interface Original extends DataDirectory {
 /** The record of one disk. */
 export interface CopyRecord {
   readonly type: string;
+  /** The size of the volume for which the disk was formatted. */
+  readonly size: number;
   /** The UUID of the file system, or null if the disk may no longer be overwritten. */
   readonly uuid: string | null;
   /**
@@ -29,6 +32,8 @@ export interface CopyRecord {
   readonly isComplete: boolean;
   /** Stored before the first directory moves. */
   readonly aside: readonly Original[];
+  /** The mounts of the volume at that moment. */
+  readonly layout?: readonly DataDirectory[];
 }
 
 /** The offsets of the UUID in the file systems that can receive a copy. */
@@ -41,6 +46,11 @@ export const UUID_OFFSETS: Readonly<Record<string, number>> = {
 /** The folder is named after the disk, so that a copy survives a new name of its volume. */
 export function folderOf({ paths }: Config, disk: string): string {
   return `${statePath(paths.state, "apply-copies")}/${encodeURIComponent(disk)}`;
+}
+
+/** The disks that have a record, whether or not the configuration has them. */
+export function recordedDisks({ paths }: Config): string[] {
+  return namesIn(statePath(paths.state, "apply-copies")).map(decodeURIComponent);
 }
 
 export function readRecord(config: Config, disk: string): CopyRecord | null {

@@ -44,6 +44,11 @@ export async function prepareDisk(
   if (action === "create-store") return void createStore(volume, replica.store!, false);
   const { disk } = await inspectReplica(config, volume, replica);
   const isPartial = "copy" in disk && disk.copy === "partial";
+  if (isPartial && files !== undefined) {
+    // The originals are the data until the copy is complete.
+    eraseDisk(config, volume, node);
+    return await formatForCopy(config, volume, node, files);
+  }
   if (isPartial || !REQUIRED[action].includes(disk.holds === "replica" ? disk.use : disk.holds)) {
     throw new CommandError(`${replica.disk} has changed since the plan was made, and was not used`);
   }
@@ -105,7 +110,8 @@ async function formatForCopy(config: Config, volume: VolumeConfig, node: string,
   const [type, aside] = [typeOf(config, volume.name), readRecord(config, disk)?.aside ?? []];
   dissolveReplica(config, volume, node);
   await format(config, volume, disk, files);
-  writeRecord(config, disk, { type, uuid: uuidOf(disk, type), isComplete: false, aside });
+  const uuid = uuidOf(disk, type);
+  writeRecord(config, disk, { type, size: volume.size, uuid, isComplete: false, aside });
   remember(config, `format-${volume.name}`, null);
 }
 

@@ -111,8 +111,9 @@ async function keepRecords(order: Order, file: NodeFile): Promise<unknown> {
       for (const name of ["undone", "keeper"] as const) remember(config, name, null);
       if (order.pending === null) {
         await rememberApplied(file);
-        await forgetCopies(config, node);
+        // Without the record of a copy, a later run would give its units back.
         forgetTaken(config, resourcesOn(config, node).map(({ id }) => id));
+        await forgetCopies(config, node);
       }
       return remember(config, "pending", order.pending);
     case "abandon":

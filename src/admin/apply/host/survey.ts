@@ -12,7 +12,7 @@ import { inspectAgentService } from "./agent_service.ts";
 import { inspectReplica } from "./disk_facts.ts";
 import { completedHashes, hasOpened, hasVoted, recall, votedVolumes } from "./memory.ts";
 import { inspectMountPoints } from "./mount_points.ts";
-import { inspectOriginals } from "./origin/inspection.ts";
+import { inspectOriginals, openCopies } from "./origin/inspection.ts";
 import { findStrays, inspectServices } from "./services.ts";
 import { needsGates } from "./start_gates.ts";
 import { parseConfig } from "../../../config/parse.ts";
@@ -95,6 +95,7 @@ export async function surveyHost(
     files,
     replicas,
     originals,
+    openCopies: openCopies(config),
     ...points,
     services,
     addresses: addresses.map(({ id }) => id),

@@ -57,7 +57,7 @@ export function copySteps(
     side.disk.holds === "replica" && side.disk.use === "empty" && !side.disk.isBlank
   );
   if (used !== undefined) return `the replica on ${used.node} is not blank. Erase its disk`;
-  const isNew = copy.copy === "none";
+  const isNew = copy.copy === "none" || copy.isOutdated;
   const why = whyNotCopyable(situation, volume, copy) ?? (isNew ? home.unformattable : null);
   if (why !== null) return `on ${origin}, ${why}`;
   const paths = directories.map(({ path }) => path);
@@ -122,8 +122,8 @@ export function whyCopyIsUnsafe(situation: Situation, volume: VolumeConfig): str
   const sides = sidesOf(situation, volume);
   const { disk, path } = sides.find(({ node }) => node === origin)!;
   if (copy.copy === "partial" && disk.holds === "replica") {
-    return `${path} on ${origin} was made a replica, although the copy on it is incomplete. To use ` +
-      "it as it is, remove origin. To repeat the copy, erase the disk";
+    return `${path} on ${origin} was made a replica, although the copy on it is incomplete. To ` +
+      "repeat the copy, erase the disk";
   }
   if (disk.holds === "replica" || !isKnown(situation, volume) || copy.copy === "none") return null;
   return copy.copy === "partial"

@@ -34,6 +34,7 @@ import { type Choices, groupOfVolume, Situation, step } from "./situation.ts";
 import { diskSteps, growingVolumes, volumeNotes } from "./volumes.ts";
 import { revisionNumber } from "./numbering.ts";
 import { confirmationSteps, mountPointStep } from "./origin.ts";
+import { abandonedCopies, leftUnitSteps } from "./open_copies.ts";
 import { outlookOf } from "./outlook.ts";
 import { takenResources, takenSoFar, takeOverSteps } from "./take_over.ts";
 
@@ -41,6 +42,7 @@ import { takenResources, takenSoFar, takeOverSteps } from "./take_over.ts";
 export function makePlan(target: Target, survey: Survey, choices: Choices): Plan {
   const situation = new Situation(target, survey, choices);
   const { hosts, obstacles, notes } = situation;
+  obstacles.push(...abandonedCopies(situation));
   const revision = revisionNumber(situation);
   const pending = { ...pendingOf(situation), revision };
   const retire = retireSteps(situation);
@@ -67,6 +69,7 @@ export function makePlan(target: Target, survey: Survey, choices: Choices): Plan
   const last = [
     // An agent removes the gates of units that its configuration does not have yet.
     ...hosts.filter((it) => it.needsGates).map(({ node }) => step(node, { action: "gate-units" })),
+    ...leftUnitSteps(situation),
     ...retire.after,
     ...pending.grows.map((volume) =>
       step(situation.ownerOf(volume) ?? choices.self, { action: "grow", volume })
@@ -158,7 +161,9 @@ function pendingOf(situation: Situation): Pending {
       ...unfinished.guarded,
       ...running,
     ]];
-    return { ...unfinished, groups, guarded, grows, leaving, taken, isSetUp };
+    // A setup with a copy has no other way back until its groups have been verified.
+    const staysSetUp = isSetUp || unfinished.isSetUp === true && taken.some(({ isCopy }) => isCopy);
+    return { ...unfinished, groups, guarded, grows, leaving, taken, isSetUp: staysSetUp };
   }
   const names = config.groups.map(({ name }) => name);
   const changes = hosts.flatMap(({ node }) => situation.differences(node).groups ?? []);

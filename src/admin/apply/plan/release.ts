@@ -12,8 +12,9 @@ import type { ResourceConfig, VolumeConfig } from "../../../config/types.ts";
 import type { HostFacts, Survey, Taken, Target } from "../facts.ts";
 import type { Plan, Step } from "../steps.ts";
 import { interruptedOn, withDependentUnits } from "./interruptions.ts";
+import { abandonedCopies, staleCopies } from "./open_copies.ts";
 import { IN_MAINTENANCE } from "./refusals.ts";
-import { sidesOf, stateOf } from "./sides.ts";
+import { isKnown, sidesOf, stateOf } from "./sides.ts";
 import { type Choices, Situation, step } from "./situation.ts";
 import { mountOf } from "../../../config/groups/mounts.ts";
 
@@ -31,7 +32,7 @@ export function releasePlan(target: Target, survey: Survey, choices: Choices): P
       } could return and start the services, so no node can be skipped. Remove a lost node from the configuration first`,
     );
   }
-  obstacles.push(...tooOld(situation));
+  obstacles.push(...tooOld(situation), ...abandonedCopies(situation), ...staleCopies(situation));
   if (status?.maintenance) obstacles.push(IN_MAINTENANCE);
   if (statuses.some((each) => each.config?.running !== config.hash)) {
     obstacles.push('The cluster does not run this configuration. Run "bascule apply" first');
@@ -68,7 +69,14 @@ export function undoSetUpSteps(situation: Situation, taken: readonly Taken[]): S
   );
   // A disk that has not become a replica yet is the only one with data.
   const isReplica = (volume: VolumeConfig) =>
-    sidesOf(situation, volume).some(({ node, disk }) => node === keeper && disk.holds !== "data");
+    sidesOf(situation, volume).some(({ node, disk, path }) =>
+      node === keeper && disk.holds !== "data" &&
+      (disk.holds === "replica" || !hasOriginals(volume, path))
+    );
+  // Until a copy is complete, the originals are the data, even if its disk has failed.
+  const hasOriginals = (volume: VolumeConfig, path: string) =>
+    mounts.some((it) => it.isCopy && it.volume === volume.name) && !isKnown(situation, volume) &&
+    !situation.host(keeper)!.openCopies?.some((it) => it.disk === path && it.isComplete);
   const checked = volumes.filter(isReplica);
   const [doubt] = [
     ...tooOld(situation),

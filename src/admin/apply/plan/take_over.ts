@@ -37,7 +37,9 @@ export function takenSoFar(situation: Situation): Taken[] {
     [...earlier, ...takenResources(situation)],
     ({ node, id }) => `${node} ${id}`,
   );
-  return [...byPlace.values()].map(([first]) => first!);
+  // The way back has the reverse order, and the data must return before any unit starts.
+  return [...byPlace.values()].map(([first]) => first!)
+    .sort((one, other) => Number(one.isCopy ?? false) - Number(other.isCopy ?? false));
 }
 
 /** An inner mount precedes the one that contains it. */

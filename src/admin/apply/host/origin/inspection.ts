@@ -7,16 +7,24 @@ import {
   layoutOf,
   type OriginLayout,
 } from "../../../../config/groups/origin.ts";
+import { findVolume } from "../../../../config/selection.ts";
 import type { Config } from "../../../../config/types.ts";
 import { namesIn } from "../../../../os/best_effort.ts";
 import { statIfExists } from "../../../../os/disk/file_errors.ts";
 import { isWithin, type Mount, mountTable } from "../../../../os/disk/mount_table.ts";
 import { runToEnd } from "../../../../os/process/run_program.ts";
 import type { StatusDocument } from "../../../../status/types.ts";
-import type { OriginFacts, ReplicaFacts } from "../../facts.ts";
+import type { OpenCopy, OriginFacts, ReplicaFacts } from "../../facts.ts";
 import { isAt, keptPath, mountsOn, shelterOf } from "./aside.ts";
-import { copyStateOf, type Original, readRecord, UUID_OFFSETS } from "../copy_record.ts";
-import { foreignUsers } from "./users.ts";
+import {
+  copyStateOf,
+  folderOf,
+  type Original,
+  readRecord,
+  recordedDisks,
+  UUID_OFFSETS,
+} from "../copy_record.ts";
+import { foreignUsers, locate } from "./users.ts";
 
 /** The sender waits 15 minutes for a survey. */
 const MEASURE_TIMEOUT_MS = 840_000;
@@ -39,6 +47,17 @@ export function directoriesOf(
   return [...hasData ? [{ path: mount.path, place: "" }] : [], ...binds];
 }
 
+/** Lists every copy whose originals are aside. */
+export function openCopies(config: Config): OpenCopy[] {
+  return recordedDisks(config).flatMap((disk) => {
+    const { aside = [], isComplete = false, layout = [] } = readRecord(config, disk) ?? {};
+    const kept = aside.map(({ path }) => keptPath(path));
+    return kept.length > 0
+      ? { disk, folder: folderOf(config, disk), isComplete, kept, layout }
+      : [];
+  });
+}
+
 /** The facts for each volume whose origin is this node, unless the volume no longer needs them. */
 export async function inspectOriginals(
   config: Config,
@@ -51,7 +70,8 @@ export async function inspectOriginals(
     const layout = layoutOf(config.groups, volume);
     if (layout?.origin !== node) continue;
     const disk = diskOf(config, volume, node);
-    const [copy, aside] = [copyStateOf(config, disk), readRecord(config, disk)?.aside ?? []];
+    const [copy, record] = [copyStateOf(config, disk), readRecord(config, disk)];
+    const aside = record?.aside ?? [];
     const isServed = status?.volumes.some((it) => it.name === volume && it.upToDate.length > 0) ||
       facts.holds === "replica" && facts.use === "served";
     if (copy === "none" && isServed) continue;
@@ -67,9 +87,13 @@ export async function inspectOriginals(
       ...await reused(aside, copy === "complete"),
       ...copy === "complete" ? [] : await flawsOf(config, layout, disk, inPlace),
     ];
-    const base = { volume, copy, isAside: aside.length > 0, directories, flaws };
+    const isOutdated = copy === "partial" &&
+      (record!.size !== findVolume(config, volume).size ||
+        record!.type !== (layout.mount.type ?? "ext4"));
+    const base = { volume, copy, isAside: aside.length > 0, directories, flaws, isOutdated };
+    const measures = copy === "none" || isOutdated;
     if (copy === "complete" || flaws.length > 0) found.push(base);
-    else found.push({ ...base, ...await inspectContent(layout, inPlace, copy === "none") });
+    else found.push({ ...base, ...await inspectContent(layout, inPlace, measures) });
   }
   return found;
 }
@@ -163,7 +187,8 @@ function whyImmovable(path: string, needed: readonly string[]): string | null {
       "the subdirectories of the service";
   }
   if (statIfExists(keptPath(path)) === undefined) return null;
-  return `${shelterOf(path)} holds the originals of an earlier copy. Delete or rename it`;
+  return `${shelterOf(path)} holds the originals of an earlier copy, which may be the only data. ` +
+    `Rename it only if ${path} has the current data`;
 }
 
 /** Another mount of the same files would keep the originals in use. */
@@ -173,12 +198,8 @@ function whyMounted(path: string, table: readonly Mount[]): string | null {
     return `${path} contains the mount point ${inner.path}, which cannot be copied with it. ` +
       "Unmount it, or bind the directories beside it";
   }
-  const holder = table.filter((it) => isWithin(path, it.path))
-    .reduce((best, it) => it.path.length >= best.path.length ? it : best);
-  const root = posix.join(holder.root, posix.relative(holder.path, path));
-  const twin = table.find((it) =>
-    it !== holder && it.device === holder.device && isWithin(it.root, root)
-  );
+  const { holder, shows } = locate(path, table);
+  const twin = table.find((it) => it !== holder && shows(it));
   if (twin !== undefined) {
     return `files of ${path} are also mounted on ${twin.path}, which would keep showing the ` +
       "originals. Unmount it";

@@ -4,7 +4,7 @@
  */
 import { errorMessage } from "../../../../base/errors.ts";
 import { CommandError } from "../../../../base/exit.ts";
-import { layoutOf } from "../../../../config/groups/origin.ts";
+import { layoutOf, placesOf } from "../../../../config/groups/origin.ts";
 import { findVolume } from "../../../../config/selection.ts";
 import type { Config } from "../../../../config/types.ts";
 import { examineReplica } from "../../../../disk/wrong_disk.ts";
@@ -58,15 +58,20 @@ export class EarlyCopy {
     const { layout, record, pass } = await requireIncomplete(transfer);
     if (record.aside.length > 0) return;
     const { signal } = this.#abort;
-    for (let number = 1; !signal.aborted; number++) {
+    for (let number = 1, hasSucceeded = false; !signal.aborted; number++) {
       const since = performance.now();
       const directories = directoriesOf(layout).map((it) => ({ ...it, at: it.path }));
       const onProgress = (text: string) => this.#progress = `pass ${number} ${text}`;
       try {
         await runPass("early", { ...pass, directories, onProgress, signal });
+        hasSucceeded = true;
         if (number === MAX_PASSES || performance.now() - since < SHORT_PASS_MS) return;
       } catch (error) {
-        if (!(error instanceof PartialTransfer) || number === MAX_PASSES) throw error;
+        if (!(error instanceof PartialTransfer)) throw error;
+        if (number < MAX_PASSES) continue;
+        // Once a pass has copied every file, the cause is a file that was changed while it was read.
+        if (hasSucceeded) return;
+        throw error;
       }
     }
   }
@@ -98,12 +103,13 @@ export async function finishCopy(transfer: Transfer, show: Pass["onProgress"]): 
   // The configuration may have lost a directory since an interrupted run.
   for (const each of record.aside.filter(({ path }) => !paths.includes(path))) await putBack(each);
   await awaitUnused(paths.filter((path) => namesIn(path).length > 0));
-  writeRecord(transfer.config, pass.disk, { ...record, aside });
+  const begun = { ...record, aside, layout: placesOf(layout) };
+  writeRecord(transfer.config, pass.disk, begun);
   for (const each of aside) await setAside(each);
   await awaitUnused(paths.map(keptPath));
   const directories = aside.map((it) => ({ ...it, at: keptPath(it.path) }));
   await reporting(show, (onProgress) => runPass("last", { ...pass, directories, onProgress }));
-  writeRecord(transfer.config, pass.disk, { ...record, aside, isComplete: true });
+  writeRecord(transfer.config, pass.disk, { ...begun, isComplete: true });
 }
 
 /** Puts the originals back, with everything that was written to the volume. */

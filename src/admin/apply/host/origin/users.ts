@@ -1,4 +1,5 @@
 /** Finds the processes that would keep working on the original directories. */
+import { posix } from "node:path";
 import { CommandError } from "../../../../base/exit.ts";
 import { listed } from "../../../../base/format.ts";
 import { readText } from "../../../../config/file.ts";
@@ -6,15 +7,51 @@ import type { GroupConfig } from "../../../../config/types.ts";
 import { runToEnd } from "../../../../os/process/run_program.ts";
 import { pause } from "../../../../os/process/timers.ts";
 import { type FileUser, nameUsers, usersOf } from "../../../../resource/mount/file_users.ts";
-import { majorAndMinor } from "../../../../os/disk/mount_table.ts";
+import {
+  foreignMounts,
+  isWithin,
+  majorAndMinor,
+  type Mount,
+  mountTable,
+} from "../../../../os/disk/mount_table.ts";
 import { hasSystemd } from "../../../../resource/systemd/systemctl.ts";
 import { dependentsOf, stateOfUnit } from "../services.ts";
+
+type User = Pick<FileUser, "pid" | "program">;
 
 /** Milliseconds for a brief user, such as a delivery of mail, and for a unit that is stopping. */
 const PATIENCE_MS = { brief: 3_000, stopping: 300_000 } as const;
 
+/** The mount that holds a directory, and a test for the mounts of that directory or a part of it. */
+export function locate(
+  path: string,
+  table: readonly Mount[],
+): { holder: Mount; shows: (mount: Mount) => boolean } {
+  const holder = table.filter((it) => isWithin(path, it.path))
+    .reduce((best, it) => it.path.length >= best.path.length ? it : best);
+  const root = posix.join(holder.root, posix.relative(holder.path, path));
+  return { holder, shows: (it) => it.device === holder.device && isWithin(it.root, root) };
+}
+
+/** One process of each mount namespace that would still show the originals after they have moved. */
+async function mountersOf(paths: readonly string[]): Promise<User[]> {
+  const [table, pids] = [await mountTable(), new Set<number>()];
+  const identity = (path: string) =>
+    Deno.stat(path).then((it) => `${it.dev} ${it.ino}`, () => null);
+  for (const path of paths) {
+    const [{ shows }, parent] = [locate(path, table), posix.dirname(path)];
+    for (const { pid, path: point } of (await foreignMounts(shows)).filter(shows)) {
+      // A mount on the directory itself, as ReadWritePaths= makes it, moves with the directory.
+      const moves = isWithin(point, path) &&
+        await identity(`/proc/${pid}/root${parent}`) === await identity(parent);
+      if (!moves) pids.add(pid);
+    }
+  }
+  return [...pids].map((pid) => ({ pid, program: readText(`/proc/${pid}/comm`)?.trim() ?? "" }));
+}
+
 /** A reader or a working directory counts too, because either can lead to a write by relative path. */
-async function usersIn(paths: readonly string[]): Promise<FileUser[]> {
+async function usersIn(paths: readonly string[]): Promise<User[]> {
   if (paths.length === 0) return [];
   const own = paths.map((path) => majorAndMinor(Deno.statSync(path).dev));
   // In a container, the same path is on a different file system.
@@ -26,8 +63,8 @@ async function usersIn(paths: readonly string[]): Promise<FileUser[]> {
   const users = await usersOf(paths.map((path) => ({ path })), (text) => {
     throw new CommandError(text);
   });
-  const found = [];
-  for (const user of users) {
+  const found = await mountersOf(paths);
+  for (const user of users.filter(({ pid }) => found.every((it) => it.pid !== pid))) {
     const seen = await devices(user.pid);
     if (seen.length === 0 || seen.some((each) => own.includes(each))) found.push(user);
   }
@@ -45,7 +82,7 @@ export async function foreignUsers(
     const dependents = await dependentsOf(state);
     units.push(state.Id, ...dependents.map((id) => `${id.replace(/^systemd:/, "")}.service`));
   }
-  const isForeign = ({ pid }: FileUser) => {
+  const isForeign = ({ pid }: User) => {
     const names = readText(`/proc/${pid}/cgroup`)?.split(/[/\n]/);
     return names !== undefined && !names.some((name) => units.includes(name));
   };
