@@ -197,3 +197,19 @@ copyTest("a mount in another namespace counts as a user", async (dir) => {
     }
   }
 });
+
+// Breaks when a file that is truncated while rsync reads it ends a copy that has worked before.
+long(copyTest)("a partial transfer fails the early passes only if none succeeds", async (dir) => {
+  const [origin, path] = [originIn(dir), Deno.env.get("PATH")!];
+  await origin.format();
+  const rsync = `#!/bin/sh\n[ -e ${dir}/ran ] && exit 23; touch ${dir}/ran; sleep 3`;
+  Deno.mkdirSync(`${dir}/bin`);
+  Deno.writeTextFileSync(`${dir}/bin/rsync`, rsync, { mode: 0o755 });
+  Deno.env.set("PATH", `${dir}/bin:${path}`);
+  try {
+    await origin.copy();
+    await assert.rejects(origin.copy(), /the copy to \S+ failed/);
+  } finally {
+    Deno.env.set("PATH", path);
+  }
+});

@@ -265,12 +265,13 @@ class Stoppable extends Origin {
   override async status(node: string) {
     const status = await super.status(node);
     if (status === null || !this.isStopped) return status;
-    const stop = { owner: null, state: "stopped", why: { rule: "operator-stop" } };
+    const stop = { owner: null, state: "stopped", why: { rule: "operator-stop" }, resources: [] };
     return { ...status, groups: status.groups.map((it) => Object.assign(it, stop)) };
   }
 
   override order(node: string, order: Order): Promise<void> {
     if (order.action === "command" && order.command.type === "start") this.isStopped = false;
+    if (order.action === "command" && order.command.type === "stop") this.isStopped = true;
     return super.order(node, order);
   }
 }
@@ -281,4 +282,15 @@ Deno.test("a repeated run starts the group of its copy", async () => {
   model.isStopped = true;
   await model.apply("a");
   assert.equal(model.isStopped, false);
+});
+
+// Breaks when an undo erases the record of the run before the data and the units have returned.
+Deno.test("an interrupted undo in a running cluster is not forgotten", async () => {
+  const model = new Stoppable(WITHOUT_GROUP);
+  for (const host of Object.values(model.hosts)) host.service = false;
+  await model.apply("a");
+  model.hosts.a!.file = FILE.replace('prefer = ["b"]', "").replace("systemd:app", "systemd:broken");
+  await model.killAt("dissolve");
+  assert.ok(model.hosts.a!.pending?.taken?.some(({ isCopy }) => isCopy));
+  assert.match(await obstaclesOf(model), /has not ended/);
 });

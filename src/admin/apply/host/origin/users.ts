@@ -38,9 +38,11 @@ async function mountersOf(paths: readonly string[]): Promise<User[]> {
   const [table, pids] = [await mountTable(), new Set<number>()];
   const identity = (path: string) =>
     Deno.stat(path).then((it) => `${it.dev} ${it.ino}`, () => null);
-  for (const path of paths) {
-    const [{ shows }, parent] = [locate(path, table), posix.dirname(path)];
-    for (const { pid, path: point } of (await foreignMounts(shows)).filter(shows)) {
+  const places = paths.map((path) => ({ path, ...locate(path, table) }));
+  const mounts = await foreignMounts((mount) => places.some(({ shows }) => shows(mount)));
+  for (const { path, shows } of places) {
+    const parent = posix.dirname(path);
+    for (const { pid, path: point } of mounts.filter(shows)) {
       // A mount on the directory itself, as ReadWritePaths= makes it, moves with the directory.
       const moves = isWithin(point, path) &&
         await identity(`/proc/${pid}/root${parent}`) === await identity(parent);
