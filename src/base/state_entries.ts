@@ -93,7 +93,7 @@ export const STATE_SECTIONS = {
     "apply-installed.json": ofNode(
       "`apply`",
       "record",
-      "When packages were installed for a new group, and whether that has ended.",
+      "When packages were installed for a new group, and which preparations have not ended.",
     ),
     "apply-copies": ofNode(
       "`apply`",

@@ -4,10 +4,21 @@ import { lchownSync } from "node:fs";
 import type { PreparationFacts, WantedUser } from "../../src/admin/apply/blueprint.ts";
 import type { HostFacts } from "../../src/admin/apply/facts.ts";
 import { changeOwners } from "../../src/admin/apply/host/preparation/account_work.ts";
+import { mayWidenAccess } from "../../src/admin/apply/host/preparation/file_work.ts";
+import {
+  replacedByApt,
+  replacedByDnf,
+  replacedByZypper,
+} from "../../src/admin/apply/host/preparation/installers.ts";
+import { endedPeriods } from "../../src/admin/apply/host/preparation/progress.ts";
 import { wantedPackages } from "../../src/admin/apply/host/preparation/origin_packages.ts";
-import { accountCommands, planAccounts } from "../../src/admin/apply/plan/accounts.ts";
+import {
+  accountCommands,
+  ownershipObstacles,
+  planAccounts,
+} from "../../src/admin/apply/plan/accounts.ts";
 import { makePlan } from "../../src/admin/apply/plan/plan.ts";
-import { arrivingGroups } from "../../src/admin/apply/plan/preparation.ts";
+import { arrivingGroups, needsPermission } from "../../src/admin/apply/plan/preparation.ts";
 import type { Choices } from "../../src/admin/apply/plan/situation.ts";
 import { configOf } from "../config/sample.ts";
 import { testUnless, whyNot } from "../needs.ts";
@@ -27,6 +38,7 @@ const TARGET = { config: configOf(EDIT), text: EDIT };
 
 const NOTHING: PreparationFacts = {
   ...{ groups: ["mail"], origins: ["a"], collisions: [], renumberings: [], restarts: [] },
+  claimants: [],
   additions: { users: [], groups: [], memberships: [], passwords: [] },
   ...{ packages: null, differing: [], surplus: [], changedLocally: [], obstacles: [], notes: [] },
 };
@@ -50,9 +62,20 @@ const userOf = (name: string, id: number, more: Partial<WantedUser> = {}): Wante
 });
 
 function accountsFor(users: WantedUser[], present: Record<string, number>, isLocal = true) {
-  return planAccounts({ users, groups: [], usedIds: [999, ...users.map(({ id }) => id)] }, {
+  return planAccounts({
+    users,
+    groups: [{ name: "mail", id: 8, isFixed: false, ownsFiles: true }],
+    usedIds: [999, ...users.map(({ id }) => id)],
+  }, {
     users: Object.entries(present)
-      .map(([name, id]) => ({ name, id, gid: 100, isLocal, lacksPassword: name === "new" })),
+      .map(([name, id]) => ({
+        name,
+        id,
+        gid: 100,
+        isLocal,
+        lacksPassword: name !== "old",
+        isUnfinished: name === "new",
+      })),
     groups: [{ name: "mail", id: 8, isLocal, members: ["old"] }],
   });
 }
@@ -97,6 +120,97 @@ Deno.test("nothing is copied from the origin of a group that the cluster has had
   const stopped = { ...blank[1]!, texts: [EDIT] };
   assert.deepEqual(names([blank[0]!, stopped]), ["mail"]);
   assert.deepEqual(names([blank[0]!, { ...stopped, history: [TARGET.config.hash] }]), []);
+});
+
+Deno.test("a group that was renamed or removed is not new, unless its arrival was undone", async () => {
+  // Breaks when the accounts and files that were deleted on the other node return.
+  const renamed = EDIT.replace("groups.mail", "groups.post");
+  assert.deepEqual(arrivingGroups(TARGET.config, await hostsOf(renamed)), []);
+  const [host] = await hostsOf(BASE);
+  const first = { number: 2, time: 0, hash: "", text: renamed, files: [], isApplied: true };
+  const countAfter = (more: { undoes?: number }) => {
+    const revisions = [{ ...first, number: 3, text: BASE, ...more }, first];
+    return arrivingGroups(TARGET.config, [{ ...host!, revisions }]).length;
+  };
+  assert.deepEqual([countAfter({}), countAfter({ undoes: 2 })], [0, 1]);
+});
+
+Deno.test("an undo and a return to a revision prepare nothing", async () => {
+  // Breaks when an obstacle ends the undo while the service is down.
+  const facts = { packages: ["postfix"], obstacles: ["no"], changedLocally: ["/etc/aliases"] };
+  for (const provenance of [{ undoes: 2 }, { returnsTo: 1 }]) {
+    const { steps, obstacles } = await planOf(facts, { provenance });
+    assert.deepEqual(obstacles, []);
+    assert.doesNotMatch(JSON.stringify(steps), /postfix|aliases/);
+  }
+});
+
+Deno.test("a later stage must not renumber or overwrite without approval", async () => {
+  // Breaks when a file that was edited during a resync is replaced.
+  const guarded = async (facts: Partial<PreparationFacts>) =>
+    (await planOf(facts, { overwrite: true })).steps.filter(needsPermission).length;
+  const differing = ["/etc/aliases"];
+  assert.equal(await guarded({ differing }), 0);
+  assert.equal(await guarded({ differing, changedLocally: differing }), 1);
+});
+
+Deno.test("renumbering spares the network and other groups, and restarts what it has stopped", async () => {
+  // Breaks when a node becomes unreachable, a unit stays down, or a refusal offers no way out.
+  const { renumberings, claimants } = accountsFor([userOf("alice", 1000)], { bob: 1000 });
+  const { obstacles } = await planOf({ renumberings, claimants });
+  assert.match(obstacles.join(), /compare_except = \["user:alice"\]/);
+  const vital = await planOf({ renumberings, restarts: ["dbus.socket"] }, { renumber: true });
+  assert.match(vital.obstacles.join(), /would stop dbus.socket.*usermod -u 1001 bob/);
+  const resumed = await planOf({ restarts: ["ntp.service"] });
+  assert.deepEqual([resumed.obstacles, resumed.steps[0]!.action], [[], "renumber-accounts"]);
+  const refusals = (users: string[]) =>
+    ownershipObstacles(renumberings, { web: { owners: { users, groups: ["bob"] }, services: [] } });
+  assert.match(refusals(["bob"]).join(), /user bob cannot be renumbered.*group web/);
+  assert.deepEqual(refusals([]), []);
+});
+
+Deno.test("an existing person gets no password, and joins only the groups of the services", () => {
+  // Breaks when an account for SSH keys gains a password or privileges.
+  const user = userOf("keys", 1000, { password: "$y$secret", furtherGroups: ["docker", "mail"] });
+  const { additions, notes } = accountsFor([user], { keys: 1000 });
+  assert.deepEqual(additions.passwords, []);
+  assert.deepEqual(additions.memberships, [{ user: "keys", group: "mail" }]);
+  assert.match(notes.join(), /no password is set for keys/);
+});
+
+Deno.test("a simulated installation shows the packages that it would change", () => {
+  // Breaks when a library of a running service is upgraded unasked.
+  const apt = "Remv exim4 [4.96]\nInst libc6:i386 [2.36-8] (2.36-9 Debian [i386]) []\n" +
+    "Inst postfix (3.7 Debian [amd64]) [other:amd64 ]\nConf postfix (3.7 Debian [amd64])\n";
+  assert.deepEqual(replacedByApt(apt), ["exim4", "libc6"]);
+  const dnf = "Installing:\n postfix x86_64 3.5 base 1 M\n     replacing  ssmtp.x86_64 2.64\n" +
+    "Upgrading:\n glibc x86_64 2.34 base 2 M\nInstalling dependencies:\n libicu x86_64 67 base 9 M\n";
+  assert.deepEqual(replacedByDnf(dnf), ["glibc", "ssmtp"]);
+  const zypper = "The following 2 packages are going to be upgraded:\n  glibc zlib\n\n" +
+    "The following NEW package is going to be installed:\n  postfix\n";
+  assert.deepEqual(replacedByZypper(zypper), ["glibc", "zlib"]);
+});
+
+Deno.test("an interrupted installation ends with the last change of the package database", () => {
+  // Breaks when a later edit is taken for the work of a package, and is replaced.
+  const periods = [[1, 5], [10, 3600]] as const;
+  assert.deepEqual(endedPeriods({ periods, enabledBefore: [] }, 20), [[1, 5], [10, 20]]);
+  assert.deepEqual(endedPeriods({ periods }, 20), periods);
+});
+
+Deno.test("a copy that widens the access to a file counts as replacing a local change", async () => {
+  // Breaks when a file that an administrator has protected becomes readable without --overwrite.
+  const path = Deno.makeTempFileSync();
+  try {
+    Deno.chmodSync(path, 0o640);
+    const { uid, gid } = Deno.statSync(path);
+    const file = { path, base64: "YQ==", user: uid!, group: gid!, mode: 0o640, modified: 0 };
+    const changes = [{}, { mode: 0o600 }, { mode: 0o644 }, { group: gid! + 1 }];
+    const verdicts = await Promise.all(changes.map((it) => mayWidenAccess({ ...file, ...it })));
+    assert.deepEqual(verdicts, [false, false, true, true]);
+  } finally {
+    Deno.removeSync(path);
+  }
 });
 
 Deno.test("only the owners of the data need the ids of the origin", () => {

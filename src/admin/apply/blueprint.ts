@@ -10,6 +10,8 @@ export interface WantedGroup {
   readonly id: number;
   /** Files with this id move between the nodes, so no other id will do. */
   readonly isFixed: boolean;
+  /** Data or configuration of the services belong to this group. */
+  readonly ownsFiles?: boolean;
 }
 
 /** A user of the origin. */
@@ -89,8 +91,10 @@ export interface PreparationFacts {
   readonly origins: readonly string[];
   /** Why accounts must be renumbered, one sentence for each. */
   readonly collisions: readonly string[];
+  /** The accounts of the origin that cause them, as the key `compare_except` names them. */
+  readonly claimants: readonly string[];
   readonly renumberings: readonly Renumbering[];
-  /** The units that must be stopped meanwhile. */
+  /** The units that must be stopped meanwhile, and those that an interrupted run has stopped. */
   readonly restarts: readonly string[];
   readonly additions: AccountAdditions;
   /** Null if nothing is to be installed. Empty if only an interrupted installation is to be finished. */

@@ -192,6 +192,7 @@ export class Fleet implements Nodes, AsyncDisposable {
     config: Config,
     hosts: readonly HostFacts[],
   ): Promise<(node: string) => Blueprint[]> {
+    if (this.#origin.revision !== undefined) return () => [];
     const groups = arrivingGroups(config, hosts)
       .filter(({ origin }) => hosts.some(({ node }) => node === origin));
     for (const { name: group, origin } of groups.filter((it) => !this.#blueprints.has(it.name))) {

@@ -18,10 +18,19 @@ export function describeRenumberings(renumberings: readonly Renumbering[]): stri
   );
 }
 
+/** The way out if the accounts that collide have nothing to do with the services. */
+export function exceptionAdvice(claimants: readonly string[]): string {
+  return "If the services do not need these accounts, as with an administrator's, give the group " +
+    `the key compare_except = [${claimants.map((it) => JSON.stringify(it)).join(", ")}]`;
+}
+
 /** Describes a step in the imperative. */
 export function describePreparation(step: PreparationWork): string {
   switch (step.action) {
     case "renumber-accounts":
+      if (step.renumberings.length === 0) {
+        return `restart ${listed(step.restarts)}, which an interrupted run has stopped`;
+      }
       return `renumber ${describeRenumberings(step.renumberings)}, including their files` +
         (step.restarts.length > 0 ? `, and restart ${listed(step.restarts)}` : "");
     case "create-accounts":

@@ -8,6 +8,7 @@ import { Execution } from "./executor.ts";
 import type { Taken } from "./facts.ts";
 import { type Job, planAgain, planJob, requireApproved } from "./job.ts";
 import { changesScriptOf, isRestoredBy } from "./plan/changed_files.ts";
+import { needsPermission } from "./plan/preparation.ts";
 import { giveBackSteps, undoSetUpSteps } from "./plan/release.ts";
 import { Situation } from "./plan/situation.ts";
 import type { Ports } from "./ports.ts";
@@ -87,7 +88,9 @@ async function travel(ports: Ports, course: Course, begin: (job: Job) => Executi
     await new Execution(ports, course).perform(first, own.length);
     const job = await planAgain(ports, course, stage.target, choicesFor(stage, target, choices));
     // The preview can be wrong about the harmless steps of a later stage.
-    const steps = job.plan.steps.filter((each) => "disk" in each || each.interrupts.length > 0);
+    const steps = job.plan.steps.filter((each) =>
+      "disk" in each || each.interrupts.length > 0 || needsPermission(each)
+    );
     const isRestoring = choices.provenance?.undoes !== undefined;
     requireApproved({ ...job.plan, steps: isRestoring ? [] : steps }, plan.steps);
     const waits = own.filter(({ action }) => action === "await-resync");

@@ -1,4 +1,6 @@
 /** Compares the accounts of a node with those that the services have on their origin. */
+import { listed } from "../../../base/format.ts";
+import type { Profile } from "../../../resource/profile/profile_types.ts";
 import type {
   AccountAdditions,
   AccountKind,
@@ -23,6 +25,8 @@ export interface PresentAccounts {
     readonly gid: number;
     /** It is as useradd(8) has left it. A password that was locked later does not count. */
     readonly lacksPassword: boolean;
+    /** An interrupted run has created it. */
+    readonly isUnfinished: boolean;
   })[];
   readonly groups: readonly (PresentAccount & { readonly members: readonly string[] })[];
 }
@@ -30,6 +34,8 @@ export interface PresentAccounts {
 /** The additions assume that the renumberings have been made. */
 export interface AccountPlan {
   readonly collisions: readonly string[];
+  readonly claimants: readonly string[];
+  readonly notes: readonly string[];
   readonly renumberings: readonly Renumbering[];
   readonly additions: AccountAdditions;
   readonly obstacles: readonly string[];
@@ -41,6 +47,7 @@ export const isPerson = (id: number): boolean => id >= 1000 && id <= 60_000;
 /** One table while the changes are played through. */
 class Table {
   readonly collisions: string[] = [];
+  readonly claimants: string[] = [];
   readonly renumberings: Renumbering[] = [];
   readonly created: NewAccount[] = [];
   readonly obstacles: string[] = [];
@@ -76,6 +83,7 @@ class Table {
         .map((other) => `${id} belongs to ${other.name}`),
     ];
     if (reasons.length > 0) {
+      this.claimants.push(`${this.kind}:${name}`);
       this.collisions.push(
         `${this.kind} ${name} needs ${label} ${id}, but ${reasons.join(", and ")}`,
       );
@@ -123,11 +131,19 @@ export function planAccounts(wanted: WantedAccounts, present: PresentAccounts): 
   const groups = new Table("group", present.groups, wanted.usedIds).provide(wanted.groups);
   const userOf = (name: string) => present.users.find((each) => each.name === name);
   const groupOf = (name: string) => present.groups.find((each) => each.name === name);
+  const isNew = (name: string) => userOf(name)?.isUnfinished !== false;
+  // A group such as docker would give an existing person privileges that no service needs.
+  const mayJoin = (user: string, group: string) =>
+    isNew(user) || !isPerson(userOf(user)!.id) ||
+    wanted.groups.some(({ name, ownsFiles }) => name === group && ownsFiles);
   const memberships = wanted.users.filter(({ name }) => userOf(name)?.isLocal !== false)
     .flatMap(({ name: user, furtherGroups }) => furtherGroups.map((group) => ({ user, group })))
-    .filter(({ user, group }) => !groupOf(group)?.members.includes(user));
-  const passwords = wanted.users
-    .filter(({ name, password }) => password && userOf(name)?.lacksPassword !== false);
+    .filter(({ user, group }) => !groupOf(group)?.members.includes(user) && mayJoin(user, group));
+  const lacking = wanted.users
+    .filter(({ name, password }) => password && userOf(name)?.lacksPassword !== false)
+    .map(({ name }) => name);
+  // An account without a password may be meant for SSH keys only.
+  const locked = lacking.filter((name) => !isNew(name));
   const misgrouped = wanted.users.filter(({ name, group, isFixed }) =>
     isFixed && userOf(name) && userOf(name)!.gid !== (groupOf(group)?.id ?? Number(group))
   ).map(({ name, group }) => {
@@ -137,15 +153,35 @@ export function planAccounts(wanted: WantedAccounts, present: PresentAccounts): 
   });
   return {
     collisions: [...users.collisions, ...groups.collisions],
+    claimants: [...users.claimants, ...groups.claimants],
+    notes: locked.length === 0 ? [] : [
+      `no password is set for ${listed(locked)}, and existing accounts do not get one. If the ` +
+      'services need it, run "passwd USER"',
+    ],
     renumberings: [...groups.renumberings, ...users.renumberings],
     additions: {
       users: users.created,
       groups: groups.created,
       memberships,
-      passwords: passwords.map(({ name }) => name),
+      passwords: lacking.filter(isNew),
     },
     obstacles: [...users.obstacles, ...groups.obstacles, ...misgrouped],
   };
+}
+
+/** The files on the volumes of other groups would keep the old ids. */
+export function ownershipObstacles(
+  renumberings: readonly Renumbering[],
+  profiles: Readonly<Record<string, Pick<Profile, "owners" | "services">>>,
+): string[] {
+  return renumberings.flatMap(({ kind, name }) =>
+    Object.entries(profiles).filter(([, { owners, services }]) =>
+      [owners, ...services].some((it) => it[`${kind}s`].includes(name))
+    ).map(([group]) =>
+      `${kind} ${name} cannot be renumbered, because the services of group ${group} use it. ` +
+      "Give the account on the origin an ID that is unused on all nodes"
+    )
+  );
 }
 
 /** The commands of the shadow suite that make the additions, except for the passwords. */

@@ -5,24 +5,61 @@ import { parseConfig } from "../../../config/parse.ts";
 import type { Config, GroupConfig } from "../../../config/types.ts";
 import type { PreparationFacts, PreparationWork } from "../blueprint.ts";
 import type { HostFacts } from "../facts.ts";
-import { abridged, describeRenumberings } from "../preparation_text.ts";
+import { abridged, describeRenumberings, exceptionAdvice } from "../preparation_text.ts";
 import type { Step } from "../steps.ts";
 import { type Situation, step } from "./situation.ts";
 
+/** Without these units, a node can become unreachable. */
+const VITAL = /^(sshd?|dbus(-broker)?|systemd-networkd|NetworkManager|network(ing)?|wicked\w*)[.@]/;
+
 /**
- * The groups with an origin that the cluster has never had. Afterwards the origin is a node like any
- * other, and may be out of date, or a blank replacement.
+ * The groups with an origin that the cluster has never had, not even under another name. Afterwards the
+ * origin is a node like any other, and may be out of date, or a blank replacement.
  */
 export function arrivingGroups(config: Config, hosts: readonly HostFacts[]): GroupConfig[] {
   const groups = config.groups.filter(({ origin }) => origin !== undefined);
   if (groups.length === 0) return [];
-  const known = hosts.flatMap(({ status, texts, history }) =>
-    status?.groups.map(({ name }) => name) ??
-      texts.flatMap((text) => parseConfig(text, config.file, config.paths).config ?? [])
-        .find(({ hash }) => hash === history[0])?.groups.map(({ name }) => name) ??
-      []
+  const known = new Set(hosts.flatMap((host) => [
+    ...host.status?.groups.map(({ name }) => `group:${name}`) ?? [],
+    ...formerConfigs(config, host).flatMap(({ groups }) => groups.flatMap(marksOf)),
+  ]));
+  return groups.filter((group) => !marksOf(group).some((mark) => known.has(mark)));
+}
+
+function marksOf({ name, resources }: GroupConfig): string[] {
+  const parts = resources.flatMap((it) => {
+    if (it.kind === "systemd") return `unit:${it.unit}`;
+    if (it.kind === "lsb") return `script:${it.script}`;
+    return it.kind === "volume" ? `volume:${it.volume}` : [];
+  });
+  return [`group:${name}`, ...parts];
+}
+
+/** An attempt that was undone does not count, because its services have returned to the origin. */
+function formerConfigs({ file, paths }: Config, host: HostFacts): Config[] {
+  const { status, texts, history, revisions = [] } = host;
+  const parse = (text: string) => parseConfig(text, file, paths).config ?? [];
+  // The undo of a setup stops the agents, and records no revision.
+  const lasting = revisions.filter(({ number, isApplied, isCompleted }) =>
+    isCompleted ||
+    isApplied && status !== null && !revisions.some(({ undoes }) => undoes === number)
   );
-  return groups.filter(({ name }) => !known.includes(name));
+  return [
+    ...[...new Set(lasting.map(({ text }) => text))].flatMap(parse),
+    ...texts.flatMap(parse)
+      .filter(({ hash }) => hash === status?.config?.running || history.includes(hash)),
+  ];
+}
+
+/** A return must not wait for a preparation, or bring back what was deleted on the other nodes. */
+function isReturn({ choices: { provenance } }: Situation): boolean {
+  return (provenance?.undoes ?? provenance?.returnsTo) !== undefined;
+}
+
+/** Whether a step does something that only `--renumber` or `--overwrite` permits. */
+export function needsPermission(work: Step): boolean {
+  return work.action === "renumber-accounts" ||
+    work.action === "copy-service-files" && work.overwrites.length > 0;
 }
 
 /** Where a node keeps the files that a copy has replaced or set aside. */
@@ -32,8 +69,17 @@ export function replacedFolder({ file }: Config): string {
 
 /** Accounts precede the packages, whose scripts would otherwise choose the ids. */
 export function preparationSteps(situation: Situation): Step[] {
-  const { config, hosts, skipped, obstacles, notes } = situation;
-  for (const { name, origin, candidates } of arrivingGroups(config, hosts)) {
+  const { config, hosts, skipped, status, obstacles, notes } = situation;
+  if (isReturn(situation)) return [];
+  const arriving = arrivingGroups(config, hosts);
+  for (const { name, origin } of config.groups.filter((it) => !arriving.includes(it))) {
+    if (!origin || !status || status.groups.some((it) => it.name === name)) continue;
+    notes.push(
+      `the cluster has had the services of group ${name} before, so no accounts, packages or ` +
+        `configuration files are copied from ${origin}`,
+    );
+  }
+  for (const { name, origin, candidates } of arriving) {
     for (const node of candidates.filter((each) => skipped.includes(each))) {
       obstacles.push(
         `${node} cannot be skipped, because the services of the new group ${name} must be ` +
@@ -63,7 +109,8 @@ export function preparationWork(facts: PreparationFacts): PreparationWork[] {
   const paths = [...facts.differing, ...facts.surplus];
   const places = [...new Set(paths.map(placeOf))].sort();
   const work: (PreparationWork | false)[] = [
-    renumberings.length > 0 && { action: "renumber-accounts", renumberings, restarts },
+    renumberings.length + restarts.length > 0 &&
+    { action: "renumber-accounts", renumberings, restarts },
     Object.values(additions).flat().length > 0 && { action: "create-accounts", ...additions },
     packages !== null && { action: "install-packages", packages },
     (packages !== null || paths.length > 0) &&
@@ -79,7 +126,9 @@ function placeOf(path: string): string {
 }
 
 /** The files that only `--overwrite` may replace. */
-export function changedFileConflicts({ hosts, config }: Situation): string[] {
+export function changedFileConflicts(situation: Situation): string[] {
+  if (isReturn(situation)) return [];
+  const { hosts, config } = situation;
   return hosts.flatMap(({ node, preparation }) =>
     !preparation?.changedLocally.length ? [] : [
       `${node} has its own version of ${abridged(preparation.changedLocally)}. To use the ` +
@@ -93,7 +142,7 @@ export function changedFileConflicts({ hosts, config }: Situation): string[] {
 function renumberingObstacles(
   { choices, hosts, activeGroups }: Situation,
   node: string,
-  { collisions, renumberings, origins }: PreparationFacts,
+  { collisions, claimants, renumberings, restarts, origins }: PreparationFacts,
 ): string[] {
   if (renumberings.length === 0) return [];
   const problem = `On ${node}, the files from ${listed(origins)} would have the wrong owners: ` +
@@ -102,9 +151,27 @@ function renumberingObstacles(
   if (hosts.some(({ preparation }) => preparation?.origins.includes(node))) {
     return [`${problem}. ${node} is the origin of another new group. Add one group at a time`];
   }
+  const [change, vital] = [
+    describeRenumberings(renumberings),
+    restarts.filter((it) => VITAL.test(it)),
+  ];
+  if (vital.length > 0) {
+    const commands = renumberings.flatMap(({ kind, name, from, to }) =>
+      kind === "user"
+        ? [`find / -xdev -uid ${from} -exec chown -h ${to} {} +`, `usermod -u ${to} ${name}`]
+        : [`find / -xdev -gid ${from} -exec chgrp -h ${to} {} +`, `groupmod -g ${to} ${name}`]
+    );
+    return [
+      `${problem}. Renumbering would stop ${listed(vital)}, without which ${node} may be ` +
+      `unreachable. In the rescue mode of ${node}, run "${commands.join("; ")}", repeat find for ` +
+      `its other local file systems, and restore the set-ID bits that this clears. ${
+        exceptionAdvice(claimants)
+      }`,
+    ];
+  }
   if (!choices.renumber) {
     return [
-      `${problem}. To change ${describeRenumberings(renumberings)} on ${node}, add --renumber`,
+      `${problem}. To change ${change} on ${node}, add --renumber. ${exceptionAdvice(claimants)}`,
     ];
   }
   // A service may have looked up an id at its start, and a restarted unit may manage the network.

@@ -31,10 +31,15 @@ const membersOf = (row: readonly string[]) => row[3]?.split(",") ?? [];
  *
  * @param hasLogins whether people log in with their accounts, even those who own no file yet
  * @param except the key `compare_except`
+ * @param owning the groups of the data and of the configuration files
  */
 export async function wantedAccounts(
   needs: readonly Need[],
-  { hasLogins, except }: { readonly hasLogins: boolean; readonly except: readonly string[] },
+  { hasLogins, except, owning }: {
+    readonly hasLogins: boolean;
+    readonly except: readonly string[];
+    readonly owning: readonly string[];
+  },
   view: FileView,
 ): Promise<WantedAccounts> {
   const [passwd, groupRows] = [await rowsOf("passwd"), await rowsOf("group")];
@@ -66,7 +71,8 @@ export async function wantedAccounts(
     const own = isExcepted(`group:${name}`) ? [] : needsOf("group", name);
     const all = [...own, ...users.filter(({ group }) => group === name)];
     if (all.length === 0 && !users.some((user) => user.furtherGroups.includes(name))) return [];
-    return [{ name, id: Number(gid), isFixed: all.some(({ isFixed }) => isFixed) }];
+    const isFixed = all.some(({ isFixed }) => isFixed);
+    return [{ name, id: Number(gid), isFixed, ...owning.includes(name) && { ownsFiles: true } }];
   });
   return { users, groups, usedIds: [...passwd, ...groupRows].map(([, , id]) => Number(id)) };
 }
@@ -75,6 +81,7 @@ export async function wantedAccounts(
 export async function presentAccounts(
   wanted: WantedAccounts,
   query: Query,
+  unfinished: readonly string[],
 ): Promise<PresentAccounts> {
   const read = async (table: "passwd" | "group", keys: readonly WantedGroup[]) => {
     const local = byName(await rowsOf(table));
@@ -94,6 +101,7 @@ export async function presentAccounts(
     users: (await read("passwd", wanted.users)).map(({ row, ...user }) => ({
       ...user,
       gid: Number(row[3]),
+      isUnfinished: unfinished.includes(user.name),
       lacksPassword: /^!!?$/.test(shadow.get(user.name)?.[1] ?? ""),
     })),
     groups: (await read("group", wanted.groups))

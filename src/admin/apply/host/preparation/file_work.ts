@@ -29,11 +29,12 @@ function filesOf({ blueprints }: Site): ServiceFile[] {
 /** Changes nothing. */
 export async function inspectFiles(site: Site): Promise<FileFacts> {
   const { config, blueprints, query } = site;
-  const [differing, atRisk]: [string[], string[]] = [[], []];
+  const [differing, atRisk, widened]: [string[], string[], string[]] = [[], [], []];
   for (const file of filesOf(site).filter((each) => !isFolder(each))) {
     const result = await compareWithLocal(file);
     if (result !== "same") differing.push(file.path);
-    if (result === "other-content") atRisk.push(file.path);
+    if (result !== "same" && await mayWidenAccess(file)) widened.push(file.path);
+    else if (result === "other-content") atRisk.push(file.path);
   }
   const surplus = [];
   for (const blueprint of blueprints) surplus.push(...await surplusFiles(site, blueprint));
@@ -41,7 +42,10 @@ export async function inspectFiles(site: Site): Promise<FileFacts> {
   const doubtful = [...atRisk, ...surplus].filter((path) => !isInstalled(path));
   const regular = doubtful.filter((path) => Deno.lstatSync(path).isFile);
   const packaged = await (await openDatabase(query))?.unchanged(regular) ?? [];
-  const changed = doubtful.filter((path) => !packaged.includes(path));
+  const changed = [
+    ...doubtful.filter((path) => !packaged.includes(path)),
+    ...widened.filter((path) => !isInstalled(path)),
+  ];
   // A machine keeps a file such as /etc/mailname, but a compiled table must follow its source.
   const compared = config.groups.flatMap(({ compare = [] }) => compare);
   const own = changed.filter((path) => isLocalFile(path, compared));
@@ -50,6 +54,15 @@ export async function inspectFiles(site: Site): Promise<FileFacts> {
     surplus: [...new Set(surplus)],
     changedLocally: [...new Set(changed.filter((path) => !own.includes(path)))],
   };
+}
+
+/** Whether the copy would add a permission to a local file, or change its owner or its ACL. */
+export async function mayWidenAccess(file: ServiceFile): Promise<boolean> {
+  if (file.base64 === undefined || !exists(file.path)) return false;
+  const info = Deno.lstatSync(file.path);
+  if (!info.isFile) return false;
+  const [mode, base64] = [info.mode! & 0o777, Deno.readFileSync(file.path).toBase64()];
+  return (file.mode & ~mode) !== 0 || await compareWithLocal({ ...file, mode, base64 }) !== "same";
 }
 
 /** A default site or module that was disabled on the origin would change the service, or break it. */

@@ -17,6 +17,26 @@ export const QUIET_ENVIRONMENT = [
   "UCF_FORCE_CONFFOLD=1",
 ];
 
+/** The packages of the lines that a simulation of apt prints for removals, upgrades and downgrades. */
+export function replacedByApt(output: string): string[] {
+  return [...output.matchAll(/^(?:Remv|Inst) ([^\s:]+)\S* \[/gm)].map(([, name]) => name!);
+}
+
+/** The same for the table that dnf prints before its question. */
+export function replacedByDnf(output: string): string[] {
+  const parts = output.match(/^(Upgrading|Downgrading|Removing).*:\n( .*\n)+/gm) ?? [];
+  return [
+    ...parts.flatMap((part) => [...part.matchAll(/^ (\S+)/gm)]),
+    ...output.matchAll(/^ +replacing +(\S+?)(?:\.(?:noarch|x86_64|aarch64))?\s/gm),
+  ].map(([, name]) => name!);
+}
+
+/** The same for the summary of zypper. */
+export function replacedByZypper(output: string): string[] {
+  return [...output.matchAll(/going to be (?:upgraded|downgraded|REMOVED):\n((?: .*\n)+)/g)]
+    .flatMap(([, names]) => names!.trim().split(/\s+/));
+}
+
 /** A program that installs packages from repositories. */
 export interface Installer {
   /** The command as an administrator would type it, without the packages. */
@@ -26,6 +46,10 @@ export interface Installer {
   /** Reads the repositories, if `install` does not. */
   readonly refresh?: readonly string[];
   readonly install: readonly string[];
+  /** Makes `install` only print what it would do. */
+  readonly simulate: readonly string[];
+  /** The present packages that would change, according to that output. */
+  replaced(output: string): string[];
   /** The argument that requests the origin's version. */
   exactly(wanted: WantedPackage): string;
   /** The installed packages that are in the way, as far as that is known without the network. */
@@ -42,6 +66,8 @@ const INSTALLERS: Record<string, Installer & { readonly format: string }> = {
       ...["apt-get", "install", "-y", "--no-remove", "--no-install-recommends"],
       ...["-o", "DPkg::Lock::Timeout=300", "-o", "DPkg::Options::=--force-confold"],
     ],
+    simulate: ["--simulate"],
+    replaced: replacedByApt,
     exactly: ({ name, version }) => `${name}=${version}`,
     async conflicts(names) {
       const command = ["apt-get", "install", "--simulate", "--no-install-recommends", ...names];
@@ -54,12 +80,16 @@ const INSTALLERS: Record<string, Installer & { readonly format: string }> = {
     format: "rpm",
     manual: "dnf install",
     install: ["dnf", "install", "-y", "--setopt=install_weak_deps=False"],
+    simulate: ["--assumeno"],
+    replaced: replacedByDnf,
     exactly: ({ name, version }) => `${name}-${version}`,
   },
   zypper: {
     format: "rpm",
     manual: "zypper install",
     install: ["zypper", "--non-interactive", "install", "--no-recommends", "--no-force-resolution"],
+    simulate: ["--dry-run"],
+    replaced: replacedByZypper,
     exactly: ({ name, version }) => `${name}=${version}`,
   },
 };

@@ -84,7 +84,8 @@ export function describeServices(config: Config, name: string): Promise<Blueprin
     const files = packed.filter(({ path }) => !targets.has(path));
     const hasLogins = subject.hasStorage && (present.includes("/etc/postfix/main.cf") ||
       present.some((path) => path.startsWith("/etc/pam.d/")));
-    const options = { hasLogins, except: subject.except };
+    const owning = [...profile.owners.groups, ...files.map((it) => `${it.group}`)];
+    const options = { hasLogins, except: subject.except, owning };
     const isExcepted = matcherOf(subject.except);
     const packages = await wantedPackages(database, found, new Map([...owners, ...targets]));
     return {

@@ -1,28 +1,30 @@
 /** Finds and installs the packages that this node lacks, and leaves their services stopped and disabled. */
+import { dirname } from "node:path";
 import { CommandError } from "../../../../base/exit.ts";
 import { listed } from "../../../../base/format.ts";
 import type { Config } from "../../../../config/types.ts";
+import { statIfExists } from "../../../../os/disk/file_errors.ts";
 import { runToEnd } from "../../../../os/process/run_program.ts";
 import type { Query } from "../../../../resource/comparison/packages.ts";
 import { hasSystemd } from "../../../../resource/systemd/systemctl.ts";
 import { exists } from "../../../remote/service_files.ts";
 import type { Blueprint, PreparationFacts, WantedPackage } from "../../blueprint.ts";
-import { recall, remember } from "../memory.ts";
 import { runProgram, syncFileSystem } from "../programs.ts";
 import { inspectServices } from "../services.ts";
 import { findInstaller, type Installer, QUIET_ENVIRONMENT } from "./installers.ts";
 import { openDatabase, type PackageDatabase } from "./package_database.ts";
+import { endedPeriods, type Progress, recallProgress, recordProgress } from "./progress.ts";
 
 const TIMEOUT_MS = 3_600_000;
 const SHOWN_LINES = 8;
-
-/** The installations that `apply` has made on this node. */
-interface Installations {
-  /** The files that changed in these periods were written by packages, and by no administrator. */
-  readonly periods: readonly (readonly [number, number])[];
-  /** The units that were enabled before an installation that has not ended. */
-  readonly enabledBefore?: readonly string[];
-}
+/** The files that dpkg and rpm write for each package. */
+const DATABASES = [
+  "/var/lib/dpkg/status",
+  "/var/lib/dpkg/updates",
+  ...["rpmdb.sqlite", "Packages", "Packages.db"].map((name) => `/var/lib/rpm/${name}`),
+];
+/** Packages that follow systemd.preset(5) do not enable their units, which a reboot would start. */
+const PRESET = "/run/systemd/system-preset/00-bascule.preset";
 
 /** The node, and what it is to become. */
 export interface Site {
@@ -32,12 +34,14 @@ export interface Site {
   readonly query: Query;
 }
 
-const recallInstallations = (config: Config) =>
-  recall<Installations>(config, "installed") ?? { periods: [] };
+function installationPeriods(config: Config): Progress["periods"] {
+  const changes = DATABASES.map((path) => Number(statIfExists(path)?.ctime ?? 0));
+  return endedPeriods(recallProgress(config), Math.max(...changes));
+}
 
 /** Whether a file has last changed during an installation by `apply`. */
 export function installedFileTest(config: Config): (path: string) => boolean {
-  const { periods } = recallInstallations(config);
+  const periods = installationPeriods(config);
   return (path) => {
     const changed = Number(Deno.lstatSync(path).ctime);
     return periods.some(([from, until]) => from <= changed && changed <= until);
@@ -83,7 +87,7 @@ export async function inspectPackages(
   const [names, notes] = [leading(missing), await versionNotes(site, database)];
   if (missing.length === 0) {
     return {
-      packages: recallInstallations(config).enabledBefore ? [] : null,
+      packages: recallProgress(config).enabledBefore ? [] : null,
       obstacles: [],
       notes,
     };
@@ -137,18 +141,22 @@ export async function installPackages(
       `${listed(names)} cannot be installed automatically. Install it on ${node}`,
     );
   }
-  const { periods, enabledBefore: interrupted } = recallInstallations(config);
+  const [periods, interrupted] = [
+    installationPeriods(config),
+    recallProgress(config).enabledBefore,
+  ];
   const enabledBefore = interrupted ?? await enabledUnits(query);
   // The clock of the file system lags by up to one tick.
   const from = Date.now() - 20;
-  remember(config, "installed", {
-    periods: [...periods, [from, from + TIMEOUT_MS]],
-    enabledBefore,
-  });
+  recordProgress(config, { periods: [...periods, [from, from + TIMEOUT_MS]], enabledBefore });
   try {
+    Deno.mkdirSync(dirname(PRESET), { recursive: true });
+    Deno.writeTextFileSync(PRESET, "disable *.service\ndisable *.socket\ndisable *.path\n");
     if (interrupted && installer.repair) await attempt(installer.repair);
-    await install(installer, await missingPackages(site, database, names), node);
+    const present = (await database.installed()).map(({ name }) => name);
+    await install(installer, await missingPackages(site, database, names), present, node);
   } finally {
+    if (exists(PRESET)) Deno.removeSync(PRESET);
     await runProgram("systemctl", "daemon-reload");
     // A timer does the chores of a package, unless it starts a unit of a group.
     const { disables } = await inspectServices(config, node);
@@ -161,30 +169,41 @@ export async function installPackages(
       say(`disabled ${listed(units)}`);
     }
     await syncFileSystem("/etc");
-    const now = Date.now();
-    const ended = periods.map(([begin, end]) => [begin, Math.min(end, now)]);
-    remember(config, "installed", { periods: [...ended, [from, now]] });
+    recordProgress(config, { periods: [...periods, [from, Date.now()]], enabledBefore: undefined });
   }
   for (const note of await versionNotes(site, database)) say(note);
 }
 
 /** The repositories often offer only the newest version of a package. */
 async function install(
-  { refresh, install, exactly, manual }: Installer,
+  { refresh, install, simulate, replaced, exactly, manual }: Installer,
   missing: readonly WantedPackage[],
+  present: readonly string[],
   node: string,
 ): Promise<void> {
   if (missing.length === 0) return;
   // One unreachable repository fails the refresh, although the others may have the packages.
   if (refresh) await attempt(refresh);
-  if (
-    await attempt([...install, ...missing.map((it) => it.version ? exactly(it) : it.name)]) === null
-  ) return;
-  const failure = await attempt([...install, ...missing.map(({ name }) => name)]);
-  if (failure === null) return;
+  const command = `"SYSTEMD_OFFLINE=1 ${manual} ${leading(missing).join(" ")}"`;
+  const exact = missing.map((it) => it.version ? exactly(it) : it.name);
+  let failure: string | null = null;
+  for (const request of [exact, missing.map(({ name }) => name)]) {
+    const trial = await runToEnd([...install, ...simulate, ...request], TIMEOUT_MS, {
+      LC_ALL: "C",
+    });
+    const changed = replaced(trial.stdout).filter((name) => present.includes(name));
+    if (changed.length > 0) {
+      throw new CommandError(
+        `the installation would upgrade or replace ${listed(changed)}, which running services ` +
+          `may use. Upgrade the packages of ${node} first, or run ${command} on ${node}`,
+      );
+    }
+    failure = await attempt([...install, ...request]);
+    if (failure === null) return;
+  }
   throw new CommandError(
     `the packages could not be installed:\n${failure}\nGive ${node} the repositories of the ` +
-      `origin, or run "SYSTEMD_OFFLINE=1 ${manual} ${leading(missing).join(" ")}" on ${node}`,
+      `origin, or run ${command} on ${node}`,
   );
 }
 

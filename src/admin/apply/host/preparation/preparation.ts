@@ -1,5 +1,8 @@
 /** The part of a session that prepares its node for the services of new groups. */
 import { shellLine } from "../../../../base/quote.ts";
+import { statePath } from "../../../../base/state_entries.ts";
+import { readStateStrictly } from "../../../../os/disk/read_state.ts";
+import type { Profile } from "../../../../resource/profile/profile_types.ts";
 import { withTimeout } from "../../../../os/process/timers.ts";
 import { type Query, queryWith } from "../../../../resource/comparison/packages.ts";
 import { mountsOf } from "../../../../resource/comparison/subjects.ts";
@@ -11,12 +14,14 @@ import type {
   WantedAccounts,
   WantedGroup,
 } from "../../blueprint.ts";
-import { accountCommands, planAccounts } from "../../plan/accounts.ts";
+import { accountCommands, ownershipObstacles, planAccounts } from "../../plan/accounts.ts";
+import { exceptionAdvice } from "../../preparation_text.ts";
 import { presentAccounts } from "./account_tables.ts";
 import { createAccounts, renumberAccounts, usersOfIds } from "./account_work.ts";
 import { copyFiles, inspectFiles } from "./file_work.ts";
 import { hasProgram } from "./installers.ts";
 import { inspectPackages, installPackages } from "./package_work.ts";
+import { recallProgress, recordProgress } from "./progress.ts";
 
 const QUERY_TIMEOUT_MS = 120_000;
 /** The sender waits only for as long as it receives progress. */
@@ -38,6 +43,22 @@ function accountsOf(blueprints: readonly Blueprint[]): WantedAccounts {
   };
 }
 
+/** The profiles of the groups that this node may already run. */
+function otherProfiles(
+  { groups, paths }: Config,
+  node: string,
+  blueprints: readonly Blueprint[],
+): Record<string, Profile> {
+  const path = statePath(paths.state, "profiles.json");
+  const stored = readStateStrictly(path, (it) => it as Record<string, Profile>) ?? {};
+  return Object.fromEntries(
+    Object.entries(stored).filter(([name]) =>
+      groups.some((it) => it.name === name && it.candidates.includes(node)) &&
+      !blueprints.some(({ group }) => group === name)
+    ),
+  );
+}
+
 /** Finds what this node lacks. It changes nothing. */
 export async function inspectPreparation(
   config: Config,
@@ -45,8 +66,11 @@ export async function inspectPreparation(
   blueprints: readonly Blueprint[],
 ): Promise<PreparationFacts> {
   const [site, wanted] = [{ config, node, blueprints, query }, accountsOf(blueprints)];
-  const accounts = planAccounts(wanted, await presentAccounts(wanted, query));
-  const { restarts, obstacles: inUse } = await usersOfIds(accounts.renumberings);
+  const { newUsers = [], stopped = [] } = recallProgress(config);
+  const accounts = planAccounts(wanted, await presentAccounts(wanted, query, newUsers));
+  const { renumberings, claimants } = accounts;
+  const { restarts: running, obstacles: inUse } = await usersOfIds(renumberings);
+  const restarts = [...new Set([...running, ...stopped])].sort();
   const commands = accountCommands(accounts.additions, wanted).map((it) => shellLine(...it));
   const lacksTools = commands.length > 0 && !await hasProgram("useradd");
   const { packages, obstacles, notes } = await inspectPackages(site);
@@ -55,7 +79,10 @@ export async function inspectPreparation(
     .flatMap(({ programs }) => programs);
   const local = [
     ...accounts.obstacles,
-    ...inUse,
+    ...inUse.map((text) => `${text}. ${exceptionAdvice(claimants)}`),
+    ...renumberings.length > 0
+      ? ownershipObstacles(renumberings, otherProfiles(config, node, blueprints))
+      : [],
     ...lacksTools
       ? [
         `useradd is missing. Install the package shadow, or do the equivalent of "${
@@ -70,7 +97,8 @@ export async function inspectPreparation(
   return {
     groups: blueprints.map(({ group }) => group),
     origins: [...new Set(blueprints.map(({ origin }) => origin))],
-    ...{ ...accounts, ...files, restarts, packages, notes },
+    ...{ ...accounts, ...files, restarts, packages },
+    notes: [...accounts.notes.map((text) => `${node}: ${text}`), ...notes],
     obstacles: [
       ...blueprints.flatMap(({ obstacles }) => obstacles),
       ...local.map((text) => `${node}: ${text}`),
@@ -91,9 +119,15 @@ export async function prepareNode(
   try {
     switch (work.action) {
       case "renumber-accounts":
-        return await renumberAccounts(work.renumberings, work.restarts, mountsOf(config));
-      case "create-accounts":
-        return await createAccounts(work, accountsOf(blueprints));
+        recordProgress(config, { stopped: work.restarts });
+        await renumberAccounts(work.renumberings, work.restarts, mountsOf(config));
+        return recordProgress(config, { stopped: undefined });
+      case "create-accounts": {
+        const { newUsers = [] } = recallProgress(config);
+        recordProgress(config, { newUsers: [...newUsers, ...work.users.map(({ name }) => name)] });
+        await createAccounts(work, accountsOf(blueprints));
+        return recordProgress(config, { newUsers: undefined });
+      }
       case "install-packages":
         return await installPackages(site, work.packages, say);
       case "copy-service-files":
