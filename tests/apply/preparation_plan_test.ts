@@ -10,7 +10,7 @@ import {
   replacedByDnf,
   replacedByZypper,
 } from "../../src/admin/apply/host/preparation/installers.ts";
-import { endedPeriods } from "../../src/admin/apply/host/preparation/progress.ts";
+import { endedPeriods, isInPeriod } from "../../src/admin/apply/host/preparation/progress.ts";
 import { wantedPackages } from "../../src/admin/apply/host/preparation/origin_packages.ts";
 import {
   accountCommands,
@@ -196,6 +196,12 @@ Deno.test("an interrupted installation ends with the last change of the package 
   const periods = [[1, 5], [10, 3600]] as const;
   assert.deepEqual(endedPeriods({ periods, enabledBefore: [] }, 20), [[1, 5], [10, 20]]);
   assert.deepEqual(endedPeriods({ periods }, 20), periods);
+});
+
+Deno.test("a file from the first second of an installation belongs to it", () => {
+  // Breaks when a fast installation makes a generated file look like an edit.
+  const verdicts = [4000, 5000, 7000].map((ctime) => isInPeriod([[5400, 6200]], ctime));
+  assert.deepEqual(verdicts, [false, true, false]);
 });
 
 Deno.test("a copy that widens the access to a file counts as replacing a local change", async () => {

@@ -13,7 +13,13 @@ import { runProgram, syncFileSystem } from "../programs.ts";
 import { inspectServices } from "../services.ts";
 import { findInstaller, type Installer, QUIET_ENVIRONMENT } from "./installers.ts";
 import { openDatabase, type PackageDatabase } from "./package_database.ts";
-import { endedPeriods, type Progress, recallProgress, recordProgress } from "./progress.ts";
+import {
+  endedPeriods,
+  isInPeriod,
+  type Progress,
+  recallProgress,
+  recordProgress,
+} from "./progress.ts";
 
 const TIMEOUT_MS = 3_600_000;
 const SHOWN_LINES = 8;
@@ -42,10 +48,7 @@ function installationPeriods(config: Config): Progress["periods"] {
 /** Whether a file has last changed during an installation by `apply`. */
 export function installedFileTest(config: Config): (path: string) => boolean {
   const periods = installationPeriods(config);
-  return (path) => {
-    const changed = Number(Deno.lstatSync(path).ctime);
-    return periods.some(([from, until]) => from <= changed && changed <= until);
-  };
+  return (path) => isInPeriod(periods, Number(Deno.lstatSync(path).ctime));
 }
 
 async function missingPackages(

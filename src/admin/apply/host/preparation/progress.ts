@@ -24,6 +24,11 @@ export function recordProgress(config: Config, change: Partial<Progress>): void 
   remember(config, "installed", { ...recallProgress(config), ...change });
 }
 
+/** Whether the ctime of a file lies in a period. Deno rounds a ctime down to whole seconds. */
+export function isInPeriod(periods: Progress["periods"], ctime: number): boolean {
+  return periods.some(([from, until]) => from - from % 1000 <= ctime && ctime <= until);
+}
+
 /** The periods of installation. An interrupted one ends with the last change of the package database. */
 export function endedPeriods(
   { periods, enabledBefore }: Progress,
