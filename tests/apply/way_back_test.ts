@@ -103,7 +103,7 @@ Deno.test("a failed test is not final on a node that receives more", async () =>
   assert.deepEqual(await counts({ files: ["/opt/gw"] }), [1, 1]);
   assert.deepEqual(await counts({ files: ["/opt/gw", "/etc/secret"] }), [0, 1]);
   const preparation = {
-    ...{ renumberings: [], additions: {}, differing: [], surplus: [], packages: {} },
+    ...{ renumberings: [], restarts: [], additions: {}, differing: [], surplus: [], packages: {} },
   } as unknown as NonNullable<HostFacts["preparation"]>;
   assert.deepEqual(await counts({ files: ["/opt/gw"], preparation }), [0, 0]);
 });
