@@ -59,7 +59,7 @@ function nodeIn(dir: string, { meta = `${dir}/meta`, disk = "disk", hasPeer = tr
     },
     holds: async () =>
       Object.values((await inspectReplica(config, volume, volume.replicas[0]!)).disk).join(),
-    replace: () => prepareDisk(config, volume, "a", "create-replica"),
+    replace: () => prepareDisk(config, volume, "a", { action: "create-replica" }),
   };
 }
 
