@@ -104,6 +104,10 @@ export class Model implements Nodes {
     assert.fail("these hosts report no revisions");
   }
 
+  skip([lost]: readonly string[]): void {
+    this.skipped = lost!;
+  }
+
   probe(): never {
     assert.fail("these hosts report no revisions, so they count as too old for network tests");
   }

@@ -10,7 +10,7 @@ import {
   startServer,
   tables,
 } from "./origin_site.ts";
-import { type Administrator, FILE, interruptedBy, siteTest } from "./site.ts";
+import { type Administrator, FILE, interruptedBy, siteTest, stepsOf } from "./site.ts";
 
 const SIZE_MIB = 32;
 const test = (name: string, body: (admin: Administrator) => Promise<void>) =>
@@ -114,6 +114,76 @@ long(test)("a running cluster gives the data back after each kind of failure", a
     );
   }
   await admin.apply("applied");
+  await admin.sh("node1", "bascule move app node2");
+  await assertNothingLost(admin, "node2");
+});
+
+// Breaks when a unit starts on the empty directories, or stays down after the interruption of an undo.
+long(test)(
+  "a wanted unit waits for its data, and an interrupted undo is resumed",
+  async (admin) => {
+    await startServer(admin, SIZE_MIB);
+    await admin.apply("applied");
+    await admin.sh(
+      "node1",
+      `printf '[Unit]\\nWants=app.service\\n' >>/etc/systemd/system/device.service
+    systemctl daemon-reload`,
+    );
+    await append(admin, tables(SIZE_MIB, '"systemd:broken"'));
+    await admin.killAt("originals aside");
+    await reboot(admin, "node1");
+    await admin.sh(
+      "node1",
+      `until bascule status | grep -q node2; do sleep 0.2; done; systemctl start app
+    [ $(systemctl show --value -p ExecMainStartTimestampMonotonic app) = 0 ]`,
+    );
+    await admin.killAt("node1: erase the metadata");
+    assert.ok(stepsOf(await admin.apply("applied")).includes("node1 give-back"));
+    await admin.sh("node1", `${isOriginal} && ! ls /etc/systemd/system/*.d/*gate*`);
+    await assertNothingLost(admin, "node1");
+  },
+);
+
+/** Runs the command, and cuts the power of node2 while the last pass waits. */
+async function loseDuringLastPass(admin: Administrator): Promise<void> {
+  await admin.sh(
+    "node1",
+    `printf '#!/bin/sh\\nif [ -e ${DATA}/log.before-bascule ]; then
+    until [ -e /run/go ]; do sleep 0.1; done; fi; exec /usr/bin/rsync "$@"' >/usr/local/bin/rsync
+    chmod +x /usr/local/bin/rsync`,
+  );
+  const failed = admin.apply("failed");
+  await admin.sh("node1", `until [ -e ${DATA}/log.before-bascule ]; do sleep 0.1; done`);
+  await admin.site.power("node2", false);
+  await admin.sh("node1", "touch /run/go");
+  assert.match((await failed).error!, /services run on node1 again/);
+  await admin.sh("node1", `rm /usr/local/bin/rsync; ${isOriginal}`);
+  await assertNothingLost(admin, "node1");
+  await reboot(admin, "node2");
+}
+
+// Breaks when the loss of a node that has no data keeps the original server down.
+long(test)("a setup is undone without a lost node, and after a kill", async (admin) => {
+  await startServer(admin, SIZE_MIB);
+  await append(admin, tables(SIZE_MIB, '"systemd:broken"'));
+  await loseDuringLastPass(admin);
+  await admin.killAt("node1: erase the metadata");
+  assert.match((await admin.apply("restored")).error!, /interrupted undo was completed/);
+  await admin.sh("node1", isOriginal);
+  await assertNothingLost(admin, "node1");
+});
+
+// Breaks when an agent that restarts with the rejected file stops the returned service.
+long(test)("a running cluster returns the data without a lost node", async (admin) => {
+  await startServer(admin, SIZE_MIB);
+  await admin.apply("applied");
+  await append(admin, tables(SIZE_MIB));
+  await loseDuringLastPass(admin);
+  await admin.sh("node1", `! grep origin ${FILE} && systemctl restart bascule`);
+  await assertNothingLost(admin, "node1");
+  await admin.sh("node1", `cp ${FILE}.rejected ${FILE}`);
+  await admin.apply("applied");
+  await admin.sh("node1", "! grep apply-copies /etc/systemd/system/*.d/*gate*");
   await admin.sh("node1", "bascule move app node2");
   await assertNothingLost(admin, "node2");
 });

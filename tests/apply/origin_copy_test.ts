@@ -4,7 +4,12 @@ import { inspectReplica } from "../../src/admin/apply/host/disk_facts.ts";
 import { prepareDisk } from "../../src/admin/apply/host/disk_work.ts";
 import { dissolveReplica } from "../../src/admin/apply/host/dissolution.ts";
 import { inspectOriginals, openCopies } from "../../src/admin/apply/host/origin/inspection.ts";
-import { EarlyCopy, finishCopy, returnData } from "../../src/admin/apply/host/origin/transfer.ts";
+import {
+  EarlyCopy,
+  finishCopy,
+  markAdoption,
+  returnData,
+} from "../../src/admin/apply/host/origin/transfer.ts";
 import { pause } from "../../src/os/process/timers.ts";
 import { configOf } from "../config/sample.ts";
 import { long } from "../long.ts";
@@ -54,6 +59,7 @@ function originIn(dir: string, binds = ["one", "two [2]"], size = "16MiB") {
     size = "${size}"
     replicas.a = { disk = "${dir}/disk", address = "192.0.2.1:6941" }`);
   const [volume, transfer] = [config.volumes[0]!, { config, node: "a", volume: "data" }];
+  const bare = { ...config, volumes: [], groups: [] };
   const facts = async () => {
     const replica = await inspectReplica(config, volume, volume.replicas[0]!);
     return (await inspectOriginals(config, "a", [replica], null))[0]!;
@@ -62,6 +68,8 @@ function originIn(dir: string, binds = ["one", "two [2]"], size = "16MiB") {
     format: () => prepareDisk(config, volume, "a", { action: "format", files: 10 }),
     adopt: () => prepareDisk(config, volume, "a", { action: "adopt" }),
     dissolve: () => dissolveReplica(config, volume, "a"),
+    mark: (isAdopted: boolean) => markAdoption(transfer, isAdopted),
+    resume: () => returnData({ ...transfer, config: bare }, () => {}),
     finish: () => finishCopy(transfer, () => {}),
     giveBack: () => returnData(transfer, () => {}),
     begin: () => new EarlyCopy(transfer),
@@ -71,7 +79,7 @@ function originIn(dir: string, binds = ["one", "two [2]"], size = "16MiB") {
     },
     facts,
     flaws: async () => (await facts()).flaws.join("\n"),
-    open: () => openCopies({ ...config, volumes: [], groups: [] }),
+    open: () => openCopies(bare),
     onVolume: (script: string) =>
       sh(
         dir,
@@ -102,7 +110,10 @@ copyTest("a copy and its way back preserve every property and every write", asyn
   await assert.rejects(origin.finish(), /has changed since the plan/);
   await assert.rejects(origin.copy(), /has changed since the plan/);
 
-  assert.deepEqual(origin.open().map((it) => [it.disk, it.layout.length]), [[`${dir}/disk`, 3]]);
+  assert.deepEqual((await origin.open()).map((it) => [it.disk, it.layout.length]), [[
+    `${dir}/disk`,
+    3,
+  ]]);
   await assert.rejects(origin.format(), /has changed since the plan/);
 
   await origin.adopt();
@@ -113,7 +124,24 @@ copyTest("a copy and its way back preserve every property and every write", asyn
   await origin.giveBack();
   assert.equal(await sh(dir, DESCRIBE), served);
   assert.equal(await sh(dir, "ls root; ls -d *.before-bascule || :"), "top\n");
-  assert.deepEqual(origin.open(), []);
+  assert.deepEqual(await origin.open(), []);
+});
+
+// Breaks when the return needs the rejected configuration, or overwrites data that may be newer.
+copyTest("a copy returns without the configuration of its volume", async (dir) => {
+  const origin = originIn(dir);
+  await origin.format();
+  await origin.finish();
+  origin.mark(true);
+  await assert.rejects(origin.resume(), /cannot be returned/);
+  origin.mark(false);
+  await sh(dir, "chattr -fi one || :; mv -T one.before-bascule/one one");
+  await assert.rejects(origin.resume(), /cannot be returned/);
+  await assert.rejects(origin.giveBack(), /may be newer than the volume/);
+  await sh(dir, "mv -T one one.before-bascule/one");
+  await origin.onVolume(rewrite("served"));
+  await origin.resume();
+  assert.equal(await sh(dir, "cat one/same"), "served\n");
 });
 
 // Breaks when a page that is already dirty takes further writes without a new ctime.

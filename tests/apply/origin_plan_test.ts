@@ -1,109 +1,20 @@
 /** The plan of a copy from the origin, against the model: an interruption at every order, and refusals. */
 import assert from "node:assert/strict";
-import type {
-  CopyState,
-  DiskFacts,
-  OriginFacts,
-  Survey,
-  Target,
-} from "../../src/admin/apply/facts.ts";
-import { releasePlan, undoSetUpSteps } from "../../src/admin/apply/plan/release.ts";
+import type { DiskFacts, OriginFacts } from "../../src/admin/apply/facts.ts";
+import { releasePlan, resumedUndo, undoSetUpSteps } from "../../src/admin/apply/plan/release.ts";
 import { Situation } from "../../src/admin/apply/plan/situation.ts";
-import type { Order } from "../../src/admin/apply/requests.ts";
 import { configOf } from "../config/sample.ts";
-import { Killed, Model } from "./model.ts";
-
-const volume = (name: string, port: number) =>
-  `[volumes.${name}]
-size = "8MiB"
-replicas.a = { disk = "/dev/a-${name}", address = "192.0.2.1:${port}" }
-replicas.b = { disk = "/dev/b-${name}", address = "192.0.2.2:${port}" }
-`;
-const BIND = '{ kind = "mount", path = "/var/mail", bind = "/srv/mail" }';
-const FILE = `[cluster]
-name = "web"
-[nodes]
-a = { links = ["udp://192.0.2.1:6940"] }
-b = { links = ["udp://192.0.2.2:6940"] }
-w = { links = ["udp://192.0.2.9:6940"], witness = true }
-[groups.web]
-prefer = ["b"]
-origin = "a"
-resources = ["volume:data", "mount:/srv", ${BIND}, "systemd:app"]
-${volume("data", 6941)}`;
-const DISK = "/dev/a-data";
-
-/** The service on the origin writes a new version of its data before every order. */
-class Origin extends Model {
-  copy: CopyState = "none";
-  version = 0;
-  facts: Partial<OriginFacts> = {};
-
-  constructor(file = FILE) {
-    super();
-    Object.assign(this.hosts.a!, { file, program: true });
-  }
-
-  override async survey(target: Target): Promise<Survey> {
-    const { hosts: [a, ...others], ...rest } = await super.survey(target);
-    const like = { uid: 8, gid: 8, mode: 0o2775 };
-    const directories = [{ path: "/var/mail", kept: "/var/mail.before-bascule", like }];
-    const originals = a!.replicas.map(({ volume }) => {
-      const copy = volume === "data" ? this.copy : "none";
-      return { volume, copy, isAside: copy === "complete", directories, flaws: [], ...this.facts };
-    });
-    const replicas = a!.replicas.map((it) =>
-      it.disk.holds === "data" && this.copy !== "none"
-        ? { ...it, disk: { ...it.disk, copy: this.copy } }
-        : it
-    );
-    const layout = [{ path: "/srv", place: "" }, { path: "/var/mail", place: "mail" }];
-    const open = { disk: DISK, folder: "/copies/data", kept: ["/kept/mail"], layout };
-    const openCopies = this.copy === "complete" ? [{ ...open, isComplete: true }] : [];
-    return { ...rest, hosts: [{ ...a!, replicas, originals, openCopies }, ...others] };
-  }
-
-  /** Runs the command until it is about to give this order. */
-  async killAt(action: Order["action"]): Promise<this> {
-    this.beforeOrder = (order) => {
-      if (order.action === action) throw new Killed();
-    };
-    await assert.rejects(this.apply("a"), Killed);
-    this.beforeOrder = () => {};
-    return this;
-  }
-
-  async situation(): Promise<Situation> {
-    const target = { config: configOf(FILE), text: FILE };
-    const choices = { self: "a", release: "a", adopt: new Map(), ignoreChecks: false };
-    return new Situation(target, await this.survey(target), choices);
-  }
-
-  override probe(): never {
-    return [null] as never;
-  }
-
-  override order(node: string, order: Order): Promise<void> {
-    const { service, disks } = this.hosts.a!;
-    if (service) this.version++;
-    if (order.action === "adopt" && this.copy === "partial") assert.fail("the copy is incomplete");
-    if (order.action === "remember" && order.pending === null && node === "a") {
-      return super.order(node, order).then(() => void (this.copy = "none"));
-    }
-    if (
-      !["copy-data", "finish-copy"].includes(order.action) && !("disk" in order && "files" in order)
-    ) {
-      return super.order(node, order);
-    }
-    this.beforeOrder(order);
-    assert.deepEqual([node, disks.get(DISK)?.replica], ["a", undefined]);
-    assert.equal(this.copy, order.action === "format" ? "none" : "partial");
-    assert.ok(order.action !== "finish-copy" || !service);
-    this.copy = order.action === "finish-copy" ? "complete" : "partial";
-    disks.set(DISK, { data: `version ${this.version}` });
-    return Promise.resolve();
-  }
-}
+import { Killed, type Model } from "./model.ts";
+import {
+  BIND,
+  DISK,
+  FILE,
+  Origin,
+  Stoppable,
+  Undoing,
+  volume,
+  WITHOUT_GROUP,
+} from "./origin_model.ts";
 
 const actionsOf = async (model: Model) =>
   (await model.apply("a", true)).steps.map(({ node, action }) => `${node} ${action}`);
@@ -187,14 +98,12 @@ Deno.test("an incomplete copy is neither adopted, served nor released", async ()
   assert.match(await obstaclesOf(model), /the copy on it is incomplete/);
 });
 
-const WITHOUT_GROUP = FILE.slice(0, FILE.indexOf("[groups.web]"));
-
 // Breaks when a run succeeds although the originals stay aside.
 Deno.test("only a configuration that continues an interrupted copy is accepted", async () => {
   const model = await new Origin().killAt("adopt");
   for (
     const file of [
-      WITHOUT_GROUP,
+      `${WITHOUT_GROUP}[groups.web]\nresources = ["systemd:app"]`,
       FILE.replace(DISK, "/dev/other"),
       FILE.replace(`${BIND}, `, ""),
       FILE.replaceAll("/srv", "/mnt"),
@@ -206,6 +115,9 @@ Deno.test("only a configuration that continues an interrupted copy is accepted",
   }
   model.hosts.a!.file = FILE;
   assert.equal(await obstaclesOf(model), "");
+  await model.killAt("start-agent");
+  model.hosts.a!.file = WITHOUT_GROUP;
+  assert.match(await obstaclesOf(model), /the copy to \/dev\/a-data has not ended/);
 });
 
 // Breaks when the return to the earlier file succeeds with the service down.
@@ -258,24 +170,6 @@ Deno.test("a copy that was returned is not released", async () => {
   assert.match(obstacles.join(), /incomplete or outdated copy/);
 });
 
-/** A running cluster, in which the group of the copy can be stopped. */
-class Stoppable extends Origin {
-  isStopped = false;
-
-  override async status(node: string) {
-    const status = await super.status(node);
-    if (status === null || !this.isStopped) return status;
-    const stop = { owner: null, state: "stopped", why: { rule: "operator-stop" }, resources: [] };
-    return { ...status, groups: status.groups.map((it) => Object.assign(it, stop)) };
-  }
-
-  override order(node: string, order: Order): Promise<void> {
-    if (order.action === "command" && order.command.type === "start") this.isStopped = false;
-    if (order.action === "command" && order.command.type === "stop") this.isStopped = true;
-    return super.order(node, order);
-  }
-}
-
 // Breaks when a run accepts the stop with which an interrupted undo has begun.
 Deno.test("a repeated run starts the group of its copy", async () => {
   const model = await new Stoppable().killAt("command");
@@ -293,4 +187,77 @@ Deno.test("an interrupted undo in a running cluster is not forgotten", async () 
   await model.killAt("dissolve");
   assert.ok(model.hosts.a!.pending?.taken?.some(({ isCopy }) => isCopy));
   assert.match(await obstaclesOf(model), /has not ended/);
+});
+
+// Breaks when a unit that is not merely enabled can start at boot on the empty directories.
+Deno.test("the units are gated before their originals are set aside", async () => {
+  const actions = await actionsOf(Object.assign(new Origin(), { host: { needsGates: true } }));
+  assert.match(actions.join(), /take-over,a gate-units,a finish-copy.*a verify,a gate-units/);
+});
+
+// Breaks when the undo needs a node that cannot have any of the data.
+Deno.test("an origin that has never served the volume takes its data back alone", async () => {
+  for (const action of ["finish-copy", "adopt", "start-agent"] as const) {
+    const model = new Undoing();
+    assert.match(await model.lose("b", action), /services run on a again/);
+    assert.deepEqual(model.givenBack, ["a volume:data", "a systemd:app"]);
+    assert.equal(model.hosts.a!.running, null);
+  }
+  for (const action of ["finish-copy", "adopt"] as const) {
+    const model = await Undoing.running();
+    assert.match(await model.lose("b", action), /services run on a again/);
+    assert.deepEqual(model.givenBack, ["a volume:data"]);
+    assert.deepEqual([model.hosts.a!.file, model.hosts.a!.running], [WITHOUT_GROUP, WITHOUT_GROUP]);
+  }
+});
+
+// Breaks when the originals return although the unreachable node may have newer data.
+Deno.test("a volume that has served is not returned without the other nodes", async () => {
+  for (const model of [new Undoing(), await Undoing.running()]) {
+    assert.match(await model.lose("b", "command"), /may be set aside on a/);
+    assert.deepEqual([model.givenBack, model.hosts.a!.running === null], [[], false]);
+  }
+});
+
+// Breaks when the stop of the origin's agent is taken for proof that it had not begun to serve.
+Deno.test("an agent that begins to serve during the undo is started again", async () => {
+  const model = new Undoing();
+  model.beforeOrder = ({ action }) => {
+    if (action === "start-agent") model.lost = "b";
+    if (action === "retire-agent") model.hosts.a!.disks.get(DISK)!.replica!.served = true;
+  };
+  await assert.rejects(model.apply("a"), /may be set aside on a/);
+  assert.deepEqual([model.givenBack, model.hosts.a!.running === null], [[], false]);
+});
+
+// Breaks when the run after an interrupted undo refuses, and leaves the originals aside.
+Deno.test("the next run completes an interrupted undo in a running cluster", async () => {
+  const model = await Undoing.running(FILE.replace("systemd:app", "systemd:broken"));
+  await model.killAt("give-back");
+  assert.deepEqual(await actionsOf(model), ["a verify", "a give-back"]);
+  await model.killAt("give-back");
+  await model.apply("a");
+  assert.deepEqual(model.givenBack, ["a volume:data"]);
+  assert.deepEqual(await actionsOf(model), []);
+});
+
+// Breaks when a setup whose replicas are partly dissolved can be neither completed nor undone.
+Deno.test("the next run completes the interrupted undo of a setup", async () => {
+  const model = await new Undoing().killAt("command");
+  const resumed = async () => {
+    const { target, survey, choices } = await model.situation();
+    const hosts = survey.hosts.map((it) => ({ ...it, revisions: [] }));
+    return resumedUndo(new Situation(target, { ...survey, hosts }, choices))?.steps
+      .filter((it) => "disk" in it || "service" in it).map((it) => `${it.node} ${it.action}`);
+  };
+  model.host = { keeper: "a" };
+  assert.equal(await resumed(), undefined);
+  delete model.hosts.b!.disks.get("/dev/b-data")!.replica;
+  const returns = ["a give-back", "b give-back", "a give-back"];
+  assert.deepEqual(await resumed(), ["a dissolve", ...returns]);
+  delete model.hosts.a!.disks.get(DISK)!.replica;
+  assert.deepEqual(await resumed(), returns);
+  assert.equal((await model.apply("a", true)).isUndo, true);
+  model.host = {};
+  assert.equal(await resumed(), undefined);
 });

@@ -7,6 +7,7 @@ import { conflicts } from "./plan/conflicts.ts";
 import { interruptedByMove, withDependentUnits } from "./plan/interruptions.ts";
 import { differencesOf, makePlan } from "./plan/plan.ts";
 import { afterFormats, afterMoves, afterStage } from "./plan/prediction.ts";
+import { resumedUndo } from "./plan/release.ts";
 import { type Choices, Situation, step } from "./plan/situation.ts";
 import type { Stage } from "./plan/stage.ts";
 import { stagesOf } from "./plan/stages.ts";
@@ -23,6 +24,8 @@ export interface Course extends Job {
 export async function prepare(ports: Ports, target: Target, choices: Choices): Promise<Course> {
   const direct = await planJob(ports, target, choices);
   if (choices.release !== undefined) return { ...direct, stages: [] };
+  const rest = resumedUndo(new Situation(target, direct.survey, choices));
+  if (rest !== undefined) return { ...direct, plan: rest, stages: [] };
   // The undo must not keep a service waiting for tests whose results would not stop it.
   const trial = choices.provenance?.undoes !== undefined || direct.plan.steps.length === 0
     ? { flaws: [], checks: [], notes: [] }

@@ -1,11 +1,16 @@
 /**
- * Returns copied data to the origin after a failure in a running cluster. The services may have written
- * to the volume, on any node, so the originals return only with the content of a proven replica.
+ * Returns copied data to the origin after a failure in a running cluster, or after the loss of a node.
+ * The services may have written to the volume, on any node, so the originals return only with the
+ * content of a proven replica.
  */
 import { CommandError } from "../../base/exit.ts";
+import { listed } from "../../base/format.ts";
+import { parseConfig } from "../../config/parse.ts";
 import { isStoppedByOperator } from "../../status/health/survey.ts";
+import { Execution } from "./executor.ts";
 import type { Taken } from "./facts.ts";
 import { type Job, planAgain } from "./job.ts";
+import { loneReturn } from "./plan/lone_return.ts";
 import { dissolutionSteps, erasureSteps, giveBackSteps } from "./plan/release.ts";
 import { sidesOf, stateOf } from "./plan/sides.ts";
 import { groupOfVolume, Situation } from "./plan/situation.ts";
@@ -83,4 +88,41 @@ export async function dataReturnSteps(
     before: [...dissolutions, ...giveBackSteps(copies)],
     after: erasureSteps(dissolutions, copies),
   };
+}
+
+/** Returns what the origins have taken back, which is nothing unless another node is lost. */
+export async function returnWithoutLostNodes(ports: Ports, failed: Job): Promise<readonly Taken[]> {
+  const [{ nodes }, { target, choices }] = [ports, failed];
+  const { taken = [], isSetUp = false, previous } = failed.plan.pending;
+  if (copiesToReturn(failed).length === 0) return [];
+  const lost: string[] = [];
+  for (const { node } of failed.survey.hosts) await nodes.status(node).catch(() => lost.push(node));
+  if (lost.length === 0 || lost.length === failed.survey.hosts.length) return [];
+  nodes.skip(lost);
+  const plan = async () =>
+    loneReturn(new Situation(target, await nodes.survey(target), choices), taken, isSetUp);
+  const first = await plan();
+  if (first === undefined) return [];
+  ports.say(`Returning the data without ${listed(lost)}, because no other node has served it`);
+  const execution = new Execution(ports, failed);
+  await execution.perform(first.retirements);
+  // An agent may have begun to serve the volume before it stopped.
+  const proven = await plan();
+  if (proven === undefined) {
+    await execution.perform(first.retirements.map((it) => ({ ...it, action: "start-agent" })));
+    return [];
+  }
+  await execution.perform([...proven.dissolutions, ...giveBackSteps(proven.returned)]);
+  if (!isSetUp && previous !== null) await restoreFiles(ports, failed, previous);
+  return proven.returned;
+}
+
+/** An agent that restarts with the rejected file would stop the units as stray copies. */
+async function restoreFiles({ nodes }: Ports, { target }: Job, text: string): Promise<void> {
+  const config = parseConfig(text, target.config.file, target.config.paths).config!;
+  for (const { node } of (await nodes.survey({ config, text })).hosts) {
+    for (const action of ["replace-files", "keep-files"] as const) {
+      await nodes.order(node, { action });
+    }
+  }
 }

@@ -94,10 +94,17 @@ export class Execution {
         return await copyData(this.#ports, step);
       case "confirm-failover":
         return await confirmFailover(this.#ports, this.job, step);
-      case "finish-copy":
+      case "gate-units":
+        this.hasTakenOver ||= step.volume !== undefined;
+        return await nodes.order(step.node, step);
       case "take-over":
         this.hasTakenOver = true;
         return await nodes.order(step.node, step);
+      case "finish-copy":
+        this.hasTakenOver = true;
+        await nodes.order(step.node, step);
+        // This throws if a node was lost during the pass. The undo is simplest before an agent has the disk.
+        return void await Promise.all(this.job.survey.hosts.map(({ node }) => nodes.status(node)));
       case "check-data":
         return await checkKeeper(this.#ports, this.job, step.node, step.volumes);
       case "switch-over":

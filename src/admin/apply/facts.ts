@@ -102,6 +102,9 @@ export interface OpenCopy {
   readonly kept: readonly string[];
   /** The volume's own mount and its bind mounts, as they were for the last pass. */
   readonly layout: readonly DataDirectory[];
+  readonly volume: string;
+  /** The disk is no replica, and the node has the newest data in the originals or on that disk. */
+  readonly isReturnable: boolean;
 }
 
 /** The content of a repository or an off-site location, for a volume that may be new. */

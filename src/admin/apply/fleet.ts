@@ -50,7 +50,7 @@ export class Fleet implements Nodes, AsyncDisposable {
   readonly #config: Config;
   #origin: Origin;
   #options: FleetOptions;
-  readonly #members: readonly Login[];
+  #members: readonly Login[];
   /** Null for a removed node that cannot be reached. */
   readonly #connections = new Map<string, Connection | null>();
   readonly #shipments = new Map<Target, Shipment[]>();
@@ -86,6 +86,10 @@ export class Fleet implements Nodes, AsyncDisposable {
     this.#origin = { ...this.#origin, draft: {}, revision, restores };
     this.#options = { ...this.#options, files: undefined };
     this.#shipments.clear();
+  }
+
+  skip(lost: readonly string[]): void {
+    this.#members = this.#members.filter(({ name }) => !lost.includes(name));
   }
 
   async survey(target: Target): Promise<Survey> {

@@ -10,6 +10,8 @@ export interface Nodes {
   survey(target: Target): Promise<Survey>;
   /** Makes later surveys use some scripts of a revision, instead of the files that the run has brought. */
   returnTo(revision: Revision, restores: (path: string) => boolean): void;
+  /** Leaves nodes whose connections are lost out of all later surveys. */
+  skip(lost: readonly string[]): void;
   /** Null while the node's agent does not answer. */
   status(node: string): Promise<StatusDocument | null>;
   order(node: string, order: Order): Promise<void>;

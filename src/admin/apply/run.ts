@@ -3,7 +3,12 @@ import { CommandError } from "../../base/exit.ts";
 import { parseConfig } from "../../config/parse.ts";
 import type { Revision } from "../../revisions/revision.ts";
 import { choicesFor, type Course } from "./course.ts";
-import { copiesToReturn, dataReturnSteps, stopCopiedGroups } from "./data_return.ts";
+import {
+  copiesToReturn,
+  dataReturnSteps,
+  returnWithoutLostNodes,
+  stopCopiedGroups,
+} from "./data_return.ts";
 import { Execution } from "./executor.ts";
 import type { Taken } from "./facts.ts";
 import { type Job, planAgain, planJob, requireApproved } from "./job.ts";
@@ -30,6 +35,13 @@ class Interrupted extends Harmed {}
 export async function execute(ports: Ports, course: Course): Promise<void> {
   if (course.choices.release !== undefined) {
     return await new Execution(ports, course).perform(course.plan.steps);
+  }
+  if (course.plan.isUndo) {
+    await new Execution(ports, course).perform(course.plan.steps);
+    throw new Restored(
+      "the interrupted undo was completed, and the services run as before the setup. To apply " +
+        "the configuration, run the command again",
+    );
   }
   const executions: Execution[] = [];
   const attended = endingOnRequest(ports);
@@ -129,18 +141,14 @@ async function undo(
   error: CommandError,
 ): Promise<never> {
   const { previous, guarded, taken = [], isSetUp } = job.plan.pending;
-  const down = (hasTakenOver ? taken : []).filter(({ wasRunning }) => wasRunning)
-    .map(({ node, id, isCopy }) =>
-      isCopy
-        ? `the original data of ${id} may be set aside on ${node}, and out of date`
-        : `${id} no longer runs on ${node} outside the cluster`
-    );
+  const down = hasTakenOver ? describeTaken(taken) : [];
   const stopped = isVerified ? [] : down;
   const attempt = (work: Promise<void>, ...more: string[]) =>
-    work.catch((cause) => {
+    work.catch(async (cause) => {
       if (!(cause instanceof CommandError)) throw cause;
       const failure = `Restoring the previous state failed: ${cause.message}`;
-      throw new CommandError([error.message, failure, ...stopped, ...more].join("\n"));
+      const state = stopped.length > 0 ? await salvage(ports, job) : [];
+      throw new CommandError([error.message, failure, ...state, ...more].join("\n"));
     });
   if (isSetUp && stopped.length > 0) {
     ports.say(`Undoing the setup, because ${error.message}`);
@@ -184,6 +192,30 @@ async function undo(
   const restored = ["The previous configuration was restored", ...saved].join(". ");
   const remaining = taken.some(isAdoption) ? down : [];
   throw new Restored([error.message, restored, ...remaining].join("\n"));
+}
+
+function describeTaken(taken: readonly Taken[]): string[] {
+  return taken.filter(({ wasRunning }) => wasRunning).map(({ node, id, isCopy }) =>
+    isCopy
+      ? `the original data of ${id} may be set aside on ${node}, and out of date`
+      : `${id} no longer runs on ${node} outside the cluster`
+  );
+}
+
+/** Gives back what does not need all nodes after a failed undo, and describes the result. */
+async function salvage(ports: Ports, job: Job): Promise<string[]> {
+  const { taken = [] } = job.plan.pending;
+  try {
+    const returned = await returnWithoutLostNodes(ports, job);
+    const origins = [...new Set(returned.map(({ node }) => node))];
+    return [
+      ...origins.map((node) => `The copied services run on ${node} again, with all of their data`),
+      ...describeTaken(taken.filter((it) => !returned.includes(it))),
+    ];
+  } catch (error) {
+    if (!(error instanceof CommandError)) throw error;
+    return [`The undo on the remaining nodes failed: ${error.message}`, ...describeTaken(taken)];
+  }
 }
 
 async function undoSetUp(ports: Ports, { target, choices, plan }: Job): Promise<void> {

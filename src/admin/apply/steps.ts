@@ -12,7 +12,9 @@ export type HostWork =
   | PreparationWork
   | { readonly action: "install-program" | "install-unit" }
   | { readonly action: "upgrade-program"; readonly version: string }
-  | { readonly action: "start-agent" | "retire-agent" | "gate-units" | "abandon" }
+  | { readonly action: "start-agent" | "retire-agent" | "abandon" }
+  /** With `volume`, only the units that use the originals of its copy. */
+  | { readonly action: "gate-units"; readonly volume?: string }
   | { readonly action: "give-back" | "hand-over"; readonly service: string }
   | { readonly action: "forget-cluster"; readonly keepsFile: boolean }
   | {
@@ -135,6 +137,8 @@ export interface Plan {
   readonly pending: Pending;
   /** The number under which the nodes record the configuration. */
   readonly revision: number;
+  /** The steps complete the interrupted undo of a setup, instead of applying the configuration. */
+  readonly isUndo?: true;
 }
 
 /** Whether a return to the previous revision leaves the effect of a step in place. */
@@ -157,6 +161,11 @@ function describeCopyStep(step: CopyWork): string {
     case "erase":
       return `erase the copy of volume ${step.volume} on ${step.disk}`;
   }
+}
+
+function describeGates(volume: string | undefined): string {
+  const when = volume ? `without the data of volume ${volume}` : "on a passive node";
+  return `install the start gates, which keep units from starting ${when}`;
 }
 
 /** Describes a step in the imperative. */
@@ -212,7 +221,7 @@ export function describeStep(step: Work): string {
     case "abandon":
       return "forget the unfinished setup";
     case "gate-units":
-      return "install the start gates, which keep units from starting on a passive node";
+      return describeGates(step.volume);
     case "start-agent":
       return "enable and start the agent";
     case "await-agent":

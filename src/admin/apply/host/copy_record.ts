@@ -34,6 +34,10 @@ export interface CopyRecord {
   readonly aside: readonly Original[];
   /** The mounts of the volume at that moment. */
   readonly layout?: readonly DataDirectory[];
+  /** The name of the volume at that moment. */
+  readonly volume?: string;
+  /** The disk has become a replica and was not dissolved, so another replica may be newer. */
+  readonly isAdopted?: boolean;
 }
 
 /** The offsets of the UUID in the file systems that can receive a copy. */

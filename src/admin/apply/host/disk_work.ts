@@ -107,11 +107,11 @@ export async function restoreDisk(
 /** The disk is left without metadata, so that no agent can serve the copy before its last pass. */
 async function formatForCopy(config: Config, volume: VolumeConfig, node: string, files: number) {
   const { disk } = volume.replicas.find((each) => each.node === node)!;
-  const [type, aside] = [typeOf(config, volume.name), readRecord(config, disk)?.aside ?? []];
+  const [type, earlier] = [typeOf(config, volume.name), readRecord(config, disk) ?? { aside: [] }];
   dissolveReplica(config, volume, node);
   await format(config, volume, disk, files);
   const uuid = uuidOf(disk, type);
-  writeRecord(config, disk, { type, size: volume.size, uuid, isComplete: false, aside });
+  writeRecord(config, disk, { ...earlier, type, size: volume.size, uuid, isComplete: false });
   remember(config, `format-${volume.name}`, null);
 }
 

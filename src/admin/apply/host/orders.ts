@@ -17,11 +17,18 @@ import { eraseDisk, prepareDisk, restoreDisk } from "./disk_work.ts";
 import { dissolveReplica, forgetCluster } from "./dissolution.ts";
 import { remember, rememberApplied } from "./memory.ts";
 import { createMountPoint } from "./mount_points.ts";
-import { disownCopy, finishCopy, forgetCopies, returnData } from "./origin/transfer.ts";
+import {
+  disownCopy,
+  finishCopy,
+  forgetCopies,
+  markAdoption,
+  removeUnneededGates,
+  returnData,
+} from "./origin/transfer.ts";
 import { handOver } from "./plain_system.ts";
 import { syncFileSystem } from "./programs.ts";
 import { resourcesOn } from "./services.ts";
-import { installGates } from "./start_gates.ts";
+import { installCopyGates, installGates, removeCopyGates } from "./start_gates.ts";
 import { agentStatus } from "./survey.ts";
 import { forgetTaken, giveBack, takeOver } from "./take_over.ts";
 import { upgradeProgram } from "./upgrade.ts";
@@ -45,6 +52,7 @@ export async function obey(
     case "unformat":
     case "adopt": {
       const work = { ...order, action: order.action };
+      if (order.action === "adopt") markAdoption({ config, node, volume: order.volume }, true);
       return prepareDisk(config, findVolume(config, order.volume), node, work);
     }
     case "restore":
@@ -55,18 +63,23 @@ export async function obey(
       return eraseDisk(config, findVolume(config, order.volume), node);
     case "dissolve":
       disownCopy({ config, node, volume: order.volume });
-      return dissolveReplica(config, findVolume(config, order.volume), node);
+      dissolveReplica(config, findVolume(config, order.volume), node);
+      return markAdoption({ config, node, volume: order.volume }, false);
     case "take-over":
       return takeOver(config, node, order);
     case "give-back": {
       const [, volume] = /^volume:(.*)/.exec(order.service) ?? [];
-      if (volume === undefined) return giveBack(config, node, order.service);
-      return returnData({ config, node, volume }, options.terminal.printError);
+      if (volume) await returnData({ config, node, volume }, options.terminal.printError);
+      await removeUnneededGates(config);
+      return volume ? undefined : giveBack(config, node, order.service);
     }
     case "hand-over":
+      if (order.service.startsWith("systemd:")) await removeCopyGates(config);
       return handOver(config, node, order.service);
     case "gate-units":
-      return installGates(config, node);
+      return order.volume
+        ? installCopyGates(config, node, order.volume)
+        : installGates(config, node);
     case "start-agent":
       // A sender of version 0.3.0 has not ordered this.
       await forgetRunningConfig(paths.state);

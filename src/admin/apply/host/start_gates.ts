@@ -1,10 +1,18 @@
 /** Installs the start gates of the units that a node may run for the cluster. */
+import { existsSync } from "node:fs";
 import { resolve } from "node:path";
+import { statePath } from "../../../base/state_entries.ts";
 import { readText } from "../../../config/file.ts";
+import { layoutOf } from "../../../config/groups/origin.ts";
 import type { Config } from "../../../config/types.ts";
 import { withTimeout } from "../../../os/process/timers.ts";
 import { dropInPath, writeUnitFile } from "../../../resource/systemd/drop_in.ts";
-import { gatedUnitOf, gatePath, gateText } from "../../../resource/systemd/start_gate.ts";
+import {
+  gatedUnitOf,
+  gatePath,
+  gateText,
+  removeGates,
+} from "../../../resource/systemd/start_gate.ts";
 import {
   hasSystemd,
   showParts,
@@ -40,7 +48,11 @@ async function gatedUnits(config: Config, node: string) {
 }
 
 /** Maps each unit whose gate is missing or out of date to the text of that gate. */
-async function missingGates(config: Config, node: string): Promise<Map<string, string>> {
+async function missingGates(
+  config: Config,
+  node: string,
+  owner = resolve(config.paths.state),
+): Promise<Map<string, string>> {
   const program = ["/usr/bin/bascule", PROGRAM].find((path) => statIfExists(path)) ??
     Deno.execPath();
   const missing = new Map<string, string>();
@@ -48,7 +60,7 @@ async function missingGates(config: Config, node: string): Promise<Map<string, s
     const loaded = [FragmentPath, ...unitsIn(DropInPaths)];
     const definition = loaded.filter((path) => path !== gatePath(Id) && path !== dropInPath(Id))
       .map((path) => readText(path)).join("\n");
-    const text = gateText({ main, owner: resolve(config.paths.state), program, definition });
+    const text = gateText({ main, owner, program, definition });
     if (readText(gatePath(Id)) !== text || !loaded.includes(gatePath(Id))) missing.set(Id, text);
   }
   return missing;
@@ -71,4 +83,31 @@ export async function installGates(config: Config, node: string): Promise<void> 
   await syncFileSystem("/etc/systemd");
   await new GateRecord(config.paths.state).update(mainUnits(config, node));
   await runProgram("systemctl", "daemon-reload");
+}
+
+/**
+ * An agent that starts without the new group would remove its own gates of these units. The gates
+ * of a copy therefore have another owner, until {@link installGates} replaces them.
+ */
+const ownerOfCopies = ({ paths }: Config) => resolve(statePath(paths.state, "apply-copies"));
+
+/** Keeps the units of a volume's group from starting while its originals are aside. */
+export async function installCopyGates(
+  config: Config,
+  node: string,
+  volume: string,
+): Promise<void> {
+  const groups = [layoutOf(config.groups, volume)!.group];
+  for (
+    const [unit, text] of await missingGates({ ...config, groups }, node, ownerOfCopies(config))
+  ) {
+    if (!existsSync(gatePath(unit))) writeUnitFile(gatePath(unit), text);
+  }
+  await syncFileSystem("/etc/systemd");
+  await runProgram("systemctl", "daemon-reload");
+}
+
+/** Removes the gates of {@link installCopyGates}. */
+export async function removeCopyGates(config: Config): Promise<void> {
+  if ((await removeGates(ownerOfCopies(config))).length > 0) await syncFileSystem("/etc/systemd");
 }

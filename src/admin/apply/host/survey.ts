@@ -95,7 +95,7 @@ export async function surveyHost(
     files,
     replicas,
     originals,
-    openCopies: openCopies(config),
+    openCopies: await openCopies(config),
     ...points,
     services,
     addresses: addresses.map(({ id }) => id),

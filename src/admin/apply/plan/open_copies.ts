@@ -1,6 +1,7 @@
 /**
  * Keeps a plan from leaving an interrupted copy behind. While its originals are aside, only a
- * configuration that continues the copy is accepted. Otherwise the units that it has taken are given back.
+ * configuration that continues the copy, or that lets its data return, is accepted. The units that no
+ * group has any more are given back.
  */
 import { listed } from "../../../base/format.ts";
 import { type DataDirectory, layoutOf, placesOf } from "../../../config/groups/origin.ts";
@@ -23,9 +24,27 @@ function isContinued({ config }: Situation, node: string, copy: OpenCopy): boole
   });
 }
 
-/** The obstacles for the copies that the configuration does not continue. */
+/**
+ * Whether the plan returns the data of all open copies, as after an interrupted undo. The cluster
+ * starts its groups first, so none of them may use the units or the directories of a copy.
+ */
+function returnsCopies({ hosts, config, choices }: Situation): boolean {
+  const isFinal = choices.release === undefined && choices.provenance?.goal === undefined;
+  const ids = config.groups.flatMap(({ resources }) => resources).map(({ id }) => id);
+  return hosts.every(({ node, pending, openCopies = [] }) =>
+    openCopies.every(({ isReturnable, volume, disk, layout }) =>
+      isFinal && isReturnable && layout.every(({ path }) => !ids.includes(`mount:${path}`)) &&
+      pending?.taken?.every((it) => !ids.includes(it.id) && (it.isCopy || !it.volume)) &&
+      config.volumes.every(({ name, replicas }) =>
+        name !== volume && replicas.every((it) => it.node !== node || it.disk !== disk)
+      )
+    )
+  );
+}
+
+/** The obstacles for the copies that the configuration neither continues nor returns. */
 export function abandonedCopies(situation: Situation): string[] {
-  if (isUndo(situation)) return [];
+  if (isUndo(situation) || returnsCopies(situation)) return [];
   return situation.hosts.flatMap(({ node, openCopies = [] }) =>
     openCopies.filter((it) => !isContinued(situation, node, it)).map((copy) => {
       const { disk, folder, isComplete, kept, layout } = copy;
@@ -40,10 +59,17 @@ export function abandonedCopies(situation: Situation): string[] {
   );
 }
 
-/** Gives back the units that an interrupted copy has taken, and that no group has any more. */
-export function leftUnitSteps(situation: Situation): Step[] {
+/** Gives back the data and then the units that an interrupted copy has taken, and that no group has. */
+export function leftCopySteps(situation: Situation): Step[] {
+  if (isUndo(situation) || !returnsCopies(situation)) return [];
+  const data = situation.hosts.flatMap(({ node, openCopies = [] }) =>
+    openCopies.map(({ volume }) => step(node, { action: "give-back", service: `volume:${volume}` }))
+  );
+  return [...data, ...leftUnitSteps(situation)];
+}
+
+function leftUnitSteps(situation: Situation): Step[] {
   const { hosts, config } = situation;
-  if (isUndo(situation) || hosts.some(({ openCopies }) => openCopies?.length)) return [];
   // Only the origin knows whether its copy has ended.
   const { taken = [] } =
     hosts.find(({ node, pending }) => pending?.taken?.some((it) => it.isCopy && it.node === node))

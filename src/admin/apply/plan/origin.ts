@@ -129,7 +129,8 @@ export function whyCopyIsUnsafe(situation: Situation, volume: VolumeConfig): str
   return copy.copy === "partial"
     ? `the cluster has used this name for a copy that was undone. Give the volume a new name`
     : `an interrupted undo has left the newest data on ${path} of ${origin}. To keep it in the ` +
-      "cluster, give the volume a new name, and erase the disk of the other node";
+      "cluster, give the volume a new name, and erase the disk of the other node. To complete the " +
+      "undo, apply the configuration without the volume and its group";
 }
 
 /** The directories of a node that the run takes. They follow the units, which use them. */
@@ -145,7 +146,12 @@ export function takenDirectories(situation: Situation, node: string): Taken[] {
 /** The last pass, unless an interrupted run has completed it. */
 export function lastPassSteps(situation: Situation, { node, volume }: Taken): Step[] {
   const { copy } = copiesOf(situation).find((it) => it.volume === volume)!;
-  return copy === "complete" ? [] : [step(node, { action: "finish-copy", volume: volume! })];
+  if (copy === "complete") return [];
+  // A disabled unit still starts at boot if it is static or generated, or if another unit wants it.
+  const gates = situation.host(node)!.needsGates ? ["gate-units" as const] : [];
+  return [...gates, "finish-copy" as const].map((action) =>
+    step(node, { action, volume: volume! })
+  );
 }
 
 /** A missing mount point gets the owner and the mode that it has on the origin. */

@@ -34,7 +34,7 @@ import { type Choices, groupOfVolume, Situation, step } from "./situation.ts";
 import { diskSteps, growingVolumes, volumeNotes } from "./volumes.ts";
 import { revisionNumber } from "./numbering.ts";
 import { confirmationSteps, mountPointStep } from "./origin.ts";
-import { abandonedCopies, leftUnitSteps } from "./open_copies.ts";
+import { abandonedCopies, leftCopySteps } from "./open_copies.ts";
 import { outlookOf } from "./outlook.ts";
 import { takenResources, takenSoFar, takeOverSteps } from "./take_over.ts";
 
@@ -69,7 +69,7 @@ export function makePlan(target: Target, survey: Survey, choices: Choices): Plan
   const last = [
     // An agent removes the gates of units that its configuration does not have yet.
     ...hosts.filter((it) => it.needsGates).map(({ node }) => step(node, { action: "gate-units" })),
-    ...leftUnitSteps(situation),
+    ...leftCopySteps(situation),
     ...retire.after,
     ...pending.grows.map((volume) =>
       step(situation.ownerOf(volume) ?? choices.self, { action: "grow", volume })

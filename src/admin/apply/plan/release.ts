@@ -94,6 +94,34 @@ export function undoSetUpSteps(situation: Situation, taken: readonly Taken[]): S
   ];
 }
 
+/**
+ * The rest of the undo of a setup with a copy, if an interruption has left a replica dissolved. Until
+ * then, the ordinary plan completes the setup.
+ */
+export function resumedUndo(situation: Situation): Plan | undefined {
+  const { config, hosts, skipped, choices } = situation;
+  // Another node may have missed the runs that have followed, so only the origin's record counts.
+  const { taken = [] } =
+    hosts.find(({ node, keeper, pending }) =>
+      keeper === node && pending?.isSetUp &&
+      pending.taken?.some((it) => it.isCopy && it.node === node)
+    )?.pending ?? {};
+  const copies = taken.filter(({ isCopy }) => isCopy);
+  const volumes = config.volumes.filter(({ name }) => copies.some((it) => it.volume === name));
+  const isDissolved = volumes.flatMap((volume) => sidesOf(situation, volume))
+    .some(({ disk }) => disk.holds !== "replica");
+  if (!isDissolved || volumes.length < copies.length || choices.provenance?.undoes) {
+    return undefined;
+  }
+  const steps = skipped.length > 0
+    ? `An interrupted undo must be completed first, which needs ${listed(skipped)}`
+    : undoSetUpSteps(situation, taken);
+  const obstacles = [...abandonedCopies(situation), ...typeof steps === "string" ? [steps] : []];
+  const notes = ["This run only completes the interrupted undo of the setup"];
+  const plan = { ...emptyPlan(config.hash), notes, obstacles, isUndo: true } as const;
+  return typeof steps === "string" ? plan : { ...plan, steps };
+}
+
 function emptyPlan(hash: string): Plan {
   const pending = {
     hash,

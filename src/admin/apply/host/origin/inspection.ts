@@ -48,14 +48,19 @@ export function directoriesOf(
 }
 
 /** Lists every copy whose originals are aside. */
-export function openCopies(config: Config): OpenCopy[] {
-  return recordedDisks(config).flatMap((disk) => {
-    const { aside = [], isComplete = false, layout = [] } = readRecord(config, disk) ?? {};
-    const kept = aside.map(({ path }) => keptPath(path));
-    return kept.length > 0
-      ? { disk, folder: folderOf(config, disk), isComplete, kept, layout }
-      : [];
-  });
+export async function openCopies(config: Config): Promise<OpenCopy[]> {
+  const found = [];
+  for (const disk of recordedDisks(config)) {
+    const record = readRecord(config, disk);
+    if (!record?.aside.length) continue;
+    const { aside, isComplete, isAdopted, layout = [], volume = "" } = record;
+    const isReturnable = volume !== "" && !isAdopted &&
+      (!isComplete || copyStateOf(config, disk) === "complete") &&
+      (await reused(aside, isComplete)).length === 0;
+    const [folder, kept] = [folderOf(config, disk), aside.map(({ path }) => keptPath(path))];
+    found.push({ disk, folder, isComplete, kept, layout, volume, isReturnable });
+  }
+  return found;
 }
 
 /** The facts for each volume whose origin is this node, unless the volume no longer needs them. */
@@ -129,7 +134,7 @@ export async function measure(paths: readonly string[]): Promise<{ bytes: number
 }
 
 /** After an interrupted run, an administrator may have revived the service on local files. */
-async function reused(aside: readonly Original[], isComplete: boolean): Promise<string[]> {
+export async function reused(aside: readonly Original[], isComplete: boolean): Promise<string[]> {
   const [found, table]: [string[], Mount[]] = [[], await mountTable()];
   for (const original of aside) {
     const { path, isMount } = original;

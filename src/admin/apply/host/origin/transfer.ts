@@ -12,10 +12,18 @@ import { namesIn } from "../../../../os/best_effort.ts";
 import { inspectReplica } from "../disk_facts.ts";
 import { isMounted } from "../plain_system.ts";
 import { runProgram } from "../programs.ts";
+import { removeCopyGates } from "../start_gates.ts";
 import { keptPath, putBack, releaseMountPoint, setAside } from "./aside.ts";
-import { directoriesOf, diskOf } from "./inspection.ts";
+import { directoriesOf, diskOf, openCopies, reused } from "./inspection.ts";
 import { PartialTransfer, type Pass, runPass } from "./passes.ts";
-import { copyStateOf, folderOf, readRecord, removeRecord, writeRecord } from "../copy_record.ts";
+import {
+  copyStateOf,
+  folderOf,
+  readRecord,
+  recordedDisks,
+  removeRecord,
+  writeRecord,
+} from "../copy_record.ts";
 import { awaitUnused } from "./users.ts";
 
 /** Further passes follow while one takes longer than this, because the service has written meanwhile. */
@@ -103,7 +111,13 @@ export async function finishCopy(transfer: Transfer, show: Pass["onProgress"]): 
   // The configuration may have lost a directory since an interrupted run.
   for (const each of record.aside.filter(({ path }) => !paths.includes(path))) await putBack(each);
   await awaitUnused(paths.filter((path) => namesIn(path).length > 0));
-  const begun = { ...record, aside, layout: placesOf(layout) };
+  const begun = {
+    ...record,
+    aside,
+    layout: placesOf(layout),
+    volume: transfer.volume,
+    isAdopted: false,
+  };
   writeRecord(transfer.config, pass.disk, begun);
   for (const each of aside) await setAside(each);
   await awaitUnused(paths.map(keptPath));
@@ -112,22 +126,31 @@ export async function finishCopy(transfer: Transfer, show: Pass["onProgress"]): 
   writeRecord(transfer.config, pass.disk, { ...begun, isComplete: true });
 }
 
-/** Puts the originals back, with everything that was written to the volume. */
+/**
+ * Puts the originals back, with everything that was written to the volume. After an interrupted undo,
+ * the configuration no longer has the volume.
+ */
 export async function returnData(
   { config, node, volume }: Transfer,
   show: Pass["onProgress"],
 ): Promise<void> {
-  const disk = diskOf(config, volume, node);
+  const settings = config.volumes.find(({ name }) => name === volume);
+  const disk = settings
+    ? diskOf(config, volume, node)
+    : (await openCopies(config)).find((it) => it.volume === volume && it.isReturnable)?.disk;
+  if (disk === undefined) throw new CommandError(`the copy of volume ${volume} cannot be returned`);
   const record = readRecord(config, disk);
   if (record === null) throw new CommandError(`the record of the copy on ${disk} is missing`);
   if (record.isComplete) {
     // Only a replica that is proven to be the newest gets dissolved.
-    const isReplica = examineReplica(config, findVolume(config, volume), node) !== null;
+    const isReplica = settings && examineReplica(config, settings, node) !== null;
     if (isReplica || copyStateOf(config, disk) !== "complete") {
       throw new CommandError(`${disk} cannot be copied back, so the originals stay aside`);
     }
+    const [flaw] = await reused(record.aside, true);
+    if (flaw !== undefined) throw new CommandError(flaw);
     for (const each of record.aside) await setAside(each);
-    const { path } = layoutOf(config.groups, volume)!.mount;
+    const { path } = record.layout![0]!;
     const hasRoot = record.aside.some(({ place }) => place === "");
     const directories = [
       ...hasRoot ? [] : [{ path, place: "", at: path }],
@@ -156,6 +179,20 @@ export async function forgetCopies(config: Config, node: string): Promise<void> 
     for (const { path } of record.aside) await releaseMountPoint(path);
     removeRecord(config, disk);
   }
+  await removeUnneededGates(config);
+}
+
+/** Removes the gates of the copies, unless the originals of one are still aside. */
+export async function removeUnneededGates(config: Config): Promise<void> {
+  if (recordedDisks(config).some((disk) => readRecord(config, disk)?.aside.length)) return;
+  await removeCopyGates(config);
+}
+
+/** The mark is set before a copy becomes a replica, and cleared after the replica was dissolved. */
+export function markAdoption({ config, node, volume }: Transfer, isAdopted: boolean): void {
+  const disk = diskOf(config, volume, node);
+  const record = readRecord(config, disk);
+  if (record?.aside.length) writeRecord(config, disk, { ...record, isAdopted });
 }
 
 /** A replica may have served, so a later run must not take its disk for an incomplete copy. */
