@@ -40,10 +40,13 @@ ln -s $loop /run/device.loop; cp -a $loop /dev/data; wait`;
 const unit = (lines: string) => `[Service]\n${lines}\n[Install]\nWantedBy=multi-user.target`;
 const write = (path: string, text: string) => `cat >${path} <<'END'\n${text}\nEND\n`;
 
+/** All machines share the kernel's loop devices, so a copy would mark this path as in use on all of them. */
+const DISK = `/var/origin-${Deno.pid}.img`;
+
 /** The tables that move the service into the cluster. `last` are further resources. */
 export function tables(sizeMiB: number, last = "", name = "data"): string {
   const replica = (n: number) =>
-    `replicas.node${n} = { disk = "/var/data.img", address = "10.88.1.${n}:6941" }`;
+    `replicas.node${n} = { disk = "${DISK}", address = "10.88.1.${n}:6941" }`;
   const bind = (it: string) =>
     `{ kind = "mount", path = "${DATA}/${it}", bind = "/srv/volume${DATA}/${it}" }`;
   return `[volumes.${name}]\nsize = "${sizeMiB}MiB"\n${replica(1)}\n${replica(2)}
