@@ -35,7 +35,7 @@ withDirectory("the checksum file and the stamps are the released ones", async (d
   const [{ engine }, operations] = [createEngine(), new Operations()];
   const file = new SealFile({ engine, operations } as PlaneParts, directory, "data");
   try {
-    file.save(2, sums, assert.fail);
+    file.save(2, sums, assert.fail, () => {});
     while (operations.pending > 0) engine.wait(100, operations.done);
   } finally {
     engine.destroy(1000, operations.discard);
