@@ -71,6 +71,9 @@ Deno.test("replication switches to the second address when the first hangs, and 
     await pair.a.until("the first address is in use", () => first.forwarded > before + 20 * PIECE);
     await client.flush();
     assert.deepEqual(await client.read(20 * PIECE, 80 * PIECE), data.subarray(20 * PIECE));
+    // On a busy machine, the return can outlast the grace period, and then ends with a resync.
+    await pair.a.until("the peer is a member", () => pair.upToDate.length === 2);
+    await pair.connected();
     pair.assertSame();
   }));
 
