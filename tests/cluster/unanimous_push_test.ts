@@ -76,7 +76,7 @@ Deno.test("a witness that is replaced by copies and restarts needs a manual push
   world.until("v replaces w", () => voters().join() === "a,b,v", 20 * DEADTIME);
 });
 
-// Breaks when the voters change by themselves during maintenance.
+// Breaks when the voters change automatically during maintenance.
 Deno.test("a node that is added by copies and restarts gets its vote after maintenance", () => {
   const world = pushedWorld();
   const grown = makeConfig({ hash: "grown", nodes: ["a", "b", "w", "v"], witnesses: ["w", "v"] });
