@@ -26,6 +26,9 @@ async function reboot(admin: Administrator, host: string): Promise<void> {
 test("every acknowledged item survives the copy and a power cut of the origin", async (admin) => {
   await startServer(admin, SIZE_MIB);
   await append(admin, tables(SIZE_MIB));
+  await admin.sh("node1", `mkdir -p /var/lib/nfs; printf '${DATA}\\t*(rw)\\n' >/var/lib/nfs/etab`);
+  await admin.refuses(/the NFS server exports \/var\/lib\/app,/);
+  await admin.sh("node1", "rm /var/lib/nfs/etab");
   const output = await admin.sh("node1", "bascule apply --yes --timeout 90s");
   assert.match(output, /INTERRUPTS app \(systemd:app\)/);
   assert.match(output, /stays in \S+log.before-bascule and \S+files.before-bascule on node1/);

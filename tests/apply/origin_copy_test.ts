@@ -4,6 +4,7 @@ import { inspectReplica } from "../../src/admin/apply/host/disk_facts.ts";
 import { prepareDisk } from "../../src/admin/apply/host/disk_work.ts";
 import { dissolveReplica } from "../../src/admin/apply/host/dissolution.ts";
 import { inspectOriginals, openCopies } from "../../src/admin/apply/host/origin/inspection.ts";
+import { whyExported } from "../../src/admin/apply/host/origin/nfs_exports.ts";
 import {
   EarlyCopy,
   finishCopy,
@@ -240,4 +241,13 @@ long(copyTest)("a partial transfer fails the early passes only if none succeeds"
   } finally {
     Deno.env.set("PATH", path);
   }
+});
+
+// Breaks when NFS clients could keep writing to the originals, or an unrelated export prevents a copy.
+Deno.test("an NFS export of a directory, of a part or of a parent prevents the copy", () => {
+  const table = "/srv/our\\040files\t192.0.2.0/24(rw,sync)\n/srv/www\t*(ro)\n/srv/www\tnode2(rw)\n";
+  assert.match(whyExported(["/srv/our files/2027"], table)!, /exports \/srv\/our files,/);
+  assert.match(whyExported(["/srv"], table)!, /exports \/srv\/our files and \/srv\/www,/);
+  assert.equal(whyExported(["/srv/www2", "/srv/our"], table), null);
+  assert.equal(whyExported(["/srv"], ""), null);
 });

@@ -132,11 +132,11 @@ export function parseMountTable(text: string): Mount[] {
       id,
       parentId,
       device,
-      root: unescape(root),
-      path: unescape(path),
+      root: unescapeOctal(root),
+      path: unescapeOctal(path),
       type: type!,
-      source: unescape(source),
-      options: `${own},${common}`.split(",").map(unescape),
+      source: unescapeOctal(source),
+      options: `${own},${common}`.split(",").map(unescapeOctal),
     }];
   });
 }
@@ -145,7 +145,7 @@ export function parseMountTable(text: string): Mount[] {
  * Decodes the kernel's octal escapes, such as `\040` for a space. Only ASCII characters are
  * escaped.
  */
-function unescape(text: string): string {
+export function unescapeOctal(text: string): string {
   return text.replace(/\\([0-7]{3})/g, (_, octal) => String.fromCharCode(parseInt(octal, 8)));
 }
 

@@ -24,6 +24,7 @@ import {
   recordedDisks,
   UUID_OFFSETS,
 } from "../copy_record.ts";
+import { stopsExports, whyExported } from "./nfs_exports.ts";
 import { foreignUsers, locate } from "./users.ts";
 
 /** The sender waits 15 minutes for a survey. */
@@ -155,7 +156,7 @@ export async function reused(aside: readonly Original[], isComplete: boolean): P
 
 async function flawsOf(
   config: Config,
-  { mount, binds }: OriginLayout,
+  { group, mount, binds }: OriginLayout,
   disk: string,
   directories: readonly DataDirectory[],
 ): Promise<string[]> {
@@ -167,6 +168,8 @@ async function flawsOf(
     }
     return whyImmovable(path, needed) ?? whyMounted(path, table) ?? [];
   });
+  const exported = whyExported(directories.map(({ path }) => path));
+  if (exported !== null && !stopsExports(group)) flaws.push(exported);
   for (const { path, place } of binds) {
     const source = posix.join(mount.path, place);
     if (namesIn(source).length === 0) continue;

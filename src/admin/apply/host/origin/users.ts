@@ -16,6 +16,7 @@ import {
 } from "../../../../os/disk/mount_table.ts";
 import { hasSystemd } from "../../../../resource/systemd/systemctl.ts";
 import { dependentsOf, stateOfUnit } from "../services.ts";
+import { whyExported } from "./nfs_exports.ts";
 
 type User = Pick<FileUser, "pid" | "program">;
 
@@ -95,14 +96,16 @@ export async function foreignUsers(
   return lasting.length === 0 ? null : nameUsers(lasting);
 }
 
-/** Waits until no process uses these directories. systemd stops the parts of a unit after the unit. */
+/** Waits until nothing uses these directories. systemd stops the parts of a unit after the unit. */
 export async function awaitUnused(paths: readonly string[]): Promise<void> {
   for (const since = performance.now();; await pause(100)) {
     const isStopping = hasSystemd() &&
       /\sstop\s/.test((await runToEnd(["systemctl", "list-jobs", "--no-legend"], 60_000)).stdout);
     const [users, waited] = [await usersIn(paths), performance.now() - since];
-    if (users.length === 0) return;
+    const exported = whyExported(paths);
+    if (users.length === 0 && exported === null) return;
     if (waited < PATIENCE_MS[isStopping ? "stopping" : "brief"]) continue;
+    if (exported !== null) throw new CommandError(exported);
     throw new CommandError(
       `${listed(paths)} cannot be moved, because ${nameUsers(users)} would keep using the ` +
         "original files. End these processes, or add their service to the group",
