@@ -100,6 +100,13 @@ assert.match(JSON.stringify(group.endpoint), /tcp:\/\/192\.0\.2\.3:4001/);
 const [, , unreachable] = await bascule("add", "cache", "--address", "192.0.2.4/24", "--dry-run");
 assert.match(unreachable, /cache listens only on 127\.0\.0\.1:4003/);
 
+const MAIL = ["add", "cache", "--data", "/var/mail", "--disk", "/var/mail.img", "--size", "64MiB"];
+const warningsOfMail = async () => (await bascule(...MAIL, "--dry-run"))[2];
+write("/var/mail/maildir/new/1", "");
+assert.doesNotMatch(await warningsOfMail(), /mbox/);
+write("/var/mail/single", "From ");
+assert.match(await warningsOfMail(), /\/var\/mail has mailboxes in the mbox format/);
+
 const first = ["-c", "/etc/first/bascule.toml", "--service", "shop", "--service", "indexer"];
 const initialized = await bascule("init", ...NODES, ...GROUP, ...CHOICES, ...first);
 assert.equal(initialized[0], 0, initialized[2]);

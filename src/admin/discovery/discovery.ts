@@ -23,6 +23,7 @@ import {
   addressObstacles,
   dependencyObstacles,
   jobObstacles,
+  mailboxObstacles,
   otherUsers,
   reachableListeners,
 } from "./obstacles.ts";
@@ -115,6 +116,7 @@ export async function discover(inquiry: Inquiry): Promise<Discovery> {
       ...services.flatMap(weakEvidence),
       ...addressObstacles(services, virtual),
       ...await withTimeout(TIMEOUT_MS, (signal) => jobObstacles(services, data, signal)),
+      ...mailboxObstacles(data),
       ...await dependencyObstacles(services),
     ],
   };

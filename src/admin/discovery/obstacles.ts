@@ -6,6 +6,7 @@ import { isDatabase, schemesOfService } from "../../base/known_services.ts";
 import { shellLine } from "../../base/quote.ts";
 import { isLoopback, parseIp } from "../../config/values/address.ts";
 import { namesIn, readTextOrEmpty } from "../../os/best_effort.ts";
+import { statIfExists } from "../../os/disk/file_errors.ts";
 import { type Listener, listeningSockets, socketsOf } from "../../os/net/listeners.ts";
 import { cgroupNameOf } from "../../os/process/cgroup.ts";
 import { descriptorInfo } from "../../os/process/held_file.ts";
@@ -105,6 +106,15 @@ export async function jobObstacles(
       `${Id} does not follow the group to another node. If it works on the data, add it as a service`
     ),
   ];
+}
+
+/** Reports mailboxes in the mbox format, whose lock files survive a power cut on the volume. */
+export function mailboxObstacles(data: readonly string[]): string[] {
+  const isMbox = (path: string) => statIfExists(path)?.isFile;
+  return data.filter((path) => path === "/var/mail" && filesIn(path).some(isMbox)).map((path) =>
+    `${path} has mailboxes in the mbox format. After a power cut, a lock file can block a mailbox ` +
+    "for several minutes. Maildir needs no such lock"
+  );
 }
 
 function filesIn(folder: string): string[] {
