@@ -37,3 +37,21 @@ Deno.test("a refused restart says that a full restart would cause an outage", as
   assert.match(text, /With a full restart, group web would be left without a node/);
   assert.doesNotMatch(text, /with a switchover/);
 });
+
+// Breaks when a slow program passes the dry run, and the guard kills the services while it loads.
+Deno.test("a longer deadtime that still awaits this restart does not prolong the dry run", async () => {
+  const limitWith = async (own: number, lease: number) => {
+    const limits: number[] = [];
+    const parts = {
+      state: { timing: { lease }, config: { cluster: { deadtime: own } } },
+      file: () => ({ found: null, problem: null }),
+      groups: { running: [{}] },
+      program: { dryRun: (limit: number) => (limits.push(limit), Promise.reject("too slow")) },
+    };
+    assert.match((await restartInPlace(parts as unknown as RestartParts, false))!, /too slow/);
+    return limits[0];
+  };
+  assert.equal(await limitWith(5_000, 16_000), 3_200);
+  assert.equal(await limitWith(20_000, 16_000), 6_400);
+  assert.equal(await limitWith(5_000, 4_000), 1_600);
+});

@@ -6,6 +6,7 @@ import {
   FILE,
   HARMLESS,
   interruptedBy,
+  LONG_LEASE,
   setUp,
   siteTest,
   stepsOf,
@@ -158,6 +159,8 @@ long(siteTest)("a restored group keeps no trace of the failures of the edit", as
 
 long(siteTest)("apply restarts agents for a change that needs it", async (admin) => {
   const pids = await setUp(admin);
+  await admin.edit(LONG_LEASE);
+  await admin.apply("applied");
   await admin.edit(WITHOUT_REAL_TIME);
   const restarts = stepsOf(await admin.apply("applied")).filter((it) => it.includes("restart"));
   assert.equal(restarts.at(-1), "node1 restart-agent");

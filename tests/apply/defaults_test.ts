@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import type { ClusterHealth } from "../../src/status/health_types.ts";
 import { long } from "../long.ts";
-import { FILE, HARMLESS, setUp, siteTest, WITHOUT_REAL_TIME } from "./site.ts";
+import { FILE, HARMLESS, LONG_LEASE, setUp, siteTest, WITHOUT_REAL_TIME } from "./site.ts";
 
 /** A script that waits until the output of a command contains `text`, and prints that output. */
 const until = (command: string, text: string) =>
@@ -55,6 +55,8 @@ long(siteTest)("the remedies that run apply resolve their problems", async (admi
     await follow("config-mismatch", option);
     await admin.sh("node1", `grep '"${kept}"' ${FILE}`);
   }
+  await admin.edit(LONG_LEASE);
+  await admin.apply("applied");
   await admin.edit(WITHOUT_REAL_TIME);
   await admin.sh("node1", "bascule config push --copy");
   await follow("restart-required", 0);

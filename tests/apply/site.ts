@@ -19,8 +19,10 @@ systemctl daemon-reload`;
 
 /** Edits for sed. */
 export const HARMLESS = '/^\\[groups/a failure_timeout = "7m"';
-/** A change that needs a restart. Other tests then preempt the agents, so the lease must be long. */
-export const WITHOUT_REAL_TIME = '/^deadtime/c deadtime = "20s"\\nrealtime = false';
+/** Other tests preempt an agent without real time, so this must be in effect before the next edit. */
+export const LONG_LEASE = '/^deadtime/c deadtime = "30s"';
+/** A change that needs a restart. */
+export const WITHOUT_REAL_TIME = "/^deadtime/a realtime = false";
 export const BROKEN = 's/"systemd:app"/"systemd:broken", &/';
 export const ADD_CLIENT = "$a [nodes.client]\\nwitness = true\\n" +
   'links = ["udp://10.88.0.100:6940", "udp://10.88.1.100:6940"]';

@@ -12,6 +12,7 @@ import { hurryWorkers, runsInRealTime } from "../../os/process/scheduling.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import { pause, sleep } from "../../os/process/timers.ts";
 import { protocolMismatch } from "../../protocol/versions.ts";
+import { adoptionWindow } from "../../resource/guard/group_guard.ts";
 import { survivesRestart } from "../../config/changes/restart_kind.ts";
 import { type Outage, outageText } from "../../status/health/command_forecast.ts";
 import type { FileState } from "../config_file.ts";
@@ -101,7 +102,9 @@ function configFileObstacle({ file, state }: RestartParts): string | null {
 async function testProgram(
   { program, state, groups, file }: RestartParts,
 ): Promise<DryRun | string> {
-  const time = Math.round(Math.max(START.held, START.ofLease * state.timing.lease));
+  // The lease follows a pushed deadtime at once, but the guards only after this restart.
+  const window = Math.min(state.timing.lease, adoptionWindow(state.config.cluster.deadtime));
+  const time = Math.round(Math.max(START.held, START.ofLease * window));
   const limit = Math.min(groups.running.length === 0 ? Infinity : time, START.most);
   // The restart may be the one that applies `realtime = false`.
   const hurries = runsInRealTime() && (file().found ?? state.config).cluster.realtime;

@@ -42,13 +42,16 @@ import { SpareGuard } from "./spare_guard.ts";
  * deadtime, with a minimum in milliseconds.
  */
 const SOLE = { deadtimes: 10, least: 30_000 } as const;
-/**
- * The milliseconds within which a group must be adopted, unless its lease is longer. After that,
- * kernel devices fail their queued requests.
- */
-const ADOPTION_WINDOW_MS = 8_000;
 /** The minimum interval between two starts of a guard that keeps exiting, in milliseconds. */
 const RESPAWN_PAUSE = 1_000;
+
+/**
+ * The milliseconds within which a group must be adopted. After 8 s, kernel devices fail their queued
+ * requests, so only a longer lease extends this time.
+ */
+export function adoptionWindow(deadtime: number): number {
+  return Math.max(8_000, 0.8 * deadtime);
+}
 
 /** The settings with which the agent creates the guard of a group. */
 export interface GuardOptions {
@@ -473,10 +476,7 @@ export class GroupGuard implements ResourceGuard {
     const before = cell.get("until");
     const most = now + Math.max(SOLE.deadtimes * deadtime, SOLE.least);
     const until = this.#inMaintenance && this.#lease > now ? NEVER : Math.min(this.#lease, most);
-    cell.storeForSuccessor(
-      "kept",
-      Math.min(this.#keptUntil, now + Math.max(ADOPTION_WINDOW_MS, 0.8 * deadtime)),
-    );
+    cell.storeForSuccessor("kept", Math.min(this.#keptUntil, now + adoptionWindow(deadtime)));
     if (now > this.#stableAt) cell.storeForSuccessor("deaths", 1);
     cell.setGrace(deadtime);
     cell.renew(until, Math.max(until, this.#stopping ? 0 : now) + deadtime);
