@@ -25,11 +25,16 @@ async function reboot(admin: Administrator, host: string): Promise<void> {
 // Breaks when a write between the first pass and the start in the cluster is lost.
 test("every acknowledged item survives the copy and a power cut of the origin", async (admin) => {
   await startServer(admin, SIZE_MIB);
-  await append(admin, tables(SIZE_MIB));
+  await append(admin, `${tables(SIZE_MIB)}\ncompare = ["/var/app"]`);
+  await admin.sh("node1", `ln -s ${DATA}/files /var/app`);
+  await admin.sh("node2", "mkdir /var/app; echo own >/var/app/word");
+  await admin.refuses(/node2 has its own version of \/var\/app/);
   await admin.sh("node1", `mkdir -p /var/lib/nfs; printf '${DATA}\\t*(rw)\\n' >/var/lib/nfs/etab`);
   await admin.refuses(/the NFS server exports \/var\/lib\/app,/);
   await admin.sh("node1", "rm /var/lib/nfs/etab");
-  const output = await admin.sh("node1", "bascule apply --yes --timeout 90s");
+  const output = await admin.sh("node1", "bascule apply --yes --overwrite --timeout 90s");
+  const linked = await admin.sh("node2", "readlink /var/app; cat /var/app.before-bascule/word");
+  assert.equal(linked, `${DATA}/files\nown\n`);
   assert.match(output, /INTERRUPTS app \(systemd:app\)/);
   assert.match(output, /stays in \S+log.before-bascule and \S+files.before-bascule on node1/);
   assert.match(output, /Group app runs on node1, and can fail over to node2/);

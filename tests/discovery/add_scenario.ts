@@ -55,7 +55,7 @@ const NODES = [
   "w=192.0.2.9",
 ];
 const GROUP = ["--address", "192.0.2.3/24", "--disk", "/var/shop.img", "--size", "64MiB"];
-const CHOICES = ["--local", "/opt/shop", "--data", SHARE, "--data", "/var/uploads"];
+const CHOICES = ["--local", "/opt/shop", "--data", SHARE];
 const groupIn = (path: string) => parseConfig(Deno.readTextFileSync(path), path).config!.groups[0]!;
 
 const created = await bascule("init", ...NODES);
@@ -70,7 +70,7 @@ for (
     [[], /\/opt\/shop may hold data: shop writes to it.*--local \/opt\/shop/],
     [
       ["--local", "/opt/shop", "--data", "/srv/mounted"],
-      /\/var\/lib\/shop is also used by indexer.*\n\/srv\/mounted cannot move.*\n.*link \/var\/uploads/,
+      /\/var\/lib\/shop is also used by indexer.*\n\/srv\/mounted cannot move/,
     ],
   ] as const
 ) {
@@ -94,6 +94,7 @@ const bound = [SHARE, "/srv/tables", "/srv/uploads", "/var/lib/shop"].map((path)
 const services = ["systemd:shop", "systemd:indexer", "ip:192.0.2.3/24"];
 const idsOf = ({ resources }: typeof group) => resources.slice(2).map(({ id }) => id);
 assert.deepEqual(idsOf(group), [...bound, ...services]);
+assert.deepEqual(group.compare, ["/var/uploads"]);
 assert.deepEqual([group.origin, group.prefer], ["a", ["a", "b"]]);
 assert.match(JSON.stringify(group.endpoint), /tcp:\/\/192\.0\.2\.3:4001/);
 

@@ -63,8 +63,10 @@ export interface Discovery {
   readonly sharers: ReadonlyMap<string, readonly string[]>;
   /** The mount points that prevent the move of a chosen directory. */
   readonly mounts: readonly string[];
-  /** The symbolic links through which the services reach their data. Another node lacks them. */
+  /** The symbolic links that lead to the data. The group compares them, so that `apply` copies them. */
   readonly links: readonly string[];
+  /** The links to directories above the data. A comparison would include all other files there. */
+  readonly outerLinks: readonly string[];
   /** Whether a service is configured for the device or the export of a volume, and not for files. */
   readonly usesDevice: boolean;
   /** Sentences without their final period. */
@@ -105,7 +107,7 @@ export async function discover(inquiry: Inquiry): Promise<Discovery> {
   return {
     ...{ services: names, directories, sharers },
     mounts: [...new Set(mounts)],
-    links: linksTo(data, clues),
+    ...await sortedLinks(linksTo(data, clues), data, view),
     usesDevice: services.some(({ settings }) => settings.some(({ text }) => DEVICE.test(text))),
     ...await testsOf(services, inquiry.addresses),
     needsAddress: services.some(({ profile }) =>
@@ -120,6 +122,19 @@ export async function discover(inquiry: Inquiry): Promise<Discovery> {
       ...await dependencyObstacles(services),
     ],
   };
+}
+
+async function sortedLinks(
+  all: readonly string[],
+  data: readonly string[],
+  view: FileView,
+): Promise<Pick<Discovery, "links" | "outerLinks">> {
+  const [links, outerLinks]: [string[], string[]] = [[], []];
+  for (const link of all) {
+    const { path } = await view.resolve(link);
+    (data.some((each) => isWithin(path, each)) ? links : outerLinks).push(link);
+  }
+  return { links, outerLinks };
 }
 
 /** The mount points that are never entered, because they may not respond, and what each one is. */

@@ -57,6 +57,7 @@ export function groupTables(draft: GroupDraft): TextWithOption[] {
     ...found?.needsAddress ? [...addresses, ...services] : [...services, ...addresses],
   ];
   if (resources.length === 0) return [];
+  const links = draft.volume && draft.mount === undefined ? found?.links ?? [] : [];
   return [
     ...volumeLines(draft),
     ...from("--name", "", `[groups.${tomlKey(name)}]`),
@@ -65,6 +66,11 @@ export function groupTables(draft: GroupDraft): TextWithOption[] {
       "",
       '# "bascule apply" takes the accounts, packages, settings and first data from this node.',
       `origin = ${tomlString(origin)}`,
+    ),
+    ...links.length === 0 ? [] : from(
+      "--data",
+      "# The services reach their data through these symbolic links, so each node needs them.",
+      `compare = ${tomlArray(links)}`,
     ),
     ...ping.length === 0 ? [] : from("--ping", `ping = ${tomlArray(ping)}`),
     ...endpointLines(draft.endpoints ?? found?.endpoints ?? []),

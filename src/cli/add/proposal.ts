@@ -67,7 +67,7 @@ function conflictsOf(found: Discovery, { local }: Choices, typed: readonly strin
       return `${path} cannot move, because a file system is mounted on ${mount}. Add ` +
         narrow(path);
     }),
-    ...found.links.filter((link) => !typed.includes(link)).map((link) =>
+    ...found.outerLinks.filter((link) => !typed.includes(link)).map((link) =>
       `The services reach their data through the symbolic link ${link}. Without it, the other node ` +
       `would start them with other data. Create the link there with ` +
       `"${shellLine("ln", "-sT", Deno.readLinkSync(link), link)}", and add ${

@@ -14,6 +14,7 @@ import { compareWithLocal, exists, ServiceFiles } from "../../../remote/service_
 import type { Blueprint, PreparationFacts } from "../../blueprint.ts";
 import { replacedFolder } from "../../plan/preparation.ts";
 import { abridged } from "../../preparation_text.ts";
+import { shelterOf } from "../origin/aside.ts";
 import { runProgram } from "../programs.ts";
 import { openDatabase } from "./package_database.ts";
 import { installedFileTest, type Site } from "./package_work.ts";
@@ -24,6 +25,13 @@ const isFolder = ({ base64, link }: ServiceFile) => base64 === undefined && link
 
 function filesOf({ blueprints }: Site): ServiceFile[] {
   return [...new Map(blueprints.flatMap(({ files }) => files).map((it) => [it.path, it])).values()];
+}
+
+/** The local directories in whose place the origin has a symbolic link. */
+function displacedFolders(site: Site): string[] {
+  return filesOf(site).filter(({ path, link }) =>
+    link !== undefined && exists(path) && Deno.lstatSync(path).isDirectory
+  ).map(({ path }) => path);
 }
 
 /** Changes nothing. */
@@ -70,7 +78,10 @@ async function surplusFiles(site: Site, { group, roots, present }: Blueprint): P
   const { config, query } = site;
   const { compare = [], compareExcept = [] } = config.groups.find(({ name }) => name === group)!;
   const [view, isExcepted] = [new FileView(mountsOf(config)), matcherOf(compareExcept)];
-  const found = new FileCollection(view, query, (it) => isExcepted(it) || isLocalFile(it, compare));
+  const displaced = displacedFolders(site);
+  const isSkipped = (path: string) =>
+    isExcepted(path) || isLocalFile(path, compare) || displaced.includes(path);
+  const found = new FileCollection(view, query, isSkipped);
   for (const root of roots) found.add(root);
   await found.read(false);
   const kept = new Set([
@@ -104,6 +115,11 @@ export async function copyFiles(
   // The folder for the previous files is private, and its parent must not inherit that.
   Deno.mkdirSync(dirname(config.file), { recursive: true });
   const replaced = differing.filter(exists).length;
+  for (const path of displacedFolders(site)) {
+    // It may be large, and on another file system than the other replaced files.
+    Deno.renameSync(path, shelterOf(path));
+    say(`moved the directory ${path} to ${shelterOf(path)}`);
+  }
   const copy = new ServiceFiles();
   try {
     await copy.stage({

@@ -73,11 +73,13 @@ export function describeServices(config: Config, name: string): Promise<Blueprin
     const database = await openDatabase(query);
     const owners = await database?.ownersOf([...present, ...await loadedFiles(pids)]) ?? new Map();
     const problems = failure === undefined ? [] : [failure];
-    const paths = [...present.filter((path) => isInEtc(path) || !owners.has(path)), ...programs];
+    const links = await linksToData(present, scan.view);
+    const isOwn = (path: string) => isInEtc(path) || links.includes(path);
+    const paths = [...present.filter((path) => isOwn(path) || !owners.has(path)), ...programs];
     const packed = await pack(config, paths, scan.view, problems);
     // The target of a link may belong to a package.
     const targets = await database?.ownersOf(
-      packed.filter((it) => !isInEtc(it.path) && (it.base64 ?? it.link) !== undefined).map((it) =>
+      packed.filter((it) => !isOwn(it.path) && (it.base64 ?? it.link) !== undefined).map((it) =>
         it.path
       ),
     ) ?? new Map<string, string>();
@@ -102,6 +104,13 @@ export function describeServices(config: Config, name: string): Promise<Blueprin
 }
 
 const isInEtc = (path: string) => path.startsWith("/etc/");
+
+/** Such a link has often replaced a directory of a package, which the package would not bring along. */
+async function linksToData(paths: readonly string[], view: FileView): Promise<string[]> {
+  const links = [];
+  for (const path of paths) if (view.isMounted((await view.resolve(path)).path)) links.push(path);
+  return links;
+}
 
 /** No agent runs the services yet, so their processes are found through their units. */
 async function observe(
