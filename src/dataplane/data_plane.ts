@@ -350,6 +350,10 @@ export class DataPlane extends PlaneBuffers implements VolumeIo, ExportHost, Rep
     this.#exports.began(request);
   }
 
+  wakeAt(time: number): void {
+    this.#timer.wakeAt = time;
+  }
+
   replaceBuffer(request: number): number {
     return this.#serverOf(request).replaceBuffer(request);
   }

@@ -21,6 +21,8 @@ export class TurnTimer {
   requests = 0;
   /** The time of the last command, answer or change of state. */
   activeAt = 0;
+  /** See `VolumeIo.wakeAt`. */
+  wakeAt = 0;
   #idlePeriod = 0;
   #isSettled = false;
 
@@ -60,6 +62,7 @@ export class TurnTimer {
     const period = isIdle ? this.#idlePeriod : MAX_SLEEP_MS.working;
     // Multiples of the period let the volumes of a thread wake together.
     const next = (Math.floor(now / period) + 1) * period;
-    return leaseUntil > now ? Math.min(next, leaseUntil) : next;
+    const due = this.wakeAt > now ? Math.min(next, this.wakeAt) : next;
+    return leaseUntil > now ? Math.min(due, leaseUntil) : due;
   }
 }

@@ -377,5 +377,6 @@ function passedThrough(io: VolumeIo) {
     copy: io.copy.bind(io),
     replaceBuffer: io.replaceBuffer.bind(io),
     note: io.note.bind(io),
+    wakeAt: (time: number) => io.wakeAt?.(time),
   };
 }

@@ -144,6 +144,11 @@ export interface VolumeIo {
    * waits for has advanced. This feeds the latency statistics and resets the request's timeout.
    */
   began?(request: number): void;
+  /**
+   * Asks for a tick at this time, in place of an earlier such request. A later tick costs only
+   * speed.
+   */
+  wakeAt?(time: number): void;
   /** Copies bytes from one buffer to another. */
   copy(
     from: BufferHandle,

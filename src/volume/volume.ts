@@ -176,7 +176,7 @@ class VolumeMachine implements Volume {
     const context = new VolumeContext(io, init, metadata);
     this.#context = context;
     const table = this.#table;
-    this.#requests = new Requests(
+    const requests = this.#requests = new Requests(
       context,
       table,
       (op) => this.#start(op),
@@ -186,7 +186,7 @@ class VolumeMachine implements Volume {
       startLogFlush: (asOf) => this.#flushes.startLogFlush(asOf),
       logged: (op) => this.#writes.logged(op),
     }, metadata.logSequence);
-    this.#source = new SourceLink(context, table);
+    const source = this.#source = new SourceLink(context, table);
     this.#lastWrite = new LastWrite(context, this.#source);
     const host = healerHost(this.#source, this.#requests, () => this.#roles.replicates);
     const healer = new Healer(context, table, host);
@@ -196,8 +196,8 @@ class VolumeMachine implements Volume {
       flush: () => this.#flushes.startLogFlush(),
       submit: (op) => this.#writes.submit(op),
     });
-    this.#writes = new WritePath(context, table, log, this.#requests, this.#source, healer, pacer);
-    this.#flushes = new FlushPath(context, table, log, this.#requests, this.#source);
+    const { early } = this.#flushes = new FlushPath(context, table, log, requests, source);
+    this.#writes = new WritePath(context, table, log, requests, source, healer, pacer, early);
     this.#walks = new Walks(context, table, walksHost(this.#source, this.#requests, log, healer));
     this.#detachment = new Detachment(context, this.#source, {
       table,
@@ -383,6 +383,7 @@ class VolumeMachine implements Volume {
     if (busy !== this.#targetBusy) context.changed = true;
     this.#targetBusy = busy;
     this.#writes.tick();
+    this.#flushes.early.advance();
     this.#useRoom();
     this.#detachment.tick();
     this.#resizing.tick();

@@ -251,8 +251,8 @@ export class Requests {
     buffer: BufferHandle,
     bufferOffset: number,
   ): void {
-    const { lastFlush, now, wroteAt } = this.#context;
-    if (kind === RequestKind.Flush && !lastFlush.beginFlush(now - wroteAt)) return this.answer(id);
+    const { lastFlush, now } = this.#context;
+    if (kind === RequestKind.Flush && lastFlush.isCurrent) return this.answer(id);
     const op = this.#table.acquire(kind as number as OpKind, id, offset, length);
     if (op === null) throw new Error("clients used up the operations kept for the volume itself");
     op.fua = fua;

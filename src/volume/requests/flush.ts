@@ -10,6 +10,7 @@ import { Detach, type VolumeContext } from "../context.ts";
 import { makeTag, TagKind } from "../tags.ts";
 import type { ActivityLog } from "./activity_log.ts";
 import type { Requests } from "./client_queue.ts";
+import { EarlyFlush } from "./early_flush.ts";
 import { type Op, OpKind, OpState, type OpTable, PeerState } from "./operations.ts";
 import type { Replication } from "./write.ts";
 
@@ -18,6 +19,7 @@ const UNLOGGED = -1;
 
 /** Executes both client flushes and internal flushes on the Primary. */
 export class FlushPath {
+  readonly early: EarlyFlush;
   readonly #context: VolumeContext;
   readonly #table: OpTable;
   readonly #log: ActivityLog;
@@ -40,16 +42,34 @@ export class FlushPath {
     this.#log = log;
     this.#requests = requests;
     this.#link = link;
+    this.early = new EarlyFlush(context, table, {
+      link,
+      send: () => this.#sendInternal(),
+      flushLocally: (op, isNeeded) => {
+        if (isNeeded && context.failure === null) this.#flushLocally(op);
+        else op.localDone = true;
+        this.progress(op);
+      },
+      continue: (op, isDurable) => this.#run(op, isDurable),
+    });
   }
 
   /** Starts a flush of all members. */
   start(op: Op): void {
-    op.state = OpState.Running;
     op.asOf = this.#log.clock;
     op.ticket = this.#context.damage.ticket;
     op.covers = this.#context.lastFlush.changes;
     if (op.isClientKind) this.#context.io.began?.(op.request);
-    this.#flushLocally(op);
+    if (op.answered || !this.early.serves(op)) this.#run(op, false);
+  }
+
+  /** Executes a flush of all members, unless an early flush has already done its work. */
+  #run(op: Op, isDurable: boolean): void {
+    op.state = OpState.Running;
+    if (isDurable) {
+      op.localDone = true;
+      op.peer = PeerState.Answered;
+    } else this.#flushLocally(op);
     this.resume(op);
     if (op.localDone) this.progress(op);
   }
@@ -67,11 +87,9 @@ export class FlushPath {
    */
   probePeerDisk(done: () => void): void {
     if (this.#probe !== null && this.#table.bySeq(this.#probe.seq) !== null) return;
-    const op = this.#acquireInternal(OpKind.LogFlush);
+    const op = this.#sendInternal();
     this.#probe = { seq: this.#table.seqOf(op), done };
-    op.state = OpState.Running;
     op.localDone = true;
-    this.#link.send(op);
   }
 
   /**
@@ -131,6 +149,10 @@ export class FlushPath {
       if (peerHas) done();
       return;
     }
+    if (this.early.is(op)) {
+      this.#table.free(op);
+      return this.early.ended(peerHas);
+    }
     if (op.kind === OpKind.LogFlush) {
       const { asOf } = op;
       this.#table.free(op);
@@ -153,9 +175,19 @@ export class FlushPath {
     }
   }
 
-  /** Drops the callback of `flushMembers` after a forced demotion. */
+  /** Drops the early flush and the callback of `flushMembers` at a demotion. */
   abandon(): void {
     this.#internal = null;
+    this.early.abandon();
+  }
+
+  /** Sends a flush of the volume itself to the peer. */
+  #sendInternal(): Op {
+    const op = this.#acquireInternal(OpKind.LogFlush);
+    op.state = OpState.Running;
+    op.asOf = UNLOGGED;
+    this.#link.send(op);
+    return op;
   }
 
   #acquireInternal(kind: OpKind): Op {

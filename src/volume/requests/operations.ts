@@ -195,6 +195,19 @@ export class OpTable {
     return OPS - this.#free.length;
   }
 
+  /** Whether the local disk has not completed a write that was submitted. */
+  get isWritingLocally(): boolean {
+    return this.#held.some((op) => op.state === OpState.Running && op.writes && !op.localDone);
+  }
+
+  /** Whether another write without FUA has been submitted and is not complete. */
+  isWritingBesides(write: Op): boolean {
+    for (const op of this.#held) {
+      if (op !== write && op.state === OpState.Running && op.writes && !op.fua) return true;
+    }
+    return false;
+  }
+
   /** Takes an operation from the pool and initializes it. Returns null if all are in use. */
   acquire(kind: OpKind, request: number, offset: number, length: number): Op | null {
     const index = this.#free.pop();

@@ -18,6 +18,7 @@ import { NO_CLIENT, type Requests } from "./client_queue.ts";
 import { type Op, OpKind, OpState, type OpTable, PeerState, Rescue } from "./operations.ts";
 import { blockSpan } from "../disk/damage_list.ts";
 import { partialBlocks, PartialWrites } from "./partial_writes.ts";
+import type { EarlyFlush } from "./early_flush.ts";
 import type { WritePacer } from "./write_pacer.ts";
 import { Copies } from "../../wire/integrity_frames.ts";
 
@@ -65,6 +66,7 @@ export class WritePath {
   readonly #requests: Requests;
   readonly #link: Replication;
   readonly #pacer: WritePacer;
+  readonly #early: EarlyFlush;
   /** Under protocol A, the bytes acknowledged to clients that the peer has not confirmed yet. */
   #asyncBytes = 0;
   /** Writes to retry, because the disk was full and no in-sync peer could replace it. */
@@ -81,7 +83,9 @@ export class WritePath {
     link: Replication,
     healer: Healing,
     pacer: WritePacer,
+    early: EarlyFlush,
   ) {
+    this.#early = early;
     this.#pacer = pacer;
     this.#context = context;
     this.#log = log;
@@ -106,16 +110,13 @@ export class WritePath {
 
   /** Starts a write, TRIM or ZERO once no overlapping operation is in progress. */
   start(op: Op): void {
-    const { lastFlush, init, damage, bitmap } = this.#context;
+    const { damage, bitmap } = this.#context;
     if (this.partial.delays(op)) return;
     if ((!damage.isEmpty || op.request === NO_CLIENT) && !this.#admitNearDamage(op)) {
       return this.#requests.refuse(op, EIO);
     }
     bitmap.stamps.remove(op.offset, op.length);
     if (op.offset % BLOCK_BYTES === 0 && op.length % BLOCK_BYTES === 0) op.rescue = Rescue.None;
-    // Never add FUA under protocol A, where a write waits for the peer only if the client requests
-    // it.
-    if (lastFlush.beginWrite() && init.protocol !== "A" && this.#link.isPeerInSync) op.fua = true;
     op.chunkOffset = 0;
     this.#startChunk(op);
   }
@@ -157,13 +158,10 @@ export class WritePath {
     op.peer = PeerState.None;
     op.frames = 0;
     this.#context.io.began?.(op.request);
-    if (this.#context.detach === Detach.No) {
-      this.#writeLocally(op);
-      if (this.#link.streaming) this.#link.send(op);
-      return;
-    }
-    op.localDone = true;
+    if (this.#context.detach === Detach.No) this.#writeLocally(op);
+    else op.localDone = true;
     if (this.#link.streaming) this.#link.send(op);
+    this.#early.submitted(op);
     this.progress(op);
   }
 
@@ -276,6 +274,7 @@ export class WritePath {
       return;
     }
     op.localDone = true;
+    this.#early.advance();
     this.progress(op);
   }
 
@@ -319,6 +318,7 @@ export class WritePath {
     if (!this.isOnAllMembers(op)) return;
     if (op.rescue === Rescue.Needed) return this.partial.add(op);
     if (op.peer === PeerState.None) this.#markDirty(op);
+    this.#early.written(op);
     this.#chunkDone(op);
   }
 

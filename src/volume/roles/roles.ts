@@ -296,9 +296,10 @@ export class Roles {
 
   #finishClean(done: () => void): void {
     const context = this.#context;
-    const { source, log } = this.#parts;
+    const { source, log, flushes } = this.#parts;
     this.#leaving = true;
     source.stop();
+    flushes.abandon();
     context.whenDrained(() => {
       log.markUnflushedDirty();
       this.#finishDemotion(true, done);
