@@ -6,6 +6,8 @@
 
 import { BLOCK_BYTES } from "../volume/disk/layout.ts";
 import { RequestKind } from "../volume/types.ts";
+import { checkDurable } from "./checks/flush_watch.ts";
+import type { Operation } from "./checks/history.ts";
 import type { SeededRandom } from "./ground/seeded_random.ts";
 import type { DataPlane } from "./machine/data_plane.ts";
 import type { World } from "./world.ts";
@@ -21,6 +23,7 @@ export class Client {
   readonly #blocks: number[];
   #inFlight = 0;
   #stopped = false;
+  #commits = 0;
 
   constructor(
     world: World,
@@ -39,7 +42,8 @@ export class Client {
   /** Starts sending requests. */
   start(): void {
     this.#stopped = false;
-    for (let i = 0; i < this.#world.options.depth; i++) this.#next();
+    const { commits, depth } = this.#world.options;
+    for (let i = 0; i < (commits === "" ? depth : 1); i++) this.#next();
   }
 
   /** Stops sending new requests. */
@@ -65,6 +69,7 @@ export class Client {
       if (this.#stopped) return;
       const plane = this.#serving();
       if (plane === null) return this.#next();
+      if (this.#world.options.commits !== "") return this.#commit(plane);
       const { now, options: { writes, seals, lasting, duration } } = this.#world;
       // Seals need rare writes, but the checks under lasting faults need frequent ones.
       const kind = this.#random.is(seals && lasting && now > duration ? 0.5 : writes)
@@ -76,6 +81,51 @@ export class Client {
       // A deposed Primary may still have the volume's old, smaller size.
       if (block * BLOCK_BYTES >= plane.state.size) return this.#next();
       this.#submit(plane, kind, block, () => this.#next());
+    });
+  }
+
+  /** Sends the next commit of `Options.commits`. A few commits are longer, so that guesses fail. */
+  #commit(plane: DataPlane): void {
+    const [world, random] = [this.#world, this.#random];
+    const lengths = world.options.commits.split(",").map(Number);
+    let bursts = lengths[this.#commits++ % lengths.length]! + (random.is(0.03) ? 1 : 0);
+    const written: Operation[] = [];
+    const flush = () =>
+      this.#submit(plane, RequestKind.Flush, 0, () => {
+        if (random.is(0.3)) this.read(random.pick(this.#blocks), () => this.#next());
+        else this.#next();
+      }, () => checkDurable(world, plane, written));
+    const proceed = (answered: boolean) => {
+      if (!answered) return this.#next();
+      if (bursts-- > 0) return this.#burst(plane, written, proceed);
+      // A pause lets faults fall between the early flush and the FLUSH.
+      this.#after(random.is(0.1) ? random.around(world.options.deadtime / 8) : 0.01, flush);
+    };
+    proceed(true);
+  }
+
+  /** Sends writes in quick succession, and reports whether all were answered in time. */
+  #burst(plane: DataPlane, written: Operation[], done: (answered: boolean) => void): void {
+    const random = this.#random;
+    let [left, isAnswered] = [1 + random.below(this.#world.options.depth), true];
+    const ended = (answered: boolean) => {
+      isAnswered &&= answered;
+      if (--left === 0) done(isAnswered);
+    };
+    for (let i = 0; i < left; i++) {
+      const block = random.pick(this.#blocks);
+      const write = () =>
+        this.#submit(plane, RequestKind.Write, block, ended, (it) => written.push(it));
+      this.#after(i * random.between(0, 0.02), write);
+    }
+  }
+
+  /** Delays a request, during which the client does not count as idle. */
+  #after(delay: number, send: () => void): void {
+    this.#inFlight++;
+    this.#world.schedule.after(delay, () => {
+      this.#inFlight--;
+      send();
     });
   }
 
@@ -110,12 +160,13 @@ export class Client {
     kind: RequestKind,
     block: number,
     done: (answered: boolean) => void,
+    succeeded?: (operation: Operation) => void,
   ): void {
     const world = this.#world;
     const history = world.history(this.#volume);
     const write = kind === RequestKind.Write;
     const value = write ? history.nextValue() : 0;
-    const fua = write && this.#random.is(0.1);
+    const fua = write && this.#random.is(world.options.commits === "" ? 0.1 : 0.01);
     const what = write ? "write" : kind === RequestKind.Read ? "read" : "flush";
     const sizeBefore = history.size;
     this.#inFlight++;
@@ -145,6 +196,7 @@ export class Client {
             if (what === "read") operation.value = intended(values[0]!);
             history.end(operation, world.now);
             if (write) world.replicas.acknowledged(plane, block, value, operation.began);
+            succeeded?.(operation);
           }
           world.say(
             this.#name,

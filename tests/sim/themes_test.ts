@@ -27,6 +27,7 @@ const REACHES: Readonly<Record<Theme, readonly Rule[]>> = {
   roles: ["check-required"],
   sick: ["read-repaired", "corruption-repaired", "verify-differs", "data-lost"],
   copies: ["rollback", "snapshot-incomplete", "corruption-repaired"],
+  commits: ["session-lost", "shrink", "grow"],
   guarded: ["config"],
   instances: ["instance-waits"],
   shared: ["attached", "evicted", "attachment-awaited"],

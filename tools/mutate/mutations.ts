@@ -1,6 +1,7 @@
 /** All mutations, sorted by number. */
 
 import { DISK_MUTATIONS } from "./disk_mutations.ts";
+import { EARLY_FLUSH_MUTATIONS } from "./early_flush_mutations.ts";
 import { LASTING_FAULT_MUTATIONS } from "./lasting_fault_mutations.ts";
 import { LEASE_MUTATIONS } from "./lease_mutations.ts";
 import { MAINTENANCE_MUTATIONS } from "./maintenance_mutations.ts";
@@ -43,4 +44,5 @@ export const MUTATIONS: readonly Mutation[] = [
   ...REMNANT_MUTATIONS,
   ...REUNION_MUTATIONS,
   ...INTEGRITY_MUTATIONS,
+  ...EARLY_FLUSH_MUTATIONS,
 ].sort((one, other) => one.number - other.number);

@@ -88,6 +88,11 @@ export interface Options {
    * likely to be read from the next.
    */
   readonly writes: number;
+  /**
+   * The numbers of bursts of writes between the flushes of a client, which it repeats, as in `2,1,1`.
+   * If the string is empty, requests are random.
+   */
+  readonly commits: string;
   /** Whether messages are encoded and decoded with the production codecs. */
   readonly codecs: boolean;
   /** Whether resources outlive their agent under a guard, so that the next agent can adopt them. */
@@ -186,6 +191,7 @@ export const DEFAULT_OPTIONS: Options = {
   patience: 3,
   hotBlocks: 4,
   writes: 0.5,
+  commits: "",
   codecs: false,
   guards: false,
   releasedWitnesses: false,

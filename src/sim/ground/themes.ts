@@ -28,6 +28,7 @@ export const THEMES = [
   "sick",
   "settings",
   "copies",
+  "commits",
 ] as const;
 
 /** The subject of a world. */
@@ -230,6 +231,7 @@ const SKETCHES: Readonly<Record<Theme, (random: SeededRandom) => Sketch>> = {
   }),
   sick: sickDisks,
   copies: rottenCopies,
+  commits: regularCommits,
   volumes: (random) => ({
     layout: random.pick([TWO_VOLUMES, TWO_VOLUMES, TWO_VOLUMES, ...TWO_GROUPS]),
     slowStart: random.pick([0, 2, 2]),
@@ -278,6 +280,34 @@ function rottenCopies(random: SeededRandom): Sketch {
     faultInterval: random.pick([6000, 10_000]),
     always: ["rottenCopy"],
     sometimes: ["kill", "shutdown", "move", "rot", "repair"],
+  };
+}
+
+/** A client flushes so regularly that the Primary flushes early. `depth` is its longest burst. */
+function regularCommits(random: SeededRandom): Sketch {
+  const seals = random.is(0.25);
+  const disks: FaultName[] = seals ? ["lostWriteback", "repair"] : ["diskFull", "diskLoss"];
+  return {
+    layout: WEB,
+    commits: random.pick(["1", "1", "2", "2,1,1"]),
+    depth: random.pick([1, 3]),
+    think: 20,
+    blocks: 40,
+    hotBlocks: 12,
+    seals,
+    scrubEvery: 4000,
+    storeSlots: random.is(0.2) ? 48 : 0,
+    protocol: random.is(0.05) ? "A" : "C",
+    power: random.is(0.8) ? "many" : "none",
+    guards: random.is(0.3),
+    diskTimeout: random.pick([0, 4]),
+    faultInterval: random.pick([2000, 5000]),
+    always: seals ? ["badSector", "rot"] : ["sessionReset", "slowDisk"],
+    sometimes: [
+      ...["kill", "fuse", "shutdown", "isolate", "power", "blackout", "move", "restart"] as const,
+      ...["replicationCut", "pauseWorker", "diskError", "diskHang"] as const,
+      ...disks,
+    ],
   };
 }
 

@@ -159,6 +159,11 @@ export class DataPlane implements VolumeIo, Listener {
     this.#volume.tick(this.machine.now);
   }
 
+  wakeAt(time: number): void {
+    const { world, now, rate } = this.machine;
+    world.schedule.after((time - now) / rate, () => this.turn(() => {}));
+  }
+
   #tickLater(): void {
     const { machine } = this;
     const { world } = machine;
