@@ -316,6 +316,7 @@ export class DataPlane extends PlaneBuffers implements VolumeIo, ExportHost, Rep
   }
 
   readonly diskWork = (): number => this.#watch.countWork();
+  readonly wakeAt = (time: number): void => void (this.#timer.wakeAt = time);
 
   ensureSpace(size: number, metadata: number): string | null {
     const missing = this.#replica.ensureSpace(size, metadata);
@@ -348,10 +349,6 @@ export class DataPlane extends PlaneBuffers implements VolumeIo, ExportHost, Rep
 
   began(request: number): void {
     this.#exports.began(request);
-  }
-
-  wakeAt(time: number): void {
-    this.#timer.wakeAt = time;
   }
 
   replaceBuffer(request: number): number {

@@ -168,8 +168,7 @@ export class DataPlane implements VolumeIo, Listener {
     const { machine } = this;
     const { world } = machine;
     const period = Math.max(40, world.options.deadtime / 40) / machine.rate;
-    const wait = Math.max(period, machine.worker.heldUntil - world.now);
-    world.schedule.after(wait, () => {
+    world.schedule.after(Math.max(period, machine.worker.heldUntil - world.now), () => {
       if (this.#over || machine.agent !== this.#shell.agent) return;
       if (world.now >= machine.worker.heldUntil) {
         const silence = () => this.#silence.sample(machine.now, this.awaitsDisk, this.#ended);
@@ -212,9 +211,7 @@ export class DataPlane implements VolumeIo, Listener {
     this.#operate(tag, this.#disk.beginWrite(offset / BLOCK, values, durable), "write");
   }
 
-  discard(tag: number, offset: number, length: number): void {
-    this.zero(tag, offset, length);
-  }
+  readonly discard: VolumeIo["discard"] = (tag, offset, length) => this.zero(tag, offset, length);
 
   zero(tag: number, offset: number, length: number): void {
     this.machine.effect();
@@ -235,9 +232,7 @@ export class DataPlane implements VolumeIo, Listener {
     this.#operate(tag, this.#disk.beginMetadata(offset, bytes), "write", flushes);
   }
 
-  diskWork(): number {
-    return this.#ended;
-  }
+  readonly diskWork = (): number => this.#ended;
 
   ensureSpace(size: number, metadata: number): string | null {
     this.#disk.lengthen(size / BLOCK, metadata);
