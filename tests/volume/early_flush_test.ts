@@ -3,12 +3,13 @@ import assert from "node:assert/strict";
 import { SeededRandom } from "../../src/sim/ground/seeded_random.ts";
 import { RequestKind } from "../../src/volume/types.ts";
 import { FrameKind } from "../../src/wire/link_frames.ts";
+import { HEALING_SINCE } from "../../src/wire/link_versions.ts";
 import { Committer } from "./committer.ts";
 import { DamagedPair, EIO } from "./damaged_pair.ts";
 import { isFrame, type Request, type WorldOptions } from "./harness.ts";
 import { TimedPair } from "./timed_disk.ts";
 
-const [ALPHA, BETA] = [0, 1];
+const [ALPHA, BETA] = [0, 1] as const;
 const COMMITS = [
   ["an overwrite", "1F", 1],
   ["an append with a journal", "11FU", 3],
@@ -92,7 +93,7 @@ function waitingFlush(client: Committer): Request {
 }
 
 /** Lets all disks work. At the moment of its answer, the FLUSH must be durable on these nodes. */
-function finish(client: Committer, flush: Request, nodes = [ALPHA, BETA]): void {
+function finish(client: Committer, flush: Request, nodes: number[] = [ALPHA, BETA]): void {
   const { world, pair } = client;
   const { onAnswer } = world;
   world.onAnswer = (request, errno) => {
@@ -300,4 +301,30 @@ Deno.test("an early flush does not settle a later removal from the damage list",
   finish(client, requests[0]!);
   assert.deepEqual(requests.map(({ answered }) => answered), [0, 0, 0]);
   assert.deepEqual(pair.superblock(BETA).annex!.damage.disputed, []);
+});
+
+Deno.test("a commit saves its round trip with a peer of an older link version too", () => {
+  const damaged = new DamagedPair({ volatileCache: true });
+  damaged.version = HEALING_SINCE - 1;
+  damaged.pair.world.setLink(false);
+  damaged.synchronize();
+  const client = new Committer({}, damaged.pair).learn("11FU");
+  assert.equal(client.run("11FU"), 3);
+});
+
+Deno.test("nothing is flushed early on a peer that is being resynchronized", () => {
+  // Breaks when commits wait for a flush of the resync's data on a replica that is no member.
+  const client = new Committer().learn("1F");
+  const { pair, world } = client;
+  world.setLink(false);
+  client.send("1");
+  pair.settle(5000);
+  client.send("F");
+  world.diskMay = (node, what) => node === ALPHA || what !== "disk read";
+  world.setLink(true);
+  pair.settle(1200);
+  assert.equal(world.nodes[ALPHA]!.report!.peers[0]!.connection, "SyncSource");
+  client.peerFlushes = 0;
+  client.run("1");
+  assert.equal(client.peerFlushes, 0);
 });

@@ -9,7 +9,12 @@ const IN_WORLDS = { seeds: 40, theme: "commits" } as const;
 /** For rules that other rules back up in random worlds, or on which only the speed depends. */
 const IN_STORIES = { seeds: 1, test: "tests/volume/early_flush_test.ts" } as const;
 
-type Finder = typeof IN_WORLDS | typeof IN_STORIES;
+const REDUNDANT = {
+  ...IN_STORIES,
+  harmless: "a replica loses its cache only between sessions, and the session is checked too",
+} as const;
+
+type Finder = Pick<Mutation, "seeds" | "theme" | "test" | "harmless">;
 
 const TABLE:
   readonly (readonly [name: string, Finder, file: string, before: string, after: string])[] = [
@@ -37,7 +42,7 @@ const TABLE:
     ],
     ["lost-early-flush-counts", IN_WORLDS, EARLY, "peerHas && this.#isSamePeer", "true"],
     ["early-flush-ignores-session", IN_STORIES, EARLY, " && session === this.#session", ""],
-    ["early-flush-ignores-members", IN_STORIES, EARLY, "return isPeerInSync && ", "return "],
+    ["early-flush-during-resync", IN_STORIES, EARLY, " || !isPeerInSync", ""],
     ["early-flush-settles-damage", IN_STORIES, EARLY, " || !this.#context.damage.isSettled", ""],
     [
       "flush-waits-for-unfinished-write",
@@ -57,6 +62,7 @@ const TABLE:
       "Math.min(lead, duration, this.#roundTrip)",
       "duration",
     ],
+    ["early-flush-ignores-members", REDUNDANT, EARLY, "return isPeerInSync && ", "return "],
   ];
 
 /** The mutations of early flushes. */

@@ -222,6 +222,7 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/resource/strays_test.ts": 14,
   "tests/resource/systemd_test.ts": 37,
   "tests/scenarios/scenarios_test.ts": 27,
+  "tests/sim/commits_test.ts": 8,
   "tests/sim/first_seeds_test.ts": 7,
   "tests/sim/lasting_test.ts": 7,
   "tests/sim/planted_test.ts": 10,
@@ -247,6 +248,7 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/volume/bad_metadata_test.ts": 10,
   "tests/volume/busy_disk_test.ts": 8,
   "tests/volume/chaos_test.ts": 7,
+  "tests/volume/early_flush_test.ts": 4,
   "tests/volume/growth_test.ts": 5,
 };
 
