@@ -85,7 +85,7 @@ testUnless(
 
 testUnless(
   OBSTACLE,
-  "a commit takes one sync on each node, and one message in each direction",
+  "a write with FUA and a flush take one sync on each node, and one message in each direction",
   () =>
     withRig(async (rig) => {
       const pair = await Pair.start(rig, { ...OPTIONS, timeout: 30_000 });
@@ -93,7 +93,6 @@ testUnless(
       await pair.connected();
       const client = await NbdConnection.open(pair.a.socket, "data");
       for (let count = 0; count < REQUESTS; count++) {
-        // The volume would add FUA only if the flush follows quickly, which depends on the load.
         await client.write(0, DATA.subarray(0, 4096), { fua: true });
         await client.flush();
       }
