@@ -4,7 +4,7 @@ set -eu
 name=${1-}
 case $name in
 '' | -* | overview | nbd | replication | engine) exec tools/deno run -A tools/bench/main.ts "$@" ;;
-connections | failover | jitter | scale | switchover) file=$name/main.ts ;;
+commit | connections | failover | jitter | scale | switchover) file=$name/main.ts ;;
 backups | costs | memory | origin | resync | scrub | shared | snapshots | start | terabyte) file=$name.ts ;;
 idle) file=scale/idle.ts ;;
 al) file=volume_settings.ts ;;

@@ -235,11 +235,11 @@ export function plainReplicas(): Contender {
     async start(directory, size) {
       const program = await compileBeside("plain_replica", directory);
       const path = `${directory}/plain.sock`;
-      const port = `${freePort()}`;
+      const address = ["127.0.0.1", `${freePort()}`];
       const images = ["first", "second"].map((name) => `${directory}/plain-${name}.img`);
       for (const image of images) emptyFile(image, size);
-      const second = new Server(program, ["second", port, images[1]!]);
-      const first = new Server(program, ["first", port, images[0]!, path, `${size}`]);
+      const second = new Server(program, ["second", ...address, images[1]!]);
+      const first = new Server(program, ["first", ...address, images[0]!, path, `${size}`]);
       const servers = [first, second];
       const stop = async () => {
         for (const server of servers) await server.stop();

@@ -1,4 +1,5 @@
 /** Plain copies of files and blocks without a protocol, as the baseline for a resync. */
+import { existsSync } from "node:fs";
 import { freePort, output } from "./processes.ts";
 
 /** Overwrites the beginning of `to` with the first `bytes` bytes of `from`. */
@@ -43,14 +44,14 @@ export async function ddOverTcp(source: string, target: string): Promise<number>
   return seconds;
 }
 
-/** Compiles a C program of this folder into `directory`, and returns its path. */
+/** Compiles a C program of this folder into `directory` once, and returns its path. */
 export async function compileBeside(
-  name: "scattered_copy" | "plain_replica",
+  name: "delayed_disk" | "delayed_link" | "scattered_copy" | "plain_replica",
   directory: string,
 ): Promise<string> {
   const source = new URL(`${name}.c`, import.meta.url).pathname;
   const program = `${directory}/${name}`;
-  await output("cc", ["-O2", "-o", program, source]);
+  if (!existsSync(program)) await output("cc", ["-O2", "-o", program, source]);
   return program;
 }
 

@@ -20,14 +20,14 @@ import {
 } from "../../../tests/e2e/cluster.ts";
 import { must } from "../../../tests/e2e/network.ts";
 import type { Node } from "../../../tests/e2e/node.ts";
+import { delayReplication } from "../distance.ts";
 import { runWith } from "../run.ts";
 import { median } from "../table.ts";
-import { delayReplication } from "./distance.ts";
 
 const USAGE = `deno task bench switchover [--rounds N] [--against EXECUTABLE]… [--events]
   [--delay MS]
 --against: also measure this executable of bascule
---delay: delay the replication link by this time in each direction; needs python3
+--delay: delay the replication link by this time in each direction
 --events: print the events of each switchover, and leave keepalived out`;
 
 const PORT = 10809;
@@ -133,7 +133,7 @@ async function main(how: Settings): Promise<number> {
     };
     await withCluster(options, async (cluster) => {
       for (const node of cluster.nodes) node.executable = executable ?? node.executable;
-      if (how.delay > 0) await delayReplication(cluster, how.delay);
+      if (how.delay > 0) await delayReplication(cluster.network, 2000 * how.delay);
       await cluster.start();
       for (const workload of ["durable", "cached"] as const) {
         const pauses = await measure(cluster, workload, how);
