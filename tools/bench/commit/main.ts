@@ -28,8 +28,8 @@ const USAGE = `deno task bench commit [--rounds N] [--against EXECUTABLE]… [--
 
 /** V8 optimizes the agents' code during this many rounds' worth of commits, which are not measured. */
 const WARM_UP_ROUNDS = 5;
-/** The share of commits that precede the measured ones, so that a server can adapt to the workload. */
-const LEAD_IN = 0.25;
+/** At most this many commits precede the measured ones, so that a server adapts to the workload. */
+const LEAD_IN = 25;
 
 function settings() {
   const { values } = parseArgs({
@@ -98,7 +98,7 @@ async function measure({ network }: Cluster, pairs: readonly Pair[], how: Settin
       for (const disk of disks) disk.setFlushTime(slowDisks ? how.slowFlush : how.flush);
       const hardware = hardwareOf.get(slowDisks) ?? await measureHardware(network, probe);
       hardwareOf.set(slowDisks, hardware);
-      const commits = commitsOf(each, Math.ceil(count * (1 + LEAD_IN)));
+      const commits = commitsOf(each, Math.min(count, LEAD_IN) + count);
       const times = commits.slice(-count).map((commit) => physicalLimit(commit, hardware));
       samples.push({ workload, contender: "limit", times, flushes: [] });
       // Rotate the order, so that no contender is always the first after a change of workload.
