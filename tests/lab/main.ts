@@ -9,7 +9,7 @@ import { errorMessage } from "../../src/base/errors.ts";
 import { printError, printLine } from "../../src/cli/base/output.ts";
 import { ROOT } from "../../tools/source_tree.ts";
 import { basculeExecutable } from "../executable.ts";
-import { bench } from "./bench/main.ts";
+import { bench, PARTS } from "./bench/main.ts";
 import { DEBIAN, type Debian } from "./debian.ts";
 import { supportsUserMode } from "./hardware.ts";
 import { Lab, missingLabPrerequisites } from "./lab.ts";
@@ -65,7 +65,7 @@ const NAMES = Map.groupBy(trialsOn(DEBIAN[12]), ({ plan }) => plan.installed !==
 const namesOf = (installed: boolean) => NAMES.get(installed)!.map(({ name }) => name).join(", ");
 const USAGE =
   "deno task lab [--long] [--emulated] [--debian 12|13] [--minutes N] [--ledger FILE] [TRIAL...]\n" +
-  "deno task lab [--long] [--emulated] bench\n" +
+  `deno task lab [--long] [--emulated] bench [${Object.keys(PARTS).join("|")}]...\n` +
   `trials on installed systems, whose release --debian selects: ${namesOf(true)}\n` +
   `other trials: ${namesOf(false)}`;
 
@@ -99,10 +99,13 @@ function settings() {
   });
   const minutes = Number(values.minutes);
   if (!(minutes >= 0)) throw new TypeError(`--minutes ${values.minutes} is no number`);
-  const isBench = positionals.join() === "bench";
+  const isBench = positionals[0] === "bench";
+  const parts = isBench ? positionals.slice(1) : [];
+  const unknown = parts.find((part) => !Object.hasOwn(PARTS, part));
+  if (unknown !== undefined) throw new TypeError(`the benchmark has no part ${unknown}`);
   const trials = select(isBench ? [] : positionals, values.debian)
     .map((trial) => values.emulated ? { ...trial, emulated: true } : trial);
-  return { ...values, isBench, end: minutes * 60_000, trials };
+  return { ...values, isBench, parts, end: minutes * 60_000, trials };
 }
 
 /**
@@ -176,7 +179,7 @@ async function main({ trials, long, end, ...how }: ReturnType<typeof settings>):
     printError(`the lab needs ${lack}; as root: apt install ${Lab.PACKAGES}`);
     return 1;
   }
-  if (how.isBench) return await bench(long ? 15 : 5, how.emulated).then(() => 0);
+  if (how.isBench) return await bench(how.parts, long ? 15 : 5, how.emulated).then(() => 0);
   const path = how.ledger ?? await ownLedger();
   const ledger = new Ledger(path, long);
   for (const ofMake of makes.values()) {

@@ -13,6 +13,7 @@ import { Lab } from "../lab.ts";
 import { PLAIN, type Plan } from "../plan.ts";
 import { startDrbd } from "./contenders.ts";
 import { compareDatabases } from "./database.ts";
+import { compareJournalCommits } from "./journal.ts";
 import { compareResyncs } from "./resync.ts";
 import { compareWrites, showCounts, showDurability, warmUp } from "./writes.ts";
 
@@ -25,11 +26,31 @@ export const BENCH: Plan = {
   deadtime: 30,
   spareDisk: true,
   resources: ['"mount:/srv"'],
-  packages: ["fio", "drbd-utils", "postgresql-15", "dash"],
+  packages: ["fio", "drbd-utils", "postgresql-15", "dash", "sqlite3"],
 };
 
-/** Runs the whole benchmark on newly created guests. */
-export async function bench(rounds: number, emulated: boolean): Promise<void> {
+/** The parts of the benchmark by name, in the order in which they run. */
+export const PARTS: Readonly<Record<string, (lab: Lab, rounds: number) => Promise<void>>> = {
+  async counts(lab) {
+    await showDurability(lab);
+    await showCounts(lab);
+  },
+  writes: compareWrites,
+  journal: compareJournalCommits,
+  database: compareDatabases,
+  resync(lab, rounds) {
+    const fewer = Math.ceil(rounds / 2);
+    printLine(`Medians of ${fewer} rounds`);
+    return compareResyncs(lab, fewer);
+  },
+};
+
+/** Runs the named parts, or all if none is named, on newly created guests. */
+export async function bench(
+  parts: readonly string[],
+  rounds: number,
+  emulated: boolean,
+): Promise<void> {
   const lab = await Lab.create(BENCH, emulated);
   try {
     await lab.withLogsOnFailure(async () => {
@@ -38,14 +59,10 @@ export async function bench(rounds: number, emulated: boolean): Promise<void> {
       const processors = (await lab.a.must("nproc")).trim();
       printLine(`${emulated ? "QEMU" : "User-mode Linux"}; processors per server: ${processors}`);
       await warmUp(lab);
-      await showDurability(lab);
-      await showCounts(lab);
       printLine(`Medians of ${rounds} rounds, with the range of the ratios`);
-      await compareWrites(lab, rounds);
-      await compareDatabases(lab, rounds);
-      const fewer = Math.ceil(rounds / 2);
-      printLine(`Medians of ${fewer} rounds`);
-      await compareResyncs(lab, fewer);
+      for (const [name, measure] of Object.entries(PARTS)) {
+        if (parts.length === 0 || parts.includes(name)) await measure(lab, rounds);
+      }
       printLine(`Load ${Deno.loadavg()[1]!.toFixed(1)} on ${navigator.hardwareConcurrency} cores`);
     });
   } finally {
