@@ -24,7 +24,8 @@ interface Settings extends Run {
 }
 
 const USAGE = `deno task bench [nbd|replication|engine] [--rounds N] [--seconds N] [--size MIB]
-  [--directory DIR] [--among SUITE] [--only WORKLOAD] [--json FILE] [--against TREE]... [--shared]`;
+  [--directory DIR] [--among SUITE] [--only WORKLOAD] [--json FILE] [--against TREE]... [--shared]
+  [--clean]`;
 
 function settings(): Settings {
   const { values, positionals } = parseArgs({
@@ -37,6 +38,7 @@ function settings(): Settings {
       directory: { type: "string", default: "/var/tmp" },
       among: { type: "string", default: "" },
       only: { type: "string", default: "" },
+      clean: { type: "boolean", default: false },
       json: { type: "string" },
       ...VARIANT_OPTIONS,
     },
@@ -53,6 +55,7 @@ function settings(): Settings {
     directory: values.directory,
     among: values.among,
     only: values.only,
+    clean: values.clean,
     json: values.json,
     variants: variantsOf(values),
   };

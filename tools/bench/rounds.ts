@@ -3,7 +3,7 @@ import { printError } from "../../src/cli/base/output.ts";
 import type { Contender } from "./contenders.ts";
 import { copyIn, copyOut } from "./copy.ts";
 import { fill, isSelected, loadCache, measure, sizeSeen, type Workload } from "./fio.ts";
-import { installed, type Running } from "./processes.ts";
+import { installed, output, type Running } from "./processes.ts";
 
 /** One round of one contender with one workload. */
 export interface Round {
@@ -47,6 +47,8 @@ export interface Run {
   readonly directory: string;
   /** Selects the workloads whose name contains this string. */
   readonly only: string;
+  /** Whether cached writes are flushed before each workload, so that reads find clean pages. */
+  readonly clean?: boolean;
 }
 
 /**
@@ -93,6 +95,7 @@ export async function runSuite(
             const names = { suite: suite.name, contender: contender.name, workload: name };
             cells.set(key, cell = { ...names, rival, rounds: [] });
           }
+          if (run.clean) await output("sync", ["--file-system", directory]);
           if (name.includes("read")) await loadCache(running.uri);
           cell.rounds.push(await accounted(running, measured));
         }
