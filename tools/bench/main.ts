@@ -25,7 +25,7 @@ interface Settings extends Run {
 
 const USAGE = `deno task bench [nbd|replication|engine] [--rounds N] [--seconds N] [--size MIB]
   [--directory DIR] [--among SUITE] [--only WORKLOAD] [--json FILE] [--against TREE]... [--shared]
-  [--clean]`;
+  [--clean] [--dirty]`;
 
 function settings(): Settings {
   const { values, positionals } = parseArgs({
@@ -39,6 +39,7 @@ function settings(): Settings {
       among: { type: "string", default: "" },
       only: { type: "string", default: "" },
       clean: { type: "boolean", default: false },
+      dirty: { type: "boolean", default: false },
       json: { type: "string" },
       ...VARIANT_OPTIONS,
     },
@@ -56,6 +57,7 @@ function settings(): Settings {
     among: values.among,
     only: values.only,
     clean: values.clean,
+    dirty: values.dirty,
     json: values.json,
     variants: variantsOf(values),
   };

@@ -49,6 +49,8 @@ export interface Run {
   readonly only: string;
   /** Whether cached writes are flushed before each workload, so that reads find clean pages. */
   readonly clean?: boolean;
+  /** Whether the export is rewritten before each workload, so that reads find dirty pages. */
+  readonly dirty?: boolean;
 }
 
 /**
@@ -96,7 +98,8 @@ export async function runSuite(
             cells.set(key, cell = { ...names, rival, rounds: [] });
           }
           if (run.clean) await output("sync", ["--file-system", directory]);
-          if (name.includes("read")) await loadCache(running.uri);
+          if (run.dirty) await fill(running.uri);
+          else if (name.includes("read")) await loadCache(running.uri);
           cell.rounds.push(await accounted(running, measured));
         }
       }
