@@ -89,7 +89,7 @@ export class LargeCluster implements AsyncDisposable {
     this.#shape = shape;
   }
 
-  /** Writes the configuration and the key, and creates the replicas. */
+  /** Writes the configuration and the key, and creates the logs and the replicas. */
   async prepare(): Promise<void> {
     const [directory, shape] = [this.#directory, this.#shape];
     await Deno.writeTextFile(
@@ -97,6 +97,7 @@ export class LargeCluster implements AsyncDisposable {
       configuration(shape, directory, this.#runtime),
     );
     await output(this.#executable, ["config", "key", `${directory}/key`]);
+    for (const node of NODES) await Deno.writeTextFile(this.#log(node), "");
     for (const volume of loadConfig(`${directory}/bascule.toml`).config?.volumes ?? []) {
       for (const { node } of volume.replicas) {
         createReplica(volume, node, { force: false, keepData: false });
