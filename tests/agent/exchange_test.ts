@@ -179,6 +179,18 @@ Deno.test("a backlog arrives once and in order over a bad link, at a limited rat
   assert.ok(pair.a.session.isCurrent(pair.now));
 });
 
+Deno.test("a node's log and its copy keep only the newest 1,000 events", () => {
+  // Breaks when an agent's memory grows with every event, for example with every switchover.
+  const pair = new Pair();
+  for (let n = 1; n <= KEPT + 200; n++) {
+    pair.log(pair.b, `event ${n}`);
+    if (n % 100 === 0) pair.run(2000);
+  }
+  for (const { events } of [pair.b.own, pair.a.copy]) {
+    assert.deepEqual([events.length, events.at(-1)?.entry.text], [1000, "event 1200"]);
+  }
+});
+
 Deno.test("events that were dropped before they could be copied are reported as missing", () => {
   const pair = new Pair();
   pair.log(pair.b, "copied");

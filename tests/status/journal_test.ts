@@ -164,6 +164,18 @@ withDirectory("old pages of the event log are not parsed on the main thread", as
   );
 });
 
+withDirectory("the event log keeps at most 2,000 entries in memory", async (dir) => {
+  // Breaks when an agent's memory grows with every event, for example with every switchover.
+  const journal = Journal.open(dir, OPTIONS);
+  let most = 0;
+  for (let n = 1; n <= 4500; n++) {
+    journal.append(note(`note ${n}`));
+    most = Math.max(most, journal.newest(n).length);
+  }
+  await journal.close();
+  assert.equal(most, 2000);
+});
+
 withDirectory("an unreadable page of the event log fails only that request", async (dir) => {
   const journal = Journal.open(dir, OPTIONS);
   const broken = Journal.open(`${dir}/other`, { ...OPTIONS, moduleUrl: "data:text/javascript,x" });
