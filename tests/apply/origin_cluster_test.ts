@@ -27,7 +27,9 @@ test("every acknowledged item survives the copy and a power cut of the origin", 
   await startServer(admin, SIZE_MIB);
   await append(admin, `${tables(SIZE_MIB)}\ncompare = ["/var/app"]`);
   await admin.sh("node1", `ln -s ${DATA}/files /var/app`);
-  await admin.sh("node2", "mkdir /var/app; echo own >/var/app/word");
+  await admin.sh("node2", "mkdir /var/app /var/app.before-bascule; echo own >/var/app/word");
+  await admin.refuses(/app.before-bascule is in the way/, "--yes --overwrite");
+  await admin.sh("node2", "rmdir /var/app.before-bascule");
   await admin.refuses(/node2 has its own version of \/var\/app/);
   await admin.sh("node1", `mkdir -p /var/lib/nfs; printf '${DATA}\\t*(rw)\\n' >/var/lib/nfs/etab`);
   await admin.refuses(/the NFS server exports \/var\/lib\/app,/);

@@ -10,7 +10,12 @@ import {
   replacedByDnf,
   replacedByZypper,
 } from "../../src/admin/apply/host/preparation/installers.ts";
-import { endedPeriods, isInPeriod } from "../../src/admin/apply/host/preparation/progress.ts";
+import { installedFileTest } from "../../src/admin/apply/host/preparation/package_work.ts";
+import {
+  endedPeriods,
+  isInPeriod,
+  recordProgress,
+} from "../../src/admin/apply/host/preparation/progress.ts";
 import { wantedPackages } from "../../src/admin/apply/host/preparation/origin_packages.ts";
 import {
   accountCommands,
@@ -20,6 +25,7 @@ import {
 import { makePlan } from "../../src/admin/apply/plan/plan.ts";
 import { arrivingGroups, needsPermission } from "../../src/admin/apply/plan/preparation.ts";
 import type { Choices } from "../../src/admin/apply/plan/situation.ts";
+import { pause } from "../../src/os/process/timers.ts";
 import { configOf } from "../config/sample.ts";
 import { testUnless, whyNot } from "../needs.ts";
 import { Model } from "./model.ts";
@@ -202,6 +208,27 @@ Deno.test("a file from the first second of an installation belongs to it", () =>
   // Breaks when a fast installation makes a generated file look like an edit.
   const verdicts = [4000, 5000, 7000].map((ctime) => isInPeriod([[5400, 6200]], ctime));
   assert.deepEqual(verdicts, [false, true, false]);
+});
+
+Deno.test("a directory with a file that has changed since its installation is in use", async () => {
+  // Breaks when a link replaces the directory of a database without --overwrite.
+  const dir = Deno.makeTempDirSync();
+  try {
+    const config = { ...TARGET.config, paths: { ...TARGET.config.paths, state: `${dir}/state` } };
+    const [data, table] = [`${dir}/data`, `${dir}/data/main/table`];
+    Deno.mkdirSync(`${data}/main`, { recursive: true });
+    Deno.writeTextFileSync(table, "");
+    const until = Date.now();
+    recordProgress(config, { periods: [[0, until]] });
+    assert.ok(installedFileTest(config)(data));
+    while (Number(Deno.statSync(table).ctime) <= until) {
+      await pause(50);
+      Deno.writeTextFileSync(table, "row");
+    }
+    assert.ok(!installedFileTest(config)(data));
+  } finally {
+    Deno.removeSync(dir, { recursive: true });
+  }
 });
 
 Deno.test("a copy that widens the access to a file counts as replacing a local change", async () => {

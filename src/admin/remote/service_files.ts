@@ -38,7 +38,15 @@ export class ServiceFiles {
   readonly #staged: string[] = [];
   readonly #newFolders: string[] = [];
   readonly #unchanged: string[] = [];
+  /** The directories that links replace, with their new paths. */
+  readonly #displaced = new Map<string, string>();
+  readonly #shelterOf: ((path: string) => string) | undefined;
   #keptIn = "";
+
+  /** With `shelterOf`, a link may replace a directory, which is renamed because it may be large. */
+  constructor(shelterOf?: (path: string) => string) {
+    this.#shelterOf = shelterOf;
+  }
 
   /** Writes temporary files. Returns the paths whose present content is newer. */
   async stage({ files, mounts, configFile }: ServiceParcel): Promise<string[]> {
@@ -57,11 +65,12 @@ export class ServiceFiles {
   /** Saves all previous files, and then renames the new ones. Returns a line about each. */
   async replace(): Promise<string[]> {
     const lines = this.#staged.map((path) => {
-      if (!exists(path)) return `created ${path}`;
+      if (!exists(path) || this.#displaced.has(path)) return `created ${path}`;
       return `replaced ${path}, and kept the previous file as ${this.#keep(path)}`;
     });
     for (const folder of this.#newFolders.splice(0)) syncFolderOf(folder);
     for (const path of this.#staged) {
+      if (this.#displaced.has(path)) Deno.renameSync(path, this.#displaced.get(path)!);
       Deno.renameSync(siblingPath(path, "new"), path);
       syncFolderOf(path);
     }
@@ -100,7 +109,10 @@ export class ServiceFiles {
     if (view.isMounted(path)) throw new Error("it is on the mount of a group");
     const isFolder = file.base64 === undefined && file.link === undefined;
     if (isFolder && exists(path)) return false;
-    const former = read(path);
+    if (this.#shelterOf && file.link && exists(path) && Deno.lstatSync(path).isDirectory) {
+      this.#displaced.set(path, this.#shelterOf(path));
+    }
+    const former = this.#displaced.has(path) ? undefined : read(path);
     const attributes = file.link === undefined
       ? await unpackAttributes(file, former?.attributes)
       : {};

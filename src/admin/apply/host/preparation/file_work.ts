@@ -2,7 +2,7 @@
 import { basename, dirname, join, resolve } from "node:path";
 import { CommandError } from "../../../../base/exit.ts";
 import { count, listed } from "../../../../base/format.ts";
-import { isWithin } from "../../../../os/disk/mount_table.ts";
+import { isWithin, mountTable } from "../../../../os/disk/mount_table.ts";
 import { isLocalFile, matcherOf } from "../../../../resource/comparison/exclusions.ts";
 import { FileView } from "../../../../resource/comparison/file_view.ts";
 import { FileCollection } from "../../../../resource/comparison/files.ts";
@@ -32,6 +32,18 @@ function displacedFolders(site: Site): string[] {
   return filesOf(site).filter(({ path, link }) =>
     link !== undefined && exists(path) && Deno.lstatSync(path).isDirectory
   ).map(({ path }) => path);
+}
+
+/** Why such directories cannot make way for their links. */
+export async function displacementObstacles(site: Site): Promise<string[]> {
+  const mounts = (await mountTable()).map(({ path }) => path);
+  return displacedFolders(site).flatMap((path) => {
+    const problem = `${path} must become a symbolic link, but`;
+    if (mounts.some((it) => isWithin(it, path))) {
+      return `${problem} a file system is mounted there. Unmount it`;
+    }
+    return exists(shelterOf(path)) ? `${problem} ${shelterOf(path)} is in the way. Rename it` : [];
+  });
 }
 
 /** Changes nothing. */
@@ -80,7 +92,7 @@ async function surplusFiles(site: Site, { group, roots, present }: Blueprint): P
   const [view, isExcepted] = [new FileView(mountsOf(config)), matcherOf(compareExcept)];
   const displaced = displacedFolders(site);
   const isSkipped = (path: string) =>
-    isExcepted(path) || isLocalFile(path, compare) || displaced.includes(path);
+    isExcepted(path) || isLocalFile(path, compare) || displaced.some((it) => isWithin(path, it));
   const found = new FileCollection(view, query, isSkipped);
   for (const root of roots) found.add(root);
   await found.read(false);
@@ -115,12 +127,8 @@ export async function copyFiles(
   // The folder for the previous files is private, and its parent must not inherit that.
   Deno.mkdirSync(dirname(config.file), { recursive: true });
   const replaced = differing.filter(exists).length;
-  for (const path of displacedFolders(site)) {
-    // It may be large, and on another file system than the other replaced files.
-    Deno.renameSync(path, shelterOf(path));
-    say(`moved the directory ${path} to ${shelterOf(path)}`);
-  }
-  const copy = new ServiceFiles();
+  const displaced = displacedFolders(site);
+  const copy = new ServiceFiles(shelterOf);
   try {
     await copy.stage({
       files: filesOf(site).filter((file) => isFolder(file) || differing.includes(file.path))
@@ -137,5 +145,6 @@ export async function copyFiles(
   // A generator may read the configuration, as that of Postfix does.
   if (hasSystemd()) await runProgram("systemctl", "daemon-reload");
   say(`created ${count(differing.length - replaced, "file")}, and replaced ${replaced}`);
+  for (const path of displaced) say(`moved the directory ${path} to ${shelterOf(path)}`);
   if (surplus.length > 0) say(`moved ${listed(surplus)} to ${replacedFolder(config)}`);
 }

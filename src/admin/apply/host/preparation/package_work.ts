@@ -3,6 +3,7 @@ import { dirname } from "node:path";
 import { CommandError } from "../../../../base/exit.ts";
 import { listed } from "../../../../base/format.ts";
 import type { Config } from "../../../../config/types.ts";
+import { namesIn } from "../../../../os/best_effort.ts";
 import { statIfExists } from "../../../../os/disk/file_errors.ts";
 import { runToEnd } from "../../../../os/process/run_program.ts";
 import type { Query } from "../../../../resource/comparison/packages.ts";
@@ -45,10 +46,16 @@ function installationPeriods(config: Config): Progress["periods"] {
   return endedPeriods(recallProgress(config), Math.max(...changes));
 }
 
-/** Whether a file has last changed during an installation by `apply`. */
+/** Whether a file, or everything in a directory, has last changed during an installation by `apply`. */
 export function installedFileTest(config: Config): (path: string) => boolean {
   const periods = installationPeriods(config);
-  return (path) => isInPeriod(periods, Number(Deno.lstatSync(path).ctime));
+  return function isInstalled(path): boolean {
+    // A name that is not UTF-8 cannot be looked up.
+    if (!exists(path)) return false;
+    const { ctime, isDirectory } = Deno.lstatSync(path);
+    return isInPeriod(periods, Number(ctime)) &&
+      (!isDirectory || namesIn(path).every((name) => isInstalled(`${path}/${name}`)));
+  };
 }
 
 async function missingPackages(

@@ -18,7 +18,7 @@ import { accountCommands, ownershipObstacles, planAccounts } from "../../plan/ac
 import { exceptionAdvice } from "../../preparation_text.ts";
 import { presentAccounts } from "./account_tables.ts";
 import { createAccounts, renumberAccounts, usersOfIds } from "./account_work.ts";
-import { copyFiles, inspectFiles } from "./file_work.ts";
+import { copyFiles, displacementObstacles, inspectFiles } from "./file_work.ts";
 import { hasProgram } from "./installers.ts";
 import { inspectPackages, installPackages } from "./package_work.ts";
 import { recallProgress, recordProgress } from "./progress.ts";
@@ -79,6 +79,7 @@ export async function inspectPreparation(
     .flatMap(({ programs }) => programs);
   const local = [
     ...accounts.obstacles,
+    ...await displacementObstacles(site),
     ...inUse.map((text) => `${text}. ${exceptionAdvice(claimants)}`),
     ...renumberings.length > 0
       ? ownershipObstacles(renumberings, otherProfiles(config, node, blueprints))
