@@ -4,7 +4,7 @@ import type { DiskState } from "../protocol/messages.ts";
 import { Detach, type VolumeContext } from "./context.ts";
 import type { Walks } from "./copying/walks.ts";
 import { BLOCK_BYTES } from "./disk/layout.ts";
-import { wroteAlone } from "./history/own_writes.ts";
+import { hasContinuedAlone, wroteAlone } from "./history/own_writes.ts";
 import { isUnresponsive } from "./hung_disk.ts";
 import type { ActivityLog } from "./requests/activity_log.ts";
 import type { WritePath } from "./requests/write.ts";
@@ -23,14 +23,11 @@ export function diskState(context: VolumeContext): DiskState {
   return own.upToDate.includes(own.replicaId) ? "UpToDate" : "Outdated";
 }
 
-/**
- * States whether the replica has continued without the other one. A replica that serves in place of
- * the Primary's failed disk does so without a new generation, and only its in-sync set shows it.
- */
+/** States whether the replica has continued without the other one, and from which generations. */
 function statedLead({ superblock, hasPeer }: VolumeContext): Pick<VolumeReport, "aheadOf"> {
-  const { generations, upToDate, replicaId } = superblock.durable;
+  const { generations } = superblock.durable;
   if (generations.bitmap !== "") return { aheadOf: possiblePeerGenerations(generations) };
-  return hasPeer && upToDate.length === 1 && upToDate[0] === replicaId ? { aheadOf: [] } : {};
+  return hasPeer && hasContinuedAlone(superblock.durable) ? { aheadOf: [] } : {};
 }
 
 /** The components whose state is included in the report. */

@@ -137,6 +137,11 @@ export class Stoppable extends Origin {
 export class Undoing extends Stoppable {
   lost = "";
   readonly givenBack: string[] = [];
+  /** The node whose replica has continued without the other one. */
+  ahead = "";
+  #keeper: string | null = null;
+  /** The texts that the nodes have recorded as revisions. */
+  readonly #texts = new Set<string>();
 
   /** A running cluster, whose file has gained the group. */
   static async running(file = FILE): Promise<Undoing> {
@@ -165,12 +170,26 @@ export class Undoing extends Stoppable {
   override async survey(target: Target): Promise<Survey> {
     const survey = await super.survey(target);
     for (const { node } of survey.hosts) this.#reach(node);
-    return survey;
+    this.#texts.add(target.text);
+    const hosts = survey.hosts.map((host) => ({
+      ...host,
+      keeper: this.#keeper,
+      texts: [...host.texts, ...this.#texts],
+      replicas: host.replicas.map((it) =>
+        it.disk.holds === "replica"
+          ? { ...it, disk: { ...it.disk, isAhead: host.node === this.ahead } }
+          : it
+      ),
+      ...host.node === "a" && this.host,
+    }));
+    return { ...survey, hosts };
   }
 
   override async order(node: string, order: Order): Promise<void> {
     this.#reach(node);
     const host = this.hosts[node]!;
+    if (order.action === "name-keeper") this.#keeper = order.keeper;
+    if (order.action === "remember") this.#keeper = null;
     if (!["retire-agent", "dissolve", "erase", "give-back"].includes(order.action)) {
       return await super.order(node, order);
     }

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import type { DiskFacts, OriginFacts } from "../../src/admin/apply/facts.ts";
 import { releasePlan, resumedUndo, undoSetUpSteps } from "../../src/admin/apply/plan/release.ts";
 import { Situation } from "../../src/admin/apply/plan/situation.ts";
+import { Restored } from "../../src/admin/apply/run.ts";
 import { configOf } from "../config/sample.ts";
 import { Killed, type Model } from "./model.ts";
 import {
@@ -239,6 +240,38 @@ Deno.test("the next run completes an interrupted undo in a running cluster", asy
   await model.apply("a");
   assert.deepEqual(model.givenBack, ["a volume:data"]);
   assert.deepEqual(await actionsOf(model), []);
+});
+
+// Breaks when the file is restored, but the repeated run refuses it while the disk is a replica.
+Deno.test("an undo that is killed at any order returns the data when it is repeated", async () => {
+  for (let number = 1, wasKilled = true; wasKilled; number++) {
+    const model = await Undoing.running(FILE.replace("systemd:app", "systemd:broken"));
+    let orders = 0;
+    model.beforeOrder = () => {
+      if (model.isStopped && ++orders === number) throw new Killed();
+    };
+    wasKilled = await model.apply("a").catch((error) => error) instanceof Killed;
+    model.beforeOrder = () => {};
+    const plan = await model.apply("a").catch((error) => assert.ok(error instanceof Restored));
+    assert.deepEqual(plan?.obstacles ?? [], [], `order ${number}`);
+    assert.deepEqual(model.givenBack, ["a volume:data"], `order ${number}`);
+    assert.deepEqual([model.hosts.a!.running, await actionsOf(model)], [WITHOUT_GROUP, []]);
+    assert.ok(wasKilled || number > 10);
+  }
+});
+
+// Breaks when the proof from before an interruption is trusted, although the volume has served since.
+Deno.test("a repeated undo does not erase a replica that has continued alone", async () => {
+  const model = await Undoing.running(FILE.replace("systemd:app", "systemd:broken"));
+  await model.killAt("dissolve");
+  const steps = ["a verify", "b dissolve", "a dissolve", "a give-back", "b erase"];
+  assert.deepEqual(await actionsOf(model), steps);
+  model.ahead = "b";
+  assert.match(await obstaclesOf(model), /on a is not known to be up to date[^]*has not ended/);
+  model.ahead = "a";
+  assert.equal(await obstaclesOf(model), "");
+  model.skipped = "b";
+  assert.match(await obstaclesOf(model), /has not ended/);
 });
 
 // Breaks when a setup whose replicas are partly dissolved can be neither completed nor undone.

@@ -56,9 +56,9 @@ export const interruptedBy = ({ steps }: Result): string[] =>
   steps.flatMap(({ interrupts }) => interrupts).flatMap(({ resources }) => resources);
 
 /** A script for `sh -e` that kills the command `seconds` into the step that mentions `word`. */
-export function killScript(word: string, log: string, seconds = 0): string {
+export function killScript(word: string, log: string, seconds = 0, options = ""): string {
   const isReached = `grep -q '^\\[.*${word}' ${log}`;
-  return `: >${log}; bascule apply --yes >${log} 2>&1 &
+  return `: >${log}; bascule apply --yes ${options} >${log} 2>&1 &
     until ${isReached}; do kill -0 $! || ${isReached} || { cat ${log}; false; }; sleep 0.01; done
     sleep ${seconds}; kill -9 $! || :`;
 }
@@ -109,8 +109,8 @@ export class Administrator {
   /**
    * Kills the command at the step that mentions `word`, and waits until its sessions have ended.
    */
-  async killAt(word: string, host = "node1"): Promise<void> {
-    await this.sh(host, killScript(word, "/run/log"));
+  async killAt(word: string, host = "node1", options = ""): Promise<void> {
+    await this.sh(host, killScript(word, "/run/log", 0, options));
     for (const each of ["node1", "node2", "witness"]) {
       // A session may be removing the directory, and flock would create a file under its name.
       await this.sh(each, "flock 9 9</etc/bascule || :");

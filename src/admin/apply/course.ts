@@ -1,9 +1,10 @@
 /** Plans a whole run: the intermediate configurations that an edit needs, and then the edit itself. */
 import { tryChanges } from "./change_trial.ts";
-import type { Target } from "./facts.ts";
+import type { Pending, Target } from "./facts.ts";
 import { type Job, planJob } from "./job.ts";
 import { testNetwork } from "./network_trial.ts";
 import { conflicts } from "./plan/conflicts.ts";
+import { copiesToReturn, doubtsAboutReturn, returnSteps, runToUndo } from "./plan/copy_return.ts";
 import { interruptedByMove, withDependentUnits } from "./plan/interruptions.ts";
 import { differencesOf, makePlan } from "./plan/plan.ts";
 import { afterFormats, afterMoves, afterStage } from "./plan/prediction.ts";
@@ -18,14 +19,55 @@ import type { Plan, Step } from "./steps.ts";
 export interface Course extends Job {
   /** Empty for a direct change. Otherwise the last stage has the target. */
   readonly stages: readonly Stage[];
+  /** The unfinished run whose copied data this run returns to the origin. */
+  readonly undoes?: Job;
 }
 
 /** Inspects the nodes, plans the run, and tests the scripts, checks, ports and addresses that are new. */
 export async function prepare(ports: Ports, target: Target, choices: Choices): Promise<Course> {
   const direct = await planJob(ports, target, choices);
   if (choices.release !== undefined) return { ...direct, stages: [] };
-  const rest = resumedUndo(new Situation(target, direct.survey, choices));
+  const found = new Situation(target, direct.survey, choices);
+  const rest = resumedUndo(found);
   if (rest !== undefined) return { ...direct, plan: rest, stages: [] };
+  const failed = runToUndo(found);
+  return failed === undefined
+    ? await prepareChange(ports, direct)
+    : await prepareUndo(ports, direct, failed.target, failed.pending);
+}
+
+/** Plans the same undo that a failure of the unfinished run would have started. */
+async function prepareUndo(
+  ports: Ports,
+  direct: Job,
+  rejected: Target,
+  pending: Pending,
+): Promise<Course> {
+  const { target, choices } = direct;
+  const job = await planJob(ports, rejected, choices);
+  const situation = new Situation(rejected, job.survey, choices);
+  const doubts = doubtsAboutReturn(situation, copiesToReturn(rejected.config, pending));
+  if (doubts.length > 0) {
+    const obstacles = [...doubts, ...direct.plan.obstacles];
+    return { ...direct, stages: [], plan: { ...direct.plan, obstacles } };
+  }
+  const provenance = { ...choices.provenance, undoes: pending.revision ?? job.plan.revision };
+  const { plan, ...back } = await prepare(ports, target, { ...choices, provenance });
+  return {
+    ...back,
+    undoes: { ...job, plan: { ...job.plan, pending } },
+    plan: {
+      ...plan,
+      steps: [...plan.steps, ...returnSteps(situation, pending, target.config)],
+      notes: [...plan.notes, "This run undoes an unfinished copy, and returns its data"],
+      // An undo cannot be undone.
+      pending: { ...plan.pending, previous: null, isSetUp: false },
+    },
+  };
+}
+
+async function prepareChange(ports: Ports, direct: Job): Promise<Course> {
+  const { target, choices } = direct;
   // The undo must not keep a service waiting for tests whose results would not stop it.
   const trial = choices.provenance?.undoes !== undefined || direct.plan.steps.length === 0
     ? { flaws: [], checks: [], notes: [] }

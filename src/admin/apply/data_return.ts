@@ -6,32 +6,30 @@
 import { CommandError } from "../../base/exit.ts";
 import { listed } from "../../base/format.ts";
 import { parseConfig } from "../../config/parse.ts";
+import type { Config } from "../../config/types.ts";
 import { isStoppedByOperator } from "../../status/health/survey.ts";
 import { Execution } from "./executor.ts";
 import type { Taken } from "./facts.ts";
 import { type Job, planAgain } from "./job.ts";
+import { copiesToReturn, doubtsAboutReturn, returnSteps } from "./plan/copy_return.ts";
 import { loneReturn } from "./plan/lone_return.ts";
-import { dissolutionSteps, erasureSteps, giveBackSteps } from "./plan/release.ts";
-import { sidesOf, stateOf } from "./plan/sides.ts";
+import { giveBackSteps } from "./plan/release.ts";
 import { groupOfVolume, Situation } from "./plan/situation.ts";
 import type { Ports } from "./ports.ts";
 import { checkKeeper } from "./release_checks.ts";
 import type { Step } from "./steps.ts";
 import { Watch } from "./watch.ts";
 
-/** The copies to return. A unit whose disk was adopted stays down, and so the copies stay too. */
-export function copiesToReturn({ target, plan: { pending: { taken = [] } } }: Job): Taken[] {
-  const volumes = taken.filter(({ volume }) => volume !== undefined);
-  return volumes.every((it) => it.isCopy && groupOfVolume(target.config, it.volume!))
-    ? volumes
-    : [];
+/** The copies that the undo of a job returns. */
+export function copiesOf({ target, plan }: Job): Taken[] {
+  return copiesToReturn(target.config, plan.pending);
 }
 
 /** Stops the groups, while the agents can still prove that the origin has every write. */
 export async function stopCopiedGroups(ports: Ports, job: Job): Promise<string[]> {
   const watch = new Watch(ports, job.survey);
   const proven = [];
-  for (const { node, volume } of copiesToReturn(job)) {
+  for (const { node, volume } of copiesOf(job)) {
     const { name: group } = groupOfVolume(job.target.config, volume!)!;
     const statuses = await watch.until(() => undefined);
     if (!statuses.flatMap(({ volumes }) => volumes).some(({ name }) => name === volume)) continue;
@@ -52,49 +50,40 @@ export async function stopCopiedGroups(ports: Ports, job: Job): Promise<string[]
   return proven;
 }
 
-/** The steps that follow the return to the previous configuration, before and after those of the units. */
-export async function dataReturnSteps(
+/** The steps that follow the return to the previous configuration. */
+export async function stepsAfterReturn(
   ports: Ports,
   failed: Job,
+  previous: Config,
   proven: readonly string[],
-): Promise<{ before: Step[]; after: Step[] }> {
-  const copies = copiesToReturn(failed);
-  if (copies.length === 0) return { before: [], after: [] };
-  const { target, choices } = failed;
-  const volumes = target.config.volumes.filter((it) => copies.some((c) => c.volume === it.name));
+): Promise<Step[]> {
+  const { target, choices, plan: { pending } } = failed;
+  const copies = copiesOf(failed);
+  if (copies.length === 0) {
+    return returnSteps(new Situation(target, failed.survey, choices), pending, previous);
+  }
   await new Watch(ports, failed.survey).until((all) =>
-    all.flatMap((it) => it.volumes).filter(({ name }) => volumes.some((it) => it.name === name))
+    all.flatMap((it) => it.volumes).filter(({ name }) => copies.some((it) => it.volume === name))
       .map(({ name }) => `volume ${name} is still open`)[0]
   );
   // A node obeys orders for the configuration of its latest survey.
   const { survey } = await planAgain(ports, failed, target, choices);
   const situation = new Situation(target, survey, choices);
-  const unproven = volumes.find((it) =>
-    !proven.includes(it.name) && sidesOf(situation, it).some((side) => stateOf(side) === "served")
-  );
-  if (unproven !== undefined) {
+  const unproven = copies.filter(({ volume }) => !proven.includes(volume!));
+  if (doubtsAboutReturn(situation, unproven).length > 0) {
     throw new CommandError(
-      `it is unknown which replica of volume ${unproven.name} is the newest, so the originals stay ` +
-        "aside. Apply the edit again",
+      `it is unknown which replica of volume ${listed(unproven.map((it) => it.volume!))} is the ` +
+        "newest, so the originals stay aside. Apply the edit again",
     );
   }
-  const keeperOf = (name: string) => copies.find(({ volume }) => volume === name)!.node;
-  const dissolutions = volumes.flatMap((volume) =>
-    [false, true].flatMap((isKeeper) =>
-      dissolutionSteps(situation, keeperOf(volume.name), [volume], isKeeper)
-    )
-  );
-  return {
-    before: [...dissolutions, ...giveBackSteps(copies)],
-    after: erasureSteps(dissolutions, copies),
-  };
+  return returnSteps(situation, pending, previous);
 }
 
 /** Returns what the origins have taken back, which is nothing unless another node is lost. */
 export async function returnWithoutLostNodes(ports: Ports, failed: Job): Promise<readonly Taken[]> {
   const [{ nodes }, { target, choices }] = [ports, failed];
   const { taken = [], isSetUp = false, previous } = failed.plan.pending;
-  if (copiesToReturn(failed).length === 0) return [];
+  if (copiesOf(failed).length === 0) return [];
   const lost: string[] = [];
   for (const { node } of failed.survey.hosts) await nodes.status(node).catch(() => lost.push(node));
   if (lost.length === 0 || lost.length === failed.survey.hosts.length) return [];

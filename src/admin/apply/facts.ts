@@ -38,6 +38,8 @@ export type DiskFacts =
     readonly doubt?: string;
     /** A resync or a rollback has not finished. */
     readonly isPartial?: boolean;
+    /** Whether a `served` replica may have writes that the other one lacks. Absent if unknown. */
+    readonly isAhead?: boolean;
   }
   | { readonly holds: "nothing" }
   /** `formatted`: an interrupted run has created the file system, but not the replica. */

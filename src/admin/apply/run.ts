@@ -2,11 +2,11 @@
 import { CommandError } from "../../base/exit.ts";
 import { parseConfig } from "../../config/parse.ts";
 import type { Revision } from "../../revisions/revision.ts";
-import { choicesFor, type Course } from "./course.ts";
+import { choicesFor, type Course, prepare } from "./course.ts";
 import {
-  copiesToReturn,
-  dataReturnSteps,
+  copiesOf,
   returnWithoutLostNodes,
+  stepsAfterReturn,
   stopCopiedGroups,
 } from "./data_return.ts";
 import { Execution } from "./executor.ts";
@@ -14,10 +14,10 @@ import type { Taken } from "./facts.ts";
 import { type Job, planAgain, planJob, requireApproved } from "./job.ts";
 import { changesScriptOf, isRestoredBy } from "./plan/changed_files.ts";
 import { needsPermission } from "./plan/preparation.ts";
-import { giveBackSteps, undoSetUpSteps } from "./plan/release.ts";
+import { undoSetUpSteps } from "./plan/release.ts";
 import { Situation } from "./plan/situation.ts";
 import type { Ports } from "./ports.ts";
-import { describeStep, type Step } from "./steps.ts";
+import { describeStep } from "./steps.ts";
 import { GroupFailed, Harmed, Watch } from "./watch.ts";
 import { prepareReturn } from "./way_back.ts";
 
@@ -35,6 +35,9 @@ class Interrupted extends Harmed {}
 export async function execute(ports: Ports, course: Course): Promise<void> {
   if (course.choices.release !== undefined) {
     return await new Execution(ports, course).perform(course.plan.steps);
+  }
+  if (course.undoes !== undefined) {
+    return await restore(ports, course.undoes, () => prepare(ports, course.target, course.choices));
   }
   if (course.plan.isUndo) {
     await new Execution(ports, course).perform(course.plan.steps);
@@ -165,7 +168,7 @@ async function undo(
       ),
     );
   }
-  const isHarm = error instanceof Harmed || stopped.length > 0 && copiesToReturn(job).length > 0 ||
+  const isHarm = error instanceof Harmed || stopped.length > 0 && copiesOf(job).length > 0 ||
     error instanceof GroupFailed && guarded.includes(error.group);
   if (!isHarm || previous === null) {
     if (error instanceof Interrupted) {
@@ -188,7 +191,8 @@ async function undo(
   // The files that an interrupted run has copied are not known.
   const suspects = survey.hosts.some((it) => it.pending) ? job.plan.pending.groups : failing;
   const restores = isRestoredBy(target.config, [...survey.hosts, ...job.survey.hosts], suspects);
-  await attempt(restore(ports, job, previous, restores), ...saved);
+  const planWayBack = () => prepareRestore(ports, job, previous, restores);
+  await attempt(restore(ports, job, planWayBack), ...saved);
   const restored = ["The previous configuration was restored", ...saved].join(". ");
   const remaining = taken.some(isAdoption) ? down : [];
   throw new Restored([error.message, restored, ...remaining].join("\n"));
@@ -232,30 +236,36 @@ function previousRevisionOf({ target, survey, choices, plan }: Job): Revision | 
     .find(({ number }) => number === plan.pending.previousRevision);
 }
 
-async function restore(
+function prepareRestore(
   ports: Ports,
   failed: Job,
   text: string,
   restores: (path: string) => boolean,
-): Promise<void> {
+): Promise<Course> {
   const { target: { config: { file, paths } }, choices: { self, draft, provenance } } = failed;
-  const proven = await stopCopiedGroups(ports, failed);
   const revision = previousRevisionOf(failed);
   if (revision !== undefined) ports.nodes.returnTo(revision, restores);
   const { author } = provenance ?? {};
-  const course = await prepareReturn(ports, {
-    config: parseConfig(text, file, paths).config!,
-    text,
-  }, {
+  return prepareReturn(ports, { config: parseConfig(text, file, paths).config!, text }, {
     ...{ self, draft, adopt: new Map(), ignoreChecks: true, overwrite: true },
     provenance: { ...(author && { author }), undoes: failed.plan.revision },
   }, revision?.number);
+}
+
+/** `planWayBack` is called when the groups of the copies have stopped. */
+async function restore(
+  ports: Ports,
+  failed: Job,
+  planWayBack: () => Promise<Course>,
+): Promise<void> {
+  const proven = await stopCopiedGroups(ports, failed);
+  const course = await planWayBack();
   const { obstacles, steps } = course.plan;
   if (obstacles.length > 0) throw new CommandError(obstacles.join("\n"));
   const onDisk = steps.find((step) => "disk" in step);
   if (onDisk) throw new CommandError(`${onDisk.node} would have to ${describeStep(onDisk)}`);
   // A later run needs the record to give the units back, if this one is interrupted.
-  const keepsRecord = copiesToReturn(failed).length > 0;
+  const keepsRecord = copiesOf(failed).length > 0;
   await travel(ports, course, (job) => {
     // A stage on the way back still has the group that has failed.
     const groups = job.target === course.target ? job.plan.pending.groups : [];
@@ -263,19 +273,9 @@ async function restore(
     const execution = new Execution(ports, { ...job, plan: { ...job.plan, pending } }, true);
     return Object.assign(execution, { keepsRecord });
   });
-  const { before, after } = await dataReturnSteps(ports, failed, proven);
-  const units = unitsToGiveBack(failed, course);
-  await new Execution(ports, failed).perform([...before, ...units, ...after]);
+  await new Execution(ports, failed)
+    .perform(await stepsAfterReturn(ports, failed, course.target.config, proven));
   if (!keepsRecord) return;
   await new Execution(ports, await planAgain(ports, course, course.target, course.choices))
     .finish();
-}
-
-/** A unit whose file system has become a volume stays stopped, because it would not find its data. */
-function unitsToGiveBack(failed: Job, { target }: Job): Step[] {
-  const copies = copiesToReturn(failed);
-  const taken = (failed.plan.pending.taken ?? []).filter((it) => !copies.includes(it));
-  if (taken.some(({ volume }) => volume !== undefined)) return [];
-  const kept = target.config.groups.flatMap(({ resources }) => resources).map(({ id }) => id);
-  return giveBackSteps(taken.filter(({ id }) => !kept.includes(id)));
 }

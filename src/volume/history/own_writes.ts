@@ -25,6 +25,14 @@ export function adoption(
     : { generations };
 }
 
+/**
+ * Whether the replica has continued without the other one. A replica that serves in place of the Primary's
+ * failed disk does so without a new generation, and only its in-sync set shows it.
+ */
+export function hasContinuedAlone({ generations, upToDate, replicaId }: Superblock): boolean {
+  return generations.bitmap !== "" || upToDate.length === 1 && upToDate[0] === replicaId;
+}
+
 /** Whether a write may have been acknowledged since this replica last shared a generation. */
 export function wroteAlone({ superblock: { value: own }, bitmap }: VolumeContext): boolean {
   const since = own.generations.bitmap;

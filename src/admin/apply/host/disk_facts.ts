@@ -22,6 +22,7 @@ import { type Examined, examineReplica, lacksDataDisk } from "../../../disk/wron
 import { ownerOf } from "../../../disk/store_file.ts";
 import { metadataSize } from "../../../volume/disk/layout.ts";
 import type { Superblock } from "../../../volume/disk/superblock.ts";
+import { hasContinuedAlone } from "../../../volume/history/own_writes.ts";
 import { statIfExists } from "../../../os/disk/file_errors.ts";
 import { offsiteImageAt } from "../../../backup/offsite/adoption.ts";
 import type { DiskFacts, ReplicaFacts } from "../facts.ts";
@@ -86,7 +87,8 @@ function inspectDisk(config: Config, volume: VolumeConfig, replica: ReplicaConfi
     const doubt = examined.proof.is === "proven" ? {} : { doubt: examined.proof.why };
     const isPartial = found.inconsistent || found.rollback !== undefined;
     if (found.epoch > 0) {
-      return { ...facts, use: "served", ...doubt, ...(isPartial && { isPartial }) };
+      const isAhead = hasContinuedAlone(found);
+      return { ...facts, use: "served", isAhead, ...doubt, ...(isPartial && { isPartial }) };
     }
     const isUnopened = !hasOpened(config, volume.name);
     if (found.blank === "no") {

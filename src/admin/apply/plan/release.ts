@@ -14,7 +14,7 @@ import type { Plan, Step } from "../steps.ts";
 import { interruptedOn, withDependentUnits } from "./interruptions.ts";
 import { abandonedCopies, staleCopies } from "./open_copies.ts";
 import { IN_MAINTENANCE } from "./refusals.ts";
-import { isKnown, sidesOf, stateOf } from "./sides.ts";
+import { isKnown, type Side, sidesOf, stateOf } from "./sides.ts";
 import { type Choices, Situation, step } from "./situation.ts";
 import { mountOf } from "../../../config/groups/mounts.ts";
 
@@ -193,8 +193,10 @@ export function doubtAbout(
   const isNewest = records.length > 0
     ? records.every(({ upToDate }) => upToDate.includes(keeper)) &&
       views.some((it) => it.node === keeper && ["UpToDate", "Consistent"].includes(it.disk))
-    : isOnly && disk.holds === "replica" &&
-      (disk.use !== "served" || sides.length === 1 || named === keeper);
+    : disk.holds === "replica" &&
+      (isOnly
+        ? disk.use !== "served" || sides.length === 1 || named === keeper
+        : named === keeper && views.length === 0 && sides.every((it) => it === own || isLevel(it)));
   const isWhole = disk.holds !== "replica" || !disk.isPartial && !disk.doubt;
   if (isNewest && isWhole) return null;
   if (named && named !== keeper) {
@@ -206,6 +208,11 @@ export function doubtAbout(
     `the replica on ${keeper} is not known to be up to date. Start all agents, and wait until ` +
       '"bascule status" shows it as UpToDate',
   );
+}
+
+/** A closed replica shows on its own disk whether it has continued without the other one. */
+function isLevel({ disk }: Side): boolean {
+  return disk.holds === "replica" && disk.isAhead === false && !disk.doubt;
 }
 
 function dissolveSteps(
