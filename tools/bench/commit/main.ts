@@ -22,11 +22,16 @@ import { type Hardware, physicalLimit, type Workload, WORKLOADS } from "./worklo
 
 const USAGE = `deno task bench commit [--rounds N] [--against EXECUTABLE]… [--only COMMIT]
   [--round-trip MICROSECONDS] [--flush MICROSECONDS] [--slow-flush MICROSECONDS] [--protocol A|B|C]
+  [--warm-up PASSES]
 --against: also measure this executable of bascule
 --only: measure the commits whose name contains this text
---round-trip, --flush, --slow-flush: the delays that are added; default: 1000, 500 and 10000`;
+--round-trip, --flush, --slow-flush: the delays that are added; default: 1000, 500 and 10000
+--warm-up: the passes of about 4,600 requests that precede the measurement; default: 1`;
 
-/** V8 optimizes the agents' code during this many rounds' worth of commits, which are not measured. */
+/**
+ * One pass of the warm-up has this many rounds' worth of commits. After it, most of the agents' code is
+ * compiled, but not yet by V8's last tier.
+ */
 const WARM_UP_ROUNDS = 5;
 /** At most this many commits precede the measured ones, so that a server adapts to the workload. */
 const LEAD_IN = 25;
@@ -42,6 +47,7 @@ function settings() {
       flush: { type: "string", default: "500" },
       "slow-flush": { type: "string", default: "10000" },
       protocol: { type: "string", default: "C" },
+      "warm-up": { type: "string", default: "1" },
     },
   });
   const protocol = (["A", "B", "C"] as const).find((each) => each === values.protocol);
@@ -54,6 +60,7 @@ function settings() {
     roundTrip: wholeNumber("round-trip", values["round-trip"]),
     flush: wholeNumber("flush", values.flush),
     slowFlush: wholeNumber("slow-flush", values["slow-flush"]),
+    warmUp: wholeNumber("warm-up", values["warm-up"]),
     protocol,
     workloads,
   };
@@ -88,7 +95,9 @@ async function measure({ network }: Cluster, pairs: readonly Pair[], how: Settin
   const probe = await Disk.create(network, `${network.directory}/probe.img`);
   const disks = [probe, ...pairs.flatMap((pair) => pair.disks)];
   const warmUp = WORKLOADS.flatMap((each) => commitsOf(each, WARM_UP_ROUNDS * each.count));
-  await Promise.all(pairs.map((pair) => replay(network, pair, warmUp, 0)));
+  for (let pass = 0; pass < how.warmUp; pass++) {
+    await Promise.all(pairs.map((pair) => replay(network, pair, warmUp, 0)));
+  }
   const samples: Sample[] = [];
   const probes: (Hardware & { disks: string })[] = [];
   for (let round = 0; round < how.rounds; round++) {

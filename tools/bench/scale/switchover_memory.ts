@@ -6,10 +6,13 @@
  */
 import { formatTable, printLine } from "../../../src/cli/base/output.ts";
 import { cpuSecondsOf } from "../processes.ts";
+import { median } from "../table.ts";
 import { LargeCluster, NODES } from "./large_cluster.ts";
 
 const SHAPE = { groups: 1, hasVolumes: true, hasScripts: false } as const;
-const HEADER = ["executable", "node", "first MiB", "median", "peak", "last", "CPU ms"];
+/** Garbage makes single samples vary, so a trend shows only in the medians of long parts. */
+const PARTS = [1, 2, 3, 4, 5, 6, 7, 8];
+const HEADER = ["executable", "node", "first MiB", ...PARTS.map((n) => `part ${n}`), "peak", "CPU ms"];
 
 /** Excludes the pages of the executable, which all its processes share. See proc_pid_status(5). */
 function privateMiB(pid: number): number {
@@ -17,8 +20,9 @@ function privateMiB(pid: number): number {
 }
 
 function summaryOf(samples: readonly number[]): number[] {
-  const sorted = samples.toSorted((a, b) => a - b);
-  return [samples[0]!, sorted[sorted.length >> 1]!, sorted.at(-1)!, samples.at(-1)!];
+  const size = samples.length / PARTS.length;
+  const medians = PARTS.map((n) => median(samples.slice((n - 1) * size, Math.ceil(n * size))));
+  return [samples[0]!, ...medians, samples.reduce((a, b) => Math.max(a, b))];
 }
 
 /** Prints a row for each agent, and returns the exit code. */
@@ -56,6 +60,7 @@ export async function measureSwitchovers(
   });
   for (const line of formatTable(HEADER, rows)) printLine(line);
   printLine(`MiB: the agent's private memory during ${switchovers} switchovers`);
+  printLine(`part: the median of each of ${PARTS.length} consecutive parts of the run`);
   printLine("CPU ms: the agent's processor time for each switchover");
   return 0;
 }
