@@ -155,23 +155,26 @@ long(test)(
 );
 
 // Breaks when the restored file is refused, because the origin's disk is still a replica.
-long(test)("an undo that is killed before it closes the volume returns its writes", async (admin) => {
-  await startServer(admin, SIZE_MIB);
-  await admin.apply("applied");
-  await append(admin, tables(SIZE_MIB));
-  await admin.killAt("first resync");
-  await admin.sh("node1", "until bascule move app node2; do sleep 0.5; done");
-  await assertNothingLost(admin, "node2");
-  await admin.killAt("push", "node1", "--revision 1");
-  await admin.killAt("verify");
-  await reboot(admin, "node1");
-  await admin.sh("node1", "until bascule status | grep -q node2; do sleep 0.2; done");
-  const steps = stepsOf(await admin.apply("applied")).join();
-  assert.match(steps, /node2 dissolve,node1 dissolve,node1 give-back.*node2 erase/);
-  await admin.sh("node1", isOriginal);
-  await assertNothingLost(admin, "node1");
-  await admin.apply("unchanged");
-});
+long(test)(
+  "an undo that is killed before it closes the volume returns its writes",
+  async (admin) => {
+    await startServer(admin, SIZE_MIB);
+    await admin.apply("applied");
+    await append(admin, tables(SIZE_MIB));
+    await admin.killAt("first resync");
+    await admin.sh("node1", "until bascule move app node2; do sleep 0.5; done");
+    await assertNothingLost(admin, "node2");
+    await admin.killAt("push", "node1", "--revision 1");
+    await admin.killAt("verify");
+    await reboot(admin, "node1");
+    await admin.sh("node1", "until bascule status | grep -q node2; do sleep 0.2; done");
+    const steps = stepsOf(await admin.apply("applied")).join();
+    assert.match(steps, /node2 dissolve,node1 dissolve,node1 give-back.*node2 erase/);
+    await admin.sh("node1", isOriginal);
+    await assertNothingLost(admin, "node1");
+    await admin.apply("unchanged");
+  },
+);
 
 /** Runs the command, and cuts the power of node2 while the last pass waits. */
 async function loseDuringLastPass(admin: Administrator): Promise<void> {

@@ -12,7 +12,14 @@ import { LargeCluster, NODES } from "./large_cluster.ts";
 const SHAPE = { groups: 1, hasVolumes: true, hasScripts: false } as const;
 /** Garbage makes single samples vary, so a trend shows only in the medians of long parts. */
 const PARTS = [1, 2, 3, 4, 5, 6, 7, 8];
-const HEADER = ["executable", "node", "first MiB", ...PARTS.map((n) => `part ${n}`), "peak", "CPU ms"];
+const HEADER = [
+  "executable",
+  "node",
+  "first MiB",
+  ...PARTS.map((n) => `part ${n}`),
+  "peak",
+  "CPU ms",
+];
 
 /** Excludes the pages of the executable, which all its processes share. See proc_pid_status(5). */
 function privateMiB(pid: number): number {
