@@ -10,6 +10,7 @@ import { selfCommand } from "../../os/process/self.ts";
 import { errorMessage } from "../../base/errors.ts";
 import { redactReleasedChange } from "../../api/released_answers.ts";
 import { loadConfig } from "../../config/load.ts";
+import { withoutQueries } from "../../base/urls.ts";
 import { discreetUrl } from "../../config/sections/notify.ts";
 import type { Config } from "../../config/types.ts";
 import { isBusyBox } from "../../resource/process/busybox.ts";
@@ -114,7 +115,7 @@ async function printOutput(
  * shows the arguments of processes.
  */
 function withoutValues(line: string): string {
-  const redacted = redactReleasedChange(line)
+  const redacted = withoutQueries(redactReleasedChange(line))
     .replace(/([├└]─ *\d+ \S+) .*/, "$1 …");
   return /:\d+:\d+: \S/.test(redacted) ? redacted.replace(/"(?:[^"\\]|\\.)*"/g, '"…"') : redacted;
 }

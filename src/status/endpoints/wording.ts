@@ -1,4 +1,5 @@
 /** Describes an endpoint for `bascule status` and the dashboard. */
+import { withoutQueries } from "../../base/urls.ts";
 import { count, formatDowntime, formatDuration } from "../../base/format.ts";
 import type { EndpointStatus } from "./types.ts";
 
@@ -6,7 +7,7 @@ const DAY = 86_400_000;
 
 /** The URLs of a group's endpoints. A plus sign joins them, because they have one state. */
 export function urlsOf({ url, more = [] }: EndpointStatus): string {
-  return [url, ...more.map((each) => each.url)].join(" + ");
+  return withoutQueries([url, ...more.map((each) => each.url)].join(" + "));
 }
 
 /** Returns the state, the availability and the newest `listed` outages, each as one phrase. */
