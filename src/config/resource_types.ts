@@ -216,6 +216,8 @@ export interface OcfResource extends ResourceBase {
   /** The instance name that is passed to the resource agent. */
   readonly name: string;
   readonly parameters: Readonly<Record<string, string>>;
+  /** The paths of the files that hold the values of further parameters. */
+  readonly parameterFiles?: Readonly<Record<string, string>>;
   /** The depth of the monitor action (OCF_CHECK_LEVEL): 0, 10 or 20. */
   readonly checkLevel: number;
   /**
@@ -232,6 +234,8 @@ export interface ProcessResource extends ResourceBase {
   readonly kind: "process";
   readonly command: readonly string[];
   readonly environment: Readonly<Record<string, string>>;
+  /** The paths of the files that hold the values of further variables. */
+  readonly environmentFiles?: Readonly<Record<string, string>>;
   readonly directory?: string;
   readonly user?: string;
   /** The health check command. Exit code 0 means healthy. */
@@ -252,6 +256,8 @@ export interface CommandResource extends ResourceBase {
    */
   readonly status?: readonly string[];
   readonly environment?: Readonly<Record<string, string>>;
+  /** The paths of the files that hold the values of further variables. */
+  readonly environmentFiles?: Readonly<Record<string, string>>;
   readonly directory?: string;
   readonly user?: string;
   /**

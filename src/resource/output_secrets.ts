@@ -1,5 +1,6 @@
 /** Masks passwords in a resource's output, which reaches the status port, notifications and hooks. */
 import type { ResourceBase } from "../config/types.ts";
+import { valueFilesOf, valuesSeenIn, type WithValueFiles } from "./value_files.ts";
 
 /** The end of a name whose value is a secret. `PASSWORD_FILE` and `PWD` are not such names. */
 const NAME = "(?:pass(?:word|wd|phrase)|(?<![a-z])(?:pass|pw)|[_;]pwd|secret|token|credentials?|" +
@@ -16,12 +17,14 @@ const MIN_LENGTH = 4;
 
 type Settings =
   & Pick<ResourceBase, "id">
+  & WithValueFiles
   & Partial<Record<"environment" | "parameters", Readonly<Record<string, string>>>>;
 
 /** Masks the resource's configured secrets, credentials in URLs and assignments of passwords. */
 export function maskSecrets(text: string, resource: Settings | undefined): string {
   return Object.entries({ ...resource?.environment, ...resource?.parameters })
     .flatMap(([key, value]) => SECRET_KEY.test(key) ? value.split("\n") : [])
+    .concat(resource ? valuesSeenIn(valueFilesOf(resource)) : [])
     .filter((secret) => secret.length >= MIN_LENGTH)
     .sort((one, other) => other.length - one.length)
     .reduce((rest, secret) => rest.replaceAll(secret, "…"), text)

@@ -143,3 +143,26 @@ long(siteTest)("a completed release can be repeated", async (admin) => {
   await admin.apply("unchanged", release);
   await admin.apply("unchanged", `${release} ${FILE}.released`, "node2");
 });
+
+// Breaks when a password from a file, or its digest, reaches the witness, a revision or a report.
+long(siteTest)("a password in a file reaches only the service on the data nodes", async (admin) => {
+  const file = "/etc/bascule/db-password";
+  const keys = `name = "db", command = ["${SCRIPT}"], environment_files = { PW = "${file}" }`;
+  await setUp(admin);
+  await admin.sh("node1", write(SCRIPT, 'echo "$PW" | tee /run/got; exec sleep 1d'));
+  await admin.edit(`s|"systemd:app"|{ kind = "process", ${keys} }, &|`);
+  await admin.refuses(/db-password, which holds the value of PW, does not exist/);
+  await admin.sh("node1", `echo sesame-1 >${file}`);
+  await admin.refuses(/chmod 600/);
+  await admin.sh("node1", `chmod 600 ${file}`);
+  await admin.apply("applied");
+  await admin.sh("node1", `echo sesame-2 >${file}`);
+  await admin.apply("applied");
+  await admin.sh("node1", "bascule move app node2");
+  assert.equal(await admin.sh("node2", `cat /run/got; stat -c %a ${file}`), "sesame-2\n600\n");
+  const traces = "-e sesame " +
+    ["1", "2"].map((it) => `-e $(echo sesame-${it} | sha256sum | cut -c -12)`).join(" ");
+  await admin.sh("witness", `! grep -r ${traces} /etc/bascule /var/lib/bascule`);
+  await admin.sh("node2", `! grep -r ${traces} /var/lib/bascule/revisions`);
+  assert.doesNotMatch(await admin.sh("node2", "bascule report; bascule events"), /sesame/);
+});

@@ -70,8 +70,10 @@ const SHORT_RESOURCE = { ...TEXT, pattern: `^(${Object.keys(RESOURCES).join("|")
 /** By `DEFINITION.KEY`, or by `KEY` for all tables. A table with its own heading needs no entry. */
 export const SHAPES: Readonly<Record<string, Schema>> = {
   "environment": named(TEXT),
+  "environment_files": named(TEXT),
   "health": either(TEXT, TEXTS),
   "interface": perNode(TEXT),
+  "parameter_files": named(TEXT),
   "parameters": PARAMETERS,
   "stop_signal": { type: ["string", "integer"] },
   "root.providers": named(kinds(" providers")),
@@ -81,7 +83,6 @@ export const SHAPES: Readonly<Record<string, Schema>> = {
   "power.ups": perNode(either(TEXT, TEXTS)),
   "nodes.links": arrayOf(either(TEXT, LINK)),
   "nodes.fence": either(...FENCE, arrayOf(either(...FENCE))),
-  "fence_agents.parameter_files": named(TEXT),
   "volumes.replicas": named(keysOf("replicas")),
   "volumes.export": either(TEXT, keysOf("export")),
   "replicas.address": either(TEXT, TEXTS),

@@ -233,3 +233,16 @@ primitive books Filesystem params directory=/srv ${mount}\n`);
     /\/srv of group \w+ is a network file/,
   );
 });
+
+Deno.test("import: a resource agent reads the file in which cibsecret keeps its password", () => {
+  const text = crm(
+    'primitive db ocf:heartbeat:mysql params test_user=u test_passwd="lrm://"',
+    WITNESS,
+  );
+  const file = "/var/lib/pacemaker/lrm/secrets/db/test_passwd";
+  const { groups } = parseConfig(text, "f").config!;
+  const agent = groups.flatMap(({ resources }) => resources).find((it) => it.kind === "ocf")!;
+  assert.deepEqual([agent.parameters, agent.parameterFiles], [{ test_user: "u" }, {
+    test_passwd: file,
+  }]);
+});

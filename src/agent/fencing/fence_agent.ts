@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { readLineFile } from "../../os/disk/secret_file.ts";
 import { basename } from "node:path";
 import { errorMessage } from "../../base/errors.ts";
 import type { FenceAgent } from "../../config/types.ts";
@@ -134,12 +135,7 @@ async function readParameterFiles(device: FenceAgent): Promise<Record<string, st
   const values: Record<string, string> = {};
   for (const [name, path] of Object.entries(device.parameterFiles)) {
     const what = `the file ${path}, which holds the ${name} for ${deviceName(device)},`;
-    const content = await Deno.readTextFile(path).catch((error: Error) => {
-      const reason = error instanceof Deno.errors.NotFound ? "does not exist" : "cannot be read";
-      throw new Error(`${what} ${reason}`, { cause: error });
-    });
-    values[name] = content.replace(/\r?\n$/, "");
-    if (/[\r\n]/.test(values[name])) throw new Error(`${what} has more than one line`);
+    values[name] = await readLineFile(path, what);
   }
   return values;
 }

@@ -4,6 +4,7 @@
  * @module
  */
 import { checkPlainName, isPlainName } from "../values/names.ts";
+import { valueFiles } from "../values/program.ts";
 import type { Place } from "../syntax/problem.ts";
 import type { ResourceContext, Times } from "./resource_context.ts";
 import {
@@ -45,12 +46,14 @@ export function readOcf(
   const agent = reader.required("agent", text, `"heartbeat:Dummy"`);
   const name = reader.optional("name", text);
   const given = reader.optional("parameters", parameters);
+  const files = reader.optional("parameter_files", valueFiles(parameters, given?.value));
   const level = reader.optional("check_level", integer(0, MAX_CHECK_LEVEL));
   const unpromoted = reader.optional("unpromoted", boolean)?.value;
   const base = times();
   const options = {
     name,
     parameters: given?.value ?? {},
+    ...(files && { parameterFiles: files.value }),
     checkLevel: level?.value ?? 0,
     advised: ACTIONS.filter((action) => !reader.has(`${action}_timeout`)),
     ...(unpromoted && { unpromoted }),
@@ -60,9 +63,11 @@ export function readOcf(
 
 function ocfResource(
   agent: Field<string>,
-  options: Pick<OcfResource, "parameters" | "checkLevel" | "advised" | "unpromoted"> & {
-    readonly name: Field<string> | undefined;
-  },
+  options:
+    & Pick<OcfResource, "parameters" | "parameterFiles" | "checkLevel" | "advised" | "unpromoted">
+    & {
+      readonly name: Field<string> | undefined;
+    },
   base: Times,
   context: ResourceContext,
 ): OcfResource | undefined {

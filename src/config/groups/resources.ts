@@ -9,7 +9,7 @@ import { readRoute, routeOfLine } from "./route_resource.ts";
 import { mountResource, readMount } from "./mounts.ts";
 import { checkPlainName } from "../values/names.ts";
 import type { Place, Problems } from "../syntax/problem.ts";
-import { argv, userName, variables } from "../values/program.ts";
+import { argv, userName, valueFiles, variables } from "../values/program.ts";
 import { type ResourceContext, type Times, times } from "./resource_context.ts";
 import {
   absolutePath,
@@ -251,15 +251,17 @@ function readCommand(reader: TableReader, context: ResourceContext): CommandReso
 }
 
 /**
- * Reads `environment`, `directory` and `user`. Omitted keys stay absent, so that older versions
+ * Reads the environment, `directory` and `user`. Omitted keys stay absent, so that older versions
  * compute the same configuration hash.
  */
 function readExecSettings(reader: TableReader) {
   const environment = reader.optional("environment", variables);
+  const files = reader.optional("environment_files", valueFiles(variables, environment?.value));
   const directory = reader.optional("directory", absolutePath);
   const user = reader.optional("user", userName);
   return {
     ...(environment && { environment: environment.value }),
+    ...(files && { environmentFiles: files.value }),
     ...(directory && { directory: directory.value }),
     ...(user && { user: user.value }),
   };

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { array, fail, type Reader, table, text } from "../syntax/schema.ts";
+import { absolutePath, array, fail, type Reader, table, text } from "../syntax/schema.ts";
 
 /** Reads a program and its arguments as an array. They are run without a shell. */
 export const argv: Reader<readonly string[]> = (value, problems) => {
@@ -42,6 +42,33 @@ export const variables: Reader<Readonly<Record<string, string>>> = (value, probl
   }
   return Object.fromEntries(result);
 };
+
+/**
+ * The paths of the files that hold some of the values that `names` would read.
+ *
+ * @param direct the values that the same resource sets in the configuration
+ */
+export function valueFiles(
+  names: Reader<Readonly<Record<string, string>>>,
+  direct: Readonly<Record<string, string>> = {},
+): Reader<Readonly<Record<string, string>>> {
+  return (value, problems) => {
+    if (value.kind !== "table") {
+      const example = '{ NAME = "/etc/bascule/NAME" }';
+      return fail(value, `each value needs a file of its own; write ${example}`, problems);
+    }
+    for (const [name, entry] of value.entries) {
+      // The value is not quoted, because it may be the password itself.
+      if (entry.value.kind !== "string" || !entry.value.value.startsWith("/")) {
+        return fail(entry.value, `${name} needs the absolute path of a file`, problems);
+      }
+      absolutePath(entry.value, problems);
+      if (!Object.hasOwn(direct, name)) continue;
+      problems.error(entry.at, `${name} has both a value and a file; remove one of them`);
+    }
+    return names(value, problems);
+  };
+}
 
 /**
  * Reads a user name or id. Only the node that runs the program can check whether the user exists.

@@ -17,6 +17,7 @@ import {
   withNewDevices,
 } from "../result/services.ts";
 import { type Settings, tomlTable } from "../result/toml.ts";
+import { IN_FILE, secretFile } from "./secrets.ts";
 import { isSecretName } from "../tree/account.ts";
 import { takeInteger } from "../tree/values.ts";
 import { addVirtualDomain } from "./virtual_domain.ts";
@@ -159,13 +160,17 @@ function addAgent(
 ): string {
   const { id, agent: { provider, type }, parameters } = primitive;
   const instance = draft.freeName("resource", id);
-  const written = [...parameters].map(([name, pair]) => {
-    if (/^\*{6}$|^lrm:\/\/$/.test(pair.takeValue())) {
-      pair.differs("the output hides this password, so enter it in the result");
-    }
-    if (isSecretName(name) && pair.value !== "") draft.hasPassword = true;
-    return [name, tomlString(withNewDevices(draft, pair.value))] as const;
-  });
+  const files = [...parameters].filter(([, pair]) => pair.takeValue() === IN_FILE)
+    .map(([name, pair]) => [name, tomlString(secretFile(id, name, pair))] as const);
+  const written = [...parameters].filter(([, { value }]) => value !== IN_FILE).map(
+    ([name, pair]) => {
+      if (/^\*{6}$/.test(pair.value)) {
+        pair.differs("the output hides this password, so enter it in the result");
+      }
+      if (isSecretName(name) && pair.value !== "") draft.hasPassword = true;
+      return [name, tomlString(withNewDevices(draft, pair.value))] as const;
+    },
+  );
   const virtual = sameGroup.filter(({ agent }) => /^(IPaddr2?|IPv6addr)$/.test(agent.type))
     .flatMap((each) => ["ip", "ipv6addr"].flatMap((key) => each.parameters.get(key)?.value ?? []));
   const health = provider !== "heartbeat"
@@ -178,6 +183,7 @@ function addAgent(
       ["agent", tomlString(`${provider}:${type}`)],
       ["name", tomlString(instance)],
       ...written.length === 0 ? [] : [["parameters", tomlTable(written)] as const],
+      ...files.length === 0 ? [] : [["parameter_files", tomlTable(files)] as const],
       ...level && takeInteger(level) > 0 ? [["check_level", level.value] as const] : [],
       ...health,
       ...settings,

@@ -2,6 +2,7 @@
 
 import { enter, type Pairs, takeAttribute } from "./cib.ts";
 import { dismissOperation, operationsOf, type Primitive } from "./resources.ts";
+import { IN_FILE, secretFile } from "./secrets.ts";
 import type { Draft } from "../result/draft.ts";
 import type { Item } from "../tree/item.ts";
 import { takeDuration, takeInteger, truthOf } from "../tree/values.ts";
@@ -20,7 +21,6 @@ const RACE = "bascule decides a fence race itself, in favour of the active node;
 /** The parameters that Pacemaker interprets itself, and those that bascule must not pass on. */
 const NOT_FOR_AGENT =
   /^(pcmk_.*|action|option|help|version|delay|priority|provides|stonith-timeout)$/;
-const SECRETS = "/var/lib/pacemaker/lrm/secrets";
 
 /** Adds the devices and the levels to the draft. */
 export function readFencing(
@@ -105,10 +105,9 @@ function withSecrets<T extends Exclude<Translation, string>>(
   for (const [name, value] of device.parameters) {
     const old = name === "password" ? password ?? name : name;
     if (/^\*{3,}$/.test(value)) pairs.get(old)?.differs("the value is masked; enter the real one");
-    if (value !== "lrm://") continue;
+    if (value !== IN_FILE) continue;
     parameters.delete(name);
-    files.set(name, `${SECRETS}/${id}/${old}`);
-    pairs.get(old)?.differs(`the value is read from ${SECRETS}; keep that file on every data node`);
+    files.set(name, secretFile(id, old, pairs.get(old)));
   }
   return { ...device, parameters, files };
 }

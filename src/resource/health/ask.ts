@@ -1,12 +1,13 @@
 /** Runs the `health` test of a resource once. */
 import { errorMessage } from "../../base/errors.ts";
 import type { HealthConfig } from "../../config/endpoint_types.ts";
-import type { ResourceConfig } from "../../config/types.ts";
+import type { CommandResource, ResourceConfig } from "../../config/types.ts";
 import { isLinkLocal, parseIp } from "../../config/values/address.ts";
 import { waitAtMost, withTimeout } from "../../os/process/timers.ts";
 import { runCommand } from "../process/child.ts";
 import { addressesOf } from "../resource_addresses.ts";
 import type { Outcome } from "./tally.ts";
+import { availableValues } from "../value_files.ts";
 
 /** The milliseconds for which a command that has been killed may take to exit. */
 const KILL_TIME = 1000;
@@ -54,10 +55,11 @@ async function run(
   signal: AbortSignal,
 ): Promise<Outcome> {
   const { monitorTimeout: timeout } = resource;
-  const { user, directory, environment: own } = resource.kind === "command" ? resource : {};
+  const setting: Partial<CommandResource> = resource.kind === "command" ? resource : {};
+  const { user, directory, environment: own, environmentFiles } = setting;
   const options = {
     command,
-    environment: { ...environment, ...own },
+    environment: { ...environment, ...own, ...await availableValues(environmentFiles, signal) },
     ...(user !== undefined && { user }),
     ...(directory !== undefined && { directory }),
     onLine: () => {},

@@ -46,10 +46,10 @@ import { bootStarters, partsEnabledAlone } from "../systemd/boot_starters.ts";
 import { unitOfScript } from "../systemd/start_gate.ts";
 import { hasSystemd, showUnit, unitsIn, type UnitState, whyNoUnit } from "../systemd/systemctl.ts";
 import { isUmbrella, showLastingParts } from "../systemd/working_units.ts";
-import { mayBringAnything } from "../preflight.ts";
+import { mayAppear, mayBringAnything } from "../preflight.ts";
 import { missingPrograms } from "../process/program_needs.ts";
 import { zoneOf } from "../../config/groups/link_local.ts";
-import type { ProviderConfig } from "../../config/provider_types.ts";
+import { valueFilesOf } from "../value_files.ts";
 
 /** The timeout for a program that a check runs, in milliseconds. */
 const TIMEOUT_MS = 10_000;
@@ -80,6 +80,9 @@ export async function findingsOf(
     ...await furtherFindings(resource, earlier, node, storage),
     ...await missingPrograms([healthCommandOf(resource)], earlier, setting),
   ];
+  for (const file of new Set(Object.values(valueFilesOf(resource)))) {
+    if (!await mayAppear(file, earlier)) further.push(...await exposure(file, node));
+  }
   return refusal === null || further.includes(refusal) ? further : [refusal, ...further];
 }
 
@@ -114,7 +117,7 @@ export async function routineFindings(
     case "lsb":
       return result(runlevelFindings(resource.script.replace(/.*\//, "")));
     case "ip":
-      return result(await exposure(resource.provider, node), await further());
+      return result(await exposure(resource.provider?.credentialsFile, node), await further());
     case "ocf":
       // The validation of a resource agent may change the machine.
       return result(
@@ -163,9 +166,12 @@ async function furtherFindings(
       case "mount":
         return await mountFindings(resource, before);
       case "ip":
-        return [...addressFindings(resource, node), ...await exposure(resource.provider, node)];
+        return [
+          ...addressFindings(resource, node),
+          ...await exposure(resource.provider?.credentialsFile, node),
+        ];
       case "external":
-        return await exposure(resource.provider, node);
+        return await exposure(resource.provider?.credentialsFile, node);
       case "process":
         return await missingPrograms([resource.command, resource.health], before, resource);
       case "command":
@@ -272,8 +278,7 @@ export function isConfiguredAddress(resource: IpResource, node: string): boolean
     .length > 0;
 }
 
-async function exposure(provider: ProviderConfig | undefined, node: string): Promise<string[]> {
-  const file = provider?.credentialsFile;
+async function exposure(file: string | undefined, node: string): Promise<string[]> {
   const info = file === undefined ? null : await Deno.stat(file).catch(() => null);
   if (((info?.mode ?? 0) & 0o007) === 0) return [];
   return [`every user on ${node} can access ${file}. Run "chmod 600 ${file}" on ${node}`];
@@ -399,7 +404,8 @@ async function ocfFindings(
     ];
   }
   const known = metadata.parameters.map(({ name }) => name);
-  const given = Object.keys({ ...requiredDefaults(metadata), ...resource.parameters });
+  const { parameters, parameterFiles } = resource;
+  const given = Object.keys({ ...requiredDefaults(metadata), ...parameters, ...parameterFiles });
   const findings = given.filter((name) => !known.includes(name))
     .map((name) =>
       `the resource agent has no parameter ${name} (available: ${known.join(", ") || "none"})`

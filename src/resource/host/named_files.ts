@@ -11,12 +11,15 @@ import { agentPath } from "../kinds/ocf.ts";
 import { runsHook } from "../../config/hook_types.ts";
 import { checksOn } from "../../config/constraints/check_results.ts";
 import { isProvided } from "../../config/resource_types.ts";
+import { valueFilesOf } from "../value_files.ts";
 
 /** A file, and the nodes that need it. */
 export interface NamedFile {
   readonly path: string;
   readonly kind: "configuration" | "key" | "script" | "tls" | "secret";
   readonly nodes: readonly string[];
+  /** The content may be a password, which could be guessed from a digest. */
+  readonly isGuessable?: true;
 }
 
 /** Larger files are neither copied nor compared. */
@@ -41,6 +44,10 @@ export function referencedFiles(config: Config): NamedFile[] {
     ...files("script", all, devices.flatMap((each) => "agent" in each ? [each.agent] : [])),
     ...groups.flatMap((group) =>
       files("script", group.candidates, group.resources.flatMap(scriptsOf))
+    ),
+    ...groups.flatMap(({ candidates, resources }) =>
+      files("secret", candidates, resources.flatMap((it) => Object.values(valueFilesOf(it))))
+        .map((file) => ({ ...file, isGuessable: true } as const))
     ),
     ...groups.flatMap(({ candidates, resources }) =>
       resources.filter(isProvided).flatMap(({ provider }) => [

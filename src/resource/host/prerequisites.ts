@@ -6,6 +6,7 @@ import { pause, withTimeout } from "../../os/process/timers.ts";
 import type { ResourceContext } from "../kind.ts";
 import type { Earlier } from "../preflight.ts";
 import { createResource } from "../runner/resource.ts";
+import { checkValueFiles, valueFilesOf } from "../value_files.ts";
 
 /**
  * How long the checks of one resource may take, in milliseconds. A timeout is not reported, so a move
@@ -52,6 +53,7 @@ export function refusalOf(
   return withTimeout(timeout, async (signal) => {
     try {
       if (providesVolume(resource.kind)) return null;
+      await checkValueFiles(valueFilesOf(resource), mounts);
       await createResource(resource, context).preflight(before, signal);
       return null;
     } catch (error) {

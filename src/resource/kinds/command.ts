@@ -16,6 +16,7 @@ import { OwnProcesses } from "../process/own_processes.ts";
 import { checkPresence, isAbsence } from "../process/program.ts";
 import type { Earlier } from "../preflight.ts";
 import { checkPrograms } from "../process/program_needs.ts";
+import { availableValues, checkValueFiles, requiredValues } from "../value_files.ts";
 
 /** Exit codes of `status` that mean "not running": LSB says 3, OCF says 7. */
 const NOT_RUNNING: readonly number[] = [3, 7];
@@ -101,6 +102,7 @@ export class CommandKind implements ResourceKind {
     const { start, directory, user } = this.#config;
     if (user !== undefined) await findAccount(user);
     await checkPresence({ command: start, directory }, this.#context.mounts);
+    await checkValueFiles(this.#config.environmentFiles, this.#context.mounts);
   }
 
   stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
@@ -211,22 +213,27 @@ export class CommandKind implements ResourceKind {
     this.#context.log("warning", `${text}, but its status command reports that it is ${what}`);
   }
 
-  #run(
+  async #run(
     command: readonly string[],
     signal: AbortSignal,
     options: Partial<ChildOptions>,
   ): Promise<CommandResult> {
-    const { id, directory, user } = this.#config;
+    const { id, start, directory, user, environmentFiles } = this.#config;
+    const values = await (command === start ? requiredValues : availableValues)(
+      environmentFiles,
+      signal,
+    );
     const { epoch } = this.#processes;
     const environment = {
       ...childEnvironment(this.#context, id),
       ...(epoch !== null && { BASCULE_EPOCH: String(epoch) }),
       ...this.#config.environment,
+      ...values,
       ...options.environment,
     };
     const onLine = operationOutput(this.#context, id);
     const place = { ...(directory && { directory }), ...(user && { user }) };
-    return runCommand({ command, onLine, ...place, ...options, environment }, signal);
+    return await runCommand({ command, onLine, ...place, ...options, environment }, signal);
   }
 }
 

@@ -18,6 +18,7 @@ import {
 import { type Outcome, outcomeOf, type ScriptAction } from "./script.ts";
 import { type Earlier, mayAppear, mayBringAnything } from "../preflight.ts";
 import { checkInstalled, checkPrograms, isSystemFolder } from "../process/program_needs.ts";
+import { availableValues, checkValueFiles, requiredValues } from "../value_files.ts";
 
 export { agentPath };
 
@@ -110,11 +111,17 @@ export class OcfKind extends ProbingScriptKind {
     if (isPackaged || !before.some(mayBringAnything)) await checkPrograms([[program]], before);
   }
 
+  override async ready(): Promise<void> {
+    await super.ready();
+    await checkValueFiles(this.#config.parameterFiles, this.context.mounts);
+  }
+
   protected command(action: string): readonly string[] {
     return [agentPath(this.#config), action];
   }
 
   protected async act(action: ScriptAction, signal: AbortSignal): Promise<Outcome> {
+    if (action === "start") await requiredValues(this.#config.parameterFiles, signal);
     const why = action === "start" ? await this.#whyRefused(signal) : null;
     if (why !== null) return { why, refused: true };
     const { code, text } = await this.#agent(action, 0, signal);
@@ -170,7 +177,8 @@ export class OcfKind extends ProbingScriptKind {
   ): Promise<{ readonly code: number; readonly reason: string; readonly text: string }> {
     const metadata = await this.#describe(signal);
     const timeout = this.#timeoutOf(action === "validate-all" ? "start" : action, metadata);
-    const parameters = { ...requiredDefaults(metadata), ...this.#config.parameters };
+    const values = await availableValues(this.#config.parameterFiles, signal);
+    const parameters = { ...requiredDefaults(metadata), ...this.#config.parameters, ...values };
     let reason = "";
     const environment = {
       ...agentEnvironment({ ...this.#config, parameters }),

@@ -16,6 +16,7 @@ import { PidFile } from "../process/pid_file.ts";
 import type { Earlier } from "../preflight.ts";
 import { checkPrograms } from "../process/program_needs.ts";
 import { maskSecrets } from "../output_secrets.ts";
+import { availableValues, checkValueFiles, requiredValues } from "../value_files.ts";
 
 /**
  * A process without a health command counts as started after running for this many milliseconds.
@@ -63,7 +64,7 @@ export class ProcessKind implements ResourceKind {
     // The previous process has exited, but its descendants may still hold its port.
     if (isNew && this.#begun) await this.#finish();
     try {
-      if (isNew) await this.#spawn();
+      if (isNew) await this.#spawn(signal);
       if (isNew || this.#config.health !== undefined) await this.#settle(signal);
     } catch (error) {
       // A process that was already serving is not killed here. The following stop shuts it down
@@ -80,6 +81,7 @@ export class ProcessKind implements ResourceKind {
     const { user } = this.#config;
     if (user !== undefined) await findAccount(user);
     await checkPresence(this.#config, this.#context.mounts);
+    await checkValueFiles(this.#config.environmentFiles, this.#context.mounts);
   }
 
   async stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
@@ -109,6 +111,8 @@ export class ProcessKind implements ResourceKind {
     const left = this.#begun ? null : this.#pidFile.read();
     if (left === null) return;
     this.#begun = true;
+    // The values must be known, so that they are masked in the output of the process.
+    checkValueFiles(this.#config.environmentFiles).catch(() => {});
     const outlets = resumeReading(this.#context, this.#config.id);
     const child = left === "unknown" ? null : Child.adopt(left, outlets);
     if (child === null) return;
@@ -116,13 +120,14 @@ export class ProcessKind implements ResourceKind {
     if (child.identity === undefined || !isRunning(child.identity)) this.#end = "exited";
   }
 
-  async #spawn(): Promise<void> {
-    const { id, command, environment, directory, user } = this.#config;
+  async #spawn(signal: AbortSignal): Promise<void> {
+    const { id, command, environment, environmentFiles, directory, user } = this.#config;
+    const values = await requiredValues(environmentFiles, signal);
     this.#begun = true;
     this.#pidFile.write("unknown");
     const child = await Child.spawn({
       command,
-      environment: { ...childEnvironment(this.#context, id), ...environment },
+      environment: { ...childEnvironment(this.#context, id), ...environment, ...values },
       ...(directory !== undefined && { directory }),
       ...(user !== undefined && { user }),
       enclosure: this.#context.guard?.enclosure(),
@@ -169,12 +174,13 @@ export class ProcessKind implements ResourceKind {
 
   /** Runs the health command. Returns null on success, or the reason for the failure. */
   async #checkHealth(signal: AbortSignal): Promise<string | null> {
-    const { id, health, directory, user, environment } = this.#config;
+    const { id, health, directory, user, environment, environmentFiles } = this.#config;
     if (health === undefined) return null;
     try {
+      const values = await availableValues(environmentFiles, signal);
       const { code, text } = await runCommand({
         command: health,
-        environment: { ...childEnvironment(this.#context, id), ...environment },
+        environment: { ...childEnvironment(this.#context, id), ...environment, ...values },
         ...(directory !== undefined && { directory }),
         ...(user !== undefined && { user }),
         onLine: (line) => this.#context.log("debug", `${id} health: ${line}`),

@@ -1,0 +1,149 @@
+/** Environment variables and parameters of resource agents that come from files. */
+import assert from "node:assert/strict";
+import type { CommandResource, OcfResource, ProcessResource } from "../../src/config/types.ts";
+import { findingsOf } from "../../src/resource/host/findings.ts";
+import { referencedFiles } from "../../src/resource/host/named_files.ts";
+import { CommandKind } from "../../src/resource/kinds/command.ts";
+import { OcfKind } from "../../src/resource/kinds/ocf.ts";
+import { ProcessKind } from "../../src/resource/kinds/process.ts";
+import { maskSecrets } from "../../src/resource/output_secrets.ts";
+import { isAbsence } from "../../src/resource/process/program.ts";
+import { readOwnFiles } from "../../src/revisions/own_files.ts";
+import { configOf, edited, problemsOf } from "../config/sample.ts";
+import { never, numberIn, sh, testContext, TIMES, withDirectory } from "./fixtures.ts";
+
+const PASSWORD = ' it\'s "$HOME" \\n ';
+const store = (path: string, text: string) => Deno.writeTextFileSync(path, text, { mode: 0o600 });
+const withResource = (table: string) => edited(["resources = [", `resources = [${table}, `]);
+const processWith = (keys: string) =>
+  withResource(`{ kind = "process", name = "p", command = ["/bin/true"], ${keys} }`);
+
+function commandIn(dir: string): CommandResource {
+  const note = (action: string) => `echo "${action} \${PW-unset}" >>${dir}/log`;
+  return {
+    ...{ kind: "command", id: "command:db", ...TIMES, environmentFiles: { PW: `${dir}/pw` } },
+    start: sh(`${note("start")}; touch ${dir}/on`),
+    stop: sh(`${note("stop")}; rm -f ${dir}/on`),
+    status: sh(`test -e ${dir}/on || exit 3; ${note("status")}`),
+  };
+}
+
+const logIn = (dir: string) => [...new Set(Deno.readTextFileSync(`${dir}/log`).trim().split("\n"))];
+
+withDirectory(
+  "a process and its health command receive the exact line of a file",
+  async (dir, ends) => {
+    store(`${dir}/pw`, `${PASSWORD}\r\n`);
+    const config: ProcessResource = {
+      ...{ kind: "process", id: "process:db", ...TIMES, environment: {} },
+      environmentFiles: { PW: `${dir}/pw` },
+      command: sh(`printf %s "$PW" >${dir}/got; echo $$ >${dir}/pid; exec sleep 300`),
+      health: sh(`printf %s "$PW" | cmp -s - ${dir}/got`),
+    };
+    const kind = new ProcessKind(config, testContext());
+    await kind.start(never());
+    ends(await numberIn(`${dir}/pid`));
+    assert.equal(Deno.readTextFileSync(`${dir}/got`), PASSWORD);
+    await kind.stop(never(), false);
+    assert.equal(maskSecrets(`login as <${PASSWORD}> failed`, config), "login as <…> failed");
+  },
+);
+
+// Breaks when a file that is being edited, or was deleted, stops a healthy service or blocks its stop.
+withDirectory(
+  "a command uses the newest value, and the last one while the file is unusable",
+  async (dir) => {
+    const config = commandIn(dir);
+    const kind = new CommandKind(config, testContext());
+    store(`${dir}/pw`, "first\n");
+    await kind.start(never());
+    for (const text of ["second\n", "", "two\nlines\n"]) {
+      store(`${dir}/pw`, text);
+      assert.equal((await kind.monitor(never())).state, "running");
+    }
+    Deno.removeSync(`${dir}/pw`);
+    await kind.stop(never(), false);
+    assert.deepEqual(logIn(dir).filter((it) => it !== "status first"), [
+      "start first",
+      "status second",
+      "stop second",
+    ]);
+    assert.equal(maskSecrets("first second third", config), "… … third");
+  },
+);
+
+withDirectory("a missing file prevents a start until it appears, but not a stop", async (dir) => {
+  const config = commandIn(dir);
+  const kind = new CommandKind(config, testContext());
+  const why = /the file \S+pw, which holds the value of PW, does not exist/;
+  await assert.rejects(kind.start(never()), (error) => isAbsence(error) && why.test(`${error}`));
+  await assert.rejects(kind.ready(), why);
+  assert.match((await findingsOf(config)).join(), why);
+  await kind.stop(never(), false);
+  assert.deepEqual(logIn(dir), ["stop unset"]);
+  store(`${dir}/pw`, "first\n");
+  await kind.ready();
+  assert.deepEqual(await findingsOf(config), []);
+  Deno.chmodSync(`${dir}/pw`, 0o644);
+  assert.match((await findingsOf(config, [], "a")).join(), /every user on a can access/);
+});
+
+withDirectory("a resource agent receives a required parameter from a file", async (dir) => {
+  Deno.mkdirSync(`${dir}/resource.d/test`, { recursive: true });
+  const agent = `#!/bin/sh
+    case $1 in
+      meta-data) echo '<parameter name="passwd" required="1"/>'; exit;;
+      start) touch ${dir}/on;; stop) rm -f ${dir}/on;; *) test -e ${dir}/on || exit 7;;
+    esac
+    echo "$1 $OCF_RESKEY_passwd" >>${dir}/log`;
+  Deno.writeTextFileSync(`${dir}/resource.d/test/Db`, agent, { mode: 0o755 });
+  const config: OcfResource = {
+    ...{ kind: "ocf", id: "ocf:db", ...TIMES, provider: "test", agent: "Db", name: "db" },
+    ...{ parameters: {}, parameterFiles: { passwd: `${dir}/pw` }, checkLevel: 0 },
+  };
+  const before = Deno.env.get("OCF_ROOT");
+  Deno.env.set("OCF_ROOT", dir);
+  try {
+    const kind = new OcfKind(config, testContext());
+    await assert.rejects(kind.start(never()), /holds the value of passwd, does not exist/);
+    await assert.rejects(kind.ready(), /does not exist/);
+    store(`${dir}/pw`, "sesame\n");
+    assert.deepEqual(await findingsOf(config), []);
+    await kind.start(never());
+    await kind.monitor(never());
+    await kind.stop(never(), false);
+    assert.deepEqual(logIn(dir), ["start sesame", "monitor sesame", "stop sesame"]);
+  } finally {
+    if (before === undefined) Deno.env.delete("OCF_ROOT");
+    else Deno.env.set("OCF_ROOT", before);
+  }
+});
+
+// Breaks when the digest of a password reaches the witness, where it could be guessed.
+withDirectory(
+  "such a file is copied only to the group's nodes, and is in no revision",
+  async (dir) => {
+    store(`${dir}/pw`, "sesame\n");
+    const config = configOf(processWith(`environment_files = { PW = "${dir}/pw" }`));
+    const file = referencedFiles(config).find(({ path }) => path === `${dir}/pw`)!;
+    assert.deepEqual([file.kind, file.nodes], ["secret", ["a", "b"]]);
+    assert.deepEqual((await readOwnFiles(config)).filter(({ path }) => path === file.path), []);
+  },
+);
+
+Deno.test("a mistake in the names of such files is explained without quoting a password", () => {
+  const ocf = (keys: string) =>
+    withResource(`{ kind = "ocf", agent = "heartbeat:Dummy", ${keys} }`);
+  const cases = [
+    [processWith('environment_files = { PW = "hunter2" }'), /PW needs the absolute path of a file/],
+    [processWith('environment_files = ["/etc/default/db"]'), /each value needs a file of its own/],
+    [processWith('environment_files = { "A-B" = "/a" }'), /not a valid variable name/],
+    [processWith('environment = { A = "hunter2" }, environment_files = { A = "/a" }'), /both/],
+    [ocf('parameters = { a = "hunter2" }, parameter_files = { a = "/a" }'), /both a value and/],
+    [ocf('parameter_files = { CRM_meta_name = "/a" }'), /not a valid parameter name/],
+  ] as const;
+  for (const [text, why] of cases) {
+    assert.match(problemsOf(text).join(), why);
+    assert.doesNotMatch(problemsOf(text).join(), /hunter2/);
+  }
+});
