@@ -158,7 +158,7 @@ long(siteTest)("a password in a file reaches only the service on the data nodes"
   await admin.apply("applied");
   await admin.sh("node1", `echo sesame-2 >${file}`);
   await admin.apply("applied");
-  await admin.sh("node1", "bascule move app node2");
+  await admin.sh("node1", "bascule move web node2");
   assert.equal(await admin.sh("node2", `cat /run/got; stat -c %a ${file}`), "sesame-2\n600\n");
   const traces = "-e sesame " +
     ["1", "2"].map((it) => `-e $(echo sesame-${it} | sha256sum | cut -c -12)`).join(" ");
