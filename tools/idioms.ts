@@ -22,8 +22,6 @@ const OLD_NODE_NAMES = [/\b(serveur-[ab]|temoin)\b/g, "node1, node2 or witness"]
 
 /** Seven hexadecimal digits that are neither a number, a word nor a part of a path. */
 const COMMIT = /(?<![\w/#-])(?=[a-f]*\d)(?=\d*[a-f])[0-9a-f]{7}(?![\w.…-]*[\w…])/g;
-/** The compatibility table on this page is the only place for commit hashes. */
-const UPGRADE_PAGE = "docs/operate/upgrade.md";
 
 /** Blanks out everything in a source file except its comments and its strings of several words. */
 function proseOf(source: string): string {
@@ -37,7 +35,7 @@ function proseOf(source: string): string {
 
 /** Whether a file contains English text. This check and its test must quote the idioms. */
 export function isChecked(path: string): boolean {
-  return /^(README\.md|CONTRIBUTING\.md|main\.ts|(docs|config)\/.*|(src|tests|tools)\/.*\.ts)$/
+  return /^((README|CHANGELOG|CONTRIBUTING)\.md|main\.ts|(docs|config)\/.*|(src|tests|tools)\/.*\.ts)$/
     .test(path) &&
     !/^docs\/fr\.md$|\/idioms(_test)?\.ts$/.test(path);
 }
@@ -48,7 +46,7 @@ export function idiomsIn(path: string, text: string): { where: string; what: str
   const prose = isSource ? proseOf(text) : text;
   const rules = [...IDIOMS];
   if (!path.startsWith("tests/")) rules.push(OLD_NODE_NAMES);
-  if (!isSource && path !== UPGRADE_PAGE) rules.push([COMMIT, "a version number"]);
+  if (!isSource) rules.push([COMMIT, "a version number"]);
   return rules.flatMap(([idiom, replacement]) =>
     [...prose.matchAll(idiom)].map(({ 0: found, index }) => ({
       where: `${path}:${prose.slice(0, index).split("\n").length}`,

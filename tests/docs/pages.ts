@@ -1,7 +1,7 @@
 /** Lists the pages of the manual and extracts their code blocks. */
 import { filesUnder, textOf } from "../../tools/source_tree.ts";
 
-export const PAGES = ["README.md", "CONTRIBUTING.md", ...filesUnder("docs")];
+export const PAGES = ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", ...filesUnder("docs")];
 
 /** A fenced code block. */
 export interface Block {

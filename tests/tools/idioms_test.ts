@@ -11,9 +11,9 @@ Deno.test("an idiom in a page is reported with its line and its replacement", ()
   assert.deepEqual(places("docs/a.md", "We recommend a new disk. Run `bascule status`."), []);
 });
 
-Deno.test("a commit hash is accepted only on the upgrade page", () => {
+Deno.test("a commit hash is refused in every page", () => {
   assert.deepEqual(places("README.md", "Since commit 4ba41b5."), ["README.md:1"]);
-  assert.deepEqual(places("docs/operate/upgrade.md", "Since commit 4ba41b5."), []);
+  assert.deepEqual(places("CHANGELOG.md", "Since commit 4ba41b5."), ["CHANGELOG.md:1"]);
   assert.deepEqual(places("README.md", "1048576 bytes were effaced by 0a1b2c3d."), []);
 });
 

@@ -48,7 +48,7 @@ function contentOf(release: Release): Files {
     "usr/share/lintian/overrides/bascule": textOf("tools/package/debian/lintian-overrides"),
     [`${DOC}/copyright`]: copyright(),
     [`${DOC}/changelog.gz`]: packed(
-      `bascule (${version}) unstable; urgency=medium\n\n  * See the Git history for the changes.\n\n` +
+      `bascule (${version}) unstable; urgency=medium\n\n  * See CHANGELOG.md for the changes.\n\n` +
         ` -- ${maintainer}  ${date.toUTCString().replace("GMT", "+0000")}\n`,
     ),
   };

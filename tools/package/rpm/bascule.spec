@@ -80,4 +80,4 @@ fi
 
 %changelog
 * @DATE@ @MAINTAINER@ - @VERSION@-1
-- See the Git history for the changes.
+- See CHANGELOG.md for the changes.
