@@ -1,4 +1,4 @@
-/** The state of the core as plain data, for `status`, the status page and tests. */
+/** The state of the core as plain data, for `status`, the dashboard and tests. */
 import { type Cause, knownCause } from "../base/causes.ts";
 import type { Decision } from "../protocol/decision.ts";
 import type {

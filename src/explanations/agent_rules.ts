@@ -45,11 +45,11 @@ export const AGENT_RULES = {
     "Correct the hook's command, and run it manually if its effect is needed.",
   ),
   "status-port": actSoon(
-    "The status page is being served, or could not be served. The message reports which.",
+    "The dashboard is being served, or could not be served. The message reports which.",
     "If the port could not be opened, check whether another process is using it.",
   ),
   "status-refused": actSoon(
-    "A client outside the allowed networks requested the status page.",
+    "A client outside the allowed networks requested the dashboard.",
     "If the client should have access, add its network to `allow` in `[status]`.",
   ),
 } satisfies Record<string, Explanation>;

@@ -1,4 +1,4 @@
-/** The text of an event, as the logs, the alerts and the status page show it. */
+/** The text of an event, as the logs, the alerts and the dashboard show it. */
 
 /** Prefixes the text with the event's group, unless the text already names that group. */
 export function eventText({ group, text }: { group?: string | undefined; text: string }): string {

@@ -38,7 +38,7 @@ Deno.test("a fence command receives the target node, and exit code 0 confirms th
 });
 
 Deno.test("the error of a failed or hung fence command does not reveal a password in its arguments", async () => {
-  // The error appears in the status, on the status page and in mails.
+  // The error appears in the status, on the dashboard and in mails.
   for (const method of [shell("exit 1 # hunter2"), shell("sleep 60 # hunter2", 100)]) {
     const { confirmed, detail } = await fence(method);
     assert.ok(!confirmed);

@@ -23,7 +23,7 @@ action = "wait"
 [checks.loopback]
 interface = "lo"
 [groups.web]
-# The status page listens on all addresses, so it can stand in for a service.
+# The dashboard listens on all addresses, so it can stand in for a service.
 endpoint = "tcp://${VIRTUAL_ADDRESS}:6940"
 checks = ["loopback"]
 ping = ["${CLIENT_ADDRESS}"]

@@ -77,7 +77,7 @@ function parse(written: string, virtual: readonly string[]): EndpointConfig | st
   if (typeof read === "string") return read;
   const { url, port } = read;
   if (hasCredentials(url)) {
-    return "the status page shows this URL, so it must not contain a user or a password; remove " +
+    return "the dashboard shows this URL, so it must not contain a user or a password; remove " +
       "them, because a request for credentials also counts as served";
   }
   const ip = parseIp(url.hostname.replace(/^\[|\]$/g, "")) ?? parseIp(virtual[0] ?? "");

@@ -1,6 +1,6 @@
 /**
  * The model of health: a pure function from the status document to a verdict, a list of problems
- * and a failover forecast. The command line, the status page, the notifications and the metrics all
+ * and a failover forecast. The command line, the dashboard, the notifications and the metrics all
  * report this result and judge nothing themselves.
  *
  * @module

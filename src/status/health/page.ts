@@ -4,7 +4,7 @@ import { limitText } from "./time_limits.ts";
 
 const OPENING = `# Problem reference
 
-\`bascule status\`, \`bascule health\`, the status page, notifications and metrics identify each problem
+\`bascule status\`, \`bascule health\`, the dashboard, notifications and metrics identify each problem
 by one of these codes. Codes never change, but later versions may add more.
 [Monitoring](../operate/monitoring.md#health) explains the verdict and the severities. The remedy depends on
 the state of the cluster, so \`bascule status\` shows it with each problem.

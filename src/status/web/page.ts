@@ -1,5 +1,5 @@
 /**
- * The status page as one self-contained HTML document. It includes the current status, so it also
+ * The dashboard as one self-contained HTML document. It includes the current status, so it also
  * works without JavaScript. The scripts in `browser/` then keep it current and draw the graphs.
  *
  * Only the status port's Worker imports this file, so no command has to load it.

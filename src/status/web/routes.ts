@@ -1,5 +1,5 @@
 /**
- * The routes of the status port: the status page, the health checks, the metrics and the status
+ * The routes of the status port: the dashboard, the health checks, the metrics and the status
  * document. All of them are read-only. They are described in docs/reference/api.md.
  *
  * @module
