@@ -38,6 +38,7 @@ const QUESTIONS: readonly (readonly [question: string, search: string, answer: R
   ["Can I fence with IPMI?", "IPMI", /must succeed only when/],
   ["Do I need STONITH?", "STONITH", /needs no fencing/],
   ["How do I monitor with Nagios?", "Nagios", /\/health/],
+  ["How do I monitor with Zabbix?", "Zabbix", /Required status codes/],
   ["Can alerts call a webhook?", "webhook", /\[notify\.channels\./],
   ["Which ports must the firewall allow?", "firewall", /UDP 6940/],
   ["Is the traffic encrypted?", "encryption", /encrypt = true/],
@@ -56,6 +57,11 @@ const QUESTIONS: readonly (readonly [question: string, search: string, answer: R
   ["How do I disable a resource?", "target-role", /bascule stop/],
   ["Can I test a failover offline?", "crm_simulate", /bascule simulate/],
   ["Why is the agent busy in top?", "CPU usage", /polls for the next request/],
+  ["How do I replace a dead server?", "host key", /same numeric IDs.*backing disk/],
+  ["How do I set up a backup?", "setting up backups", /store = .*volumes\.data\.backup/],
+  ["What do clients see if the passive node dies?", "passive node dies", /Writes pause/],
+  ["How do I make a hung service fail over?", "hung service", /restarts = 0/],
+  ["Which bandwidth does replication need?", "bandwidth", /write rate/],
 ];
 
 Deno.test("a search in the manual leads to the section with the answer", () => {
