@@ -8,7 +8,6 @@ import type {
   IpResource,
   LsbResource,
   MountResource,
-  OcfResource,
   ResourceConfig,
   SystemdResource,
   VmResource,
@@ -17,7 +16,6 @@ import { isBind } from "../../config/groups/bind_mounts.ts";
 import { withTimeout } from "../../os/process/timers.ts";
 import { localDataOfContainer } from "../compose/local_data.ts";
 import { composeFindings } from "../compose/needs.ts";
-import { formatDuration } from "../../config/syntax/units.ts";
 import { listAddresses } from "../../os/net/netlink.ts";
 import { inspect, providesEngine, whyUnfit } from "../kinds/container_engine.ts";
 import { findHeartbeatScript } from "../kinds/heartbeat.ts";
@@ -32,15 +30,9 @@ import { checkLibvirt, hasLocalFile, readDefinition, type Storage } from "../vm/
 import { flawsOf } from "../vm/flaws.ts";
 import { isWithin } from "../../os/disk/mount_table.ts";
 import { ocfs2Findings } from "../mount/ocfs2_mount.ts";
-import { agentPath, OcfKind } from "../kinds/ocf.ts";
-import {
-  needsPacemaker,
-  readMetadata,
-  requiredDefaults,
-  whyPromotable,
-} from "../kinds/ocf_metadata.ts";
-import { idleContext, refusalOf } from "./prerequisites.ts";
-import { findProgram } from "../process/program.ts";
+import { ocfFindings } from "./ocf_findings.ts";
+import { refusalOf } from "./prerequisites.ts";
+import { isProgram } from "../process/program.ts";
 import { interfacesConfiguredWith } from "../service_address.ts";
 import { bootStarters, partsEnabledAlone } from "../systemd/boot_starters.ts";
 import { unitOfScript } from "../systemd/start_gate.ts";
@@ -385,57 +377,3 @@ function findLink(name: string): string | undefined {
  * Checks an OCF resource agent. validate-all runs only if `isFirst`, because earlier resources
  * might otherwise provide what it looks for.
  */
-async function ocfFindings(
-  resource: OcfResource,
-  isFirst: boolean,
-  node: string,
-): Promise<string[]> {
-  const path = agentPath(resource);
-  if (!isProgram(path)) {
-    return [`cannot find the resource agent ${path}. Install the package that provides it`];
-  }
-  const metadata = await withTimeout(TIMEOUT_MS, (signal) => readMetadata(resource, signal));
-  const promotable = whyPromotable(resource, metadata);
-  if (promotable !== null) return [promotable];
-  if (needsPacemaker(resource)) {
-    return [
-      "the resource agent needs a running Pacemaker, so it does not work with bascule. Replace it " +
-      "with a check or another kind of resource",
-    ];
-  }
-  const known = metadata.parameters.map(({ name }) => name);
-  const { parameters, parameterFiles } = resource;
-  const given = Object.keys({ ...requiredDefaults(metadata), ...parameters, ...parameterFiles });
-  const findings = given.filter((name) => !known.includes(name))
-    .map((name) =>
-      `the resource agent has no parameter ${name} (available: ${known.join(", ") || "none"})`
-    );
-  for (const { name, required } of metadata.parameters) {
-    if (required && !given.includes(name)) {
-      findings.push(`the resource agent requires the parameter ${name}`);
-    }
-  }
-  if (isFirst && findings.length === 0) findings.push(...await validate(resource, node));
-  for (const action of ["start", "stop", "monitor"] as const) {
-    const advised = metadata.timeouts[action] ?? 0;
-    if (advised <= resource[`${action}Timeout`]) continue;
-    const key = `${action}_timeout`;
-    findings.push(`the resource agent recommends ${key} = "${formatDuration(advised)}" or more`);
-  }
-  return findings;
-}
-
-async function validate(resource: OcfResource, node: string): Promise<string[]> {
-  const kind = new OcfKind(resource, idleContext(node));
-  const why = await withTimeout(TIMEOUT_MS, (signal) => kind.whyInvalid(signal));
-  return why === null ? [] : [why];
-}
-
-function isProgram(path: string): boolean {
-  try {
-    findProgram(path, "");
-    return true;
-  } catch {
-    return false;
-  }
-}

@@ -89,3 +89,13 @@ function statOf(path: string): Deno.FileInfo | null {
     return null;
   }
 }
+
+/** Whether an absolute path is an executable file. */
+export function isProgram(path: string): boolean {
+  try {
+    findProgram(path, "");
+    return true;
+  } catch {
+    return false;
+  }
+}
