@@ -81,8 +81,8 @@ export class Origin extends Model {
     return this;
   }
 
-  async situation(): Promise<Situation> {
-    const target = { config: configOf(FILE), text: FILE };
+  async situation(text = FILE): Promise<Situation> {
+    const target = { config: configOf(text), text };
     const choices = { self: "a", release: "a", adopt: new Map(), ignoreChecks: false };
     return new Situation(target, await this.survey(target), choices);
   }

@@ -1,9 +1,12 @@
 /** The plan of a copy from the origin, against the model: an interruption at every order, and refusals. */
 import assert from "node:assert/strict";
 import type { DiskFacts, OriginFacts } from "../../src/admin/apply/facts.ts";
+import { obstaclesToReturn } from "../../src/admin/apply/plan/copy_return.ts";
+import { makePlan } from "../../src/admin/apply/plan/plan.ts";
 import { releasePlan, resumedUndo, undoSetUpSteps } from "../../src/admin/apply/plan/release.ts";
 import { Situation } from "../../src/admin/apply/plan/situation.ts";
 import { Restored } from "../../src/admin/apply/run.ts";
+import type { Plan } from "../../src/admin/apply/steps.ts";
 import { configOf } from "../config/sample.ts";
 import { Killed, type Model } from "./model.ts";
 import {
@@ -272,6 +275,43 @@ Deno.test("a repeated undo does not erase a replica that has continued alone", a
   assert.equal(await obstaclesOf(model), "");
   model.skipped = "b";
   assert.match(await obstaclesOf(model), /has not ended/);
+});
+
+// Breaks when the repeated draft is refused, because the undo has already dissolved a replica.
+Deno.test("the rejected configuration completes an undo that has dissolved a replica", async () => {
+  const file = FILE.replace("systemd:app", "systemd:broken");
+  for (const isOriginDissolved of [false, true]) {
+    const model = await Undoing.running(file);
+    await model.killAt(isOriginDissolved ? "give-back" : "dissolve");
+    delete model.hosts.b!.disks.get("/dev/b-data")!.replica;
+    model.hosts.a!.file = file.replace('prefer = ["b"]', "");
+    await assert.rejects(model.apply("a"), /the interrupted undo was completed/);
+    assert.deepEqual([model.givenBack, model.hosts.a!.file], [["a volume:data"], WITHOUT_GROUP]);
+  }
+});
+
+// Breaks when the undo stops the group, and only then finds that it cannot go back.
+Deno.test("a way back that must write to a disk is refused before anything stops", () => {
+  const create = {
+    node: "b",
+    action: "create-replica",
+    volume: "v",
+    disk: "/dev/v",
+    interrupts: [],
+  };
+  const plan = { obstacles: [], steps: [create] } as unknown as Plan;
+  assert.match(obstaclesToReturn(plan).join(), /^b would have to create/);
+});
+
+// Breaks when a run takes the services of two servers, which its undo could not give back.
+Deno.test("the data of two origins is not copied in one run", async () => {
+  const second = `[groups.db]\norigin = "b"\nresources = ["volume:db", "mount:/db"]\n`;
+  const model = new Origin(`${FILE}${volume("db", 6942)}${second}`);
+  const { target, survey, choices } = await model.situation(model.hosts.a!.file!);
+  const originals = survey.hosts[0]!.originals!;
+  const hosts = survey.hosts.map((it) => it.node === "b" ? { ...it, originals } : it);
+  const { obstacles } = makePlan(target, { ...survey, hosts }, { ...choices, release: undefined });
+  assert.match(obstacles.join(), /in the same run as that of group db on b/);
 });
 
 // Breaks when a setup whose replicas are partly dissolved can be neither completed nor undone.

@@ -1,10 +1,17 @@
 /** Plans a whole run: the intermediate configurations that an edit needs, and then the edit itself. */
 import { tryChanges } from "./change_trial.ts";
-import type { Pending, Target } from "./facts.ts";
+import type { Target } from "./facts.ts";
 import { type Job, planJob } from "./job.ts";
 import { testNetwork } from "./network_trial.ts";
 import { conflicts } from "./plan/conflicts.ts";
-import { copiesToReturn, doubtsAboutReturn, returnSteps, runToUndo } from "./plan/copy_return.ts";
+import {
+  copiesToReturn,
+  doubtsAboutReturn,
+  obstaclesToReturn,
+  returnSteps,
+  runToUndo,
+  type UnfinishedCopy,
+} from "./plan/copy_return.ts";
 import { interruptedByMove, withDependentUnits } from "./plan/interruptions.ts";
 import { differencesOf, makePlan } from "./plan/plan.ts";
 import { afterFormats, afterMoves, afterStage } from "./plan/prediction.ts";
@@ -31,19 +38,16 @@ export async function prepare(ports: Ports, target: Target, choices: Choices): P
   const rest = resumedUndo(found);
   if (rest !== undefined) return { ...direct, plan: rest, stages: [] };
   const failed = runToUndo(found);
-  return failed === undefined
-    ? await prepareChange(ports, direct)
-    : await prepareUndo(ports, direct, failed.target, failed.pending);
+  return await (failed ? prepareUndo(ports, direct, failed) : prepareChange(ports, direct));
 }
 
 /** Plans the same undo that a failure of the unfinished run would have started. */
 async function prepareUndo(
   ports: Ports,
   direct: Job,
-  rejected: Target,
-  pending: Pending,
+  { rejected, previous, pending }: UnfinishedCopy,
 ): Promise<Course> {
-  const { target, choices } = direct;
+  const { choices } = direct;
   const job = await planJob(ports, rejected, choices);
   const situation = new Situation(rejected, job.survey, choices);
   const doubts = doubtsAboutReturn(situation, copiesToReturn(rejected.config, pending));
@@ -51,17 +55,23 @@ async function prepareUndo(
     const obstacles = [...doubts, ...direct.plan.obstacles];
     return { ...direct, stages: [], plan: { ...direct.plan, obstacles } };
   }
-  const provenance = { ...choices.provenance, undoes: pending.revision ?? job.plan.revision };
-  const { plan, ...back } = await prepare(ports, target, { ...choices, provenance });
+  const isRequested = previous === direct.target;
+  const { plan, ...back } = await prepare(ports, previous, {
+    ...choices,
+    ...!isRequested && { overwrite: true, ignoreChecks: true },
+    provenance: { ...choices.provenance, undoes: pending.revision ?? job.plan.revision },
+  });
   return {
     ...back,
     undoes: { ...job, plan: { ...job.plan, pending } },
     plan: {
       ...plan,
-      steps: [...plan.steps, ...returnSteps(situation, pending, target.config)],
+      steps: [...plan.steps, ...returnSteps(situation, pending, previous.config)],
       notes: [...plan.notes, "This run undoes an unfinished copy, and returns its data"],
+      obstacles: obstaclesToReturn(plan),
       // An undo cannot be undone.
       pending: { ...plan.pending, previous: null, isSetUp: false },
+      ...!isRequested && { isUndo: true },
     },
   };
 }

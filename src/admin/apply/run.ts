@@ -13,11 +13,11 @@ import { Execution } from "./executor.ts";
 import type { Taken } from "./facts.ts";
 import { type Job, planAgain, planJob, requireApproved } from "./job.ts";
 import { changesScriptOf, isRestoredBy } from "./plan/changed_files.ts";
+import { obstaclesToReturn } from "./plan/copy_return.ts";
 import { needsPermission } from "./plan/preparation.ts";
 import { undoSetUpSteps } from "./plan/release.ts";
 import { Situation } from "./plan/situation.ts";
 import type { Ports } from "./ports.ts";
-import { describeStep } from "./steps.ts";
 import { GroupFailed, Harmed, Watch } from "./watch.ts";
 import { prepareReturn } from "./way_back.ts";
 
@@ -37,13 +37,13 @@ export async function execute(ports: Ports, course: Course): Promise<void> {
     return await new Execution(ports, course).perform(course.plan.steps);
   }
   if (course.undoes !== undefined) {
-    return await restore(ports, course.undoes, () => prepare(ports, course.target, course.choices));
-  }
+    await restore(ports, course.undoes, () => prepare(ports, course.target, course.choices));
+    if (!course.plan.isUndo) return;
+  } else if (course.plan.isUndo) await new Execution(ports, course).perform(course.plan.steps);
   if (course.plan.isUndo) {
-    await new Execution(ports, course).perform(course.plan.steps);
     throw new Restored(
-      "the interrupted undo was completed, and the services run as before the setup. To apply " +
-        "the configuration, run the command again",
+      "the interrupted undo was completed, and the services run as before. To apply the " +
+        "configuration, run the command again",
     );
   }
   const executions: Execution[] = [];
@@ -260,10 +260,8 @@ async function restore(
 ): Promise<void> {
   const proven = await stopCopiedGroups(ports, failed);
   const course = await planWayBack();
-  const { obstacles, steps } = course.plan;
+  const obstacles = obstaclesToReturn(course.plan);
   if (obstacles.length > 0) throw new CommandError(obstacles.join("\n"));
-  const onDisk = steps.find((step) => "disk" in step);
-  if (onDisk) throw new CommandError(`${onDisk.node} would have to ${describeStep(onDisk)}`);
   // A later run needs the record to give the units back, if this one is interrupted.
   const keepsRecord = copiesOf(failed).length > 0;
   await travel(ports, course, (job) => {

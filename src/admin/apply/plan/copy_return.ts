@@ -5,7 +5,7 @@
 import { parseConfig } from "../../../config/parse.ts";
 import type { Config } from "../../../config/types.ts";
 import type { Pending, Taken, Target } from "../facts.ts";
-import type { Step } from "../steps.ts";
+import { describeStep, type Plan, type Step } from "../steps.ts";
 import { abandonedCopies } from "./open_copies.ts";
 import { dissolutionSteps, doubtAbout, erasureSteps, giveBackSteps } from "./release.ts";
 import { sidesOf, stateOf } from "./sides.ts";
@@ -17,25 +17,54 @@ export function copiesToReturn(failed: Config, { taken = [] }: Pending): Taken[]
   return volumes.every((it) => it.isCopy && groupOfVolume(failed, it.volume!)) ? volumes : [];
 }
 
+/** A run that has made its copy a replica, and has neither ended nor been undone completely. */
+export interface UnfinishedCopy {
+  readonly rejected: Target;
+  readonly previous: Target;
+  readonly pending: Pending;
+}
+
 /**
- * The unfinished run that the configuration takes back, if that run has made its copy a replica. An
- * interrupted undo leaves this state, because it restores the file before it returns the data.
+ * The run that must be undone. An interrupted undo has restored the file, so the next run has the previous
+ * configuration. A repeated draft is still the rejected one, which cannot continue without both replicas.
  */
-export function runToUndo(situation: Situation): { target: Target; pending: Pending } | undefined {
-  const { config, hosts, skipped, revisions } = situation;
-  if (skipped.length > 0 || abandonedCopies(situation).length === 0) return undefined;
+export function runToUndo(situation: Situation): UnfinishedCopy | undefined {
+  const { target, config, hosts, skipped, revisions, status, choices } = situation;
+  if (skipped.length > 0 || choices.provenance?.undoes !== undefined) return undefined;
   const targetOf = (text: string | null | undefined) => {
     const parsed = text && parseConfig(text, config.file, config.paths).config;
     return parsed ? { config: parsed, text } : undefined;
   };
   // Only the origin knows whether its copy has ended.
-  const pending = hosts.find(({ openCopies }) => openCopies?.length)?.pending;
-  if (!pending || targetOf(pending.previous)?.config.hash !== config.hash) return undefined;
-  const target = situation.known(pending.hash) ??
+  const { pending, keeper } =
+    hosts.find(({ node, pending }) =>
+      pending?.taken?.some((it) => it.isCopy && it.node === node)
+    ) ??
+      {};
+  const previous = targetOf(pending?.previous);
+  if (!pending || previous === undefined) return undefined;
+  const rejected = pending.hash === config.hash ? target : situation.known(pending.hash) ??
     targetOf(revisions.find(({ hash }) => hash === pending.hash)?.text);
-  return target && copiesToReturn(target.config, pending).length > 0
-    ? { target, pending }
-    : undefined;
+  const copies = rejected ? copiesToReturn(rejected.config, pending) : [];
+  if (rejected === undefined || copies.length === 0) return undefined;
+  if (previous.config.hash === config.hash) {
+    const isOpen = abandonedCopies(situation).length > 0;
+    return isOpen ? { rejected, previous: target, pending } : undefined;
+  }
+  const isDissolved = rejected === target && keeper &&
+    status?.config?.running === previous.config.hash &&
+    config.volumes.filter(({ name }) => copies.some((it) => it.volume === name))
+      .some((it) => sidesOf(situation, it).some(({ disk }) => disk.holds !== "replica"));
+  return isDissolved ? { rejected, previous, pending } : undefined;
+}
+
+/** Why the way back to the previous configuration cannot be taken. An undo never writes to a disk. */
+export function obstaclesToReturn({ obstacles, steps }: Plan): string[] {
+  const onDisk = steps.filter((step) => "disk" in step);
+  return [
+    ...obstacles,
+    ...onDisk.map((step) => `${step.node} would have to ${describeStep(step)}`),
+  ];
 }
 
 /**

@@ -82,6 +82,12 @@ function whyNotCopyable(situation: Situation, volume: VolumeConfig, copy: Copy):
   const paths = listed(directories.map(({ path }) => path));
   const [flaw] = layoutFlaws(copy);
   if (flaw !== undefined) return flaw;
+  // The undo of a run can prove for only one node that it has every write.
+  const other = copiesOf(situation).find((it) => it.origin !== origin);
+  if (other !== undefined) {
+    return `the data cannot be copied in the same run as that of group ${other.group.name} on ` +
+      `${other.origin}. Add one of the groups first, and the other in a second run`;
+  }
   if (situation.activeGroups.some((it) => it.name === group.name && it.state === "running")) {
     return `the files in ${paths} cannot be copied while the cluster runs the group. Run ` +
       `"bascule stop ${group.name}" first. To start with an empty volume, remove origin`;
