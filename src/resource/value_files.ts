@@ -4,6 +4,7 @@
  * A file is read for each run of a program, so a new password needs no restart of the agent. A running
  * service must not fail because of its file, so the last value is used while the file cannot be read.
  */
+import { errorMessage } from "../base/errors.ts";
 import type { ResourceConfig } from "../config/types.ts";
 import { isWithin } from "../os/disk/mount_table.ts";
 import { readLineFile } from "../os/disk/secret_file.ts";
@@ -81,10 +82,15 @@ async function valueOf(name: string, path: string, signal: AbortSignal): Promise
 
 async function read(name: string, path: string): Promise<string> {
   const what = `the file ${path}, which holds the value of ${name},`;
-  const value = await readLineFile(path, what);
+  const value = await readLineFile(path, what).catch((error) => refuse(errorMessage(error)));
   // An editor or a redirection empties the file before it writes the new value.
-  if (value === "") throw new Error(`${what} is empty`);
-  if (value.includes("\0")) throw new Error(`${what} is not a text file`);
+  if (value === "") refuse(`${what} is empty`);
+  if (value.includes("\0")) refuse(`${what} is not a text file`);
   seen.set(path, [...new Set([value, ...seen.get(path) ?? []])].slice(0, KEPT_VALUES));
   return value;
+}
+
+/** The cause tells the resource that no program has run, and that a corrected file cures the failure. */
+function refuse(why: string): never {
+  throw new Error(why, { cause: new Deno.errors.NotFound("there is no value") });
 }

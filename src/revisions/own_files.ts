@@ -9,9 +9,8 @@ export type OwnFile = RevisionFile & { readonly content: Uint8Array };
 /** The scripts, certificates and secrets that can be copied, and that `node` uses if it is given. */
 export async function readOwnFiles(config: Config, node?: string): Promise<OwnFile[]> {
   const found: OwnFile[] = [];
-  for (const { path, kind, nodes, isGuessable } of referencedFiles(config)) {
-    // Revisions reach every node, so they must not even have the digest of a password.
-    if (isGuessable || node !== undefined && !nodes.includes(node)) continue;
+  for (const { path, kind, nodes } of referencedFiles(config)) {
+    if (node !== undefined && !nodes.includes(node)) continue;
     try {
       if (isSystemOrVolumeFile(await Deno.realPath(path), config)) continue;
       const { isFile, size, mode } = await Deno.stat(path);

@@ -144,7 +144,7 @@ long(siteTest)("a completed release can be repeated", async (admin) => {
   await admin.apply("unchanged", `${release} ${FILE}.released`, "node2");
 });
 
-// Breaks when a password from a file, or its digest, reaches the witness, a revision or a report.
+// Breaks when a password from a file reaches a revision, or its digest reaches the witness or a report.
 long(siteTest)("a password in a file reaches only the service on the data nodes", async (admin) => {
   const file = "/etc/bascule/db-password";
   const keys = `name = "db", command = ["${SCRIPT}"], environment_files = { PW = "${file}" }`;
@@ -158,11 +158,14 @@ long(siteTest)("a password in a file reaches only the service on the data nodes"
   await admin.apply("applied");
   await admin.sh("node1", `echo sesame-2 >${file}`);
   await admin.apply("applied");
+  await admin.sh("node2", `echo sesame-3 >${file}`);
+  await admin.refuses(/db-password on node2 has an edit that was not applied/);
+  await admin.sh("node2", `echo sesame-2 >${file}`);
   await admin.sh("node1", "bascule move web node2");
   assert.equal(await admin.sh("node2", `cat /run/got; stat -c %a ${file}`), "sesame-2\n600\n");
   const traces = "-e sesame " +
     ["1", "2"].map((it) => `-e $(echo sesame-${it} | sha256sum | cut -c -12)`).join(" ");
   await admin.sh("witness", `! grep -r ${traces} /etc/bascule /var/lib/bascule`);
-  await admin.sh("node2", `! grep -r ${traces} /var/lib/bascule/revisions`);
-  assert.doesNotMatch(await admin.sh("node2", "bascule report; bascule events"), /sesame/);
+  await admin.sh("node2", "! grep -r sesame /var/lib/bascule/revisions");
+  await admin.sh("node2", `(bascule report; bascule events) >/run/log; ! grep ${traces} /run/log`);
 });

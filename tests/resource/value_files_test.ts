@@ -1,5 +1,6 @@
 /** Environment variables and parameters of resource agents that come from files. */
 import assert from "node:assert/strict";
+import { resourceLogs } from "../../src/agent/groups/resource_logs.ts";
 import type { CommandResource, OcfResource, ProcessResource } from "../../src/config/types.ts";
 import { findingsOf } from "../../src/resource/host/findings.ts";
 import { referencedFiles } from "../../src/resource/host/named_files.ts";
@@ -68,7 +69,10 @@ withDirectory(
       "status second",
       "stop second",
     ]);
-    assert.equal(maskSecrets("first second third", config), "… … third");
+    const events: string[] = [];
+    resourceLogs(({ text }) => events.push(text), "db", "a", () => [config])
+      .log("warning", "first second third");
+    assert.deepEqual(events, ["… … third"]);
   },
 );
 
@@ -81,6 +85,10 @@ withDirectory("a missing file prevents a start until it appears, but not a stop"
   assert.match((await findingsOf(config)).join(), why);
   await kind.stop(never(), false);
   assert.deepEqual(logIn(dir), ["stop unset"]);
+  for (const text of ["", "two\nlines"]) {
+    store(`${dir}/pw`, text);
+    await assert.rejects(kind.start(never()), isAbsence);
+  }
   store(`${dir}/pw`, "first\n");
   await kind.ready();
   assert.deepEqual(await findingsOf(config), []);
@@ -119,15 +127,18 @@ withDirectory("a resource agent receives a required parameter from a file", asyn
   }
 });
 
-// Breaks when the digest of a password reaches the witness, where it could be guessed.
+// Breaks when a password, or a digest from which it could be guessed, reaches the witness.
 withDirectory(
-  "such a file is copied only to the group's nodes, and is in no revision",
+  "only the group's nodes receive such a file, and no revision stores it",
   async (dir) => {
     store(`${dir}/pw`, "sesame\n");
     const config = configOf(processWith(`environment_files = { PW = "${dir}/pw" }`));
     const file = referencedFiles(config).find(({ path }) => path === `${dir}/pw`)!;
     assert.deepEqual([file.kind, file.nodes], ["secret", ["a", "b"]]);
-    assert.deepEqual((await readOwnFiles(config)).filter(({ path }) => path === file.path), []);
+    const storedOn = async (node: string) =>
+      (await readOwnFiles(config, node)).filter(({ path }) => path === file.path)
+        .map(({ isStored }) => isStored);
+    assert.deepEqual([await storedOn("a"), await storedOn("w")], [[false], []]);
   },
 );
 

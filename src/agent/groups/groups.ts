@@ -454,7 +454,7 @@ export class Groups {
       leaseHolds: () => (this.#managed.get(group)?.leaseUntil ?? 0) > boottimeMs(),
       leaseEnd: () => this.#managed.get(group)?.leaseUntil ?? 0,
       requiresFence: () => this.#managed.get(group)?.config.requiresFence === true,
-      ...resourceLogs(note, group, node),
+      ...resourceLogs(note, group, node, () => this.#managed.get(group)?.config.resources ?? []),
       volumes: (volume) =>
         volumeControl(
           this.#ports,

@@ -18,8 +18,6 @@ export interface NamedFile {
   readonly path: string;
   readonly kind: "configuration" | "key" | "script" | "tls" | "secret";
   readonly nodes: readonly string[];
-  /** The content may be a password, which could be guessed from a digest. */
-  readonly isGuessable?: true;
 }
 
 /** Larger files are neither copied nor compared. */
@@ -47,7 +45,6 @@ export function referencedFiles(config: Config): NamedFile[] {
     ),
     ...groups.flatMap(({ candidates, resources }) =>
       files("secret", candidates, resources.flatMap((it) => Object.values(valueFilesOf(it))))
-        .map((file) => ({ ...file, isGuessable: true } as const))
     ),
     ...groups.flatMap(({ candidates, resources }) =>
       resources.filter(isProvided).flatMap(({ provider }) => [
