@@ -32,6 +32,23 @@ Deno.test("import: a promotable clone is left out with a warning not to start it
   }
 });
 
+Deno.test("import: each promotable resource agent is refused with the way that works for it", () => {
+  const adviceFor = (agent: string) =>
+    /promotable clone of.*/.exec(imported(cib(`<master id="m">${ocf("db", agent)}</master>`)))![0];
+  const ways = (agent: string) =>
+    adviceFor(agent).match(/on a volume|Patroni|Sentinel|Galera|RabbitMQ|Keep Pacemaker/g);
+  for (const agent of ["pgsql", "pgsqlms"]) {
+    assert.deepEqual(ways(agent), ["on a volume", "Patroni"]);
+  }
+  for (const agent of ["galera", "mysql", "mariadb"]) {
+    assert.deepEqual(ways(agent), ["on a volume", "Galera"]);
+  }
+  assert.deepEqual(ways("redis"), ["on a volume", "Sentinel"]);
+  assert.deepEqual(ways("rabbitmq-server-ha"), ["on a volume", "RabbitMQ"]);
+  assert.deepEqual(ways("SAPHanaController"), ["Keep Pacemaker"]);
+  assert.deepEqual(ways("Stateful"), ["on a volume"]);
+});
+
 Deno.test("import: Pacemaker's cluster-name becomes the name of the cluster", () => {
   const properties = `<crm_config><cluster_property_set>${pair("cluster-name", "shop")}
     </cluster_property_set></crm_config>`;

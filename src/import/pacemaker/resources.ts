@@ -8,6 +8,7 @@ import { hyphenated } from "../tree/reasons.ts";
 import { takeDuration, takeInteger, truthOf } from "../tree/values.ts";
 import { enter, type Pairs, pairsOf, takeAttribute } from "./cib.ts";
 import { ClusterStorage } from "./cluster_storage.ts";
+import { whyNotPromoted } from "./promotable.ts";
 
 /** A primitive or a bundle that becomes a resource. */
 export interface Primitive {
@@ -104,7 +105,7 @@ export class Resources {
       const others = types.filter((_, at) =>
         !this.storage.volumeOf(leaves[at]!) && !this.storage.whyUnneeded(leaves[at]!)
       );
-      const obstacle = isBuiltIn ? undefined : whyNoClone(element, own, others.join(", "));
+      const obstacle = isBuiltIn ? undefined : whyNoClone(element, own, others);
       if (obstacle !== undefined) {
         element.lose(obstacle);
         // A group of cloned resources can contain the ping resource.
@@ -275,12 +276,11 @@ function readCloneOptions(meta: Pairs, volumes: readonly VolumeDraft[]): void {
   }
 }
 
-function whyNoClone(element: Item, meta: Pairs, types: string): string | undefined {
+function whyNoClone(element: Item, meta: Pairs, agents: readonly string[]): string | undefined {
+  const types = agents.join(", ");
   const perNode = meta.get("clone-node-max")?.value ?? "1";
   return element.name.startsWith("master") || truthOf(meta.get("promotable")?.value)
-    ? `this is a promotable clone of ${types}, but bascule promotes only volumes. Put its data on ` +
-      "a volume and run a single instance in the group that has its virtual IP address; never " +
-      "start it on both nodes"
+    ? whyNotPromoted(agents)
     : /Filesystem|IPaddr|IPv6addr|controld|dlm|o2cb|LVM|lvmlockd|clvm|drbd/.test(types)
     ? `this clone of ${types} shares storage or an address between nodes, which bascule supports ` +
       "only for OCFS2 directly on an imported DRBD resource. Do not start it at boot; use a " +
