@@ -7,16 +7,9 @@ import { BIN } from "./database.ts";
 import { e2eTest, must, run } from "./network.ts";
 import type { Node } from "./node.ts";
 import { say } from "./restarts.ts";
+import { spawn, waitForHealth } from "./roles.ts";
 
 const [WRITER, READER, ETCD] = ["10.88.0.30", "10.88.0.31", "10.88.0.9:2379"];
-
-/** Starts a program that ends with the network, and returns its process id. */
-async function spawn({ network }: Cluster, host: string, command: string): Promise<number> {
-  const log = `${network.directory}/${host}/service.log`;
-  return Number(
-    await must(network.on(host, ["sh", "-c", `cd /; ${command} >${log} 2>&1 & echo $!`])),
-  );
-}
 
 async function startPatroni(cluster: Cluster, { name, directory }: Node): Promise<number> {
   const [home, address] = [`${directory}/patroni`, cluster.network.address(name, 0)];
@@ -58,13 +51,6 @@ function waitFor(cluster: Cluster, address: string, node: Node, role: string): P
     `${address} leads to the ${role} on ${node.name}`,
     async () =>
       (await run(cluster.network.on("client", ["timeout", "5", ...psql]))).stdout === expected,
-  );
-}
-
-function waitForHealth(cluster: Cluster, expected: RegExp): Promise<void> {
-  return cluster.until(
-    `the health matches ${expected}`,
-    async () => expected.test(JSON.stringify((await cluster.witness.status())?.health ?? "")),
   );
 }
 

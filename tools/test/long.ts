@@ -21,6 +21,7 @@ export const ONLY_LONG: Readonly<Record<string, string>> = {
   "tests/apply/reports_test.ts": "These are further variants of the edits in tests/apply.",
   "tests/e2e/hung_store_test.ts":
     "It waits for the timeouts of systemd. tests/snapshot/layer_test.ts shows that no write is lost.",
+  "tests/e2e/sentinel_test.ts": "tests/e2e/patroni_test.ts follows the primary of a database.",
   "tests/e2e/slow_network_test.ts":
     "Each test waits for three trials. tests/dataplane/path_judge_test.ts simulates them.",
 };
