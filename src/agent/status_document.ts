@@ -156,7 +156,7 @@ function isOpening(state: ReadonlyState, node: string, reported: object): boolea
 function announced(
   state: ReadonlyState,
   node: string,
-): Pick<NodeStatus, "stopping" | "findings" | "power" | "interfaceFaults"> {
+): Pick<NodeStatus, "stopping" | "findings" | "memory" | "power" | "interfaceFaults"> {
   const heartbeat = state.membership.peers.get(node)?.heartbeat;
   const phase = node === state.self.node ? state.phase : heartbeat?.phase;
   const power = powerOf(state, node);
@@ -167,6 +167,7 @@ function announced(
     ...(interfaceFaults.length > 0 && { interfaceFaults }),
     ...(phase === "stopping" && { stopping: true }),
     ...(heartbeat?.findings && { findings: heartbeat.findings }),
+    ...(heartbeat?.memory && { memory: heartbeat.memory }),
   };
 }
 

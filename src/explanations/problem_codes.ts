@@ -220,6 +220,9 @@ const TABLE = {
   "guest-state-local": warning(
     "A disk, the TPM state or the UEFI variables of a virtual machine are not replicated.",
   ),
+  "guest-memory-short": warning(
+    "The virtual machines that a node would run after a failover need more memory than it has.",
+  ),
   "stray-copy": critical(
     "A copy of a service runs on a node where the cluster has not started it.",
   ),

@@ -64,6 +64,13 @@ export interface Finding {
   readonly output?: readonly string[];
 }
 
+/** The memory of a host of virtual machines, in MiB. It affects only the failover forecast. */
+export interface GuestMemory {
+  readonly total: number;
+  /** By group: what its virtual machines have or would get on this host, if that is known. */
+  readonly guests: Readonly<Record<string, number>>;
+}
+
 /** A revision without its content. */
 export interface RevisionEntry {
   readonly number: number;
@@ -122,6 +129,8 @@ export interface ConfigHints {
   readonly files?: Readonly<Record<string, string>>;
   /** See `status/health/findings.ts`. It is sent even if empty, because earlier releases send none. */
   readonly findings?: readonly Finding[];
+  /** Sent by the nodes that can run a virtual machine. Earlier releases send none. */
+  readonly memory?: GuestMemory;
   /** The version of the event exchange that the sender supports: see `agent/exchange/exchange.ts`. */
   readonly exchange?: number;
   /** The digest of the sender's acknowledgements. See `agent/health/acknowledgements.ts`. */

@@ -109,7 +109,7 @@ export interface Readiness {
   readonly stoppedBy: readonly SingleFailure[];
   /** The state of its virtual machines that would stay on the active node. */
   readonly without?: string;
-  /** Why a ready group might not work after all, such as a difference between the nodes. */
+  /** Why a ready group might not work after all, such as a difference between the nodes or unknown memory. */
   readonly doubt?: string;
   /** The last successful rehearsal of each reachable node. `at` is in ISO 8601 format. */
   readonly rehearsed?: readonly {

@@ -14,7 +14,7 @@ import type { Objection, Promotion } from "../protocol/failure.ts";
 import type { Cause, Fault } from "../base/causes.ts";
 import type { ConfigStatus } from "./config_status.ts";
 import type { DiskState, GroupFailure, GroupState, NodeState } from "../protocol/messages.ts";
-import type { Finding } from "../protocol/config_hints.ts";
+import type { Finding, GuestMemory } from "../protocol/config_hints.ts";
 import type { DegradedPath, SlowDisk } from "../protocol/slow_parts.ts";
 import type { StatedPower } from "../protocol/power.ts";
 import type { Acknowledgement, ClusterHealth, HookStatus } from "./health_types.ts";
@@ -223,6 +223,8 @@ export interface NodeStatus {
   readonly opening?: true;
   /** The conditions that only that node can see. Absent for the reporting node and older agents. */
   readonly findings?: readonly Finding[];
+  /** Absent if the node can run no virtual machine, or has an older agent. */
+  readonly memory?: GuestMemory;
   /** The power supply, as the node last reported it. Absent if the node has no UPS. */
   readonly power?: StatedPower & { readonly low?: Readonly<Record<string, string>> };
 }

@@ -202,6 +202,7 @@ const heartbeat = shapeOf<Heartbeat>()(object({
   unreadyCauses: optional(map(name, cause)),
   files: optional(map(name, id)),
   findings: optional(list(finding)),
+  memory: optional(object({ total: count, guests: map(name, count) }, "drop")),
   exchange: optional(count),
   acknowledged: optional(text(0, 64)),
   acknowledgements: optional(text(0, 65_536)),

@@ -21,6 +21,11 @@ e2eTest(
       await cluster.start();
       await hosts.assertRuns(alpha, 1);
       await must(network.on("client", ["ping", "-c1", "-w20", GUEST_ADDRESS]));
+      // Breaks when a node does not learn the memory of the running guest or of the other host.
+      await cluster.until("the witness knows the memory of both hosts", async () => {
+        const { nodes = [] } = await cluster.witness.status() ?? {};
+        return nodes.filter(({ memory }) => memory?.guests.web === 16).length === 2;
+      });
 
       // Neither a hung libvirt daemon nor a restart of the agent reboots the guest.
       await hosts.signalLibvirt(alpha, "STOP");

@@ -27,7 +27,7 @@ const OF_INSPECTION = ["host-check-failed", "host-unchecked", "file-system-filli
 
 /** The warnings that an acknowledgement excuses. With any other, a restart could stop a group. */
 const ACCEPTABLE =
-  /^(backup|offsite|restore|snapshot|scrub|clock|channel|hook|hidden|gate|link|ups|file|comparison|rehearsal)-|-(differs|slow|unstable)$/;
+  /^(backup|offsite|restore|snapshot|scrub|clock|channel|hook|hidden|gate|link|ups|file|comparison|rehearsal)-|-(differs|short|slow|unstable)$/;
 
 /** The nodes that are not `done`, in the order in which they are to be updated. */
 export function remainingNodes(status: StatusDocument, done: readonly string[]): Remaining[] {

@@ -12,6 +12,7 @@ import { deadtimeFor, LinkMeter } from "./link_meter.ts";
 import { UnconfiguredNodes } from "./unconfigured_nodes.ts";
 import { RefusedFrames } from "./refused_frames.ts";
 import { formatEndpoint, type HostPort } from "../../base/ip.ts";
+import { MemoryReport } from "./memory_report.ts";
 import { LinkMemory } from "../state/link_memory.ts";
 import { LinkDependencies } from "./link_dependencies.ts";
 import { linkNote, Links } from "./links.ts";
@@ -50,6 +51,7 @@ export class Reception {
   readonly #refused = new RefusedFrames();
   readonly #outsiders: UnconfiguredNodes;
   readonly #files: FileDigests;
+  readonly #guests: MemoryReport;
   readonly #meter: LinkMeter;
   readonly #notices: readonly NoticeCarrier[];
 
@@ -66,6 +68,7 @@ export class Reception {
     this.#note = (said) => note({ node: state.self.node, ...said });
     this.#outsiders = new UnconfiguredNodes(state, note);
     this.#files = new FileDigests(state.self.node, () => state.config);
+    this.#guests = new MemoryReport(state.self.node);
     this.#meter = new LinkMeter(state.self.node, state.timing.deadtime);
     const { config, acceptor } = state;
     // An agent that has votes but no such file was just upgraded, possibly before its peers.
@@ -95,8 +98,12 @@ export class Reception {
   send(to: string, frame: Frame): void {
     this.#meter.keep((node) => this.#peers.has(node));
     const [{ body }, { findings }] = [frame, this];
+    if (body.type === "HEARTBEAT") void this.#guests.refresh(this.#state.config);
     const whole = body.type === "HEARTBEAT"
-      ? { ...frame, body: { ...body, ...(findings && { findings }), ...ABILITIES } }
+      ? {
+        ...frame,
+        body: { ...body, ...(findings && { findings }), ...this.#guests.latest, ...ABILITIES },
+      }
       : frame;
     const stamped = this.#meter.stamp(this.#files.withDigests(whole), boottimeMs());
     const inflates = (node: string) => this.#peers.get(node)?.heartbeat?.inflates === true;
@@ -138,7 +145,7 @@ export class Reception {
     return null;
   }
 
-  /** Adds the link quality, keys, file digests and rejected frames to a status document. */
+  /** Adds the link quality, keys, file digests, memory and rejected frames to a status document. */
   described(document: StatusDocument): StatusDocument {
     const unknownTo = this.#outsiders.unknownTo(boottimeMs());
     const removedKeys = this.#keys.removedKeys();
@@ -146,6 +153,7 @@ export class Reception {
       ...document,
       nodes: document.nodes.map((node) => ({
         ...node,
+        ...(node.name === this.#node && this.#guests.latest),
         links: node.links.map((link, index) => this.#describedLink(node.name, index, link)),
       })),
       ...(removedKeys.length > 0 && { removedKeys }),

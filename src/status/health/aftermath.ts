@@ -20,6 +20,7 @@ export class Aftermath {
   readonly #isSettled: boolean;
   readonly #alive: readonly NodeStatus[];
   readonly #quorums = new Map<string, boolean>();
+  readonly #places = new Map<GroupStatus, string | undefined>();
 
   private constructor(survey: Survey, failure: Partial<SingleFailure>, isSettled: boolean) {
     this.#survey = survey;
@@ -46,10 +47,20 @@ export class Aftermath {
     if (group.instanceOf !== undefined) {
       return this.#survey.servingInstances(group).some((each) => this.#stays(each));
     }
-    if (group.ties === undefined) return this.#stays(group) || this.#takers(group).length > 0;
+    return this.nodeOf(group) !== undefined;
+  }
+
+  /** The node that the group or instance would be placed on. */
+  nodeOf(group: GroupStatus): string | undefined {
+    if (!this.#places.has(group)) this.#places.set(group, this.#place(group));
+    return this.#places.get(group);
+  }
+
+  #place(group: GroupStatus): string | undefined {
+    if (group.ties === undefined) return this.#stays(group) ? group.owner! : this.#takers(group)[0];
     // Leave a group that continues without quorum out of the placement, as the other nodes would.
     const isApart = (each: GroupStatus) => this.#stays(each) && !this.#hasQuorum(each.owner!);
-    if (isApart(group)) return true;
+    if (isApart(group)) return group.owner!;
     const claims = group.ties.placed.flatMap((name) => {
       const each = this.#survey.document.groups.find((other) => other.name === name);
       if (each?.ties === undefined || each.why?.rule === "operator-stop" || isApart(each)) {
@@ -59,7 +70,7 @@ export class Aftermath {
       const nodes = [...(at === undefined ? [] : [at]), ...this.#takers(each)];
       return [{ name, partners: each.ties.partners, rivals: each.ties.rivals, nodes, at }];
     });
-    return place(claims).has(group.name);
+    return place(claims).get(group.name);
   }
 
   /** Explains why no other node would take over a group. */

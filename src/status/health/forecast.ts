@@ -8,6 +8,7 @@
 import type { GroupStatus } from "../types.ts";
 import { Aftermath } from "./aftermath.ts";
 import { doubtAbout } from "./comparison_problems.ts";
+import { memoryLack } from "./guest_memory.ts";
 import { leftBehind } from "./guest_problems.ts";
 import { primaryGroups, type Survey } from "./survey.ts";
 import type { Readiness, SingleFailure } from "../health_types.ts";
@@ -30,10 +31,15 @@ export function forecastOf(survey: Survey): Readiness[] {
         : "the group is not running";
       return { group: name, ready: false, reason, stoppedBy: [] };
     }
-    const stoppedBy = failuresOf(survey, group).filter((failure) => !after(failure).serves(group));
+    const stoppedBy = failuresOf(survey, group).filter((failure) =>
+      !after(failure).serves(group) || memoryLack(survey, after(failure), group)?.isCertain
+    );
     const ready = !stoppedBy.some(({ kind, node }) => kind === "node" && node === owner);
-    const reason = ready ? null : after({ kind: "node", node: owner }).reason(group);
-    const doubt = ready && (rehearsalDoubt(survey, name) ?? doubtAbout(survey.document, group));
+    const failover = after({ kind: "node", node: owner });
+    const lack = failover.serves(group) ? memoryLack(survey, failover, group) : undefined;
+    const reason = ready ? null : lack?.text ?? failover.reason(group);
+    const doubt = ready &&
+      (rehearsalDoubt(survey, name) ?? doubtAbout(survey.document, group) ?? lack?.text);
     const without = leftBehind(survey, group)?.detail;
     return {
       group: name,

@@ -22,6 +22,7 @@ import { quorumProblems } from "./quorum_problems.ts";
 import { recurringProblems } from "./recurring_problems.ts";
 import { rehearsalProblems } from "./rehearsal_problems.ts";
 import { speedProblems } from "./speed_problems.ts";
+import { memoryProblems, shortHostOf } from "./guest_memory.ts";
 import { Survey } from "./survey.ts";
 import type { ClusterHealth, Problem, Readiness, Verdict } from "../health_types.ts";
 import { volumeProblems } from "./volume_problems.ts";
@@ -55,6 +56,7 @@ export function healthOf(document: StatusDocument): ClusterHealth {
     ...hostProblems(survey),
     ...recurringProblems(survey),
     ...rehearsalProblems(survey),
+    ...memoryProblems(survey),
     ...configProblems(survey),
     ...comparisonProblems(document),
     ...document.groups.flatMap((group) =>
@@ -117,7 +119,8 @@ function verdictOf(problems: readonly Problem[]): Verdict {
 /** Makes sure that a cluster is never reported as OK while a failover is unexpectedly impossible. */
 function blocked(survey: Survey, group: GroupStatus, { ready, reason }: Readiness): Problem[] {
   const { name, owner, candidates = [] } = group;
-  if (ready || owner === null) return [];
+  // A lack of memory has its own problem, which is acknowledged if the overcommitment is intended.
+  if (ready || owner === null || shortHostOf(survey, group) !== undefined) return [];
   const others = candidates.filter(({ node }) => node !== owner);
   const isConfigured = others.every((each) =>
     each.objection?.code === "constraint" || missingRole(survey, group, each) === "some"

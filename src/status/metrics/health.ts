@@ -55,7 +55,7 @@ export const HEALTH_METRICS: Metrics = {
   ),
   failover_uncertain: gauge(
     FORECASTS,
-    "1 if the group would fail over, but a rehearsal has failed or the nodes differ, otherwise 0.",
+    "1 if the group would fail over, but might not work on the other node, otherwise 0.",
     ({ doubt }) => doubt !== undefined,
   ),
   single_points_of_failure: gauge(
