@@ -11,6 +11,7 @@ import { contentsOf, effective, type Item, type SourceFile } from "../tree/item.
 import { explain } from "../tree/reasons.ts";
 import { takeDuration, takeInteger } from "../tree/values.ts";
 import { REASONS } from "./reasons.ts";
+import { keepLoadBalancer, requireChecker } from "./load_balancer.ts";
 import { addHooks } from "./notify.ts";
 import { addChecks } from "./tracking.ts";
 import type { Rank } from "./weights.ts";
@@ -33,6 +34,7 @@ export function importKeepalived(files: readonly SourceFile[], draft: Draft): re
   const sides = sidesOf(files, draft);
   draft.withoutQuorum = "keepalived";
   readLinks(sides, draft);
+  const [isBalancing, firstGroup] = [keepLoadBalancer(sides, draft), draft.groups.length];
   const instances = versionsOf(sides, "vrrp_instance");
   const groups = versionsOf(sides, "vrrp_sync_group");
   const byName = new Map(
@@ -53,6 +55,10 @@ export function importKeepalived(files: readonly SourceFile[], draft: Draft): re
     else version.section.lose("the sync group has no instances");
   }
   for (const instance of free) addGroup([instance], undefined, sides.length, draft);
+  if (isBalancing) {
+    const own = draft.groups.slice(firstGroup).filter(({ resources }) => resources.length > 0);
+    requireChecker(own, sides, draft);
+  }
   readIntervals(instances, draft);
   const explainAll = ({ children }: Item): void => {
     explain(children, REASONS);

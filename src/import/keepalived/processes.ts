@@ -4,7 +4,8 @@ import { type Settings, tomlDuration } from "../result/toml.ts";
 import { effective, type Item } from "../tree/item.ts";
 import { takeDuration, takeInteger } from "../tree/values.ts";
 
-const PGREP = "/usr/bin/pgrep";
+/** The program with which a check looks for a process. */
+export const PGREP = "/usr/bin/pgrep";
 const INTERVAL = 1000;
 /** The kernel truncates the name of a process to this length. */
 const MAX_NAME_LENGTH = 15;

@@ -60,10 +60,5 @@ export const REASONS = [
     "use_vmac(_addr)?|use_ipvlan|vmac_\\w+",
     "this is not imported; to give an address a virtual MAC address, set its mac",
   ),
-  notCarried(
-    "virtual_server(_group)?|real_server|lvs_\\w+",
-    "bascule is not a load balancer; run keepalived, HAProxy or nginx as a resource for that. " +
-      "If you keep keepalived, first remove its vrrp_instance sections, or it will also manage " +
-      "the virtual IP addresses",
-  ),
+  notNeeded("virtual_server_group|lvs_\\w+", "the files have no virtual_server"),
 ];

@@ -24,6 +24,8 @@ const ADVICE = {
 
 /** Reports the command in the first argument if it depends on keepalived, or if that is unknown. */
 export function reviewScript(item: Item, use: keyof typeof ADVICE, draft: Draft): void {
+  // A keepalived that remains as a load balancer still causes a failover when it stops.
+  if (!draft.oldUnits.has("keepalived")) return;
   const report = (where: string) =>
     item.differs(`${where} operates or tests keepalived, which no longer runs. ${ADVICE[use]}`);
   if (usesKeepalived(item.value)) report("the command");

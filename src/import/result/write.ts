@@ -37,7 +37,7 @@ export function writeConfiguration(
     ...comment(
       'Create the cluster key with "bascule config key". Set up the nodes with "bascule apply".',
     ),
-    ...comment(
+    ...units.length === 0 ? [] : comment(
       "Before you start bascule on any node, stop and disable the old cluster software on " +
         `every node: systemctl disable --now ${units.join(" ")}`,
     ),

@@ -9,6 +9,7 @@ import { followVmGuide, VM_HOST } from "./virtual_machines.ts";
 import type { Lab } from "../lab.ts";
 import { PLAIN, VIRTUAL_ADDRESS } from "../plan.ts";
 import type { Trial } from "../trial.ts";
+import { followIpvsGuide } from "./ipvs.ts";
 import { prepareSsh } from "./installation.ts";
 import { SMALL_INNODB } from "./mariadb.ts";
 
@@ -217,6 +218,14 @@ export const guidesOn = (debian: Debian): Trial[] => [
     await startWebServers(site);
     await follow(site, guideText("haproxy"));
   }),
+  ...(["nat", "direct"] as const).map((method) =>
+    guide(
+      debian,
+      `ipvs-${method}`,
+      "systemctl enable --no-reload keepalived",
+      (site) => followIpvsGuide(site, method),
+    )
+  ),
   guide(
     debian,
     "two-nodes",

@@ -1,0 +1,111 @@
+/**
+ * Leaves IPVS to keepalived. With `--check`, keepalived ignores the VRRP sections of its file, and
+ * still fills the kernel's table and checks the real servers (keepalived(8), keepalived.conf(5)).
+ * It stays under systemd on every node, because as a resource of a group it would begin each
+ * failover without the results of its checks and without synchronized connections.
+ */
+
+import { tomlArray } from "../../base/quote.ts";
+import type { Draft, GroupDraft } from "../result/draft.ts";
+import { tomlDuration } from "../result/toml.ts";
+import { contentsOf, effective, type Item } from "../tree/item.ts";
+import { PGREP } from "./processes.ts";
+import type { Side } from "./sides.ts";
+
+/**
+ * The address no longer leaves together with keepalived. If a restart emptied the table, the kernel
+ * would answer the balanced connections with resets.
+ */
+const OPTIONS = "--check --dont-release-ipvs";
+/** A keepalived that runs VRRP again must not match. */
+const CHECKER = "^[^ ]*keepalived .*--check( |$)";
+const SECTIONS = ["virtual_server", "virtual_server_group", "SSL"];
+const GLOBAL = /^(lvs_(?!id$)|checker_)/;
+const KEPT = "keepalived continues to use this, so leave it in keepalived.conf";
+
+/** Accounts for the settings of the load balancer, and returns whether there is one. */
+export function keepLoadBalancer(sides: readonly Side[], draft: Draft): boolean {
+  const idle = sides.filter(({ root }) => root.all("virtual_server").length === 0);
+  if (idle.length === sides.length) return false;
+  draft.oldUnits.delete("keepalived");
+  for (const { root } of sides) {
+    const globals = contentsOf(root, "global_defs").filter(({ name }) => GLOBAL.test(name));
+    for (const item of [...root.all(...SECTIONS), ...globals]) item.dismissAll(KEPT);
+    reviewSynchronization(root, globals);
+  }
+  for (const { node } of idle) {
+    draft.open.add(`copy the virtual_server sections to ${node.name}, which has none`);
+  }
+  return true;
+}
+
+/** keepalived took all its addresses along when it stopped, so every group requires it. */
+export function requireChecker(
+  groups: readonly GroupDraft[],
+  sides: readonly Side[],
+  draft: Draft,
+): void {
+  if (groups.length === 0) return;
+  draft.open.add(
+    "keepalived remains the load balancer, so leave it enabled. Before you start bascule, make " +
+      `it give up the addresses on every node: set DAEMON_ARGS="${OPTIONS}" in ` +
+      "/etc/default/keepalived (on RHEL and SUSE, KEEPALIVED_OPTIONS in " +
+      '/etc/sysconfig/keepalived), and run "systemctl restart keepalived". A node gets no ' +
+      "address until keepalived runs with --check",
+  );
+  const command = tomlArray([PGREP, "-f", CHECKER]);
+  // The kernel keeps balancing on a node that is too busy to run pgrep in time. The second attempt
+  // lets a restart of keepalived pass without a failover.
+  const check = draft.check("keepalived", [
+    ["command", command],
+    ["timeout", tomlDuration(60_000)],
+    ["fall", "2"],
+  ]);
+  const isSynchronized = sides.some(({ root }) =>
+    daemonsOf(root, contentsOf(root, "global_defs")).length > 0
+  );
+  for (const group of groups) {
+    group.checks.set(check, "required");
+    if (!isSynchronized || group.failback !== "now") continue;
+    draft.open.add(
+      `consider failback = "never" for group ${group.name}. A node that has just booted does not ` +
+        "know the established connections yet, so an immediate failback resets them",
+    );
+  }
+}
+
+function daemonsOf(root: Item, globals: readonly Item[]): Item[] {
+  return [
+    ...globals.filter(({ name }) => name === "lvs_sync_daemon"),
+    ...root.all("vrrp_instance").flatMap((each) => each.all("lvs_sync_daemon_interface")),
+  ];
+}
+
+/** Only the VRRP process starts a synchronization daemon that is bound to an instance. */
+function reviewSynchronization(root: Item, globals: readonly Item[]): void {
+  for (const item of daemonsOf(root, globals)) {
+    const { instance, options } = item.name === "lvs_sync_daemon"
+      ? argumentsOf(item.args.slice(1))
+      : { instance: item.parent!.value, options: [] as string[] };
+    if (instance === undefined) continue;
+    const section = root.all("vrrp_instance").find(({ value }) => value === instance);
+    // The ID was that of the virtual router. Without one, the daemon accepts other clusters' entries.
+    const id = section && effective(section.children, "virtual_router_id")?.value;
+    const ownId = id && !options.includes("id") ? ["id", id] : [];
+    const line = ["lvs_sync_daemon", item.value, ...ownId, ...options].join(" ");
+    item.lose(
+      "with --check, keepalived does not start a synchronization daemon that is bound to an " +
+        `instance, so a failover would reset all connections. Replace this with "${line}" in ` +
+        "global_defs, which needs keepalived 2.1.4 or later",
+    );
+  }
+}
+
+/** Reads `[[inst] INSTANCE] [KEY VALUE]...`, and the old form `INSTANCE ID`. */
+function argumentsOf(words: readonly string[]): { instance?: string; options: string[] } {
+  const at = words.indexOf("inst");
+  if (at >= 0) return { instance: words[at + 1] ?? "", options: words.toSpliced(at, 2) };
+  const [first, ...rest] = words;
+  if (first === undefined || /^(id|maxlen|port|ttl|group)$/.test(first)) return { options: [] };
+  return { instance: first, options: /^\d+$/.test(rest[0] ?? "") ? ["id", ...rest] : rest };
+}

@@ -1,0 +1,94 @@
+/** The import of a keepalived that is also a load balancer. */
+import assert from "node:assert/strict";
+import { parseConfig } from "../../src/config/parse.ts";
+import { configurationsOf } from "../guides/configurations.ts";
+import { guideText } from "../guides/steps.ts";
+import { errorsOf, importedWith, topOf } from "./importing.ts";
+
+const SERVER = `virtual_server 192.0.2.3 80 {
+  lb_kind NAT
+  real_server 198.51.100.21 80 {
+    TCP_CHECK {
+    }
+  }
+}`;
+const instance = (name: string, id: number, more = "") =>
+  `vrrp_instance ${name} {
+  interface eth0
+  virtual_router_id ${id}
+  ${more}
+  virtual_ipaddress {
+    192.0.2.${id}/24
+  }
+}
+`;
+const globals = (lines: string) => `global_defs {\n${lines}\n}\n`;
+const imported = (...texts: string[]) => importedWith({ survivor: true }, ...texts);
+const fileOf = (n: number, text: string) =>
+  text.replace("interface eth0", `$&\nunicast_src_ip 192.0.2.${n}\npriority ${200 - n}`);
+const ofBoth = (text: string) => imported(fileOf(1, text), fileOf(2, text));
+const checkIn = (text: string) =>
+  /command = (.*pgrep.*\])[,\s]+timeout = (".*")[,\s]+fall = (\d+)/.exec(text)!.slice(1);
+
+Deno.test("import: keepalived stays as the load balancer, as in the guide", () => {
+  const text = ofBoth(globals("lvs_flush") + instance("a", 3) + instance("b", 4) + SERVER);
+  assert.deepEqual(errorsOf(text), []);
+  // Breaks when the user is told to remove the load balancer.
+  assert.doesNotMatch(topOf(text), /disable|NOT CARRIED OVER/);
+  assert.ok(topOf(text).includes(/DAEMON_ARGS=".*"/.exec(guideText("ipvs"))![0]));
+  assert.match(text, /"virtual_server 192.0.2.3 80".*leave it in keepalived.conf/);
+  assert.deepEqual(checkIn(text), checkIn(configurationsOf("ipvs")[0]!));
+  for (const { checks } of parseConfig(text, "").config!.groups) {
+    assert.ok(checks!.some(({ name, weight }) => name === "keepalived" && weight === undefined));
+  }
+});
+
+Deno.test("import: the check rejects a keepalived that runs VRRP", () => {
+  const pattern = new RegExp(/"-f", "(.*)"\]/.exec(ofBoth(instance("a", 3) + SERVER))![1]!);
+  assert.match("/usr/sbin/keepalived --dont-fork --check --dont-release-ipvs", pattern);
+  assert.match("keepalived --check", pattern);
+  for (const line of ["keepalived -n", "keepalived --checkers_pid /p", "man keepalived --check"]) {
+    assert.doesNotMatch(line, pattern);
+  }
+});
+
+Deno.test("import: keepalived is disabled only if it balances nothing", () => {
+  const text = ofBoth(globals("lvs_sync_daemon eth1 a") + instance("a", 3));
+  assert.match(text, /systemctl disable --now keepalived/);
+  assert.doesNotMatch(text, /--check|NOT CARRIED OVER/);
+  assert.doesNotMatch(imported(SERVER), /disable|--check/);
+  const uneven = imported(fileOf(1, instance("a", 3) + SERVER), fileOf(2, instance("a", 3)));
+  assert.match(uneven, /copy the virtual_server sections to node2/);
+});
+
+Deno.test("import: a synchronization daemon that is bound to an instance gets a new line", () => {
+  const lineIn = (text: string) => /Replace this with "([^"]*)"/.exec(ofBoth(text + SERVER))?.[1];
+  const cases = {
+    "eth1 a": "eth1 id 3",
+    "eth1 a 7": "eth1 id 7",
+    "eth1 a id 7 port 9": "eth1 id 7 port 9",
+    "eth1 ttl 2 inst a": "eth1 id 3 ttl 2",
+    "eth1 id 7": undefined,
+    "eth1": undefined,
+  };
+  for (const [old, line] of Object.entries(cases)) {
+    const found = lineIn(globals(`lvs_sync_daemon ${old}`) + instance("a", 3));
+    assert.equal(found, line && `lvs_sync_daemon ${line}`, old);
+  }
+  const deprecated = instance("a", 3, "lvs_sync_daemon_interface eth1");
+  assert.equal(lineIn(deprecated), "lvs_sync_daemon eth1 id 3");
+});
+
+Deno.test("import: an immediate failback is reported if it would reset synchronized connections", () => {
+  const isReported = (daemon: string, more: string) =>
+    ofBoth(globals(daemon) + instance("a", 3, more) + SERVER).includes("consider failback");
+  assert.equal(isReported("lvs_sync_daemon eth1", ""), true);
+  assert.equal(isReported("lvs_sync_daemon eth1", "nopreempt"), false);
+  assert.equal(isReported("", ""), false);
+});
+
+Deno.test("import: a script may stop a keepalived that stays, because that still causes a failover", () => {
+  const script = instance("a", 3, 'notify_fault "/bin/systemctl stop keepalived"');
+  assert.match(ofBoth(script), /operates or tests keepalived/);
+  assert.doesNotMatch(ofBoth(script + SERVER), /operates or tests keepalived/);
+});
