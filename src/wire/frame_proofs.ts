@@ -3,13 +3,13 @@
  * frames but cannot modify them.
  *
  * Bytes 36 to 51 of the header hold the GMAC (NIST SP 800-38D) of its bytes 0 to 35 and the
- * payload. Keys and nonces are used as in `link_seal.ts`, with a frame in place of a record, so a
+ * payload. Keys and nonces are used as in `link_encryption.ts`, with a frame in place of a record, so a
  * frame that is replayed, omitted, reordered or reflected fails. The header's CRC is computed
  * without the proof.
  */
 import { createCipheriv } from "node:crypto";
-import type { SealKeys } from "./link_keys.ts";
-import { KeySchedule, recordsPerKey } from "./link_seal.ts";
+import type { DirectionKeys } from "./link_keys.ts";
+import { KeySchedule, recordsPerKey } from "./link_encryption.ts";
 import { PROOFS_SINCE } from "./link_versions.ts";
 
 const PROOF_AT = 36;
@@ -78,7 +78,7 @@ export class FrameProofs {
   readonly #claimed = new Uint8Array(PROOF_BYTES);
 
   /** If `gmac` is null, the slow built-in implementation is used. */
-  constructor(keys: SealKeys, gmac: Gmac | null) {
+  constructor(keys: DirectionKeys, gmac: Gmac | null) {
     this.#sent = new Direction(keys.send, gmac ?? PLAIN_GMAC);
     this.#received = new Direction(keys.receive, gmac ?? PLAIN_GMAC);
   }

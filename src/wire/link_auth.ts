@@ -15,7 +15,7 @@
  * replayed proof fails because of the nonce, and an attacker cannot force an older version. An
  * acceptor that rejects the connection sends REFUSED with a code, which the other side only logs.
  *
- * If both ends request encryption, everything after the challenge is encrypted (`link_seal.ts`).
+ * If both ends request encryption, everything after the challenge is encrypted (`link_encryption.ts`).
  * HKDF-SHA256 derives two keys for the connection from the cluster key, with the salt
  * SHA-256(HELLO, CHALLENGE) and the info "bascule link 1 seal " followed by the sender's role.
  * Otherwise, each frame carries a proof (`frame_proofs.ts`) if either end requests it, so proofs

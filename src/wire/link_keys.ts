@@ -13,7 +13,7 @@ export const enum Protection {
 }
 
 /** Keys of the two directions of one connection, 32 bytes each. */
-export interface SealKeys {
+export interface DirectionKeys {
   readonly send: Uint8Array;
   readonly receive: Uint8Array;
 }
@@ -21,9 +21,9 @@ export interface SealKeys {
 /** The session keys of a connection. At most one of the two pairs is set. */
 export interface ConnectionKeys {
   /** The encryption keys, or null if the link is not encrypted. */
-  readonly seal: SealKeys | null;
+  readonly encryption: DirectionKeys | null;
   /** The keys that authenticate unencrypted frames, or null if they are not used. */
-  readonly proofs: SealKeys | null;
+  readonly proofs: DirectionKeys | null;
 }
 
 /** Derives the session keys for the end that has the given role. */
@@ -42,7 +42,7 @@ export function connectionKeys(
     receive: keyOf(`${use} ${other}`),
   });
   return {
-    seal: protection === Protection.Encrypted ? both("bascule link 1 seal") : null,
+    encryption: protection === Protection.Encrypted ? both("bascule link 1 seal") : null,
     proofs: protection === Protection.Proved ? both("bascule link 6 prove") : null,
   };
 }

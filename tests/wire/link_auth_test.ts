@@ -184,22 +184,22 @@ Deno.test("the handshake selects the newest common version, and fails if there i
 });
 
 Deno.test("an encrypted link gets new keys for each connection, and both ends must enable encryption", () => {
-  const sealed = () => {
+  const sendKey = () => {
     const [one, two] = [
       initiator({ a: { encrypt: true } }, crypto.getRandomValues(new Uint8Array(32))),
       acceptor({ b: { encrypt: true } }, crypto.getRandomValues(new Uint8Array(32))),
     ];
     const a = one.consume(two.consume(one.opening).send);
     const b = two.consume(a.send);
-    assert.ok(a.verdict === "ok" && b.verdict === "ok" && a.seal && b.seal);
-    assert.deepEqual(a.seal.send, b.seal.receive);
-    assert.deepEqual(a.seal.receive, b.seal.send);
-    assert.notDeepEqual(a.seal.send, a.seal.receive);
-    return a.seal.send;
+    assert.ok(a.verdict === "ok" && b.verdict === "ok" && a.encryption && b.encryption);
+    assert.deepEqual(a.encryption.send, b.encryption.receive);
+    assert.deepEqual(a.encryption.receive, b.encryption.send);
+    assert.notDeepEqual(a.encryption.send, a.encryption.receive);
+    return a.encryption.send;
   };
-  assert.notDeepEqual(sealed(), sealed());
+  assert.notDeepEqual(sendKey(), sendKey());
   const { a } = converse();
-  assert.ok(a.verdict === "ok" && a.seal === null);
+  assert.ok(a.verdict === "ok" && a.encryption === null);
   const wants = initiator({ a: { encrypt: true } });
   assert.equal(reasonOf(acceptor().consume(wants.opening)), "encryption");
   const plain = initiator();
@@ -241,7 +241,7 @@ Deno.test("frames are authenticated if either end requests it, unless the link i
   const wants = { authenticate: true };
   for (const ends of [{ a: wants }, { b: wants }, { a: wants, b: wants }]) {
     const { a, b } = converse(ends);
-    assert.ok(a.verdict === "ok" && b.verdict === "ok" && a.proofs && !a.seal);
+    assert.ok(a.verdict === "ok" && b.verdict === "ok" && a.proofs && !a.encryption);
     assert.deepEqual(b.proofs, { send: a.proofs.receive, receive: a.proofs.send });
     assert.notDeepEqual(a.proofs.send, a.proofs.receive);
   }

@@ -45,10 +45,10 @@ export function restrictionsOf(config: Config, node: string): string[] {
         "with /etc/hosts and DNS, and security updates of glibc require a new bascule executable",
     );
   }
-  const sealed = volumesOn(config, node).find((volume) => volume.encrypt || volume.authenticate);
-  if (sealed !== undefined && systemGcm() === null) {
+  const guarded = volumesOn(config, node).find((volume) => volume.encrypt || volume.authenticate);
+  if (guarded !== undefined && systemGcm() === null) {
     found.push(
-      `volumes.${sealed.name}: ${node} has no libcrypto that was built for glibc, so encrypted ` +
+      `volumes.${guarded.name}: ${node} has no libcrypto that was built for glibc, so encrypted ` +
         "or authenticated replication is much slower. If the system uses glibc, install OpenSSL",
     );
   }

@@ -7,7 +7,7 @@ import type { Slab } from "../../os/memory.ts";
 import { MAX_HEAD_BYTES } from "../../wire/block_frames.ts";
 import type { FrameProofs } from "../../wire/frame_proofs.ts";
 import type { ControlMessage } from "../../wire/link_frames.ts";
-import { SEAL_BYTES, type Sealer } from "../../wire/link_seal.ts";
+import { type Encryptor, PLAINTEXT_BYTES } from "../../wire/link_encryption.ts";
 import {
   carriesData,
   type DataHeader,
@@ -58,7 +58,7 @@ export class FrameSender implements Completion {
   readonly #scratchView = new DataView(this.#scratch.buffer);
   readonly #bare = this.#scratch.subarray(0, REPLICATION_HEADER_BYTES);
   #waiting: Waiting[] = [];
-  #sealer: Sealer | null = null;
+  #encryptor: Encryptor | null = null;
   #proofs: FrameProofs | null = null;
   #busy = 0;
   #closed = false;
@@ -88,8 +88,8 @@ export class FrameSender implements Completion {
   }
 
   /** Encrypts everything that is sent from now on. */
-  encrypt(sealer: Sealer): void {
-    this.#sealer = sealer;
+  encrypt(encryptor: Encryptor): void {
+    this.#encryptor = encryptor;
   }
 
   /** Adds an authentication code to each frame that is sent from now on. */
@@ -107,7 +107,7 @@ export class FrameSender implements Completion {
     const crc = this.#proofs === null ? payloadChecksum(data, head) : 0;
     encodeHeader(this.#scratchView, 0, header, head.length + data.length, crc);
     this.#proofs?.prove(this.#scratch, head, data);
-    if (this.#sealer !== null) {
+    if (this.#encryptor !== null) {
       this.bytes(this.#headed(head));
       return this.bytes(data);
     }
@@ -130,11 +130,11 @@ export class FrameSender implements Completion {
 
   /** Queues raw bytes, such as those of the authentication handshake. */
   bytes(bytes: Uint8Array): void {
-    const sealer = this.#sealer;
-    if (sealer === null) return this.#pieces(bytes);
+    const encryptor = this.#encryptor;
+    if (encryptor === null) return this.#pieces(bytes);
     if (this.#closed) return;
-    for (let at = 0; at < bytes.length; at += SEAL_BYTES) {
-      this.#pieces(sealer.seal(bytes.subarray(at, at + SEAL_BYTES)));
+    for (let at = 0; at < bytes.length; at += PLAINTEXT_BYTES) {
+      this.#pieces(encryptor.encrypt(bytes.subarray(at, at + PLAINTEXT_BYTES)));
     }
   }
 

@@ -8,7 +8,7 @@ import {
   NONCE_BYTES,
   TRIAL_PREFIX,
 } from "../../wire/link_auth.ts";
-import { type Opener, sealsOf } from "../../wire/link_seal.ts";
+import { type Opener, ciphersOf } from "../../wire/link_encryption.ts";
 import type { FrameSender } from "./frame_sender.ts";
 import type { LinkHost } from "./link_events.ts";
 
@@ -52,14 +52,14 @@ export class LinkHandshake {
       return step.verdict === "refused" ? step.detail : null;
     }
     const { peer, version, rest } = step;
-    const seals = step.seal && sealsOf(step.seal, version, systemGcm());
+    const ciphers = step.encryption && ciphersOf(step.encryption, version, systemGcm());
     const proofs = step.proofs && new FrameProofs(step.proofs, systemGcm()?.gmac ?? null);
     const conclude = () => {
       this.#send(step.send);
-      if (seals) this.#sender.encrypt(seals.sealer);
+      if (ciphers) this.#sender.encrypt(ciphers.encryptor);
       if (proofs) this.#sender.authenticate(proofs);
     };
-    return { peer, version, rest, opener: seals?.opener ?? null, proofs, conclude };
+    return { peer, version, rest, opener: ciphers?.opener ?? null, proofs, conclude };
   }
 
   #send(bytes: Uint8Array): void {

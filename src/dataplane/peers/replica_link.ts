@@ -4,7 +4,7 @@ import type { Slab } from "../../os/memory.ts";
 import { pathMtu, receiveIdleMs, retransmissions } from "../../os/net/tcp_info.ts";
 import type { FrameProofs } from "../../wire/frame_proofs.ts";
 import type { ControlMessage } from "../../wire/link_frames.ts";
-import type { Opener } from "../../wire/link_seal.ts";
+import type { Opener } from "../../wire/link_encryption.ts";
 import {
   carriesData,
   CONTROL_KIND,
@@ -99,10 +99,10 @@ export class ReplicaLink implements Completion {
   #end = 0;
   /**
    * Decrypts an encrypted link. The ciphertext is received into a separate buffer, which holds
-   * `#sealedEnd` bytes.
+   * `#ciphertextEnd` bytes.
    */
   #opener: Opener | null = null;
-  #sealedEnd = 0;
+  #ciphertextEnd = 0;
   #proofs: FrameProofs | null = null;
   #buffer = -1;
   #control: Uint8Array = NO_HEAD;
@@ -170,7 +170,7 @@ export class ReplicaLink implements Completion {
     this.#agreement!.conclude();
     this.#phase = Phase.Header;
     this.#host.opened(this);
-    this.#unseal();
+    this.#decrypt();
   }
 
   /** Starts the authentication handshake on a connected socket. */
@@ -228,7 +228,7 @@ export class ReplicaLink implements Completion {
     if (this.#phase !== Phase.Starved) return;
     if (this.#acquireBuffer()) {
       this.#parse();
-      this.#unseal();
+      this.#decrypt();
     }
     this.#receive();
   }
@@ -264,8 +264,8 @@ export class ReplicaLink implements Completion {
     const left = this.#header.length - this.#got;
     if (this.#opener !== null) {
       const tag = operations.begin(this, OperationCode.Receive);
-      const at = this.#sealed + this.#sealedEnd;
-      engine.recv(this.fd, this.#slab, at, RECEIVE_BYTES - this.#sealedEnd, tag);
+      const at = this.#ciphertext + this.#ciphertextEnd;
+      engine.recv(this.fd, this.#slab, at, RECEIVE_BYTES - this.#ciphertextEnd, tag);
     } else if (this.#phase === Phase.Payload && left >= DIRECT_BYTES) {
       const tag = operations.begin(this, OperationCode.ReceivePayload);
       const to = pool.offset(this.#buffer) + this.#got;
@@ -296,8 +296,8 @@ export class ReplicaLink implements Completion {
       this.#end = result - left;
       this.#payloadComplete();
     } else if (this.#opener !== null) {
-      this.#sealedEnd += result;
-      this.#unseal();
+      this.#ciphertextEnd += result;
+      this.#decrypt();
       this.#receive();
       return;
     } else {
@@ -308,19 +308,19 @@ export class ReplicaLink implements Completion {
   }
 
   /** The slab offset of the buffer for ciphertext. */
-  get #sealed(): number {
+  get #ciphertext(): number {
     return this.#base + RECEIVE_BYTES + RING_BYTES;
   }
 
   /** Decrypts and parses the complete records, until the link must wait for a buffer. */
-  #unseal(): void {
+  #decrypt(): void {
     const opener = this.#opener;
     if (opener === null) return;
     const { bytes } = this.#slab;
-    const first = this.#sealed;
+    const first = this.#ciphertext;
     let at = 0;
     while (this.#phase !== Phase.Starved && this.#phase !== Phase.Closed) {
-      const rest = bytes.subarray(first + at, first + this.#sealedEnd);
+      const rest = bytes.subarray(first + at, first + this.#ciphertextEnd);
       const size = opener.sizeOf(rest);
       if (size === 0) break;
       const plain = size < 0 ? null : opener.open(rest.subarray(0, size));
@@ -330,8 +330,8 @@ export class ReplicaLink implements Completion {
       this.#end += plain.length;
       this.#parse();
     }
-    bytes.copyWithin(first, first + at, first + this.#sealedEnd);
-    this.#sealedEnd -= at;
+    bytes.copyWithin(first, first + at, first + this.#ciphertextEnd);
+    this.#ciphertextEnd -= at;
   }
 
   /** Parses as much of the receive buffer as possible, and moves the rest to its start. */
@@ -400,8 +400,8 @@ export class ReplicaLink implements Completion {
     this.#opener = opener;
     this.#proofs = proofs;
     this.#at = 0;
-    [this.#end, this.#sealedEnd] = opener ? [0, rest.length] : [rest.length, 0];
-    this.#slab.bytes.set(rest, opener ? this.#sealed : this.#base);
+    [this.#end, this.#ciphertextEnd] = opener ? [0, rest.length] : [rest.length, 0];
+    this.#slab.bytes.set(rest, opener ? this.#ciphertext : this.#base);
     this.version = version;
     this.name = peer;
     this.peer = this.#host.names.peers.indexOf(peer);

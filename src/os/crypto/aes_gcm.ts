@@ -8,7 +8,7 @@ import { openHostLibrary } from "../host_library.ts";
 /** AES-256-GCM with a 32-byte key and a 12-byte nonce. */
 export interface SystemGcm {
   /** Writes ciphertext and tag to `into`, which has room for 16 bytes more than `plain`. */
-  seal(
+  encrypt(
     key: Uint8Array,
     nonce: Uint8Array,
     aad: Uint8Array,
@@ -20,7 +20,7 @@ export interface SystemGcm {
     key: Uint8Array,
     nonce: Uint8Array,
     aad: Uint8Array,
-    sealed: Uint8Array,
+    encrypted: Uint8Array,
   ): Uint8Array | null;
   /**
    * Writes the GMAC of the concatenated parts to `tag`. Keys are cached by identity, so their bytes
@@ -119,7 +119,7 @@ function gcmOf(lib: Library): SystemGcm {
   const length = new Uint8Array(4);
   return {
     gmac: gmacOf(lib, cipher),
-    seal(key, nonce, aad, plain, into) {
+    encrypt(key, nonce, aad, plain, into) {
       const tag = into.subarray(plain.length, plain.length + TAG_BYTES);
       check(lib.EVP_CipherInit_ex(context, cipher, null, bytes(key), bytes(nonce), 1));
       check(lib.EVP_CipherUpdate(context, null, length, bytes(aad), aad.length));
@@ -127,12 +127,12 @@ function gcmOf(lib: Library): SystemGcm {
       check(lib.EVP_CipherFinal_ex(context, bytes(tag), length));
       check(lib.EVP_CIPHER_CTX_ctrl(context, GET_TAG, TAG_BYTES, bytes(tag)));
     },
-    open(key, nonce, aad, sealed) {
-      const plain = new Uint8Array(sealed.length - TAG_BYTES);
-      const tag = sealed.slice(plain.length);
+    open(key, nonce, aad, encrypted) {
+      const plain = new Uint8Array(encrypted.length - TAG_BYTES);
+      const tag = encrypted.slice(plain.length);
       check(lib.EVP_CipherInit_ex(context, cipher, null, bytes(key), bytes(nonce), 0));
       check(lib.EVP_CipherUpdate(context, null, length, bytes(aad), aad.length));
-      check(lib.EVP_CipherUpdate(context, plain, length, bytes(sealed), plain.length));
+      check(lib.EVP_CipherUpdate(context, plain, length, bytes(encrypted), plain.length));
       check(lib.EVP_CIPHER_CTX_ctrl(context, SET_TAG, TAG_BYTES, tag));
       return lib.EVP_CipherFinal_ex(context, tag, length) === 1 ? plain : null;
     },

@@ -18,9 +18,9 @@ import { createCipheriv, createDecipheriv, createHmac } from "node:crypto";
 import { RENEWAL_SINCE } from "./link_versions.ts";
 
 /** The maximum size of the plaintext in one record. */
-export const SEAL_BYTES = 16 * 1024;
+export const PLAINTEXT_BYTES = 16 * 1024;
 /** The bytes that a record adds to its plaintext: the length and the tag. */
-export const SEAL_OVERHEAD = 20;
+export const RECORD_OVERHEAD = 20;
 
 const TAG_BYTES = 16;
 const LENGTH_BYTES = 4;
@@ -28,7 +28,7 @@ const LENGTH_BYTES = 4;
 /** An implementation of AES-256-GCM, with keys of 32 bytes and nonces of 12 bytes. */
 export interface Gcm {
   /** Writes ciphertext and tag to `into`, which has room for 16 bytes more than `plain`. */
-  seal(
+  encrypt(
     key: Uint8Array,
     nonce: Uint8Array,
     aad: Uint8Array,
@@ -40,25 +40,25 @@ export interface Gcm {
     key: Uint8Array,
     nonce: Uint8Array,
     aad: Uint8Array,
-    sealed: Uint8Array,
+    encrypted: Uint8Array,
   ): Uint8Array | null;
 }
 
 /** A slow implementation (about 50 MB/s) that needs no system library. */
 export const PLAIN_GCM: Gcm = {
-  seal(key, nonce, aad, plain, into) {
+  encrypt(key, nonce, aad, plain, into) {
     const cipher = createCipheriv("aes-256-gcm", key, nonce);
     cipher.setAAD(aad);
     into.set(cipher.update(plain));
     cipher.final();
     into.set(cipher.getAuthTag(), plain.length);
   },
-  open(key, nonce, aad, sealed) {
-    const end = sealed.length - TAG_BYTES;
+  open(key, nonce, aad, encrypted) {
+    const end = encrypted.length - TAG_BYTES;
     const cipher = createDecipheriv("aes-256-gcm", key, nonce);
     cipher.setAAD(aad);
-    cipher.setAuthTag(sealed.subarray(end));
-    const plain = cipher.update(sealed.subarray(0, end));
+    cipher.setAuthTag(encrypted.subarray(end));
+    const plain = cipher.update(encrypted.subarray(0, end));
     try {
       cipher.final();
     } catch {
@@ -101,7 +101,7 @@ export class KeySchedule {
 }
 
 /** Encrypts the outgoing records of a link. */
-export class Sealer {
+export class Encryptor {
   readonly #keys: KeySchedule;
   readonly #gcm: Gcm;
 
@@ -111,14 +111,14 @@ export class Sealer {
     this.#gcm = gcm;
   }
 
-  /** Encrypts at most {@linkcode SEAL_BYTES} bytes as one record. */
-  seal(plain: Uint8Array): Uint8Array {
-    const record = new Uint8Array(plain.length + SEAL_OVERHEAD);
+  /** Encrypts at most {@linkcode PLAINTEXT_BYTES} bytes as one record. */
+  encrypt(plain: Uint8Array): Uint8Array {
+    const record = new Uint8Array(plain.length + RECORD_OVERHEAD);
     const length = record.subarray(0, LENGTH_BYTES);
     new DataView(record.buffer).setUint32(0, plain.length + TAG_BYTES);
     const into = record.subarray(LENGTH_BYTES);
     const { key, nonce } = this.#keys.advance();
-    this.#gcm.seal(key, nonce, length, plain, into);
+    this.#gcm.encrypt(key, nonce, length, plain, into);
     return record;
   }
 }
@@ -141,7 +141,7 @@ export class Opener {
   sizeOf(bytes: Uint8Array): number {
     if (bytes.length < LENGTH_BYTES) return 0;
     const length = new DataView(bytes.buffer, bytes.byteOffset).getUint32(0);
-    if (length < TAG_BYTES || length > SEAL_BYTES + TAG_BYTES) return -1;
+    if (length < TAG_BYTES || length > PLAINTEXT_BYTES + TAG_BYTES) return -1;
     return bytes.length < LENGTH_BYTES + length ? 0 : LENGTH_BYTES + length;
   }
 
@@ -157,11 +157,11 @@ export class Opener {
  * Sets up encryption for both directions of a link. If `gcm` is null, the slow built-in
  * implementation is used.
  */
-export function sealsOf(
+export function ciphersOf(
   keys: { readonly send: Uint8Array; readonly receive: Uint8Array },
   version: number,
   gcm: Gcm | null,
-): { readonly sealer: Sealer; readonly opener: Opener } {
+): { readonly encryptor: Encryptor; readonly opener: Opener } {
   const how = [gcm ?? PLAIN_GCM, recordsPerKey(version)] as const;
-  return { sealer: new Sealer(keys.send, ...how), opener: new Opener(keys.receive, ...how) };
+  return { encryptor: new Encryptor(keys.send, ...how), opener: new Opener(keys.receive, ...how) };
 }

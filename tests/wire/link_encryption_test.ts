@@ -1,22 +1,22 @@
 import assert from "node:assert/strict";
 import fc from "../property.ts";
 import {
+  Encryptor,
   Opener,
   PLAIN_GCM,
+  PLAINTEXT_BYTES,
+  RECORD_OVERHEAD,
   recordsPerKey,
-  SEAL_BYTES,
-  SEAL_OVERHEAD,
-  Sealer,
-} from "../../src/wire/link_seal.ts";
+} from "../../src/wire/link_encryption.ts";
 
 const KEY = new Uint8Array(32).fill(9);
 
 Deno.test("encrypted records of any allowed length decrypt in sequence", () => {
-  const [sealer, opener] = [new Sealer(KEY), new Opener(KEY)];
-  for (const length of [0, 1, 63, 4096, SEAL_BYTES]) {
+  const [encryptor, opener] = [new Encryptor(KEY), new Opener(KEY)];
+  for (const length of [0, 1, 63, 4096, PLAINTEXT_BYTES]) {
     const plain = new Uint8Array(length).map((_, i) => i * 31);
-    const record = sealer.seal(plain);
-    assert.equal(record.length, length + SEAL_OVERHEAD);
+    const record = encryptor.encrypt(plain);
+    assert.equal(record.length, length + RECORD_OVERHEAD);
     assert.equal(opener.sizeOf(record.subarray(0, record.length - 1)), 0);
     assert.equal(opener.sizeOf(new Uint8Array([...record, 1, 2, 3])), record.length);
     assert.deepEqual(new Uint8Array(opener.open(record)!), plain);
@@ -26,15 +26,15 @@ Deno.test("encrypted records of any allowed length decrypt in sequence", () => {
 Deno.test("decryption fails after a bit flip, a replayed or skipped record, or with a wrong key", () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 200 }), fc.nat(), fc.nat(7), (plain, at, bit) => {
-      const record = new Sealer(KEY).seal(plain);
+      const record = new Encryptor(KEY).encrypt(plain);
       record[at % record.length]! ^= 1 << bit;
       const opener = new Opener(KEY);
       const size = opener.sizeOf(record);
       if (size === record.length) assert.equal(opener.open(record), null);
     }),
   );
-  const sealer = new Sealer(KEY);
-  const [first, second] = [sealer.seal(KEY), sealer.seal(KEY)];
+  const encryptor = new Encryptor(KEY);
+  const [first, second] = [encryptor.encrypt(KEY), encryptor.encrypt(KEY)];
   assert.notDeepEqual(first, second);
   assert.equal(new Opener(KEY).open(second), null);
   const opener = new Opener(KEY);
@@ -50,10 +50,10 @@ Deno.test("an invalid record length is reported before the record's content arri
 });
 
 Deno.test("both ends renew the key at the same record, from link version 5 on", () => {
-  const [sealer, opener] = [new Sealer(KEY, PLAIN_GCM, 3), new Opener(KEY, PLAIN_GCM, 3)];
+  const [encryptor, opener] = [new Encryptor(KEY, PLAIN_GCM, 3), new Opener(KEY, PLAIN_GCM, 3)];
   const withFirstKey = new Opener(KEY);
   for (let count = 0; count < 10; count++) {
-    const record = sealer.seal(new Uint8Array([count]));
+    const record = encryptor.encrypt(new Uint8Array([count]));
     assert.equal(opener.open(record)?.[0], count);
     assert.equal(withFirstKey.open(record) !== null, count < 3);
   }
