@@ -88,7 +88,7 @@ export function claimsOf(datagram: Uint8Array): { readonly node: string; readonl
 }
 
 /** Encrypts a fragment. The nonce must be random. */
-export function sealFragment(
+export function encryptFragment(
   { id, key }: { readonly id: number; readonly key: Uint8Array },
   direction: Direction,
   nonce: Uint8Array,

@@ -100,7 +100,7 @@ export function clusterHash(clusterName: string): Uint8Array {
  *
  * @param nonce random bytes with which the body is encrypted, or null to leave it readable
  */
-export function sealFrame(
+export function signFrame(
   keyId: number,
   key: Uint8Array,
   clusterName: string,

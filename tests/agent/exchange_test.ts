@@ -10,11 +10,11 @@ import { KEPT, NodeLog } from "../../src/status/timeline/node_log.ts";
 import type { NodeReport } from "../../src/status/web/node_report.ts";
 import {
   claimsOf,
+  encryptFragment,
   type Fragment,
   FRAGMENT_BYTES,
   MAX_FRAGMENTS,
   openFragment,
-  sealFragment,
 } from "../../src/wire/exchange.ts";
 
 const START = Date.parse("2026-03-01T12:00:00Z");
@@ -238,7 +238,7 @@ Deno.test("a datagram is encrypted, short, and valid only between the same two p
   const direction = { cluster: "web", from, to };
   const bytes = Buffer.alloc(FRAGMENT_BYTES, "secret");
   const fragment = { seq: 2 ** 40, index: 1, count: 2, bytes };
-  const datagram = sealFragment({ id: 3, key }, direction, new Uint8Array(12), fragment);
+  const datagram = encryptFragment({ id: 3, key }, direction, new Uint8Array(12), fragment);
   assert.ok(datagram.length <= SHORT_DATAGRAM && !Buffer.from(datagram).includes("secret"));
   assert.deepEqual(claimsOf(datagram), { node: from.node, keyId: 3 });
   assert.deepEqual(openFragment(key, direction, datagram), fragment);

@@ -37,7 +37,7 @@ class Pair {
     return [[a, b, "a", "b"] as const, [b, a, "b", "a"] as const].every(
       ([from, to, node, other]) => {
         const frame = { node, incarnation: 1, seq: 1, protocol: 1, body: HEARTBEAT };
-        return to.open(from.sealer(frame)(other, true))?.frame !== undefined;
+        return to.open(from.signer(frame)(other, true))?.frame !== undefined;
       },
     );
   }
@@ -178,8 +178,8 @@ withDirectory("a removed key that one node still uses admits no other node", (di
   return Promise.resolve();
 });
 
-/** Whether `a` accepts a heartbeat that `sender` seals under the name `node`. */
+/** Whether `a` accepts a heartbeat that `sender` signs under the name `node`. */
 function hears(a: KeyRing, sender: KeyRing, node: string): boolean {
   const frame = { node, incarnation: 1, seq: 1, protocol: 1, body: HEARTBEAT };
-  return a.open(sender.sealer(frame)("a", true))?.frame !== undefined;
+  return a.open(sender.signer(frame)("a", true))?.frame !== undefined;
 }

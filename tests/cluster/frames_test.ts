@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import type { Frame } from "../../src/protocol/messages.ts";
 import { whyTooLarge } from "../../src/config/sections/heartbeat_size.ts";
-import { MAX_DATAGRAM, openFrame, sealFrame } from "../../src/wire/frame.ts";
+import { MAX_DATAGRAM, openFrame, signFrame } from "../../src/wire/frame.ts";
 import { DEADTIME, makeConfig } from "./configs.ts";
 import { World } from "./world.ts";
 
@@ -149,7 +149,7 @@ Deno.test("the largest heartbeat that a valid configuration can produce fits int
     starting: names(most),
   };
   const key = new Uint8Array(32);
-  const datagram = sealFrame(1, key, "c", { ...frame, body } as Frame);
+  const datagram = signFrame(1, key, "c", { ...frame, body } as Frame);
   assert.ok(JSON.stringify(body).length > MAX_DATAGRAM && datagram.length < 0.8 * MAX_DATAGRAM);
   const opened = openFrame(new Map([[1, key]]), "c", datagram).frame!;
   assert.deepEqual(JSON.parse(JSON.stringify(opened.body)), JSON.parse(JSON.stringify(body)));
@@ -161,7 +161,7 @@ Deno.test("a long frame that fits a datagram is compressed only for a node that 
   )!;
   const long = { ...frame, body: { ...frame.body, unfit: "x".repeat(4000) } };
   const key = new Uint8Array(32);
-  const [plain, short] = [false, true].map((inflates) => sealFrame(1, key, "c", long, inflates));
+  const [plain, short] = [false, true].map((inflates) => signFrame(1, key, "c", long, inflates));
   assert.ok(plain!.length > 4000 && short!.length < 1000);
   const keys = new Map([[1, key]]);
   assert.deepEqual(openFrame(keys, "c", short!), openFrame(keys, "c", plain!));

@@ -1,7 +1,7 @@
 /** Tests how a running agent handles invalid input on each of its sockets. */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { sealFrame } from "../../src/wire/frame.ts";
+import { signFrame } from "../../src/wire/frame.ts";
 import { type Cluster, withCluster } from "./cluster.ts";
 import type { Message } from "./hostile_sender.ts";
 import { blocks, Ledger } from "./ledger.ts";
@@ -104,7 +104,7 @@ e2eTest(
         ballot: { n: 1, node: "beta", incarnation: 1 },
         why: "ballot",
       } as const;
-      const foreign = sealFrame(1, noise(32), "another-cluster", {
+      const foreign = signFrame(1, noise(32), "another-cluster", {
         node: "beta",
         incarnation: 1,
         seq: 1,

@@ -14,8 +14,8 @@ import { DirtyBitmap } from "../../src/volume/disk/bitmap.ts";
 import { geometry } from "../../src/volume/disk/layout.ts";
 import { decodeSuperblock, encodeSuperblock } from "../../src/volume/disk/superblock.ts";
 import { decodeChanges, encodeChanges } from "../../src/wire/connection_changes.ts";
-import { type Channel, channelOf, openFragment, sealFragment } from "../../src/wire/exchange.ts";
-import { openFrame, sealFrame } from "../../src/wire/frame.ts";
+import { type Channel, channelOf, encryptFragment, openFragment } from "../../src/wire/exchange.ts";
+import { openFrame, signFrame } from "../../src/wire/frame.ts";
 import * as replication from "../../src/wire/replication.ts";
 import { decodeMark, encodeMark, readLog, writeLog } from "../../src/wire/voter_log.ts";
 
@@ -36,7 +36,7 @@ const json = (value: unknown) => utf8(JSON.stringify(value));
 function frameCodec(nonce: Uint8Array | null): Codec {
   return {
     encode: (body) =>
-      sealFrame(1, KEY, "web", { ...FROM, seq: 5, protocol: 2, body }, false, nonce),
+      signFrame(1, KEY, "web", { ...FROM, seq: 5, protocol: 2, body }, false, nonce),
     decode(bytes) {
       const opened = openFrame(new Map([[1, KEY]]), "web", bytes);
       return opened.frame?.body ?? opened;
@@ -49,7 +49,7 @@ function channelCodec(channel: Channel, inner: Codec): Codec {
   return {
     encode(message) {
       const fragment = { seq: 5, index: 0, count: 1, bytes: inner.encode(message) };
-      return sealFragment({ id: 1, key: KEY }, DIRECTION, new Uint8Array(12), fragment, channel);
+      return encryptFragment({ id: 1, key: KEY }, DIRECTION, new Uint8Array(12), fragment, channel);
     },
     decode: (bytes) =>
       channelOf(bytes) === channel && inner.decode(openFragment(KEY, DIRECTION, bytes)!.bytes),

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { createHmac } from "node:crypto";
 import fc from "../property.ts";
 import type { Frame, Heartbeat, Message } from "../../src/protocol/messages.ts";
-import { MAX_DATAGRAM, openFrame, sealFrame } from "../../src/wire/frame.ts";
+import { MAX_DATAGRAM, openFrame, signFrame } from "../../src/wire/frame.ts";
 import { frames } from "./arbitraries.ts";
 import { HEARTBEAT } from "./heartbeat.ts";
 
@@ -17,8 +17,8 @@ const FRAME: Frame = { node: "a", incarnation: 2, seq: 41, protocol: 1, body: HE
  * Builds a correctly authenticated datagram with an arbitrary body, as a faulty or hostile node
  * with the key could.
  */
-function sealBody(body: string | Uint8Array, change?: (view: DataView) => void): Uint8Array {
-  const honest = sealFrame(7, KEY, CLUSTER, FRAME);
+function signBody(body: string | Uint8Array, change?: (view: DataView) => void): Uint8Array {
+  const honest = signFrame(7, KEY, CLUSTER, FRAME);
   const bytes = typeof body === "string" ? new TextEncoder().encode(body) : body;
   const total = 40 + 1 + bytes.length + 32;
   const datagram = new Uint8Array(total);
@@ -41,7 +41,7 @@ Deno.test("any frame survives a round trip through the codec", () => {
     const opened = openFrame(
       new Map([[keyId, KEY]]),
       CLUSTER,
-      sealFrame(keyId, KEY, CLUSTER, frame),
+      signFrame(keyId, KEY, CLUSTER, frame),
     );
     assert.equal(opened.error, undefined);
     assert.equal(opened.keyId, keyId);
@@ -50,7 +50,7 @@ Deno.test("any frame survives a round trip through the codec", () => {
 });
 
 Deno.test("a datagram has the documented byte layout", () => {
-  const datagram = sealFrame(7, KEY, CLUSTER, FRAME);
+  const datagram = signFrame(7, KEY, CLUSTER, FRAME);
   const view = new DataView(datagram.buffer);
   assert.equal(new TextDecoder().decode(datagram.subarray(0, 4)), "BSCL");
   assert.deepEqual([view.getUint16(4), view.getUint16(6), view.getUint32(8)], [1, 1, 7]);
@@ -60,7 +60,7 @@ Deno.test("a datagram has the documented byte layout", () => {
 });
 
 Deno.test("a datagram with any single bit flipped is rejected", () => {
-  const datagram = sealFrame(7, KEY, CLUSTER, FRAME);
+  const datagram = signFrame(7, KEY, CLUSTER, FRAME);
   for (let bit = 0; bit < datagram.length * 8; bit++) {
     datagram[bit >> 3]! ^= 1 << (bit & 7);
     assert.notEqual(
@@ -74,7 +74,7 @@ Deno.test("a datagram with any single bit flipped is rejected", () => {
 });
 
 Deno.test("a truncated or extended datagram is rejected for its length", () => {
-  const datagram = sealFrame(7, KEY, CLUSTER, FRAME);
+  const datagram = signFrame(7, KEY, CLUSTER, FRAME);
   for (let size = 0; size < datagram.length; size++) {
     assert.equal(refusal(datagram.subarray(0, size)), "short", `${size} bytes`);
   }
@@ -84,22 +84,22 @@ Deno.test("a truncated or extended datagram is rejected for its length", () => {
 });
 
 Deno.test("a wrong cluster, key ID, key, magic or version each has its own error", () => {
-  const datagram = sealFrame(7, KEY, CLUSTER, FRAME);
-  assert.equal(refusal(sealFrame(7, KEY, "mail", FRAME)), "cluster");
+  const datagram = signFrame(7, KEY, CLUSTER, FRAME);
+  assert.equal(refusal(signFrame(7, KEY, "mail", FRAME)), "cluster");
   assert.equal(refusal(datagram, new Map([[8, KEY]])), "key");
   assert.equal(refusal(datagram, new Map([[7, OTHER_KEY]])), "hmac");
-  assert.equal(refusal(sealBody("{}", (view) => view.setUint32(0, 0x42534d4c))), "magic");
-  assert.equal(refusal(sealBody("{}", (view) => view.setUint16(4, 3))), "version");
+  assert.equal(refusal(signBody("{}", (view) => view.setUint32(0, 0x42534d4c))), "magic");
+  assert.equal(refusal(signBody("{}", (view) => view.setUint16(4, 3))), "version");
 });
 
 Deno.test("a frame authenticated with the receiver's second key is accepted", () => {
   const keys = new Map([[7, KEY], [8, OTHER_KEY]]);
-  const opened = openFrame(keys, CLUSTER, sealFrame(8, OTHER_KEY, CLUSTER, FRAME));
+  const opened = openFrame(keys, CLUSTER, signFrame(8, OTHER_KEY, CLUSTER, FRAME));
   assert.equal(opened.frame === undefined ? undefined : opened.keyId, 8);
 });
 
 Deno.test("a datagram at an offset within a larger buffer is decoded correctly", () => {
-  const datagram = sealFrame(7, KEY, CLUSTER, FRAME);
+  const datagram = signFrame(7, KEY, CLUSTER, FRAME);
   const slab = new Uint8Array(datagram.length + 64).fill(0xee);
   slab.set(datagram, 17);
   assert.equal(refusal(slab.subarray(17, 17 + datagram.length)), undefined);
@@ -108,13 +108,13 @@ Deno.test("a datagram at an offset within a larger buffer is decoded correctly",
 Deno.test("random bytes with a wrong key are rejected before the body is parsed", () => {
   fc.assert(fc.property(fc.uint8Array({ maxLength: 300 }), (noise) => {
     assert.notEqual(refusal(noise), undefined);
-    assert.equal(refusal(sealBody(noise), new Map([[7, OTHER_KEY]])), "hmac");
+    assert.equal(refusal(signBody(noise), new Map([[7, OTHER_KEY]])), "hmac");
   }));
 });
 
 Deno.test("a random body with the correct key is rejected without an exception", () => {
   fc.assert(fc.property(fc.oneof(fc.uint8Array({ maxLength: 200 }), fc.json()), (noise) => {
-    assert.equal(refusal(sealBody(noise)), "body");
+    assert.equal(refusal(signBody(noise)), "body");
   }));
 });
 
@@ -126,7 +126,7 @@ Deno.test("a message is rejected if one of its numbers is replaced with an inval
     fc.pre(leaves.length > 0);
     const leaf = leaves[pick % leaves.length]!;
     leaf.holder[leaf.key] = bad;
-    assert.equal(refusal(sealBody(JSON.stringify(body))), "body", JSON.stringify(body));
+    assert.equal(refusal(signBody(JSON.stringify(body))), "body", JSON.stringify(body));
   }));
 });
 
@@ -147,7 +147,7 @@ Deno.test("a heartbeat with a missing field is rejected, and the error names the
   for (const field of Object.keys(HEARTBEAT)) {
     const body = { ...HEARTBEAT } as Record<string, unknown>;
     delete body[field];
-    const opened = openFrame(KEYS, CLUSTER, sealBody(JSON.stringify(body)));
+    const opened = openFrame(KEYS, CLUSTER, signBody(JSON.stringify(body)));
     assert.equal(opened.error, "body");
     assert.match(opened.detail, new RegExp(`${field} is missing`));
   }
@@ -195,11 +195,11 @@ Deno.test("messages with unknown types, mismatched records or unsafe structures 
     ["a list in place of a map", { ...HEARTBEAT, asks: [1, 2] }],
   ];
   for (const [what, body] of cases) {
-    assert.equal(refusal(sealBody(JSON.stringify(body))), "body", what);
+    assert.equal(refusal(signBody(JSON.stringify(body))), "body", what);
   }
   const polluted = JSON.stringify(HEARTBEAT).replace('"asks":{', '"asks":{"__proto__":{"x":1},');
-  assert.equal(refusal(sealBody(polluted)), "body");
-  assert.equal(refusal(sealBody("[".repeat(50_000))), "body");
+  assert.equal(refusal(signBody(polluted)), "body");
+  assert.equal(refusal(signBody("[".repeat(50_000))), "body");
   assert.equal(({} as Record<string, unknown>)["x"], undefined);
 });
 
@@ -211,14 +211,14 @@ Deno.test("unknown fields of a newer agent's heartbeat are dropped", () => {
   const opened = openFrame(
     KEYS,
     CLUSTER,
-    sealBody(JSON.stringify({ ...HEARTBEAT, load: 3, __proto__: undefined })),
+    signBody(JSON.stringify({ ...HEARTBEAT, load: 3, __proto__: undefined })),
   );
   assert.equal(opened.error, undefined);
   assert.equal(Object.hasOwn(opened.frame.body, "load"), false);
 });
 
 Deno.test("the maps in a decoded frame inherit no properties from Object.prototype", () => {
-  const opened = openFrame(KEYS, CLUSTER, sealFrame(7, KEY, CLUSTER, FRAME));
+  const opened = openFrame(KEYS, CLUSTER, signFrame(7, KEY, CLUSTER, FRAME));
   const body = opened.frame?.body as Heartbeat;
   assert.equal(body.asks["constructor"], undefined);
   assert.equal(body.failed["toString"], undefined);
@@ -232,25 +232,25 @@ Deno.test("encoding throws for a frame that every receiver would reject", () => 
     ]),
   );
   assert.throws(
-    () => sealFrame(7, KEY, CLUSTER, { ...FRAME, body: { ...HEARTBEAT, failed } }),
+    () => signFrame(7, KEY, CLUSTER, { ...FRAME, body: { ...HEARTBEAT, failed } }),
     new RegExp(`exceeds the ${MAX_DATAGRAM}`),
   );
-  assert.throws(() => sealFrame(7, KEY, CLUSTER, { ...FRAME, node: "" }), /node name/);
-  assert.throws(() => sealFrame(7, KEY, CLUSTER, { ...FRAME, seq: 2 ** 53 }), /whole numbers/);
-  assert.throws(() => sealFrame(-1, KEY, CLUSTER, FRAME), /key id/);
+  assert.throws(() => signFrame(7, KEY, CLUSTER, { ...FRAME, node: "" }), /node name/);
+  assert.throws(() => signFrame(7, KEY, CLUSTER, { ...FRAME, seq: 2 ** 53 }), /whole numbers/);
+  assert.throws(() => signFrame(-1, KEY, CLUSTER, FRAME), /key id/);
 });
 
 Deno.test("an encrypted frame hides its body, and is refused if any byte is changed", () => {
   const nonce = (fill: number) => new Uint8Array(24).fill(fill);
   for (const configHash of ["short", "x".repeat(64)]) {
     const frame = { ...FRAME, body: { ...HEARTBEAT, configHash } };
-    const [one, other] = [1, 2].map((n) => sealFrame(7, KEY, CLUSTER, frame, true, nonce(n)));
+    const [one, other] = [1, 2].map((n) => signFrame(7, KEY, CLUSTER, frame, true, nonce(n)));
     assert.equal((openFrame(KEYS, CLUSTER, one!).frame!.body as Heartbeat).configHash, configHash);
     assert.doesNotMatch(new TextDecoder().decode(one), /HEARTBEAT/);
     assert.notDeepEqual(one!.subarray(66, 98), other!.subarray(66, 98));
     one!.forEach((byte, at) => assert.ok(refusal(one!.with(at, byte ^ 1))));
   }
   for (const length of [1, 24, 25, 40]) {
-    assert.equal(refusal(sealBody(new Uint8Array(length).fill(1))), "body");
+    assert.equal(refusal(signBody(new Uint8Array(length).fill(1))), "body");
   }
 });

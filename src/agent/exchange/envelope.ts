@@ -4,10 +4,10 @@ import type { NodeIncarnation } from "../../protocol/messages.ts";
 import {
   type Channel,
   claimsOf,
+  encryptFragment,
   type Fragment,
   NONCE_BYTES,
   openFragment,
-  sealFragment,
 } from "../../wire/exchange.ts";
 import type { KeyRing } from "../links/key_ring.ts";
 import type { Links } from "../links/links.ts";
@@ -45,7 +45,7 @@ export function sendFragment(
   const direction = { cluster: config.cluster.name, from: self, to };
   const nonce = crypto.getRandomValues(new Uint8Array(NONCE_BYTES));
   const key = { id: active, key: all.get(active)! };
-  links.sendExchange(to.node, sealFragment(key, direction, nonce, fragment, channel));
+  links.sendExchange(to.node, encryptFragment(key, direction, nonce, fragment, channel));
 }
 
 /** Whether only serial links reach a peer. They do not carry the exchange. */

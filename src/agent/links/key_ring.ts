@@ -19,7 +19,7 @@ import { stampOf } from "../../os/disk/file_stamp.ts";
 import { every } from "../../os/process/periodic.ts";
 import type { RemovedKey } from "../../status/types.ts";
 import { removedKeyText } from "../../status/removed_keys.ts";
-import { FRAME_NONCE_BYTES, type OpenedFrame, openFrame, sealFrame } from "../../wire/frame.ts";
+import { FRAME_NONCE_BYTES, type OpenedFrame, openFrame, signFrame } from "../../wire/frame.ts";
 import type { Rule } from "../../explanations/rules.ts";
 
 /** The interval at which the key file is polled, in milliseconds. */
@@ -28,7 +28,7 @@ const INTERVAL = 1_000;
 const RECENT = 30_000;
 
 /** Returns the datagram of a frame for one recipient. */
-export type Sealer = (node: string, encrypts: boolean) => Uint8Array;
+export type Signer = (node: string, encrypts: boolean) => Uint8Array;
 
 /** The callbacks from the key ring to the agent. */
 export interface KeyRingPorts {
@@ -41,7 +41,7 @@ export interface KeyRingPorts {
 }
 
 /**
- * The keys with which this node seals (signs) outgoing frames and opens (verifies) incoming ones.
+ * The keys with which this node signs outgoing frames and opens (verifies) incoming ones.
  */
 export class KeyRing {
   /** Why the present key file was refused. The next agent could not join the cluster with it. */
@@ -115,9 +115,9 @@ export class KeyRing {
    * Returns a function that signs and encodes the frame for a recipient. Recipients with the same
    * keys share one datagram.
    */
-  sealer(frame: Frame, inflates = (_node: string) => false): Sealer {
+  signer(frame: Frame, inflates = (_node: string) => false): Signer {
     const { body } = frame;
-    const sealed = new Map<string, Uint8Array>();
+    const signed = new Map<string, Uint8Array>();
     return (node, encrypts) => {
       const { active: id, keys } = this.keysFor(node);
       const ids = [...keys.keys()];
@@ -125,8 +125,8 @@ export class KeyRing {
       const tells = body.type === "HEARTBEAT" && ids.length > 1;
       const whole = tells ? { ...frame, body: { ...body, keys: ids } } : frame;
       const variant = `${id} ${ids} ${inflates(node)} ${encrypts}`;
-      const datagram = sealed.get(variant) ??
-        sealFrame(
+      const datagram = signed.get(variant) ??
+        signFrame(
           id,
           keys.get(id)!,
           this.#cluster,
@@ -134,7 +134,7 @@ export class KeyRing {
           inflates(node),
           encrypts ? nonce() : null,
         );
-      sealed.set(variant, datagram);
+      signed.set(variant, datagram);
       return datagram;
     };
   }
@@ -230,8 +230,8 @@ export class KeyRing {
 
   #remove(id: number, key: Uint8Array): void {
     this.#removed.set(id, key);
-    for (const [node, [sealedWith]] of this.#held) {
-      if (sealedWith !== id || !this.#isOnline(node)) continue;
+    for (const [node, [signedWith]] of this.#held) {
+      if (signedWith !== id || !this.#isOnline(node)) continue;
       this.#tolerated.set(node, id);
       const text = removedKeyText({ node, key: id, refused: false });
       this.#ports.note("warning", "key-still-used", text);
@@ -267,7 +267,7 @@ export class KeyRing {
 
   #change(change: () => void): void {
     const [before, nodes] = [this.#all, [...this.#held.keys()]];
-    const sealed = nodes.map((node) => this.keysFor(node).active);
+    const signed = nodes.map((node) => this.keysFor(node).active);
     const tolerated = [...this.#tolerated].join();
     change();
     const { keys } = this.#file;
@@ -276,7 +276,7 @@ export class KeyRing {
     }
     const used = [...this.#tolerated.values()];
     this.#all = new Map([...keys, ...[...before].filter(([id]) => used.includes(id))]);
-    const other = nodes.filter((node, index) => this.keysFor(node).active !== sealed[index]);
+    const other = nodes.filter((node, index) => this.keysFor(node).active !== signed[index]);
     for (const node of other) {
       const { active } = this.keysFor(node);
       this.#ports.note(

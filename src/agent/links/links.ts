@@ -18,7 +18,7 @@ import type { HostPort } from "../../base/ip.ts";
 import { monotonicMs } from "../../os/clock.ts";
 import type { LinkMemory } from "../state/link_memory.ts";
 import { SHORT_DATAGRAM } from "./fragmentation.ts";
-import type { Sealer } from "./key_ring.ts";
+import type { Signer } from "./key_ring.ts";
 import type { Arrival } from "./peer_addresses.ts";
 import { PeerPath } from "./peer_path.ts";
 
@@ -88,14 +88,14 @@ export class Links {
   }
 
   /** Sends to one node, or to all nodes (`*`), over every shared link. */
-  send(to: string, seal: Sealer): void {
+  send(to: string, sign: Signer): void {
     const now = monotonicMs();
     for (const [peer, paths] of this.#paths) {
       if (to !== "*" && to !== peer) continue;
       const isCurrentVersion = this.#memory.decrypts(peer);
       for (const [link, named] of paths.entries()) {
         // A serial line is fast enough only with compression, which encryption would defeat.
-        const datagram = seal(peer, isCurrentVersion && named !== null);
+        const datagram = sign(peer, isCurrentVersion && named !== null);
         const probes = isCurrentVersion && datagram.length > SHORT_DATAGRAM &&
           named?.path.takeFragmentProbe(now);
         this.#carrier(link)?.send(named?.path.destinations(now) ?? [], datagram, probes);

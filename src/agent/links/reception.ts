@@ -1,4 +1,4 @@
-/** Connects the cluster core with the links: seals its frames, and filters incoming datagrams. */
+/** Connects the cluster core with the links: signs its frames, and filters incoming datagrams. */
 import { isAlive, type ReadonlyState } from "../../cluster/queries.ts";
 import type { Finding } from "../../protocol/config_hints.ts";
 import { claimedSender } from "../../wire/frame.ts";
@@ -109,7 +109,7 @@ export class Reception {
     const inflates = (node: string) => this.#peers.get(node)?.heartbeat?.inflates === true;
     const frames = this.#notices.reduce((all, by) => all.flatMap((it) => by.frames(it)), [stamped]);
     for (const each of frames) {
-      this.links.send(to, this.#keys.sealer(each, inflates));
+      this.links.send(to, this.#keys.signer(each, inflates));
     }
   }
 
@@ -123,7 +123,7 @@ export class Reception {
       this.#files.hear(frame);
       const decrypts = frame.body.type === "HEARTBEAT" && frame.body.decrypts === true;
       const answer = (own: Frame) =>
-        source && this.links.reply(link, source, this.#keys.sealer(own)(frame.node, decrypts));
+        source && this.links.reply(link, source, this.#keys.signer(own)(frame.node, decrypts));
       if (!this.#outsiders.handle(frame, arrived, answer)) return null;
       this.#measure(frame, link, arrived);
       this.#learn(frame, link, source);

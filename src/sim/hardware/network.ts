@@ -10,7 +10,7 @@
  */
 import type { Frame } from "../../protocol/messages.ts";
 import type { Config, VolumeConfig } from "../../config/types.ts";
-import { openFrame, sealFrame } from "../../wire/frame.ts";
+import { openFrame, signFrame } from "../../wire/frame.ts";
 import type { SeededRandom } from "../ground/seeded_random.ts";
 import type { Environment } from "../ground/environment.ts";
 import { type Route, routesOf, type Topology } from "./routes.ts";
@@ -222,7 +222,7 @@ function replicationPath({ nodes }: Config, { replicas }: VolumeConfig, links: n
 
 /** Encodes and decodes a frame with the production codecs. */
 function recode(frame: Frame): Frame {
-  const opened = openFrame(KEYS, "simulated", sealFrame(1, KEY, "simulated", frame));
+  const opened = openFrame(KEYS, "simulated", signFrame(1, KEY, "simulated", frame));
   if (opened.error !== undefined) throw new Error(`a frame cannot be decoded: ${opened.detail}`);
   return opened.frame;
 }
