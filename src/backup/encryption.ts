@@ -72,29 +72,32 @@ export class BackupKey {
   }
 
   /** Encrypts a compressed patch, so that it is valid only under this name. */
-  seal(name: string, packed: Uint8Array): Uint8Array {
+  encrypt(name: string, packed: Uint8Array): Uint8Array {
     const nonce = randomBytes(NONCE_BYTES);
     const cipher = createCipheriv(CIPHER, this.#keys.data, nonce, { authTagLength: TAG_BYTES })
       .setAAD(encode(name), { plaintextLength: packed.length });
-    const sealed = concat(
+    const encrypted = concat(
       nonce,
       cipher.update(packed),
       cipher.final(),
       cipher.getAuthTag(),
       uint32(0),
     );
-    sealed.set(checksumOf(name, sealed), sealed.length - CRC_BYTES);
-    return sealed;
+    encrypted.set(checksumOf(name, encrypted), encrypted.length - CRC_BYTES);
+    return encrypted;
   }
 
   /** Returns the compressed patch, or null if the object is not authentic. */
-  unseal(name: string, sealed: Uint8Array): Uint8Array | null {
+  decrypt(name: string, encrypted: Uint8Array): Uint8Array | null {
     const tagAt = -TAG_BYTES - CRC_BYTES;
-    const [nonce, data] = [sealed.subarray(0, NONCE_BYTES), sealed.subarray(NONCE_BYTES, tagAt)];
+    const [nonce, data] = [
+      encrypted.subarray(0, NONCE_BYTES),
+      encrypted.subarray(NONCE_BYTES, tagAt),
+    ];
     try {
       const cipher = createDecipheriv(CIPHER, this.#keys.data, nonce, { authTagLength: TAG_BYTES })
         .setAAD(encode(name), { plaintextLength: data.length })
-        .setAuthTag(sealed.subarray(tagAt, -CRC_BYTES));
+        .setAuthTag(encrypted.subarray(tagAt, -CRC_BYTES));
       const packed = cipher.update(data);
       cipher.final();
       return packed;
@@ -131,12 +134,12 @@ export class BackupKey {
 }
 
 /** Detects accidental damage to an encrypted object without the key. */
-export function hasValidChecksum(name: string, sealed: Uint8Array): boolean {
-  return Buffer.compare(checksumOf(name, sealed), sealed.subarray(-CRC_BYTES)) === 0;
+export function hasValidChecksum(name: string, encrypted: Uint8Array): boolean {
+  return Buffer.compare(checksumOf(name, encrypted), encrypted.subarray(-CRC_BYTES)) === 0;
 }
 
-function checksumOf(name: string, sealed: Uint8Array): Uint8Array {
-  return uint32(crc32(sealed.subarray(0, -CRC_BYTES), crc32(name)));
+function checksumOf(name: string, encrypted: Uint8Array): Uint8Array {
+  return uint32(crc32(encrypted.subarray(0, -CRC_BYTES), crc32(name)));
 }
 
 function derive(secret: Uint8Array, use: string): Uint8Array {

@@ -213,7 +213,7 @@ export class Repository extends Session {
   async #store(sum: string, patch: Uint8Array): Promise<void> {
     if (await this.isIntact(sum)) return;
     const packed = pack(patch);
-    await this.call("PUT", sum, this.#key?.seal(sum, packed) ?? packed);
+    await this.call("PUT", sum, this.#key?.encrypt(sum, packed) ?? packed);
   }
 
   readonly #load = async (sum: string): Promise<Extent[] | null> => {
@@ -227,7 +227,7 @@ export class Repository extends Session {
   }
 
   async #decode(sum: string, bytes: Uint8Array, expectedBytes?: number): Promise<Extent[] | null> {
-    const packed = this.#key ? this.#key.unseal(sum, bytes) : bytes;
+    const packed = this.#key ? this.#key.decrypt(sum, bytes) : bytes;
     const patch = packed && decompress(packed, expectedBytes);
     return patch !== null && await this.#nameOf(patch) === sum ? decodePatch(patch) : null;
   }

@@ -83,7 +83,7 @@ test("a modified object or manifest with a valid checksum is not restored", asyn
     await firstObject(repository, root),
     await repository.manifest(1),
   ];
-  await Deno.writeFile(path, OTHER.seal(sum, KEY.unseal(sum, await Deno.readFile(path))!));
+  await Deno.writeFile(path, OTHER.encrypt(sum, KEY.decrypt(sum, await Deno.readFile(path))!));
   await assert.rejects(repository.get(sum), /is damaged/);
   assert.deepEqual(await damagedRanges(repository, manifest, () => {}), [0]);
   manifest.set(0, manifest.get(RANGE_BYTES));
@@ -107,7 +107,10 @@ test("an append-only receiver accepts backups, and refuses all that could destro
   await assert.rejects(repository.delete([1]), /append-only/);
   await assert.rejects(repository.call("PRUNE", { keep: 1 }), /append-only/);
   await assert.rejects(repository.pin(2, false), /append-only/);
-  await assert.rejects(repository.call("PUT", sum, KEY.seal(sum, randomBytes(9))), /append-only/);
+  await assert.rejects(
+    repository.call("PUT", sum, KEY.encrypt(sum, randomBytes(9))),
+    /append-only/,
+  );
   assert.deepEqual(await idsOf(repository), [1, 2]);
   await expectBackup(repository, 1, bytes);
 });
