@@ -10,7 +10,7 @@ import { concludeRepair } from "./history/differences.ts";
 import type { Healer } from "./integrity/healer.ts";
 import { probeDisk } from "./integrity/medium.ts";
 import { DAY, nextScrubAt, scrubInterval } from "./integrity/scrub_schedule.ts";
-import { type Choice, Weight } from "./integrity/verdicts.ts";
+import { type Choice, Weight } from "./integrity/rulings.ts";
 import type { IntegrityReport, RepairOrder } from "./integrity_types.ts";
 import type { Requests } from "./requests/client_queue.ts";
 import type { SourceLink } from "./source/source_link.ts";
@@ -170,8 +170,8 @@ export class Upkeep {
     const [first, blocks, ...rest] = runs;
     if (first === undefined || blocks === undefined) return done(true);
     if (blocks > PORTION) rest.unshift(first + PORTION, blocks - PORTION);
-    this.#parts.healer.examine(first, first + Math.min(blocks, PORTION), (verdicts) => {
-      if (verdicts === null) done(false);
+    this.#parts.healer.examine(first, first + Math.min(blocks, PORTION), (rulings) => {
+      if (rulings === null) done(false);
       else this.#examineAll(rest, choice, done);
     }, choice);
   }

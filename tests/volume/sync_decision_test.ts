@@ -40,24 +40,24 @@ Deno.test("the sync decision keeps its invariants for all combinations of genera
       for (const blank of [false, true]) {
         for (const bound of [false, true]) {
           const target = { ...plain, blank };
-          const { verdict, reason } = decideSync(source, target, bound);
+          const { outcome, reason } = decideSync(source, target, bound);
           const s = source.generations;
           const t = target.generations;
-          const what = JSON.stringify({ source, target, bound, verdict });
+          const what = JSON.stringify({ source, target, bound, outcome });
           seen++;
-          verdicts.add(verdict);
+          verdicts.add(outcome);
           assert.ok(reason.length > 0);
           if (source.inconsistent) {
-            assert.equal(verdict, "unrelated", what);
+            assert.equal(outcome, "unrelated", what);
             continue;
           }
           const tracked = bound && (s.current === t.current || s.bitmap === t.current);
           if (source.dirtyBlocks > 0 || target.dirtyBlocks > 0) {
-            assert.notEqual(verdict, "none", `dirty blocks need a resync: ${what}`);
+            assert.notEqual(outcome, "none", `dirty blocks need a resync: ${what}`);
           }
-          if (tracked) assert.ok(verdict === "none" || verdict === "bitmap", what);
-          else assert.ok(verdict !== "none" && verdict !== "bitmap", what);
-          if (verdict === "split-brain" || verdict === "unrelated") {
+          if (tracked) assert.ok(outcome === "none" || outcome === "bitmap", what);
+          else assert.ok(outcome !== "none" && outcome !== "bitmap", what);
+          if (outcome === "split-brain" || outcome === "unrelated") {
             assert.ok(!target.blank && !target.inconsistent, `nothing to lose: ${what}`);
             assert.ok(!s.history.includes(t.current), `the target is merely older: ${what}`);
           }
@@ -65,7 +65,7 @@ Deno.test("the sync decision keeps its invariants for all combinations of genera
           const older = s.history.includes(t.current) || t.current === s.current ||
             t.current === s.bitmap;
           if (apart && !older && !target.blank && !target.inconsistent) {
-            assert.equal(verdict, "split-brain", `the target has diverged: ${what}`);
+            assert.equal(outcome, "split-brain", `the target has diverged: ${what}`);
           }
         }
       }
@@ -98,10 +98,10 @@ Deno.test("a peer that has missed 100 generations is not mistaken for a split br
   const side = { dirtyBlocks: 1, inconsistent: false, blank: false };
   // The peer may have the last shared generation, the one before it, or the one after it.
   for (
-    const [current, verdict] of [["left", "bitmap"], ["old 0", "full"], ["0", "full"]] as const
+    const [current, outcome] of [["left", "bitmap"], ["old 0", "full"], ["0", "full"]] as const
   ) {
     const target = { ...side, generations: { current, bitmap: "", history: old.slice(1, 3) } };
-    assert.equal(decideSync({ ...side, generations: source }, target, true).verdict, verdict);
+    assert.equal(decideSync({ ...side, generations: source }, target, true).outcome, outcome);
   }
   assert.equal(source.history.length, HISTORY_LENGTH);
   assert.equal(source.history[0], "98");

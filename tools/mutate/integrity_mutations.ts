@@ -7,7 +7,7 @@ type Change = readonly [file: string, before: string, after: string];
 type Finder = keyof typeof SICK_WORLDS | `${string}_test.ts`;
 
 const EXAMINATION = "volume/integrity/examination.ts";
-const VERDICTS = "volume/integrity/verdicts.ts";
+const RULINGS = "volume/integrity/rulings.ts";
 const RESYNC = "volume/copying/resync.ts";
 const WRITE = "volume/requests/write.ts";
 const PORT = "volume/layer_port.ts";
@@ -43,9 +43,9 @@ const TABLE: readonly (readonly [name: string, finder: Finder, ...changes: Chang
     "false",
   ]],
   ["seal-outlasts-growth", "growthAndCrashes", ["volume/disk/seals.ts", " + missing", ""]],
-  ["seal-decides-nothing", "sealedRot", [VERDICTS, "evidence?.proof?.[index]", "undefined"]],
+  ["seal-decides-nothing", "sealedRot", [RULINGS, "evidence?.proof?.[index]", "undefined"]],
   ["repair-contradicts-seal", "sealedRotAndBadSector", [
-    VERDICTS,
+    RULINGS,
     "!evidence?.isContradicted && ",
     "",
   ]],
@@ -55,7 +55,7 @@ const TABLE: readonly (readonly [name: string, finder: Finder, ...changes: Chang
     "if (isUnflushed) this.flushed(this.#clock, true);",
   ]],
   ["primary-wins-dispute", "disputeAndCrash", [
-    VERDICTS,
+    RULINGS,
     "if (own === null || peer === null) {",
     "if (true) {",
   ]],
@@ -65,7 +65,7 @@ const TABLE: readonly (readonly [name: string, finder: Finder, ...changes: Chang
     "false",
   ]],
   ["bad-sector-ends-dispute", "disputeAndBadSector", [
-    VERDICTS,
+    RULINGS,
     "isContradicted && !wasDisputed",
     "isContradicted",
   ]],
@@ -156,16 +156,16 @@ const TABLE: readonly (readonly [name: string, finder: Finder, ...changes: Chang
   ]],
   ["mismatch-not-listed", MISMATCH, [EXAMINATION, "if (evidence?.isContradicted)", "if (false)"]],
   ["write-keeps-mismatch", MISMATCH, [WRITE, "damage.endMismatch(...whole);", ""]],
-  ["lone-seal-overwrites-peer", MISMATCH, [VERDICTS, " && evidence!.isShared", ""]],
+  ["lone-seal-overwrites-peer", MISMATCH, [RULINGS, " && evidence!.isShared", ""]],
   ["void-copy-keeps-seal", MISMATCH, [
     "volume/target/repair_server.ts",
     "Copies.Peer) === 0",
     "Copies.Peer) < 0",
   ]],
-  ["seal-overrules-request", MISMATCH, [VERDICTS, " && !isOpposed", ""]],
-  ["seal-ends-dispute", MISMATCH, [VERDICTS, "if (!wasDisputed && ", "if ("]],
+  ["seal-overrules-request", MISMATCH, [RULINGS, " && !isOpposed", ""]],
+  ["seal-ends-dispute", MISMATCH, [RULINGS, "if (!wasDisputed && ", "if ("]],
   ["choice-keeps-seal", MISMATCH, [EXAMINATION, "yield* this.#unsealing();", "{}"]],
-  ["repairs-unlimited", MISMATCH, [VERDICTS, " && !isSpared", ""]],
+  ["repairs-unlimited", MISMATCH, [RULINGS, " && !isSpared", ""]],
   ["wrong-disk-keeps-serving", MISMATCH, [EXAMINATION, "if (isConfirmed && ", "if (false && "]],
   ["dropped-repair-is-copied", MISMATCH, [EXAMINATION, "findings[i]!.peer !== undefined", "true"]],
   ["resync-seals-nothing", MISMATCH, [RESYNC, "if (isWhole)", "if (false)"]],
@@ -181,11 +181,11 @@ const TABLE: readonly (readonly [name: string, finder: Finder, ...changes: Chang
     "snapshot]); this.#host.port.cut();",
     "snapshot]);",
   ]],
-  ["repair-forgets-mismatch", MISMATCH, [VERDICTS, " || wasMismatched", ""]],
-  ["repair-without-proof", MISMATCH, [VERDICTS, "evidence !== null || ", ""]],
+  ["repair-forgets-mismatch", MISMATCH, [RULINGS, " || wasMismatched", ""]],
+  ["repair-without-proof", MISMATCH, [RULINGS, "evidence !== null || ", ""]],
   ["wrong-dispute-not-listed", MISMATCH, [
     EXAMINATION,
-    "(isLeftWrong(verdicts, evidence))",
+    "(isLeftWrong(rulings, evidence))",
     "(false)",
   ]],
   ["wrong-dispute-blames-disk", MISMATCH, [EXAMINATION, ", 0, false)", ")"]],

@@ -260,7 +260,7 @@ export const RESYNC_MUTATIONS: readonly Mutation[] = [
     seeds: 300,
     patches: [{
       file: "src/volume/history/sync_decision.ts",
-      before: `    return { verdict: "full", reason: "the Secondary is a new replica" };`,
+      before: `    return { outcome: "full", reason: "the Secondary is a new replica" };`,
       after: `    return byBitmap(source, target, "the Secondary is a new replica");`,
     }],
   },

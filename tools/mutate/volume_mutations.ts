@@ -24,7 +24,7 @@ const WRITES = "src/volume/requests/write.ts";
 /** Disables a second safeguard, which prevents a resync from overwriting a diverged replica. */
 const GENERATIONS: Patch = {
   file: "src/volume/history/sync_decision.ts",
-  before: `    return { verdict: "split-brain", reason, tracked: bound };`,
+  before: `    return { outcome: "split-brain", reason, tracked: bound };`,
   after: "    return byBitmap(source, target, reason);",
 };
 

@@ -56,9 +56,9 @@ export class SuspectChunks {
       .filter((chunk) => !known.some((set) => set.has(chunk)));
     for (const chunk of chunks) this.#pending.add(chunk);
     for (const chunk of chunks) {
-      this.#healer.examine(chunk * CHUNK_BLOCKS, chunk * CHUNK_BLOCKS + 1, (verdicts) => {
+      this.#healer.examine(chunk * CHUNK_BLOCKS, chunk * CHUNK_BLOCKS + 1, (rulings) => {
         this.#pending.delete(chunk);
-        if (verdicts === null) return;
+        if (rulings === null) return;
         this.#examinedNow.add(chunk);
         this.#onExamined();
       });

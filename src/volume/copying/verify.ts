@@ -20,7 +20,7 @@ import { CHUNK_BLOCKS, type Doubts } from "../disk/seals.ts";
 import type { Healer } from "../integrity/healer.ts";
 import { nextScrubAt } from "../integrity/scrub_schedule.ts";
 import { Sealing, type SealingHost } from "../integrity/sealing.ts";
-import { type Side, Weight } from "../integrity/verdicts.ts";
+import { type Side, Weight } from "../integrity/rulings.ts";
 
 /** The interval at which progress is saved in the superblock, in milliseconds. */
 const SAVE_INTERVAL_MS = 10_000;
@@ -210,13 +210,13 @@ export class Verify extends BlockWalk {
     const [healing, { superblock, init }] = [this.#healing, this.context];
     const isRequested = this.#keep !== null && (this.#isManual || !init.verify.repair);
     const weight = isRequested ? Weight.Request : Weight.Setting;
-    this.#host.healer.examine(block, block + 1, (verdicts) => {
+    this.#host.healer.examine(block, block + 1, (rulings) => {
       const { verify } = superblock.value;
       if (healing !== this.#healing || !this.active || !verify) return;
-      if (verdicts === null) return this.stop();
+      if (rulings === null) return this.stop();
       healing.delete(block);
-      const lost = verdicts.filter(({ is }) => is === "lost").length;
-      const found = verdicts.filter(({ is }) => is !== "intact").length;
+      const lost = rulings.filter(({ is }) => is === "lost").length;
+      const found = rulings.filter(({ is }) => is !== "intact").length;
       const [differing, unread] = [verify.differing + found - lost, (verify.unread ?? 0) + lost];
       if (found > 0) superblock.update({ verify: { ...verify, differing, unread } });
       this.startBatches();

@@ -29,7 +29,7 @@ export interface SyncDecision {
    * they share no history. In those two cases they connect only after one side's data has been
    * discarded.
    */
-  readonly verdict: "none" | "bitmap" | "full" | "split-brain" | "unrelated";
+  readonly outcome: "none" | "bitmap" | "full" | "split-brain" | "unrelated";
   readonly reason: string;
   /** For `split-brain`: whether the two bitmaps together list every difference. */
   readonly tracked?: boolean;
@@ -44,7 +44,7 @@ export function decideSync(source: SyncSide, target: SyncSide, bound: boolean): 
   const s = source.generations;
   const t = target.generations;
   if (source.inconsistent) {
-    return { verdict: "unrelated", reason: "the replica of the Primary is Inconsistent" };
+    return { outcome: "unrelated", reason: "the replica of the Primary is Inconsistent" };
   }
   if (bound && s.current === t.current) {
     return byBitmap(source, target, "both replicas have the same generation");
@@ -53,11 +53,11 @@ export function decideSync(source: SyncSide, target: SyncSide, bound: boolean): 
     return byBitmap(source, target, "the bitmap lists all changes since the last connection");
   }
   if (target.blank) {
-    return { verdict: "full", reason: "the Secondary is a new replica" };
+    return { outcome: "full", reason: "the Secondary is a new replica" };
   }
   if (s.current === t.current || s.bitmap === t.current || s.history.includes(t.current)) {
     return {
-      verdict: "full",
+      outcome: "full",
       reason: bound
         ? "the Secondary is older than the changes that the bitmap lists"
         : "the disk of the Secondary was replaced or restored from an old copy",
@@ -65,26 +65,26 @@ export function decideSync(source: SyncSide, target: SyncSide, bound: boolean): 
   }
   if (target.inconsistent) {
     return {
-      verdict: "full",
+      outcome: "full",
       reason: "the Secondary is Inconsistent and shares no history with the Primary",
     };
   }
   if (t.bitmap !== "" && (t.bitmap === s.bitmap || t.bitmap === s.current)) {
     const reason = "both were written independently";
-    return { verdict: "split-brain", reason, tracked: bound };
+    return { outcome: "split-brain", reason, tracked: bound };
   }
   const past = [s.current, s.bitmap, ...s.history].filter((one) => one !== "");
   if (past.some((one) => t.bitmap === one || t.history.includes(one))) {
     return {
-      verdict: "split-brain",
+      outcome: "split-brain",
       reason: "both continued independently from an earlier common state",
     };
   }
-  return { verdict: "unrelated", reason: "they share no history" };
+  return { outcome: "unrelated", reason: "they share no history" };
 }
 
 /** A resync is needed if either replica has at least one dirty block. */
 function byBitmap(source: SyncSide, target: SyncSide, reason: string): SyncDecision {
   const dirty = source.dirtyBlocks > 0 || target.dirtyBlocks > 0;
-  return { verdict: dirty ? "bitmap" : "none", reason };
+  return { outcome: dirty ? "bitmap" : "none", reason };
 }

@@ -14,11 +14,11 @@ import {
   type Evidence,
   type Finding,
   judge,
+  type Ruling,
   type Side,
-  type Verdict,
   weigh,
   Weight,
-} from "./verdicts.ts";
+} from "./rulings.ts";
 
 /**
  * The most readable blocks of the served replica that seals replace in a row. After a crash, another
@@ -66,41 +66,41 @@ export class Examination {
     this.#peer = peer;
   }
 
-  *run(): Steps<Verdict[]> {
+  *run(): Steps<Ruling[]> {
     const { damage } = this.#context;
     const { first, blocks, choice, isMidWrite } = this.#subject;
     const findings = yield* this.#finding();
     if (isMidWrite && findings.every(({ own, peer }) => own !== null && peer !== null)) return [];
     const evidence = isMidWrite ? null : yield* this.#weighing(findings);
-    const verdicts = judge(findings, evidence, choice, first);
-    this.#record(verdicts, evidence);
+    const rulings = judge(findings, evidence, choice, first);
+    this.#record(rulings, evidence);
     const accepted = choice.weight !== Weight.Order || evidence?.proof ? [] : findings
       .map((_, index) => first + index)
       .filter((block) => damage.isMismatched(block) && choice.side(block) !== null);
-    const overrules = verdicts.some((each, i) =>
+    const overrules = rulings.some((each, i) =>
       each.is === "chosen" && each.right !== evidence?.proof?.[i]
     );
     if (accepted.length > 0 || overrules) yield* this.#unsealing();
-    for (const side of ["own", "peer"] as const) yield* this.#repairing(side, findings, verdicts);
-    verdicts.forEach(({ is }, index) => {
+    for (const side of ["own", "peer"] as const) yield* this.#repairing(side, findings, rulings);
+    rulings.forEach(({ is }, index) => {
       const block = first + index;
       const needsPeer = damage.isDisputed(block) || damage.copiesOf(block) !== Copies.Both;
       if (is === "alone" ? !needsPeer : is !== "lost" && is !== "disputed") damage.remove(block);
     });
     for (const block of accepted) damage.endMismatch(block);
-    if (isLeftWrong(verdicts, evidence)) {
+    if (isLeftWrong(rulings, evidence)) {
       // Another system may have written the blocks, so they do not count as errors of the disk.
       recordMismatch(this.#context, first / CHUNK_BLOCKS, 0, false);
     } else if (evidence?.proof) damage.endMismatch(first, first + blocks);
     damage.commit();
     yield (next) => damage.whenStored(next);
-    return verdicts;
+    return rulings;
   }
 
   /** Enters all that is not repaired automatically in the damage list and the audit. */
-  #record(verdicts: readonly Verdict[], evidence: Evidence | null): void {
+  #record(rulings: readonly Ruling[], evidence: Evidence | null): void {
     const [context, { first }] = [this.#context, this.#subject];
-    const doubtful = verdicts.findIndex(({ is }) => is === "disputed" || is === "chosen");
+    const doubtful = rulings.findIndex(({ is }) => is === "disputed" || is === "chosen");
     if (doubtful >= 0) {
       const side = evidence?.proof?.[doubtful];
       recordDoubt(
@@ -109,7 +109,7 @@ export class Examination {
         side && (side === "own" ? context.node : context.peerNode),
       );
     }
-    verdicts.forEach(({ is }, index) => {
+    rulings.forEach(({ is }, index) => {
       if (is === "lost") recordLoss(context, first + index);
       if (is === "disputed") recordDispute(context, first + index);
     });
@@ -237,11 +237,11 @@ export class Examination {
   }
 
   /** Rewrites the wrong blocks of one side. Neighbours with the same reason share a write. */
-  *#repairing(side: Side, findings: readonly Finding[], verdicts: Verdict[]): Steps {
+  *#repairing(side: Side, findings: readonly Finding[], rulings: Ruling[]): Steps {
     const [context, { first, isMidWrite }] = [this.#context, this.#subject];
-    const reasons = verdicts.map((verdict, i) => {
-      if (!("right" in verdict) || verdict.right === side) return null;
-      if (verdict.is === "chosen") return Repair.Chosen;
+    const reasons = rulings.map((ruling, i) => {
+      if (!("right" in ruling) || ruling.right === side) return null;
+      if (ruling.is === "chosen") return Repair.Chosen;
       const copy = context.damage.copiesOf(first + i) & (side === "own" ? Copies.Own : Copies.Peer);
       if (copy === 0 || isMidWrite) return Repair.Outdated;
       return findings[i]![side] === null ? Repair.Unreadable : Repair.Corrupt;
@@ -258,7 +258,7 @@ export class Examination {
         // A resync would overwrite the only correct copy.
         for (let i = from; i < end; i++) {
           if (findings[i]!.peer !== undefined) continue;
-          verdicts[i] = { is: "disputed" };
+          rulings[i] = { is: "disputed" };
           recordDispute(context, first + i);
         }
       }
@@ -267,6 +267,6 @@ export class Examination {
 }
 
 /** Whether the local replica keeps a block that the seal has proved wrong, until an administrator decides. */
-function isLeftWrong(verdicts: readonly Verdict[], evidence: Evidence | null): boolean {
-  return verdicts.some(({ is }, i) => is === "disputed" && evidence?.proof?.[i] === "peer");
+function isLeftWrong(rulings: readonly Ruling[], evidence: Evidence | null): boolean {
+  return rulings.some(({ is }, i) => is === "disputed" && evidence?.proof?.[i] === "peer");
 }

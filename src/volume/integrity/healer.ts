@@ -13,7 +13,7 @@ import type { Healing } from "../requests/write.ts";
 import type { BufferHandle } from "../types.ts";
 import { Examination, type PeerSteps, type Step, type Steps, type Subject } from "./examination.ts";
 import type { Piece } from "./medium.ts";
-import { type Choice, type Verdict, Weight } from "./verdicts.ts";
+import { type Choice, type Ruling, Weight } from "./rulings.ts";
 
 const AT_ONCE = 4;
 /** Further reports for which no caller waits are dropped. The next read or scrub repeats them. */
@@ -32,8 +32,8 @@ export interface HealerHost {
   unblocked(op: Op): void;
 }
 
-/** Receives the verdicts of all blocks, or null if the examination was interrupted. */
-export type Outcome = (verdicts: readonly Verdict[] | null) => void;
+/** Receives the rulings of all blocks, or null if the examination was interrupted. */
+export type Outcome = (rulings: readonly Ruling[] | null) => void;
 
 interface Job extends Subject {
   readonly done: Outcome | undefined;
@@ -68,9 +68,9 @@ export class Healer implements Healing {
   /** Examines the chunks of the blocks from `first` to before `end`. `done` may be called at once. */
   examine(first: number, end: number, done?: Outcome, choice = NO_CHOICE): void {
     const { blocks: size } = this.#context.layout;
-    let [left, all]: [number, Verdict[] | null] = [1, []];
-    const collect: Outcome = (verdicts) => {
-      all = verdicts && all && all.concat(verdicts);
+    let [left, all]: [number, Ruling[] | null] = [1, []];
+    const collect: Outcome = (rulings) => {
+      all = rulings && all && all.concat(rulings);
       if (--left === 0) done?.(all);
     };
     for (let at = first - first % CHUNK_BLOCKS; at < Math.min(end, size); at += CHUNK_BLOCKS) {
@@ -85,7 +85,7 @@ export class Healer implements Healing {
   }
 
   restore(block: number, done: (isUsable: boolean | null) => void): void {
-    const outcome: Outcome = (verdicts) => done(verdicts && verdicts.every((v) => "right" in v));
+    const outcome: Outcome = (rulings) => done(rulings && rulings.every((v) => "right" in v));
     const job = { first: block, blocks: 1, choice: NO_CHOICE, isMidWrite: true, done: outcome };
     this.#queue.unshift(job);
     this.#startJobs();
@@ -172,7 +172,7 @@ export class Healer implements Healing {
     return true;
   }
 
-  #resume(op: Op, job: Running, steps: Steps<Verdict[]>, ok: boolean): void {
+  #resume(op: Op, job: Running, steps: Steps<Ruling[]>, ok: boolean): void {
     if (this.#running.get(op) !== job || !this.#host.isActive()) return;
     const isInterrupted = job.session !== this.#host.session() || this.#context.failure !== null;
     if (isInterrupted) return this.#end(op, null);
@@ -181,14 +181,14 @@ export class Healer implements Healing {
     else step.value((ok = true) => this.#resume(op, job, steps, ok));
   }
 
-  #end(op: Op, verdicts: readonly Verdict[] | null): void {
+  #end(op: Op, rulings: readonly Ruling[] | null): void {
     const job = this.#running.get(op);
     if (job === undefined) return;
     this.#running.delete(op);
     this.#context.io.release(op.buffer);
     this.#table.leave(op, this.#host.unblocked);
     this.#table.free(op);
-    job.done?.(verdicts);
+    job.done?.(rulings);
     this.#startJobs();
   }
 

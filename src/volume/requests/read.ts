@@ -172,9 +172,9 @@ export class ReadPath {
     if (op.rescue === Rescue.None || failure !== null) return this.#refuse(op);
     const [first, end] = blockSpan(op.offset, op.length);
     const resume = this.#requests.suspend(op);
-    this.#healer.examine(first, end, (verdicts) => {
+    this.#healer.examine(first, end, (rulings) => {
       if (op.answered) return;
-      if (verdicts === null) return resume();
+      if (rulings === null) return resume();
       op.rescue = Rescue.None;
       if (damage.lostIn(first, end).length > 0) this.#refuse(op);
       else resume();

@@ -54,7 +54,7 @@ export interface Replication {
 /** The interface through which requests use the healer. Null reports an interruption. */
 export interface Healing {
   /** Examines and repairs the blocks from `first` to before `end`. */
-  examine(first: number, end: number, done?: (verdicts: readonly unknown[] | null) => void): void;
+  examine(first: number, end: number, done?: (rulings: readonly unknown[] | null) => void): void;
   /** Copies a block to a replica that cannot read it. The caller must exclude writes to it. */
   restore(block: number, done: (isUsable: boolean | null) => void): void;
 }

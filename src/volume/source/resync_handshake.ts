@@ -180,19 +180,19 @@ export class ResyncHandshake {
       ahead === 0 && isBound,
     );
     let discarded = "";
-    if (decision.verdict === "split-brain" || decision.verdict === "unrelated") {
+    if (decision.outcome === "split-brain" || decision.outcome === "unrelated") {
       const divergence = decision;
       const given = this.#discardReason(welcome, divergence);
       if (given === null) return this.#split(welcome, divergence);
-      const verdict = divergence.tracked === true ? "bitmap" : "full";
-      decision = { verdict, reason: divergence.reason };
+      const outcome = divergence.tracked === true ? "bitmap" : "full";
+      decision = { outcome, reason: divergence.reason };
       discarded = `. The changes on ${peerNode} are discarded, because ${given}`;
     }
-    const { verdict, reason } = decision;
+    const { outcome, reason } = decision;
     context.disconnection.clear();
     // Remove it from the in-sync set first. Otherwise every FLUSH would wait for the full resync,
     // and the half-copied replica would not be marked Inconsistent.
-    if (verdict === "full" && this.#isMember) {
+    if (outcome === "full" && this.#isMember) {
       return this.#removePeer(`${peerNode} needs a full resync: ${reason}${discarded}`);
     }
     const isAllDirty = welcome.dirtyBlocks >= layout.blocks;
@@ -203,28 +203,28 @@ export class ResyncHandshake {
       bitmap.set(this.#peerDirty[i]!, this.#peerDirty[i + 1]!);
     }
     this.#peerDirty = [];
-    if (verdict === "full") bitmap.set(0, layout.blocks);
+    if (outcome === "full") bitmap.set(0, layout.blocks);
     if ((welcome.mark ?? 0) > (own.mark ?? 0)) superblock.update({ mark: welcome.mark! });
     learnAudit(context, welcome.audit);
-    if (verdict === "full" || discarded || !context.peerHeals) {
+    if (outcome === "full" || discarded || !context.peerHeals) {
       waiveDisputes(context, welcome.damage);
     }
-    const known = { ...host.logFacts(), verdict, reason, dirtyBlocks: bitmap.count };
+    const known = { ...host.logFacts(), verdict: outcome, reason, dirtyBlocks: bitmap.count };
     const text = resyncText(context, decision) + discarded;
     context.logEvent("info", "sync-decision", text, known);
     host.agreed();
-    this.#persist(welcome, verdict);
+    this.#persist(welcome, outcome);
   }
 
   /** Makes the merged bitmap and the identity of the peer durable, then sends SYNC. */
-  #persist(welcome: Welcome, verdict: SyncDecision["verdict"]): void {
+  #persist(welcome: Welcome, outcome: SyncDecision["outcome"]): void {
     const host = this.#host;
     const { superblock, bitmapWriter } = this.#context;
     const boundTo = superblock.value.peers[PEER] ?? "";
     const { session } = host;
     bitmapWriter.flush(() => {
       if (!host.isPreparing(session)) return;
-      const generations = verdict === "full"
+      const generations = outcome === "full"
         ? trackedFrom(superblock.value.generations, welcome.generations.current)
         : superblock.value.generations;
       const peers = [welcome.replicaId, ...superblock.value.peers.slice(1)];
@@ -251,10 +251,10 @@ export class ResyncHandshake {
    * Returns the reason why the peer's diverged data may be discarded, or null if nothing permits
    * that.
    */
-  #discardReason(welcome: Welcome, { verdict }: SyncDecision): string | null {
+  #discardReason(welcome: Welcome, { outcome }: SyncDecision): string | null {
     const { init, disconnection } = this.#context;
     if (welcome.discard === true) return `an operator ran "bascule volume discard ${init.name}"`;
-    if (verdict !== "split-brain") return null;
+    if (outcome !== "split-brain") return null;
     const { current, bitmap, history } = this.#context.superblock.value.generations;
     const since = welcome.generations.bitmap;
     if (welcome.givesWay && since !== "" && [current, bitmap, ...history].includes(since)) {
@@ -269,7 +269,7 @@ export class ResyncHandshake {
    * Reports a split brain without overwriting anything. The peer records it too, and then closes
    * the connection.
    */
-  #split(welcome: Welcome, { verdict, reason, tracked = false }: SyncDecision): void {
+  #split(welcome: Welcome, { outcome, reason, tracked = false }: SyncDecision): void {
     const { disconnection } = this.#context;
     const { session } = this.#host;
     this.#peerDirty = [];
@@ -281,20 +281,20 @@ export class ResyncHandshake {
       source: disconnection.own,
     });
     const key = `${welcome.replicaId} ${welcome.generations.current}`;
-    const rule = verdict === "unrelated" ? verdict : "split-brain";
+    const rule = outcome === "unrelated" ? outcome : "split-brain";
     disconnection.recordSplitBrain(reason, splitViewOf(welcome), tracked, rule, key);
   }
 }
 
 function oldSource({ node, peerNode }: VolumeContext): SyncDecision {
   const reason = `the disk of ${node} is an old copy, and ${peerNode} has newer data`;
-  return { verdict: "unrelated", reason };
+  return { outcome: "unrelated", reason };
 }
 
 function resyncText({ node, peerNode }: VolumeContext, decision: SyncDecision): string {
-  if (decision.verdict === "none") return `connected to ${peerNode}; no resync is needed`;
+  if (decision.outcome === "none") return `connected to ${peerNode}; no resync is needed`;
   const direction = `from ${node} to ${peerNode}`;
-  return decision.verdict === "full"
+  return decision.outcome === "full"
     ? `starting a full resync ${direction} (${decision.reason})`
     : `starting a resync of the changed blocks ${direction}`;
 }

@@ -20,7 +20,7 @@ export interface Finding {
 }
 
 /** `alone` means that the local copy is readable, and that there is nothing to compare it with. */
-export type Verdict =
+export type Ruling =
   | { readonly is: "intact" | "alone" | "lost" | "disputed" }
   | { readonly is: "proven" | "chosen"; readonly right: Side };
 
@@ -64,8 +64,8 @@ export function judge(
   evidence: Evidence | null,
   choice: Choice,
   first: number,
-): Verdict[] {
-  return findings.map((finding, index): Verdict => {
+): Ruling[] {
+  return findings.map((finding, index): Ruling => {
     const { own, peer, isEqual, wasDisputed, wasMismatched } = finding;
     const [proven, wanted] = [evidence?.proof?.[index], choice.side(first + index)];
     if (proven !== "peer" && own === null && peer == null) return { is: "lost" };
