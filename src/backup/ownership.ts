@@ -21,7 +21,7 @@ export interface Expectation {
   readonly hasRecord: boolean;
 }
 
-/** The backups with a lower id do not affect the verdict, if a later one is readable. */
+/** The backups with a lower id do not affect the result, if a later one is readable. */
 export function firstRelevantId(expected: Expectation): number {
   const ids = requiredBy(expected).map(({ id }) => id!);
   return ids.length === 0 ? 1 : Math.min(...ids);

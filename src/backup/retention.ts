@@ -22,7 +22,7 @@ export interface Retention {
 }
 
 /** A backup with the reasons to keep it. It expires if there are none. */
-export interface Verdict extends Listed {
+export interface JudgedBackup extends Listed {
   readonly reasons: string[];
 }
 
@@ -44,14 +44,14 @@ export function judgeBackups(
   damaged: readonly number[],
   retention: Retention,
   isOwn: (head: BackupHead) => boolean,
-): Verdict[] {
-  const verdicts = backups.map((backup) => ({
+): JudgedBackup[] {
+  const judged = backups.map((backup) => ({
     ...backup,
     reasons: backup.pinned ? ["pinned"] : [],
   }));
   const isOther = ({ head }: Listed) => head !== null && !isOwn(head);
-  for (const { reasons } of verdicts.filter(isOther)) reasons.push("other history");
-  const newestFirst = verdicts.filter((each) => !isOther(each)).reverse();
+  for (const { reasons } of judged.filter(isOther)) reasons.push("other history");
+  const newestFirst = judged.filter((each) => !isOther(each)).reverse();
   const isGuarded = backups.some(({ receivedAt }) => receivedAt !== undefined);
   const counts = { ...retention, keepDaily: retention.keepDaily ?? (isGuarded ? GUARDED_DAYS : 0) };
   for (const [setting, reason, periodOf] of RULES) {
@@ -66,12 +66,12 @@ export function judgeBackups(
       periods.add(period);
     }
   }
-  return verdicts;
+  return judged;
 }
 
 /** The ids of the backups that no rule keeps. */
-export function expiredIds(verdicts: readonly Verdict[]): number[] {
-  return verdicts.filter(({ reasons }) => reasons.length === 0).map(({ id }) => id);
+export function expiredIds(judged: readonly JudgedBackup[]): number[] {
+  return judged.filter(({ reasons }) => reasons.length === 0).map(({ id }) => id);
 }
 
 /** The backups that the request PRUNE of version 0.2.0 deletes. */

@@ -5,7 +5,7 @@
  */
 import type { Listed } from "./folder.ts";
 import type { BackupHead } from "./manifest.ts";
-import { judgeBackups, type Retention, type Verdict } from "./retention.ts";
+import { judgeBackups, type JudgedBackup, type Retention } from "./retention.ts";
 
 /** The backup that is of the same moment as `head`. */
 export function matching(backups: readonly Listed[], head: BackupHead): Listed | undefined {
@@ -36,18 +36,18 @@ export function judgeWithSets(
   retention: Retention,
   isOwn: (head: BackupHead) => boolean,
   isComplete = false,
-): Verdict[] {
-  const verdicts = judgeBackups(backups, damaged, retention, isOwn);
+): JudgedBackup[] {
+  const judged = judgeBackups(backups, damaged, retention, isOwn);
   const own = backups.filter(({ head }) => head !== null && isOwn(head));
-  if (own.at(-1)?.head?.group === undefined) return verdicts;
+  if (own.at(-1)?.head?.group === undefined) return judged;
   const before = (backup?: Listed) => backup?.head?.group?.lastSet;
   const sets = own.filter((each) => before(each) !== undefined)
     .filter(({ id }, index, all) => (before(all[index + 1]) ?? id) >= id);
   const kept = judgeBackups(sets, damaged, { ...retention, keep: 1 }, isOwn)
     .filter(({ reasons }) => reasons.length > 0).map(({ id }) => id);
   if (!isComplete) kept.push(before(sets.at(-1)) ?? 0);
-  for (const { id, reasons } of verdicts) {
+  for (const { id, reasons } of judged) {
     if (reasons.length === 0 && kept.includes(id)) reasons.push("set of the group");
   }
-  return verdicts;
+  return judged;
 }

@@ -1,4 +1,4 @@
-/** The verdict on a repository, given what the cluster remembers. */
+/** The judgement of a repository, given what the cluster remembers. */
 import assert from "node:assert/strict";
 import type { Listed } from "../../src/backup/folder.ts";
 import { type Expectation, judgeRepository, sightingOf } from "../../src/backup/ownership.ts";
@@ -67,11 +67,11 @@ const CASES: Record<string, [Listed[], Partial<Expectation>, string?]> = {
 };
 
 for (const [name, [backups, known, problem]] of Object.entries(CASES)) {
-  Deno.test(`the verdict on ${name} is ${problem ?? "usable"}`, () => {
+  Deno.test(`${name} counts as ${problem ?? "usable"}`, () => {
     const expected = { ...NEW, ...known };
     const sighting = judgeRepository(backups, expected);
     assert.equal(sighting.problem, problem);
-    // Breaks when recording a verdict changes the next one.
+    // Breaks when recording a result changes the next one.
     const next = withSighting({ version: 1, seen: expected.seen }, sighting)!;
     assert.equal(
       withSighting(next, judgeRepository(backups, { ...expected, seen: next.seen })),

@@ -1,7 +1,7 @@
 /** Deletes expired backups, after each backup or on request, and pins backups. */
 import { statusIfRunning } from "../../api/client.ts";
 import type { Repository } from "../repository.ts";
-import { expiredIds, type Retention, type Verdict } from "../retention.ts";
+import { expiredIds, type JudgedBackup, type Retention } from "../retention.ts";
 import { lastOwn } from "../series.ts";
 import { judgeWithSets } from "../sets.ts";
 import { againstExpiry } from "../../status/expiry.ts";
@@ -30,7 +30,7 @@ export async function expireBackups(
 }
 
 /** Decides which backups a manual deletion keeps. */
-export type Judge = (repository: Repository, known?: Knowledge) => Promise<Verdict[]>;
+export type Judge = (repository: Repository, known?: Knowledge) => Promise<JudgedBackup[]>;
 
 /** Applies a retention to the cluster's own series. */
 export function byRetention(retention: Retention): Judge {
@@ -51,13 +51,16 @@ export function byCount(keep: number): Judge {
   };
 }
 
-/** Returns the verdict on each backup, and deletes nothing. */
-export async function previewDeletion(options: PlaceOptions, judge: Judge): Promise<Verdict[]> {
-  let verdicts: Verdict[] = [];
+/** Returns each backup with the reasons to keep it, and deletes nothing. */
+export async function previewDeletion(
+  options: PlaceOptions,
+  judge: Judge,
+): Promise<JudgedBackup[]> {
+  let judged: JudgedBackup[] = [];
   await withRepository(options, "list", async (repository) => {
-    verdicts = await judge(repository, await ownHistory(options, repository));
+    judged = await judge(repository, await ownHistory(options, repository));
   });
-  return verdicts;
+  return judged;
 }
 
 /** Deletes those of the approved backups that are still expired. */
@@ -110,7 +113,7 @@ async function judgeHistory(
   retention: Retention,
   isCompleteSet: boolean,
   series?: Series,
-): Promise<Verdict[]> {
+): Promise<JudgedBackup[]> {
   const [backups, damaged] = [await repository.list(), await repository.damaged()];
   const own = series ?? backups.findLast(({ head }) => head !== null)?.head;
   return judgeWithSets(

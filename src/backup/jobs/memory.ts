@@ -75,7 +75,7 @@ export async function revise(
     } catch (error) {
       if (!(error instanceof CommandError)) throw error;
       await sleep(RETRY_MS);
-      // If the agent has stopped answering, a second verdict would lack the memory.
+      // If the agent has stopped answering, a second check could not read what it remembers.
       const next = await recall(subject, kind).catch(() => null);
       if (attempt === ATTEMPTS || !next?.memory || next.memory.version === known.memory?.version) {
         return withoutVolume(subject.volume.name, error.message);

@@ -15,7 +15,7 @@ import { openConfig } from "../../config/selection.ts";
 type Lister = Pick<Repository, "list">;
 
 /**
- * Throws unless the configured repository is the cluster's, and records the verdict for the agents.
+ * Throws unless the configured repository is the cluster's, and records the result for the agents.
  * `unrecorded` is the reason why that was not possible.
  */
 export async function requireOwn(

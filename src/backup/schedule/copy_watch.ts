@@ -7,7 +7,7 @@ import { type BackupRecord, BackupRecordFile } from "./backup_record.ts";
 import { runsIn } from "./backup_runs.ts";
 import type { ScheduleParts } from "./backup_schedule.ts";
 import { dutyOf } from "./copy_duty.ts";
-import { CopyVerdicts, type Renewer } from "./copy_verdicts.ts";
+import { CopyJudge, type Renewer } from "./copy_judge.ts";
 import { destinationOf } from "./destination.ts";
 
 /** Milliseconds between two readings of the records. */
@@ -18,11 +18,11 @@ type Parts = Pick<ScheduleParts, "context" | "node" | "volume" | "kind" | "repor
   reportOf(volume: string): VolumeReport | null;
 };
 
-/** Supplies {@linkcode CopyVerdicts} with its facts. */
+/** Supplies {@linkcode CopyJudge} with its facts. */
 export class CopyWatch {
   readonly volume: string;
   readonly #parts: Parts;
-  readonly #verdicts: CopyVerdicts;
+  readonly #judge: CopyJudge;
   readonly #timer = setInterval(() => this.#isReading || this.#read(), INTERVAL);
   #records: ReadonlyMap<string, BackupRecord> | null = null;
   #isReading = false;
@@ -31,11 +31,11 @@ export class CopyWatch {
   constructor(parts: Parts) {
     this.volume = parts.volume;
     this.#parts = parts;
-    this.#verdicts = new CopyVerdicts(parts.kind);
+    this.#judge = new CopyJudge(parts.kind);
     void this.#read();
   }
 
-  /** The verdicts are computed from the current reports, so that no timer delays them. */
+  /** The results are computed from the current reports, so that no timer delays them. */
   get problems(): CopyProblem[] {
     const [{ volume, kind, reportOf }, records] = [this.#parts, this.#records];
     const { problem } = destinationOf(this.#parts, kind);
@@ -45,11 +45,11 @@ export class CopyWatch {
       store: reportOf(name)?.store,
       record: records.get(name)!,
     });
-    const isSuspect = this.#verdicts.isSuspect(factsOf(volume), this.#renewer());
+    const isSuspect = this.#judge.isSuspect(factsOf(volume), this.#renewer());
     const set = [...records.keys()];
     // Only the first volume of a set reports the problems of the whole set.
     const isUnmatched = set[0] === volume &&
-      this.#verdicts.isUnmatched(set.map(factsOf), this.#isIdle);
+      this.#judge.isUnmatched(set.map(factsOf), this.#isIdle);
     return [
       ...(isSuspect ? [`${kind}-suspect` as const] : []),
       ...(isUnmatched ? [`${kind}-unmatched` as const] : []),

@@ -11,7 +11,7 @@ interface Parts {
   report(): VolumeReport | null;
 }
 
-/** `problem` is the verdict of this node, and `others` are the sightings of the other node. */
+/** `problem` is the result of this node, and `others` are the sightings of the other node. */
 export function destinationOf(
   { context: { config }, node, volume, report }: Parts,
   kind: CopyKind,

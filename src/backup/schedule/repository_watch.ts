@@ -15,7 +15,7 @@ type Parts = Pick<ScheduleParts, "context" | "node" | "volume" | "report">;
 
 /**
  * Checks at the start, when the key file changes, when the other node has seen a change in the
- * repository, and at least once an hour. The command records its verdict on the repository itself.
+ * repository, and at least once an hour. The command records its result on the repository itself.
  */
 export class RepositoryWatch {
   readonly volume: string;
@@ -57,14 +57,14 @@ export class RepositoryWatch {
       { config, node, volume, task: "check", patience: TIMEOUT_MS },
       signal,
     );
-    // An unreachable repository does not change the verdict on the same file.
+    // An unreachable repository does not change the result on the same file.
     if (outcome === "wrong-key") this.problems = ["backup-key-wrong"];
     else if (outcome === "done" || key !== last.key) this.problems = [];
     const delay = outcome === "done" ? DELAY.most : Math.min(2 * waited || DELAY.least, DELAY.most);
     this.#last = { key, news, at: boottimeMs(), delay };
   }
 
-  /** Changes whenever the verdict may. It is null while no Primary could record a verdict. */
+  /** Changes whenever the result may. It is null while no Primary could record a result. */
   #news(): string | null {
     const { role, frozen, store } = this.#parts.report() ?? {};
     if (!store?.lineage || (role === "Primary" ? frozen : !store.peer?.remembers)) return null;

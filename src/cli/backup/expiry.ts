@@ -16,7 +16,7 @@ import {
 } from "../../backup/jobs/expiry.ts";
 import { chosenId } from "../../backup/jobs/latest.ts";
 import { type PlaceOptions, settingsOf, withRepository } from "../../backup/jobs/place.ts";
-import { expiredIds, type Verdict } from "../../backup/retention.ts";
+import { expiredIds, type JudgedBackup } from "../../backup/retention.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { type Command, defineCommand } from "../base/command.ts";
 import { groupOption } from "../base/options.ts";
@@ -106,9 +106,9 @@ async function deleteByHand(
   judge: Judge,
 ): Promise<number> {
   // Close the repository before asking for confirmation, because the receiver ends an idle session.
-  const verdicts = await previewDeletion(options, judge);
+  const judged = await previewDeletion(options, judge);
   if (options.dryRun) {
-    const rows = verdicts.map(({ id, head, reasons }) => [
+    const rows = judged.map(({ id, head, reasons }) => [
       String(id),
       head === null ? "-" : timeOf(head.snapshot),
       reasons.length > 0 ? `keep (${reasons.join(", ")})` : "DELETE",
@@ -116,9 +116,9 @@ async function deleteByHand(
     for (const line of formatTable(["ID", "CREATED", "ACTION"], rows)) printLine(line);
     return EXIT.done;
   }
-  const approved = expiredIds(verdicts);
+  const approved = expiredIds(judged);
   const what = approved.length > 0 ? `backups ${approved.join(", ")}` : "the unused backup data";
-  confirm(`DELETE ${what} of volume ${options.volume}${originText(verdicts)}?`, options.yes);
+  confirm(`DELETE ${what} of volume ${options.volume}${originText(judged)}?`, options.yes);
   return await withRepository(options, "repair", async (repository) => {
     await deleteApproved(repository, options, judge, approved);
     await listBackups(repository, options);
@@ -126,9 +126,9 @@ async function deleteByHand(
 }
 
 /** States whose backups have expired. */
-function originText(verdicts: readonly Verdict[]): string {
-  const newest = verdicts.findLast(({ head }) => head !== null)?.head;
-  const expired = verdicts.filter(({ head, reasons }) => head !== null && reasons.length === 0);
+function originText(judged: readonly JudgedBackup[]): string {
+  const newest = judged.findLast(({ head }) => head !== null)?.head;
+  const expired = judged.filter(({ head, reasons }) => head !== null && reasons.length === 0);
   if (expired.length === 0) return "";
   const clusters = [...new Set(expired.map(({ head }) => head!.cluster))].join(" and ");
   const others = expired.filter(({ head }) => head!.lineage !== newest!.lineage).map(({ id }) =>

@@ -18,8 +18,8 @@ export interface CopyFacts {
 /** Who renews a copy: the schedule on this node, the other node, or an administrator. */
 export type Renewer = "self" | "peer" | "administrator";
 
-/** The verdicts on one kind of copy of one volume. */
-export class CopyVerdicts {
+/** Judges one kind of copy of one volume. */
+export class CopyJudge {
   readonly #kind: CopyKind;
   /** The last period of doubt that the other node is known to have noticed. */
   #noticed: number | undefined;

@@ -1,6 +1,6 @@
 /** Tests how `health` and the commands report on the newest copies of a volume. */
 import assert from "node:assert/strict";
-import { type CopyFacts, CopyVerdicts } from "../../src/backup/schedule/copy_verdicts.ts";
+import { type CopyFacts, CopyJudge } from "../../src/backup/schedule/copy_judge.ts";
 import { serviceName } from "../../src/api/snapshot_sets.ts";
 import type { Subject } from "../../src/api/snapshots.ts";
 import type { CopyProblem } from "../../src/status/backup_status.ts";
@@ -22,10 +22,10 @@ for (const kind of ["backup", "offsite"] as const) {
   // other node.
   Deno.test(`both nodes report ${kind}-suspect from the moment of a repair`, () => {
     const replicas = new Replicas(1);
-    const verdicts = [new CopyVerdicts(kind), new CopyVerdicts(kind)];
+    const judges = [new CopyJudge(kind), new CopyJudge(kind)];
     const suspect = (record = {}) => [
-      verdicts[0]!.isSuspect({ store: replicas.report(0).store, record: {} }, "peer"),
-      verdicts[1]!.isSuspect({ store: replicas.report(1).store, record }, "self"),
+      judges[0]!.isSuspect({ store: replicas.report(0).store, record: {} }, "peer"),
+      judges[1]!.isSuspect({ store: replicas.report(1).store, record }, "self"),
     ];
     replicas.order({ what: "cut", label: label(1, kind) });
     assert.deepEqual(suspect(), [false, false]);
@@ -46,7 +46,7 @@ Deno.test("after a backup of only one volume, a group's backups are unmatched un
     record: { newestAt },
     store: { snapshots: bases.map((at) => label(at)), usedBytes: 0, sizeBytes: 1, droppedTotal: 0 },
   });
-  const verdicts = new CopyVerdicts("backup");
+  const judge = new CopyJudge("backup");
   const steps = [
     ["a set", facts(1, 1), facts(1, 1), true, false],
     ["a run in progress", facts(2, 1, 2), facts(1, 1, 2), false, false],
@@ -56,7 +56,7 @@ Deno.test("after a backup of only one volume, a group's backups are unmatched un
     ["a single backup by the other node", facts(3, 4), facts(3, 3), true, true],
   ] as const;
   for (const [what, data, wal, isIdle, expected] of steps) {
-    assert.equal(verdicts.isUnmatched([data, wal], isIdle), expected, what);
+    assert.equal(judge.isUnmatched([data, wal], isIdle), expected, what);
   }
 });
 
