@@ -48,9 +48,9 @@ export class SpeedWatch {
     const [peer] = this.#links.names.peers;
     if (peer === undefined) return false;
     this.#reviewDisk(this.#plane.stats.running);
-    const [before, { verdict }, { degradedPaths }] = [this.#parts, this.disk, this.#links];
+    const [before, { finding }, { degradedPaths }] = [this.#parts, this.disk, this.#links];
     this.#parts = {
-      ...(verdict && this.#hasDisk && { slowDisk: { disk: this.#init.disk, peer, ...verdict } }),
+      ...(finding && this.#hasDisk && { slowDisk: { disk: this.#init.disk, peer, ...finding } }),
       ...(degradedPaths.length > 0 && { degradedPaths }),
     };
     if (JSON.stringify(before) === JSON.stringify(this.#parts)) return false;

@@ -111,7 +111,7 @@ export function volumeInit(init: WorkerInit, replica: ReplicaDisk, now: number):
     bootId: init.bootId,
     volatileCache: replica.disk.volatileCache,
     cacheLost: replica.lostCache,
-    ...replica.verdict,
+    ...replica.detection,
     freshStorage: randomBytes(8).toString("hex"),
     sessionSeed: randomBytes(4).readUInt32BE() >>> 1,
     now,

@@ -45,7 +45,7 @@ export interface FoundSuperblock {
 /**
  * The result of change detection, which is passed to the volume when it opens; see `VolumeInit`.
  */
-export interface Verdict {
+export interface Detection {
   readonly changed?: string;
   readonly isPlausible?: boolean;
   readonly bound?: boolean;
@@ -97,21 +97,21 @@ export class ChangeDetector {
    * Checks the locked disk for outside changes before the agent writes to it, and starts watching
    * it. If `lostCache` is true, the disk may have dropped the agent's unflushed writes.
    */
-  open(found: FoundSuperblock, lostCache: boolean): Verdict {
+  open(found: FoundSuperblock, lostCache: boolean): Detection {
     const { superblock } = found;
     const changed = this.#judge(found, lostCache);
-    const verdict = changed === null ? {} : { changed };
+    const detection = changed === null ? {} : { changed };
     const watch = superblock.watch ?? randomBytes(8).toString("hex");
     try {
       // Save a detected change first. The new watch overwrites the evidence, and this start may
       // fail before the superblock records the change.
       if (changed !== null) this.suspect(superblock, changed);
       this.sectors.begin(watch, superblock.size);
-      return { ...verdict, watch };
+      return { ...detection, watch };
     } catch {
       // Open the volume even if the evidence cannot be saved, as on a full file system. Omitting
       // `watch` invalidates the old checksums.
-      return verdict;
+      return detection;
     }
   }
 

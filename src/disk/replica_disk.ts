@@ -6,7 +6,7 @@ import { geometry, internalMetadataOffset, LOG_OFFSET } from "../volume/disk/lay
 import { locateRegion } from "../volume/disk/locate.ts";
 import { newestSuperblock, NO_MAGIC } from "../volume/disk/superblock.ts";
 import { bind, type Binding, readBinding } from "./binding.ts";
-import type { ChangeDetector, FoundSuperblock, Verdict } from "./change_detector.ts";
+import type { ChangeDetector, Detection, FoundSuperblock } from "./change_detector.ts";
 import {
   checkSize,
   type Disk,
@@ -50,7 +50,7 @@ export interface LockedReplica {
   /** See `VolumeInit.cacheLost`. */
   readonly lostCache: boolean;
   /** Whether another program has used the disk. */
-  readonly verdict: Verdict;
+  readonly detection: Detection;
   /** The binding of a `meta_disk`. All writes must then pass through a `SampleGate`. */
   readonly binding?: Binding;
   /** The size of the replica's data in bytes. */
@@ -125,7 +125,7 @@ export function lockReplica(
     checkSize(disk, { ...location, size, alExtents: found.alExtents });
     const identity = diskIdentity(location.disk);
     const { lostCache } = proof;
-    const records = newest.error === undefined ? record(subject, newest, proof) : { verdict: {} };
+    const records = newest.error === undefined ? record(subject, newest, proof) : { detection: {} };
     const files = { disk, metaFd, mediumFd, watchFds };
     return { ...files, identity, metaStart, metadata, size, lostCache, ...records };
   } catch (error) {
@@ -173,7 +173,7 @@ function record(
   subject: Subject,
   found: FoundSuperblock,
   proof: Admission,
-): Pick<LockedReplica, "verdict" | "binding"> {
+): Pick<LockedReplica, "detection" | "binding"> {
   const { location, detector } = subject;
   const isResumed = detector.sectors.wasLeftOpen;
   const detected = detector.open(found, proof.lostCache);
@@ -181,16 +181,16 @@ function record(
     changed: proof.why,
     isPlausible: proof.is === "plausible",
   };
-  const verdict = detected.changed === undefined ? { ...detected, ...finding } : detected;
-  if (location.metaDisk === "internal") return { verdict };
+  const detection = detected.changed === undefined ? { ...detected, ...finding } : detected;
+  if (location.metaDisk === "internal") return { detection };
   // New samples need a flush, which could take too long for a group that awaits its adoption.
   const kept = isResumed && !finding ? readBinding(location.metaDisk) : null;
   try {
     const binding = bind(location, { finding, ...(kept && { samples: kept.samples }) });
-    return { verdict: { ...verdict, bound: true }, binding };
+    return { detection: { ...detection, bound: true }, binding };
   } catch {
     // The volume must also open on a full file system. Omitting `bound` voids the old samples.
-    return { verdict };
+    return { detection };
   }
 }
 
@@ -202,7 +202,7 @@ export function useReplica(
   detector: ChangeDetector,
   release = (rest: DiskRelease) => releaseReplica(rest, detector),
 ): ReplicaDisk {
-  const { disk, identity, metaFd, metadata, verdict: { watch, ...unwatched } } = locked;
+  const { disk, identity, metaFd, metadata, detection: { watch, ...unwatched } } = locked;
   const internal = location.metaDisk === "internal";
   const metaPath = internal ? location.disk : location.metaDisk;
   const superblocks = new DurableSuperblocks(locked.metaStart, metadata);
@@ -211,7 +211,7 @@ export function useReplica(
   let closedHead: Uint8Array | null = null;
   return {
     ...locked,
-    verdict: watch !== undefined && detector.sectors.resume() ? locked.verdict : unwatched,
+    detection: watch !== undefined && detector.sectors.resume() ? locked.detection : unwatched,
     sectors: detector.sectors,
     superblocks,
     opened: () => {

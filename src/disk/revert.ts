@@ -57,7 +57,7 @@ export function revertReplica(
         `the replica on ${node} has no unfinished resync, so nothing was changed`,
       );
     }
-    const isTracked = replica.verdict.changed === undefined && !replica.lostCache;
+    const isTracked = replica.detection.changed === undefined && !replica.lostCache;
     const source = newestSnapshot(own.store!, isTracked ? superblock.store : undefined);
     // Any damage is found before the disk is changed.
     for (const _ of source.chunks());
@@ -66,7 +66,7 @@ export function revertReplica(
     // Force a comparison of all blocks if the Primary returns, because the revert overwrites blocks
     // that it believes to be in sync.
     const begun = { untracked: true, storage: randomBytes(8).toString("hex"), bootId: bootId() };
-    update(replica, metaPath, { ...begun, watch: replica.verdict.watch, bound: undefined });
+    update(replica, metaPath, { ...begun, watch: replica.detection.watch, bound: undefined });
     using disk = Deno.openSync(own.disk, { write: true });
     for (const [offset, data] of source.chunks()) {
       replica.sectors.writing(offset, data.length, data, 0);

@@ -17,7 +17,7 @@ function work(...loads: Load[]): DiskWork {
   return meter.take();
 }
 
-/** Returns a function that runs some intervals, and returns the verdict. */
+/** Returns a function that runs some intervals, and returns the finding. */
 function bench() {
   const judge = new DiskJudge();
   let now = 0;
@@ -26,14 +26,14 @@ function bench() {
       judge.addPeerWork(peer);
       judge.review(now += 5000, own, deviceRequests);
     }
-    return judge.verdict;
+    return judge.finding;
   };
 }
 
 const [SLOW, FAST, IDLE] = [work([Write, 10, 500]), work([Write, 10, 2]), work()];
 
 Deno.test("a disk is slow after 30 s, and until it has been clearly fast for 15 s", () => {
-  // Breaks when a disk near the limit alternates between the verdicts.
+  // Breaks when a disk near the limit alternates between the findings.
   const run = bench();
   assert.equal(run(5, SLOW, FAST), undefined);
   assert.deepEqual(run(1, SLOW, FAST), { kind: "write", latencyMs: 500, peerLatencyMs: 2 });
@@ -53,8 +53,8 @@ Deno.test("the page cache does not hide rare slow flushes", () => {
   assert.equal(run(5, cached, cached)?.kind, "flush");
 });
 
-Deno.test("the verdict about an idle disk expires after ten minutes", () => {
-  // Breaks when a pause of the clients clears the verdict, or when nothing ever does.
+Deno.test("the finding about an idle disk expires after ten minutes", () => {
+  // Breaks when a pause of the clients clears the finding, or when nothing ever does.
   const run = bench();
   run(6, SLOW, FAST);
   assert.ok(run(119, IDLE, IDLE));

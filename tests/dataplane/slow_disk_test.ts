@@ -14,7 +14,7 @@ long((name, test: () => Promise<void>) => toolTest(TOOLS, name, test))(
   () =>
     withRig((rig) =>
       FailingDisk.with(rig, "pread", async (disk) => {
-        // Breaks when the replicas do not exchange their times, or a verdict is not reported.
+        // Breaks when the replicas do not exchange their times, or a finding is not reported.
         const pair = await Pair.start(rig, { diskB: disk.path, timeout: 10_000 });
         const { a, b } = pair;
         await pair.promote(a);

@@ -72,7 +72,7 @@ class Node {
   run(end: "close" | "crash", work: (replica: ReplicaDisk) => void = () => {}): string {
     const replica = this.lock();
     try {
-      this.#rewrite({ bootId: this.bootId, watch: replica.verdict.watch });
+      this.#rewrite({ bootId: this.bootId, watch: replica.detection.watch });
       replica.superblocks.written(0, Deno.readFileSync(this.#places.metaDisk).subarray(0, 4096));
       replica.opened();
       work(replica);
@@ -80,7 +80,7 @@ class Node {
     } finally {
       replica.close();
     }
-    return replica.verdict.changed ?? "";
+    return replica.detection.changed ?? "";
   }
 
   /**

@@ -36,7 +36,7 @@ function nodeIn(dir: string, { meta = `${dir}/meta`, disk = "disk", hasPeer = tr
   const run = (change: Partial<Superblock> = {}) => {
     const replica = lock();
     const { superblock, sequence } = examined();
-    const next = { ...superblock, epoch: 1, bound: replica.verdict.bound, ...change };
+    const next = { ...superblock, epoch: 1, bound: replica.detection.bound, ...change };
     const page = encodeSuperblock(next, sequence + 1);
     using file = Deno.openSync(meta === "internal" ? `${dir}/${disk}` : meta, { write: true });
     writeAt(file, replica.metaStart, page);
@@ -44,7 +44,7 @@ function nodeIn(dir: string, { meta = `${dir}/meta`, disk = "disk", hasPeer = tr
     replica.opened();
     if (next.clean) replica.closed(volume.size);
     replica.close();
-    return replica.verdict;
+    return replica.detection;
   };
   const adopt = () => createReplica(volume, "a", { keepData: true, force: false });
   return {

@@ -66,7 +66,7 @@ export class MtuProbe {
     this.#send(this.#socket);
   }
 
-  /** Evaluates the replies and sends the next requests. Returns true if the verdict has changed. */
+  /** Evaluates the replies and sends the next requests. Returns true if the result has changed. */
   tick(): boolean {
     const socket = this.#socket;
     if (socket === null) return false;

@@ -85,7 +85,7 @@ export function handleStall(entry: Peer, link: ReplicaLink, host: PathHost): voi
 }
 
 /**
- * Runs the MTU probes. If the verdict for the current address changes, reconnects with the
+ * Runs the MTU probes. If the result for the current address changes, reconnects with the
  * matching segment size.
  */
 function runMtuProbes(entry: Peer, events: ReplicationEvents): void {

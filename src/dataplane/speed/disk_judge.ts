@@ -14,20 +14,20 @@ import type { DiskWork } from "./disk_meter.ts";
 const SLOW = { latencyMs: 50, factor: 10 } as const;
 /** The time that a healthy hard disk may need for one request of up to 1 MiB. */
 const HEALTHY_REQUEST_US = 15_000;
-/** The numbers of consecutive intervals that raise and clear the verdict. */
+/** The numbers of consecutive intervals that raise and clear the finding. */
 const INTERVALS = { raise: 6, clear: 3 } as const;
 /** Evidence expires if nothing confirms it for this long, as on an idle volume. */
 const EXPIRY_MS = 600_000;
 const NONE: DiskTime = { requests: 0, totalUs: 0, busyUs: 0 };
 
-export type DiskVerdict = Omit<SlowDisk, "disk" | "peer">;
+export type Slowness = Omit<SlowDisk, "disk" | "peer">;
 
 export class DiskJudge {
   /** The kinds are separate, because the page cache hides a slow disk from plain writes. */
   readonly #comparisons = [new Comparison("write"), new Comparison("flush")];
 
-  get verdict(): DiskVerdict | undefined {
-    return this.#comparisons.find(({ verdict }) => verdict)?.verdict;
+  get finding(): Slowness | undefined {
+    return this.#comparisons.find(({ finding }) => finding)?.finding;
   }
 
   /** Adds work that the peer has reported. */
@@ -48,8 +48,8 @@ export class DiskJudge {
 
 /** Compares one kind of request, whenever both disks have completed some. */
 class Comparison {
-  readonly kind: DiskVerdict["kind"];
-  verdict: DiskVerdict | undefined;
+  readonly kind: Slowness["kind"];
+  finding: Slowness | undefined;
   #own = NONE;
   #peer = NONE;
   #justifiedUs = 0;
@@ -57,7 +57,7 @@ class Comparison {
   #fastIntervals = 0;
   #slowAt = -Infinity;
 
-  constructor(kind: DiskVerdict["kind"]) {
+  constructor(kind: Slowness["kind"]) {
     this.kind = kind;
   }
 
@@ -67,7 +67,7 @@ class Comparison {
 
   review(now: number, time: DiskTime, justifiedUs: number): void {
     if (now - this.#slowAt > EXPIRY_MS) {
-      this.verdict = undefined;
+      this.finding = undefined;
       this.#slowIntervals = 0;
     }
     this.#own = sum(this.#own, time);
@@ -86,9 +86,9 @@ class Comparison {
     if (isSlow) this.#slowAt = now;
     this.#slowIntervals = isSlow ? this.#slowIntervals + 1 : 0;
     this.#fastIntervals = latencyMs < limitMs / 2 ? this.#fastIntervals + 1 : 0;
-    if (this.#fastIntervals >= INTERVALS.clear) this.verdict = undefined;
+    if (this.#fastIntervals >= INTERVALS.clear) this.finding = undefined;
     if (this.#slowIntervals >= INTERVALS.raise) {
-      this.verdict = { kind: this.kind, latencyMs, peerLatencyMs };
+      this.finding = { kind: this.kind, latencyMs, peerLatencyMs };
     }
   }
 }

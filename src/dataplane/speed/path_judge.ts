@@ -12,12 +12,12 @@ const MIB = 1024 * 1024;
 const FAST_RATE = 25 * MIB;
 /** From this rate on, loss counts as the congestion by which TCP finds the limit of a network. */
 const CONGESTED_RATE = 8 * MIB;
-/** The limits have a gap, so that a path near one of them does not alternate between verdicts. */
+/** The limits have a gap, so that a path near one of them does not alternate between findings. */
 const FACTOR = { slow: 4, recovered: 2 } as const;
 const LOSS = { lossy: 0.02, recovered: 0.01 } as const;
 /** The fewest packets from which a loss is computed. */
 const MIN_PACKETS = 200;
-/** The number of consecutive measurements that change a verdict. */
+/** The number of consecutive measurements that change a finding. */
 const CONFIRMATIONS = 3;
 /** The pauses between trials. `faulty` doubles whenever the same path becomes faulty again. */
 const PAUSE_MS = { suspect: 3000, faulty: 20_000, busy: 60_000, longest: 600_000 } as const;
@@ -48,7 +48,7 @@ class Path {
   fault: PathFault | undefined;
   faults = 0;
   faultyAt = -Infinity;
-  /** The numbers of consecutive trials, and of samples of the link, that contradict the verdict. */
+  /** The numbers of consecutive trials, and of samples of the link, that contradict the finding. */
   trials = 0;
   samples = 0;
   /** The incomplete sample. */
