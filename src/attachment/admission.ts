@@ -242,9 +242,9 @@ export class Admission<Link> {
     this.#presence.follow(roster?.users ?? []);
     for (const each of this.#connections.values()) {
       if (each.state !== "waiting" && each.state !== "admitted") continue;
-      const verdict = roster === null ? "unknown" : judge(roster, each.node, each.ticket);
-      if (verdict === "valid") this.#admit(each, this.#volume!);
-      else if (verdict === "ended") {
+      const outcome = roster === null ? "unknown" : judge(roster, each.node, each.ticket);
+      if (outcome === "valid") this.#admit(each, this.#volume!);
+      else if (outcome === "ended") {
         this.#exclude(each, "evicted");
         this.#io.sendControl(each.link, { type: "EVICTED" });
       } else if (each.state === "admitted") this.#close(each);

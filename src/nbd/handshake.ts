@@ -189,11 +189,11 @@ export class Handshake {
     }
     if (length > MAX_PAYLOAD) return this.#break(`an option of ${length} bytes`);
 
-    const verdict = this.#replyFromHeader(length);
-    if (verdict === undefined) return this.#expect("data", length);
+    const refusal = this.#replyFromHeader(length);
+    if (refusal === undefined) return this.#expect("data", length);
     // The reply does not depend on the data. Send it now, and skip the data to reach the next
     // header.
-    this.#output.bytes(verdict);
+    this.#output.bytes(refusal);
     this.#skip = length;
     this.#expect("header", OPTION_HEADER);
     if (this.#option === NBD_OPT.ABORT) this.#outcome = { kind: "aborted" };

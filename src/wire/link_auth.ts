@@ -102,9 +102,9 @@ export interface LinkNames {
  * refusal.
  */
 export type LinkStep =
-  | { readonly verdict: "more"; readonly send: Uint8Array }
+  | { readonly outcome: "more"; readonly send: Uint8Array }
   | ConnectionKeys & {
-    readonly verdict: "ok";
+    readonly outcome: "ok";
     readonly send: Uint8Array;
     readonly peer: string;
     readonly volume: string;
@@ -115,7 +115,7 @@ export type LinkStep =
     readonly rest: Uint8Array;
   }
   | {
-    readonly verdict: "refused";
+    readonly outcome: "refused";
     readonly send: Uint8Array;
     readonly reason: LinkRefusal;
     readonly detail: string;
@@ -174,17 +174,17 @@ abstract class HandshakeSide implements LinkChallenge {
       for (let message = this.#next(); message !== undefined; message = this.#next()) {
         const step = this.handle(message);
         send = concat(send, step.send);
-        if (step.verdict === "ok") {
+        if (step.outcome === "ok") {
           this.#over = true;
           return { ...step, send, rest: this.#buffer };
         }
       }
-      return { verdict: "more", send };
+      return { outcome: "more", send };
     } catch (error) {
       if (!(error instanceof Refusal)) throw error;
       this.#over = true;
       return {
-        verdict: "refused",
+        outcome: "refused",
         send: concat(send, this.farewell(error.reason)),
         reason: error.reason,
         detail: error.detail,
@@ -265,7 +265,7 @@ class Initiator extends HandshakeSide {
     admit(peer, this.#names);
     const protection = negotiateProtection(this.#names, peer, flags, version);
     return {
-      verdict: "ok",
+      outcome: "ok",
       send: message(Type.Proof, proofOf(this.#key, "initiator", this.opening, whole)),
       peer,
       volume: this.#names.volumes[0]!,
@@ -362,7 +362,7 @@ class Acceptor extends HandshakeSide {
     const challenge = concat(claims, proofOf(key, "acceptor", whole, claims));
     const keys = connectionKeys(key, whole, challenge, "acceptor", protection);
     this.#due = { proof: proofOf(key, "initiator", whole, challenge), peer, volume, version, keys };
-    return { verdict: "more", send: challenge };
+    return { outcome: "more", send: challenge };
   }
 
   #checkProof(
@@ -380,7 +380,7 @@ class Acceptor extends HandshakeSide {
       throw new Refusal("proof", `authentication of ${due.peer} failed: its key is different`);
     }
     const { peer, volume, version, keys } = due;
-    return { verdict: "ok", send: NOTHING, peer, volume, version, ...keys, rest: NOTHING };
+    return { outcome: "ok", send: NOTHING, peer, volume, version, ...keys, rest: NOTHING };
   }
 
   /**

@@ -73,7 +73,7 @@ export interface LogReading {
    * must be truncated. `lost`: an acknowledged record is unreadable. `foreign`: the log has an
    * unsupported version and must not be modified.
    */
-  readonly verdict: "ok" | "torn" | "lost" | "foreign";
+  readonly outcome: "ok" | "torn" | "lost" | "foreign";
   /** The explanation for the administrator. It is empty for `ok`. */
   readonly detail: string;
   /** The state needed to append to the log. It is present if the result is `ok` or `torn`. */
@@ -155,11 +155,11 @@ export function readLog(bytes: Uint8Array, mark: LogMark | null): LogReading {
   if (validLength < answered) {
     const detail = `the log is intact up to byte ${validLength}, but votes were acknowledged up ` +
       `to byte ${answered}: ${damage || "the file is truncated"}`;
-    return { records, validLength, verdict: "lost", detail };
+    return { records, validLength, outcome: "lost", detail };
   }
-  if (damage === "") return { records, validLength, verdict: "ok", detail: "", state };
+  if (damage === "") return { records, validLength, outcome: "ok", detail: "", state };
   const detail = `${damage} at byte ${validLength}, after the last acknowledged vote`;
-  return { records, validLength, verdict: "torn", detail, state };
+  return { records, validLength, outcome: "torn", detail, state };
 }
 
 /** Encodes the content of the mark file. */
@@ -304,6 +304,6 @@ function checksumOf(...parts: readonly Uint8Array[]): Uint8Array<ArrayBuffer> {
   return new Uint8Array(hash.digest()).slice(0, CHECKSUM_BYTES);
 }
 
-function bad(verdict: "lost" | "foreign", detail: string): LogReading {
-  return { records: [], validLength: 0, verdict, detail };
+function bad(outcome: "lost" | "foreign", detail: string): LogReading {
+  return { records: [], validLength: 0, outcome, detail };
 }

@@ -33,7 +33,7 @@ function* sides(currents: readonly string[]): Generator<SyncSide> {
 Deno.test("the sync decision keeps its invariants for all combinations of generations and flags", () => {
   const targets = [...sides(["1", "2", "3"])];
   let seen = 0;
-  const verdicts = new Set<string>();
+  const outcomes = new Set<string>();
   // The ids are interchangeable, so one current generation is enough for the source.
   for (const source of sides(["1"])) {
     for (const plain of targets) {
@@ -45,7 +45,7 @@ Deno.test("the sync decision keeps its invariants for all combinations of genera
           const t = target.generations;
           const what = JSON.stringify({ source, target, bound, outcome });
           seen++;
-          verdicts.add(outcome);
+          outcomes.add(outcome);
           assert.ok(reason.length > 0);
           if (source.inconsistent) {
             assert.equal(outcome, "unrelated", what);
@@ -72,7 +72,7 @@ Deno.test("the sync decision keeps its invariants for all combinations of genera
     }
   }
   assert.equal(seen, 100 * 300 * 4);
-  assert.deepEqual([...verdicts].sort(), ["bitmap", "full", "none", "split-brain", "unrelated"]);
+  assert.deepEqual([...outcomes].sort(), ["bitmap", "full", "none", "split-brain", "unrelated"]);
 });
 
 Deno.test("the last shared generation is kept through new generations until the peer rejoins", () => {

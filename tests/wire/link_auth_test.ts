@@ -36,7 +36,7 @@ function converse(ends: Ends = {}): { a: LinkStep; b: LinkStep } {
   const [one, two] = [initiator(ends), acceptor(ends)];
   const first = two.consume(one.opening);
   const a = one.consume(first.send);
-  const b = first.verdict === "more" && a.verdict === "ok" ? two.consume(a.send) : first;
+  const b = first.outcome === "more" && a.outcome === "ok" ? two.consume(a.send) : first;
   return { a, b };
 }
 
@@ -48,12 +48,12 @@ function transcript(): { hello: Uint8Array; challenge: Uint8Array; proof: Uint8A
 }
 
 function reasonOf(step: LinkStep): string {
-  return step.verdict === "refused" ? step.reason : step.verdict;
+  return step.outcome === "refused" ? step.reason : step.outcome;
 }
 
 Deno.test("two nodes with the same key complete the handshake and learn each other's names", () => {
   const { a, b } = converse();
-  assert.ok(a.verdict === "ok" && b.verdict === "ok");
+  assert.ok(a.outcome === "ok" && b.outcome === "ok");
   assert.deepEqual([a.peer, a.volume, a.version], ["b", "data", LINK_VERSIONS.newest]);
   assert.deepEqual([b.peer, b.volume, b.version], ["a", "data", LINK_VERSIONS.newest]);
 });
@@ -67,10 +67,10 @@ Deno.test("the handshake accepts chunks of any size and returns the bytes that f
     const said: number[] = [];
     let at = 0;
     let step: LinkStep | undefined;
-    for (let turn = 0; step?.verdict !== "ok"; turn++) {
+    for (let turn = 0; step?.outcome !== "ok"; turn++) {
       const size = sizes[turn % sizes.length]!;
       step = two.consume(all.subarray(at, at + size));
-      assert.notEqual(step.verdict, "refused");
+      assert.notEqual(step.outcome, "refused");
       said.push(...step.send);
       at += size;
     }
@@ -101,14 +101,14 @@ Deno.test("a mismatch of cluster, key, volume or node is refused with the corres
 
 Deno.test("a refused initiator reports how to fix the problem", () => {
   const { a } = converse({ a: { volumes: ["logs"] } });
-  assert.ok(a.verdict === "refused");
+  assert.ok(a.outcome === "refused");
   assert.match(a.detail, /does not serve this volume\. Compare the configuration files/);
 });
 
 Deno.test("the acceptor accepts any key that it holds, even if it is not the active key", () => {
   const both = { active: 8, keys: new Map([[7, KEY], [8, new Uint8Array(32)]]) };
   const { a, b } = converse({ keysB: both });
-  assert.deepEqual([a.verdict, b.verdict], ["ok", "ok"]);
+  assert.deepEqual([a.outcome, b.outcome], ["ok", "ok"]);
 });
 
 Deno.test("a reflected HELLO or a reflected proof is refused", () => {
@@ -127,7 +127,7 @@ Deno.test("a reflected HELLO or a reflected proof is refused", () => {
 Deno.test("a replayed handshake is refused by both sides", () => {
   const { hello, challenge, proof } = transcript();
   const two = acceptor({}, new Uint8Array(32).fill(0xbc));
-  assert.equal(two.consume(hello).verdict, "more");
+  assert.equal(two.consume(hello).outcome, "more");
   assert.equal(reasonOf(two.consume(proof)), "proof");
   const one = initiator({}, new Uint8Array(32).fill(0xab));
   assert.equal(reasonOf(one.consume(challenge)), "proof");
@@ -148,14 +148,14 @@ Deno.test("the handshake fails on at least one side if any single bit is flipped
       const b1 = two.consume(part === 0 ? spoiled : hello);
       const a = part === 1
         ? one.consume(spoiled)
-        : b1.verdict === "more" && b1.send.length > 0
+        : b1.outcome === "more" && b1.send.length > 0
         ? one.consume(b1.send)
         : b1;
-      const b2 = a.verdict === "ok" && b1.verdict === "more" && b1.send.length > 0
+      const b2 = a.outcome === "ok" && b1.outcome === "more" && b1.send.length > 0
         ? two.consume(part === 2 ? spoiled : a.send)
         : b1;
-      assert.ok(!(a.verdict === "ok" && b2.verdict === "ok"), `message ${part}, bit ${bit}`);
-      if (part < 2) assert.notEqual(a.verdict, "ok", `initiator, message ${part}, bit ${bit}`);
+      assert.ok(!(a.outcome === "ok" && b2.outcome === "ok"), `message ${part}, bit ${bit}`);
+      if (part < 2) assert.notEqual(a.outcome, "ok", `initiator, message ${part}, bit ${bit}`);
     }
   }
 });
@@ -163,7 +163,7 @@ Deno.test("the handshake fails on at least one side if any single bit is flipped
 Deno.test("the handshake selects the newest common version, and fails if there is none", () => {
   const chosen = (oldest: number, newest: number) => {
     const step = offered(oldest, newest);
-    if (step.verdict !== "more") return reasonOf(step);
+    if (step.outcome !== "more") return reasonOf(step);
     return new DataView(step.send.buffer, step.send.byteOffset).getUint16(8);
   };
   const offered = (oldest: number, newest: number) => {
@@ -191,7 +191,7 @@ Deno.test("an encrypted link gets new keys for each connection, and both ends mu
     ];
     const a = one.consume(two.consume(one.opening).send);
     const b = two.consume(a.send);
-    assert.ok(a.verdict === "ok" && b.verdict === "ok" && a.encryption && b.encryption);
+    assert.ok(a.outcome === "ok" && b.outcome === "ok" && a.encryption && b.encryption);
     assert.deepEqual(a.encryption.send, b.encryption.receive);
     assert.deepEqual(a.encryption.receive, b.encryption.send);
     assert.notDeepEqual(a.encryption.send, a.encryption.receive);
@@ -199,7 +199,7 @@ Deno.test("an encrypted link gets new keys for each connection, and both ends mu
   };
   assert.notDeepEqual(sendKey(), sendKey());
   const { a } = converse();
-  assert.ok(a.verdict === "ok" && a.encryption === null);
+  assert.ok(a.outcome === "ok" && a.encryption === null);
   const wants = initiator({ a: { encrypt: true } });
   assert.equal(reasonOf(acceptor().consume(wants.opening)), "encryption");
   const plain = initiator();
@@ -213,11 +213,11 @@ Deno.test("random bytes never complete the handshake or cause an exception", () 
     const { hello } = transcript();
     const start = new Uint8Array([...hello.subarray(0, keep), ...noise]);
     for (const side of [initiator(), acceptor()]) {
-      assert.notEqual(side.consume(start).verdict, "ok");
+      assert.notEqual(side.consume(start).outcome, "ok");
     }
     const two = acceptor();
     two.consume(hello);
-    assert.notEqual(two.consume(noise).verdict, "ok");
+    assert.notEqual(two.consume(noise).outcome, "ok");
   }));
 });
 
@@ -241,13 +241,13 @@ Deno.test("frames are authenticated if either end requests it, unless the link i
   const wants = { authenticate: true };
   for (const ends of [{ a: wants }, { b: wants }, { a: wants, b: wants }]) {
     const { a, b } = converse(ends);
-    assert.ok(a.verdict === "ok" && b.verdict === "ok" && a.proofs && !a.encryption);
+    assert.ok(a.outcome === "ok" && b.outcome === "ok" && a.proofs && !a.encryption);
     assert.deepEqual(b.proofs, { send: a.proofs.receive, receive: a.proofs.send });
     assert.notDeepEqual(a.proofs.send, a.proofs.receive);
   }
   for (const ends of [{}, { a: { ...wants, encrypt: true }, b: { encrypt: true } }]) {
     const { a, b } = converse(ends);
-    assert.ok(a.verdict === "ok" && b.verdict === "ok" && !a.proofs && !b.proofs);
+    assert.ok(a.outcome === "ok" && b.outcome === "ok" && !a.proofs && !b.proofs);
   }
   assert.equal(reasonOf(converse({ a: wants, b: { encrypt: true } }).b), "encryption");
 });

@@ -67,7 +67,7 @@ Deno.test("appended records are read back, and appending can continue after the 
     (base, added, next) => {
       const { bytes, state } = build(base, added);
       const reading = readLog(bytes, { generation: 1, length: bytes.length });
-      assert.equal(reading.verdict, "ok");
+      assert.equal(reading.outcome, "ok");
       assert.equal(reading.validLength, bytes.length);
       same(reading.records, [...base, ...added]);
       assert.deepEqual(
@@ -86,9 +86,9 @@ Deno.test("a truncated log is reported as lost below the mark, and keeps its com
       const whole = ends.filter((end) => end <= cut).length - 1;
       const where = `answered ${answered}, cut at ${cut}`;
       if (cut < answered) {
-        assert.equal(reading.verdict, "lost", where);
+        assert.equal(reading.outcome, "lost", where);
       } else {
-        assert.equal(reading.verdict, ends.includes(cut) ? "ok" : "torn", where);
+        assert.equal(reading.outcome, ends.includes(cut) ? "ok" : "torn", where);
         assert.equal(reading.validLength, ends[whole], where);
         same(reading.records, RECORDS.slice(0, whole));
       }
@@ -106,7 +106,7 @@ Deno.test("a flipped bit is reported as lost state below the mark, and as a torn
         bytes[at]! ^= 1 << bit;
         const where = `answered ${answered}, byte ${at} bit ${bit}`;
         const before = ends.filter((end) => end <= at).length - 1;
-        assert.equal(reading.verdict, at < answered ? "lost" : "torn", where);
+        assert.equal(reading.outcome, at < answered ? "lost" : "torn", where);
         if (at >= answered) same(reading.records, RECORDS.slice(0, before));
       }
     }
@@ -117,20 +117,20 @@ Deno.test("a rewritten log counts as acknowledged up to its base length before t
   const { bytes, ends } = build(RECORDS, [RECORDS[3]!]);
   const before = { generation: 0, length: 99_999 };
   for (let cut = 0; cut < bytes.length; cut++) {
-    const verdict = readLog(bytes.subarray(0, cut), before).verdict;
-    assert.equal(verdict, cut < ends[0]! ? "lost" : cut === ends[0] ? "ok" : "torn", `${cut}`);
+    const outcome = readLog(bytes.subarray(0, cut), before).outcome;
+    assert.equal(outcome, cut < ends[0]! ? "lost" : cut === ends[0] ? "ok" : "torn", `${cut}`);
   }
-  assert.equal(readLog(bytes, before).verdict, "ok");
+  assert.equal(readLog(bytes, before).outcome, "ok");
 });
 
 Deno.test("a log with a missing mark or a mark of the wrong generation is reported as lost", () => {
   const { bytes } = writeLog(5, RECORDS);
-  const verdict = (generation: number) => readLog(bytes, { generation, length: 36 }).verdict;
-  assert.deepEqual([3, 4, 5, 6].map(verdict), ["lost", "ok", "ok", "lost"]);
-  assert.equal(readLog(bytes, null).verdict, "lost");
-  assert.equal(readLog(writeLog(1, []).bytes, null).verdict, "ok");
-  assert.equal(readLog(build([], RECORDS.slice(0, 1)).bytes, null).verdict, "lost");
-  assert.equal(readLog(new Uint8Array(0), null).verdict, "lost");
+  const outcome = (generation: number) => readLog(bytes, { generation, length: 36 }).outcome;
+  assert.deepEqual([3, 4, 5, 6].map(outcome), ["lost", "ok", "ok", "lost"]);
+  assert.equal(readLog(bytes, null).outcome, "lost");
+  assert.equal(readLog(writeLog(1, []).bytes, null).outcome, "ok");
+  assert.equal(readLog(build([], RECORDS.slice(0, 1)).bytes, null).outcome, "lost");
+  assert.equal(readLog(new Uint8Array(0), null).outcome, "lost");
 });
 
 Deno.test("leftover records of an older log are not read as part of a newer one", () => {
@@ -139,7 +139,7 @@ Deno.test("leftover records of an older log are not read as part of a newer one"
   const mixed = old.slice();
   mixed.set(newer);
   const reading = readLog(mixed, { generation: 2, length: newer.length });
-  assert.equal(reading.verdict, "torn");
+  assert.equal(reading.outcome, "torn");
   assert.equal(reading.records.length, 0);
 });
 
@@ -147,16 +147,16 @@ Deno.test("a log with an unknown version is reported as foreign only if its head
   const { createHash } = await import("node:crypto");
   const { bytes } = writeLog(1, RECORDS);
   new DataView(bytes.buffer).setUint32(4, 3);
-  assert.equal(readLog(bytes, null).verdict, "lost");
+  assert.equal(readLog(bytes, null).outcome, "lost");
   bytes.set(createHash("sha256").update(bytes.subarray(0, 20)).digest().subarray(0, 16), 20);
   const reading = readLog(bytes, null);
-  assert.equal(reading.verdict, "foreign");
+  assert.equal(reading.outcome, "foreign");
   assert.match(reading.detail, /version 3/);
 });
 
 Deno.test("random bytes are never read as a log or as further records", () => {
   fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), (noise) => {
-    assert.equal(readLog(noise, { generation: 1, length: 36 }).verdict, "lost");
+    assert.equal(readLog(noise, { generation: 1, length: 36 }).outcome, "lost");
     const { bytes, ends } = build([], RECORDS.slice(0, 2));
     const tail = new Uint8Array(bytes.length + noise.length);
     tail.set(bytes);
@@ -164,7 +164,7 @@ Deno.test("random bytes are never read as a log or as further records", () => {
     const reading = readLog(tail, { generation: 1, length: bytes.length });
     // Fewer than four zeros may be the start of a torn length field.
     const isRoom = noise.every((byte) => byte === 0) && (noise.length === 0 || noise.length >= 4);
-    assert.equal(reading.verdict, isRoom ? "ok" : "torn");
+    assert.equal(reading.outcome, isRoom ? "ok" : "torn");
     assert.equal(reading.validLength, ends[2]);
   }));
 });

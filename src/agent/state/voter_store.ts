@@ -266,14 +266,14 @@ function openLocked(
   }
   const markBytes = readIfThere(`${dir}/${MARK}`);
   const reading = bytes === null
-    ? { verdict: "lost" as const, detail: `${LOG} is missing`, records: [] }
+    ? { outcome: "lost" as const, detail: `${LOG} is missing`, records: [] }
     : readLog(bytes, markBytes === null ? null : decodeMark(markBytes));
-  if (reading.verdict === "foreign") {
+  if (reading.outcome === "foreign") {
     throw new AgentError(
       `${dir}/${LOG}: ${reading.detail}. Use the version of bascule that wrote this file`,
     );
   }
-  if (reading.verdict === "lost") return startWithEmptyState(dir, create, reading.detail);
+  if (reading.outcome === "lost") return startWithEmptyState(dir, create, reading.detail);
   const records = compactRecords(reading.records);
   const copied = foreign(records);
   if (copied !== null) return startWithEmptyState(dir, create, copied);
@@ -283,7 +283,7 @@ function openLocked(
     store: create(reading.state!.generation + 1, records),
     records,
     voterId: identity?.voterId ?? null,
-    ...(reading.verdict === "torn" ? { torn: reading.detail } : {}),
+    ...(reading.outcome === "torn" ? { torn: reading.detail } : {}),
   };
 }
 

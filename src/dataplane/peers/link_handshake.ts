@@ -8,7 +8,7 @@ import {
   NONCE_BYTES,
   TRIAL_PREFIX,
 } from "../../wire/link_auth.ts";
-import { type Opener, ciphersOf } from "../../wire/link_encryption.ts";
+import { ciphersOf, type Opener } from "../../wire/link_encryption.ts";
 import type { FrameSender } from "./frame_sender.ts";
 import type { LinkHost } from "./link_events.ts";
 
@@ -47,9 +47,9 @@ export class LinkHandshake {
   /** Returns the agreement, the reason for a refusal, or null if more input is needed. */
   consume(bytes: Uint8Array): Agreement | string | null {
     const step = this.#challenge.consume(bytes);
-    if (step.verdict !== "ok") {
+    if (step.outcome !== "ok") {
       this.#send(step.send);
-      return step.verdict === "refused" ? step.detail : null;
+      return step.outcome === "refused" ? step.detail : null;
     }
     const { peer, version, rest } = step;
     const ciphers = step.encryption && ciphersOf(step.encryption, version, systemGcm());

@@ -27,6 +27,6 @@ export function corruptedLog(records: readonly VoterLogRecord[], share: number):
     at += part.length;
   }
   log[Math.floor(share * log.length)]! ^= 0x10;
-  const { verdict, records: read } = readLog(log, { generation: 1, length: log.length });
-  return verdict === "lost" ? [] : [...read];
+  const { outcome, records: read } = readLog(log, { generation: 1, length: log.length });
+  return outcome === "lost" ? [] : [...read];
 }
