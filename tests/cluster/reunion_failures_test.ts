@@ -176,7 +176,7 @@ for (const [name, partition] of Object.entries(ONE_WRITER)) {
   });
 
   Deno.test(`reunion: ${name}: no write is lost if replication returns before the heartbeats`, () => {
-    // Breaks when the later epoch's Primary ends the role of the writer before the verdict.
+    // Breaks when the later epoch's Primary ends the role of the writer before the outcome.
     const pair = parted(partition);
     pair.wire = () => null;
     pair.world.heal();
@@ -216,7 +216,7 @@ Deno.test("reunion: a first write that arrives at any moment of the reunion is s
 });
 
 Deno.test("reunion: a write counts although the volume has not reported it yet", () => {
-  // Breaks when the verdict does not wait for the report of the frozen volume.
+  // Breaks when the outcome does not wait for the report of the frozen volume.
   const during = ({ world }: PartitionedPair) => world.run(3 * DEADTIME);
   const pair = parted({ volumes: ["data"], b: "runs", during });
   const agent = pair.world.node("a").agent!;

@@ -36,7 +36,7 @@ export interface Move {
   readonly to: string;
 }
 
-type Verdict = "passed" | "testing" | { readonly failure: string };
+type TestOutcome = "passed" | "testing" | { readonly failure: string };
 
 /** The move of a group, and the moves that its colocation constraints would cause. */
 export function movesWith(
@@ -74,11 +74,15 @@ export function knownFailure(state: ReadonlyState, { group, to }: Move): string 
 }
 
 /** Judges the targets, and requests the necessary tests unless that was done at or after `since`. */
-export function testTargets(state: ClusterState, moves: readonly Move[], since: number): Verdict {
-  return verdictOf(moves, moves.map((move) => resultOf(state, move, since)));
+export function testTargets(
+  state: ClusterState,
+  moves: readonly Move[],
+  since: number,
+): TestOutcome {
+  return outcomeOf(moves, moves.map((move) => resultOf(state, move, since)));
 }
 
-function verdictOf(moves: readonly Move[], results: readonly (string | null)[]): Verdict {
+function outcomeOf(moves: readonly Move[], results: readonly (string | null)[]): TestOutcome {
   const index = results.findIndex(Boolean);
   if (index < 0) return results.includes(null) ? "testing" : "passed";
   const { group, to } = moves[index]!;
@@ -116,13 +120,13 @@ export function afterTargetTest(
   if (mustLeave) return decision;
   const moves = movesWith(state, { group, to }, { leaves: true });
   // A node repeats a failed test automatically.
-  const known = verdictOf(moves, moves.map((move) => knownFailure(state, move) ?? ""));
+  const known = outcomeOf(moves, moves.map((move) => knownFailure(state, move) ?? ""));
   const since = Math.max(group.epochBeganAt, state.now - TEST_TIMEOUT_MS);
-  const verdict = known === "passed" ? testTargets(state, moves, since) : known;
-  if (verdict === "passed") return decision;
-  const text = verdict === "testing"
+  const outcome = known === "passed" ? testTargets(state, moves, since) : known;
+  if (outcome === "passed") return decision;
+  const text = outcome === "testing"
     ? `The group moves to ${to} when that node has tested its prerequisites`
-    : `The move to ${to} is postponed, because ${verdict.failure}`;
+    : `The move to ${to} is postponed, because ${outcome.failure}`;
   return none("move-postponed", text, { to });
 }
 

@@ -60,10 +60,10 @@ export function awaitTargetTests(
   words: string,
 ): Progress | null {
   if (proposed || "force" in command && command.force) return null;
-  const verdict = testTargets(state, moves, at);
-  if (verdict === "passed") return null;
-  return verdict === "testing" ? "waiting" : refuse(
-    `${verdict.failure}. Nothing was moved. Fix the cause and repeat the command, or run ` +
+  const outcome = testTargets(state, moves, at);
+  if (outcome === "passed") return null;
+  return outcome === "testing" ? "waiting" : refuse(
+    `${outcome.failure}. Nothing was moved. Fix the cause and repeat the command, or run ` +
       `"bascule ${words} --force" to risk an outage`,
   );
 }

@@ -2,7 +2,7 @@
  * Quorum mode `survivor`: what each node reports about the epoch in which it ran a group alone, and
  * which of two such epochs continues when the nodes can reach each other again.
  *
- * A claim is only an input to a proposal. The verdict is the record that both voters accept, so the
+ * A claim is only an input to a proposal. The outcome is the record that both voters accept, so the
  * nodes agree even if their claims change or arrive late.
  */
 import type { Claim, GroupHints } from "../../protocol/group_hints.ts";
@@ -63,7 +63,7 @@ function ownClaim(state: ReadonlyState, group: ReadonlyGroup): Claim | undefined
 
 /**
  * Whether a peer that has just returned may win the group although it does not serve it at the moment. The
- * group freezes until the verdict, because a write during the reunion would be on the losing side.
+ * group freezes until the outcome, because a write during the reunion would be on the losing side.
  */
 export function isContested(
   state: ReadonlyState,

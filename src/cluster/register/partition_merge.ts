@@ -45,8 +45,8 @@ function byClaims(
   const [earlier, later] = recordOf(one).epoch < recordOf(other).epoch
     ? [one, other]
     : [other, one];
-  const verdict = weighClaims(state, group, recordOf(earlier), recordOf(later));
-  return verdict === "earlier" ? earlier : verdict === "later" ? null : verdict;
+  const outcome = weighClaims(state, group, recordOf(earlier), recordOf(later));
+  return outcome === "earlier" ? earlier : outcome === "later" ? null : outcome;
 }
 
 /**

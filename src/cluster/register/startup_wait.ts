@@ -48,7 +48,7 @@ export function listen(state: ClusterState, gap: number): void {
 
 /**
  * Whether a peer has had time to report an outdated voter log. It accepts the frames of a new agent
- * process only after the old one has fallen silent, and its verdict takes another round trip.
+ * process only after the old one has fallen silent, and its decision takes another round trip.
  */
 function hadTimeToObject(state: ReadonlyState, peer: ReadonlyPeer): boolean {
   if (peer.incarnation === 0) return state.now >= silenceEnds(state);

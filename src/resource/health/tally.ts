@@ -30,7 +30,7 @@ export interface Circumstances {
 }
 
 /** The resource keeps running, or it has failed. */
-export type Verdict =
+export type Reaction =
   | { readonly action: "none"; readonly caveat: Caveat; readonly note?: string }
   | { readonly action: "restart" | "failover"; readonly reason: string };
 
@@ -52,7 +52,7 @@ export class HealthTally {
     return now - this.#passedAt >= interval;
   }
 
-  judge(now: number, outcome: Outcome, facts: Circumstances): Verdict {
+  judge(now: number, outcome: Outcome, facts: Circumstances): Reaction {
     this.#passedAt = outcome.type === "passed" ? now : -Infinity;
     this.#hasPassed ||= outcome.type === "passed";
     if (outcome.type !== "failed") {
@@ -72,7 +72,7 @@ export class HealthTally {
     return { action: "none", caveat: { transition: `it does not answer yet: ${reason}` } };
   }
 
-  #count(why: string, { fall, hasRestartLeft, isProven, whyNoFailover }: Circumstances): Verdict {
+  #count(why: string, { fall, hasRestartLeft, isProven, whyNoFailover }: Circumstances): Reaction {
     if (++this.#failures < fall) {
       const note = `health check failed (${this.#failures} of ${fall}): ${why}`;
       // A single failure must not change the verdict, because `fall` exists to tolerate it.

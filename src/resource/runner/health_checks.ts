@@ -81,23 +81,23 @@ export class HealthChecks {
     const outcome = await this.#observe(member, test, signal);
     if (signal.aborted) return status;
     if (outcome.type === "passed") this.#proven.add(testOf(config), runtimeDir);
-    const verdict = tally.judge(runningMs(), outcome, {
+    const reaction = tally.judge(runningMs(), outcome, {
       fall: test.fall,
       startTimeout: config.startTimeout,
       hasRestartLeft: !isAtLimit,
       isProven: this.#proven.has(testOf(config), runtimeDir),
       whyNoFailover: () => this.#whyNoFailover(),
     });
-    if (verdict.action === "none") {
-      const { note, caveat } = verdict;
+    if (reaction.action === "none") {
+      const { note, caveat } = reaction;
       if (note) this.#ports.note("check-failed", `${config.id}: ${note}`, index, "info");
       // A test that has waited for a whole interval needs no pause before the next one.
       const isUrgent = outcome.type === "failed" && runningMs() - began >= config.monitorInterval;
       return { caveat: { ...status.caveat, ...caveat }, isUrgent };
     }
-    const hard = verdict.action === "failover";
+    const hard = reaction.action === "failover";
     if (hard) this.#failedOverAt = runningMs();
-    return { failure: verdict.reason, isConfirmed: true, hard };
+    return { failure: reaction.reason, isConfirmed: true, hard };
   }
 
   #tallyIfDue(member: Member, status: Finished): HealthTally | null {

@@ -18,7 +18,7 @@ import {
 /** A service that systemd does not await counts as started after this many milliseconds. */
 const SETTLE = 100;
 
-/** The observation of a resource's own unit, and the verdict on the working units of an umbrella. */
+/** The observation of a resource's own unit, and the health of the working units of an umbrella. */
 interface Reading extends Observation {
   readonly parts: Health;
 }
@@ -170,15 +170,15 @@ export class UnitHealth {
     for (const name of monitors.keys()) {
       if (name !== unit && !working.some(({ Id }) => Id === name)) monitors.delete(name);
     }
-    const verdicts: Health[] = [];
+    const healths: Health[] = [];
     for (const part of working) {
       const monitor = this.#monitor(part.Id, true);
       if (isUp(part)) this.#broken.delete(part.Id);
       if (this.#broken.has(part.Id)) {
-        verdicts.push({ state: "running", caveat: { doubt: `${part.Id} could not be started` } });
-      } else verdicts.push(await monitor.judge(await observe(monitor, part)));
+        healths.push({ state: "running", caveat: { doubt: `${part.Id} could not be started` } });
+      } else healths.push(await monitor.judge(await observe(monitor, part)));
     }
-    return { state, pending, parts: worstOf(verdicts) };
+    return { state, pending, parts: worstOf(healths) };
   }
 
   #keepWatching(health: Health): Health {
@@ -222,7 +222,7 @@ function isWorking(part: UnitState): boolean {
   return !isUmbrella(part) && isUp(part);
 }
 
-function worstOf(verdicts: readonly Health[]): Health {
-  return verdicts.find(({ state }) => state !== "running") ??
-    verdicts.find(({ caveat }) => caveat) ?? { state: "running" };
+function worstOf(healths: readonly Health[]): Health {
+  return healths.find(({ state }) => state !== "running") ??
+    healths.find(({ caveat }) => caveat) ?? { state: "running" };
 }

@@ -75,7 +75,7 @@ export function driveInterfaces(state: ClusterState): void {
 }
 
 /** Whether an interface is silent, and the evidence that would make it isolated is still due. */
-export function awaitsVerdict(state: ReadonlyState, own: ClientInterface): boolean {
+export function awaitsDiagnosis(state: ReadonlyState, own: ClientInterface): boolean {
   const outage = state.network.outages.get(own.name);
   if (outage?.fault !== "silent") return false;
   const pings = comparePings(state, own);
@@ -115,7 +115,7 @@ function judge(state: ClusterState, own: ClientInterface): InterfaceFault["fault
   // When a whole network fails, the other nodes need a moment to notice and report it.
   const isAlone = now - outage.silentSince! >= Math.max(1000, 3 * keepalive - deadtime / 2) &&
     now - outage.sharedAt >= recoveryTime(state);
-  // The verdict outlasts its evidence, or the loss of the witness would invite the groups back.
+  // The diagnosis outlasts its evidence, or the loss of the witness would invite the groups back.
   outage.isAlone = (isAlone || outage.isAlone) && pings !== "better";
   const isUnanswered = now - (outage.pingsWorseSince ?? now) >= state.config.cluster.pingSettle;
   return outage.fault = outage.isAlone || isUnanswered ? "isolated" : "silent";

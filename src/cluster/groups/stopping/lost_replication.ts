@@ -15,7 +15,7 @@ import {
 import { type Group, isLeaving, isServing, type ReadonlyGroup } from "../../state/group_state.ts";
 import type { MemberRequest } from "../../state/lifecycle.ts";
 import { followedUsers, rankingConfig } from "../conditions/followed_users.ts";
-import { awaitsVerdict, hasWorkedSince, recoveryTime } from "../conditions/interface_faults.ts";
+import { awaitsDiagnosis, hasWorkedSince, recoveryTime } from "../conditions/interface_faults.ts";
 import { watchedInterfaces } from "../conditions/network_facts.ts";
 import { leaderOf } from "../placement/colocation.ts";
 import { gatherFacts } from "../placement/facts.ts";
@@ -60,7 +60,7 @@ function awaitsEvidence(
 ): boolean {
   const { now, timing: { deadtime, keepalive }, network, membership } = state;
   const linked = watchedInterfaces(state, group).filter(({ links }) => links.length > 0);
-  if (linked.some((each) => awaitsVerdict(state, each))) return true;
+  if (linked.some((each) => awaitsDiagnosis(state, each))) return true;
   const { timeout = 0, shared } = group.volumes.find(({ name }) => name === request.volume) ?? {};
   // A node that has fallen silent on all links has probably failed itself.
   const silence = now - membership.peers.get(target.node)!.lastHeard!;
