@@ -1,6 +1,7 @@
 /** Keeps the architecture page in step with moves and renames in the source. */
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
+import { LAYERS, PURE_FOLDERS } from "../../tools/layers.ts";
 import { ROOT, textOf } from "../../tools/source_tree.ts";
 
 const PAGE = textOf("docs/internals/architecture.md");
@@ -21,4 +22,16 @@ Deno.test("every function of a step on the architecture page is in the files of 
       .map((name) => `${name} in ${files}`);
   });
   assert.deepEqual(missing, []);
+});
+
+Deno.test("the map of the sources lists every folder in the order of the layers", () => {
+  const rows = [...textOf("src/README.md").matchAll(/^\| `(\w+)` \| (yes|no) \|/gm)];
+  const listed = rows.map(([, folder]) => folder!);
+  const folders = [...Deno.readDirSync(`${ROOT}/src`)].filter(({ isDirectory }) => isDirectory);
+  assert.deepEqual(listed.toSorted(), folders.map(({ name }) => name).sort());
+  assert.deepEqual(listed.filter((folder) => LAYERS.has(folder)), [...LAYERS.keys()].reverse());
+  assert.deepEqual(
+    rows.filter(([, , isPure]) => isPure === "yes").map(([, folder]) => folder),
+    listed.filter((folder) => PURE_FOLDERS.includes(folder)),
+  );
 });
