@@ -14,12 +14,13 @@
 import { errorMessage } from "../src/base/errors.ts";
 import { writeAllSync } from "../src/os/write_all.ts";
 import { filesUnder, ROOT } from "./source_tree.ts";
+import { cleanCommit, FullRun } from "./test/full_runs.ts";
 import { HiddenPrograms } from "./test/hiding.ts";
 import { isShortened, LONG_PREFIX } from "./test/long.ts";
 import { type Options, parseOptions } from "./test/options.ts";
 import { type Job, jobsOf, runInOrder, select, shardOf } from "./test/plan.ts";
 import { Report } from "./test/report.ts";
-import { filterFor, followUps } from "./test/skipped.ts";
+import { filterFor, followUps, skipsIn } from "./test/skipped.ts";
 
 /**
  * Tests run without type checking, which would delay the start of Workers. `deno task tidy` checks
@@ -58,12 +59,17 @@ const LOW_PRIORITY = [
 /** Above this load average for each core, a further job only slows the others down. */
 const OVERLOAD = 4;
 
+const NOT_RECORDED = "The checkout has been modified, so the results from then on do not count " +
+  "towards a release.\n";
+
 /** The state shared by all jobs of a test run. */
 interface Run {
   readonly report: Report;
   /** The path of the file for the complete output. */
   readonly log: string;
   readonly hidden: HiddenPrograms | undefined;
+  /** Only the full set is recorded. */
+  readonly record: FullRun | undefined;
 }
 
 /** The processes that have not ended yet, with their output so far. */
@@ -120,7 +126,10 @@ async function runJob(job: Job, run: Run): Promise<Job[]> {
   running.delete(child);
   const heading = `# ${((performance.now() - began) / 1000).toFixed(1)} s: ${job.files.join(" ")}`;
   Deno.writeTextFileSync(run.log, `${heading}\n${used}\n${output.text}\n`, { append: true });
-  print(run.report.add(job, output.text, code));
+  const failure = run.report.add(job, output.text, code);
+  print(failure);
+  const needs = [...new Set(skipsIn(output.text).flatMap((skip) => skip.needs))];
+  await run.record?.add({ files: job.files, passed: failure === "", needs });
   return followUps(job, output.text);
 }
 
@@ -175,17 +184,20 @@ async function runSet({ set, paths, shard, hides }: Options): Promise<number> {
   const name = shard.count === 1 ? set : `${set}-${shard.number}`;
   using hidden = hides ? new HiddenPrograms() : undefined;
   const report = new Report(shortened.length);
-  const run = { report, hidden, log: `${ROOT}/dist/test-${name}.log` };
+  const record = set === "full" ? new FullRun(ROOT, await cleanCommit(ROOT)) : undefined;
+  const run = { report, hidden, record, log: `${ROOT}/dist/test-${name}.log` };
   Deno.mkdirSync(`${ROOT}/dist`, { recursive: true });
   Deno.writeTextFileSync(run.log, "");
   for (const signal of ["SIGTERM", "SIGINT", "SIGHUP"] as const) {
     Deno.addSignalListener(signal, () => interrupt(run));
   }
   print(`Running ${files.length} test files. The complete output is in ${run.log}.\n`);
+  if (record?.isRecording === false) print(NOT_RECORDED);
   let jobs = jobsOf(files, set).map((job): Job => hides ? { ...job, visible: [] } : job);
   while ((jobs = await runRound(jobs, run)).length > 0) {
     print("Running the skipped tests with the programs that they need.\n");
   }
+  if (record?.isRecording === false) print(NOT_RECORDED);
   print(report.summary(performance.now() / 1000));
   return report.passes ? 0 : 1;
 }

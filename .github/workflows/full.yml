@@ -38,6 +38,12 @@ jobs:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
       - run: .ci/run --full --shard ${{ matrix.shard }}/${{ strategy.job-total }}
+      - if: always()
+        uses: actions/upload-artifact@v4
+        with:
+          # "task release" requires these records of all shards.
+          name: full-run-${{ matrix.shard }}
+          path: dist/full-runs
       - if: failure()
         uses: actions/upload-artifact@v4
         with:

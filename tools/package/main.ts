@@ -1,7 +1,7 @@
 /**
  * `deno task package [--arch ARCH]... [--format FORMAT]... [--output DIR]`: builds the Debian package
- * or other formats. `deno task release` builds and checks all formats for all architectures,
- * and requires `--maintainer "NAME <EMAIL>"`.
+ * or other formats. `deno task release` builds and checks all formats for all architectures. It
+ * requires `--maintainer "NAME <EMAIL>"`, and a commit on which the full set of tests has passed.
  *
  * @module
  */
@@ -15,19 +15,22 @@ import manifest from "../../package.json" with { type: "json" };
 import { errorMessage } from "../../src/base/errors.ts";
 import { printError, printLine } from "../../src/cli/base/output.ts";
 import { VERSION } from "../../src/cli/inspect/version.ts";
-import { ROOT } from "../source_tree.ts";
+import { filesUnder, ROOT } from "../source_tree.ts";
+import { cleanCommit } from "../test/full_runs.ts";
+import { select } from "../test/plan.ts";
 import { buildExecutable, NATIVE } from "../compile/build.ts";
 import { FORMAT_NAMES, FORMATS, writeChecksums, writeServiceFiles } from "./formats.ts";
 import { outputOf } from "../programs.ts";
+import { checkRelease } from "./release_check.ts";
 
 /**
  * Returns the date of the last commit, or the current time if the tree is modified or is not a
  * repository.
  */
 async function dateOfSources(): Promise<Date> {
-  const git = (...args: string[]) => outputOf(["git", ...args], "git", { cwd: ROOT });
-  const changes = await git("status", "--porcelain").catch(() => null);
-  return changes === "" ? new Date((await git("log", "-1", "--format=%cI")).trim()) : new Date();
+  if (await cleanCommit(ROOT) === null) return new Date();
+  const date = await outputOf(["git", "log", "-1", "--format=%cI"], "git", { cwd: ROOT });
+  return new Date(date.trim());
 }
 
 const ARCHITECTURES = ["amd64", "arm64"] as const;
@@ -65,6 +68,11 @@ try {
   const pinned = manifest.optionalDependencies["@deno/linux-x64-glibc"];
   if (Deno.version.deno !== pinned) {
     throw new Error(`packages must contain Deno ${pinned}. Build them with "deno task"`);
+  }
+  if (options.isRelease) {
+    for (const line of await checkRelease(ROOT, select(filesUnder("tests"), "full"))) {
+      printError(line);
+    }
   }
   const folder = resolve(options.output);
   await Deno.mkdir(folder, { recursive: true });
