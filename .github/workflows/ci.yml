@@ -14,8 +14,18 @@ concurrency:
 
 jobs:
   test:
+    strategy:
+      fail-fast: false
+      matrix:
+        # Together, these are the tests that .ci/run runs without arguments.
+        tests:
+          - --minimal
+          - --simulations
+          - --rest --shard 1/3
+          - --rest --shard 2/3
+          - --rest --shard 3/3
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 60
     container:
       # .ci/run needs Debian 12 and Node.js.
       image: node:22-bookworm
@@ -37,11 +47,11 @@ jobs:
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
-      - run: .ci/run
+      - run: .ci/run ${{ matrix.tests }}
       - if: failure()
         uses: actions/upload-artifact@v4
         with:
-          name: test-logs
+          name: test-logs-${{ strategy.job-index }}
           path: |
             dist/test-*.log
             dist/failures

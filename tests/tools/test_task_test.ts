@@ -182,6 +182,13 @@ Deno.test("the shards of a set run each of its files once", () => {
   }
 });
 
+Deno.test("the parallel jobs of CI together run each test file once", () => {
+  const jobs = textOf(".github/workflows/ci.yml").match(/(?<=^ +- )--.*/gm)!;
+  const files = jobs.map((job) => parseOptions(job.split(" "))!)
+    .flatMap(({ set, shard }) => shardOf(select(FILES, set), set, shard));
+  assert.deepEqual(files.sort(), select(FILES, "all"));
+});
+
 Deno.test("an invalid shard or an unknown option is rejected", () => {
   const { shard, paths } = parseOptions(["--long", "a", "--shard", "2/3", "b"])!;
   assert.deepEqual([shard, paths], [{ number: 2, count: 3 }, ["a", "b"]]);
