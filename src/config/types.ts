@@ -18,6 +18,12 @@ export type * from "./resource_types.ts";
 /** The maximum number of nodes in a cluster. Parts of the protocol depend on this limit. */
 export const MAX_NODES = 16;
 
+/**
+ * The `deadtime` of every file that bascule writes or shows, in milliseconds. The parser's default is
+ * shorter, and cannot change because released files depend on it.
+ */
+export const USUAL_DEADTIME_MS = 3000;
+
 /** The valid values of `cluster.quorum`. */
 export const QUORUM_MODES = ["majority", "fencing", "survivor"] as const;
 

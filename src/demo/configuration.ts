@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { USUAL_DEADTIME_MS } from "../config/types.ts";
 import { type DemoNetwork, type NodeName, NODES } from "./network.ts";
 
 /** The name of the demo's volume. */
@@ -63,30 +64,29 @@ export function configuration(
   sizeMiB: number,
 ): string {
   const service = [...self, "demo", "--role", "service"];
-  return cluster(network, files, { sizeMiB, deadtime: 1000 }, [
+  return cluster(network, files, sizeMiB, [
     ...(network.virtualAddress === null ? [] : [`"ip:${network.virtualAddress}"`]),
     `{ kind = "process", name = "records", command = ${JSON.stringify(service)} }`,
   ]);
 }
 
-/** Returns the configuration for the mount demo. No node fails in it, so deadtime can be long. */
+/** Returns the configuration for the mount demo. */
 export function mountConfiguration(network: DemoNetwork, files: Files): string {
   const mount = JSON.stringify(`mount:${files.mountPoint}`);
-  return cluster(network, files, { sizeMiB: 32, deadtime: 5000 }, [mount]);
+  return cluster(network, files, 32, [mount]);
 }
 
 function cluster(
   network: DemoNetwork,
   files: Files,
-  { sizeMiB, deadtime }: { readonly sizeMiB: number; readonly deadtime: number },
+  sizeMiB: number,
   resources: readonly string[],
 ): string {
   return [
     `[cluster]`,
     `name = "demo"`,
     `key_file = ${JSON.stringify(files.key)}`,
-    `keepalive = "${deadtime / 5}ms"`,
-    `deadtime = "${deadtime}ms"`,
+    `deadtime = "${USUAL_DEADTIME_MS / 1000}s"`,
     `quorum = "majority"`,
     ``,
     ...NODES.flatMap((name) => [

@@ -53,9 +53,9 @@ Deno.test("a what-if simulation prints the timeline and the final state", async 
   assert.match(out, /\nnode +node1 +agent not running\n/);
   assert.match(out, /\ngroup +web +running on node2\n/);
   const [, outage] = /\noutage +web +(\d\.\d+) s in total: .*\(node1 → node2\)\n$/.exec(out)!;
-  // The node is declared dead 1 s after its last heartbeat, which is up to 200 ms old. The failover
+  // The node is declared dead 3 s after its last heartbeat, which is up to 200 ms old. The failover
   // and the start follow.
-  assert.ok(Number(outage) > 0.8 && Number(outage) < 1.3, `an outage of ${outage} s`);
+  assert.ok(Number(outage) > 2.8 && Number(outage) < 3.3, `an outage of ${outage} s`);
 });
 
 Deno.test("simulate replays a saved world with the same result", async () => {

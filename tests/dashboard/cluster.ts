@@ -1,6 +1,7 @@
 /** A real cluster with a status port, whose nodes have the names that the manual uses. */
 import { errorMessage } from "../../src/base/errors.ts";
 import { createKeyFile } from "../../src/config/secrets/key_file.ts";
+import { USUAL_DEADTIME_MS } from "../../src/config/types.ts";
 import { must, Network } from "../e2e/network.ts";
 import { Node } from "../e2e/node.ts";
 import { basculeExecutable } from "../executable.ts";
@@ -76,7 +77,7 @@ function configuration(network: Network, nodes: readonly Node[], size: string): 
 name = "shop"
 key_file = "${network.directory}/key"
 keepalive = "200ms"
-deadtime = "2s"
+deadtime = "${USUAL_DEADTIME_MS}ms"
 quorum = "majority"
 [status]
 listen = "0.0.0.0:6940"

@@ -7,6 +7,7 @@ import { getStaticTOMLValue, parseTOML } from "toml-eslint-parser";
 import { loadCommands } from "../../src/cli/commands.ts";
 import { globalOptions } from "../../src/cli/base/options.ts";
 import { parseConfig } from "../../src/config/parse.ts";
+import { USUAL_DEADTIME_MS } from "../../src/config/types.ts";
 import { textOf } from "../../tools/source_tree.ts";
 import { blocksOf, PAGES } from "./pages.ts";
 
@@ -98,7 +99,9 @@ Deno.test("every complete configuration in the manual is valid exactly as it is 
   const pages = complete.map(({ page }) => page);
   assert.ok(pages.includes("README.md") && pages.includes("docs/reference/configuration.md"));
   for (const { page, text } of complete) {
-    assert.deepEqual(parseConfig(text, page).problems, [], page);
+    const { problems, config } = parseConfig(text, page);
+    assert.deepEqual(problems, [], page);
+    assert.equal(config!.cluster.deadtime, USUAL_DEADTIME_MS, page);
   }
 });
 
@@ -117,4 +120,9 @@ Deno.test("every configuration fragment in the manual is valid within the refere
     const { problems } = parseConfig(pairsOf(merged(base, read(text))!).join("\n"), page);
     assert.deepEqual(problems.filter(({ severity }) => severity === "error"), [], page);
   }
+});
+
+Deno.test("the sample file has the deadtime that init writes", () => {
+  const { config } = parseConfig(textOf("config/bascule.toml"), "bascule.toml");
+  assert.equal(config!.cluster.deadtime, USUAL_DEADTIME_MS);
 });

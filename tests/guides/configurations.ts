@@ -3,8 +3,7 @@ import { blocksOf } from "../docs/pages.ts";
 
 /** Equivalent to the file that "Creating the configuration" in docs/guides/setup.md produces. */
 const COMMON = blocksOf("docs/reference/configuration.md")[0]!.text
-  .replace(/^\[volumes\.[^]*/m, "")
-  .replace("[cluster]\n", '$&deadtime = "3s"\n');
+  .replace(/^\[volumes\.[^]*/m, "");
 
 /** Returns the complete file after each of the guide's TOML blocks. */
 export function configurationsOf(name: string): string[] {

@@ -3,7 +3,7 @@ import { importConfiguration, includesOf } from "../../src/import/import.ts";
 import type { Answers } from "../../src/import/result/answers.ts";
 import type { HostFacts } from "../../src/import/result/draft.ts";
 import { ImportError, type SourceFile } from "../../src/import/tree/item.ts";
-import { errorsOf, imported, NOWHERE, sample, topOf } from "./importing.ts";
+import { DRBD, errorsOf, imported, NOWHERE, sample, topOf } from "./importing.ts";
 
 const EXPECTED = new URL("expected/", import.meta.url).pathname;
 const WITNESS = { witness: { name: "witness", addresses: ["203.0.113.9"] } };
@@ -148,4 +148,13 @@ Deno.test("import: the include patterns of DRBD and keepalived files are found",
   assert.deepEqual(includesOf({ name: "k", text: "global_defs {\n}\ninclude /etc/k/*.conf\n" }), [
     "/etc/k/*.conf",
   ]);
+});
+
+Deno.test("a cluster without its own timeout gets the one that init writes", () => {
+  for (const old of [DRBD, "node a b\nkeepalive 200ms\n"]) {
+    assert.match(imported(old), /^deadtime = "3s"$/m);
+    assert.doesNotMatch(imported(old), /The usual values/);
+  }
+  const short = imported("node a b\nkeepalive 200ms\ndeadtime 1\n");
+  assert.match(short, /do not survive a crash of the agent[^]*^deadtime = "1s"$/m);
 });

@@ -75,11 +75,11 @@ Deno.test("simulating a crash shows the new active node, the reason and the outa
   const take = lines.find(({ rule }) => rule === "take")!;
   assert.equal(take.who, "node2");
   assert.match(take.text, /The lease of node1 has expired/);
-  assert.ok(take.at > 5700 && take.at < 6300, `${take.at}`);
+  assert.ok(take.at > 7700 && take.at < 8300, `${take.at}`);
   assert.equal(outages.length, 1);
   const [{ from, to, before, after }] = outages as [EndState["outages"][0]];
   assert.deepEqual([before, after, from], ["node1", "node2", 5000]);
-  assert.ok(to - from < 1300, `${to - from} ms`);
+  assert.ok(to - from < 3300, `${to - from} ms`);
   assert.deepEqual(groups, [{ name: "web", state: "running on node2" }]);
   assert.ok(nodes.every(({ state }) => state.startsWith("running")));
 });
@@ -88,7 +88,7 @@ Deno.test("the loss of the active node's client network is an outage until the g
   for (const happening of [["cut", "node1-*/0@5s"], ["unplug", "node1@5s"]] as const) {
     const { outages } = play(annotated(), [[...happening]], 15_000);
     assert.deepEqual(outages.map(({ from, after }) => [from, after]), [[5000, "node2"]]);
-    assert.ok(outages[0]!.to < 8000, JSON.stringify(outages));
+    assert.ok(outages[0]!.to < 10_000, JSON.stringify(outages));
   }
 });
 

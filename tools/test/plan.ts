@@ -76,8 +76,7 @@ const TOGETHER = [
 const MOST_SECONDS_TOGETHER = 150;
 /** The files that count as several jobs. */
 const WIDTHS: readonly (readonly [files: RegExp, width: number])[] = [
-  // Load could exceed the demo's deadtime of one second. Without root, its agents have no real-time
-  // priority.
+  // Load could exceed the demo's deadtime. Without root, its agents have no real-time priority.
   [/^tests\/demo\/(demo|options|tutorial)_test/, 3],
   // Its firmware boots on an emulated processor, which needs a core of its own.
   [/^tests\/vm\/uefi_test/, 3],

@@ -9,7 +9,7 @@ import { tomlArray, tomlKey, tomlString } from "../../base/quote.ts";
 import { withoutLineReference } from "../../config/syntax/problem.ts";
 import { parseIp } from "../../config/values/address.ts";
 import { parseConfig } from "../../config/parse.ts";
-import type { PathsConfig } from "../../config/types.ts";
+import { type PathsConfig, USUAL_DEADTIME_MS } from "../../config/types.ts";
 import { from, groupTables, type TextWithOption } from "../add/group_tables.ts";
 import { FENCE_AGENT_FORM, fenceAgentOf } from "./fence_option.ts";
 import { channelTables, dashboardTable, destinationError } from "./monitoring.ts";
@@ -206,7 +206,7 @@ function linesOf(answers: Answers): TextWithOption[] {
     ['keepalive = "200ms"'],
     ["# A node that sends no heartbeat for this long is considered down, and its groups fail over."],
     ["# With less than 2s, services do not survive a crash of the agent."],
-    ['deadtime = "3s"'],
+    [`deadtime = "${USUAL_DEADTIME_MS / 1000}s"`],
     [`quorum = "${fences ? "fencing" : survivor ? "survivor" : "majority"}"`],
     ...(paths.length === 0 ? [] : [...from("", "", "[paths]"), ...paths]),
     ...from("--dashboard", ...dashboardTable(answers.dashboard ?? [], port)),

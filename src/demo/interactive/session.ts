@@ -3,6 +3,7 @@ import { basename, resolve } from "node:path";
 import { SOCKET, statusIfRunning } from "../../api/client.ts";
 import { errorMessage } from "../../base/errors.ts";
 import { createKeyFile } from "../../config/secrets/key_file.ts";
+import { USUAL_DEADTIME_MS } from "../../config/types.ts";
 import { makeCgroup } from "../../os/process/cgroup.ts";
 import { sleep } from "../../os/process/timers.ts";
 import { writeAll } from "../../os/write_all.ts";
@@ -20,7 +21,9 @@ import { sweep } from "./sweep.ts";
 const START_TIMEOUT_MS = 120_000;
 
 /** Runs the demo. The caller must then exit, which ends the relays and the client. */
-export async function runInteractiveDemo(deadtimeSeconds = 3): Promise<void> {
+export async function runInteractiveDemo(
+  deadtimeSeconds = USUAL_DEADTIME_MS / 1000,
+): Promise<void> {
   const site = new Site(resolve(Deno.makeTempDirSync({ prefix: "bascule-demo-" })));
   // Its input ends when this process does, whichever signal was the cause.
   const sweeper = new Deno.Command("sh", {

@@ -1,5 +1,6 @@
 /** Completes a draft after all files have been read, and lists the missing values. */
 
+import { USUAL_DEADTIME_MS } from "../../config/types.ts";
 import { assignDevices, chooseFencing } from "./fencing.ts";
 import type { Draft } from "./draft.ts";
 import { finishMigrations } from "./migration.ts";
@@ -165,14 +166,18 @@ function adjustTimes({ cluster, open }: Draft): void {
   if (deadtime !== undefined && keepalive === undefined) {
     cluster.keepalive = Math.max(10, Math.min(1000, Math.floor(deadtime / 5)));
   } else if (keepalive !== undefined && (deadtime ?? 0) < 2 * keepalive) {
-    cluster.deadtime = Math.max(2 * keepalive, deadtime ?? 5 * keepalive);
+    cluster.deadtime = Math.max(
+      2 * keepalive,
+      deadtime ?? Math.max(USUAL_DEADTIME_MS, 5 * keepalive),
+    );
     open.add(
       deadtime === undefined
-        ? "check deadtime: the old file has none, so it was set to five times keepalive"
+        ? "check deadtime: the old file has none, so it was set to five times keepalive, but at " +
+          `least ${USUAL_DEADTIME_MS / 1000}s`
         : "check deadtime: it was increased, because it must be at least twice keepalive",
     );
   }
-  const dead = cluster.deadtime ?? 1000;
+  const dead = cluster.deadtime ?? USUAL_DEADTIME_MS;
   if (warntime !== undefined && (warntime > dead || warntime < (cluster.keepalive ?? 200))) {
     delete cluster.warntime;
     open.add("warntime was not between keepalive and deadtime, so its default is used");

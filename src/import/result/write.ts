@@ -2,6 +2,7 @@
 
 import { tomlArray, tomlKey, tomlString } from "../../base/quote.ts";
 import { formatSize } from "../../config/syntax/units.ts";
+import { USUAL_DEADTIME_MS } from "../../config/types.ts";
 import { healthHint } from "./health.ts";
 import { fenceLines } from "./fence_lines.ts";
 import type { Account, Entry } from "../tree/account.ts";
@@ -89,7 +90,9 @@ function comment(text: string, indent = ""): string[] {
 }
 
 function clusterLines({ cluster }: Draft): string[] {
-  const { name, keepalive = 200, deadtime = 1000, warntime, initdead, ping, watchdog } = cluster;
+  const { name, keepalive = 200, warntime, initdead, ping, watchdog } = cluster;
+  const { deadtime = USUAL_DEADTIME_MS } = cluster;
+  const usual = `The usual values are 200ms and ${USUAL_DEADTIME_MS / 1000}s.`;
   const duration = (key: string, value: number | undefined) =>
     value === undefined ? [] : [`${key} = ${tomlDuration(value)}`];
   return [
@@ -98,10 +101,9 @@ function clusterLines({ cluster }: Draft): string[] {
     ...name === undefined ? comment("Clusters on the same network must have different names.") : [],
     `name = ${tomlString(name ?? "cluster")}`,
     `key_file = "/etc/bascule/key"`,
-    ...deadtime > 5000
-      ? comment(
-        "Shorter timeouts are safe and make failover faster. Typical values are 200ms and 1s.",
-      )
+    ...deadtime > 5000 ? comment(`Shorter timeouts make a failover faster. ${usual}`) : [],
+    ...deadtime < 2000
+      ? comment(`With a deadtime below 2s, services do not survive a crash of the agent. ${usual}`)
       : [],
     ...duration("keepalive", keepalive),
     ...duration("deadtime", deadtime),
