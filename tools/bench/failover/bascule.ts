@@ -9,7 +9,7 @@ import { responder } from "./responder.ts";
 import { type HostName, type NodeName, otherNode, type Site } from "./site.ts";
 
 /**
- * bascule with this deadtime and five heartbeats per deadtime. Without `movesService`, the group
+ * bascule with this deadtime and the default keepalive, which init also writes. Without `movesService`, the group
  * has only the address, as with the other contenders. `other` is the executable of another version.
  */
 export function bascule(deadtime: number, movesService = true, other?: string): Contender {
@@ -42,7 +42,6 @@ function toml(
 [cluster]
 name = "bench"
 key_file = "${directory}/key"
-keepalive = "${deadtime / 5}ms"
 deadtime = "${deadtime}ms"
 quorum = "majority"
 

@@ -13,6 +13,7 @@
 import { parseArgs } from "node:util";
 import { errorMessage } from "../../../src/base/errors.ts";
 import { printError, printLine } from "../../../src/cli/base/output.ts";
+import { USUAL_DEADTIME_MS } from "../../../src/config/types.ts";
 import { sleep } from "../../../src/os/process/timers.ts";
 import { installed } from "../processes.ts";
 import { inNamespaces, runWith, wholeNumber } from "../run.ts";
@@ -38,17 +39,21 @@ const SCENARIOS = [
 type Scenario = typeof SCENARIOS[number];
 
 const CONTENDERS: readonly Contender[] = [
+  bascule(USUAL_DEADTIME_MS),
   bascule(1000),
   bascule(500),
   bascule(200),
   bascule(100),
+  bascule(USUAL_DEADTIME_MS, false),
   bascule(1000, false),
   bascule(200, false),
   bascule(100, false),
   heartbeat(100, 500),
   heartbeat(1000, 3000),
   keepalived(100),
+  keepalived(1000),
   pacemaker(1000),
+  pacemaker(3000),
 ];
 
 const USAGE = `deno task bench failover [--rounds N] [--scenario NAME]… [--contender NAME[/MS]]…
