@@ -18,7 +18,7 @@ WARNING node-unreachable
   Node witness is unreachable.
   The cluster has 2 of 3 votes.
   Action: Bring back witness.
-    1. On witness: Power on witness and check its network connections.
+    1. On witness: Power on the machine, and check its network connections.
     2. On witness, run: systemctl start bascule
 
 WARNING group-in-transition (planned)

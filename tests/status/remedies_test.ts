@@ -21,7 +21,7 @@ import {
   resource,
   volume,
 } from "./changes.ts";
-import { HEALTHY } from "./fixtures.ts";
+import { ENDPOINT, HEALTHY } from "./fixtures.ts";
 
 const advice = (change: Change) => first(change).remedies[0]!.steps[0]!.text;
 
@@ -189,4 +189,12 @@ Deno.test("a different configuration is corrected by apply, unless apply would b
   for (const change of [{ maintenance: true }, node({ node2, witness: { state: "offline" } })]) {
     assert.doesNotMatch(steps(change).map(({ command }) => command).join(), /apply/);
   }
+});
+
+Deno.test("the remedy for a hung service restarts its group with one command", () => {
+  const change = group({ endpoint: { ...ENDPOINT, state: "down", failure: "x" } });
+  const [problem] = healthOf({ ...HEALTHY, ...change }).problems;
+  assert.deepEqual(problem!.remedies.at(-1)!.steps.map(({ command }) => command), [
+    "bascule restart web",
+  ]);
 });

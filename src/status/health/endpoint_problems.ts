@@ -37,8 +37,7 @@ export function endpointProblems(survey: Survey, others: readonly Problem[]): Pr
           remedy("Find the cause", manual(owner, `Read "bascule logs ${name}"`), path(observers)),
           remedy(
             "If the service hangs, restart the group",
-            run(owner, "Stop the group", `bascule stop ${name}`),
-            run(owner, "Start the group", `bascule start ${name}`),
+            run(owner, "Restart the group", `bascule restart ${name}`),
           ),
         ],
       })];

@@ -54,13 +54,13 @@ export function quorumProblems(survey: Survey): Problem[] {
 /** Returns the steps that bring back an offline node. */
 export function restoreSteps({ name, stopping, power, links }: NodeStatus): Step[] {
   if (power !== undefined && power.supply !== "mains") {
-    return [manual(name, `Restore the mains power, and power on ${name} if it stays off`)];
+    return [manual(name, "Restore the mains power, and power on the machine if it stays off")];
   }
   return [
     ...links.flatMap(({ lookupError }) =>
       lookupError ? [manual(name, `Check its DNS entry, because ${lookupError}`)] : []
     ),
-    ...(stopping ? [] : [manual(name, `Power on ${name} and check its network connections`)]),
+    ...(stopping ? [] : [manual(name, "Power on the machine, and check its network connections")]),
     run(name, "Start the agent if it is not running", "systemctl start bascule"),
   ];
 }
