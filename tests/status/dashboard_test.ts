@@ -121,3 +121,13 @@ Deno.test("the outages of an endpoint are shown in local time", () => {
   const html = toHtml(groupsByNode(dashboardOf(document, []), healthOf(document)));
   assert.match(html, /Outage at \d\d:\d\d:\d\d: 2/);
 });
+
+Deno.test("no resource of a frozen group is shown as running", () => {
+  const shown = (state: "running" | "frozen") => {
+    const document = { ...HEALTHY, groups: [{ ...HEALTHY.groups[0]!, state }] };
+    const dashboard = dashboardOf(document, [["node1", reportOf(document, 0)]]);
+    return toHtml(groupsByNode(dashboard, healthOf(document))).match(/<li .*?<\/li>/g)!;
+  };
+  for (const item of shown("running")) assert.match(item, /"good".*running/);
+  for (const item of shown("frozen")) assert.match(item, /"error".*frozen/);
+});

@@ -53,6 +53,14 @@ Deno.test("a failover is one incident, and each fact in it is shown once", () =>
   assert.deepEqual(summaries(...FAILOVER), ["error failover [peer-dead]"]);
 });
 
+Deno.test("an outage is the headline of the loss of the nodes that caused it", () => {
+  const outage = ["100 node1 warning lease-lost web", "101 node1 warning peer-dead witness"];
+  assert.deepEqual(summaries(...outage), ["error lease-lost [peer-dead]"]);
+  assert.deepEqual(summaries(...outage, "102 node2 warning failover web"), [
+    "warning failover [lease-lost,peer-dead]",
+  ]);
+});
+
 Deno.test("an incident is resolved only when every condition that it began has ended", () => {
   assert.doesNotMatch(summaries(...FAILOVER, ...RETURN.slice(0, -1))[0]!, /until/);
   assert.deepEqual(summaries(...FAILOVER, ...RETURN), [

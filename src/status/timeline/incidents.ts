@@ -22,6 +22,7 @@ const CAUSES: readonly Rule[] = [
   "failover",
   "failed",
   "switchover",
+  "lease-lost",
   "peer-dead",
   "peer-stopped",
 ];
@@ -98,7 +99,7 @@ const CONDITIONS: readonly Condition[] = [
 
 /** Events that belong together. */
 export interface Incident {
-  /** The worst level of an event that is not minor. */
+  /** The worst level of an event that is not minor. A suspended group makes it an error. */
   readonly level: "info" | "warning" | "error";
   /** The event that describes the incident best. */
   readonly headline: MergedEvent;
@@ -209,6 +210,8 @@ function summarized({ events, open, resolvedAt }: Draft): Incident {
   const telling = firsts.slice(1).filter((event) => rankOf(event) < MINOR_RANK);
   const shown = telling.slice(0, HIGHLIGHTS);
   const levels = causes.filter((event) => !has(MINOR, event)).map(({ level }) => level);
+  // The node cannot know whether another one takes over, so it logs only a warning.
+  if (headline.rule === "lease-lost") levels.push("error");
   return {
     level: (["error", "warning"] as const).find((level) => levels.includes(level)) ?? "info",
     headline,

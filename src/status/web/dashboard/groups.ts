@@ -83,20 +83,26 @@ function groupItem(
   group: GroupStatus,
   states: readonly string[] | null,
 ): Element {
-  const { name, state, owner, reason } = group;
+  const { name, owner, reason } = group;
+  // Only the active node has this state. The others learn it from that node's findings.
+  const state = health.problems.some(({ id }) => id === `group-frozen:${name}`)
+    ? "frozen"
+    : group.state;
   const readiness = health.failover.find((each) => each.group === name);
   const spare = group.instanceOf === undefined ? "Can fail over now" : "Also runs on another node";
   const move = document.failovers?.recent.find((each) => each.group === name);
   const tone = owner === null && state === "stopped" ? "error" : toneOf(state);
   // A group is running only while all its resources have been started.
   const assumed = owner === null ? "stopped" : state === "running" ? "started" : "unknown";
+  // The last check of a resource is older than the loss of the lease.
+  const shown = (its: string) => state === "frozen" && toneOf(its) === "good" ? state : its;
   return element(
     "div",
     { class: `group ${tone}`, "data-key": name },
     element("h4", {}, `${name} `, badge(state, tone)),
     state !== "running" && !showsDetails(health, name) && reason !== undefined &&
       element("p", {}, reason),
-    resourceList(group, states ?? group.resources.map(() => assumed)),
+    resourceList(group, (states ?? group.resources.map(() => assumed)).map(shown)),
     state === "running" && readiness !== undefined && element(
       "p",
       { class: `readiness ${readiness.ready && !readiness.doubt ? "good" : "warning"}` },
