@@ -79,6 +79,7 @@ Deno.test("a usage error concerns only the command that was named", async () => 
   const cases = {
     "chek": 'bascule: there is no command "chek". Did you mean "bascule check"?',
     "restore": 'bascule: there is no command "restore". Did you mean "bascule backup restore"?',
+    "failover web": 'bascule: there is no command "failover". Did you mean "bascule move"?',
     "help nothing": 'bascule: there is no command "nothing".',
     "config status": 'bascule config: there is no command "status".',
     "backup lst -h":

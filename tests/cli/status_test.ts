@@ -57,6 +57,17 @@ withApi("status prints tables, or the status document with --json", async ({ dir
   assert.deepEqual(JSON.parse(out), DOCUMENT);
 });
 
+withApi("status GROUP shows one group with its volumes, and all problems", async ({ dir }) => {
+  const status = (...args: string[]) => bascule("status", ...args, "--runtime-dir", dir);
+  const [code, web] = await status("web");
+  assert.equal(code, 0);
+  assert.match(web, /^DOWN: 4 problems[^]*^web +node1 +running[^]*^data +Primary/m);
+  assert.doesNotMatch(web, /^mail/m);
+  const { groups, volumes } = JSON.parse((await status("mail", "--json"))[1]);
+  assert.deepEqual([groups, volumes], [[DOCUMENT.groups[1]], []]);
+  assert.match((await status("news")).join(), /^2,,.*no group news. Configured groups: web, mail/);
+});
+
 withApi("status --watch prints the status repeatedly", async ({ dir }) => {
   const child = command("status", "--watch", "--json", "--runtime-dir", dir).spawn();
   let text = "";

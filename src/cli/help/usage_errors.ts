@@ -6,6 +6,11 @@ import { nearest } from "../../config/syntax/suggest.ts";
 import { type CommandEntry, GLOBAL_TERMS, invocation, lastWord, type Term } from "./catalog.ts";
 import { termText, usageLine, wrap } from "./pages.ts";
 
+/** The words by which administrators know some commands from other cluster managers. */
+const SYNONYMS: Readonly<Record<string, readonly string[]>> = {
+  move: ["failover", "switchover", "migrate", "relocate"],
+};
+
 /** The command or family that a command line names, and the words that follow its name. */
 export interface Named {
   readonly entry: CommandEntry;
@@ -56,8 +61,12 @@ function notAMember({ members }: CommandEntry, word: string): string {
     const names = similar(word, entries.map(lastWord));
     return entries.filter((each) => names.includes(lastWord(each)));
   };
-  const guesses = [nested.filter((each) => lastWord(each) === word), among(members), among(nested)]
-    .find(({ length }) => length > 0) ?? [];
+  const guesses = [
+    nested.filter((each) => lastWord(each) === word),
+    members.filter(({ name }) => SYNONYMS[name]?.includes(word)),
+    among(members),
+    among(nested),
+  ].find(({ length }) => length > 0) ?? [];
   return `there is no command ${JSON.stringify(word)}.${question(guesses.map(invocation))}`;
 }
 
