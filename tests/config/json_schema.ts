@@ -28,7 +28,7 @@ import {
 } from "./manual_tables.ts";
 
 const COMMON = TABLES.findIndex(({ heading }) => heading === "Common keys");
-const UNITS = { duration: "ms|s|m|h", size: "B|[KMGT]i?B" };
+const UNITS = { duration: "ms|s|m|h", size: "B|[KMGT]i?B", rate: "(B|[KMGT]i?B)(/s)?" };
 
 /** The data of a TOML file, as a validator sees it. */
 export function dataOf(text: string): Record<string, unknown> {

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { configOf, edited, reports } from "./sample.ts";
+import { configOf, edited, problemsOf, reports } from "./sample.ts";
 
 // Tests the messages for errors in `[volumes]`.
 
@@ -202,3 +202,12 @@ reports("replicas with different address families", [["192.0.2.2:6942", "[2001:d
 reports("a replication address without a port", [["192.0.2.2:6942", "2001:db8::2"]], [
   '26:36: volumes.logs.replicas.b.address: "2001:db8::2" is not HOST:PORT; write [2001:db8::2]:PORT',
 ]);
+
+Deno.test("a rate means the same with and without /s", () => {
+  const withRate = (rate: string) =>
+    edited(['size = "512MiB"', `size = "512MiB"\nresync = { rate_max = "${rate}" }`]);
+  assert.equal(configOf(withRate("4MiB/s")).volumes[1]!.resync.rateMax, 4 << 20);
+  assert.equal(configOf(withRate("4MiB/s")).hash, configOf(withRate("4MiB")).hash);
+  assert.match(problemsOf(withRate("4MiB/h")).join(), /"4MiB\/h" is not a rate; write/);
+  assert.match(problemsOf(withRate("256KiB/s")).join(), /256KiB per second is too slow/);
+});

@@ -5,9 +5,9 @@ import {
   duration,
   fail,
   integer,
+  rate,
   type Reader,
   readTable,
-  size,
   type TableReader,
   text,
 } from "../syntax/schema.ts";
@@ -66,8 +66,8 @@ const timeOfDay: Reader<string> = (value, problems) => {
   );
 };
 
-const rate: Reader<number> = (value, problems) => {
-  const bytes = size(value, problems);
+const transferRate: Reader<number> = (value, problems) => {
+  const bytes = rate(value, problems);
   if (bytes === undefined || bytes >= 16 << 10) return bytes;
   return fail(value, 'this rate is too slow; the minimum is "16KiB" per second', problems);
 };
@@ -164,7 +164,7 @@ function readRepository(reader: TableReader, problems: Problems): RepositoryPlac
 function readDestination(reader: TableReader, mayBeBucket: boolean): Destination | undefined {
   const to = reader.required("to", location(mayBeBucket), '"ssh://backup@vault/srv/bascule"');
   const sshConfig = reader.optional("ssh_config", absolutePath);
-  const rateMax = reader.optional("rate_max", rate);
+  const rateMax = reader.optional("rate_max", transferRate);
   return to && {
     to: to.value,
     ...(sshConfig && { sshConfig: sshConfig.value }),

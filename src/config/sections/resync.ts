@@ -5,7 +5,7 @@
  */
 
 import type { Problems } from "../syntax/problem.ts";
-import { choice, duration, fail, integer, type Reader, readTable, size } from "../syntax/schema.ts";
+import { choice, duration, fail, integer, rate, type Reader, readTable } from "../syntax/schema.ts";
 import type { TomlTable } from "../syntax/toml.ts";
 import type { ResyncSettings, SplitBrainPolicy, VerifySettings } from "../types.ts";
 import { formatSize } from "../syntax/units.ts";
@@ -70,9 +70,9 @@ export function readResync(section: TomlTable | undefined, problems: Problems): 
   });
 }
 
-/** Reads a rate in bytes per second, which is written as a size such as `"100MiB"`. */
+/** Reads a rate of a resync in bytes per second. */
 export const bytesPerSecond: Reader<number> = (value, problems) => {
-  const bytes = size(value, problems);
+  const bytes = rate(value, problems);
   if (bytes === undefined || bytes >= MIN_RATE) return bytes;
   return fail(
     value,

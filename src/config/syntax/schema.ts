@@ -9,7 +9,7 @@
 import type { Place, Problems } from "./problem.ts";
 import { didYouMean } from "./suggest.ts";
 import type { TomlTable, TomlValue } from "./toml.ts";
-import { formatDuration, type Parsed, parseDuration, parseSize } from "./units.ts";
+import { formatDuration, type Parsed, parseDuration, parseRate, parseSize } from "./units.ts";
 
 /** Converts a TOML value to a `T`, or records an error and returns undefined. */
 export type Reader<T> = (value: TomlValue, problems: Problems) => T | undefined;
@@ -154,6 +154,10 @@ export function duration(minimum = 1): Reader<number> {
 /** Reads a size such as `"20GiB"`, and returns it in bytes. */
 export const size: Reader<number> = (value, problems) =>
   withUnit(value, parseSize, `"20GiB"`, problems);
+
+/** Reads a rate such as `"20MiB/s"` or `"20MiB"`, and returns it in bytes per second. */
+export const rate: Reader<number> = (value, problems) =>
+  withUnit(value, parseRate, `"20MiB/s"`, problems);
 
 /** An absolute path, returned without doubled or trailing slashes and without `.` components. */
 export const absolutePath: Reader<string> = (value, problems) => {

@@ -57,6 +57,13 @@ export function parseDuration(text: string): Parsed {
   return { value };
 }
 
+/** Parses a rate such as `"20MiB/s"` into bytes per second. The `/s` is optional. */
+export function parseRate(text: string): Parsed {
+  const size = text.replace(/\/s\s*$/, "");
+  if (split(size) !== undefined) return parseSize(size);
+  return { error: `${quote(text)} is not a rate; write a number and a unit, as in "20MiB/s"` };
+}
+
 /** Parses a size such as `"20GiB"` or `"1TB"` into bytes. The result is always a safe integer. */
 export function parseSize(text: string): Parsed {
   const parts = split(text);
