@@ -46,3 +46,15 @@ Deno.test("the change of a link shows its host name", () => {
   const named = (host: string) => configOf(withWitness(`"udp://${host}:1"`));
   assert.match(JSON.stringify(diffConfigs(named("one"), named("two"), "a")), /one:1.*two:1/);
 });
+
+Deno.test("links that are listed in the opposite order cause one warning", () => {
+  const problems = (...hosts: string[]) =>
+    problemsOf(withWitness(hosts.map((host) => `"udp://${host}:6940"`).join(", ")));
+  const [warning, ...more] = problems("198.51.100.9", "192.0.2.9");
+  assert.match(warning!, /network of nodes\.a\.links\[1\], but .* to nodes\.a\.links\[0\]/);
+  assert.deepEqual(more, []);
+  assert.deepEqual(problems("192.0.2.9", "198.51.100.9"), []);
+  // A remote witness is reached through routers.
+  assert.deepEqual(problems("203.0.113.9", "192.0.2.9"), []);
+  assert.deepEqual(problems("198.51.100.9"), []);
+});

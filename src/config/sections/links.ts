@@ -76,6 +76,7 @@ export class LinkPlan {
   /** Adds the links of a node, and checks them against those of the earlier nodes. */
   add(links: readonly Field<LinkConfig>[], isWitness: boolean): void {
     this.#checkBindings(links, isWitness);
+    this.#checkOrder(links);
     const places = new Map<string, Place>();
     for (const [index, { value, at }] of links.entries()) {
       if ("device" in value) this.#checkDevice(value, at, places);
@@ -136,6 +137,24 @@ export class LinkPlan {
     }
   }
 
+  /** The file has no netmasks, so only two links that fit each other's position are reported. */
+  #checkOrder(links: readonly Field<LinkConfig>[]): void {
+    const fits = (link: number, position: number) =>
+      areNeighbours(links[link]!.value, this.#paths.get(position)?.first);
+    for (const [one, { at }] of links.entries()) {
+      const other = links.findIndex((_, other) =>
+        other > one && fits(one, other) && fits(other, one) && !fits(one, one)
+      );
+      if (other < 0) continue;
+      this.#problems.warning(
+        at,
+        `this link seems to be on the network of ${this.#paths.get(other)!.at.key}, but it is ` +
+          `connected to ${this.#paths.get(one)!.at.key}, which has the same position; list the ` +
+          "networks in the same order on every node",
+      );
+    }
+  }
+
   #checkDevice({ device }: SerialLinkConfig, at: Place, devices: Map<string, Place>): void {
     const same = devices.get(device);
     if (same !== undefined) {
@@ -176,6 +195,15 @@ function mismatch(link: LinkConfig, { first, at, count }: Path): string | null {
     : "";
   return `this is IPv${here}, but ${at.key} is IPv${there}; links at the same position must be ` +
     `on the same network${fix}`;
+}
+
+/** Whether two links are reached in the same /24 of IPv4, or the same /64 of IPv6. */
+function areNeighbours(one: LinkConfig, other: LinkConfig | undefined): boolean {
+  const [here, there] = [one, other].map((link) => {
+    const ip = link && "host" in link ? parseIp(publicEndOf(link)?.host ?? "") : undefined;
+    return ip?.bytes.slice(0, ip.family === 4 ? 3 : 8).join();
+  });
+  return here !== undefined && here === there;
 }
 
 function secondRoaming(link: LinkConfig, at: Place, path: Path): string | null {
