@@ -167,7 +167,7 @@ vrrp_instance V {
   @^lb1 unicast_src_ip \${NET}.2
   virtual_ipaddress {
     \${NET}.5/24
-    $UNKNOWN
+    $unknown
   }
 }
 `);
@@ -175,7 +175,7 @@ vrrp_instance V {
   assert.match(text, /\[nodes\.lb2\]\nlinks = \["udp:\/\/10\.0\.0\.2:6940"\]/);
   assert.match(text, /prefer = \["lb2", "lb1"\]/);
   assert.match(text, /"ip:10\.0\.0\.5\/24"/);
-  assert.match(text, /- 0:11, "\$UNKNOWN": the address is malformed/);
+  assert.match(text, /- 0:11, "\$unknown": the address is malformed/);
 });
 
 Deno.test("import: every keepalived notify script is kept, together with its user", () => {

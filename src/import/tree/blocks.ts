@@ -43,7 +43,7 @@ export function readBlocks(file: SourceFile, dialect: Dialect): Item {
       open.pop();
     } else if (token === dialect.end) {
       finish();
-    } else if (token === "{{" || token === "{%" || token === "<%") {
+    } else if (isPlaceholder(token, words)) {
       refuse(at(line), "this is a template; import the file that is generated from it");
     } else if (token === '"' || token === "'") {
       refuse(at(line), "this quotation mark is never closed");
@@ -60,6 +60,16 @@ export function readBlocks(file: SourceFile, dialect: Dialect): Item {
   finish();
   if (open.length > 1) open.at(-1)!.refuse("the section that begins on this line is not closed");
   return root;
+}
+
+/**
+ * Whether a token belongs to a template. keepalived's own variables have been replaced before this,
+ * and a shell's variables are in quotes. A password may look like anything.
+ */
+function isPlaceholder(token: string, [statement = ""]: readonly string[]): boolean {
+  return ["{{", "{%", "<%"].includes(token) ||
+    /^\$([A-Z][A-Z\d_]*|\{[A-Z][A-Z\d_]*\})([/:]|$)/.test(token) &&
+      !["auth_pass", "shared-secret"].includes(statement);
 }
 
 function unquoted(word: string): string {
