@@ -32,7 +32,8 @@ export function progressLines(volume: VolumeStatus): string[] {
   return [...lines, ...[...integrity, ...protection].map((line) => `${name}: ${line}`)];
 }
 
-function foundBy({ differs, verified }: VolumeStatus): string {
+/** Describes the result of the last verification, which must exist. */
+export function foundBy({ differs, verified }: VolumeStatus): string {
   const { differing, repaired, unread = 0 } = verified!;
   const fix = repaired
     ? ", repaired"

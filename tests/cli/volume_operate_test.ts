@@ -3,6 +3,7 @@ import { checkCommand } from "../../src/api/commands.ts";
 import { progressLines } from "../../src/status/progress.ts";
 import { sizeLines, volumeLines } from "../../src/cli/volume/volume.ts";
 import { splitLines } from "../../src/cli/volume/split_brain_lines.ts";
+import { VerifyWatch } from "../../src/cli/volume/verify_wait.ts";
 import type { VolumeStatus } from "../../src/status/types.ts";
 import { ResyncShare } from "../../src/agent/volumes/resync_share.ts";
 import { VolumeOperations } from "../../src/agent/volumes/volume_operations.ts";
@@ -145,4 +146,23 @@ Deno.test("a node's resync rate limit is divided among its outgoing resyncs", ()
   assert.deepEqual(told.splice(0), [["logs", 100]]);
   share.reported("logs", report("Primary", false));
   assert.deepEqual(told, []);
+});
+
+Deno.test("verify --wait ends with the new result, and fails if damage remains", () => {
+  const earlier = { ...VOLUME, verified: { at: 1, differing: 0, repaired: false } };
+  const verify = { doneBytes: 1, totalBytes: 2, bytesPerSecond: 1 };
+  const running = { ...earlier, peers: [{ ...VOLUME.peers[0]!, verify }] };
+  const watch = new VerifyWatch("data", earlier);
+  const ended = (found: object) =>
+    watch.judge({ ...VOLUME, verified: { ...earlier.verified, at: 2, ...found } }, 61_000);
+  // Breaks when the result of the previous verification is reported.
+  assert.equal(watch.judge(earlier, 0), undefined);
+  assert.equal(watch.judge(running, 60_000), undefined);
+  assert.equal(watch.judge(earlier, 61_000), undefined);
+  assert.deepEqual(
+    [{}, { differing: 1, repaired: true }, { differing: 1 }, { unread: 1 }].map(ended),
+    [0, 0, 1, 1],
+  );
+  assert.throws(() => watch.judge(earlier, 80_000), /stopped without a result/);
+  assert.throws(() => watch.judge({ ...running, role: "Secondary" }, 61_000), /stopped without/);
 });

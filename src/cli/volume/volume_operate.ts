@@ -22,6 +22,7 @@ import { type GlobalOptions, outageOption } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
 import { confirm } from "../base/terminal.ts";
 import { splitLines } from "./split_brain_lines.ts";
+import { awaitVerify, statusOf } from "./verify_wait.ts";
 import { attempt } from "./volume.ts";
 
 const volume = argument(volumeName, {
@@ -85,6 +86,10 @@ export const volumeVerifyCommand = defineCommand(
     repair: optional(option("--repair", {
       description:
         message`Also overwrite all other differing blocks on the passive node with those of the active node.`,
+    })),
+    wait: optional(option("--wait", {
+      description:
+        message`Wait for the result. The exit status is 1 if damage remains or the verification stops.`,
     })),
     cancel: optional(
       option("--cancel", { description: message`Cancel the running verification.` }),
@@ -172,10 +177,12 @@ export async function runVerify(
     readonly volume: string;
     readonly repair: boolean | undefined;
     readonly cancel: boolean | undefined;
+    readonly wait?: boolean | undefined;
   },
 ): Promise<number> {
-  if (options.cancel === true && options.repair === true) {
-    throw new CommandError("--repair and --cancel cannot be used together", EXIT.usage);
+  if (options.cancel === true && (options.repair || options.wait)) {
+    const other = options.repair ? "--repair" : "--wait";
+    throw new CommandError(`${other} and --cancel cannot be used together`, EXIT.usage);
   }
   const name = options.volume;
   if (options.cancel === true) {
@@ -183,7 +190,9 @@ export async function runVerify(
     printLine(`volume ${name}: verification cancelled`);
     return EXIT.done;
   }
+  const before = options.wait ? await statusOf(runtimeDirectory(options), name) : undefined;
   await sendOperation(options, options.repair === true ? "verify-repair" : "verify");
+  if (options.wait) return await awaitVerify(runtimeDirectory(options), name, before);
   printLine(
     `volume ${name}: verification started. "bascule volume status ${name}" shows its progress`,
   );
