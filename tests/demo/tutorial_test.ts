@@ -117,6 +117,7 @@ test("an ordinary user follows the tutorial", () =>
     }
     assert.doesNotMatch(demo.output, /: [1-9]\d* lost/);
     assert.match(demo.output, /\[client\] node2 answers after an outage/);
+    assert.match(await demo.type("bascule rehearse web"), /needs root.*"bascule move web NODE"/);
     assert.match(await demo.type("curl -s $DASHBOARD"), /<!doctype html>/);
     assert.doesNotMatch(await demo.type("bascule check --host"), /warning|<[1-9]>/);
   }));

@@ -19,7 +19,8 @@ Web service:  ${webUrl}  (also in $WEB)
   exit                   End the demo and delete its files.
 
 The demo uses no privileges, so it cannot show a virtual IP address, a mounted file system, fencing,
-host checks or "bascule apply". A relay on loopback forwards the two addresses above.`;
+host checks, "bascule apply" or "bascule rehearse". A relay on loopback forwards the two addresses
+above.`;
 }
 
 export function machineLine({ node, isOn, plugged, hasAgent }: Machine): string {

@@ -6,6 +6,7 @@ import { shellLine, shellQuote } from "../../base/quote.ts";
 import { DEMO_MACHINE } from "../../os/demo_machine.ts";
 import { identityOf } from "../../os/process/process.ts";
 import { selfCommand } from "../../os/process/self.ts";
+import { GROUP } from "../configuration.ts";
 import { type NodeName, NODES } from "../network.ts";
 import { partCommand, type Site } from "./site.ts";
 
@@ -46,6 +47,8 @@ done
 case $command in
   help|"") exec ${shellLine(...selfCommand())} "$@" ;;
   apply|update) ${remote} ;;
+  rehearse) fail 'a rehearsal needs root and a mounted volume, which the demo does not have.' \\
+    'To test a real switchover, run "bascule move ${GROUP} NODE"' ;;
   demo) fail 'a demo is already running. Run "demo help"' ;;
 esac
 check
