@@ -35,7 +35,7 @@ function proseOf(source: string): string {
 
 /** Whether a file contains English text. This check and its test must quote the idioms. */
 export function isChecked(path: string): boolean {
-  return /^((README|CHANGELOG|CONTRIBUTING)\.md|main\.ts|(docs|config)\/.*|(src|tests|tools)\/.*\.ts)$/
+  return /^(((src\/)?README|CHANGELOG|CONTRIBUTING|SECURITY)\.md|main\.ts|(docs|config)\/.*|(src|tests|tools)\/.*\.ts)$/
     .test(path) &&
     !/^docs\/fr\.md$|\/idioms(_test)?\.ts$/.test(path);
 }

@@ -42,7 +42,7 @@ export function commonFiles(
 ): Files {
   // Keep the repository's layout, so that relative links between the pages work.
   const samples = filesUnder("config").filter((path) => !/\.(service|openrc)$/.test(path));
-  const pages = ["README.md", "CHANGELOG.md", ...samples, ...filesUnder("docs")];
+  const pages = ["README.md", "CHANGELOG.md", "SECURITY.md", ...samples, ...filesUnder("docs")];
   return {
     [EXECUTABLE]: executable,
     ...Object.fromEntries(UNITS.map((unit) => [`${folders.units}/${unit}`, packagedUnit(unit)])),
