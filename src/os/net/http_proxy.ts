@@ -1,4 +1,7 @@
-/** Selects the proxy of a request from the environment, with the conventions of curl. */
+/**
+ * Selects the proxy of a request from the environment. Unlike in curl, a variable in capitals takes
+ * precedence, and a proxy without a port has the default port of its scheme.
+ */
 import { parseIpv4, parseIpv6 } from "../../base/ip.ts";
 
 /** A proxy, and the login that it needs. */
