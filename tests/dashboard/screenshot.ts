@@ -1,9 +1,11 @@
 /**
  * `deno task screenshot [DIRECTORY]` regenerates the picture in the README from a real cluster that
- * has had a failover and is resynchronizing. It needs root and Chromium, and takes two minutes.
+ * has just had a failover. It needs root and Chromium, and takes two minutes. It fails if the load of
+ * the machine has caused a warning, which would mislead the reader.
  *
  * With a directory, it saves pictures of every stage in both sizes and themes there instead.
  */
+import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
 import { sleep } from "../../src/os/process/timers.ts";
 import { ROOT } from "../../tools/source_tree.ts";
@@ -13,6 +15,8 @@ import { until, withSite } from "./cluster.ts";
 
 const BLOCK = 256 * 1024;
 const BLOCKS = 512;
+/** The problems of a cluster that has lost one data node. */
+const EXPECTED = new Set(["node-unreachable"]);
 const [directory] = Deno.args;
 
 /** Reads and writes at a varying rate, so that the graphs have something to show. */
@@ -51,16 +55,20 @@ await withSite(async ({ node1, node2, witness, open, url }) => {
   await saveVariants(page, "healthy");
   await node1.powerCut();
   await load(node2, 30);
+  if (directory === undefined) {
+    await shown(page, "#timeline h3", "moved from node1 to node2");
+    const { problems } = (await witness.status())!.health!;
+    assert.deepEqual(problems.map(({ code }) => code).filter((code) => !EXPECTED.has(code)), []);
+    assert.equal(await page.locator(".incident.warning, .incident.error").count(), 1);
+    await page.screenshot({ path: `${ROOT}/docs/images/dashboard.png` });
+    return;
+  }
   await saveVariants(page, "degraded");
   // A real boot empties /run.
   await Deno.remove(`${node1.directory}/run`, { recursive: true });
   await node1.powerOn();
   await shown(page, ".walk", "resync to node1");
   await load(node2, 15);
-  if (directory === undefined) {
-    await page.screenshot({ path: `${ROOT}/docs/images/dashboard.png` });
-    return;
-  }
   await saveVariants(page, "resync");
   await node2.powerCut();
   await shown(page, "#verdict", "DOWN");
