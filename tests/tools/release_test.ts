@@ -1,7 +1,11 @@
 /** The record of the full set, and the release that requires it. */
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
+import { NATIVE } from "../../tools/compile/architectures.ts";
+import { FORMATS } from "../../tools/package/formats.ts";
 import { checkRelease } from "../../tools/package/release_check.ts";
 import { cleanCommit, FullRun } from "../../tools/test/full_runs.ts";
+import { long } from "../long.ts";
 import { sh, testWhere } from "../shell.ts";
 
 const FILES = ["a_test.ts", "b_test.ts", "c_test.ts"];
@@ -56,3 +60,14 @@ checkoutTest("a run counts only for the unmodified commit on which it began", as
   await sh(dir, `touch new && ${COMMIT}`);
   await assert.rejects(checkRelease(dir, FILES), /3 of 3/);
 });
+
+const BUILDERS = { deb: "dpkg", rpm: "rpmbuild", image: "root podman cc" };
+for (const format of ["deb", "rpm", "image"] as const) {
+  const test = testWhere.bind(null, `which ${BUILDERS[format]}`);
+  long(test)(`two builds of the format ${format} are identical`, async (dir) => {
+    const executable = Uint8Array.of(1);
+    const release = { version: "1+2", date: new Date(1e12), architecture: NATIVE, executable };
+    const build = async () => Deno.readFileSync(await FORMATS[format].write(release, dir));
+    assert.equal(Buffer.compare(await build(), await build()), 0);
+  });
+}

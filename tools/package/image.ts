@@ -1,4 +1,5 @@
 /** Builds the container image with Podman, from tools/package/image/Containerfile. */
+import { createHash } from "node:crypto";
 import { compilerFor } from "../compile/architectures.ts";
 import { ROOT, textOf } from "../source_tree.ts";
 import { buildFrom, completeCopyright, epochOf, EXECUTABLE, type Release } from "./content.ts";
@@ -55,8 +56,32 @@ export async function writeImage(
       ...tags.map((tag) => `--tag=${tag}`),
       ".",
     );
-    await podman("save", "--format=docker-archive", "--output=image.tar", ...tags);
+    await podman("save", "--format=docker-archive", "--output=saved.tar", ...tags);
+    await repack(cwd);
     if (compressor === "gzip") await outputOf(["gzip", "--no-name", "image.tar"], "gzip", { cwd });
     await Deno.copyFile(`${cwd}/${archive}`, draft);
   });
+}
+
+/**
+ * Turns `saved.tar` into a reproducible `image.tar`. Podman records the random name of the container
+ * in which it has built the image, and repeats it in the entries for Docker before version 1.10.
+ */
+async function repack(cwd: string): Promise<void> {
+  const folder = `${cwd}/saved`;
+  const tar = (...args: string[]) => outputOf(["tar", ...args], "tar", { cwd: folder });
+  const read = (name: string) => JSON.parse(Deno.readTextFileSync(`${folder}/${name}`));
+  await Deno.mkdir(folder);
+  await tar("-xf", "../saved.tar");
+  const [{ Config, RepoTags, Layers }] = read("manifest.json");
+  const { container: _id, container_config: _builder, ...image } = read(Config);
+  const text = JSON.stringify({ ...image, config: { ...image.config, Hostname: "" } });
+  const name = `${createHash("sha256").update(text).digest("hex")}.json`;
+  const manifest = [{ Config: name, RepoTags: RepoTags.toSorted(), Layers }];
+  await Deno.writeTextFile(`${folder}/${name}`, text);
+  await Deno.writeTextFile(`${folder}/manifest.json`, JSON.stringify(manifest));
+  await tar(
+    ...["--format=ustar", "--mtime=@0", "--owner=0", "--group=0", "--numeric-owner", "--mode=444"],
+    ...["-cf", "../image.tar", ...Layers, name, "manifest.json"],
+  );
 }
