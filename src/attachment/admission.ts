@@ -128,7 +128,9 @@ export class Admission<Link> {
     if (message.type === "PING") {
       from.isProven ||= message.session === ATTACHED_SESSION;
       this.#hear(from);
-      if (this.#volume !== null) this.#io.sendControl(link, { ...message, type: "PONG" });
+      if (this.#volume === null) return;
+      const writers = message.question === undefined ? null : this.#writers();
+      this.#io.sendControl(link, { ...message, type: "PONG", ...(writers && { writers }) });
     } else if (message.type === "ATTACH" && from.state === "new") {
       for (const other of this.#connections.values()) {
         if (other.node === from.node && other.state !== "new") this.#close(other);
@@ -235,6 +237,18 @@ export class Admission<Link> {
 
   get #roster(): Roster | null {
     return this.#newest?.epoch === this.#volume?.epoch ? this.#newest : null;
+  }
+
+  /**
+   * The nodes whose writes may still reach the volume. A Primary that is frozen or being demoted cannot
+   * tell, because a successor may have an older roster.
+   */
+  #writers(): string[] | null {
+    const [roster, { frozen, epoch }] = [this.#roster, this.#volume!];
+    if (roster === null || frozen || epoch <= this.#unreadableEpoch) return null;
+    const owners = roster.users.flatMap(({ owner }) => owner?.node ?? []);
+    const writes = [...this.#submitted.values()].filter(({ kind }) => changesData(kind));
+    return [...new Set([...owners, ...writes.map(({ from }) => from.node)])];
   }
 
   #review(): void {

@@ -42,6 +42,8 @@ export class Relay {
   #offered: number | null = null;
   #lease = { epoch: 0, until: 0 };
   #problem: string | undefined;
+  /** The number of the question for the writers that has not been answered yet. */
+  #question: number | undefined;
   #now = 0;
   /**
    * A clock that excludes pauses of this thread, so that they do not count as silence of the
@@ -95,6 +97,11 @@ export class Relay {
   /** Executes a command from the main thread. */
   handleCommand(command: RelayCommand): void {
     if (command.type === "assign") return this.#assign(command.assignment);
+    if (command.type === "askWriters") {
+      this.#question = command.question;
+      this.#pingAt = this.#now;
+      return;
+    }
     if (command.type === "open") {
       const { id, epoch, continuity } = command;
       const { fault = null, continuity: seen } = this.#clients ?? {};
@@ -172,6 +179,7 @@ export class Relay {
       case "FAILED":
         return this.#answered(this.#backlog.failed(message.seq, message.errno));
       case "PONG":
+        this.#takeWriters(message.question, message.writers);
         if (probes) this.#io.tell({ type: "primaryReached", volume: this.settings.volume });
         return this.#answered(true);
       default:
@@ -248,7 +256,14 @@ export class Relay {
     if (this.#link !== "up" || now < this.#pingAt || ticket !== null && !this.#hasLease) return;
     this.#pingAt = now + this.settings.pingInterval;
     // The PING follows the resent requests, so its arrival proves that the path carries those too.
-    this.#io.sendControl({ type: "PING", session: this.#attached === null ? 0 : ATTACHED_SESSION });
+    const [session, question] = [this.#attached === null ? 0 : ATTACHED_SESSION, this.#question];
+    this.#io.sendControl({ type: "PING", session, ...(question !== undefined && { question }) });
+  }
+
+  #takeWriters(question: number | undefined, nodes: readonly string[] | undefined): void {
+    if (question === undefined || question !== this.#question || nodes === undefined) return;
+    this.#question = undefined;
+    this.#io.tell({ type: "writers", question, nodes });
   }
 
   #answered(isValid: boolean): void {

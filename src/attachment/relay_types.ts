@@ -19,13 +19,16 @@ export type RelayCommand =
     readonly continuity: string | null;
   }
   /** Stop serving clients. Unless it is `forced`, their requests are completed first. */
-  | { readonly type: "close"; readonly id: number; readonly forced: boolean };
+  | { readonly type: "close"; readonly id: number; readonly forced: boolean }
+  /** Ask the Primary for the writers until it answers. This replaces an earlier question. */
+  | { readonly type: "askWriters"; readonly question: number };
 
 /** The messages from a relay to the main thread. */
 export type RelayNews =
   | { readonly type: "opened"; readonly id: number; readonly continuity: string }
   | { readonly type: "refused"; readonly id: number; readonly fault: AttachmentFault }
   | { readonly type: "closed"; readonly id: number }
+  | { readonly type: "writers"; readonly question: number; readonly nodes: readonly string[] }
   | AttachmentEvent;
 
 /** What a relay knows about its attachment. */

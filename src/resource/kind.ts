@@ -31,6 +31,11 @@ export interface VolumeControl {
    * node. Writes fail until `promote`, which keeps the connections. `demote` closes them.
    */
   openReadOnly?(signal: AbortSignal): Promise<void>;
+  /**
+   * Only for a shared volume: asks the Primary for the nodes whose writes may still reach it. The
+   * promise stays pending while there is no answer, and forever after another call.
+   */
+  writers?(): Promise<readonly string[]>;
   /** Lets the clients that the previous agent process left continue after the next `promote`. */
   inherit?(): void;
   /** Describes the port of the export if another program has it, or resolves to null. */

@@ -201,9 +201,18 @@ export type ControlMessage =
    * Replica → Primary: the new size is durable, or `problem` explains why the replica cannot grow.
    */
   | { readonly type: "RESIZED"; readonly session: number; readonly problem: string | null }
-  | { readonly type: "PING"; readonly session: number }
-  /** `diskWork` changes between two PONGs of a replica if its disk has made progress meanwhile. */
-  | { readonly type: "PONG"; readonly session: number; readonly diskWork?: number }
+  | { readonly type: "PING"; readonly session: number; readonly question?: number }
+  /**
+   * `diskWork` changes between two PONGs of a replica if its disk has made progress meanwhile.
+   * `writers` answers the `question` of a relay with the nodes that may still change the volume.
+   */
+  | {
+    readonly type: "PONG";
+    readonly session: number;
+    readonly diskWork?: number;
+    readonly question?: number;
+    readonly writers?: readonly string[];
+  }
   /**
    * Replica → Primary, handled by the data plane: the replica's disk cannot deallocate blocks, so
    * it would write zeroes for a TRIM.

@@ -23,6 +23,7 @@ const PRIMARY = {
 
 class Bench {
   readonly #log: string[] = [];
+  #writers: readonly string[] | undefined;
   buffers = 0;
   hasMemory = true;
   readonly admission = new Admission<string>({
@@ -30,7 +31,10 @@ class Bench {
     acquire: () => this.hasMemory ? this.buffers++ : -1,
     release: () => this.buffers--,
     sendData: (link) => this.#log.push(`${link} answered`),
-    sendControl: (link, { type }) => this.#log.push(`${link} ${type}`),
+    sendControl: (link, message) => {
+      this.#log.push(`${link} ${message.type}`);
+      if (message.type === "PONG") this.#writers = message.writers;
+    },
     hangUp: (link) => this.#log.push(`${link} closed`),
     submit: () => this.#log.push("submitted"),
   }, SETTINGS);
@@ -50,6 +54,11 @@ class Bench {
   expect(...events: string[]): void {
     this.admission.turn();
     assert.deepEqual(this.#log.splice(0), events);
+  }
+
+  writersFor(link: string): readonly string[] | undefined {
+    this.admission.control(link, { type: "PING", session: 1, question: 1 });
+    return this.#writers;
   }
 
   owns(node: string, epoch: number, primaryEpoch: number = PRIMARY.epoch): void {
@@ -220,4 +229,28 @@ Deno.test("local reads cannot see a write that a demotion has abandoned", () => 
   assert.ok(!bench.readsLocally());
   bench.expect();
   assert.ok(!bench.readsLocally());
+});
+
+Deno.test("an evicted node is among the writers until its last write has been answered", () => {
+  // Breaks when a write of an evicted node can follow the replay of its GFS2 journal.
+  const bench = attached();
+  bench.send("a");
+  bench.expect("submitted");
+  bench.send("a");
+  bench.owns("b", 2);
+  bench.attach("b", 2);
+  assert.deepEqual(bench.writersFor("b"), ["b", "a"]);
+  bench.expect("b PONG", "a EVICTED", "b ATTACHED");
+  bench.admission.answer(FIRST_ATTACHED_REQUEST, 0);
+  assert.deepEqual(bench.writersFor("b"), ["b"]);
+  bench.send("a");
+  bench.expect("b PONG");
+});
+
+Deno.test("a Primary that may have a successor does not name the writers", () => {
+  const bench = attached();
+  bench.admission.follow({ ...PRIMARY, frozen: true });
+  assert.equal(bench.writersFor("a"), undefined);
+  bench.admission.follow(PRIMARY);
+  assert.deepEqual(bench.writersFor("a"), ["a"]);
 });

@@ -159,3 +159,12 @@ Deno.test("a local read sends no frame, and is tried only if the read could be f
   ];
   for (const obstacle of obstacles) assert.deepEqual(outcome(obstacle), [0, 0], `${obstacle}`);
 });
+
+Deno.test("only the answer to the newest question for the writers counts", () => {
+  const { relay, news } = new Bench(1);
+  for (const question of [1, 2]) relay.handleCommand({ type: "askWriters", question });
+  relay.control({ type: "PONG", session: 1, question: 1, writers: [] });
+  relay.control({ type: "PONG", session: 1, question: 2 });
+  relay.control({ type: "PONG", session: 1, question: 2, writers: ["a"] });
+  assert.deepEqual(news.slice(1), [{ type: "writers", question: 2, nodes: ["a"] }]);
+});

@@ -68,6 +68,7 @@ export function volumeControl(
     demote: (forced, signal) => attachment().demote(forced, signal),
     health: () => attachment().health(),
     device: () => attachment().device!(),
+    writers: () => attachment().writers!(),
   };
 }
 

@@ -46,6 +46,8 @@ export class Attachment {
   #inherited: string | null = null;
   #orders = 0;
   #pending: PromiseWithResolvers<string> | null = null;
+  /** The newest question for the writers. */
+  #question = { number: 0, answer: Promise.withResolvers<readonly string[]>() };
 
   constructor(volume: VolumeConfig, parts: AttachmentParts) {
     this.#volume = volume;
@@ -74,6 +76,11 @@ export class Attachment {
           ? { state: "failed", reason: this.status.reason! }
           : { state: this.isInUse ? "running" : "stopped" },
       device: () => this.device,
+      writers: () => {
+        this.#question = { number: this.#question.number + 1, answer: Promise.withResolvers() };
+        this.#worker?.send({ type: "askWriters", question: this.#question.number });
+        return this.#question.answer.promise;
+      },
     };
   }
 
@@ -212,6 +219,9 @@ export class Attachment {
         return this.#pending?.resolve("");
       case "refused":
         return this.#pending?.reject(new Error(FAULT_TEXTS[message.fault]));
+      case "writers":
+        if (message.question !== this.#question.number) return;
+        return this.#question.answer.resolve(message.nodes);
       case "status":
         return void (this.status = message.status);
       case "serving":

@@ -131,6 +131,7 @@ export class AttachmentShell implements EndHolder, SimulatedResource {
   }
 
   #hear(news: RelayNews): void {
+    if (news.type === "writers") return;
     if (!("id" in news)) return this.#agent.dispatch(news);
     if (news.id !== this.#orders) return;
     if (news.type === "opened") this.#serve(news.continuity);
