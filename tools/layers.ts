@@ -17,8 +17,9 @@ const IMPORTS = {
   volume: "explanations config protocol wire",
   snapshot: "wire volume",
   attachment: "config protocol wire volume",
+  lockspace: "config",
   disk: "os config protocol wire volume snapshot",
-  resource: "explanations os config protocol nbd_client disk",
+  resource: "explanations os config protocol nbd_client lockspace disk",
   revisions: "os config protocol wire resource",
   dataplane: "explanations os config protocol wire nbd volume snapshot attachment disk",
   status: "explanations os config protocol cluster wire volume snapshot attachment resource",
@@ -51,6 +52,7 @@ export const PURE_FOLDERS: readonly string[] = [
   "volume",
   "snapshot",
   "attachment",
+  "lockspace",
   "dataplane/speed",
 ];
 

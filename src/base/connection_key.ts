@@ -69,6 +69,11 @@ export function localPortOf(key: ConnectionKey): number {
   return key.charCodeAt(1);
 }
 
+/** The port of the other end. */
+export function remotePortOf(key: ConnectionKey): number {
+  return key.charCodeAt(2);
+}
+
 /** The words of a key or an address in network byte order. */
 export function keyBytes(key: string): Uint8Array<ArrayBuffer> {
   const bytes = new Uint8Array(2 * key.length);

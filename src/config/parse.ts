@@ -18,7 +18,7 @@ import { readCluster, readPaths } from "./sections/cluster.ts";
 import { readGroups } from "./groups/groups.ts";
 import { heartbeatBytes, slowSerialWarning, whyTooLarge } from "./sections/heartbeat_size.ts";
 import { hiddenFiles, withDevices } from "./groups/mounts.ts";
-import { withOcfs2 } from "./groups/ocfs2.ts";
+import { withClusterMounts } from "./groups/cluster_mounts.ts";
 import { readNotify } from "./sections/notify.ts";
 import { checkFenceUse, type NodeSet, readNodes } from "./sections/nodes.ts";
 import { type Problem, Problems } from "./syntax/problem.ts";
@@ -105,7 +105,7 @@ function readRoot(
     quorum: written?.quorum,
   });
   const context = { nodes, volumes: volumes.volumes, groupsTable, claims, problems };
-  const groups = withOcfs2(reader.optional("ocfs2", table)?.value, plain, context, written);
+  const groups = withClusterMounts(reader, plain, context, written);
   reviewProviders(providersTable, claims, problems);
   reviewChecks(checksTable, checks, groups, problems);
   if (written !== undefined) checkFenceUse(nodes, written.quorum, groups, problems);

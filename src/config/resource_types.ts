@@ -1,6 +1,6 @@
 /** The types of a group's resources in a validated configuration. */
 import type { HealthConfig } from "./endpoint_types.ts";
-import type { O2cbConfig } from "./ocfs2_types.ts";
+import type { LockNetwork, O2cbConfig } from "./lock_types.ts";
 import type { ProviderConfig } from "./provider_types.ts";
 
 /** One resource. `id` is unique within the cluster. */
@@ -118,8 +118,10 @@ export interface MountResource extends ResourceBase {
   readonly type?: string;
   /** The options that are passed to `mount -o`. */
   readonly options?: string;
-  /** Present if several nodes mount the file system at once. */
+  /** Present if several nodes mount OCFS2 at once. */
   readonly ocfs2?: O2cbConfig;
+  /** Present if several nodes mount GFS2 at once. */
+  readonly gfs2?: LockNetwork;
 }
 
 /** A virtual IP address, written as `"ip:ADDRESS/PREFIX"` or as a table. */

@@ -204,6 +204,10 @@ const TABLE = {
     LIMITS.outage,
     "The active node cannot read from a provider where an address leads. The group keeps running.",
   ),
+  "locks-blocked": critical(
+    "A node has not reached another member of a GFS2 file system for 10 seconds, so access to " +
+      "files may wait on all nodes.",
+  ),
   "resource-unknown": planned(
     LIMITS.outage,
     "A health check cannot tell whether a resource runs, for example because systemd or libvirt " +

@@ -13,6 +13,8 @@ export interface Caveat {
   readonly misdirected?: string;
   /** Why it is unknown where a provider sends the clients of its address. */
   readonly unconfirmed?: string;
+  /** Why the locks of a cluster file system cannot be granted. */
+  readonly blocked?: string;
   /** Why a restart or a failover would lose data that it is writing now. */
   readonly risk?: string;
   readonly riskCause?: Cause;

@@ -285,6 +285,8 @@ export interface ResourceContext {
   readonly migration?: MigrationControl;
   /** Reports that the resource has exited unexpectedly or cannot be kept running. */
   readonly died?: (reason: string) => void;
+  /** Resets the node because of a leftover resource, except in maintenance mode. */
+  readonly selfFence?: (id: string) => void;
   /** Reports that the rest of a start is a fixed wait, which is not the fault of the service. */
   readonly settling?: () => void;
 }

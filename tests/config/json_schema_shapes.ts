@@ -92,6 +92,8 @@ export const SHAPES: Readonly<Record<string, Schema>> = {
   "export.tls": either(words("none"), keysOf("tls")),
   "ocfs2.nodes": named({ type: "integer" }),
   "ocfs2.addresses": named(TEXT),
+  "gfs2.nodes": named({ type: "integer" }),
+  "gfs2.addresses": named(TEXT),
   "checks.command": perNode(TEXTS),
   "checks.url": perNode(TEXT),
   "hetzner_providers.servers": named({ type: "integer" }),

@@ -109,6 +109,7 @@ export const PLACES: readonly (readonly [heading: string, path: string, needs: V
   ["tls", "volumes data export", { ...EXPORT, tls: { psk: '"/etc/bascule/nbd.psk"' } }],
   ["resync", "volumes data resync", {}],
   ["[ocfs2]", "ocfs2", { nodes: "{ node1 = 1 }" }],
+  ["[gfs2]", "gfs2", { nodes: "{ node1 = 1 }" }],
   ["[checks.NAME]", "checks haproxy", {}],
   ["Hetzner providers", "providers p", { kind: '"hetzner"', token_file: '"/t"', servers: "{}" }],
   ["AWS providers", "providers p", AWS],

@@ -46,7 +46,7 @@ Deno.test("each unsafe or incomplete OCFS2 setting is one error", () => {
     [[TABLE, ""], /add the table \[ocfs2\] with nodes = \{ a = 1, b = 2 \}/],
     [[', type = "ocfs2"', ""], /would destroy an ordinary file system/],
     [setting("port = 65535"), /65534/],
-    [['"ocfs2"', '"gfs2"'], /only supported cluster file system/],
+    [['"ocfs2"', '"xfs"'], /supported cluster file systems are/],
     [['"ocfs2"', '"ocfs2", fsck = "always"'], /cannot be checked/],
     [['"ocfs2"', '"ocfs2", options = "noatime,nocluster"'], /option nocluster/],
     [

@@ -20,6 +20,7 @@ import { REUNION_MUTATIONS } from "./reunion_mutations.ts";
 import { SNAPSHOT_MUTATIONS } from "./snapshot_mutations.ts";
 import { VOLUME_MUTATIONS } from "./volume_mutations.ts";
 import { VOTER_MUTATIONS } from "./voter_mutations.ts";
+import { GFS2_MUTATIONS } from "./gfs2_mutations.ts";
 import { ATTACHMENT_MUTATIONS } from "./attachment_mutations.ts";
 import { INTEGRITY_MUTATIONS } from "./integrity_mutations.ts";
 
@@ -39,6 +40,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...SNAPSHOT_MUTATIONS,
   ...DISK_MUTATIONS,
   ...ATTACHMENT_MUTATIONS,
+  ...GFS2_MUTATIONS,
   ...VOTER_MUTATIONS,
   ...MAINTENANCE_MUTATIONS,
   ...REMNANT_MUTATIONS,

@@ -9,6 +9,7 @@ import { CommandError, EXIT } from "../../base/exit.ts";
 import type { Interactive, Terminal } from "../../base/terminal.ts";
 import { usersOf } from "../../config/constraints/shared.ts";
 import { mountOf } from "../../config/groups/mounts.ts";
+import { isClusterFileSystem } from "../../config/lock_types.ts";
 import { type ConfigSelection, findVolume, openConfig } from "../../config/selection.ts";
 import { formatSize } from "../../config/syntax/units.ts";
 import type { Config } from "../../config/types.ts";
@@ -17,10 +18,10 @@ import { BLANK_CHECK_BYTES, readAt, signaturesOf } from "../../disk/disk_content
 import { mountTable } from "../../os/disk/mount_table.ts";
 import {
   FILE_SYSTEMS,
+  journalOptions,
   maxSuccessCodeOf,
   probeCommand,
   probedType,
-  SPARE_SLOTS,
   toolsOf,
 } from "../../resource/mount/file_systems.ts";
 import { configureO2cb, provideToolLocks, stopHeartbeats } from "../../resource/mount/o2cb.ts";
@@ -51,21 +52,21 @@ export async function runVolumeFormat(
     const text = `${config.file}: ${mount?.id} has type = "${mount?.type}". ${fix}`;
     throw new CommandError(text, EXIT.usage);
   }
-  if (type === "ocfs2" && mount?.ocfs2 === undefined) {
+  if (isClusterFileSystem(type) && mount?.[type] === undefined) {
     throw new CommandError(
-      `${config.file}: OCFS2 requires that volume ${name} has shared = true, and that a group ` +
-        'with everywhere = true mounts it with type = "ocfs2"',
+      `${config.file}: ${type.toUpperCase()} requires that volume ${name} has shared = true, and ` +
+        `that a group with everywhere = true mounts it with type = "${type}"`,
       EXIT.usage,
     );
   }
-  const slots = mount?.ocfs2 ? ["-N", `${usersOf(config.groups, name).length + SPARE_SLOTS}`] : [];
+  const journals = journalOptions(type, usersOf(config.groups, name).length);
   await withUnmountedDevice(config, name, terminal, async (device, stillOurs) => {
     if (options.force !== true) await refuseContent(name, device);
     const question = `Format volume ${name} (${formatSize(size)}) as ${type}? This DESTROYS its ` +
       "data on all replicas.";
     terminal.confirm(question, options.yes === true);
     await stillOurs();
-    await runTool([...tools.make, ...slots, device], tools.package);
+    await runTool([...tools.make, ...journals, device], tools.package);
     const where = mount ? `; its mount point is ${mount.path}` : "";
     terminal.printLine(`volume ${name}: formatted as ${type}${where}`);
   });

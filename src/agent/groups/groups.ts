@@ -444,7 +444,7 @@ export class Groups {
   #contextOf(group: string): GroupContext {
     const [node, { note, vacate }] = [this.#node, this.#ports];
     return {
-      node,
+      ...{ node, vacate },
       instance: this.#instance,
       runtimeDir: this.#paths.runtime,
       storage: this.#storage,
@@ -464,13 +464,13 @@ export class Groups {
         ),
       stopTime: (resource) => stopTimeOf(resource, this.#storage.volumes),
       inMaintenance: () => this.#inMaintenance,
+      selfFence: (id) => void (this.#inMaintenance || this.#ports.selfFence(group, id)),
       configured: (id) => this.#managed.get(group)?.config.resources.find((it) => it.id === id),
       runsElsewhere: () => this.#ports.runsElsewhere?.(group) ?? false,
       providers: () => this.#ports.providers?.(group) ?? [],
       canFailOver: () => this.#ports.canFailOver?.(group) ?? true,
       profile: () => this.profiles.store.of(group),
       virtualAddresses: () => this.profiles.virtualAddresses,
-      vacate,
     };
   }
 

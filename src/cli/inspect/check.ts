@@ -19,6 +19,7 @@ import { whyNoNbdModule } from "../../resource/host/nbd_module.ts";
 import { count } from "../../base/format.ts";
 import { hostFindings } from "../../admin/host_checks/check_host.ts";
 import { agentFindings } from "../../admin/host_checks/inspection.ts";
+import { lockNotes } from "../../config/groups/cluster_mounts.ts";
 import { mailNotes } from "../../admin/host_checks/mail_notes.ts";
 import { restrictionsOf } from "../../admin/host_checks/system_programs.ts";
 import { platformWarnings } from "../../admin/host_checks/platform/platform.ts";
@@ -92,6 +93,7 @@ export async function runCheck(
   for (const text of lacks) printError(options.host ? text : `warning: ${text}`);
   const notes = options.host ? restrictionsOf(config, localNode(config, options).name) : [];
   if (options.host) notes.push(...await mailNotes(config, localNode(config, options).name));
+  notes.push(...lockNotes(config.groups));
   for (const text of notes) printError(`note: ${text}`);
   const risks = options.host ? await platformWarnings(config, localNode(config, options)) : [];
   for (const text of risks) printError(`warning: ${text}`);

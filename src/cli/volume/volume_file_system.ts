@@ -20,7 +20,7 @@ export const volumeFormatCommand = defineCommand(
     volume: volumeArgument,
     type: optional(option("--type", choice(FILE_SYSTEMS), {
       description:
-        message`The file system type: ext4, xfs, btrfs or ocfs2. The default is the type of the volume's mount, or else ext4.`,
+        message`The file system type: ext4, xfs, btrfs, ocfs2 or gfs2. The default is the type of the volume's mount, or else ext4.`,
     })),
     force: optional(option("--force", {
       description:
@@ -38,7 +38,7 @@ export const volumeFsckCommand = defineCommand(
     volume: volumeArgument,
     yes: optional(
       option("--yes", {
-        description: message`Answer yes to every question from e2fsck or fsck.ocfs2.`,
+        description: message`Answer yes to every question from e2fsck, fsck.ocfs2 or fsck.gfs2.`,
       }),
     ),
     program: multiple(argument(string({ metavar: "PROGRAM" }), {

@@ -16,7 +16,7 @@ export const volumeResizeCommand = defineCommand(
     }),
     filesystem: optional(option("--filesystem", {
       description:
-        message`Also grow the ext4, xfs, btrfs or ocfs2 file system. Run this on the node where it is mounted.`,
+        message`Also grow the ext4, xfs, btrfs, ocfs2 or gfs2 file system. Run this on the node where it is mounted.`,
     })),
   }),
   runVolumeResize,

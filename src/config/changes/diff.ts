@@ -11,7 +11,8 @@ import { writtenVerify } from "../sections/resync.ts";
 import type { Change, Differences, GroupChange } from "./change.ts";
 import { formatBrief, formatChange } from "./change_text.ts";
 import { changesSharing, firstChanged, keptResources } from "./resource_changes.ts";
-import { renumberings } from "../groups/ocfs2.ts";
+import { renumberings } from "../groups/cluster_mounts.ts";
+import { CLUSTER_FILE_SYSTEMS } from "../lock_types.ts";
 import type {
   Config,
   ExportConfig,
@@ -64,11 +65,13 @@ export function diffConfigs(running: Config, next: Config, node: string): Differ
     for (const detail of volumeDetails(running, next, change)) add(mode, detail);
   }
   groupsDiffer(running, next, add);
-  for (const text of renumberings(running.groups, next.groups)) {
-    add(
-      { refused: `two nodes could use the same number for a moment; ${FULL_RESTART_ADVICE}` },
-      other("ocfs2", text, "ocfs2.nodes changes"),
-    );
+  for (const type of CLUSTER_FILE_SYSTEMS) {
+    for (const text of renumberings(type, running.groups, next.groups)) {
+      add(
+        { refused: `two nodes could use the same number for a moment; ${FULL_RESTART_ADVICE}` },
+        other(type, text, `${type}.nodes changes`),
+      );
+    }
   }
   found.live.push(
     ...diffEntries("checks", running.checks ?? [], next.checks ?? []),

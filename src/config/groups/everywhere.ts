@@ -42,7 +42,7 @@ export function checkEverywhere(
     problems.error(
       at,
       `${id} would mount a shared volume on several nodes without cluster locks; use a resource ` +
-        'with kind = "mount" and type = "ocfs2" instead',
+        'with kind = "mount" and type = "ocfs2" or "gfs2" instead',
     );
   }
   const long = candidates.find((node) => instanceName(name, node).length > MAX_NAME_LENGTH);

@@ -17,7 +17,7 @@ import {
 } from "./netlink_message.ts";
 
 /** The netlink protocols, each of which addresses one subsystem of the kernel. */
-export const NETLINK = { ROUTE: 0, SOCK_DIAG: 4, NETFILTER: 12, GENERIC: 16 } as const;
+export const NETLINK = { ROUTE: 0, SOCK_DIAG: 4, NETFILTER: 12, UEVENT: 15, GENERIC: 16 } as const;
 
 const AF_NETLINK = 16;
 const SOCK_RAW = 3;
@@ -225,9 +225,9 @@ export function queryInBackground(
   });
 }
 
-/** Opens a socket that receives these multicast groups of rtnetlink. Throws an OsError. */
-export function subscribe(groups: number, what: string): number {
-  const fd = openNetlink(NETLINK.ROUTE, what);
+/** Opens a socket that receives these multicast groups of a protocol. Throws an OsError. */
+export function subscribe(groups: number, what: string, protocol: number = NETLINK.ROUTE): number {
+  const fd = openNetlink(protocol, what);
   // struct sockaddr_nl: family and padding, port, multicast groups.
   const address = new Uint32Array([AF_NETLINK, 0, groups]);
   try {

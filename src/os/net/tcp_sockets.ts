@@ -38,6 +38,7 @@ const HEADER = { type: 4, sequence: 8, end: 16 } as const;
 /** Offsets in `struct inet_diag_msg`. */
 const MESSAGE = {
   state: 1,
+  retransmits: 3,
   id: 4,
   local: 8,
   remote: 24,
@@ -57,6 +58,8 @@ export interface TcpSocket {
   readonly key: ConnectionKey;
   /** The milliseconds since the other end last sent data, or Infinity if it never has. */
   readonly silentFor: number;
+  /** How often the oldest unacknowledged data has been sent again after a timeout. */
+  readonly retransmits: number;
   /** Identifies the socket among the open files of a process. It is 0 if no process has it. */
   readonly inode: number;
   /** The start of the kernel's description. Its cookie excludes a later socket with the same ports. */
@@ -78,7 +81,8 @@ export function describeSockets(visit: (socket: TcpSocket) => void): Promise<voi
       readU32(bytes, start + MESSAGE.inode),
       bytes.slice(start, start + MESSAGE.idEnd),
     ];
-    visit({ key: keyOf(bytes, start), silentFor, inode, id });
+    const retransmits = bytes[start + MESSAGE.retransmits]!;
+    visit({ key: keyOf(bytes, start), silentFor, retransmits, inode, id });
   });
 }
 

@@ -29,6 +29,7 @@ import {
 import { checkLibvirt, hasLocalFile, readDefinition, type Storage } from "../vm/definition.ts";
 import { flawsOf } from "../vm/flaws.ts";
 import { isWithin } from "../../os/disk/mount_table.ts";
+import { gfs2Findings } from "../mount/gfs2/gfs2_mount.ts";
 import { ocfs2Findings } from "../mount/ocfs2_mount.ts";
 import { ocfFindings } from "./ocf_findings.ts";
 import { refusalOf } from "./prerequisites.ts";
@@ -219,6 +220,7 @@ async function mountFindings(
   if (!isBind(mount)) {
     if (isLocal(path)) await checkMountPoint(path);
     if (mount.ocfs2 !== undefined) return await ocfs2Findings();
+    if (mount.gfs2 !== undefined) return await gfs2Findings();
     const info = mount.volume === undefined ? await Deno.stat(device).catch(() => null) : null;
     return info?.isBlockDevice === false ? [whyNoBlockDevice(device, info)] : [];
   }

@@ -1,7 +1,10 @@
 /** The programs that create, check, repair and grow each type of file system. */
+import { isClusterFileSystem } from "../../config/lock_types.ts";
 
 /** The file systems that `volume format` can create. */
-export const FILE_SYSTEMS = ["ext4", "xfs", "btrfs", "ocfs2"] as const;
+export const FILE_SYSTEMS = ["ext4", "xfs", "btrfs", "ocfs2", "gfs2"] as const;
+/** The names of the DLM's cluster and of the lockspace of GFS2. */
+export const LOCK_TABLE = "bascule:shared";
 
 /**
  * The commands for one type of file system. All except `grow` take the device as their last
@@ -75,6 +78,15 @@ const TOOLS: Readonly<Record<typeof FILE_SYSTEMS[number], FileSystemTools>> = {
     maxSuccessCode: 1,
     grow: (device) => ["tunefs.ocfs2", "-S", device],
   },
+  gfs2: {
+    package: "gfs2-utils",
+    make: ["mkfs.gfs2", "-q", "-O", "-b", "4096", "-p", "lock_dlm", "-t", LOCK_TABLE],
+    check: ["fsck.gfs2", "-n"],
+    repair: ["fsck.gfs2"],
+    yes: "-y",
+    maxSuccessCode: 1,
+    grow: (_device, path) => ["gfs2_grow", path],
+  },
 };
 
 /**
@@ -89,7 +101,9 @@ export function toolsOf(type: string | undefined): FileSystemTools | undefined {
 /** The highest exit code of a user-specified checker that means the file system is intact. */
 export function maxSuccessCodeOf(program: string): number {
   // These programs exit with 1 or 2 after correcting errors; see fsck(8).
-  return /(^|\/)(e2fsck|fsck(\.ext[234]|\.ocfs2)?)$/.test(program) ? TOOLS.ext4.maxSuccessCode : 0;
+  return /(^|\/)(e2fsck|fsck(\.ext[234]|\.ocfs2|\.gfs2)?)$/.test(program)
+    ? TOOLS.ext4.maxSuccessCode
+    : 0;
 }
 
 /** The command that prints the type of a device's file system, or nothing if there is none. */
@@ -116,5 +130,11 @@ export function checkProgress(line: string): string | null {
   return `pass ${pass} of 5, ${Math.floor(100 * Number(done) / Math.max(1, Number(all)))} %`;
 }
 
-/** OCFS2 gets journals for this many more nodes than its group has. */
-export const SPARE_SLOTS = 2;
+/** A cluster file system gets journals for this many more nodes than its group has. */
+const SPARE_JOURNALS = 2;
+
+/** The options of `make` for a file system that this many nodes mount at once, if its type allows that. */
+export function journalOptions(type: string, nodes: number): string[] {
+  if (!isClusterFileSystem(type)) return [];
+  return [type === "ocfs2" ? "-N" : "-j", `${nodes + SPARE_JOURNALS}`];
+}

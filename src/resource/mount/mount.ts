@@ -3,7 +3,7 @@
 import type { MountResource } from "../../config/types.ts";
 import { isClaimed } from "../../os/disk/claimed.ts";
 import type { SIGNAL } from "../../os/process/process.ts";
-import { pause, waitAtMost } from "../../os/process/timers.ts";
+import { pause, waitAtMost, whenAborted } from "../../os/process/timers.ts";
 import { Child, runCommand } from "../process/child.ts";
 import { foreignUnmount } from "./commands.ts";
 import { type FileUser, holdersOf } from "./file_users.ts";
@@ -132,12 +132,17 @@ export class MountKind implements ResourceKind {
     try {
       await mounting.check();
       await this.mountPoint.vacate(signal);
-      await mounting.mount();
+      await this.mount(mounting, signal);
     } catch (error) {
       this.#taken = signal.aborted || mounting.wasCutShort;
       throw error;
     }
     this.#mounted((await this.#mounts())[0]);
+  }
+
+  /** The last step of a start, which a cluster file system extends. */
+  protected mount(mounting: Mounting, _signal: AbortSignal): Promise<void> {
+    return mounting.mount();
   }
 
   #mounted(mount: Mount | undefined): void {
@@ -276,7 +281,7 @@ export class MountKind implements ResourceKind {
   async #tryUnmount(signal: AbortSignal, all: boolean): Promise<string | null> {
     const { id, device } = this.#config;
     // umount(8) would have to wait for the same data.
-    if (this.#flushing !== null) await Promise.race([this.#flushing, aborted(signal)]);
+    if (this.#flushing !== null) await Promise.race([this.#flushing, whenAborted(signal)]);
     if (this.#flushing !== null) return STILL_WRITING;
     if (this.#unmounting === null) {
       const [mount, ...others] = await this.#mounts();
@@ -310,7 +315,7 @@ export class MountKind implements ResourceKind {
       });
     }
     const child = this.#unmounting;
-    const ended = await Promise.race([child.exited, aborted(signal)]);
+    const ended = await Promise.race([child.exited, whenAborted(signal)]);
     if (ended === null) return STILL_WRITING;
     this.#unmounting = null;
     await child.outputEnded();
@@ -488,11 +493,4 @@ export class MountKind implements ResourceKind {
       await this.#isHeld() ? this.#virtualDevice : undefined,
     );
   }
-}
-
-function aborted(signal: AbortSignal): Promise<null> {
-  if (signal.aborted) return Promise.resolve(null);
-  return new Promise((resolve) => {
-    signal.addEventListener("abort", () => resolve(null), { once: true });
-  });
 }

@@ -1,5 +1,6 @@
 /** Mounts a device: runs the configured file system check, and then mount(8). */
 import { errorMessage } from "../../base/errors.ts";
+import { isClusterFileSystem } from "../../config/lock_types.ts";
 import type { MountResource } from "../../config/types.ts";
 import { isBusyBox } from "../process/busybox.ts";
 import { type CommandResult, runCommand } from "../process/child.ts";
@@ -50,8 +51,8 @@ export class Mounting {
       this.#config.type ??
         void this.#unchecked(`cannot determine the file system type: ${error.message}`)
     );
-    // Other nodes may have OCFS2 mounted, so a check would report damage where there is none.
-    const tools = type === "ocfs2" ? undefined : toolsOf(type);
+    // Other nodes may have it mounted, so a check would report damage where there is none.
+    const tools = isClusterFileSystem(type) ? undefined : toolsOf(type);
     if (fsck === undefined) return tools?.preen && await this.#checkWith(tools.preen, tools);
     if (tools === undefined) {
       if (type) {
@@ -91,7 +92,7 @@ export class Mounting {
     if (code === 0) return;
     // Look for the actual error, because the last line of output may be only a hint.
     const why = said.find((line) => line.startsWith("mount: "))?.replace(/\.$/, "") ?? text;
-    throw new Error(await this.#explain(why));
+    throw new Error(await this.explain(why));
   }
 
   /** BusyBox's mount tries only the file systems whose kernel modules are already loaded. */
@@ -137,8 +138,8 @@ export class Mounting {
   }
 
   /** Extends a mount error with what the device contains, and with advice. */
-  async #explain(why: string): Promise<string> {
-    const { device, type, volume, ocfs2 } = this.#config;
+  async explain(why: string): Promise<string> {
+    const { device, type, volume, ocfs2, gfs2 } = this.#config;
     let seen: string | undefined;
     try {
       seen = await this.#probe();
@@ -156,11 +157,15 @@ export class Mounting {
         `${make}${repair}`;
     }
     const sees = `${why}; blkid finds ${seen} on ${disk}`;
-    if (ocfs2 !== undefined) {
-      return seen !== type
-        ? `${sees}, but only OCFS2 can be mounted on several nodes at once`
-        : `${sees}. For details, run "dmesg". The nodes must reach each other on TCP port ${ocfs2.port}, ` +
-          "and the file system must be made for the o2cb stack with local heartbeat";
+    if ((ocfs2 ?? gfs2) !== undefined && !isClusterFileSystem(seen)) {
+      return `${sees}, but only OCFS2 and GFS2 can be mounted on several nodes at once`;
+    }
+    if (gfs2 !== undefined && seen === type) {
+      return `${sees}. For details, run "dmesg". Each node needs a journal, which gfs2_jadd can add`;
+    }
+    if (ocfs2 !== undefined && seen === type) {
+      return `${sees}. For details, run "dmesg". The nodes must reach each other on TCP port ${ocfs2.port}, ` +
+        "and the file system must be made for the o2cb stack with local heartbeat";
     }
     if (type !== undefined && type !== seen) return `${sees}. Correct the type setting`;
     const advice = this.#repairAdvice(toolsOf(seen)?.repair ?? [`fsck.${seen}`]);

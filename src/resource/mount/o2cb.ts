@@ -2,18 +2,15 @@
  * Configures o2cb, the kernel's cluster stack for OCFS2, through configfs. The interface is defined
  * in `fs/ocfs2/cluster/nodemanager.c` and `heartbeat.c` of Linux.
  */
-import { HIGHEST_O2CB_NUMBER, O2CB_INTERVAL, type O2cbConfig } from "../../config/ocfs2_types.ts";
-import { runCommand } from "../process/child.ts";
+import { HIGHEST_NODE_NUMBER, O2CB_INTERVAL, type O2cbConfig } from "../../config/lock_types.ts";
 import { MissingPrerequisite } from "../process/prerequisite_watch.ts";
 import { locateProgram } from "../process/program.ts";
-import { mountTable } from "../../os/disk/mount_table.ts";
+import { CONFIGFS, foldersIn, mountOnce, PATH, read, run } from "./configfs.ts";
 
-const CONFIGFS = "/sys/kernel/config";
 const NAME = "bascule";
 const CLUSTER = `${CONFIGFS}/cluster/${NAME}`;
 const STACK = "/sys/fs/ocfs2/cluster_stack";
 const MODULES = ["ocfs2", "ocfs2_stack_o2cb"];
-const PATH = "/usr/sbin:/usr/bin:/sbin:/bin";
 /** Mounts that start together configure the kernel one after the other. */
 const queue = { last: Promise.resolve() };
 
@@ -28,7 +25,7 @@ export function attributesOf(
     // were shorter than the pause, the survivor would assume a network partition and reset itself.
     ["idle_timeout_ms", `${deadAfter}`],
   ]);
-  for (let number = 1; number <= HIGHEST_O2CB_NUMBER; number++) {
+  for (let number = 1; number <= HIGHEST_NODE_NUMBER; number++) {
     // o2cb ignores the heartbeat of an unknown number and would replay that node's journal. With an
     // unreachable placeholder, it refuses to mount beside a node that has a different configuration.
     const node = nodes.find((each) => each.number === number);
@@ -166,31 +163,4 @@ async function hasAttributes(attributes: ReadonlyMap<string, string>): Promise<b
 
 async function isLoaded(): Promise<boolean> {
   return (await read("/sys/fs/ocfs2/loaded_cluster_plugins")).includes("o2cb");
-}
-
-async function mountOnce(type: string, path: string, signal: AbortSignal): Promise<void> {
-  const isMounted = async () =>
-    (await mountTable()).some((it) => it.path === path && it.type === type);
-  if (await isMounted()) return;
-  // systemd mounts configfs as soon as its module is loaded.
-  await run(["mount", "-t", type, type, path], signal).catch(async (error) => {
-    if (!await isMounted()) throw error;
-  });
-}
-
-async function run(command: readonly string[], signal: AbortSignal): Promise<void> {
-  const { code, text } = await runCommand(
-    { command, environment: { PATH }, onLine: () => {} },
-    signal,
-  );
-  if (code !== 0) throw new Error(text);
-}
-
-function read(path: string): Promise<string> {
-  return Deno.readTextFile(path).then((text) => text.trim(), () => "");
-}
-
-async function foldersIn(path: string): Promise<string[]> {
-  const entries = await Array.fromAsync(Deno.readDir(path)).catch(() => []);
-  return entries.filter(({ isDirectory }) => isDirectory).map(({ name }) => name);
 }

@@ -1,5 +1,5 @@
 /** The `mount` resource for OCFS2 on a shared volume, which several nodes mount at once. */
-import { O2CB_INTERVAL, type O2cbConfig } from "../../config/ocfs2_types.ts";
+import { O2CB_INTERVAL, type O2cbConfig } from "../../config/lock_types.ts";
 import type { MountResource } from "../../config/types.ts";
 import { pause, withTimeout } from "../../os/process/timers.ts";
 import type { Health, ResourceContext, StopResult } from "../kind.ts";

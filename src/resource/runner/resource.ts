@@ -29,6 +29,7 @@ import { VmKind } from "../vm/vm.ts";
 import { LsbKind } from "../kinds/lsb.ts";
 import { MountKind } from "../mount/mount.ts";
 import { Ocfs2MountKind } from "../mount/ocfs2_mount.ts";
+import { Gfs2MountKind } from "../mount/gfs2/gfs2_mount.ts";
 import { OcfKind } from "../kinds/ocf.ts";
 import { ProcessKind } from "../kinds/process.ts";
 import type { RunnerResource } from "./runner_types.ts";
@@ -52,6 +53,7 @@ export function createResource(
       return new VolumeKind(config, context);
     case "mount":
       if (config.ocfs2 !== undefined) return new Ocfs2MountKind(config, config.ocfs2, context);
+      if (config.gfs2 !== undefined) return new Gfs2MountKind(config, config.gfs2, context);
       return isBind(config) ? new BindMountKind(config, context) : new MountKind(config, context);
     case "ip":
       return new IpKind(config, context);

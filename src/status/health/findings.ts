@@ -264,6 +264,9 @@ function groupFindings(group: GroupStatus, node: string): Finding[] {
         ? []
         : [{ ...caused("guest-data-at-risk", name, `${id}: ${risk}`, riskCause), values: [id] }]
     ),
+    ...resources.flatMap(({ id, blocked }) =>
+      blocked === undefined ? [] : [found("locks-blocked", name, `${id}: ${blocked}`)]
+    ),
     ...resources.flatMap(({ id, doubt }) =>
       doubt === undefined ? [] : [found("resource-unknown", name, `${id}: ${doubt}`)]
     ),

@@ -8,6 +8,7 @@ import { restoreSteps } from "./quorum_problems.ts";
 import { attachingGroups, isStoppedByOperator, type Survey } from "./survey.ts";
 import type { Problem, Remedy } from "../health_types.ts";
 import {
+  blockedLocks,
   failedResources,
   interrupted,
   unconfirmedAddresses,
@@ -58,6 +59,7 @@ export function groupProblems(survey: Survey, group: GroupStatus, isExplained: b
       })
     ),
     ...unconfirmedAddresses(survey, group),
+    ...blockedLocks(survey, group),
     ...unknownResources(survey, group),
     ...guestProblems(survey, group),
     ...strayProblems(survey, group),

@@ -83,6 +83,28 @@ export function unconfirmedAddresses(survey: Survey, { name }: GroupStatus): Pro
   );
 }
 
+/** Returns a problem if the members of a GFS2 file system do not reach each other. */
+export function blockedLocks(survey: Survey, { name }: GroupStatus): Problem[] {
+  return survey.reports("locks-blocked", name).slice(0, 1).map(({ node, detail }) =>
+    problem("locks-blocked", "group", name, {
+      summary: `The locks of GFS2 in group ${name} are blocked on ${node}`,
+      details: [detail],
+      consequence:
+        "Access to files may wait on all nodes. The cluster does not reset a node for this",
+      remedies: [
+        remedy(
+          "Repair the lock network, after which the file system continues",
+          manual(node, "Check the cables, the routes and the firewall between both nodes"),
+        ),
+        remedy(
+          "Let the other nodes continue without one of the two",
+          manual(node, "Power off that node, which loses its unsynced writes"),
+        ),
+      ],
+    })
+  );
+}
+
 /** Returns a problem for each resource that is in the state `failed` or `unclean`. */
 export function failedResources(survey: Survey, { name, failed = {} }: GroupStatus): Problem[] {
   return survey.reports("resource-failed", name).flatMap(({ node, cause, values: [id] = [] }) => {

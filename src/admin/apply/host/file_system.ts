@@ -5,8 +5,9 @@
 import { usersOf } from "../../../config/constraints/shared.ts";
 import { mountOf } from "../../../config/groups/mounts.ts";
 import { layoutOf } from "../../../config/groups/origin.ts";
+import { isClusterFileSystem } from "../../../config/lock_types.ts";
 import type { Config, VolumeConfig } from "../../../config/types.ts";
-import { FILE_SYSTEMS, SPARE_SLOTS, toolsOf } from "../../../resource/mount/file_systems.ts";
+import { FILE_SYSTEMS, journalOptions, toolsOf } from "../../../resource/mount/file_systems.ts";
 import { missingPrograms } from "../../../resource/process/program_needs.ts";
 import { mountPointsWithin } from "./mount_points.ts";
 import { runProgram } from "./programs.ts";
@@ -41,10 +42,12 @@ export async function makeFileSystem(
     ext4: [...2 * files > size / BYTES_PER_INODE ? ["-N", `${2 * files}`] : [], disk, blocks],
     xfs: ["-K", "-d", `size=${size}`, disk],
     btrfs: ["-b", `${size}`, disk],
-    ocfs2: ["-N", `${usersOf(config.groups, name).length + SPARE_SLOTS}`, disk, blocks],
+    ocfs2: [disk, blocks],
+    gfs2: ["-K", disk, blocks],
   }[type];
-  await runProgram(...toolsOf(type)!.make, ...place);
-  const inner = type === "ocfs2" ? [] : mountPointsWithin(config, name);
+  const journals = journalOptions(type, usersOf(config.groups, name).length);
+  await runProgram(...toolsOf(type)!.make, ...journals, ...place);
+  const inner = isClusterFileSystem(type) ? [] : mountPointsWithin(config, name);
   if (inner.length > 0) {
     // The private namespace hides the mount, and removes it even if the script is killed.
     const script = 'mount -t "$0" "$1" /tmp; shift; (cd /tmp; mkdir -p -- "$@"); umount /tmp';

@@ -24,7 +24,7 @@ export function fallbackFor(previous: Target, next: Target, self: string): Targe
   const visit = (path: Path, was: unknown, is: unknown, isParentKept: boolean): void => {
     if (isDeepStrictEqual(was, is)) return;
     // A group or a volume may have the name of a node.
-    const isAboutNodes = (path.length > 2 || /^(nodes|ocfs2|power)$/.test(path[0] ?? "")) &&
+    const isAboutNodes = (path.length > 2 || /^(nodes|ocfs2|gfs2|power)$/.test(path[0] ?? "")) &&
       (listsNode(was) || listsNode(is));
     const isKept = isParentKept || isAboutNodes ||
       [DISKS, QUORUM].some((keys) => keys.test(path.join("/")));

@@ -297,7 +297,7 @@ function handedResources(situation: Situation, keeper: string): ResourceConfig[]
       return resources.filter(({ kind }) => kind !== "volume" && kind !== "attachment").filter(
         (each) => {
           const isPlain = each.kind === "mount"
-            ? !each.ocfs2
+            ? !each.ocfs2 && !each.gfs2
             : situation.host(keeper)?.hasSystemd !== false &&
               (each.kind === "systemd" || each.kind === "ip" && !each.provider);
           if (isPlain && candidates.includes(keeper)) return true;

@@ -1,4 +1,5 @@
 /** Finds the ports of a node that firewalld blocks, now or after its next reload. */
+import { CLUSTER_FILE_SYSTEMS } from "../../../config/lock_types.ts";
 import { volumesServedOn } from "../../../config/constraints/shared.ts";
 import { boundAddressOf } from "../../../config/constraints/link_addresses.ts";
 import type { Config, NodeConfig, UdpLinkConfig } from "../../../config/types.ts";
@@ -31,14 +32,14 @@ export function peerConnections({ volumes, groups }: Config, node: string): Need
       needOf(`volumes.${name}.replicas.${node}`, "tcp", place, senders[index]?.host)
     );
   });
-  const [o2cb] = groups.flatMap(({ resources }) => resources)
-    .flatMap((it) => it.kind === "mount" ? it.ocfs2 ?? [] : []);
-  const host = o2cb?.nodes.find(({ name }) => name === node)?.address;
-  if (o2cb === undefined || host === undefined) return replication;
-  return replication.concat(
-    o2cb.nodes.filter(({ name }) => name !== node)
-      .flatMap(({ address }) => needOf("ocfs2", "tcp", { host, port: o2cb.port }, address)),
-  );
+  const mounts = groups.flatMap(({ resources }) => resources).filter((it) => it.kind === "mount");
+  return replication.concat(CLUSTER_FILE_SYSTEMS.flatMap((type) => {
+    const [locks] = mounts.flatMap((it) => it[type] ?? []);
+    const host = locks?.nodes.find(({ name }) => name === node)?.address;
+    if (locks === undefined || host === undefined) return [];
+    return locks.nodes.filter(({ name }) => name !== node)
+      .flatMap(({ address }) => needOf(type, "tcp", { host, port: locks.port }, address));
+  }));
 }
 
 /**

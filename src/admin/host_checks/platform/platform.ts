@@ -60,7 +60,7 @@ function disabledIoUring({ volumes }: Config, node: string, { read }: Machine): 
   ];
 }
 
-/** RHEL has no btrfs. Other types may belong to a mount helper, and OCFS2 has its own check. */
+/** RHEL has no btrfs. Other types may belong to a mount helper, and OCFS2 and GFS2 have their own check. */
 async function missingFileSystems(
   groups: readonly GroupConfig[],
   node: string,

@@ -1,0 +1,217 @@
+/** The `mount` resource for GFS2 on a shared volume, which several nodes mount at once. */
+import { errorMessage } from "../../../base/errors.ts";
+import type { LockNetwork } from "../../../config/lock_types.ts";
+import type { MountResource } from "../../../config/types.ts";
+import type { Member, Steps } from "../../../lockspace/lockspace_types.ts";
+import {
+  type Outcome,
+  prepareMount,
+  serveAdoptedMount,
+  serveNewMount,
+} from "../../../lockspace/membership.ts";
+import { mountTable } from "../../../os/disk/mount_table.ts";
+import { waitAtMost, withTimeout } from "../../../os/process/timers.ts";
+import type { Caveat } from "../../caveat.ts";
+import type { Health, ResourceContext, StopResult } from "../../kind.ts";
+import type { Earlier } from "../../preflight.ts";
+import { LOCK_TABLE } from "../file_systems.ts";
+import { MountKind } from "../mount.ts";
+import type { Mounting } from "../mounting.ts";
+import { BoardAccess } from "./board_access.ts";
+import { checkDlm, configureDlm, hasLockspace } from "./dlm.ts";
+import { LockspaceDriver } from "./lockspace_driver.ts";
+
+/** How long a helper program may take, and the kernel to leave the lockspace, in milliseconds. */
+const TIMEOUT_MS = 20_000;
+/** A start fails if it has waited for another member for this many milliseconds. */
+const MEMBERS_TIMEOUT_MS = 60_000;
+
+const FAULTS: Readonly<Record<Outcome, string | null>> = {
+  unmounted: null,
+  withdrawn: 'GFS2 has withdrawn after an error (for the cause, run "dmesg")',
+  evicted: "the node was evicted from the volume",
+};
+
+/** The service of one lockspace. */
+interface Service {
+  readonly driver: LockspaceDriver;
+  readonly abort: AbortController;
+  readonly ended: Promise<void>;
+}
+
+/**
+ * An ordinary mount whose lockspace the agent serves. GFS2 cannot be unmounted once it has lost its
+ * device or its lockspace. The stop then fails at once, so that the group's self-fence resets the node.
+ */
+export class Gfs2MountKind extends MountKind {
+  readonly #config: MountResource;
+  readonly #context: ResourceContext;
+  readonly #network: LockNetwork;
+  #service: Service | null = null;
+  /** Why the lockspace is no longer served. */
+  #fault: string | null = null;
+  #isInherited = false;
+  #hasRefusedLocks = false;
+
+  constructor(config: MountResource, network: LockNetwork, context: ResourceContext) {
+    // These options override the superblock, which may specify no locks or another cluster.
+    const locks = ["lockproto=lock_dlm", `locktable=${LOCK_TABLE}`];
+    super(
+      { ...config, options: [...locks, config.options ?? []].flat().join(), fsck: "never" },
+      context,
+    );
+    this.#config = config;
+    this.#context = context;
+    this.#network = network;
+  }
+
+  override inherit(): void {
+    super.inherit();
+    this.#isInherited = true;
+  }
+
+  override async preflight(before: Earlier, signal: AbortSignal): Promise<void> {
+    await super.preflight(before, signal);
+    await checkDlm(signal);
+  }
+
+  override async ready(): Promise<void> {
+    await super.ready();
+    await withTimeout(TIMEOUT_MS, checkDlm);
+  }
+
+  override async start(signal: AbortSignal): Promise<void> {
+    if (hasLockspace() && this.#service === null) {
+      if (!this.#isInherited) throw this.#stuck();
+      this.#serve(this.#newDriver(), serveAdoptedMount(this.#self, randomId()));
+    }
+    this.#isInherited = false;
+    await super.start(signal);
+  }
+
+  protected override async mount(mounting: Mounting, signal: AbortSignal): Promise<void> {
+    const protocol = await this.#board.lockProtocol(signal);
+    // The kernel would join the lockspace first, and the board would overwrite the other content.
+    if (protocol === null) throw new Error(await mounting.explain("there is no GFS2 superblock"));
+    if (protocol.startsWith("fsck_")) {
+      const { volume } = this.#config;
+      throw new Error(
+        `a repair was interrupted. To finish it, run "bascule volume fsck ${volume}"`,
+      );
+    }
+    await configureDlm(this.#self, this.#network.port, signal);
+    const driver = this.#newDriver();
+    await driver.run(prepareMount(this.#self), signal, MEMBERS_TIMEOUT_MS);
+    this.#serve(driver, serveNewMount(this.#self, randomId()));
+    // The kernel does not let mount(8) die while it waits for the other members.
+    const cancel = () => driver.isCancelled = true;
+    signal.addEventListener("abort", cancel);
+    try {
+      await mounting.mount();
+    } finally {
+      signal.removeEventListener("abort", cancel);
+      cancel();
+    }
+  }
+
+  /** Does not access the file system, because that waits while its locks are being recovered. */
+  override async monitor(): Promise<Health> {
+    const { path } = this.#config;
+    if (this.#fault !== null) return { state: "failed", reason: this.#fault, hard: true };
+    const there = (await mountTable()).findLast((mount) => mount.path === path);
+    if (there?.type === "gfs2") return { state: "running" };
+    return { state: "stopped", reason: `GFS2 is not mounted on ${path}` };
+  }
+
+  caveat(): Caveat {
+    const blocked = this.#service?.driver.watch.blocked;
+    return blocked ? { blocked } : {};
+  }
+
+  fail(): void {
+    this.#abandon("its volume was disconnected");
+  }
+
+  override async stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
+    if (forced && this.#context.leaseHolds?.() === false) this.fail();
+    if (hasLockspace() && this.#service === null) {
+      this.#resetIfOrphaned();
+      throw this.#stuck();
+    }
+    const result = await super.stop(signal, forced);
+    await waitAtMost(TIMEOUT_MS, this.#service?.ended);
+    if (hasLockspace()) throw this.#stuck();
+    this.#abandon("it was stopped");
+    this.#fault = null;
+    return result;
+  }
+
+  #serve(driver: LockspaceDriver, steps: Steps<Outcome>): void {
+    const abort = new AbortController();
+    const ended = driver.run(steps, abort.signal)
+      .then((outcome) => FAULTS[outcome], (error) => `its lockspace failed: ${errorMessage(error)}`)
+      .then((fault) => {
+        if (abort.signal.aborted) return;
+        [this.#service, this.#fault] = [null, fault];
+        if (fault !== null) this.#context.died?.(fault);
+      });
+    [this.#service, this.#fault] = [{ driver, abort, ended }, null];
+  }
+
+  #abandon(reason: string): void {
+    if (this.#service === null) return;
+    this.#service.abort.abort(reason);
+    [this.#service, this.#fault] = [null, reason];
+  }
+
+  /** The failed cleanup of a previous agent process's mount is no failed stop of the group. */
+  #resetIfOrphaned(): void {
+    const [{ id, volume }, { volumes, selfFence }] = [this.#config, this.#context];
+    if (this.#fault !== null || volumes(volume!).health().state !== "stopped") return;
+    this.#fault = "a previous agent process left it without its volume";
+    selfFence?.(id);
+  }
+
+  #stuck(): Error {
+    const { node } = this.#context;
+    const why = this.#fault ?? (this.#service ? "its locks are in use" : "it has lost its volume");
+    return new Error(`GFS2 cannot be unmounted because ${why}, so ${node} must be reset`);
+  }
+
+  #newDriver(): LockspaceDriver {
+    const [{ id, volume }, { volumes, log }] = [this.#config, this.#context];
+    return new LockspaceDriver({
+      self: this.#self,
+      port: this.#network.port,
+      board: this.#board,
+      writers: () => volumes(volume!).writers!(),
+      refusedLocks: () => {
+        if (this.#hasRefusedLocks) return;
+        this.#hasRefusedLocks = true;
+        const fix = 'Configure the program to use flock, or see the note of "bascule check"';
+        log("warning", `${id}: a POSIX (fcntl) lock was refused with ENOLCK. ${fix}`);
+      },
+    });
+  }
+
+  get #self(): Member {
+    const { node } = this.#context;
+    const { number, address } = this.#network.nodes.find(({ name }) => name === node)!;
+    return { number, node, address };
+  }
+
+  get #board(): BoardAccess {
+    const volume = this.#context.storage!.volumes.find(({ name }) => name === this.#config.volume)!;
+    return new BoardAccess(volume.export.path, volume.name);
+  }
+}
+
+/** The findings of `check --host` for a mount of GFS2. */
+export async function gfs2Findings(): Promise<string[]> {
+  await withTimeout(TIMEOUT_MS, checkDlm);
+  return [];
+}
+
+function randomId(): string {
+  return crypto.randomUUID().slice(0, 8);
+}

@@ -1,0 +1,112 @@
+/** Carries out the operations of `src/lockspace` on the volume and in the kernel. */
+import type { LockspaceIo, Member, Steps, Wait } from "../../../lockspace/lockspace_types.ts";
+import { DlmRequests } from "../../../os/device/dlm_requests.ts";
+import { connectTo } from "../../../os/net/connect.ts";
+import { runningMs } from "../../../os/process/running_time.ts";
+import { pause, unlessAborted, withTimeout } from "../../../os/process/timers.ts";
+import type { BoardAccess } from "./board_access.ts";
+import * as dlm from "./dlm.ts";
+import { LockWatch } from "./lock_watch.ts";
+
+/** The milliseconds until the next look, for each kind of wait. */
+const PAUSES: Readonly<Record<Wait["for"], number>> = {
+  mount: 50,
+  reports: 200,
+  network: 1_000,
+  change: 1_000,
+};
+/** The interval at which the kernel's requests are answered, in milliseconds. */
+const REQUESTS_MS = 100;
+const CONNECT_TIMEOUT_MS = 3_000;
+
+type AsyncIo = {
+  readonly [K in keyof LockspaceIo]: (
+    ...values: Parameters<LockspaceIo[K]>
+  ) => ReturnType<LockspaceIo[K]> | Promise<ReturnType<LockspaceIo[K]>>;
+};
+
+/** What a driver needs from its resource. */
+export interface DriverParts {
+  readonly self: Member;
+  readonly port: number;
+  readonly board: BoardAccess;
+  writers(): Promise<readonly string[]>;
+  /** Called whenever POSIX locks have been refused. */
+  refusedLocks(): void;
+}
+
+/** Runs the steps of one mount. */
+export class LockspaceDriver {
+  readonly watch: LockWatch;
+  /** Set when mount(8) has failed or has been killed. */
+  isCancelled = false;
+  readonly #parts: DriverParts;
+  #isLeaving = false;
+  #wake = new AbortController();
+
+  constructor(parts: DriverParts) {
+    this.#parts = parts;
+    this.watch = new LockWatch(parts.port);
+  }
+
+  /**
+   * Returns the result of the steps. Rejects if the kernel refuses one, if the signal is aborted, or if
+   * they have waited for the same members for `patience` milliseconds.
+   */
+  async run<T>(steps: Steps<T>, signal: AbortSignal, patience = Infinity): Promise<T> {
+    using requests = new DlmRequests();
+    // The requests have their own timer, because the steps wait while the volume does.
+    const timer = setInterval(() => {
+      if (requests.refuseLocks() > 0) this.#parts.refusedLocks();
+      if (!requests.takeLeave(dlm.LOCKSPACE)) return;
+      this.#isLeaving = true;
+      this.#wake.abort();
+    }, REQUESTS_MS);
+    try {
+      const io = this.#io(signal);
+      let step = steps.next();
+      while (!step.done) {
+        signal.throwIfAborted();
+        if (this.watch.lasted >= patience) throw new Error(this.watch.obstacle!);
+        const operation = io[step.value.name] as (...values: unknown[]) => unknown;
+        step = steps.next(await operation(...step.value.values));
+      }
+      return step.value;
+    } finally {
+      clearInterval(timer);
+    }
+  }
+
+  #io(signal: AbortSignal): AsyncIo {
+    const { self, port, board, writers } = this.#parts;
+    return {
+      readBoard: () => board.read(signal),
+      writeReport: (report) => board.write(self.number, report, signal),
+      writers: () => unlessAborted(writers(), signal),
+      reaches: ({ address }) =>
+        withTimeout(CONNECT_TIMEOUT_MS, (limit) => connectTo(address, port, limit), signal)
+          .then((connection) => (connection.close(), true), () => false),
+      kernel: () => {
+        if (dlm.isWithdrawn()) return "withdrawn";
+        return !dlm.hasLockspace() ? "absent" : this.#isLeaving ? "leaving" : "present";
+      },
+      isCancelled: () => this.isCancelled,
+      stop: dlm.stopLockspace,
+      keepMembers: (numbers) => dlm.keepMembers(numbers, self),
+      addMember: (member) => dlm.addMember(member, self),
+      start: dlm.startLockspace,
+      acknowledge: dlm.acknowledge,
+      wait: (wait) => this.#wait(wait, signal),
+    };
+  }
+
+  async #wait(wait: Wait, signal: AbortSignal): Promise<void> {
+    await this.watch.follow(wait, runningMs());
+    if (this.#isLeaving || signal.aborted) return;
+    const wake = this.#wake = new AbortController();
+    const abort = () => wake.abort();
+    signal.addEventListener("abort", abort);
+    await pause(PAUSES[wait.for], wake.signal);
+    signal.removeEventListener("abort", abort);
+  }
+}
