@@ -40,9 +40,19 @@ Deno.test("import: a cloned OCFS2 and its service become one group on every node
   }
 });
 
+Deno.test("import: a cloned GFS2 gets its lock settings, a watchdog and self-fencing", () => {
+  const layout = "group all dlm fs\nclone files all\n";
+  const stack = STACK.replace("=ocfs2", "=gfs2").replace(/^primitive o2cb.*\n/m, "");
+  const text = importedWith(ANSWERS, stack + layout, dual());
+  assert.deepEqual(errorsOf(text), []);
+  assert.match(text, /^watchdog = [^]*^\[gfs2\]\nnodes = \{ a = 1, b = 2 \}[^]*"self-fence"/m);
+  assert.match(topOf(text), /fcntl locks will fail/);
+  assert.doesNotMatch(text, /\[ocfs2\]|tunefs/);
+});
+
 Deno.test("import: no other file system is mounted on every node", () => {
   // Breaks when the result would mount a file system twice without locks.
-  for (const [from, to] of [["=ocfs2", "=gfs2"], ["=ocfs2", "=ext4"], ["drbd0", "sdb"]] as const) {
+  for (const [from, to] of [["=ocfs2", "=gfs"], ["=ocfs2", "=ext4"], ["drbd0", "sdb"]] as const) {
     const text = importedWith(ANSWERS, STACK.replace(from, to) + LAYOUTS[0], dual());
     assert.deepEqual(errorsOf(text), []);
     assert.doesNotMatch(text, /kind = "mount"|"mount:|\[ocfs2\]/);

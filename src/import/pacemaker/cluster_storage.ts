@@ -1,5 +1,6 @@
-/** Recognizes OCFS2 on dual-primary DRBD, whose layers become a shared volume and one mount. */
+/** Recognizes OCFS2 and GFS2 on dual-primary DRBD, whose layers become a shared volume and one mount. */
 
+import { isClusterFileSystem } from "../../config/lock_types.ts";
 import type { Draft, VolumeDraft } from "../result/draft.ts";
 import type { Item } from "../tree/item.ts";
 
@@ -13,7 +14,7 @@ function typeOf(primitive: Item): string | undefined {
   return primitive.attribute("type")?.value;
 }
 
-/** The cloned OCFS2 file systems that are stored directly on imported DRBD resources. */
+/** The cloned cluster file systems that are stored directly on imported DRBD resources. */
 export class ClusterStorage {
   readonly #draft: Draft;
   readonly #mounts: ReadonlyMap<Item, VolumeDraft>;
@@ -21,15 +22,19 @@ export class ClusterStorage {
   /** @param cloned the primitives of all clones */
   constructor(cloned: readonly Item[], draft: Draft) {
     this.#draft = draft;
-    const mounts = cloned.flatMap((each) => {
+    const all = cloned.flatMap((each) => {
       const volume = draft.devices.get(parameterOf(each, "device"));
-      const isOcfs2 = typeOf(each) === "Filesystem" && parameterOf(each, "fstype") === "ocfs2";
-      return volume !== undefined && isOcfs2 ? [[each, volume] as const] : [];
+      const type = typeOf(each) === "Filesystem" ? parameterOf(each, "fstype") : undefined;
+      return volume !== undefined && isClusterFileSystem(type) ? [[each, volume] as const] : [];
     });
+    const isGfs2 = ([each]: readonly [Item, VolumeDraft]) => parameterOf(each, "fstype") === "gfs2";
+    // A cluster can have only one GFS2 mount.
+    const mounts = all.filter((each) => !isGfs2(each) || all.filter(isGfs2).length === 1);
     const mounted = new Set(mounts.map(([, volume]) => volume));
     this.#mounts = new Map(
       mounts.filter(([, { resource }]) => draft.volumesOf(resource).every((it) => mounted.has(it))),
     );
+    for (const [, volume] of [...this.#mounts].filter(isGfs2)) volume.holdsGfs2 = true;
   }
 
   /** The volume of a primitive that is one of these file systems. */
@@ -47,7 +52,7 @@ export class ClusterStorage {
     if (this.#mounts.size === 0) return undefined;
     const type = typeOf(primitive);
     if (type === "controld" || type === "o2cb") {
-      return "the agent configures the lock manager of OCFS2";
+      return "the agent configures the lock manager of the file system";
     }
     return type === "drbd" && [...this.#mounts.values()].includes(this.promotedBy(primitive)[0]!)
       ? "every node that mounts the shared volume attaches it"

@@ -83,7 +83,7 @@ export class Resources {
   }
 
   /**
-   * Marks an element as not needed if its resources only support OCFS2, which a shared volume now
+   * Marks an element as not needed if its resources only support a cluster file system, which a shared volume now
    * does.
    */
   #dismissLayer(element: Item): Reference | undefined {
@@ -283,8 +283,8 @@ function whyNoClone(element: Item, meta: Pairs, agents: readonly string[]): stri
     ? whyNotPromoted(agents)
     : /Filesystem|IPaddr|IPv6addr|controld|dlm|o2cb|LVM|lvmlockd|clvm|drbd/.test(types)
     ? `this clone of ${types} shares storage or an address between nodes, which bascule supports ` +
-      "only for OCFS2 directly on an imported DRBD resource. Do not start it at boot; use a " +
-      "single instance in a group instead"
+      "only for OCFS2 or a single GFS2 directly on an imported DRBD resource. Do not start it at " +
+      "boot; use a single instance in a group instead"
     : truthOf(meta.get("globally-unique")?.value) || perNode !== "1"
     ? `the instances of this clone of ${types} differ from each other; write one group for each`
     : undefined;

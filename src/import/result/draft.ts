@@ -81,6 +81,8 @@ export interface VolumeDraft {
   size: number | undefined;
   /** Whether several nodes can use it at once. */
   shared: boolean;
+  /** Whether a group on every node mounts it as GFS2, and not as OCFS2. */
+  holdsGfs2?: boolean;
   readonly replicas: readonly ReplicaDraft[];
   /** Further keys and their values in TOML. */
   readonly settings: Map<string, string>;

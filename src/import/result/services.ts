@@ -155,8 +155,8 @@ export function addMount(target: Target, { device, path, type, options }: Mount)
   warnOfDevice(target, device, volume);
   if (/^(gfs2?|ocfs2)$/.test(type ?? "") && !group.everywhere) {
     source.differs(
-      `${type} needs a lock manager, which bascule provides only for OCFS2 on a shared volume in ` +
-        "a group with everywhere = true",
+      `${type} needs a lock manager, which bascule provides only for OCFS2 and GFS2 on a shared ` +
+        "volume in a group with everywhere = true",
     );
   }
   const given = words?.join(",");

@@ -7,7 +7,7 @@ import { healthHint } from "./health.ts";
 import { fenceLines } from "./fence_lines.ts";
 import type { Account, Entry } from "../tree/account.ts";
 import type { Draft, GroupDraft, NodeDraft, VolumeDraft } from "./draft.ts";
-import { ocfs2Lines } from "./shared_volumes.ts";
+import { lockLines } from "./shared_volumes.ts";
 import { tomlDuration, tomlTable } from "./toml.ts";
 
 const WIDTH = 100;
@@ -48,7 +48,7 @@ export function writeConfiguration(
     ...nodes.flatMap((node) => nodeLines(node, cluster.fence)),
     ...nodes.length >= 3 || cluster.quorum !== "majority" ? [] : witnessLines(nodes[0]),
     ...volumes.flatMap(volumeLines),
-    ...ocfs2Lines(draft),
+    ...lockLines(draft),
     ...checkLines(draft),
     ...providerLines(draft),
     ...groups.filter(isWritten).flatMap((group) => groupLines(group, draft)),
