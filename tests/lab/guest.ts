@@ -99,14 +99,16 @@ export class Guest {
     return this.#hardware.disks[0]!;
   }
 
-  /** Suspends an emulated guest, including its clocks, until {@linkcode resume}. */
+  /** Suspends the guest until {@linkcode resume}. The clocks stop only if it is emulated. */
   async pause(): Promise<void> {
-    await control(this.#hardware, "stop");
+    if (this.#hardware.emulated) await control(this.#hardware, "stop");
+    else this.#running.signalKernel("SIGSTOP");
   }
 
   /** Undoes {@linkcode pause}. */
   async resume(): Promise<void> {
-    await control(this.#hardware, "cont");
+    if (this.#hardware.emulated) await control(this.#hardware, "cont");
+    else this.#running.signalKernel("SIGCONT");
   }
 
   /** Runs a bash command in the guest, and waits for it to finish. */

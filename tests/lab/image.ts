@@ -30,7 +30,7 @@ const BOOT_MODULES = ["virtio_pci", "virtio_blk", "virtio_net", "virtio_console"
 /** Further kernel modules that can be loaded in a guest. */
 const MODULES = ["nbd", "xfs", "loop", "dummy", "sch_netem", "softdog", "i6300esb", "autofs4"]
   .concat(["dm_mod", "dm_flakey", "dm_delay", "btrfs", "drbd"])
-  .concat(["ocfs2", "ocfs2_stack_o2cb", "ocfs2_dlmfs"]);
+  .concat(["ocfs2", "ocfs2_stack_o2cb", "ocfs2_dlmfs", "gfs2", "tcp_diag"]);
 /**
  * Paths that are not unpacked. Guests do not need them, and they would make up most of the image.
  */

@@ -15,6 +15,7 @@ import { whyNot } from "../needs.ts";
 import { must } from "../e2e/network.ts";
 import { basculeExecutable } from "../executable.ts";
 import { VERSION } from "../../src/cli/inspect/version.ts";
+import { isClusterFileSystem } from "../../src/config/lock_types.ts";
 import { createKeyFile } from "../../src/config/secrets/key_file.ts";
 import type { GroupStatus, StatusDocument } from "../../src/status/types.ts";
 import { writePackage } from "../../tools/package/debian.ts";
@@ -165,7 +166,7 @@ export class Lab {
 
   /** Moves the group, and then clears the move target so that the group is not pinned. */
   async move(to: Guest): Promise<void> {
-    const group = this.plan.type === "ocfs2" ? "@data" : "web";
+    const group = isClusterFileSystem(this.plan.type) ? "@data" : "web";
     const tell = (what: object) => request(to, "POST /v1/command", { ...what, group });
     let answer = "";
     // Retry, because the cluster correctly abandons a move to a guest that is starved of CPU for

@@ -52,6 +52,12 @@ export class Machine {
     return await answer.promise;
   }
 
+  /** Sends a signal to the kernel of User-mode Linux, which is the only child of `unshare`. */
+  signalKernel(signal: "SIGSTOP" | "SIGCONT"): void {
+    const { pid } = this.#process;
+    Deno.kill(parseInt(Deno.readTextFileSync(`/proc/${pid}/task/${pid}/children`)), signal);
+  }
+
   /** Cuts the power. */
   async kill(): Promise<void> {
     if (!this.#isOff) this.#process.kill("SIGKILL");
@@ -65,6 +71,12 @@ export class Machine {
     await this.#commands.abort().catch(() => {});
   }
 
+  #handleBoot(): void {
+    this.#boots++;
+    for (const answer of this.#pending.values()) answer.reject(new Error("the guest was reset"));
+    this.#pending.clear();
+  }
+
   /**
    * Reads command results until the power is cut, and then rejects the commands that are still
    * pending.
@@ -75,7 +87,7 @@ export class Machine {
       fields = [...fields.slice(0, -1), ...(fields.at(-1) + text).split("\0")];
       while (fields.length > 4) {
         const [id = "", code, stdout = "", stderr = ""] = fields.splice(0, 4);
-        if (!this.#pending.has(id)) this.#boots++;
+        if (!this.#pending.has(id)) this.#handleBoot();
         this.#booted.resolve();
         this.#pending.get(id)?.resolve({ code: Number(code), stdout, stderr });
         this.#pending.delete(id);

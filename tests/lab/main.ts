@@ -22,6 +22,7 @@ import { ARM_WITNESSES } from "./trials/arm_witness.ts";
 import { DATABASE } from "./trials/database.ts";
 import { DISASTER } from "./trials/disaster.ts";
 import { FILE_SYSTEMS } from "./trials/file_systems.ts";
+import { GFS2 } from "./trials/gfs2.ts";
 import { guidesOn } from "./trials/guides.ts";
 import { cableOn, installationOn } from "./trials/installation.ts";
 import { kindsOn } from "./trials/kinds.ts";
@@ -42,6 +43,7 @@ const trialsOn = (debian: Debian) => [
   ...RESTARTS,
   ...FILE_SYSTEMS,
   ...OCFS2,
+  ...GFS2,
   ...SNAPSHOTS,
   DISASTER,
   RESCUE,

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { isClusterFileSystem } from "../../src/config/lock_types.ts";
 import type { Debian, System } from "./debian.ts";
 
 /** The virtual IP address of group web. */
@@ -18,8 +19,8 @@ const LOW_LOAD_SETTINGS = 'keepalive = "3s"\nrealtime = false';
 
 /** A cluster with one volume, mounted on /srv by group web. */
 export interface Plan {
-  /** With OCFS2, the volume is shared, and the group runs on both servers without an address. */
-  readonly type: "ext4" | "xfs" | "btrfs" | "ocfs2";
+  /** With OCFS2 or GFS2, the volume is shared, and the group runs on both servers without an address. */
+  readonly type: "ext4" | "xfs" | "btrfs" | "ocfs2" | "gfs2";
   readonly sizeMiB: number;
   /** The memory of each server, by default 512 MiB. */
   readonly memoryMiB?: number;
@@ -92,7 +93,7 @@ export function configuration(plan: Plan): string {
   const { type, sizeMiB, deadtime, resources, device, ownAddress, installed, store } = plan;
   const { tables = "", timeouts = 'timeout = "30s"' } = plan;
   const more = store === undefined ? "" : `, store = "${store}"`;
-  const isShared = type === "ocfs2";
+  const isShared = isClusterFileSystem(type);
   return `
 [cluster]
 name = "lab"
@@ -100,6 +101,7 @@ key_file = "/etc/bascule/key"
 ${installed || plan.lowLoad ? LOW_LOAD_SETTINGS : 'keepalive = "1s"'}
 deadtime = "${deadtime}s"
 quorum = "majority"
+${type === "gfs2" ? 'watchdog = { device = "/run/watchdog", timeout = "1m" }' : ""}
 [nodes.node1]
 links = ["udp://10.89.0.1:6940", "udp://10.89.1.1:6940"]
 [nodes.node2]
@@ -119,6 +121,7 @@ node2 = { disk = "/dev/vdc", address = "10.89.1.2:6941"${more} }
 ${tables}
 [groups.web]
 ${isShared ? "everywhere = true" : 'prefer = ["node1"]'}
+${type === "gfs2" ? 'on_stop_failure = "self-fence"' : ""}
 resources = [
   "volume:data",
   ${resources.join(",\n  ")},

@@ -7,6 +7,9 @@
 import type { Guest } from "./guest.ts";
 import type { Lab } from "./lab.ts";
 
+/** GFS2 has no lost+found. The test for it is a builtin, and saves the start of a program. */
+const IS_MOUNTED = "{ [ -d lost+found ] || mountpoint -q .; }";
+
 /** A series of numbered files in /srv. */
 export class SyncedFiles {
   /** The number of the last file that was synced. Numbering starts at 1. */
@@ -27,7 +30,7 @@ export class SyncedFiles {
     const file = `${this.#series}-${this.count + 1}`;
     try {
       const { code } = await guest.run(
-        `cd /srv && [ -d lost+found ] && ${content(file)} >${file} && sync ${file}`,
+        `cd /srv && ${IS_MOUNTED} && ${content(file)} >${file} && sync ${file}`,
       );
       if (code === 0) this.count++;
       return code === 0;

@@ -4,8 +4,15 @@ import { must } from "../../e2e/network.ts";
 import type { Guest } from "../guest.ts";
 import type { Lab } from "../lab.ts";
 import { PLAIN, type Plan } from "../plan.ts";
-import { SyncedFiles } from "../synced_files.ts";
-import { type Figures, secondsOf, type Trial } from "../trial.ts";
+import {
+  failure,
+  hasCrashed,
+  stoppedPrimary,
+  underLoad,
+  waitForMounts,
+  WRITTEN,
+} from "../shared_writers.ts";
+import type { Trial } from "../trial.ts";
 
 const PLAN: Plan = {
   ...PLAIN,
@@ -24,89 +31,6 @@ const SHORT_PLAN: Plan = {
   tables: `${PLAN.tables}\ndead_after = "34s"`,
 };
 const FILE = "/etc/bascule/bascule.toml";
-/** The files of all rounds, because a later failure must not lose earlier files either. */
-const WRITTEN = new WeakMap<Lab, SyncedFiles[]>();
-
-async function waitForMounts(lab: Lab): Promise<void> {
-  for (const guest of [lab.a, lab.b]) {
-    await lab.until(`${guest.name} has mounted the file system`, async () => {
-      const group = (await lab.status(guest))?.groups.find(({ name }) =>
-        name === `web@${guest.name}`
-      );
-      return group?.resources.every(({ state }) => state === "running") === true;
-    });
-  }
-  await lab.waitInSync();
-}
-
-/** Writes and syncs files on one server until it is stopped or a write fails. */
-class Writer {
-  readonly files = new SyncedFiles();
-  /** The longest time for one file, in seconds. */
-  longest = 0;
-  #hasFailed = false;
-  #isStopped = false;
-  readonly #ended: Promise<void>;
-
-  constructor(readonly lab: Lab, readonly guest: Guest) {
-    this.#ended = this.#write();
-  }
-
-  /** Waits for further files, and fails if any write has failed. */
-  async progress(): Promise<void> {
-    const goal = this.files.count + 3;
-    await this.lab.until(`${this.guest.name} writes`, () => {
-      assert.ok(!this.#hasFailed, `a write failed on ${this.guest.name}`);
-      assert.ok(!hasCrashed(this.guest), `${this.guest.name} crashed:\n${this.guest.console}`);
-      return Promise.resolve(this.files.count >= goal);
-    });
-  }
-
-  stop(): Promise<void> {
-    this.#isStopped = true;
-    return this.#ended;
-  }
-
-  async #write(): Promise<void> {
-    while (!this.#isStopped && !this.#hasFailed) {
-      const seconds = await secondsOf(async () =>
-        this.#hasFailed = !await this.files.writeOne(this.guest)
-      );
-      this.longest = Math.max(this.longest, seconds);
-      // Slow down after 15 files, because verifying hundreds of them would take most of a round.
-      await this.lab.sleep(this.files.count < 15 ? 0.1 : 3);
-    }
-  }
-}
-
-function hasCrashed(guest: Guest): boolean {
-  return /sorry to be fencing|Kernel panic/.test(guest.console);
-}
-
-/** Both servers write during `act`. Only `victim` may see an error, and no synced file may be lost. */
-async function underLoad(
-  lab: Lab,
-  victim: Guest | null,
-  act: (survivorsWrite: () => Promise<unknown>) => Promise<unknown>,
-): Promise<Figures> {
-  await waitForMounts(lab);
-  const writers = [lab.a, lab.b].map((guest) => new Writer(lab, guest));
-  const survivors = writers.filter(({ guest }) => guest !== victim);
-  const progress = (some: Writer[]) => Promise.all(some.map((writer) => writer.progress()));
-  await progress(writers);
-  await act(() => progress(survivors));
-  await waitForMounts(lab);
-  await progress(survivors);
-  await Promise.all(writers.map((writer) => writer.stop()));
-  for (const { guest, files } of writers) await files.verify(lab.other(guest));
-  WRITTEN.set(lab, [...WRITTEN.get(lab) ?? [], ...writers.map(({ files }) => files)]);
-  return { "longest write": Math.max(...survivors.map(({ longest }) => longest)) };
-}
-
-/** The server that has the device while the group is stopped. */
-async function stoppedPrimary(lab: Lab): Promise<Guest> {
-  return (await lab.status(lab.a))?.volumes[0]?.role === "Primary" ? lab.a : lab.b;
-}
 
 /** Stops the group, checks the file system and the replicas, starts it again, and reads all files. */
 async function checkOffline(lab: Lab): Promise<void> {
@@ -125,26 +49,6 @@ async function checkOffline(lab: Lab): Promise<void> {
   await must(["cmp", "-n", `${lab.sizeMiB << 20}`, lab.a.disk, lab.b.disk]);
   await lab.a.must("bascule start web");
   for (const files of WRITTEN.get(lab) ?? []) await files.verify(lab.a);
-}
-
-/** The rounds alternate between the servers. The victim has the Primary in two of every four. */
-function failure(
-  name: string,
-  about: string,
-  rounds: readonly [number, number],
-  act: (lab: Lab, victim: Guest, survivorWrites: () => Promise<unknown>) => Promise<void>,
-): Trial {
-  return {
-    name: `ocfs2-${name}`,
-    about: `${about}: the other server sees no error, and no synced file is lost`,
-    plan: PLAN,
-    rounds,
-    async play(lab, round) {
-      const victim = round % 2 === 1 ? lab.a : lab.b;
-      await lab.move((round - 1) % 4 < 2 ? victim : lab.other(victim));
-      return await underLoad(lab, victim, (writes) => act(lab, victim, writes));
-    },
-  };
 }
 
 /** Waits until o2cb has reset a server that was cut off, and boots it with its cables restored. */
@@ -207,16 +111,22 @@ const TRIALS: readonly Trial[] = [
     rounds: [3, 12],
     play: (lab) => underLoad(lab, null, async () => await lab.move(lab.other(await lab.owner()))),
   },
-  failure("power", "a server loses power", [6, 16], async (_lab, victim, survivorWrites) => {
+  failure(PLAN, "power", "a server loses power", [6, 16], async (_lab, victim, survivorWrites) => {
     await victim.powerCut();
     await survivorWrites();
     victim.powerOn();
   }),
-  failure("isolation", "a server is isolated", [2, 8], async (lab, victim, survivorWrites) => {
-    await lab.isolate(victim, true);
-    await survivorWrites();
-    await reconnect(lab, victim);
-  }),
+  failure(
+    PLAN,
+    "isolation",
+    "a server is isolated",
+    [2, 8],
+    async (lab, victim, survivorWrites) => {
+      await lab.isolate(victim, true);
+      await survivorWrites();
+      await reconnect(lab, victim);
+    },
+  ),
   {
     name: "ocfs2-restarts",
     about: "an agent restarts in place while both servers write: no error",
@@ -226,7 +136,7 @@ const TRIALS: readonly Trial[] = [
     play: (lab, round) =>
       underLoad(lab, null, () => lab.guests[round % 2]!.must("bascule restart")),
   },
-  failure("shutdown", "a server shuts down", [1, 4], async (_lab, victim, survivorWrites) => {
+  failure(PLAN, "shutdown", "a server shuts down", [1, 4], async (_lab, victim, survivorWrites) => {
     await victim.shutDown();
     await survivorWrites();
     victim.powerOn();
