@@ -30,12 +30,16 @@ export function* prepareMount(self: Member): Steps<void> {
       yield* perform("wait", { for: "reports", peers: late });
       continue;
     }
-    // A join cannot be undone, and blocks all members until they reach each other.
-    const silent: Member[] = [];
-    for (const peer of peers) if (!(yield* perform("reaches", peer))) silent.push(peer);
-    if (silent.length === 0) return;
-    yield* perform("wait", { for: "network", peers: silent });
+    if (yield* reachAll(peers)) return;
   }
+}
+
+/** Returns whether all these members accept a connection. If they do not, it waits first. */
+function* reachAll(peers: readonly Member[]): Steps<boolean> {
+  const silent: Member[] = [];
+  for (const peer of peers) if (!(yield* perform("reaches", peer))) silent.push(peer);
+  if (silent.length > 0) yield* perform("wait", { for: "network", peers: silent });
+  return silent.length === 0;
 }
 
 /** Serves the lockspace that mount(8) is about to create. `id` is random. */
@@ -76,7 +80,11 @@ function* serve(self: Member, entry: Entry, prepared: View): Steps<Outcome> {
     const view = seen.with(own, entry);
     const members = membersOf(board, view, self);
     if (viewText(view) !== viewText(prepared)) {
-      yield* prepare(members, view, prepared);
+      const added = members.filter((each) => !stays(each, view, prepared));
+      // A join cannot be undone, and blocks all members until they reach each other. After the
+      // report, a test connection could replace that of the DLM.
+      if (!(yield* reachAll(added.filter((each) => each !== self)))) continue;
+      yield* prepare(members, added);
       [prepared, isRunning] = [view, false];
     }
     const late = members.filter(({ number }) =>
@@ -110,12 +118,15 @@ function* observe(known: View): Steps<{ readonly board: Board; readonly view: Vi
   return { board, view };
 }
 
-function* prepare(members: readonly Member[], view: View, before: View): Steps<void> {
-  const stays = ({ number }: Member) =>
-    isLive(before[number - 1]) && before[number - 1]!.mount === view[number - 1]!.mount;
+function stays({ number }: Member, view: View, before: View): boolean {
+  return isLive(before[number - 1]) && before[number - 1]!.mount === view[number - 1]!.mount;
+}
+
+function* prepare(members: readonly Member[], added: readonly Member[]): Steps<void> {
+  const kept = members.filter((each) => !added.includes(each));
   yield* perform("stop");
-  yield* perform("keepMembers", members.filter(stays).map(({ number }) => number));
-  for (const member of members) if (!stays(member)) yield* perform("addMember", member);
+  yield* perform("keepMembers", kept.map(({ number }) => number));
+  for (const member of added) yield* perform("addMember", member);
 }
 
 function* leave(isUnmount: boolean): Steps<void> {

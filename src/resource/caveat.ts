@@ -21,3 +21,9 @@ export interface Caveat {
   /** The parts of its state that the configuration leaves on this node. */
   readonly unreplicated?: string;
 }
+
+/** The problems that the status shows. Blocked locks also explain a start or a stop that waits. */
+export function shownCaveat(caveat: Caveat | undefined, isRunning: boolean): Caveat | undefined {
+  if (isRunning) return caveat;
+  return caveat?.blocked === undefined ? undefined : { blocked: caveat.blocked };
+}

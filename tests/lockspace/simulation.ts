@@ -16,7 +16,17 @@ import { SeededRandom } from "../../src/sim/ground/seeded_random.ts";
 import { RequestKind } from "../../src/volume/types.ts";
 import { type Client, SharedVolume } from "./volume.ts";
 
-const FAULTS = ["evict", "power", "restart", "unmount", "cancel", "withdraw", "failover"] as const;
+/** The faults that the worlds inject. */
+export const FAULTS = [
+  "evict",
+  "power",
+  "restart",
+  "unmount",
+  "cancel",
+  "withdraw",
+  "failover",
+  "firewall",
+] as const;
 const [FAULTY_STEPS, CALM_STEPS] = [20_000, 60_000];
 
 /** The kernel's side of one mount. */
@@ -45,6 +55,8 @@ class Node {
   result: { readonly value: unknown } | null = null;
   board: Board = [];
   isCancelled = false;
+  /** Whether it accepts no connection on the lock network. This begins only while it has no mount. */
+  isFirewalled = false;
   /** Whether its instance has been evicted or has failed, so that only a reset helps. */
   isLost = false;
 
@@ -85,6 +97,7 @@ class World {
     for (let step = 0; step < FAULTY_STEPS + CALM_STEPS; step++) {
       const isCalm = step >= FAULTY_STEPS;
       if (step % 2_000 === 0) this.#speeds = parts.map(() => random.pick([1, 1, 1, 0.1, 0.002]));
+      if (step === FAULTY_STEPS) { for (const node of this.#nodes) node.isFirewalled = false; }
       if (!isCalm && random.is(rate)) this.#inject(random.pick(this.#nodes));
       const part = random.below(parts.length);
       if (isCalm || random.is(this.#speeds[part]!)) parts[part]!();
@@ -103,6 +116,7 @@ class World {
     const isMounted = !node.isLost && kernel?.hasWritten && !kernel.isUnmounting;
     if (fault === "failover") this.#volume.failOver();
     else if (fault === "cancel") node.isCancelled = true;
+    else if (fault === "firewall") node.isFirewalled = !node.isFirewalled && kernel === null;
     else if (fault === "power" && client) this.#reset(node);
     else if (fault === "evict" && client) this.#evict(node);
     else if (fault === "unmount" && isMounted) kernel.isUnmounting = true;
@@ -198,7 +212,7 @@ class World {
       case "writers":
         return client!.askWriters(done);
       case "reaches":
-        return done(this.#nodes.some((it) => it.self.node === values[0].node && it.kernel));
+        return done(this.#probe(node, values[0]));
       case "kernel":
         return done(kernel?.state ?? "absent");
       case "isCancelled":
@@ -228,6 +242,13 @@ class World {
     done();
   }
 
+  #probe({ kernel }: Node, member: Member): boolean {
+    const peer = this.#nodes.find(({ self }) => self.node === member.node)!;
+    const isUsed = kernel && peer.kernel?.started?.split(",").includes(kernel.id);
+    assert.ok(!isUsed, `a test connection to ${member.node} replaced that of the DLM`);
+    return peer.kernel !== null && !peer.isFirewalled;
+  }
+
   /** A start replays the journal of every mount that is not a member, as a first mount does. */
   #start(kernel: Lockspace): void {
     assert.equal(kernel.started, null, `${kernel.id} was started twice`);
@@ -237,6 +258,8 @@ class World {
     if (kernel.isReplayed) return;
     const present = this.#nodes.flatMap(({ kernel }) => kernel ?? []);
     const members = present.filter(({ id }) => ids.includes(id));
+    const isCutOff = this.#nodes.some((it) => it.isFirewalled && members.includes(it.kernel!));
+    assert.ok(members.length === 1 || !isCutOff, `${kernel.id} started without the lock network`);
     for (const { id, started, isActive } of members) {
       const hasStopped = !isActive && (started ?? kernel.started) === kernel.started;
       assert.ok(hasStopped, `${kernel.id} started before its member ${id} had stopped`);

@@ -1,6 +1,6 @@
 /** The membership of GFS2 under random faults. `deno task mutate` shows that each rule is needed. */
 import assert from "node:assert/strict";
-import { simulate } from "./simulation.ts";
+import { FAULTS, simulate } from "./simulation.ts";
 
 const WORLDS = 60;
 
@@ -14,8 +14,7 @@ Deno.test("GFS2 has one set of members, and no write follows the replay of its j
     }
   }
   // Breaks when the worlds no longer reach the situations that they are meant to check.
-  const faults = ["cancel", "evict", "failover", "power", "restart", "unmount", "withdraw"];
-  for (const event of [...faults, "replay", "unmounted", "withdrawn", "write"]) {
+  for (const event of [...FAULTS, "replay", "unmounted", "withdrawn", "write"]) {
     assert.ok(seen.has(event), `no world had the event ${event}`);
   }
 });

@@ -31,8 +31,8 @@ const ROWS:
     [
       "gfs2-reports-without-stop",
       MEMBERSHIP,
-      'yield* perform("stop");\n  yield* perform("keepMembers", members',
-      'yield* perform("keepMembers", members',
+      'yield* perform("stop");\n  yield* perform("keepMembers", kept',
+      'yield* perform("keepMembers", kept',
     ],
     ["gfs2-starts-without-peers", MEMBERSHIP, "else if (late.length > 0)", "else if (false)"],
     [
@@ -59,6 +59,13 @@ const ROWS:
       MEMBERSHIP,
       "isLive(former) && board[own]!.node === self.node",
       "false",
+    ],
+    ["gfs2-adds-without-probe", MEMBERSHIP, "added.filter((each) => each !== self)", "[]"],
+    [
+      "gfs2-probes-a-running-member",
+      MEMBERSHIP,
+      "reachAll(added.filter(",
+      "reachAll(members.filter(",
     ],
   ];
 

@@ -28,6 +28,7 @@ import { runningMs } from "../../os/process/running_time.ts";
 import { PrerequisiteWatch } from "../process/prerequisite_watch.ts";
 import { withElapsed } from "../../base/phrases.ts";
 import { StraySearch } from "../strays/stray_search.ts";
+import { shownCaveat } from "../caveat.ts";
 import { retune, tunable } from "./supervision.ts";
 
 /** Runs the resources of one group. No call blocks, and callbacks may be invoked synchronously. */
@@ -281,7 +282,7 @@ export class GroupRunner {
   resources(): ResourceStatus[] {
     return this.#config.resources.map(({ id, kind }, index) => {
       const status = this.#runner.status(index);
-      const caveat = status.state === "running" && this.#resources[index]!.caveat?.();
+      const caveat = shownCaveat(this.#resources[index]!.caveat?.(), status.state === "running");
       return { id, kind, ...status, ...caveat, ...(status.failure && this.#evidence.output(id)) };
     });
   }

@@ -62,7 +62,7 @@ export const PUBLIC_FIELDS: Readonly<Record<string, string>> = {
   "groups.endpoint.more": "url address port",
   "groups.endpoint.outages": "at downMs ongoing",
   "groups.resources": "id kind state restarts recentRestarts output failure transition doubt " +
-    "misdirected unconfirmed risk riskCause unreplicated",
+    "misdirected unconfirmed blocked risk riskCause unreplicated",
   "groups.failed": "*",
   "groups.failures": "",
   "groups.failures.*": "cause count againIn released reason output code",

@@ -100,6 +100,26 @@ async function useLocks(lab: Lab): Promise<void> {
   await waitForMounts(lab);
 }
 
+/** Breaks when two first mounts join each other without the lock network, which resets both nodes. */
+async function mountWithoutNetwork(lab: Lab): Promise<void> {
+  const { a, b } = lab;
+  await waitForMounts(lab);
+  const boots = [a.boots, b.boots];
+  await a.must("bascule stop web");
+  await lab.networks[0].dropPackets(b.name, true);
+  const start = a.run("bascule start web");
+  await lab.until("a waiting start is reported", () => hasBlockedLocks(lab));
+  await start;
+  await lab.until("a start has failed", async () => {
+    const failures = (await lab.status(a))?.groups.map(({ failed }) => failed) ?? [];
+    return /is unreachable on the lock network/.test(JSON.stringify(failures));
+  });
+  await lab.networks[0].dropPackets(b.name, false);
+  await a.must("bascule cleanup web");
+  await waitForMounts(lab);
+  assert.deepEqual([a.boots, b.boots], boots);
+}
+
 async function administer(lab: Lab): Promise<void> {
   const { a, b } = lab;
   await waitForMounts(lab);
@@ -219,6 +239,12 @@ export const GFS2: readonly Trial[] = [
     about: "POSIX locks fail, flock excludes, and a server without the lock network does not join",
     plan: PATIENT_PLAN,
     play: useLocks,
+  },
+  {
+    name: "gfs2-first-mounts",
+    about: "both servers mount at once without the lock network: a start fails, and none is reset",
+    plan: PATIENT_PLAN,
+    play: mountWithoutNetwork,
   },
   { name: "gfs2-restarts-fsck", plan: PATIENT_PLAN, ...FSCK },
 ];

@@ -19,12 +19,10 @@ import { MountKind } from "../mount.ts";
 import type { Mounting } from "../mounting.ts";
 import { BoardAccess } from "./board_access.ts";
 import { checkDlm, configureDlm, hasLockspace } from "./dlm.ts";
-import { LockspaceDriver } from "./lockspace_driver.ts";
+import { LockspaceDriver, MEMBERS_TIMEOUT_MS } from "./lockspace_driver.ts";
 
 /** How long a helper program may take, and the kernel to leave the lockspace, in milliseconds. */
 const TIMEOUT_MS = 20_000;
-/** A start fails if it has waited for another member for this many milliseconds. */
-const MEMBERS_TIMEOUT_MS = 60_000;
 
 const FAULTS: Readonly<Record<Outcome, string | null>> = {
   unmounted: null,
@@ -48,6 +46,8 @@ export class Gfs2MountKind extends MountKind {
   readonly #context: ResourceContext;
   readonly #network: LockNetwork;
   #service: Service | null = null;
+  /** The driver that waits for the other members before mount(8) runs. */
+  #preparing: LockspaceDriver | null = null;
   /** Why the lockspace is no longer served. */
   #fault: string | null = null;
   #isInherited = false;
@@ -100,14 +100,17 @@ export class Gfs2MountKind extends MountKind {
       );
     }
     await configureDlm(this.#self, this.#network.port, signal);
-    const driver = this.#newDriver();
-    await driver.run(prepareMount(this.#self), signal, MEMBERS_TIMEOUT_MS);
+    const driver = this.#preparing = this.#newDriver();
+    await driver.run(prepareMount(this.#self), signal, MEMBERS_TIMEOUT_MS)
+      .finally(() => this.#preparing = null);
     this.#serve(driver, serveNewMount(this.#self, randomId()));
     // The kernel does not let mount(8) die while it waits for the other members.
     const cancel = () => driver.isCancelled = true;
     signal.addEventListener("abort", cancel);
     try {
       await mounting.mount();
+    } catch (error) {
+      throw driver.refusal === null ? error : new Error(driver.refusal);
     } finally {
       signal.removeEventListener("abort", cancel);
       cancel();
@@ -124,7 +127,7 @@ export class Gfs2MountKind extends MountKind {
   }
 
   caveat(): Caveat {
-    const blocked = this.#service?.driver.watch.blocked;
+    const blocked = (this.#preparing ?? this.#service?.driver)?.watch.blocked;
     return blocked ? { blocked } : {};
   }
 

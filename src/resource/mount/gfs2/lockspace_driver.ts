@@ -18,6 +18,8 @@ const PAUSES: Readonly<Record<Wait["for"], number>> = {
 /** The interval at which the kernel's requests are answered, in milliseconds. */
 const REQUESTS_MS = 100;
 const CONNECT_TIMEOUT_MS = 3_000;
+/** A start fails if it has waited for the same members for this many milliseconds. */
+export const MEMBERS_TIMEOUT_MS = 60_000;
 
 type AsyncIo = {
   readonly [K in keyof LockspaceIo]: (
@@ -40,6 +42,8 @@ export class LockspaceDriver {
   readonly watch: LockWatch;
   /** Set when mount(8) has failed or has been killed. */
   isCancelled = false;
+  /** Why the driver has refused to let mount(8) join, if it has. */
+  refusal: string | null = null;
   readonly #parts: DriverParts;
   #isLeaving = false;
   #wake = new AbortController();
@@ -90,7 +94,10 @@ export class LockspaceDriver {
         if (dlm.isWithdrawn()) return "withdrawn";
         return !dlm.hasLockspace() ? "absent" : this.#isLeaving ? "leaving" : "present";
       },
-      isCancelled: () => this.isCancelled,
+      isCancelled: () => {
+        if (this.watch.lasted >= MEMBERS_TIMEOUT_MS) this.refusal = this.watch.obstacle;
+        return this.isCancelled || this.refusal !== null;
+      },
       stop: dlm.stopLockspace,
       keepMembers: (numbers) => dlm.keepMembers(numbers, self),
       addMember: (member) => dlm.addMember(member, self),
