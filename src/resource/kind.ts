@@ -285,6 +285,8 @@ export interface ResourceContext {
   readonly migration?: MigrationControl;
   /** Reports that the resource has exited unexpectedly or cannot be kept running. */
   readonly died?: (reason: string) => void;
+  /** Reports whether the locks of a mounted file system wait, which suspends checks and restarts. */
+  readonly locksBlocked?: (isBlocked: boolean) => void;
   /** Resets the node because of a leftover resource, except in maintenance mode. */
   readonly selfFence?: (id: string) => void;
   /** Reports that the rest of a start is a fixed wait, which is not the fault of the service. */

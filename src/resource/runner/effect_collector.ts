@@ -66,6 +66,27 @@ export class EffectCollector {
     this.#effects.push({ type: "abort", operation: operation.id, reason });
   }
 
+  /** Aborts all checks and starts. If the stop has just become forced, graceful stops end too. */
+  abortForStop(now: number, becomesForced: boolean): void {
+    for (const slot of this.#slots) {
+      this.dropMonitor(slot, "the group is stopping");
+      const running = slot.operation;
+      if (running?.action === "start") this.abort(now, running, "the group is stopping");
+      if (running?.action === "stop" && becomesForced) {
+        this.abort(now, running, "the group must stop immediately");
+      }
+    }
+  }
+
+  /** Withdraws every resource that other machines could reach. */
+  suspendAll(): void {
+    this.#slots.forEach((slot, resource) => {
+      // A resource that has failed, or whose stop hangs, may still be reachable.
+      const there = slot.state !== "stopped" || slot.operation?.action === "start";
+      if (there && slot.config.suspends) this.add({ type: "suspend", resource });
+    });
+  }
+
   /** Aborts a health check whose result is no longer needed. */
   dropMonitor(slot: Slot, reason: string): void {
     if (slot.monitor === null) return;

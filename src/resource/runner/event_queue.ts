@@ -22,3 +22,12 @@ export function* drain(
     yield* runner.step(now(), next);
   }
 }
+
+/** Calls `tick` after some milliseconds, unless they are infinite, and returns the timer. */
+export function tickAfter(
+  wait: number,
+  tick: () => void,
+): ReturnType<typeof setTimeout> | undefined {
+  if (wait === Infinity) return undefined;
+  return setTimeout(tick, Math.min(Math.max(0, Math.ceil(wait)), 2 ** 31 - 1));
+}

@@ -8,7 +8,7 @@ import type { GroupRecord, LogEvent } from "../../protocol/messages.ts";
 import type { GroupConfig } from "../../config/types.ts";
 import type { Member, ResourceKind } from "../kind.ts";
 import { contextOf, createResource, forRunner } from "./resource.ts";
-import { drain, enqueue } from "./event_queue.ts";
+import { drain, enqueue, tickAfter } from "./event_queue.ts";
 import { Runner } from "./runner.ts";
 import {
   type ResourceStatus,
@@ -63,6 +63,8 @@ export class GroupRunner {
   #inMaintenance = false;
   /** Other nodes are searching for stray copies of the group. */
   #deferred = false;
+  /** A mounted file system cannot grant locks. */
+  #isBlocked = false;
   /** Whether the group has been started and not stopped since. */
   #wanted = false;
   /** Whether the current stop is an internal retry, whose completion is not reported. */
@@ -244,7 +246,7 @@ export class GroupRunner {
   retryStop(): void {
     this.#retry.cancel();
     if (this.#wanted || !this.#runner.states().includes("unclean")) return;
-    if (this.#inMaintenance) return this.#retryLater();
+    if (this.#inMaintenance) return this.#retry.schedule(() => this.retryStop());
     this.#retrying = true;
     this.#feed({ type: "stop", forced: true });
   }
@@ -341,7 +343,9 @@ export class GroupRunner {
     } finally {
       this.#handling = false;
     }
-    this.#setTimer();
+    clearTimeout(this.#timer);
+    const wait = this.#closed ? Infinity : this.#runner.wakeAt() - runningMs();
+    this.#timer = tickAfter(wait, () => this.#feed({ type: "tick" }));
     const view = this.#view;
     this.#context.connections?.observe(view);
     if (!view.states.includes("starting") && !view.states.includes("stopping")) {
@@ -353,14 +357,7 @@ export class GroupRunner {
 
   #feedHold(): void {
     const on = this.#inMaintenance || this.#deferred || this.#sweeping !== null;
-    this.#feed({ type: "hold", on });
-  }
-
-  #setTimer(): void {
-    clearTimeout(this.#timer);
-    const wait = Math.max(0, Math.ceil(this.#runner.wakeAt() - runningMs()));
-    if (wait === Infinity || this.#closed) return;
-    this.#timer = setTimeout(() => this.#feed({ type: "tick" }), Math.min(wait, 2 ** 31 - 1));
+    this.#feed({ type: "hold", on: on || this.#isBlocked, isBlocked: this.#isBlocked });
   }
 
   #carryOut(effect: RunnerEffect): void {
@@ -425,17 +422,13 @@ export class GroupRunner {
   #reportStopped(epoch: number, clean: boolean): void {
     const { stopped } = this.#callbacks;
     this.#context.guard?.stopped(clean);
-    if (this.#runner.states().includes("unclean")) this.#retryLater();
+    if (this.#runner.states().includes("unclean")) this.#retry.schedule(() => this.retryStop());
     if (this.#retrying) {
       this.#retrying = false;
       return;
     }
     if (this.#sweeping === null) stopped(epoch, clean);
     else void this.#sweeping.then((swept) => stopped(epoch, clean && swept));
-  }
-
-  #retryLater(): void {
-    this.#retry.schedule(() => this.retryStop());
   }
 
   #pass(what: "suspend" | "resume" | "inherit" | "leave", index: number): void {
@@ -459,6 +452,11 @@ export class GroupRunner {
           ...contextOf({ ...this.#context, printed }, config, from + nth),
           note: (rule, text) => this.#note("warning", rule, text, from + nth),
           epoch: () => this.#startEpoch,
+          locksBlocked: (isBlocked) => {
+            if (isBlocked === this.#isBlocked) return;
+            this.#isBlocked = isBlocked;
+            this.#feedHold();
+          },
           settling: () => this.#callbacks.work?.({ action: "settle", id: resource.id }),
           died: (reason) => this.#feed({ type: "died", resource: from + nth, reason }),
         }))

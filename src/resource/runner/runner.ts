@@ -47,6 +47,8 @@ export class Runner {
   #suspended = false;
   /** While this is set, no resource is started or restarted, but health checks continue. */
   #held = false;
+  /** Whether the reason for the hold is that the locks of a file system are blocked. */
+  #isBlocked = false;
   /** A start request that arrived during a stop, and is handled after it. */
   #queuedStart: Start | null = null;
   /** The indices of the resources to start, or null for all. */
@@ -129,8 +131,7 @@ export class Runner {
       case "resume":
         return this.#handleResume(now);
       case "hold":
-        this.#held = event.on;
-        return event.on || this.#suspended ? undefined : this.#handlePending(now);
+        return this.#handleHold(now, event.on, event.isBlocked === true);
       case "recheck":
         return this.#slots.forEach((slot) => counts.hastenCheck(slot, now));
       case "finished":
@@ -179,23 +180,18 @@ export class Runner {
       for (const slot of this.#slots) slot.givenUp = false;
     }
     this.#goal = "down";
-    for (const slot of this.#slots) {
-      this.#out.dropMonitor(slot, "the group is stopping");
-      const running = slot.operation;
-      if (running?.action === "start") this.#out.abort(now, running, "the group is stopping");
-      if (running?.action === "stop" && forced && !this.#forced) {
-        this.#out.abort(now, running, "the group must stop immediately");
-      }
-    }
+    this.#out.abortForStop(now, forced && !this.#forced);
     this.#forced ||= forced;
   }
 
+  #handleHold(now: number, on: boolean, isBlocked: boolean): void {
+    [this.#held, this.#isBlocked] = [on, isBlocked];
+    if (isBlocked) this.#slots.forEach((slot) => this.#out.dropMonitor(slot, "locks are blocked"));
+    if (!on && !this.#suspended) this.#handlePending(now);
+  }
+
   #handleSuspend(): void {
-    this.#slots.forEach((slot, resource) => {
-      // A resource that has failed, or whose stop hangs, may still be reachable.
-      const there = slot.state !== "stopped" || slot.operation?.action === "start";
-      if (there && slot.config.suspends) this.#out.add({ type: "suspend", resource });
-    });
+    this.#out.suspendAll();
     if (this.#goal === "down") return;
     this.#suspended = true;
     for (const slot of this.#slots) this.#out.dropMonitor(slot, "the group is frozen");
@@ -265,6 +261,12 @@ export class Runner {
     slot.operation = null;
     // After a timeout, include the operation's own error, because it names what needs fixing.
     const why = [...new Set([operation.aborted ?? "", failure ?? ""])].filter(Boolean).join(": ");
+    const hasFailed = operation.action === "start" ? why !== "" : failure !== undefined;
+    // A process that waits for a lock cannot be killed, so an escalation would end in a reset.
+    if (hasFailed && this.#isBlocked && this.#goal === "up") {
+      slot.state = "failed";
+      return this.#rewindTo(now, resource, why);
+    }
     switch (operation.action) {
       case "start":
         return this.#startEnded(now, resource, operation, why || undefined);
@@ -471,7 +473,7 @@ export class Runner {
   #mayMonitor(slot: Slot): boolean {
     const watched = slot.state === "running" || (this.#held && slot.state === "failed");
     return slot.config.monitorInterval > 0 && watched && (this.#started || isRising(slot)) &&
-      this.#goal === "up" && !this.#suspended && !this.#halted &&
+      this.#goal === "up" && !this.#suspended && !this.#isBlocked && !this.#halted &&
       (this.#rewind === Infinity || this.#held);
   }
 }

@@ -69,8 +69,12 @@ export type RunnerEvent =
   | { readonly type: "resume" }
   /** An administrator has repaired something, so the failed resources are checked at once. */
   | { readonly type: "recheck" }
-  /** Turns maintenance mode on or off. While it is on, failures are reported but not acted on. */
-  | { readonly type: "hold"; readonly on: boolean }
+  /**
+   * Turns maintenance mode on or off. While it is on, failures are reported but not acted on. With
+   * `isBlocked`, the resources may be waiting for locks, so they are not checked either, and a failed
+   * start or stop is repeated after the hold.
+   */
+  | { readonly type: "hold"; readonly on: boolean; readonly isBlocked?: boolean }
   /**
    * An operation has finished. `failure` is its error, if any. `unclean` means that the resource
    * stopped but may have lost data, so the group must not be released as cleanly stopped.

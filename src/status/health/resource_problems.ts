@@ -90,7 +90,8 @@ export function blockedLocks(survey: Survey, { name }: GroupStatus): Problem[] {
       summary: `The locks of GFS2 in group ${name} are blocked on ${node}`,
       details: [detail],
       consequence:
-        "Access to files may wait on all nodes. The cluster does not reset a node for this",
+        "Access to files may wait on all nodes. The group's checks and restarts are suspended, and a " +
+        "node on which the group is stopped meanwhile may be reset",
       remedies: [
         remedy(
           "Repair the lock network, after which the file system continues",

@@ -31,6 +31,14 @@ const PLAN: Plan = {
 const PATIENT_PLAN: Plan = {
   ...PLAN,
   deadtime: 40,
+  resources: [
+    ...PLAN.resources,
+    // Each check needs a lock that the other server has, and one failure would fail the group.
+    '{ kind = "command", name = "user", start = ["/bin/bash", "-c", ": >/run/used"], ' +
+    'stop = ["/bin/rm", "-f", "/run/used"], status = ["/bin/bash", "-c", ' +
+    '"[[ -e /run/used ]] || exit 3; [[ ! -e /run/check-locks ]] || echo >>/srv/checks"], ' +
+    'monitor_interval = "3s", monitor_timeout = "20s", restarts = 0 }',
+  ],
   tables: `${PLAN.tables}\naddresses = { node1 = "10.89.0.1", node2 = "10.89.0.2" }`,
 };
 const FILE = "/etc/bascule/bascule.toml";
@@ -63,12 +71,17 @@ async function hasBlockedLocks(lab: Lab): Promise<boolean> {
 }
 
 async function cutLockNetwork(lab: Lab, survivorsWrite: () => Promise<unknown>): Promise<void> {
+  await lab.everywhere(": >/run/check-locks");
+  await lab.sleep(10);
   await lab.networks[0].dropPackets(lab.b.name, true);
   await lab.until("the blocked locks are reported", () => hasBlockedLocks(lab));
   const { stdout } = await lab.a.run("bascule status");
   assert.match(stdout, /is\s+unreachable\s+on\s+the\s+lock\s+network[^]*Repair the lock network/);
+  // Breaks when the checks time out, so that the group is stopped and its nodes are reset.
+  await lab.sleep(90);
   await lab.networks[0].dropPackets(lab.b.name, false);
   await survivorsWrite();
+  await lab.everywhere("rm /run/check-locks");
   await lab.until("the problem has ended", async () => !await hasBlockedLocks(lab));
 }
 

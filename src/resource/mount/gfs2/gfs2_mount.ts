@@ -51,6 +51,8 @@ export class Gfs2MountKind extends MountKind {
   /** Why the lockspace is no longer served. */
   #fault: string | null = null;
   #isInherited = false;
+  /** Whether a start has succeeded, and no stop has begun since. */
+  #isStarted = false;
   #hasRefusedLocks = false;
 
   constructor(config: MountResource, network: LockNetwork, context: ResourceContext) {
@@ -87,6 +89,7 @@ export class Gfs2MountKind extends MountKind {
     }
     this.#isInherited = false;
     await super.start(signal);
+    this.#isStarted = true;
   }
 
   protected override async mount(mounting: Mounting, signal: AbortSignal): Promise<void> {
@@ -136,6 +139,8 @@ export class Gfs2MountKind extends MountKind {
   }
 
   override async stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
+    this.#isStarted = false;
+    this.#reportLocks();
     if (forced && this.#context.leaseHolds?.() === false) this.fail();
     if (hasLockspace() && this.#service === null) {
       this.#resetIfOrphaned();
@@ -156,6 +161,7 @@ export class Gfs2MountKind extends MountKind {
       .then((fault) => {
         if (abort.signal.aborted) return;
         [this.#service, this.#fault] = [null, fault];
+        this.#reportLocks();
         if (fault !== null) this.#context.died?.(fault);
       });
     [this.#service, this.#fault] = [{ driver, abort, ended }, null];
@@ -165,6 +171,11 @@ export class Gfs2MountKind extends MountKind {
     if (this.#service === null) return;
     this.#service.abort.abort(reason);
     [this.#service, this.#fault] = [null, reason];
+  }
+
+  /** This does not wait as the status does, because a health check may fail sooner. */
+  #reportLocks(): void {
+    this.#context.locksBlocked?.(this.#isStarted && Boolean(this.#service?.driver.watch.obstacle));
   }
 
   /** The failed cleanup of a previous agent process's mount is no failed stop of the group. */
@@ -188,6 +199,7 @@ export class Gfs2MountKind extends MountKind {
       port: this.#network.port,
       board: this.#board,
       writers: () => volumes(volume!).writers!(),
+      watched: () => this.#reportLocks(),
       refusedLocks: () => {
         if (this.#hasRefusedLocks) return;
         this.#hasRefusedLocks = true;

@@ -40,7 +40,6 @@ export class LockWatch {
   /** Records a wait at a time in milliseconds. */
   async follow(wait: Wait, now: number): Promise<void> {
     if (wait.for === "mount" || wait.for === "change" && now < this.#lookAt) return;
-    this.#lookAt = wait.for === "change" ? now + INTERVAL_MS : 0;
     const peers = wait.for === "change" ? await this.#silent(wait.peers) : wait.peers;
     const texts = peers.map(({ node, address }) =>
       wait.for === "reports"
@@ -48,6 +47,8 @@ export class LockWatch {
         : `${node} is unreachable on the lock network (${address}, TCP port ${this.#port})`
     );
     const obstacle = texts.join(", and ") || null;
+    // The group's restarts wait for the end of an obstacle.
+    this.#lookAt = obstacle === null ? now + INTERVAL_MS : 0;
     if (obstacle !== this.obstacle) this.#since = now;
     this.obstacle = obstacle;
     this.lasted = obstacle === null ? 0 : now - this.#since;

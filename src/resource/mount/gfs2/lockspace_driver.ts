@@ -35,6 +35,8 @@ export interface DriverParts {
   writers(): Promise<readonly string[]>;
   /** Called whenever POSIX locks have been refused. */
   refusedLocks(): void;
+  /** Called whenever `watch` may have changed. */
+  watched(): void;
 }
 
 /** Runs the steps of one mount. */
@@ -109,6 +111,7 @@ export class LockspaceDriver {
 
   async #wait(wait: Wait, signal: AbortSignal): Promise<void> {
     await this.watch.follow(wait, runningMs());
+    this.#parts.watched();
     if (this.#isLeaving || signal.aborted) return;
     const wake = this.#wake = new AbortController();
     const abort = () => wake.abort();
