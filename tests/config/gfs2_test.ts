@@ -1,5 +1,6 @@
 /** The table `[gfs2]`, and the conditions for a mount of GFS2 on every node. */
 import assert from "node:assert/strict";
+import { resetRisk } from "../../src/cli/operate/manual_override.ts";
 import { lockNotes } from "../../src/config/groups/cluster_mounts.ts";
 import { mountOf } from "../../src/config/groups/mounts.ts";
 import { diffLines } from "./diff_lines.ts";
@@ -80,4 +81,10 @@ Deno.test("a note explains POSIX locks, unless the mount makes them local", () =
   const notes = (...edits: Edit[]) => lockNotes(configOf(text(...edits)).groups).join();
   assert.match(notes(), /locks on \/srv fail with ENOLCK.*localflocks/);
   assert.equal(notes(['"gfs2"', '"gfs2", options = "noatime,localflocks"']), "");
+});
+
+Deno.test("a forced promotion announces the reset of the nodes that have GFS2 mounted", () => {
+  const [warning] = resetRisk(configOf(text()).groups, "data", "a");
+  assert.match(warning!, /mounted on \/srv WILL BE RESET by the promotion, even a\./);
+  assert.deepEqual(resetRisk(configOf(edited()).groups, "data", "a"), []);
 });

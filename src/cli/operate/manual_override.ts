@@ -9,6 +9,7 @@ import { message } from "@optique/core/message";
 import { optional } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
 import { askAgent, askStatus } from "../../api/client.ts";
+import { mountOf } from "../../config/groups/mounts.ts";
 import type { Config, GroupConfig } from "../../config/types.ts";
 import type { GroupStatus, StatusDocument } from "../../status/types.ts";
 import { runtimeDirectory } from "../../api/runtime_directory.ts";
@@ -97,6 +98,7 @@ export async function runPromote(
   const status = await askStatus(directory);
   refuseChangedDisk(status, group, node);
   for (const line of promotionRisk(status, group, node)) printLine(line);
+  for (const line of resetRisk(config.groups, options.volume, node)) printLine(line);
   if (options.force !== true) {
     throw new CommandError(
       `volume ${options.volume}: nothing was changed. To continue with the data on ${node}, ` +
@@ -193,6 +195,15 @@ export function promotionRisk(status: StatusDocument, group: GroupConfig, node: 
     "nodes may serve clients.",
   );
   return lines;
+}
+
+/** The caches of GFS2 may no longer match the volume, and only a reset discards them. */
+export function resetRisk(groups: readonly GroupConfig[], volume: string, node: string): string[] {
+  const mount = mountOf(groups, volume);
+  return mount?.gfs2 === undefined ? [] : [
+    `WARNING: every node that has GFS2 mounted on ${mount.path} WILL BE RESET by the promotion, even ${node}.`,
+    "This interrupts all groups of those nodes. Stop their other services first.",
+  ];
 }
 
 /** Describes the group's active node as `node` sees it, and warns if it may still be serving. */
