@@ -43,7 +43,7 @@ export interface Roster {
 }
 
 /** Why an attachment cannot continue in its epoch. */
-export type AttachmentFault = "evicted" | "writes-lost" | "unreachable" | "crashed";
+export type AttachmentFault = "evicted" | "writes-lost" | "unreachable" | "crashed" | "abandoned";
 
 /** What a relay reports to the cluster core. */
 export type AttachmentEvent =
@@ -75,4 +75,5 @@ export const FAULT_TEXTS: Readonly<Record<AttachmentFault, string>> = {
   "writes-lost": "the volume may have lost unflushed writes, or was changed while it was stopped",
   "unreachable": "the Primary did not respond within attach_timeout",
   "crashed": "its I/O thread failed",
+  "abandoned": "the file system on it has failed, and other nodes wait for its locks",
 };

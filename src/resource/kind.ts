@@ -36,6 +36,8 @@ export interface VolumeControl {
    * promise stays pending while there is no answer, and forever after another call.
    */
   writers?(): Promise<readonly string[]>;
+  /** Only for a shared volume: ends the group's lease and stops it by force, so that it is evicted. */
+  abandon?(): void;
   /** Lets the clients that the previous agent process left continue after the next `promote`. */
   inherit?(): void;
   /** Describes the port of the export if another program has it, or resolves to null. */

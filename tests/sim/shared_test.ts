@@ -124,3 +124,14 @@ Deno.test("an instance whose relay has crashed starts again before its ban expir
   shared.recover();
   assert.deepEqual(shared.interrupted, ["n3"]);
 });
+
+Deno.test("an instance that abandons its volume is stopped by force and loses its epoch", () => {
+  const shared = new SharedWorld(LAYOUTS.everywhere);
+  const machine = shared.world.machine("n3");
+  const group = machine.agent!.state.groups.get("web@n3")!;
+  const failure = { volume: "data", epoch: group.epoch, fault: "abandoned" } as const;
+  machine.onMain(() => machine.agent!.dispatch({ type: "attachmentFailed", ...failure }));
+  shared.until(() => group.epoch > failure.epoch ? null : "n3 has no new epoch");
+  shared.recover();
+  assert.deepEqual(shared.interrupted, ["n3"]);
+});

@@ -69,6 +69,7 @@ export function volumeControl(
     health: () => attachment().health(),
     device: () => attachment().device!(),
     writers: () => attachment().writers!(),
+    abandon: () => attachment().abandon!(),
   };
 }
 

@@ -76,6 +76,10 @@ export class Attachment {
           ? { state: "failed", reason: this.status.reason! }
           : { state: this.isInUse ? "running" : "stopped" },
       device: () => this.device,
+      abandon: () => {
+        const failure = { volume: this.#volume.name, epoch: epoch(), fault: "abandoned" } as const;
+        this.#parts.events.attachment({ type: "attachmentFailed", ...failure });
+      },
       writers: () => {
         this.#question = { number: this.#question.number + 1, answer: Promise.withResolvers() };
         this.#worker?.send({ type: "askWriters", question: this.#question.number });

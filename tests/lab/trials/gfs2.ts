@@ -219,6 +219,23 @@ export const GFS2: readonly Trial[] = [
         await survivorWrites();
       }),
   ),
+  failure(
+    PLAN,
+    "withdrawal-in-maintenance",
+    "GFS2 withdraws on a server in maintenance mode",
+    [1, 2],
+    async (lab, victim, survivorWrites) => {
+      await victim.must("bascule maintenance on");
+      const { boots } = victim;
+      await victim.must("echo 1 >/sys/fs/gfs2/bascule:shared/withdraw &");
+      await survivorWrites();
+      assert.equal(victim.boots, boots);
+      await victim.powerCut();
+      victim.powerOn();
+      await lab.waitInSync();
+      await lab.runWithRetry(victim, "bascule maintenance off --force && bascule cleanup web");
+    },
+  ),
   {
     name: "gfs2-moves",
     about: "the Primary moves while both servers write: no error, and each reads the other's files",

@@ -161,10 +161,18 @@ export class Gfs2MountKind extends MountKind {
       .then((fault) => {
         if (abort.signal.aborted) return;
         [this.#service, this.#fault] = [null, fault];
+        if (fault !== null) this.#giveUp(fault);
         this.#reportLocks();
-        if (fault !== null) this.#context.died?.(fault);
       });
     [this.#service, this.#fault] = [{ driver, abort, ended }, null];
+  }
+
+  /** An orderly stop would wait for processes that cannot exit, and the other nodes with it. */
+  #giveUp(fault: string): void {
+    const [{ id, volume }, { volumes, log, died }] = [this.#config, this.#context];
+    log("error", `${id}: ${fault}`);
+    volumes(volume!).abandon!();
+    died?.(fault);
   }
 
   #abandon(reason: string): void {
