@@ -5,6 +5,11 @@ import { isClusterFileSystem } from "../../config/lock_types.ts";
 export const FILE_SYSTEMS = ["ext4", "xfs", "btrfs", "ocfs2", "gfs2"] as const;
 /** The names of the DLM's cluster and of the lockspace of GFS2. */
 export const LOCK_TABLE = "bascule:shared";
+/**
+ * The names in the superblock, which the agent's mount overrides. The kernel refuses another cluster's
+ * name, so a plain mount of a backup or a snapshot fails instead of waiting for a lockspace.
+ */
+const STORED_LOCK_TABLE = "bascule-copy:data";
 
 /**
  * The commands for one type of file system. All except `grow` take the device as their last
@@ -80,7 +85,7 @@ const TOOLS: Readonly<Record<typeof FILE_SYSTEMS[number], FileSystemTools>> = {
   },
   gfs2: {
     package: "gfs2-utils",
-    make: ["mkfs.gfs2", "-q", "-O", "-b", "4096", "-p", "lock_dlm", "-t", LOCK_TABLE],
+    make: ["mkfs.gfs2", "-q", "-O", "-b", "4096", "-p", "lock_dlm", "-t", STORED_LOCK_TABLE],
     check: ["fsck.gfs2", "-n"],
     repair: ["fsck.gfs2"],
     yes: "-y",

@@ -133,6 +133,28 @@ async function mountWithoutNetwork(lab: Lab): Promise<void> {
   assert.deepEqual([a.boots, b.boots], boots);
 }
 
+/** Breaks when the mount of a copy hangs, or makes a later start reset the node. */
+async function mountCopy(lab: Lab): Promise<void> {
+  const { a, b } = lab;
+  await waitForMounts(lab);
+  const boots = [a.boots, b.boots];
+  await a.must("echo copied >/srv/copied && bascule stop web");
+  const guest = await stoppedPrimary(lab);
+  await guest.must(
+    "modprobe loop && mkdir -p /run/copy && cp --sparse=always /run/bascule/data.dev /copy.img",
+  );
+  const mount = (options: string) => `mount -t gfs2 -o loop${options} /copy.img /run/copy`;
+  assert.notEqual((await guest.run(mount(""))).code, 0);
+  await guest.must(`${mount(",locktable=bascule:shared")} >/dev/null 2>&1 &`);
+  await lab.until("the mount waits", async () => await guest.must("ls /sys/kernel/dlm") !== "");
+  await a.must("bascule start web");
+  await waitForMounts(lab);
+  await guest.must(mount(",lockproto=lock_nolock,locktable=copy:data"));
+  assert.equal(await guest.must("cat /run/copy/copied"), "copied\n");
+  await guest.must("umount /run/copy && rm /copy.img");
+  assert.deepEqual([a.boots, b.boots], boots);
+}
+
 async function administer(lab: Lab): Promise<void> {
   const { a, b } = lab;
   await waitForMounts(lab);
@@ -244,6 +266,12 @@ export const GFS2: readonly Trial[] = [
     play: (lab) => underLoad(lab, null, async () => await lab.move(lab.other(await lab.owner()))),
   },
   { name: "gfs2-fsck", plan: PLAN, ...FSCK },
+  {
+    name: "gfs2-copy",
+    about: "a copy can be mounted only without locks, and no attempt hangs or resets a server",
+    plan: PLAN,
+    play: mountCopy,
+  },
   {
     name: "gfs2-administration",
     about: "the port and the size can change, and every file system is mounted with cluster locks",

@@ -6,6 +6,7 @@ import { ipBytes } from "../../../base/ip.ts";
 import type { Member } from "../../../lockspace/lockspace_types.ts";
 import { ERRNO } from "../../../os/errno.ts";
 import { readKernelFile } from "../../../os/process/kernel_file.ts";
+import { pause } from "../../../os/process/timers.ts";
 import { MissingPrerequisite } from "../../process/prerequisite_watch.ts";
 import { CONFIGFS, foldersIn, mountOnce, read, run } from "../configfs.ts";
 import { LOCK_TABLE } from "../file_systems.ts";
@@ -22,6 +23,7 @@ const MODULES = ["dlm", "gfs2"];
 const AF_INET = 2;
 /** The size of `struct sockaddr_storage`. */
 const ADDRESS_BYTES = 128;
+const REFUSAL = { attempts: 100, pauseMs: 100 } as const;
 
 /** Rejects if this machine lacks GFS2, or uses the DLM for another cluster. */
 export async function checkDlm(signal: AbortSignal): Promise<void> {
@@ -59,6 +61,20 @@ export async function configureDlm(self: Member, port: number, signal: AbortSign
 /** Whether the kernel has the lockspace. */
 export function hasLockspace(): boolean {
   return readKernelFile(`${CONTROLS}/id`) !== undefined;
+}
+
+/** Whether the kernel has the lockspace, and it has never been started, which sets its id. */
+export function isUnjoined(controls = CONTROLS): boolean {
+  return readKernelFile(`${controls}/id`)?.trim() === "0";
+}
+
+/** Makes a mount fail that waits for its first start, and waits until its lockspace is gone. */
+export async function refuseUnjoined(controls = CONTROLS): Promise<void> {
+  for (let left = REFUSAL.attempts; left > 0 && isUnjoined(controls); left--) {
+    // The lockspace may vanish at any moment.
+    await write(`${controls}/event_done`, -ERRNO.EINTR).catch(() => {});
+    await pause(REFUSAL.pauseMs);
+  }
 }
 
 /** Whether GFS2 has stopped using the volume after an error. */

@@ -18,7 +18,7 @@ import { LOCK_TABLE } from "../file_systems.ts";
 import { MountKind } from "../mount.ts";
 import type { Mounting } from "../mounting.ts";
 import { BoardAccess } from "./board_access.ts";
-import { checkDlm, configureDlm, hasLockspace } from "./dlm.ts";
+import { checkDlm, configureDlm, hasLockspace, refuseUnjoined } from "./dlm.ts";
 import { LockspaceDriver, MEMBERS_TIMEOUT_MS } from "./lockspace_driver.ts";
 
 /** How long a helper program may take, and the kernel to leave the lockspace, in milliseconds. */
@@ -83,6 +83,7 @@ export class Gfs2MountKind extends MountKind {
   }
 
   override async start(signal: AbortSignal): Promise<void> {
+    await this.#refuseUnserved();
     if (hasLockspace() && this.#service === null) {
       if (!this.#isInherited) throw this.#stuck();
       this.#serve(this.#newDriver(), serveAdoptedMount(this.#self, randomId()));
@@ -142,6 +143,7 @@ export class Gfs2MountKind extends MountKind {
     this.#isStarted = false;
     this.#reportLocks();
     if (forced && this.#context.leaseHolds?.() === false) this.fail();
+    await this.#refuseUnserved();
     if (hasLockspace() && this.#service === null) {
       this.#resetIfOrphaned();
       throw this.#stuck();
@@ -165,6 +167,11 @@ export class Gfs2MountKind extends MountKind {
         this.#reportLocks();
       });
     [this.#service, this.#fault] = [{ driver, abort, ended }, null];
+  }
+
+  /** A mount that nobody serves, such as that of a backup, needs no reset until it has joined. */
+  async #refuseUnserved(): Promise<void> {
+    if (this.#service === null) await refuseUnjoined();
   }
 
   /** An orderly stop would wait for processes that cannot exit, and the other nodes with it. */

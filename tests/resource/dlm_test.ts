@@ -1,0 +1,21 @@
+/** The refusal of a lockspace that nobody serves. A directory stands for the kernel's controls. */
+import assert from "node:assert/strict";
+import { existsSync } from "node:fs";
+import { refuseUnjoined } from "../../src/resource/mount/gfs2/dlm.ts";
+import { eventually, withDirectory } from "./fixtures.ts";
+
+/** Waits for a refusal, and then removes the lockspace as the kernel does. */
+async function expectRefusal(controls: string): Promise<void> {
+  const answer = `${controls}/event_done`;
+  const isRefused = () => existsSync(answer) && Deno.readTextFileSync(answer) === "-4";
+  await eventually("the refusal", isRefused);
+  await Deno.remove(`${controls}/id`);
+}
+
+withDirectory("a lockspace is refused only if it has never been started", async (controls) => {
+  await Deno.writeTextFile(`${controls}/id`, "1650553699\n");
+  await refuseUnjoined(controls);
+  assert.ok(!existsSync(`${controls}/event_done`));
+  await Deno.writeTextFile(`${controls}/id`, "0\n");
+  await Promise.all([refuseUnjoined(controls), expectRefusal(controls)]);
+});
