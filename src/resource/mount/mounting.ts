@@ -29,6 +29,8 @@ const NOT_CHECKED = 8;
 export class Mounting {
   /** Whether mount(8) was killed, in which case the kernel may still complete the mount. */
   wasCutShort = false;
+  /** Resolves when the last command has exited, which SIGKILL cannot enforce. */
+  exited: Promise<unknown> = Promise.resolve();
   readonly #config: MountResource;
   readonly #context: ResourceContext;
   readonly #signal: AbortSignal;
@@ -207,7 +209,8 @@ export class Mounting {
       // The daemon of a FUSE mount may outlive this agent process, so it needs a persistent output
       // pipe.
       const outlets = outletsOf(this.#context, id);
-      return await runCommand({ command, environment, onLine, outlets }, signal);
+      const options = { command, environment, onLine, outlets };
+      return await runCommand(options, signal, (child) => this.exited = child.exited);
     } finally {
       clearInterval(timer);
     }

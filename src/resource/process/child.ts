@@ -333,17 +333,19 @@ export interface CommandResult {
 /**
  * Runs a command until it exits. Its background processes, such as daemons, keep running. If the
  * signal is aborted, the whole process group is killed, and the error states how long the command
- * ran.
+ * ran. `spawned` receives the child, which may outlive that error if it is blocked in the kernel.
  */
 export async function runCommand(
   options: ChildOptions,
   signal: AbortSignal,
+  spawned?: (child: Child) => void,
 ): Promise<CommandResult> {
   const name = options.title ?? options.command[0];
   if (signal.aborted) throw new Error(`${name} was not run: ${signal.reason}`);
   const began = runningMs();
   let { onLine } = options;
   const child = await Child.spawn({ ...options, onLine: (line, from) => onLine(line, from) });
+  spawned?.(child);
   const aborted = Promise.withResolvers<"aborted">();
   const abort = () => aborted.resolve("aborted");
   signal.addEventListener("abort", abort, { once: true });

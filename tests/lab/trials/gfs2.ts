@@ -133,6 +133,26 @@ async function mountWithoutNetwork(lab: Lab): Promise<void> {
   assert.deepEqual([a.boots, b.boots], boots);
 }
 
+/** Breaks when a mount(8) that outlives its start creates a lockspace that nobody serves. */
+async function stopDuringStart(lab: Lab): Promise<void> {
+  const { a, b } = lab;
+  await waitForMounts(lab);
+  const boots = [a.boots, b.boots];
+  for (const seconds of [0, 0.5, 1, 2, 3, 5]) {
+    await b.must("bascule stop web@node2");
+    const start = b.run("bascule start web@node2");
+    await lab.sleep(seconds);
+    await lab.runWithRetry(b, "bascule stop web@node2");
+    await start;
+  }
+  await b.must("bascule stop web@node2");
+  assert.equal(await b.must("ls /sys/kernel/dlm"), "");
+  await a.must("echo free >/srv/file && sync /srv/file");
+  await b.must("bascule start web@node2");
+  await waitForMounts(lab);
+  assert.deepEqual([a.boots, b.boots], boots);
+}
+
 /** Breaks when the mount of a copy hangs, or makes a later start reset the node. */
 async function mountCopy(lab: Lab): Promise<void> {
   const { a, b } = lab;
@@ -266,6 +286,12 @@ export const GFS2: readonly Trial[] = [
     play: (lab) => underLoad(lab, null, async () => await lab.move(lab.other(await lab.owner()))),
   },
   { name: "gfs2-fsck", plan: PLAN, ...FSCK },
+  {
+    name: "gfs2-stop-during-start",
+    about: "a stop at any moment of a start leaves no lockspace, and resets no server",
+    plan: PLAN,
+    play: stopDuringStart,
+  },
   {
     name: "gfs2-copy",
     about: "a copy can be mounted only without locks, and no attempt hangs or resets a server",

@@ -6,7 +6,7 @@ import { ipBytes } from "../../../base/ip.ts";
 import type { Member } from "../../../lockspace/lockspace_types.ts";
 import { ERRNO } from "../../../os/errno.ts";
 import { readKernelFile } from "../../../os/process/kernel_file.ts";
-import { pause } from "../../../os/process/timers.ts";
+import { pause, waitAtMost } from "../../../os/process/timers.ts";
 import { MissingPrerequisite } from "../../process/prerequisite_watch.ts";
 import { CONFIGFS, foldersIn, mountOnce, read, run } from "../configfs.ts";
 import { LOCK_TABLE } from "../file_systems.ts";
@@ -74,6 +74,18 @@ export async function refuseUnjoined(controls = CONTROLS): Promise<void> {
     // The lockspace may vanish at any moment.
     await write(`${controls}/event_done`, -ERRNO.EINTR).catch(() => {});
     await pause(REFUSAL.pauseMs);
+  }
+}
+
+/** Refuses the lockspace of an abandoned mount(8), whenever it appears before that has exited. */
+export async function refuseUntil(
+  exited: Promise<unknown>,
+  isServed: () => boolean,
+  controls = CONTROLS,
+): Promise<void> {
+  const isOver = exited.then(() => true);
+  while (!await waitAtMost(REFUSAL.pauseMs, isOver)) {
+    if (!isServed()) await refuseUnjoined(controls);
   }
 }
 

@@ -10,7 +10,7 @@ import {
   serveNewMount,
 } from "../../../lockspace/membership.ts";
 import { mountTable } from "../../../os/disk/mount_table.ts";
-import { waitAtMost, withTimeout } from "../../../os/process/timers.ts";
+import { unlessAborted, waitAtMost, withTimeout } from "../../../os/process/timers.ts";
 import type { Caveat } from "../../caveat.ts";
 import type { Health, ResourceContext, StopResult } from "../../kind.ts";
 import type { Earlier } from "../../preflight.ts";
@@ -18,7 +18,14 @@ import { LOCK_TABLE } from "../file_systems.ts";
 import { MountKind } from "../mount.ts";
 import type { Mounting } from "../mounting.ts";
 import { BoardAccess } from "./board_access.ts";
-import { checkDlm, configureDlm, hasLockspace, refuseUnjoined } from "./dlm.ts";
+import {
+  checkDlm,
+  configureDlm,
+  hasLockspace,
+  isUnjoined,
+  refuseUnjoined,
+  refuseUntil,
+} from "./dlm.ts";
 import { LockspaceDriver, MEMBERS_TIMEOUT_MS } from "./lockspace_driver.ts";
 
 /** How long a helper program may take, and the kernel to leave the lockspace, in milliseconds. */
@@ -48,6 +55,8 @@ export class Gfs2MountKind extends MountKind {
   #service: Service | null = null;
   /** The driver that waits for the other members before mount(8) runs. */
   #preparing: LockspaceDriver | null = null;
+  /** Resolves when the last mount(8) has exited. */
+  #lastMount = Promise.resolve();
   /** Why the lockspace is no longer served. */
   #fault: string | null = null;
   #isInherited = false;
@@ -94,6 +103,8 @@ export class Gfs2MountKind extends MountKind {
   }
 
   protected override async mount(mounting: Mounting, signal: AbortSignal): Promise<void> {
+    // The new service would take the lockspace of that process for its own.
+    await unlessAborted(this.#lastMount, signal);
     const protocol = await this.#board.lockProtocol(signal);
     // The kernel would join the lockspace first, and the board would overwrite the other content.
     if (protocol === null) throw new Error(await mounting.explain("there is no GFS2 superblock"));
@@ -118,6 +129,7 @@ export class Gfs2MountKind extends MountKind {
     } finally {
       signal.removeEventListener("abort", cancel);
       cancel();
+      this.#lastMount = refuseUntil(mounting.exited, () => this.#service !== null);
     }
   }
 
@@ -150,8 +162,9 @@ export class Gfs2MountKind extends MountKind {
     }
     const result = await super.stop(signal, forced);
     await waitAtMost(TIMEOUT_MS, this.#service?.ended);
-    if (hasLockspace()) throw this.#stuck();
+    if (hasLockspace() && !isUnjoined()) throw this.#stuck();
     this.#abandon("it was stopped");
+    await refuseUnjoined();
     this.#fault = null;
     return result;
   }
