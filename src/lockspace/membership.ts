@@ -18,14 +18,18 @@ export function* prepareMount(self: Member): Steps<void> {
   const own = self.number - 1;
   for (;;) {
     const { board, view } = yield* observe([]);
-    const former = view[own];
-    if (isLive(former) && board[own]!.node === self.node) {
-      yield* report(self, view.with(own, ended(former)));
+    // After a change of its number, the node's former mount is in another sector.
+    const isOwn = (index: number) => board[index]?.node === self.node;
+    const isFormer = (entry: Entry | null, index: number) => isLive(entry) && isOwn(index);
+    if (view.some(isFormer) && (isOwn(own) || !isLive(view[own]))) {
+      yield* report(self, view.map((it, index) => isFormer(it, index) ? ended(it!) : it));
       continue;
     }
     const peers = membersOf(board, view);
     // The kernel of a peer would otherwise send the messages for the former mount to the new one.
-    const late = peers.filter(({ number }) => isLive(board[number - 1]!.view[own]));
+    const late = peers.filter(({ number }) =>
+      board[number - 1]!.view.some((it, index) => isLive(it) && (index === own || isOwn(index)))
+    );
     if (late.length > 0) {
       yield* perform("wait", { for: "reports", peers: late });
       continue;

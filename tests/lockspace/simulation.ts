@@ -26,6 +26,7 @@ export const FAULTS = [
   "withdraw",
   "failover",
   "firewall",
+  "renumber",
 ] as const;
 const [FAULTY_STEPS, CALM_STEPS] = [20_000, 60_000];
 
@@ -60,7 +61,7 @@ class Node {
   /** Whether its instance has been evicted or has failed, so that only a reset helps. */
   isLost = false;
 
-  constructor(readonly self: Member) {}
+  constructor(public self: Member) {}
 }
 
 /** Runs one world, and returns how often each event occurred. Throws if a guarantee is violated. */
@@ -118,6 +119,7 @@ class World {
     else if (fault === "cancel") node.isCancelled = true;
     else if (fault === "firewall") node.isFirewalled = !node.isFirewalled && kernel === null;
     else if (fault === "power" && client) this.#reset(node);
+    else if (fault === "renumber" && client) this.#renumber(node);
     else if (fault === "evict" && client) this.#evict(node);
     else if (fault === "unmount" && isMounted) kernel.isUnmounting = true;
     else if (fault === "withdraw" && isMounted) kernel.state = "withdrawn";
@@ -138,6 +140,12 @@ class World {
   #reset(node: Node): void {
     [node.client, node.kernel, node.steps, node.isLost] = [null, null, null, false];
     if (this.#random.is(0.7)) this.#volume.choose(node.self.node, false);
+  }
+
+  /** It crashes, and returns with a number that no other node uses. */
+  #renumber(node: Node): void {
+    this.#reset(node);
+    node.self = { ...node.self, number: node.self.number ^ 8 };
   }
 
   /** Does what the agent's runner and the file system do. */

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { FAULTS, simulate } from "./simulation.ts";
 
-const WORLDS = 60;
+const WORLDS = 100;
 
 Deno.test("GFS2 has one set of members, and no write follows the replay of its journal", () => {
   const seen = new Set<string>();

@@ -57,8 +57,14 @@ const ROWS:
     [
       "gfs2-former-mount-stays",
       MEMBERSHIP,
-      "isLive(former) && board[own]!.node === self.node",
+      "view.some(isFormer)",
       "false",
+    ],
+    [
+      "gfs2-former-number-stays",
+      MEMBERSHIP,
+      "=> board[index]?.node === self.node",
+      "=> index === own && board[index]?.node === self.node",
     ],
     ["gfs2-adds-without-probe", MEMBERSHIP, "added.filter((each) => each !== self)", "[]"],
     [
