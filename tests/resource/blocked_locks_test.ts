@@ -54,12 +54,28 @@ Deno.test("a start that meets blocked locks is repeated when they are free", () 
   );
 });
 
-Deno.test("blocked locks do not delay a stop of the group", () => {
+Deno.test("an orderly stop of the group waits until the locks are free", () => {
+  // Breaks when an administrator's stop fails on blocked locks, which resets a healthy node.
   const s = new Script(VOLUME, WEB).up();
   table(
     [() => s.event(BLOCKED), ""],
-    [() => s.event(STOP), "web:stop"],
-    [() => s.ends("web:stop", "it does not exit"), "web:forcedStop"],
-    [() => s.ends("web:forcedStop", "it survives SIGKILL"), "volume:stop"],
+    [() => s.event(STOP), ""],
+    [() => s.pass(600_000), ""],
+    [() => s.event(FREE), "web:stop"],
+    [() => s.event(BLOCKED), ""],
+    [() => s.ends("web:stop", "it does not exit"), ""],
+    [() => s.event(FREE), "web:stop"],
+    [() => s.ends("web:stop"), "volume:stop"],
+    [() => s.ends("volume:stop"), "stopped"],
+  );
+});
+
+Deno.test("blocked locks do not delay a forced stop", () => {
+  const s = new Script(VOLUME, WEB).up();
+  table(
+    [() => s.event(BLOCKED), ""],
+    [() => s.event(STOP), ""],
+    [() => s.event({ type: "stop", forced: true }), "web:forcedStop"],
+    [() => s.ends("web:forcedStop", "it survives SIGKILL"), "volume:forcedStop"],
   );
 });

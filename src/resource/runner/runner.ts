@@ -263,7 +263,7 @@ export class Runner {
     const why = [...new Set([operation.aborted ?? "", failure ?? ""])].filter(Boolean).join(": ");
     const hasFailed = operation.action === "start" ? why !== "" : failure !== undefined;
     // A process that waits for a lock cannot be killed, so an escalation would end in a reset.
-    if (hasFailed && this.#isBlocked && this.#goal === "up") {
+    if (hasFailed && this.#waitsForLocks) {
       slot.state = "failed";
       return this.#rewindTo(now, resource, why);
     }
@@ -396,6 +396,7 @@ export class Runner {
   #advance(now: number): void {
     if (this.#slots.some((slot) => slot.operation !== null)) return;
     if (this.#goal === "up" && (this.#halted || (this.#lost && this.#suspended))) return;
+    if (this.#stopping && this.#waitsForLocks) return;
     const down = this.#goal === "down" ? 0 : this.#held ? Infinity : this.#rewind;
     // Adopt leftover resources first, even in maintenance mode. A resource that must stop may be
     // blocked until its volume is served.
@@ -464,6 +465,11 @@ export class Runner {
     this.#queuedStart = null;
     this.#handleStart(again);
     this.#advance(now);
+  }
+
+  /** Only a forced stop, which follows the loss of the lease, cannot wait. */
+  get #waitsForLocks(): boolean {
+    return this.#isBlocked && !this.#forced;
   }
 
   #isWanted(resource: number): boolean {

@@ -71,8 +71,8 @@ export type RunnerEvent =
   | { readonly type: "recheck" }
   /**
    * Turns maintenance mode on or off. While it is on, failures are reported but not acted on. With
-   * `isBlocked`, the resources may be waiting for locks, so they are not checked either, and a failed
-   * start or stop is repeated after the hold.
+   * `isBlocked`, the resources may be waiting for locks, so they are not checked either. A failed
+   * start or stop is repeated after the hold, and an orderly stop of the group waits for its end.
    */
   | { readonly type: "hold"; readonly on: boolean; readonly isBlocked?: boolean }
   /**

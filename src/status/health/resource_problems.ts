@@ -90,8 +90,7 @@ export function blockedLocks(survey: Survey, { name }: GroupStatus): Problem[] {
       summary: `The locks of GFS2 in group ${name} are blocked on ${node}`,
       details: [detail],
       consequence:
-        "Access to files may wait on all nodes. The group's checks and restarts are suspended, and a " +
-        "node on which the group is stopped meanwhile may be reset",
+        "Access to files may wait on all nodes. The group's health checks, restarts and stops wait too",
       remedies: [
         remedy(
           "Repair the lock network, after which the file system continues",

@@ -133,6 +133,26 @@ async function mountWithoutNetwork(lab: Lab): Promise<void> {
   assert.deepEqual([a.boots, b.boots], boots);
 }
 
+/** Breaks when the stop times out on the locks, so that both healthy servers reset themselves. */
+async function stopWithoutNetwork(lab: Lab): Promise<void> {
+  const { a, b } = lab;
+  await waitForMounts(lab);
+  const boots = [a.boots, b.boots];
+  await lab.everywhere("echo >>/srv/stopped");
+  await lab.networks[0].dropPackets(b.name, true);
+  // The mounts are idle, so only the unmounts discover the failure.
+  const stop = a.run("bascule stop web");
+  await lab.until("the blocked locks are reported", () => hasBlockedLocks(lab));
+  await lab.sleep(100);
+  await lab.networks[0].dropPackets(b.name, false);
+  await stop;
+  await lab.runWithRetry(a, "bascule stop web");
+  for (const guest of [a, b]) assert.equal(await guest.must("ls /sys/kernel/dlm"), "");
+  await a.must("bascule start web");
+  await waitForMounts(lab);
+  assert.deepEqual([a.boots, b.boots], boots);
+}
+
 /** Breaks when a mount(8) that outlives its start creates a lockspace that nobody serves. */
 async function stopDuringStart(lab: Lab): Promise<void> {
   const { a, b } = lab;
@@ -329,6 +349,12 @@ export const GFS2: readonly Trial[] = [
     about: "both servers mount at once without the lock network: a start fails, and none is reset",
     plan: PATIENT_PLAN,
     play: mountWithoutNetwork,
+  },
+  {
+    name: "gfs2-blocked-stop",
+    about: "the group is stopped without the lock network: the stop waits, and no server is reset",
+    plan: PATIENT_PLAN,
+    play: stopWithoutNetwork,
   },
   { name: "gfs2-restarts-fsck", plan: PATIENT_PLAN, ...FSCK },
 ];

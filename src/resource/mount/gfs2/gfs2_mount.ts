@@ -60,7 +60,7 @@ export class Gfs2MountKind extends MountKind {
   /** Why the lockspace is no longer served. */
   #fault: string | null = null;
   #isInherited = false;
-  /** Whether a start has succeeded, and no stop has begun since. */
+  /** Whether a start has succeeded for the lockspace that is being served. */
   #isStarted = false;
   #hasRefusedLocks = false;
 
@@ -152,8 +152,6 @@ export class Gfs2MountKind extends MountKind {
   }
 
   override async stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
-    this.#isStarted = false;
-    this.#reportLocks();
     if (forced && this.#context.leaseHolds?.() === false) this.fail();
     await this.#refuseUnserved();
     if (hasLockspace() && this.#service === null) {
@@ -179,7 +177,7 @@ export class Gfs2MountKind extends MountKind {
         if (fault !== null) this.#giveUp(fault);
         this.#reportLocks();
       });
-    [this.#service, this.#fault] = [{ driver, abort, ended }, null];
+    [this.#service, this.#fault, this.#isStarted] = [{ driver, abort, ended }, null, false];
   }
 
   /** A mount that nobody serves, such as that of a backup, needs no reset until it has joined. */
@@ -199,6 +197,7 @@ export class Gfs2MountKind extends MountKind {
     if (this.#service === null) return;
     this.#service.abort.abort(reason);
     [this.#service, this.#fault] = [null, reason];
+    this.#reportLocks();
   }
 
   /** This does not wait as the status does, because a health check may fail sooner. */
