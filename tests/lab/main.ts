@@ -23,6 +23,7 @@ import { DATABASE } from "./trials/database.ts";
 import { DISASTER } from "./trials/disaster.ts";
 import { FILE_SYSTEMS } from "./trials/file_systems.ts";
 import { GFS2 } from "./trials/gfs2.ts";
+import { gfs2AppliedOn } from "./trials/gfs2_apply.ts";
 import { guidesOn } from "./trials/guides.ts";
 import { cableOn, installationOn } from "./trials/installation.ts";
 import { kindsOn } from "./trials/kinds.ts";
@@ -60,6 +61,7 @@ const trialsOn = (debian: Debian) => [
   lifeCycleOn(debian),
   mariadbOn(debian),
   ...appliedEditsOn(debian),
+  gfs2AppliedOn(debian),
   serverLifeOn(debian),
   ...guidesOn(debian),
 ];

@@ -10,7 +10,7 @@ packages=(
   openssh-server curl wget net-tools iptables lsof
   nginx apache2 postgresql mariadb-server nfs-kernel-server rsync vsftpd bind9 bind9-host
   resource-agents heartbeat podman crun docker.io docker-compose
-  haproxy keepalived ipvsadm fence-agents ipmitool openipmi cryptsetup-bin ocfs2-tools
+  haproxy keepalived ipvsadm fence-agents ipmitool openipmi cryptsetup-bin ocfs2-tools gfs2-utils
   libvirt-daemon-system libvirt-clients qemu-system-x86 qemu-utils ovmf swtpm swtpm-tools
 )
 [ "$codename" = bookworm ] || packages+=(systemd-cryptsetup docker-cli)
