@@ -10,7 +10,7 @@ const SECTOR = 512;
 export const BOARD = { offset: 16 * 1024, length: HIGHEST_NODE_NUMBER * SECTOR } as const;
 
 const MAGIC = "bascule-dlm-1";
-const REPORT = new RegExp(`^${MAGIC} (\\S+) ([\\d.]+) ([\\w.,]+)\n`);
+const REPORT = new RegExp(`^${MAGIC} (\\S+) ([\\d.]+) ([\\w.,]+)( unanswered)?\n`);
 
 /** One mount of the file system. `run` identifies the agent process, and is null after the end. */
 export interface Entry {
@@ -27,6 +27,8 @@ export interface Report {
   /** The node's IPv4 address on the lock network. */
   readonly address: string;
   readonly view: View;
+  /** Whether a member does not answer the node on the lock network. No decision depends on this. */
+  readonly isUnanswered?: boolean;
 }
 
 /** The report of each node, indexed like a view. */
@@ -48,9 +50,12 @@ export function offsetOf(index: number): number {
 }
 
 /** Returns the sector of a report. */
-export function encodeReport({ node, address, view }: Report): Uint8Array {
+export function encodeReport({ node, address, view, isUnanswered }: Report): Uint8Array {
   const sector = new Uint8Array(SECTOR);
-  sector.set(new TextEncoder().encode(`${MAGIC} ${node} ${address} ${viewText(view)}\n`));
+  const line = `${MAGIC} ${node} ${address} ${viewText(view)}${
+    isUnanswered ? " unanswered" : ""
+  }\n`;
+  sector.set(new TextEncoder().encode(line));
   return sector;
 }
 
@@ -59,8 +64,9 @@ export function decodeBoard(bytes: Uint8Array): Board {
   const decoder = new TextDecoder();
   return Array.from({ length: HIGHEST_NODE_NUMBER }, (_, index) => {
     const sector = bytes.subarray(index * SECTOR, (index + 1) * SECTOR);
-    const [, node, address = "", view = ""] = REPORT.exec(decoder.decode(sector)) ?? [];
-    return node === undefined ? null : { node, address, view: view.split(",").map(entryOf) };
+    const [, node, address = "", view = "", flag] = REPORT.exec(decoder.decode(sector)) ?? [];
+    if (node === undefined) return null;
+    return { node, address, view: view.split(",").map(entryOf), isUnanswered: flag !== undefined };
   });
 }
 

@@ -10,6 +10,7 @@ import {
   serveNewMount,
 } from "../../../lockspace/membership.ts";
 import { mountTable } from "../../../os/disk/mount_table.ts";
+import { runningMs } from "../../../os/process/running_time.ts";
 import { unlessAborted, waitAtMost, withTimeout } from "../../../os/process/timers.ts";
 import type { Caveat } from "../../caveat.ts";
 import type { Health, ResourceContext, StopResult } from "../../kind.ts";
@@ -143,7 +144,7 @@ export class Gfs2MountKind extends MountKind {
   }
 
   caveat(): Caveat {
-    const blocked = (this.#preparing ?? this.#service?.driver)?.watch.blocked;
+    const blocked = (this.#preparing ?? this.#service?.driver)?.watch.blocked(runningMs());
     return blocked ? { blocked } : {};
   }
 
@@ -202,7 +203,8 @@ export class Gfs2MountKind extends MountKind {
 
   /** This does not wait as the status does, because a health check may fail sooner. */
   #reportLocks(): void {
-    this.#context.locksBlocked?.(this.#isStarted && Boolean(this.#service?.driver.watch.obstacle));
+    const mayWait = this.#service?.driver.watch.mayWait(runningMs()) === true;
+    this.#context.locksBlocked?.(this.#isStarted && mayWait);
   }
 
   /** The failed cleanup of a previous agent process's mount is no failed stop of the group. */

@@ -1,4 +1,5 @@
 /** Carries out the operations of `src/lockspace` on the volume and in the kernel. */
+import type { Board } from "../../../lockspace/board.ts";
 import type { LockspaceIo, Member, Steps, Wait } from "../../../lockspace/lockspace_types.ts";
 import { DlmRequests } from "../../../os/device/dlm_requests.ts";
 import { connectTo } from "../../../os/net/connect.ts";
@@ -35,7 +36,7 @@ export interface DriverParts {
   writers(): Promise<readonly string[]>;
   /** Called whenever POSIX locks have been refused. */
   refusedLocks(): void;
-  /** Called whenever `watch` may have changed. */
+  /** Called ten times a second, because the answers of `watch` depend on the time. */
   watched(): void;
 }
 
@@ -49,6 +50,7 @@ export class LockspaceDriver {
   readonly #parts: DriverParts;
   #isLeaving = false;
   #wake = new AbortController();
+  #lastBoard: Board = [];
 
   constructor(parts: DriverParts) {
     this.#parts = parts;
@@ -63,6 +65,7 @@ export class LockspaceDriver {
     using requests = new DlmRequests();
     // The requests have their own timer, because the steps wait while the volume does.
     const timer = setInterval(() => {
+      this.#parts.watched();
       if (requests.refuseLocks() > 0) this.#parts.refusedLocks();
       if (!requests.takeLeave(dlm.LOCKSPACE)) return;
       this.#isLeaving = true;
@@ -86,9 +89,9 @@ export class LockspaceDriver {
   #io(signal: AbortSignal): AsyncIo {
     const { self, port, board, writers } = this.#parts;
     return {
-      readBoard: () => board.read(signal),
-      writeReport: (report) => board.write(self.number, report, signal),
-      writers: () => unlessAborted(writers(), signal),
+      readBoard: async () => this.#lastBoard = await this.#timed(board.read(signal)),
+      writeReport: (report) => this.#timed(board.write(self.number, report, signal)),
+      writers: () => this.#timed(unlessAborted(writers(), signal)),
       reaches: ({ address }) =>
         withTimeout(CONNECT_TIMEOUT_MS, (limit) => connectTo(address, port, limit), signal)
           .then((connection) => (connection.close(), true), () => false),
@@ -109,9 +112,27 @@ export class LockspaceDriver {
     };
   }
 
+  /** Lets the watch notice a volume that has stalled, because the steps then wait too. */
+  #timed<T>(request: Promise<T>): Promise<T> {
+    this.watch.askedAt = runningMs();
+    return request.finally(() => this.watch.askedAt = Infinity);
+  }
+
+  /** Exchanges the state of the lock network with the other members, through the board. */
+  async #follow(wait: Wait, signal: AbortSignal): Promise<void> {
+    if (wait.for !== "change") return await this.watch.follow(wait, runningMs());
+    const { self, board } = this.#parts;
+    const reportOf = ({ number }: Member) => this.#lastBoard[number - 1]!;
+    const unanswered = wait.peers.filter((peer) => reportOf(peer).isUnanswered);
+    await this.watch.follow(wait, runningMs(), unanswered);
+    // A running lockspace has just read its own current report, so only the flag changes.
+    const [own, { isUnanswered }] = [reportOf(self), this.watch];
+    if (own.isUnanswered === isUnanswered) return;
+    await this.#timed(board.write(self.number, { ...own, isUnanswered }, signal));
+  }
+
   async #wait(wait: Wait, signal: AbortSignal): Promise<void> {
-    await this.watch.follow(wait, runningMs());
-    this.#parts.watched();
+    await this.#follow(wait, signal);
     if (this.#isLeaving || signal.aborted) return;
     const wake = this.#wake = new AbortController();
     const abort = () => wake.abort();
