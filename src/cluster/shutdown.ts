@@ -75,7 +75,7 @@ export function driveShutdown(state: ClusterState): void {
     : `${names} could not be released in time by ${state.self.node}. Another node can take ` +
       `over after ${formatSeconds(timing.deadtime)} (deadtime)`;
   const { votes, needed } = countVotes(state);
-  logEvent(state, "warning", "shutdown-unreleased", text, { votes, needed }, {
+  logEvent(state, "warning", "shutdown-unreleased", text, { votes, needed, running }, {
     node: state.self.node,
   });
   emit(state, { type: "shutdownDone" });

@@ -1,5 +1,6 @@
 /** `bascule shutdown` in each quorum mode, requested on each node, and with a fault at each step. */
 import assert from "node:assert/strict";
+import { assertStopped } from "../../src/cli/operate/shutdown_steps.ts";
 import type { GroupRecord } from "../../src/protocol/messages.ts";
 import { DEADTIME, makeConfig } from "./configs.ts";
 import { CHECKED, execute, logged, MODES, runsAndStays, started, submit } from "./operator.ts";
@@ -184,4 +185,18 @@ Deno.test("a group stops only after the groups that depend on it have stopped on
     world.run(DEADTIME);
     assert.ok([...world.nodes.values()].every(({ shutdownDone }) => shutdownDone));
   }
+});
+
+Deno.test("the command fails if the agent gave up on a running group, but not on its release", () => {
+  // Breaks when the command exits with 0 although a service may still be running.
+  const world = started(makeConfig());
+  world.node("a").ailment.hangs = 1;
+  submit(world, "a", { ...ALL, all: false });
+  world.run(DEADTIME);
+  // The simulated stop would time out first, which a stop that waits for locks does not.
+  Object.assign(world.node("a").state!.shutdown!, { at: -3_600_000 });
+  awaitEnd(world, ["a"]);
+  const events = world.node("a").notes.map((note) => ({ id: 0, time: "", node: "a", ...note }));
+  assert.throws(() => assertStopped(events), /web did not stop in time on a/);
+  assertStopped(events.map((each) => ({ ...each, known: { running: false } })));
 });

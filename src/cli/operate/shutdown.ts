@@ -7,6 +7,9 @@ import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
 import { option } from "@optique/core/primitives";
 import { askStatus, hasSocket, statusIfRunning } from "../../api/client.ts";
+import { errorMessage } from "../../base/errors.ts";
+import { openConfig } from "../../config/selection.ts";
+import { type JournalEntry, readJournal } from "../../status/journal_entries.ts";
 import { pause } from "../../os/process/timers.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { runtimeDirectory } from "../../api/runtime_directory.ts";
@@ -16,10 +19,10 @@ import { afterResyncs, laggingReplicas } from "../../status/lagging_replicas.ts"
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { type GlobalOptions, outageOption, yesOption } from "../base/options.ts";
-import { printLine } from "../base/output.ts";
+import { printError, printLine } from "../base/output.ts";
 import { confirm } from "../base/terminal.ts";
 import { awaitResync } from "./resync_wait.ts";
-import { shutdownSteps } from "./shutdown_steps.ts";
+import { assertStopped, shutdownSteps } from "./shutdown_steps.ts";
 
 /** The interval at which the agent is polled, in milliseconds. */
 const POLL = 200;
@@ -64,7 +67,7 @@ export const shutdownCommand = defineCommand(
   runShutdown,
 );
 
-/** Exit code 0 when the local agent has stopped; otherwise throws a `CommandError`. */
+/** Exit code 0 when the local agent and its groups have stopped; otherwise throws a `CommandError`. */
 export async function runShutdown(options: ShutdownOptions): Promise<number> {
   const { all, poweroff, reboot } = options;
   if (poweroff && reboot) {
@@ -85,17 +88,30 @@ export async function runShutdown(options: ShutdownOptions): Promise<number> {
   confirm(`Shut down ${all ? `cluster ${status.cluster}` : status.node}?`, options.yes === true);
   // The resyncs end before the groups stop, so that the wait adds no downtime.
   if (!options.noWait) await awaitResync(directory, laggingReplicas, "--no-wait");
+  const began = new Date().toISOString();
   await askForced(directory, { type: "shutdown", all, action }, options.force);
   printLine("The shutdown has begun. It continues even if this command is interrupted.");
   // The agent limits the duration of its own shutdown.
   while (hasSocket(directory) && await isSameAgent(directory, status)) await pause(POLL);
   printLine(`The agent on ${status.node} has stopped.`);
+  assertStopped(eventsSince(options, began));
   if (action === "stop") {
     printLine(
       `To start again, run "systemctl start bascule" on ${all ? "every node" : status.node}.`,
     );
   }
   return EXIT.done;
+}
+
+/** The agent cannot answer after its end, so only its event log tells how the shutdown went. */
+function eventsSince(options: GlobalOptions, time: string): JournalEntry[] {
+  try {
+    const state = options.paths.state ?? openConfig(options).paths.state;
+    return readJournal(state).filter((entry) => entry.time >= time);
+  } catch (error) {
+    printError(`warning: the event log of the shutdown cannot be read: ${errorMessage(error)}`);
+    return [];
+  }
 }
 
 async function isSameAgent(directory: string, { incarnation }: StatusDocument): Promise<boolean> {

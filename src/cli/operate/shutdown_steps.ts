@@ -1,4 +1,6 @@
-/** Describes what `bascule shutdown` is going to do, from the status document alone. */
+/** Describes what `bascule shutdown` is going to do, and judges how it has ended. */
+import { CommandError } from "../../base/exit.ts";
+import type { JournalEntry } from "../../status/journal_entries.ts";
 import { type Outage, outagesOf, outageText } from "../../status/health/command_forecast.ts";
 import { afterResyncs, laggingReplicas } from "../../status/lagging_replicas.ts";
 import { isActiveNode } from "../../status/health/survey.ts";
@@ -80,4 +82,11 @@ function warnings(status: StatusDocument, all: boolean): string[] {
 
 function isReachable({ nodes }: StatusDocument, node: string): boolean {
   return nodes.some(({ name, state }) => name === node && state !== "offline");
+}
+
+/** Throws if the events of a shutdown show that the agent gave up waiting for a group to stop. */
+export function assertStopped(events: readonly JournalEntry[]): void {
+  const left = events.find(({ rule, known }) => rule === "shutdown-unreleased" && known.running);
+  if (left === undefined) return;
+  throw new CommandError(`${left.text}. Run "bascule events" on ${left.node} for the cause`);
 }
