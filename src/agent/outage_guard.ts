@@ -11,6 +11,7 @@ import {
   outageText,
   overrideText,
   refusalText,
+  whyNoUnmount,
 } from "../status/health/command_forecast.ts";
 import type { StatusDocument } from "../status/types.ts";
 import type { FileState } from "./config_file.ts";
@@ -37,6 +38,10 @@ export async function unlessOutage(
   carryOut: (command: AgentCommand) => Promise<string | null>,
 ): Promise<string | null> {
   const { state, health, note } = parts;
+  if (command.type === "shutdown" && !command.force) {
+    const objection = whyNoUnmount(health.status(), command.all);
+    if (objection !== null) return objection;
+  }
   const intervention = interventionOf(parts, command);
   if (intervention === null) return await carryOut(command);
   const { refusal, basis } = await waitFor(POLL_MS, (waited) => {

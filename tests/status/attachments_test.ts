@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import type { AttachmentStatus } from "../../src/attachment/types.ts";
 import { drillBlockers, pendingAfterMove, restartedUsers } from "../../src/admin/drill/checks.ts";
+import { whyNoUnmount } from "../../src/status/health/command_forecast.ts";
 import { healthOf } from "../../src/status/health/health.ts";
 import { metricsText } from "../../src/status/metrics/text.ts";
 import type { GroupStatus, StatusDocument } from "../../src/status/types.ts";
@@ -64,6 +65,43 @@ Deno.test("a group survives a failure only if its shared volume does", () => {
   const [first, second] = healthOf(documentWith([], ["node1"])).failover;
   assert.equal(first!.reason, "volume data would have no Primary");
   assert.ok(second!.stoppedBy.some(({ kind, node }) => kind === "disk" && node === "node1"));
+});
+
+/** Both nodes report blocked locks. */
+function withBlockedLocks(upToDate: string[]): StatusDocument {
+  const document = documentWith([], upToDate);
+  const [own, ...others] = document.groups;
+  const mount = {
+    id: "mount:/srv",
+    kind: "mount",
+    state: "running",
+    blocked: "no answer",
+  } as const;
+  const findings = [{ code: "locks-blocked", name: "web@node2", detail: "no answer" }];
+  return {
+    ...document,
+    nodes: document.nodes.map((node) => node.name === "node2" ? { ...node, findings } : node),
+    groups: [{ ...own!, resources: [...own!.resources, mount] }, ...others],
+  };
+}
+
+Deno.test("the remedy for blocked locks never powers off the only up-to-date replica", () => {
+  const victims = (upToDate: string[]) =>
+    new Set(
+      healthOf(withBlockedLocks(upToDate)).problems.filter(({ code }) => code === "locks-blocked")
+        .map(({ remedies }) => remedies[1]!.steps[0]!.node),
+    );
+  assert.deepEqual(victims(NODES), new Set(["node2"]));
+  assert.deepEqual(victims(["node1"]), new Set(["node2"]));
+  assert.deepEqual(victims(["node2"]), new Set(["node1"]));
+});
+
+Deno.test("a shutdown is refused only if it includes a node whose locks are blocked", () => {
+  const blocked = withBlockedLocks(NODES);
+  assert.match(whyNoUnmount(blocked, false)!, /blocked on node1/);
+  const onWitness = { ...blocked, node: "witness", groups: documentWith().groups };
+  assert.equal(whyNoUnmount(onWitness, false), null);
+  assert.match(whyNoUnmount(onWitness, true)!, /blocked on node2/);
 });
 
 Deno.test("the dashboard shows the attachments that the Primary reports", () => {

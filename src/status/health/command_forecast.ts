@@ -128,6 +128,16 @@ export function refusalText(outages: readonly Outage[], command: Intervention): 
     `command. ${overrideText(command)}`;
 }
 
+/** Refuses a shutdown while locks are blocked. Its time limit would end it with GFS2 still mounted. */
+export function whyNoUnmount(document: StatusDocument, isForAll: boolean): string | null {
+  const blocked = new Survey(document).reports("locks-blocked")
+    .find(({ node }) => isForAll || node === document.node);
+  if (blocked === undefined) return null;
+  return `nothing was changed, because GFS2 cannot be unmounted while its locks are blocked on ` +
+    `${blocked.node}. Run "bascule health" for the remedies. To accept a reset by the watchdog, ` +
+    "repeat the command with --force";
+}
+
 /** Tells how to run a command in spite of its forecast. */
 export function overrideText(command: Intervention): string {
   const accept = (words: string) => `To accept an outage, run "bascule ${words} --force"`;

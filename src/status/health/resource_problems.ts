@@ -84,7 +84,8 @@ export function unconfirmedAddresses(survey: Survey, { name }: GroupStatus): Pro
 }
 
 /** Returns a problem if the members of a GFS2 file system do not reach each other. */
-export function blockedLocks(survey: Survey, { name }: GroupStatus): Problem[] {
+export function blockedLocks(survey: Survey, group: GroupStatus): Problem[] {
+  const { name } = group;
   return survey.reports("locks-blocked", name).slice(0, 1).map(({ node, detail }) =>
     problem("locks-blocked", "group", name, {
       summary: `The locks of GFS2 in group ${name} are blocked on ${node}`,
@@ -96,13 +97,28 @@ export function blockedLocks(survey: Survey, { name }: GroupStatus): Problem[] {
           "Repair the lock network, after which the file system continues",
           manual(node, "Check the cables, the routes and the firewall between both nodes"),
         ),
-        remedy(
-          "Let the other nodes continue without one of the two",
-          manual(node, "Power off that node, which loses its unsynced writes"),
+        ...expendableNodes(survey, group).slice(0, 1).map((other) =>
+          remedy(
+            `Let the other nodes continue without ${other}`,
+            manual(other, "Cut the power of this node, which loses its unsynced writes"),
+          )
         ),
       ],
     })
   );
+}
+
+/** The nodes with blocked locks that the shared volume can do without, the Primary's node last. */
+function expendableNodes(survey: Survey, { resources }: GroupStatus): string[] {
+  const volume = survey.document.volumes.find(({ name }) =>
+    resources.some(({ id }) => id === `attachment:${name}`)
+  );
+  const isPrimary = (node: string) => Number(node === volume?.shared?.primary);
+  return survey.reports("locks-blocked").map(({ node }) => node)
+    .filter((node) =>
+      volume?.upToDate.some((it) => it !== node && survey.isInSync(volume, it)) ?? true
+    )
+    .sort((one, other) => isPrimary(one) - isPrimary(other));
 }
 
 /** Returns a problem for each resource that is in the state `failed` or `unclean`. */
