@@ -292,10 +292,11 @@ export const GFS2: readonly Trial[] = [
       await victim.must("echo 1 >/sys/fs/gfs2/bascule:shared/withdraw &");
       await survivorWrites();
       assert.equal(victim.boots, boots);
-      await victim.powerCut();
-      victim.powerOn();
-      await lab.waitInSync();
-      await lab.runWithRetry(victim, "bascule maintenance off --force && bascule cleanup web");
+      await expectReset(
+        lab,
+        victim,
+        () => lab.other(victim).must("bascule maintenance off --force"),
+      );
     },
   ),
   {
