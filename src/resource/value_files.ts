@@ -3,12 +3,14 @@
  *
  * A file is read for each run of a program, so a new password needs no restart of the agent. A running
  * service must not fail because of its file, so the last value is used while the file cannot be read.
+ * A restarted agent has no last value, and does not check the service until the file returns.
  */
 import { errorMessage } from "../base/errors.ts";
 import type { ResourceConfig } from "../config/types.ts";
 import { isWithin } from "../os/disk/mount_table.ts";
 import { readLineFile } from "../os/disk/secret_file.ts";
 import { unlessAborted, waitAtMost } from "../os/process/timers.ts";
+import type { Caveat } from "./caveat.ts";
 import { leadsTo } from "./preflight.ts";
 
 /** The paths of the files, by the names of their variables or parameters. */
@@ -50,7 +52,28 @@ export async function requiredValues(
   return values;
 }
 
-/** The values for a stop or a health check, which must run even if a value is missing. */
+/** Why one of these files has never had a value, or null. Never rejects. */
+export async function whyMissing(files: ValueFiles = {}): Promise<string | null> {
+  const unread = Object.entries(files).filter(([, path]) => !seen.has(path));
+  const reasons = await Promise.all(unread.map(async ([name, path]) => {
+    const why = await waitAtMost(PATIENCE_MS, read(name, path).then(() => "", errorMessage));
+    return why ?? `${describe(name, path)} does not respond`;
+  }));
+  return reasons.find((why) => why !== "") ?? null;
+}
+
+/** The result of a health check that must not run because it would lack a value, or null. */
+export async function skippedCheck(
+  files: ValueFiles | undefined,
+  node: string,
+): Promise<{ readonly state: "running"; readonly caveat: Caveat } | null> {
+  const why = await whyMissing(files);
+  if (why === null) return null;
+  const doubt = `its health checks are suspended, because ${why}. Restore the file on ${node}`;
+  return { state: "running", caveat: { doubt } };
+}
+
+/** The values for a stop or a search for copies, which must run even if a value is missing. */
 export async function availableValues(
   files: ValueFiles = {},
   signal: AbortSignal,
@@ -81,13 +104,17 @@ async function valueOf(name: string, path: string, signal: AbortSignal): Promise
 }
 
 async function read(name: string, path: string): Promise<string> {
-  const what = `the file ${path}, which holds the value of ${name},`;
+  const what = describe(name, path);
   const value = await readLineFile(path, what).catch((error) => refuse(errorMessage(error)));
   // An editor or a redirection empties the file before it writes the new value.
   if (value === "") refuse(`${what} is empty`);
   if (value.includes("\0")) refuse(`${what} is not a text file`);
   seen.set(path, [...new Set([value, ...seen.get(path) ?? []])].slice(0, KEPT_VALUES));
   return value;
+}
+
+function describe(name: string, path: string): string {
+  return `the file ${path}, which holds the value of ${name},`;
 }
 
 /** The cause tells the resource that no program has run, and that a corrected file cures the failure. */

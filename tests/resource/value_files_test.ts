@@ -2,6 +2,8 @@
 import assert from "node:assert/strict";
 import { resourceLogs } from "../../src/agent/groups/resource_logs.ts";
 import type { CommandResource, OcfResource, ProcessResource } from "../../src/config/types.ts";
+import { askService } from "../../src/resource/health/ask.ts";
+import type { ResourceKind } from "../../src/resource/kind.ts";
 import { findingsOf } from "../../src/resource/host/findings.ts";
 import { referencedFiles } from "../../src/resource/host/named_files.ts";
 import { CommandKind } from "../../src/resource/kinds/command.ts";
@@ -96,12 +98,13 @@ withDirectory("a missing file prevents a start until it appears, but not a stop"
   assert.match((await findingsOf(config, [], "a")).join(), /every user on a can access/);
 });
 
-withDirectory("a resource agent receives a required parameter from a file", async (dir) => {
+/** Installs a resource agent with these cases of its action, whose password is in `dir`. */
+function agentIn(dir: string, cases: string): Disposable & { readonly config: OcfResource } {
   Deno.mkdirSync(`${dir}/resource.d/test`, { recursive: true });
   const agent = `#!/bin/sh
     case $1 in
       meta-data) echo '<parameter name="passwd" required="1"/>'; exit;;
-      start) touch ${dir}/on;; stop) rm -f ${dir}/on;; *) test -e ${dir}/on || exit 7;;
+      ${cases}
     esac
     echo "$1 $OCF_RESKEY_passwd" >>${dir}/log`;
   Deno.writeTextFileSync(`${dir}/resource.d/test/Db`, agent, { mode: 0o755 });
@@ -111,19 +114,115 @@ withDirectory("a resource agent receives a required parameter from a file", asyn
   };
   const before = Deno.env.get("OCF_ROOT");
   Deno.env.set("OCF_ROOT", dir);
-  try {
-    const kind = new OcfKind(config, testContext());
-    await assert.rejects(kind.start(never()), /holds the value of passwd, does not exist/);
-    await assert.rejects(kind.ready(), /does not exist/);
-    store(`${dir}/pw`, "sesame\n");
-    assert.deepEqual(await findingsOf(config), []);
-    await kind.start(never());
-    await kind.monitor(never());
-    await kind.stop(never(), false);
-    assert.deepEqual(logIn(dir), ["start sesame", "monitor sesame", "stop sesame"]);
-  } finally {
-    if (before === undefined) Deno.env.delete("OCF_ROOT");
-    else Deno.env.set("OCF_ROOT", before);
+  const restore = () =>
+    before === undefined ? Deno.env.delete("OCF_ROOT") : Deno.env.set("OCF_ROOT", before);
+  return { config, [Symbol.dispose]: restore };
+}
+
+withDirectory("a resource agent receives a required parameter from a file", async (dir) => {
+  using agent = agentIn(
+    dir,
+    `start) touch ${dir}/on;; stop) rm -f ${dir}/on;; *) test -e ${dir}/on || exit 7;;`,
+  );
+  const { config } = agent;
+  const kind = new OcfKind(config, testContext());
+  await assert.rejects(kind.start(never()), /holds the value of passwd, does not exist/);
+  await assert.rejects(kind.ready(), /does not exist/);
+  store(`${dir}/pw`, "sesame\n");
+  assert.deepEqual(await findingsOf(config), []);
+  await kind.start(never());
+  await kind.monitor(never());
+  await kind.stop(never(), false);
+  assert.deepEqual(logIn(dir), ["start sesame", "monitor sesame", "stop sesame"]);
+});
+
+/** Adopts a service whose file is missing, in the order of the runner. */
+async function adoptWithoutValue(kind: ResourceKind): Promise<void> {
+  kind.inherit?.();
+  const { state, caveat } = await kind.monitor(never());
+  assert.equal(state, "running");
+  assert.match(caveat?.doubt ?? "", /suspended, because .* does not exist. Restore the file on a$/);
+  await kind.start(never());
+}
+
+/** The checks must pass with the right password, and count again with a wrong one. */
+async function assertChecksResume(kind: ResourceKind, path: string): Promise<void> {
+  store(path, "sesame\n");
+  assert.deepEqual(await kind.monitor(never()), { state: "running" });
+  store(path, "wrong\n");
+  assert.notEqual((await kind.monitor(never())).state, "running");
+}
+
+// Breaks when a restarted agent fails a healthy service, because its checks lack the password.
+withDirectory("an adopted process is not checked until its file returns", async (dir, ends) => {
+  const context = testContext({ runtimeDir: dir });
+  const config: ProcessResource = {
+    ...{ kind: "process", id: "process:db", ...TIMES, environment: { PW: "sesame" } },
+    command: sh(`echo $$ >${dir}/pid; exec sleep 300`),
+    health: sh('test "$PW" = sesame'),
+  };
+  await new ProcessKind(config, context).start(never());
+  const pid = ends(await numberIn(`${dir}/pid`));
+  const restarted = { ...config, environment: {}, environmentFiles: { PW: `${dir}/pw` } };
+  const kind = new ProcessKind(restarted, context);
+  await adoptWithoutValue(kind);
+  await assertChecksResume(kind, `${dir}/pw`);
+  assert.equal(await numberIn(`${dir}/pid`), pid);
+  await kind.stop(never(), false);
+});
+
+withDirectory("an adopted command is not checked until its file returns", async (dir) => {
+  const config = { ...commandIn(dir), status: sh('test "$PW" = sesame || exit 4') };
+  const kind = new CommandKind(config, testContext());
+  await adoptWithoutValue(kind);
+  const question = { resource: config, group: [config], environment: {} };
+  const test = { command: config.status, fall: 1 };
+  assert.equal((await askService({ ...question, test }, never())).type, "excused");
+  await assertChecksResume(kind, `${dir}/pw`);
+  await kind.stop(never(), false);
+  assert.deepEqual(logIn(dir), ["stop wrong"]);
+});
+
+withDirectory("an adopted resource agent is not checked until its file returns", async (dir) => {
+  using agent = agentIn(dir, 'monitor) test "$OCF_RESKEY_passwd" = sesame || exit 6;;');
+  const kind = new OcfKind(agent.config, testContext());
+  await adoptWithoutValue(kind);
+  await assertChecksResume(kind, `${dir}/pw`);
+  assert.deepEqual(logIn(dir), ["monitor sesame"]);
+});
+
+// Breaks when a status that lacks its password hides a running service, which then runs on two nodes.
+withDirectory("a status without its value does not replace or confirm a stop", async (dir) => {
+  const stop = `test -e ${dir}/may-stop || exit 6; rm ${dir}/may-stop`;
+  using agent = agentIn(dir, `monitor) exit 7;; stop) ${stop};;`);
+  const command = { ...commandIn(dir), status: sh("exit 3"), stop: sh(stop) };
+  const context = testContext();
+  for (const kind of [new CommandKind(command, context), new OcfKind(agent.config, context)]) {
+    await adoptWithoutValue(kind);
+    await assert.rejects(kind.stop(never(), false), /code 6/);
+    store(`${dir}/may-stop`, "");
+    assert.deepEqual(await kind.stop(never(), true), { clean: true });
+    assert.throws(() => Deno.statSync(`${dir}/may-stop`), Deno.errors.NotFound);
+    await assert.rejects(kind.start(never()), isAbsence);
+  }
+});
+
+withDirectory("a probe without a value suspects only what an agent has started", async (dir) => {
+  using agent = agentIn(dir, "monitor) exit 7;;");
+  const command = { ...commandIn(dir), status: sh("exit 3") };
+  const context = testContext({ runtimeDir: dir });
+  for (
+    const create of [
+      (files: object) => new CommandKind({ ...command, ...files }, context),
+      (files: object) => new OcfKind({ ...agent.config, ...files }, context),
+    ]
+  ) {
+    assert.equal((await create({}).leftover(never())).state, "stopped");
+    await create({ environmentFiles: {}, parameterFiles: {} }).start(never());
+    const restarted = create({});
+    assert.equal((await restarted.leftover(never())).state, "failed");
+    await restarted.stop(never(), false);
+    assert.equal((await restarted.leftover(never())).state, "stopped");
   }
 });
 

@@ -7,7 +7,7 @@ import { waitAtMost, withTimeout } from "../../os/process/timers.ts";
 import { runCommand } from "../process/child.ts";
 import { addressesOf } from "../resource_addresses.ts";
 import type { Outcome } from "./tally.ts";
-import { availableValues } from "../value_files.ts";
+import { availableValues, whyMissing } from "../value_files.ts";
 
 /** The milliseconds for which a command that has been killed may take to exit. */
 const KILL_TIME = 1000;
@@ -57,6 +57,8 @@ async function run(
   const { monitorTimeout: timeout } = resource;
   const setting: Partial<CommandResource> = resource.kind === "command" ? resource : {};
   const { user, directory, environment: own, environmentFiles } = setting;
+  const missing = await whyMissing(environmentFiles);
+  if (missing !== null) return { type: "excused", reason: missing };
   const options = {
     command,
     environment: { ...environment, ...own, ...await availableValues(environmentFiles, signal) },

@@ -16,7 +16,7 @@ import { OwnProcesses } from "../process/own_processes.ts";
 import { checkPresence, isAbsence } from "../process/program.ts";
 import type { Earlier } from "../preflight.ts";
 import { checkPrograms } from "../process/program_needs.ts";
-import { availableValues, checkValueFiles, requiredValues } from "../value_files.ts";
+import { availableValues, checkValueFiles, requiredValues, skippedCheck } from "../value_files.ts";
 
 /** Exit codes of `status` that mean "not running": LSB says 3, OCF says 7. */
 const NOT_RUNNING: readonly number[] = [3, 7];
@@ -50,6 +50,10 @@ export class CommandKind implements ResourceKind {
     const config = this.#config;
     await checkPrograms([config.start], before, config);
     await checkPrograms([config.stop, config.status], [...before, config], config);
+  }
+
+  inherit(): void {
+    this.#starts.inherit();
   }
 
   async start(signal: AbortSignal): Promise<void> {
@@ -120,7 +124,7 @@ export class CommandKind implements ResourceKind {
       const killed = await stopOrKill(this.#config, this.#context, signal, async (each) => {
         if (!await this.#isStopped(each).catch(() => false)) await this.#stop(each, forced);
       });
-      const asks = this.#config.status !== undefined;
+      const asks = await this.#hasStatus();
       if (killed && asks && !await this.#isStopped(signal)) await this.#stop(signal, forced);
     }
     await this.#endRest(signal, forced);
@@ -131,6 +135,17 @@ export class CommandKind implements ResourceKind {
   }
 
   async monitor(signal: AbortSignal): Promise<Health> {
+    const { status, environmentFiles } = this.#config;
+    const skipped = status && await skippedCheck(environmentFiles, this.#context.node);
+    return skipped ?? await this.#status(signal);
+  }
+
+  /** Whether a status command can confirm a stop. */
+  async #hasStatus(): Promise<boolean> {
+    return this.#config.status !== undefined && await this.#starts.whyUnknown() === null;
+  }
+
+  async #status(signal: AbortSignal): Promise<Health> {
     if (this.#config.status === undefined) return { state: "running" };
     const { id, status } = this.#config;
     const { code, text } = await this.#run(status, signal, {
@@ -153,10 +168,11 @@ export class CommandKind implements ResourceKind {
         reason: "the previous agent process started it and did not stop it",
       };
     }
-    return await this.monitor(signal).catch((error): Health => {
+    const health = await this.#status(signal).catch((error): Health => {
       if (wasNotRun(error)) return { state: "stopped" };
       throw error;
     });
+    return await this.#starts.distrust(health);
   }
 
   async stray(signal: AbortSignal): Promise<Health> {
@@ -184,8 +200,7 @@ export class CommandKind implements ResourceKind {
   }
 
   async #isStopped(signal: AbortSignal): Promise<boolean> {
-    if (this.#config.status === undefined) return false;
-    return (await this.monitor(signal)).state === "stopped";
+    return await this.#hasStatus() && (await this.#status(signal)).state === "stopped";
   }
 
   async #stop(signal: AbortSignal, forced: boolean): Promise<void> {
@@ -197,7 +212,7 @@ export class CommandKind implements ResourceKind {
     });
     if (result === null || result.code === 0) return;
     const { text } = result;
-    if (this.#config.status === undefined) {
+    if (!await this.#hasStatus()) {
       // A forced stop has succeeded if all processes are gone. The guard may have killed them
       // already.
       if (!forced || !await this.#processes.areGone()) throw new Error(text);
@@ -206,7 +221,7 @@ export class CommandKind implements ResourceKind {
         `${text}, but all processes that its start command created have exited`,
       );
     }
-    const { state, dead } = await this.monitor(signal);
+    const { state, dead } = await this.#status(signal);
     const isStopped = state === "stopped";
     if (!isStopped && !(dead === true && await this.#processes.areGone())) throw new Error(text);
     const what = isStopped ? "stopped" : "dead";

@@ -18,7 +18,7 @@ import {
 import { type Outcome, outcomeOf, type ScriptAction } from "./script.ts";
 import { type Earlier, mayAppear, mayBringAnything } from "../preflight.ts";
 import { checkInstalled, checkPrograms, isSystemFolder } from "../process/program_needs.ts";
-import { availableValues, checkValueFiles, requiredValues } from "../value_files.ts";
+import { availableValues, checkValueFiles, skippedCheck } from "../value_files.ts";
 
 export { agentPath };
 
@@ -121,16 +121,25 @@ export class OcfKind extends ProbingScriptKind {
   }
 
   protected async act(action: ScriptAction, signal: AbortSignal): Promise<Outcome> {
-    if (action === "start") await requiredValues(this.#config.parameterFiles, signal);
     const why = action === "start" ? await this.#whyRefused(signal) : null;
     if (why !== null) return { why, refused: true };
     const { code, text } = await this.#agent(action, 0, signal);
+    const unknown = code === 0 ? null : await this.whyUnknown();
+    // This is no refusal that shows that nothing has been started.
+    if (unknown !== null) return { why: `${text}; ${unknown}`, refused: false };
     const isVague = action === "start" && code !== 0 && !HARD.includes(code);
     const invalid = isVague ? await this.whyInvalid(signal).catch(() => null) : null;
     return outcomeOf(code, invalid === null ? text : `${text}; ${invalid}`);
   }
 
+  override async monitor(signal: AbortSignal): Promise<Health> {
+    const skipped = await skippedCheck(this.#config.parameterFiles, this.context.node);
+    return skipped ?? await super.monitor(signal);
+  }
+
   protected async checkStatus(signal: AbortSignal, probe: boolean): Promise<Health> {
+    const unknown = await this.whyUnknown();
+    if (unknown !== null) return { state: "failed", reason: unknown };
     const interval = probe ? 0 : this.#config.monitorInterval;
     const { code, text } = await this.#agent("monitor", interval, signal);
     if (code === NOT_RUNNING) return { state: "stopped", reason: text };

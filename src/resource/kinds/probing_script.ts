@@ -38,6 +38,10 @@ export abstract class ProbingScriptKind extends ScriptKind {
     return this.#unit() !== undefined;
   }
 
+  inherit(): void {
+    this.#starts.inherit();
+  }
+
   override async start(signal: AbortSignal): Promise<void> {
     const unit = this.#unit();
     if (unit !== undefined) await this.#units.claim(await showUnit(unit, signal), signal);
@@ -101,7 +105,7 @@ export abstract class ProbingScriptKind extends ScriptKind {
    * start would assume that it is running.
    */
   override async leftover(signal: AbortSignal): Promise<Health> {
-    const health = await super.leftover(signal);
+    const health = await this.#starts.distrust(await super.leftover(signal));
     if (health.state !== "stopped" || this.trustsStatus || !this.#starts.isOpen) return health;
     return { state: "failed", reason: "the previous agent process started it and did not stop it" };
   }
@@ -111,6 +115,11 @@ export abstract class ProbingScriptKind extends ScriptKind {
     const health = await super.leftover(signal);
     if (this.trustsStatus) return health;
     return { state: health.state === "running" ? "failed" : "stopped" };
+  }
+
+  /** Why the status cannot confirm a stop, or null. */
+  protected whyUnknown(): Promise<string | null> {
+    return this.#starts.whyUnknown();
   }
 
   /** Called when a start has found the service already running. */

@@ -16,7 +16,7 @@ import { PidFile } from "../process/pid_file.ts";
 import type { Earlier } from "../preflight.ts";
 import { checkPrograms } from "../process/program_needs.ts";
 import { maskSecrets } from "../output_secrets.ts";
-import { availableValues, checkValueFiles, requiredValues } from "../value_files.ts";
+import { availableValues, checkValueFiles, requiredValues, skippedCheck } from "../value_files.ts";
 
 /**
  * A process without a health command counts as started after running for this many milliseconds.
@@ -65,7 +65,8 @@ export class ProcessKind implements ResourceKind {
     if (isNew && this.#begun) await this.#finish();
     try {
       if (isNew) await this.#spawn(signal);
-      if (isNew || this.#config.health !== undefined) await this.#settle(signal);
+      const isChecked = this.#config.health !== undefined && await this.#skippedCheck() === null;
+      if (isNew || isChecked) await this.#settle(signal);
     } catch (error) {
       // A process that was already serving is not killed here. The following stop shuts it down
       // gracefully.
@@ -103,8 +104,14 @@ export class ProcessKind implements ResourceKind {
     this.#adopt();
     if (this.#child === null) return { state: "stopped", reason: "it was not started" };
     if (this.#end !== null) return { state: "stopped", reason: this.#end };
+    const skipped = this.#config.health && await this.#skippedCheck();
+    if (skipped) return skipped;
     const why = await this.#checkHealth(signal);
     return why === null ? { state: "running" } : { state: "failed", reason: why };
+  }
+
+  #skippedCheck(): Promise<Health | null> {
+    return skippedCheck(this.#config.environmentFiles, this.#context.node);
   }
 
   #adopt(): void {

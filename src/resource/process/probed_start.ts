@@ -7,6 +7,7 @@ import { errorMessage } from "../../base/errors.ts";
 import type { ResourceBase } from "../../config/types.ts";
 import { withTimeout } from "../../os/process/timers.ts";
 import type { Health, ResourceContext } from "../kind.ts";
+import { requiredValues, type ValueFiles, valueFilesOf, whyMissing } from "../value_files.ts";
 import { killMarked } from "./marked.ts";
 import { StartMark } from "./start_mark.ts";
 
@@ -32,10 +33,14 @@ export class ProbedStart {
    * that an agent died during that start or the following stop.
    */
   #last: "none" | "cut" | "begun" | "done";
+  readonly #files: ValueFiles;
+  /** Whether the previous agent process left the service running, and it has not stopped since. */
+  #isInherited = false;
 
   constructor(config: ResourceBase, context: ResourceContext) {
     this.#config = config;
     this.#context = context;
+    this.#files = valueFilesOf(config);
     this.#begun = new StartMark(`begun.${config.id}`, context.runtimeDir);
     this.#done = new StartMark(`done.${config.id}`, context.runtimeDir);
     this.#last = this.#done.read() ? "done" : this.#begun.read() ? "cut" : "none";
@@ -46,6 +51,25 @@ export class ProbedStart {
     return this.#last !== "none";
   }
 
+  /** Called before an adoption. */
+  inherit(): void {
+    this.#isInherited = true;
+  }
+
+  /**
+   * Why the status cannot show that an inherited service has stopped, or null. Without its password,
+   * a status may report any state.
+   */
+  async whyUnknown(): Promise<string | null> {
+    return this.#isInherited ? await whyMissing(this.#files) : null;
+  }
+
+  /** Turns a "stopped" that lacked a value into a reason for a stop, if an agent started the service. */
+  async distrust(health: Health): Promise<Health> {
+    const why = health.state === "stopped" && this.isOpen ? await whyMissing(this.#files) : null;
+    return why === null ? health : { state: "failed", reason: why };
+  }
+
   /**
    * Adopts the service if it is running, and otherwise starts it. A service in a failed or unknown
    * state is stopped first. Returns whether it was adopted.
@@ -53,6 +77,12 @@ export class ProbedStart {
   async start(steps: Steps, signal: AbortSignal): Promise<boolean> {
     const { id } = this.#config;
     const { log, instance } = this.#context;
+    if (this.#last !== "cut" && await this.whyUnknown() !== null) {
+      this.#record("done");
+      return true;
+    }
+    // A probe without the values could cause a stop, which no start could follow.
+    await requiredValues(this.#files, signal);
     const { state, dead, reason } = await this.#probe(steps, signal);
     const own = this.isOpen;
     // Do not trust "dead" for a service that no agent started, because test and pgrep also exit
@@ -77,6 +107,7 @@ export class ProbedStart {
     if (this.#last === "done") this.#record("begun");
     const result = await stop();
     this.#record("none");
+    this.#isInherited = false;
     return result;
   }
 

@@ -126,13 +126,14 @@ export class StartChecks {
       // The check of a script or unit is slow, and may fail for other reasons.
       const isListed = (await mountTable()).some(({ path }) => path === mountPointOf(config));
       if (isListed && config.kind !== "mount") continue;
-      const { state, reason = "" } = await limited(
+      const { state, caveat, reason = caveat?.doubt ?? "" } = await limited(
         mount,
         config.monitorTimeout,
         signal,
         (it) => kind.monitor(it),
       );
-      if (state === "running") continue;
+      // A resource agent whose checks are suspended has not seen the mount either.
+      if (state === "running" && !(config.kind === "ocf" && caveat?.doubt)) continue;
       this.#ports.died(all.indexOf(mount), reason);
       throw new Error(reason);
     }
