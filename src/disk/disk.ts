@@ -14,8 +14,9 @@ const FALLOC_ZERO_RANGE = 16;
 const EXTENT_ALIGNMENT = 65536;
 const MAX_EXTENT_BYTES = 2 ** 32 - EXTENT_ALIGNMENT;
 /**
- * The number of attempts to lock a disk, 50 ms apart. udev briefly locks a device after a writer
- * has closed it.
+ * The number of attempts to claim or lock a disk, 50 ms apart. udev briefly locks a device after a
+ * writer has closed it. An agent that retries a failed disk, and a command that inspects a disk, both
+ * claim it briefly.
  */
 const LOCK_TRIES = 40;
 
@@ -203,12 +204,18 @@ export function allocationOf(
 }
 
 function open(path: string, options: { direct: boolean; exclusive: boolean }): number {
-  try {
-    return openDisk(path, options);
-  } catch (error) {
-    if (!(error instanceof OsError)) throw error;
-    const { cause: fault, text } = openProblem(path, error.errno, options.direct);
-    throw new DiskError(text, { fault, cause: error });
+  for (let tries = 0;; tries++) {
+    try {
+      return openDisk(path, options);
+    } catch (error) {
+      if (!(error instanceof OsError)) throw error;
+      if (error.errno === ERRNO.EBUSY && tries < LOCK_TRIES) {
+        awaitNextTry();
+        continue;
+      }
+      const { cause: fault, text } = openProblem(path, error.errno, options.direct);
+      throw new DiskError(text, { fault, cause: error });
+    }
   }
 }
 
@@ -246,8 +253,12 @@ function lock(fd: number, path: string): void {
         { fault: "disk-locked" },
       );
     }
-    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 50);
+    awaitNextTry();
   }
+}
+
+function awaitNextTry(): void {
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 50);
 }
 
 /**

@@ -45,23 +45,6 @@ e2eTest(
     withCluster({}, async (cluster) => {
       // Breaks when existing data is overwritten, or a disk that appears later needs a restart.
       const { alpha, beta, nodes } = cluster;
-      const refused = async (words: RegExp) => {
-        const outcome = await alpha.bascule("volume", "create", "data");
-        assert.equal(outcome.code, 1, outcome.stdout);
-        assert.match(outcome.stderr, words);
-      };
-      // A device that is too small. A running agent would claim it briefly whenever it tries to open it.
-      const small = `${alpha.directory}/small`;
-      await must(["truncate", "-s", "8M", small]);
-      const device = (await must(["losetup", "--find", "--show", small])).trim();
-      try {
-        Deno.symlinkSync(device, alpha.disk);
-        await refused(/has 8388608 bytes, but volume data needs \d+/);
-      } finally {
-        await must(["losetup", "--detach", device]);
-      }
-      Deno.removeSync(alpha.disk);
-
       for (const node of nodes) node.start();
       await cluster.until("the agents say what to do", () =>
         [alpha, beta].every((node) =>
@@ -73,12 +56,29 @@ e2eTest(
       assert.equal(status?.disk, "Diskless");
       assert.match(status?.failure ?? "", /does not exist/);
 
+      const refused = async (words: RegExp) => {
+        const outcome = await alpha.bascule("volume", "create", "data");
+        assert.equal(outcome.code, 1, outcome.stdout);
+        assert.match(outcome.stderr, words);
+      };
       // A disk with an existing file system.
       await must(["truncate", "-s", "128M", alpha.disk]);
       await must(["mkfs.ext4", "-q", "-F", alpha.disk]);
       const untouched = await must(["sha256sum", alpha.disk]);
       await refused(/ext4.*--keep-data.*--force/);
       assert.equal(await must(["sha256sum", alpha.disk]), untouched);
+      Deno.removeSync(alpha.disk);
+
+      // A device that is too small.
+      const small = `${alpha.directory}/small`;
+      await must(["truncate", "-s", "8M", small]);
+      const device = (await must(["losetup", "--find", "--show", small])).trim();
+      try {
+        Deno.symlinkSync(device, alpha.disk);
+        await refused(/has 8388608 bytes, but volume data needs \d+/);
+      } finally {
+        await must(["losetup", "--detach", device]);
+      }
       Deno.removeSync(alpha.disk);
 
       for (const node of nodes) {
