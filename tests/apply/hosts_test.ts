@@ -39,9 +39,16 @@ siteTest(
     );
     await admin.edit(HARMLESS);
     await admin.apply("applied", "--yes --sudo");
-    await admin.apply("unchanged", "--sudo");
+    // Breaks when a node refuses a draft to an ordinary user, who could apply it from any other machine.
+    await admin.sh("node1", `${SUDOER}; sed -i 's/ALL$/NOPASSWD:&/' /etc/sudoers`);
+    const printed = await admin.sh(
+      "node2",
+      `cd /var/admin; bascule config show >draft; chown admin draft
+      setpriv --reuid admin --regid 4000 --clear-groups --reset-env bascule apply draft --sudo --json`,
+    );
+    assert.match(printed, /"outcome": "unchanged"/);
   },
-  { programs: ["sudo"] },
+  { programs: ["sudo", "setpriv"] },
 );
 
 long(siteTest)("apply waits for the administrator on a host with only BusyBox", async (admin) => {

@@ -4,6 +4,7 @@ import { resolve } from "node:path";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { loadText } from "../../config/load.ts";
 import { openText, refuseFile } from "../../config/selection.ts";
+import type { Config } from "../../config/types.ts";
 import { splitDraft } from "../../revisions/drafts.ts";
 import { findRevision, History } from "../../revisions/history.ts";
 import {
@@ -38,7 +39,7 @@ export async function subjectOf(options: SubjectOptions): Promise<Subject> {
   const written = openText(file);
   const { config } = targetOf(written, file, options);
   const { text, base } = splitDraft(written);
-  const [local, author] = [identifyLocalNode(config, options)?.name, currentAuthor()];
+  const [local, author] = [localNode(config, options), currentAuthor()];
   const subject = { target: { config, text }, local, provenance: { author } };
   if (options.file !== undefined && (!local || resolve(file) !== resolve(options.config))) {
     const named = Deno.env.get("BASCULE_SOURCE")?.replace(/\p{Cc}/gu, " ");
@@ -66,6 +67,15 @@ export async function subjectOf(options: SubjectOptions): Promise<Subject> {
   return { ...subject, target: targetOf(goal, file, options), remark };
 }
 
+/**
+ * The node that the run reaches without SSH. Its session needs root privileges, so an ordinary user
+ * applies a draft on a node as on a workstation.
+ */
+function localNode(config: Config, options: SubjectOptions): string | undefined {
+  const isDraft = resolve(options.file ?? options.config) !== resolve(options.config);
+  return isDraft && Deno.uid() !== 0 ? undefined : identifyLocalNode(config, options)?.name;
+}
+
 function targetOf(text: string, origin: string, { config: file, paths }: SubjectOptions): Target {
   const { config, problems } = loadText(text, file, paths);
   return { config: config ?? refuseFile(origin, problems), text };
@@ -81,17 +91,17 @@ async function earlierRevision(options: SubjectOptions, number: number): Promise
   const remark =
     `The present nodes, quorum mode, disks and sizes are kept, although revision ${number} had others`;
   return {
-    ...{ target, revision, draft: {}, local: identifyLocalNode(target.config, options)?.name },
+    ...{ target, revision, draft: {}, local: localNode(target.config, options) },
     provenance: { author: currentAuthor(), returnsTo: number },
     ...(target.config.hash !== wanted.config.hash && { remark }),
   };
 }
 
-/** On a machine that is not a node, the draft serves only to find the nodes. */
+/** Without a local node, the draft serves only to find the nodes. */
 async function revisionsFor(options: SubjectOptions): Promise<readonly Revision[]> {
   const { file } = options;
   const target = file === undefined ? undefined : targetOf(openText(file), file, options);
-  if (!target || identifyLocalNode(target.config, options)) {
+  if (!target || localNode(target.config, options)) {
     return (await History.open(options)).revisions;
   }
   await using fleet = new Fleet({ target, local: undefined, draft: {} }, options);
