@@ -117,6 +117,12 @@ Deno.test("the environment selects a proxy by scheme, except for the hosts in no
   }
 });
 
+Deno.test("a proxy variable in capitals takes precedence, and gains no port", () => {
+  using _variables = environment({ http_proxy: "lower:3128", no_proxy: "" });
+  Deno.env.set("HTTP_PROXY", "upper");
+  assert.deepEqual(defaultProxy(new URL("http://x.test")), { url: "http://upper" });
+});
+
 testWith("openssl")("TLS verifies the host name, directly and through a proxy", async () => {
   // Breaks when the address replaces the name, or the login of the proxy reaches the server.
   await using files = new Recipient();
