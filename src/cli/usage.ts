@@ -4,6 +4,7 @@ import { formatMessage } from "@optique/core/message";
 import { parseSync } from "@optique/core/parser";
 import { EXIT, PLUGIN_EXIT } from "../base/exit.ts";
 import { grammarOf, type Work } from "./base/grammar.ts";
+import { configNamedIn, suggestFrom } from "./base/names.ts";
 import { globalOptions } from "./base/options.ts";
 import { printError, printLine } from "./base/output.ts";
 import { loadCommands } from "./commands.ts";
@@ -38,7 +39,9 @@ export async function parseWithHelp(args: readonly string[]): Promise<Work> {
 /** Determines what a command line asks for, without printing or running anything. */
 export async function interpret(args: readonly string[], width: number): Promise<Work | Reply> {
   const words = afterGlobals(args);
-  if (words[0] === "completions" && SHELLS.includes(words[1] ?? "")) return () => complete(words);
+  if (words[0] === "completions" && SHELLS.includes(words[1] ?? "")) {
+    return () => complete(words, configNamedIn(args));
+  }
   const options = args.includes("--") ? args.slice(0, args.indexOf("--")) : args;
   if (options.includes("--version")) return { text: VERSION, isError: false };
   const first = await loadCommands(words.slice(0, 1));
@@ -68,7 +71,10 @@ function subjectOfHelp(program: CommandEntry, args: readonly string[]): Named | 
 }
 
 /** Prints the completion script of a shell, or the suggestions that this script asks for. */
-async function complete(args: readonly string[]): Promise<number> {
+async function complete(args: readonly string[], file: string): Promise<number> {
+  const { loadConfig } = await import("../config/load.ts");
+  const { RULES } = await import("../explanations/rules.ts");
+  suggestFrom({ config: () => loadConfig(file).config, rules: [...RULES.keys()] });
   const grammar = grammarOf(await loadCommands(), globalOptions);
   const onShow = () => EXIT.done;
   const result = runParserSync<typeof grammar, number, number>(grammar, "bascule", args, {

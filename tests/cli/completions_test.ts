@@ -39,6 +39,8 @@ testWith("cc")("bash completes commands, options, and names of the configuration
       ["bascule maintenance o", ["off", "on"]],
       ["bascule status --j", ["--json"]],
       [`bascule -c ${file} cleanup `, ["web"]],
+      [`bascule -c ${file} status w`, ["web"]],
+      ["bascule explain --rule resource-bac", ["resource-back"]],
       [`bascule -c ${file} move web `, ["a", "b", "w"]],
       [`bascule --config ${file} volume verify `, ["data", "logs"]],
       [`bascule -c ${file} volume status l`, ["logs"]],

@@ -1,15 +1,27 @@
 /**
- * Arguments that name a group, a node, a volume or a rule, with shell completion.
+ * Arguments that name a group, a node, a volume or a rule, with shell completion. The names are
+ * supplied only for a completion, because the configuration parser would slow down every `status`.
  *
  * @module
  */
 
 import { string, type ValueParser } from "@optique/core/valueparser";
 import { defaultConfigFile } from "./global_options.ts";
-import { loadConfig } from "../../config/load.ts";
 import type { Config } from "../../config/types.ts";
-import { RULES } from "../../explanations/rules.ts";
 import { writtenName } from "../../config/constraints/instances.ts";
+
+/** The sources of the names that are suggested. */
+export interface KnownNames {
+  config(): Config | undefined;
+  readonly rules: readonly string[];
+}
+
+let known: KnownNames = { config: () => undefined, rules: [] };
+
+/** Must precede a completion. */
+export function suggestFrom(names: KnownNames): void {
+  known = names;
+}
 
 export const groupName = nameOf(
   "GROUP",
@@ -23,7 +35,7 @@ export const volumeName = nameOf("VOLUME", (config) => config.volumes);
 export const ruleName: ValueParser<"sync", string> = {
   ...string({ metavar: "RULE" }),
   *suggest(prefix) {
-    for (const text of RULES.keys()) if (text.startsWith(prefix)) yield { kind: "literal", text };
+    for (const text of known.rules) if (text.startsWith(prefix)) yield { kind: "literal", text };
   },
 };
 
@@ -38,7 +50,7 @@ function nameOf(
   return {
     ...string({ metavar }),
     *suggest(prefix) {
-      const { config } = loadConfig(configNamedIn(Deno.args));
+      const config = known.config();
       for (const { name } of config === undefined ? [] : all(config)) {
         if (name.startsWith(prefix)) yield { kind: "literal", text: name };
       }

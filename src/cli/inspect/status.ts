@@ -7,12 +7,12 @@ import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
 import { optional } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
-import { string } from "@optique/core/valueparser";
 import { askStatus } from "../../api/client.ts";
 import { groupsNamed } from "../../config/constraints/instances.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
+import { groupName } from "../base/names.ts";
 import type { GlobalOptions } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
 import { findHealth, findRuntimeDirectory } from "./local_status.ts";
@@ -27,8 +27,7 @@ export const statusCommand = defineCommand(
   "status",
   message`Show the state of nodes, groups and volumes, as seen by the local agent.`,
   object({
-    // The completion of names needs the configuration parser, which would slow down every call.
-    group: optional(argument(string({ metavar: "GROUP" }), {
+    group: optional(argument(groupName, {
       description:
         message`Show only this group and its volumes. The verdict and the problems are always those of the whole cluster.`,
     })),
