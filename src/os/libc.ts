@@ -13,7 +13,7 @@
  *
  * @module
  */
-import { errnoName, errnoText } from "./errno.ts";
+import { ERRNO, errnoName, errnoText } from "./errno.ts";
 
 if (Deno.build.os !== "linux" || !["x86_64", "aarch64"].includes(Deno.build.arch)) {
   throw new Error(
@@ -195,8 +195,8 @@ export const PAGE_SIZE = Number(libc.sysconf(30 /* _SC_PAGESIZE */));
 
 /**
  * A view of this thread's `errno`. It stays valid because an isolate never changes threads. A plain
- * memory load gives the garbage collector no chance to make a system call that overwrites the
- * value.
+ * memory load allocates nothing, so the runtime seldom overwrites the value before it is read. It
+ * can still do so at a function call, so an errno alone must never turn a failure into a success.
  */
 const errnoCell = new Int32Array(
   Deno.UnsafePointerView.getArrayBuffer(libc.__errno_location()!, 4),
@@ -209,9 +209,10 @@ export function lastErrno(): number {
 
 /**
  * Converts a result of -1 to `-errno`, and returns other results unchanged. It does not allocate.
+ * If errno has been cleared, the result is `-EIO`, because -0 would count as a success.
  */
 export function negErrno(result: number): number {
-  return result < 0 ? -errnoCell[0]! : result;
+  return result < 0 ? -(errnoCell[0]! || ERRNO.EIO) : result;
 }
 
 /** The error of a failed system call. */

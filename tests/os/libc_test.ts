@@ -30,6 +30,14 @@ Deno.test("the errno of a failed call is available as a result or as an exceptio
   );
 });
 
+// Breaks when a failed flush counts as a success, because the runtime has cleared errno.
+Deno.test("a failed call remains a failure if errno has been cleared", () => {
+  const errno = new Int32Array(Deno.UnsafePointerView.getArrayBuffer(libc.__errno_location()!, 4));
+  const result = libc.fdatasync(-1);
+  errno[0] = 0;
+  assert.equal(negErrno(result), -ERRNO.EIO);
+});
+
 Deno.test("cString rejects a string with a NUL byte instead of truncating it", () => {
   assert.throws(() => cString("/etc/passwd\0.txt"), RangeError);
   assert.deepEqual([...cString("é")], [0xc3, 0xa9, 0]);

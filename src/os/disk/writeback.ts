@@ -11,7 +11,7 @@
  * @module
  */
 import { ERRNO } from "../errno.ts";
-import { lastErrno, libc } from "../libc.ts";
+import { libc, negErrno } from "../libc.ts";
 import { openDisk } from "./files.ts";
 
 const SYNC_FILE_RANGE_WAIT_BEFORE = 1;
@@ -28,9 +28,9 @@ export function openWritebackWatch(fd: number): number {
 
 /** Returns the errno of a writeback that has failed since the last call, or 0. */
 export function takeWritebackError(watchFd: number): number {
-  if (libc.sync_file_range(watchFd, BEYOND_ANY_DISK, 1, SYNC_FILE_RANGE_WAIT_BEFORE) === 0) {
-    return 0;
-  }
+  const result = negErrno(
+    libc.sync_file_range(watchFd, BEYOND_ANY_DISK, 1, SYNC_FILE_RANGE_WAIT_BEFORE),
+  );
   // A sandbox that lacks the call must not make every disk fail.
-  return lastErrno() === ERRNO.ENOSYS ? 0 : lastErrno();
+  return result === 0 || result === -ERRNO.ENOSYS ? 0 : -result;
 }

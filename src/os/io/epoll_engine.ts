@@ -15,7 +15,7 @@ import type { Engine } from "./engine.ts";
 import { BaseEngine, RWF_DSYNC } from "./engine_base.ts";
 import { EPOLL, Epoll } from "./epoll.ts";
 import { ERRNO } from "../errno.ts";
-import { lastErrno, libc, negErrno, OsError } from "../libc.ts";
+import { libc, negErrno, OsError } from "../libc.ts";
 import { KIND, NO_SLOT } from "./op_table.ts";
 import { syncData } from "./sync_data.ts";
 
@@ -181,10 +181,8 @@ class EpollEngine extends BaseEngine {
 
   #uninterrupted(call: () => number): number {
     for (;;) {
-      const result = call();
-      if (result >= 0) return result;
-      const errno = lastErrno();
-      if (errno !== ERRNO.EINTR) return -errno;
+      const result = negErrno(call());
+      if (result !== -ERRNO.EINTR) return result;
     }
   }
 
