@@ -278,6 +278,7 @@ export class Agent {
   leave(): void {
     for (const { runner } of this.#groups.running) runner.leave();
     this.#watchdog.leave();
+    this.#port.leave();
   }
 
   /** Returns the status document that the API serves. */

@@ -1,6 +1,5 @@
 /** The entry point of the program in a Worker. The Worker's name selects its function. */
 import { JOURNAL_PAGES, serveJournalPages } from "../status/journal_pages.ts";
-import { STATUS_PORT } from "../status/web/messages.ts";
 import { TLS_RELAY } from "./tls/tls_relay_messages.ts";
 
 /**
@@ -11,9 +10,6 @@ export async function serveAsWorker(): Promise<void> {
   if (globalThis.name === TLS_RELAY) {
     const { serveTlsRelay } = await import("./tls/tls_relay_worker.ts");
     serveTlsRelay();
-  } else if (globalThis.name === STATUS_PORT) {
-    const { serveStatusPort } = await import("../status/web/worker.ts");
-    serveStatusPort();
   } else if (globalThis.name === JOURNAL_PAGES) {
     serveJournalPages();
   } else {

@@ -14,7 +14,8 @@
  * mapped from this file, and preloads its libraries from sealed memory files.
  *
  * If the first argument is --guard, --guarded, --reaped, --session or --survey, the launcher loads
- * nothing and runs guard.h, guarded.h or survey.h. The same applies to the options of fallbacks.h.
+ * nothing and runs guard.h, guarded.h or survey.h. The same applies to the options of confined.h and
+ * fallbacks.h.
  *
  * The launcher does not use libc, because deno's libc must be the only one that this process
  * initializes.
@@ -28,6 +29,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "confined.h"
 #include "fallbacks.h"
 #include "guard.h"
 #include "guarded.h"
@@ -331,6 +333,7 @@ __attribute__((noreturn, used)) void launch(uintptr_t *stack) {
     if (argc == 3 && same(argv[1], "--guard")) guard(argv[2]);
     if (argc >= 7 && (same(argv[1], "--guarded") || same(argv[1], "--reaped"))) run_guarded(argv, environment);
     if (argc >= 4 && same(argv[1], "--session")) run_in_session(argv, environment);
+    if (argc >= 4 && same(argv[1], "--confined")) run_confined(argv, environment);
     if (argc >= 2 && same(argv[1], "--survey")) survey(argv + 2);
     if (argc >= 5 && same(argv[1], "--as-user")) run_as_user(argv, environment);
     if (argc == 4 && same(argv[1], "--unmount-in")) unmount_in(argv[2], argv[3]);

@@ -1,6 +1,7 @@
 /** The dashboard in Chromium, served by the real status port from documents that the test controls. */
 import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
+import { spawnConfinedJob } from "../../src/resource/process/job.ts";
 import type { Problem } from "../../src/status/health_types.ts";
 import type { MergedEvent } from "../../src/status/timeline/types.ts";
 import type { StatusDocument } from "../../src/status/types.ts";
@@ -65,7 +66,7 @@ class Agent {
     status: () => this.document,
     exchange: exchangeOf(this.events),
     note: () => this.#listening.resolve(),
-  }, PROGRAM);
+  }, () => spawnConfinedJob("status", PROGRAM));
 
   start(): Promise<void> {
     this.#listening = Promise.withResolvers();

@@ -1,19 +1,19 @@
 /**
- * Tests the responses and the access control of the status port, with real sockets and its Worker.
+ * Tests the responses and the access control of the status port, with real sockets and its process.
  */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { formatDifferences } from "../../src/config/changes/change_text.ts";
 import type { StatusConfig } from "../../src/config/types.ts";
+import { spawnConfinedJob } from "../../src/resource/process/job.ts";
+import { forEachLine } from "../../src/resource/process/output/lines.ts";
 import type { JournalEntry } from "../../src/status/journal_entries.ts";
 import type { StatusDocument } from "../../src/status/types.ts";
-import { STATUS_PORT } from "../../src/status/web/messages.ts";
 import { StatusPort } from "../../src/status/web/port.ts";
 import { exchange } from "./exchange.ts";
 import { freePort } from "../ports.ts";
-import { DOCUMENT, exchangeOf, RUNNING } from "./fixtures.ts";
+import { DOCUMENT, exchangeOf, PROGRAM, RUNNING } from "./fixtures.ts";
 
-const MAIN_MODULE = new URL("../../main.ts", import.meta.url).href;
 const EVIL = `<img src=x onerror="alert('1')">&`;
 
 const WEB_RUNS: StatusDocument = {
@@ -24,6 +24,8 @@ const WEB_RUNS: StatusDocument = {
 interface Rig {
   readonly port: number;
   readonly notes: string[];
+  /** The processes that have served the port, oldest first. */
+  readonly children: Deno.ChildProcess[];
   /** Sends a request that consists of these lines, and returns the complete response. */
   ask(...lines: string[]): Promise<string>;
   get(path: string): Promise<string>;
@@ -40,6 +42,7 @@ function portTest(
 ): void {
   Deno.test(`status port: ${name}`, async () => {
     const notes: string[] = [];
+    const children: Deno.ChildProcess[] = [];
     let next = Promise.withResolvers<string>();
     const port = freePort();
     const served = new StatusPort({
@@ -50,11 +53,15 @@ function portTest(
         next.resolve(text);
         next = Promise.withResolvers();
       },
-    }, MAIN_MODULE);
+    }, async () => {
+      children.push(await spawnConfinedJob("status", PROGRAM));
+      return children.at(-1)!;
+    });
     const nodes = [{ name: "Node1", witness: false, links: [], fence: [], resyncMax: null }];
     const rig: Rig = {
       port,
       notes,
+      children,
       ask: (...lines) => exchange(port, [...lines, "", ""].join("\r\n")),
       get: (path) => rig.ask(`GET ${path} HTTP/1.1`, "Host: 127.0.0.1"),
       listen: (status) => {
@@ -260,6 +267,7 @@ portTest("a client outside the allowed networks gets no response and is logged",
   const served = rig.noted();
   rig.listen({ allow: [{ bytes: [192, 0, 2, 0], prefix: 24 }] });
   await served;
+  assert.equal(rig.children.length, 1, "only a new address needs a new process");
   const refused = rig.noted();
   assert.equal(await rig.get("/"), "");
   assert.match(
@@ -280,6 +288,14 @@ portTest("a configuration change moves, closes or reopens the port", async (rig)
   const back = rig.noted();
   rig.listen({});
   await back;
+  assert.match(await rig.get("/"), /^HTTP\/1\.1 200 /);
+});
+
+portTest("a killed process is reported and restarted", async (rig) => {
+  const failed = rig.noted();
+  rig.children[0]!.kill("SIGKILL");
+  assert.match(await failed, /will be restarted in 0\.25 s: its process received SIGKILL$/);
+  assert.match(await rig.noted(), /is listening on/);
   assert.match(await rig.get("/"), /^HTTP\/1\.1 200 /);
 });
 
@@ -320,18 +336,18 @@ portTest(
 );
 
 Deno.test("status port: health checks fail if the agent's main thread does not respond", async () => {
-  const worker = new Worker(MAIN_MODULE, { type: "module", name: STATUS_PORT });
+  const child = await spawnConfinedJob("status", PROGRAM);
   const port = freePort();
   const served = Promise.withResolvers<void>();
-  worker.onmessage = ({ data }) => {
-    if (data.type === "loaded") {
-      const status = { listen: "", host: "127.0.0.1", port, allow: [], names: [] };
-      worker.postMessage({ type: "settings", settings: { status, nodes: [] } });
-    } else if (data.type === "note") served.resolve();
-    // The Worker's requests for a snapshot are deliberately ignored.
-  };
+  // The requests for a snapshot are deliberately ignored.
+  const read = forEachLine(child.stdout, (line) => line.includes("listening") && served.resolve());
+  const status = { listen: "", host: "127.0.0.1", port, allow: [], names: [] };
+  const message = { type: "settings", settings: { status, host: status.host, nodes: [] } };
+  const input = child.stdin.getWriter();
+  await input.write(new TextEncoder().encode(`${JSON.stringify(message)}\n`));
   await served.promise;
   const answer = await exchange(port, "GET /health/groups/web HTTP/1.0\r\n\r\n");
   assert.match(answer, /^HTTP\/1\.1 503 [^]*the agent is running but has not responded for 1 s\n$/);
-  worker.terminate();
+  await Promise.all([input.close(), read, child.stderr.cancel()]);
+  assert.equal((await child.status).code, 0, "the process exits when its input ends");
 });

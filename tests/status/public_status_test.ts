@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { withoutQueries } from "../../src/base/urls.ts";
 import { urlsOf } from "../../src/status/endpoints/wording.ts";
 import type { StatusDocument } from "../../src/status/types.ts";
-import { publicStatus } from "../../src/status/web/public_status.ts";
+import { publicLog, publicStatus } from "../../src/status/web/public_status.ts";
 import { DOCUMENT, ENDPOINT } from "./fixtures.ts";
 
 /** The paths of all values, without the positions in lists. */
@@ -56,4 +56,12 @@ Deno.test("public status: the query of an endpoint is shown neither on the port 
     withoutQueries("Is it http://192.0.2.3/? Or not?"),
     "Is it http://192.0.2.3/? Or not?",
   );
+});
+
+Deno.test("the public events have only the facts that the dashboard uses", () => {
+  const known = { link: 1, file: "private" };
+  const event = { id: 1, time: "", level: "info", rule: "x", node: "a", text: "", known } as const;
+  const log = { node: "a", sources: [], cursor: "", full: true };
+  const { events } = publicLog({ ...log, events: [event, { ...event, group: "web" }] });
+  assert.deepEqual(events.map((each) => each.known), [{ link: 1 }, known]);
 });

@@ -17,7 +17,7 @@ function serverTest(
     const server = new HttpServer({
       host: "127.0.0.1",
       port,
-      allow: [],
+      allowed: () => [],
       answer: ({ path }) => Promise.resolve(plain(200, path)),
       refused: () => {},
       ...settings,

@@ -23,9 +23,11 @@ import { startSession } from "./session.ts";
 const MESSAGE_LENGTH = 1 << 20;
 /** Milliseconds to wait for the error output, which a descendant of the job may keep open. */
 const OUTPUT_TIMEOUT_MS = 200;
+/** The variables that select the time zone, the libraries and, without a launcher, Deno's cache. */
+const HARMLESS_VARIABLES = ["TZ", "TZDIR", "LD_LIBRARY_PATH", "HOME", "XDG_CACHE_HOME", "DENO_DIR"];
 
 /** The jobs. `main.ts` has the entry point of each. */
-export type JobRole = "copy" | "inspection" | "rehearsal";
+export type JobRole = "copy" | "inspection" | "rehearsal" | "status";
 
 /** How a job is supervised. */
 export interface Supervision<Progress> {
@@ -82,16 +84,34 @@ export async function runJob<Result, Progress = never>(
   return await Promise.race([ended, cut.promise]);
 }
 
+/**
+ * Starts a job that serves untrusted clients. It inherits neither the agent's environment nor its
+ * descriptors, and must call `dropPrivileges` when it is ready. The caller supervises it.
+ *
+ * @param entry the main module, if the program runs from its sources
+ */
+export function spawnConfinedJob(role: JobRole, entry?: string): Promise<Deno.ChildProcess> {
+  const env = Object.fromEntries(
+    Object.entries(Deno.env.toObject()).filter(([name]) => HARMLESS_VARIABLES.includes(name)),
+  );
+  return spawnJob(role, "--confined", { clearEnv: true, env, cwd: "/" }, entry);
+}
+
 /** The job leads a process group, so that its own children, such as ssh, are killed with it. */
-async function spawnJob(role: JobRole): Promise<Deno.ChildProcess> {
-  const streams = { stdin: "piped", stdout: "piped", stderr: "piped" } as const;
+async function spawnJob(
+  role: JobRole,
+  mode: "--session" | "--confined" = "--session",
+  given: Deno.CommandOptions = {},
+  entry?: string,
+): Promise<Deno.ChildProcess> {
+  const options = { ...given, stdin: "piped", stdout: "piped", stderr: "piped" } as const;
   const launcher = launcherProgram();
   if (launcher !== null) {
-    const leader = (file: string) => [launcher, "--session", file];
-    return await startSession(leader, launcher, ["--job", role], streams, true);
+    const leader = (file: string) => [launcher, mode, file];
+    return await startSession(leader, launcher, ["--job", role], options, true);
   }
-  const [program = "", ...args] = [...selfCommand(), "--job", role];
-  const child = spawnOrdinary(program, { args, ...streams, detached: true });
+  const [program = "", ...args] = [...selfCommand(entry), "--job", role];
+  const child = spawnOrdinary(program, { args, ...options, detached: true });
   removeOomProtection(child.pid);
   return child;
 }

@@ -2,7 +2,7 @@
  * The dashboard as one self-contained HTML document. It includes the current status, so it also
  * works without JavaScript. The scripts in `browser/` then keep it current and draw the graphs.
  *
- * Only the status port's Worker imports this file, so no command has to load it.
+ * Only the status port's process imports this file, so no command has to load it.
  *
  * @module
  */

@@ -40,8 +40,8 @@ export interface Reply {
 export interface ServerSettings {
   readonly host: string;
   readonly port: number;
-  /** The networks from which clients may connect. An empty list allows all clients. */
-  readonly allow: readonly IpNetwork[];
+  /** Returns the networks from which clients may connect. An empty list allows all clients. */
+  allowed(): readonly IpNetwork[];
   /** Handles a request from the client address `from`. */
   answer(request: RequestHead, from: string): Promise<Reply>;
   /** Called for each connection from an address outside the allowed networks. */
@@ -115,10 +115,10 @@ export class HttpServer {
   }
 
   #admits(from: string): boolean {
-    const { allow, refused } = this.#settings;
+    const allow = this.#settings.allowed();
     const bytes = parseIp(from)?.bytes ?? [];
     if (allow.length > 0 && !allow.some((network) => inNetwork(bytes, network))) {
-      refused(from);
+      this.#settings.refused(from);
       return false;
     }
     return true;

@@ -1,14 +1,12 @@
-/** Accumulates the snapshots of the agent, and removes what the status port must not reveal. */
-import { withoutQueries } from "../../../base/urls.ts";
+/** Accumulates the snapshots of the agent. */
 import { loggerOf } from "../../timeline/merge.ts";
 import { KEPT } from "../../timeline/node_log.ts";
 import type { MergedEvent, MergedLog } from "../../timeline/types.ts";
 import type { Snapshot } from "../messages.ts";
-import { placeOnly, publicStatus } from "../public_status.ts";
 import { History } from "./history.ts";
 import type { Dashboard } from "./model.ts";
 
-/** The events and the I/O history that the Worker holds between snapshots. */
+/** The events and the I/O history that the status port holds between snapshots. */
 export class Recorder {
   readonly #history = new History();
   #events: readonly MergedEvent[] = [];
@@ -19,7 +17,7 @@ export class Recorder {
     this.#history.add(now, reports);
     this.#addEvents(snapshot.log);
     return {
-      document: publicStatus(snapshot.document),
+      document: snapshot.document,
       reports,
       log: { ...snapshot.log, events: this.#events },
       series: this.#history.series(now),
@@ -28,11 +26,7 @@ export class Recorder {
 
   #addEvents({ events, full }: MergedLog): void {
     if (!full && events.length === 0) return;
-    const added = events.map((event) => ({
-      ...event,
-      text: withoutQueries(event.rule === "config-file" ? placeOnly(event.text) : event.text),
-    }));
-    const byNode = Map.groupBy([...full ? [] : this.#events, ...added], loggerOf);
+    const byNode = Map.groupBy([...full ? [] : this.#events, ...events], loggerOf);
     this.#events = [...byNode.values()].flatMap((own) => own.slice(-KEPT))
       .sort((one, other) => one.time < other.time ? -1 : one.time > other.time ? 1 : 0);
   }

@@ -1,48 +1,71 @@
-/** The Worker that serves the status port. See `port.ts`. */
+/**
+ * The process that serves the status port. See `port.ts`. It binds the port with the agent's user,
+ * and drops its privileges before it reads the first request.
+ *
+ * @module
+ */
 
-import { demoProperty } from "../../os/demo_machine.ts";
 import { errorMessage } from "../../base/errors.ts";
+import { trimHeaps } from "../../os/process/heap.ts";
+import { dropPrivileges } from "../../os/process/privileges.ts";
+import { sendLine } from "../../resource/process/job_channel.ts";
 import type { Dashboard } from "./dashboard/model.ts";
 import { SAMPLE_INTERVAL } from "./dashboard/history.ts";
 import { Recorder } from "./dashboard/recorder.ts";
-import type { FromStatusPort, PortSettings, Snapshot, ToStatusPort } from "./messages.ts";
+import {
+  BIND_RETRY_MS,
+  type FromStatusPort,
+  MAX_SNAPSHOT_AGE_MS,
+  type PortSettings,
+  type Snapshot,
+  type ToStatusPort,
+} from "./messages.ts";
 import { isAllowedHost, type RequestHead } from "./request.ts";
 import { answerTo } from "./routes.ts";
 import { HttpServer, plain, type Reply } from "./server.ts";
 
-/** How long a snapshot is reused for responses. */
-const MAX_SNAPSHOT_AGE_MS = 100;
 /** An agent that sends no snapshot within this time is reported as unresponsive. */
 const SNAPSHOT_TIMEOUT_MS = 1000;
-/** The delay before another attempt to bind the port, in milliseconds. */
-const RETRY = 2000;
-/** The minimum interval between log entries about refused clients. */
-const LOG_INTERVAL_MS = 60_000;
+/**
+ * A predecessor may hold the port for a moment, so the first attempts to bind it follow each other
+ * quickly, and their failures are not reported. Both times are in milliseconds.
+ */
+const HANDOVER = { retry: 2, patience: 1000 } as const;
+/** The minimum interval between messages about refused clients. */
+const REFUSAL_INTERVAL_MS = 1000;
 /** The paths that load balancers and monitoring systems probe. */
 const HEALTH_PATH = /^\/health(\/|$)/;
 
-interface WorkerScope {
-  onmessage: ((event: { readonly data: ToStatusPort }) => void) | null;
-  postMessage(message: FromStatusPort): void;
-}
+const post: (message: FromStatusPort) => void = sendLine;
 
-/** The entry point of the status port's Worker. */
-export function serveStatusPort(): void {
-  const scope = globalThis as unknown as WorkerScope;
-  const port = new Port((message) => scope.postMessage(message));
-  scope.onmessage = ({ data }) => {
-    if (data.type === "snapshot") port.show(data.json);
-    else void port.serve(data.settings);
-  };
-  scope.postMessage({ type: "loaded" });
+/** The entry point of the process. It exits when the agent closes its input or dies. */
+export async function serveStatusPort(): Promise<never> {
+  const port = new Port();
+  trimHeaps();
+  post({ type: "loaded" });
+  const decoder = new TextDecoder();
+  const bytes = new Uint8Array(64 * 1024);
+  let rest = "";
+  for (let count; (count = await Deno.stdin.read(bytes)) !== null;) {
+    const lines = decoder.decode(bytes.subarray(0, count), { stream: true }).split("\n");
+    lines[0] = rest + lines[0];
+    rest = lines.pop()!;
+    for (const line of lines) {
+      const message: ToStatusPort = JSON.parse(line);
+      if (message.type === "snapshot") port.show(message.snapshot);
+      else port.configure(message.settings);
+    }
+  }
+  // An exit would free the port later, and a successor may be waiting for it.
+  await port.close();
+  Deno.exit(0);
 }
 
 class Port {
-  readonly #post: (message: FromStatusPort) => void;
   #settings: PortSettings | null = null;
   #server: HttpServer | null = null;
-  #retry: ReturnType<typeof setTimeout> | undefined;
-  #notedAt = -LOG_INTERVAL_MS;
+  #isRoot = false;
+  #refusedAt = -REFUSAL_INTERVAL_MS;
   /** The cached responses for the current snapshot, by path. */
   #replies = new Map<string, Reply>();
   readonly #recorder = new Recorder();
@@ -50,34 +73,26 @@ class Port {
   #dashboard: Dashboard | null = null;
   #takenAt = -MAX_SNAPSHOT_AGE_MS;
   #awaited: PromiseWithResolvers<Dashboard | null> | null = null;
-  #changes: Promise<void> = Promise.resolve();
 
-  constructor(post: (message: FromStatusPort) => void) {
-    this.#post = post;
+  /** Applies new settings. The port stays open meanwhile. */
+  configure(settings: PortSettings): void {
+    const isFirst = this.#settings === null;
+    this.#settings = settings;
+    clearInterval(this.#sampling);
+    if (settings.hasVolumes) this.#sampling = setInterval(() => this.#current(), SAMPLE_INTERVAL);
+    if (isFirst) this.#listen(performance.now() + HANDOVER.patience);
+    else if (this.#server !== null) post({ type: "listening", isRoot: this.#isRoot });
   }
 
-  /** Applies new settings after all earlier changes have finished. */
-  serve(settings: PortSettings | null): Promise<void> {
-    return this.#changes = this.#changes.then(async () => {
-      clearTimeout(this.#retry);
-      clearInterval(this.#sampling);
-      if (settings?.hasVolumes) {
-        this.#sampling = setInterval(() => this.#current(), SAMPLE_INTERVAL);
-      }
-      await this.#server?.close();
-      this.#server = null;
-      this.#settings = settings;
-      if (settings !== null) this.#listen(settings, true);
-      else this.#post({ type: "ended" });
-    });
+  async close(): Promise<void> {
+    await this.#server?.close();
   }
 
-  /** Handles a new snapshot from the main thread. */
-  show(json: string): void {
+  /** Handles a new snapshot from the agent. */
+  show(snapshot: Snapshot): void {
     const { host, port } = this.#settings?.status ?? {};
     // Links to the other nodes work only if every node listens on all its addresses.
     const shared = host === "0.0.0.0" || host === "::" ? port! : null;
-    const snapshot = JSON.parse(json) as Snapshot;
     this.#dashboard = {
       ...this.#recorder.add(snapshot, performance.now()),
       port: shared,
@@ -89,24 +104,25 @@ class Port {
     this.#awaited = null;
   }
 
-  #listen(settings: PortSettings, first: boolean): void {
-    const { status } = settings;
+  #listen(patienceEnds: number): void {
+    const { host, status: { port } } = this.#settings!;
     try {
       this.#server = new HttpServer({
-        ...status,
-        host: demoProperty("address") ?? status.host,
+        host,
+        port,
+        allowed: () => this.#settings!.status.allow,
         answer: (request) => this.#answer(request),
-        refused: (from) => this.#refused(from, status.listen),
+        refused: (from) => this.#refused(from),
       });
-      const text = `The status port is listening on ${status.listen}`;
-      this.#post({ type: "note", level: "info", rule: "status-port", text });
     } catch (error) {
-      const why = errorMessage(error);
-      const text = `The status port cannot listen on ${status.listen}: ${why}. Retrying every ` +
-        `${RETRY / 1000} s`;
-      if (first) this.#post({ type: "note", level: "warning", rule: "status-port", text });
-      this.#retry = setTimeout(() => this.#listen(settings, false), RETRY);
+      const isEarly = performance.now() < patienceEnds;
+      if (!isEarly) post({ type: "unbound", reason: errorMessage(error).slice(0, 200) });
+      setTimeout(() => this.#listen(patienceEnds), isEarly ? HANDOVER.retry : BIND_RETRY_MS);
+      return;
     }
+    // The server reads no request before this function has returned.
+    this.#isRoot = !dropPrivileges();
+    post({ type: "listening", isRoot: this.#isRoot });
   }
 
   async #answer({ method, path, host }: RequestHead): Promise<Reply> {
@@ -149,12 +165,12 @@ class Port {
     return reply;
   }
 
-  /** Returns the data of a recent snapshot, or null if the main thread does not respond in time. */
+  /** Returns the data of a recent snapshot, or null if the agent does not respond in time. */
   async #current(): Promise<Dashboard | null> {
     if (performance.now() - this.#takenAt < MAX_SNAPSHOT_AGE_MS) return this.#dashboard;
     if (this.#awaited === null) {
       this.#awaited = Promise.withResolvers();
-      this.#post({ type: "ask" });
+      post({ type: "ask" });
     }
     const late = Promise.withResolvers<null>();
     const timer = setTimeout(() => late.resolve(null), SNAPSHOT_TIMEOUT_MS);
@@ -165,12 +181,9 @@ class Port {
     }
   }
 
-  #refused(from: string, address: string): void {
-    if (performance.now() - this.#notedAt < LOG_INTERVAL_MS) return;
-    this.#notedAt = performance.now();
-    const text =
-      `The status port ${address} refused a connection from ${from}, which is not in a network ` +
-      "listed in status.allow";
-    this.#post({ type: "note", level: "warning", rule: "status-refused", text });
+  #refused(from: string): void {
+    if (performance.now() - this.#refusedAt < REFUSAL_INTERVAL_MS) return;
+    this.#refusedAt = performance.now();
+    post({ type: "refused", from });
   }
 }
