@@ -10,6 +10,7 @@
 
 #include <linux/capability.h>
 #include <linux/prctl.h>
+#include <linux/resource.h>
 
 #include "guarded.h"
 #include "inherited.h"
@@ -22,6 +23,8 @@ __attribute__((noreturn)) static void run_confined(char **argv, char **environme
     const char *refused = "cannot give up privileges";
     /* Without CAP_SYS_NICE, this could be refused later. */
     give_up_priority();
+    /* A unit may permit real-time scheduling without a capability. */
+    CALL(prlimit64, 0, RLIMIT_RTPRIO, &(struct rlimit64){0});
     close_inherited();
     /* This also keeps root from regaining its capabilities in execve(2). */
     must(CALL(prctl, PR_SET_NO_NEW_PRIVS, 1), refused);
