@@ -5,9 +5,10 @@ import type { MergedEvent, MergedLog } from "../timeline/types.ts";
 import type { ConfigStatus, StatusDocument } from "../types.ts";
 import { PUBLIC_FIELDS } from "./public_fields.ts";
 
-const FIELDS = new Map(
-  Object.entries(PUBLIC_FIELDS).map(([path, names]) => [path, new Set(names.split(" "))]),
-);
+/** The permitted fields of an object, each with its own entry of the table, or null if it is plain. */
+type Fields = ReadonlyMap<string, Fields | null>;
+
+const FIELDS = fieldsAt("");
 
 /** The dashboard shows the facts of a group's events. Of other events, it needs these for incidents. */
 const NODE_FACTS = ["link", "interface"];
@@ -16,7 +17,7 @@ const NODE_FACTS = ["link", "interface"];
 export function publicStatus(document: StatusDocument): StatusDocument {
   const { config } = document;
   const reduced = config === undefined ? document : { ...document, config: keysOnly(config) };
-  return permitted(reduced, "") as StatusDocument;
+  return permitted(reduced, FIELDS) as StatusDocument;
 }
 
 /** The events, without the texts and facts that may quote the configuration. */
@@ -51,21 +52,31 @@ function keysOnly({ problem, ...rest }: ConfigStatus): ConfigStatus {
   };
 }
 
-/** `path` is the entry of the table that describes the value, or undefined for a plain field. */
-function permitted(value: unknown, path: string | undefined): unknown {
-  if (typeof value === "string") return withoutQueries(value);
+/** The agent's main thread filters every snapshot, so the paths of the table are resolved only once. */
+function fieldsAt(path: string): Fields {
+  const fields = new Map<string, Fields | null>();
+  for (const name of PUBLIC_FIELDS[path]!.split(" ")) fields.set(name, null);
+  for (const inner of Object.keys(PUBLIC_FIELDS)) {
+    const dot = inner.lastIndexOf(".");
+    if (inner === "" || inner.slice(0, Math.max(0, dot)) !== path) continue;
+    fields.set(inner.slice(dot + 1), fieldsAt(inner));
+  }
+  return fields;
+}
+
+function permitted(value: unknown, fields: Fields | null): unknown {
+  if (typeof value === "string") return value.includes("?") ? withoutQueries(value) : value;
   if (typeof value !== "object" || value === null) return value;
-  if (Array.isArray(value)) return value.map((each) => permitted(each, path) ?? null);
-  if (path === undefined) return undefined;
-  const plain = FIELDS.get(path)!;
-  return Object.fromEntries(
-    Object.entries(value).flatMap(([key, field]) => {
-      const inner = [key, "*"].map((it) => path ? `${path}.${it}` : it).find((it) =>
-        FIELDS.has(it)
-      );
-      const isListed = inner !== undefined || plain.has(key) || plain.has("*");
-      const kept = isListed ? permitted(field, inner) : undefined;
-      return kept === undefined ? [] : [[key, kept]];
-    }),
-  );
+  if (Array.isArray(value)) return value.map((each) => permitted(each, fields) ?? null);
+  if (fields === null) return undefined;
+  const others = fields.get("*");
+  const result: Record<string, unknown> = {};
+  for (const key of Object.keys(value)) {
+    const inner = fields.has(key) ? fields.get(key) : others;
+    // An assignment to __proto__ would not create a field.
+    if (inner === undefined || key === "__proto__") continue;
+    const kept = permitted((value as Record<string, unknown>)[key], inner);
+    if (kept !== undefined) result[key] = kept;
+  }
+  return result;
 }
