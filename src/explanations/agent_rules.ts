@@ -46,7 +46,8 @@ export const AGENT_RULES = {
   ),
   "status-port": actSoon(
     "The dashboard is being served, or could not be served. The message reports which.",
-    "If the port could not be opened, check whether another process is using it.",
+    "If the port could not be opened, check whether another process is using it. If root serves " +
+      "it, add the capabilities that the message names.",
   ),
   "status-refused": actSoon(
     "A client outside the allowed networks requested the dashboard.",
