@@ -183,7 +183,7 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/e2e/stall_test.ts": 12,
   "tests/e2e/start_cost_test.ts": 20,
   "tests/e2e/start_test.ts": 18,
-  "tests/e2e/status_port_test.ts": 15,
+  "tests/e2e/status_port_test.ts": 20,
   "tests/e2e/update_test.ts": 15,
   "tests/e2e/upgrade_test.ts": 52,
   "tests/e2e/volume_set_test.ts": 38,
