@@ -222,7 +222,7 @@ export const guidesOn = (debian: Debian): Trial[] => [
     guide(
       debian,
       `ipvs-${method}`,
-      "systemctl enable --no-reload keepalived",
+      "systemctl add-wants --no-reload multi-user.target keepalived",
       (site) => followIpvsGuide(site, method),
     )
   ),
