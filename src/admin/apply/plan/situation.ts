@@ -80,7 +80,15 @@ export class Situation {
         !pending && history[0] === config.hash &&
         (revisions.find((it) => it.isCompleted)?.number ?? revision) >= revision
       );
-    this.unfinished = hosts.flatMap(({ pending }) => pending ?? [])
+    // An undo runs the commands of the previous configuration, so a witness must not supply it.
+    const isWitness = ({ node }: HostFacts) =>
+      config.nodes.some(({ name, witness }) => name === node && witness);
+    this.unfinished = [
+      ...hosts.filter((host) => !isWitness(host)).flatMap(({ pending }) => pending ?? []),
+      ...hosts.filter(isWitness).flatMap(({ pending }) =>
+        pending ? { ...pending, previous: null } : []
+      ),
+    ]
       .map((pending) => isFinished(pending) ? { ...pending, previous: null } : pending)
       .find(({ hash }) => hash === config.hash);
     this.#known = [...new Set(hosts.flatMap(({ texts }) => texts))].flatMap((text) => {
