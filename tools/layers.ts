@@ -117,6 +117,7 @@ export const SUBLAYERS: Readonly<Record<string, readonly string[]>> = {
   "src/admin": [
     "own_addresses.ts",
     "witness_instances.ts",
+    "witness_account",
     "config_differences.ts",
     "host_checks",
     "remote",

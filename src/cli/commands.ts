@@ -17,6 +17,7 @@ const LOADERS: Readonly<Record<string, () => Promise<Command>>> = {
   "run": async () => (await import("./run.ts")).runCommand,
   "restart": async () => (await import("./operate/restart.ts")).restartCommand,
   "check": async () => (await import("./inspect/check.ts")).checkCommand,
+  "confine": async () => (await import("./operate/confine.ts")).confineCommand,
   "status": async () => (await import("./inspect/status.ts")).statusCommand,
   "health": async () => (await import("./inspect/health.ts")).healthCommand,
   "explain": async () => (await import("./inspect/explain.ts")).explainCommand,

@@ -14,6 +14,7 @@ import { whyNoTls } from "../agent/tls/tls_library.ts";
 import { checkKeyFile } from "../config/secrets/key_file.ts";
 import { formatProblem } from "../config/syntax/problem.ts";
 import { permissionProblems } from "../config/secrets/trust.ts";
+import { isConfined } from "../config/secrets/witness_account.ts";
 import type { Config } from "../config/types.ts";
 import { defineCommand } from "./base/command.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
@@ -55,6 +56,7 @@ export interface RunOptions extends GlobalOptions {
 
 /**
  * Exits with code 0 after SIGTERM or SIGINT, and with 1 if the agent could not start or continue.
+ * After a planned shutdown, a confined witness exits with the code that tells systemd what follows.
  */
 export async function runRun(options: RunOptions): Promise<number> {
   const start = startConfig(options);
@@ -64,6 +66,13 @@ export async function runRun(options: RunOptions): Promise<number> {
     throw new CommandError(
       `${config.file}: ${node.name} is not a witness. Run a data node with bascule.service, or ` +
         "specify the witness with --node",
+      EXIT.usage,
+    );
+  }
+  if (!node.witness && isConfined()) {
+    throw new CommandError(
+      `${config.file}: ${node.name} is a data node, so its agent needs root. Run ` +
+        `"bascule confine" on ${node.name}, and start the agent again`,
       EXIT.usage,
     );
   }
@@ -102,7 +111,7 @@ export async function runRun(options: RunOptions): Promise<number> {
     if (error instanceof AgentError) throw new CommandError(`bascule: ${error.message}`);
     throw error;
   }
-  return EXIT.done;
+  return Deno.exitCode;
 }
 
 /** A dry run tests the file, because a restart in place uses the file. */

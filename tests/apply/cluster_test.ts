@@ -47,6 +47,20 @@ siteTest("apply sets up a cluster, changes it, and undoes a change that fails", 
   assert.equal(await admin.sh("node1", `grep -l broken ${FILE}*`), `${FILE}.rejected\n`);
   assert.match(await admin.pids(), /^0 [1-9]|^[1-9]\d* 0/);
   await admin.apply("unchanged");
+
+  // Breaks when a witness has root without needing it, or lacks it for a hook.
+  assert.equal(await admin.agentUser("witness"), "bascule-witness");
+  // The account can change the witness's revisions, so a return takes those of the data nodes.
+  await admin.sh(
+    "witness",
+    "sed -i s/systemd:app/systemd:broken/ /var/lib/bascule/revisions/1.json",
+  );
+  const back = await admin.apply("pending", "--dry-run --revision 1", "witness");
+  assert.deepEqual(interruptedBy(back), []);
+  await admin.edit('$a [hooks.page]\\non = ["problem"]\\ncommand = ["/bin/true"]');
+  await admin.apply("applied");
+  assert.equal(await admin.agentUser("witness"), "root");
+  assert.equal(await admin.sh("witness", "find /{etc,var/lib,run}/bascule ! -user root"), "");
 });
 
 siteTest("apply rebuilds a server, but never a volume that has lost its data", async (admin) => {

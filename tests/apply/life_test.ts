@@ -187,4 +187,11 @@ siteTest("one command upgrades a cluster that the last release has set up", asyn
   }
   assert.equal(await admin.pids(), pids);
   await admin.apply("unchanged", "--upgrade /var/draft", "client");
+  // Breaks when the witness keeps root, or when the last release cannot take its place again.
+  assert.equal(await admin.agentUser("witness"), "bascule-witness");
+  await admin.sh(
+    "witness",
+    "cd /usr/local/bin; mv .bascule.bascule-old bascule; systemctl restart bascule",
+  );
+  await admin.sh("witness", "timeout 60 sh -c 'until bascule health; do sleep 0.2; done'");
 }, { more: ["client"], programs: ["tar", "xz"] });

@@ -129,6 +129,11 @@ export class Administrator {
     );
   }
 
+  /** The account under which the agent of a host runs. */
+  async agentUser(host: string): Promise<string> {
+    return (await this.sh(host, "stat -c %U /proc/$(systemctl show -P MainPID bascule)")).trim();
+  }
+
   /** The process ids of the service on both data nodes. */
   async pids(): Promise<string> {
     const ask = (host: string) => this.sh(host, "systemctl show --value -p MainPID app");
@@ -142,7 +147,15 @@ export function siteTest(
   body: (admin: Administrator) => Promise<void>,
   { more = [], programs = [] }: { more?: "client"[]; programs?: string[] } = {},
 ): void {
-  const reason = namespacesMissing(["cc", "systemctl", "ssh", "sshd", "flock", ...programs]);
+  const reason = namespacesMissing([
+    "cc",
+    "systemctl",
+    "ssh",
+    "sshd",
+    "flock",
+    "systemd-sysusers",
+    ...programs,
+  ]);
   testUnless(
     reason ?? (systemdMissing || undefined),
     name,

@@ -47,6 +47,10 @@ ln -s ../ssh.service units/multi-user.target.wants
 # A container may not be allowed to raise its limits, and these machines have no journald.
 sed '/^OOMScoreAdjust\\|^Limit/d; /^\\[Service]/a StandardOutput=append:/var/log/bascule' \\
   "$0/config/bascule.service" >units/bascule.service
+# For the same reason, a confined witness needs a capability to run in real time.
+mkdir units/bascule.service.d
+printf '[Service]\\nCapabilityBoundingSet=~\\nAmbientCapabilities=CAP_SYS_NICE\\n' \\
+  >units/bascule.service.d/zz-real-time.conf
 cd ..
 for name in "$@"; do cp -a base/. $name; done`;
 

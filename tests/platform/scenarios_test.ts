@@ -3,6 +3,7 @@ import { long } from "../long.ts";
 import { scenarioTest } from "./scenario.ts";
 
 const [SERVICES, NETWORKS] = ["service_scenarios.ts", "network_scenarios.ts"];
+const SYSTEMD = ["kill", "setpriv", "systemd-sysusers"];
 const PODMAN = ["podman", "runc", "/usr/lib/podman/netavark", "/usr/share/doc/busybox-static"];
 
 // Breaks when the image needs root, loses its votes or its health check, or keeps zombies.
@@ -14,8 +15,9 @@ scenarioTest(
 
 // Breaks when a killed container leaves its address, or cannot start again.
 scenarioTest("a killed container gives up its address", ["image_scenarios.ts", "node"], PODMAN);
-// Breaks when the files, the state or the shutdown of one cluster affect the other.
-scenarioTest("one machine is the witness of two clusters", [SERVICES, "template"], ["kill"]);
+// Breaks when the files, the state or the shutdown of one cluster affect the other, or when a
+// witness keeps privileges, or loses its votes or its files together with them.
+scenarioTest("one machine is the witness of two clusters", [SERVICES, "template"], SYSTEMD);
 
 long(scenarioTest)(
   "OpenRC starts, reloads, supervises and stops",
@@ -23,8 +25,11 @@ long(scenarioTest)(
   "Debian 13",
 );
 // Breaks when an upgrade moves a group, or a removal leaves an agent running.
-long(scenarioTest)("rpm upgrades running agents in place", [SERVICES, "rpm"], ["kill", "rpmbuild"]);
-scenarioTest("dpkg upgrades running agents in place", [SERVICES, "deb"], ["kill", "dpkg"]);
+long(scenarioTest)("rpm upgrades running agents in place", [SERVICES, "rpm"], [
+  ...SYSTEMD,
+  "rpmbuild",
+]);
+scenarioTest("dpkg upgrades running agents in place", [SERVICES, "deb"], [...SYSTEMD, "dpkg"]);
 // Breaks when a reload restarts or moves a group, or makes its address permanent.
 for (const manager of ["networkd", "networkManager", "firewalld"]) {
   long(scenarioTest)(

@@ -38,20 +38,72 @@ async function adaptUnit(unit: string, lines: string): Promise<void> {
   );
 }
 
+/** The account, the capabilities and the limits of a witness, as the kernel enforces them. */
+async function expectConfined(name: string): Promise<void> {
+  const pid = `$(systemctl show -P MainPID bascule-witness@${name})`;
+  const uid = (await shell("id -u bascule-witness")).trim();
+  const status = await shell(`cat /proc/${pid}/status`);
+  assert.match(status, new RegExp(`^Uid:(\\s+${uid}){4}$`, "m"));
+  assert.match(status, /^CapEff:\s+0+$.*^NoNewPrivs:\s+1$.*^Seccomp:\s+2$/ms);
+  const as = (user: string, command: string) =>
+    attempt(
+      `nsenter -t ${pid} -m setpriv --reuid ${user} --regid ${uid} --clear-groups ${command}`,
+    );
+  assert.match(await as(uid, "touch /etc/bascule/key"), /Read-only file system/);
+  assert.match(await as("nobody", "cat /etc/bascule/key"), /Permission denied/);
+}
+
+/** Migrates the witness of `web`, which has run as root, and keeps its votes. */
+async function migrate(): Promise<void> {
+  const check = "bascule check --host -c /etc/bascule/witness/web/bascule.toml --node w";
+  assert.match(await attempt(check), /runs the witness as root.*"bascule confine"/);
+  // The account cannot run a program in a home directory, which must not leave the witness down.
+  const broken = "/etc/systemd/system/bascule-witness@.service.d/broken.conf";
+  await shell(`
+    (echo '[Service]\nExecStart='; grep -A1 ^ExecStart= ${ROOT}/config/bascule-witness@.service) |
+      sed 's,/usr/local/bin,/root,' >${broken}
+    ln -s /usr/local/bin/bascule /root; systemctl daemon-reload`);
+  assert.match(await attempt("bascule confine"), /^exit 1: .*did not start.*runs as root/s);
+  await untilHealthy("bascule-witness/web");
+  await shell(`rm ${broken}; systemctl daemon-reload; bascule confine`);
+  await untilHealthy("bascule-witness/web");
+  assert.equal(
+    await shell(
+      "cd /var/lib/bascule-witness/web; find . ! -user bascule-witness -o -name '*lost*'",
+    ),
+    "",
+  );
+  assert.doesNotMatch(await attempt(check), /as root/);
+}
+
 async function template(): Promise<void> {
   const network = await createHosts("w");
-  await shell(`cp ${ROOT}/config/bascule-witness@.service /etc/systemd/system`);
-  await adaptUnit("bascule-witness@", 'Environment="OPTIONS=--node w"');
+  // The repository may be in a home directory, which a confined witness cannot see.
+  await shell(`
+    cp ${ROOT}/config/bascule-witness@.service /etc/systemd/system; cd /usr/local/bin
+    rm bascule; touch bascule; mount --bind ${Deno.args[1]} bascule`);
+  // The namespaces may not raise the limit that permits real-time scheduling. A reload tries to create
+  // links, which root's commands would follow.
+  const plant =
+    "cd /run/bascule-witness/%i; touch planted; ln -s / planted-link; ln planted planted-2";
+  await adaptUnit(
+    "bascule-witness@",
+    `Environment="OPTIONS=--node w"\nNice=-20\nExecReload=-/bin/sh -c '${plant}'`,
+  );
   for (const cluster of CLUSTERS) {
     const [{ name }, folder] = [cluster, `/etc/bascule/witness/${cluster.name}`];
     configure(folder, cluster);
-    await shell(`systemctl enable --now bascule-witness@${name}`);
+    await shell(`chmod -R go= ${folder}`);
     for (const node of ["a", "b"]) {
       await shell(`cp -a ${folder} /run/${name}-${node}-etc`);
       await startAgent(network, node, `${name}-${node}`, `/run/${name}-${node}-etc`);
     }
+    await shell(`systemctl enable --now bascule-witness@${name}`);
+    await untilHealthy(`bascule-witness/${name}`);
+    // The second instance is confined from its first start.
+    if (name === "web") await migrate();
+    await expectConfined(name);
   }
-  for (const { name } of CLUSTERS) await untilHealthy(`bascule-witness/${name}`);
   const file = "/run/web-a-etc/bascule.toml";
   assert.match(await attempt(`bascule run --witness -c ${file} --node a`), /^exit 2: .*not a witn/);
   assert.match(await attempt(`bascule check --host -c ${file} --node w`), /as bascule-witness@web/);
@@ -65,6 +117,8 @@ async function template(): Promise<void> {
     diff -r /run/mail-2-a-etc mail-2; test "$(ls ..)" = witness`);
   await expectRestart("bascule-witness/web", () => shell("systemctl reload bascule-witness@web"));
   await untilHealthy("web-b");
+  await expectConfined("web");
+  assert.equal(await shell("cd /run/bascule-witness/web; echo planted*"), "planted\n");
   await shell("systemctl kill --signal=KILL web-a mail-2-a");
   for (const { vip } of CLUSTERS) await untilServes(network, "b", vip);
 
@@ -121,18 +175,21 @@ async function lifeCycle(write: typeof writeRpm, install: string, remove: string
   const made = (version: string) =>
     write({ version, date: new Date(), architecture: NATIVE, executable }, "/run", "none");
   configure("/etc/bascule", { deadtime: LONG_DEADTIME });
-  configure("/etc/bascule/witness/mail", { name: "mail", port: 6950 });
+  const mail = { name: "mail", port: 6950, deadtime: LONG_DEADTIME };
   await adaptUnit("bascule", "ExecStart=\nExecStart=/usr/bin/bascule run --node a");
-  await adaptUnit("bascule-witness@", 'Environment="OPTIONS=--node w"');
+  await adaptUnit("bascule-witness@", 'Environment="OPTIONS=--node w"\nNice=-20');
+  await shell(`
+    rm -f /usr/local/bin/bascule /usr/sbin/policy-rc.d; ${install} ${await made("1")}`);
+  configure("/etc/bascule/witness/mail", mail);
   await shell(`
     sed -i 's/0.1:/0.9:/; s/0.3:/0.1:/' /etc/bascule/witness/mail/bascule.toml
-    rm -f /usr/local/bin/bascule /usr/sbin/policy-rc.d; ${install} ${await made("1")}
     systemctl enable --now bascule bascule-witness@mail`);
   for (const node of ["b", "w"]) await startAgent(network, node);
   const next = await made("2");
   await untilHealthy("bascule");
   const pids = () => shell("systemctl show -P MainPID bascule bascule-witness@mail");
   const before = await pids();
+  await expectConfined("mail");
   const upgrade = () =>
     expectRestart("bascule", () => shell(`${install} ${next} >/run/logs/upgrade 2>&1`));
   await expectRestart("bascule-witness/mail", upgrade);
@@ -140,7 +197,8 @@ async function lifeCycle(write: typeof writeRpm, install: string, remove: string
   await untilServes(network, "a");
   await shell(remove);
   assert.match(await pids(), /^0\s+0\s$/);
-  assert.equal(await shell("find /etc/systemd/system -type l"), "");
+  assert.equal(await shell("find /etc/systemd/system -type l -o -name '*account*'"), "");
+  assert.equal(await shell("find /etc/bascule /var/lib/bascule-witness ! -user root"), "");
   await untilServes(network, "b");
 }
 

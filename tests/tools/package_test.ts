@@ -111,16 +111,17 @@ testWhere(
     );
     assert.deepEqual(said.match(/(?<=asked: ).*/g), [
       "--system daemon-reload",
+      "confine --quiet",
       "--quiet is-active bascule.service",
       "reload bascule-witness@*.service",
       "restart",
     ]);
-    await sh(dir, "ln -sf /bin/false bascule");
-    assert.match(await underSystemd("postinst.sh configure 1"), /^ {2}systemctl restart bascule$/m);
     assert.equal(
       await underSystemd("prerm.sh remove"),
-      "asked: stop bascule.service bascule-witness@*.service\n",
+      "asked: stop bascule.service bascule-witness@*.service\nasked: confine --undo --quiet\n",
     );
+    await sh(dir, "ln -sf /bin/false bascule");
+    assert.match(await underSystemd("postinst.sh configure 1"), /^ {2}systemctl restart bascule$/m);
   },
 );
 

@@ -41,7 +41,7 @@ export function commonFiles(
   folders: { readonly units: string; readonly zsh: string },
 ): Files {
   // Keep the repository's layout, so that relative links between the pages work.
-  const samples = filesUnder("config").filter((path) => !/\.(service|openrc)$/.test(path));
+  const samples = filesUnder("config").filter((path) => !/\.(service|openrc|conf)$/.test(path));
   const pages = ["README.md", "CHANGELOG.md", "SECURITY.md", ...samples, ...filesUnder("docs")];
   return {
     [EXECUTABLE]: executable,

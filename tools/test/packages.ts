@@ -77,7 +77,7 @@ export const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   "rsync": ["rsync"],
   "sudo": ["sudo"],
   "swtpm-tools": ["swtpm_setup"],
-  "systemd": ["systemctl", "systemd-analyze"],
+  "systemd": ["systemctl", "systemd-analyze", "systemd-sysusers"],
   "tcpdump": ["tcpdump"],
   "ufw": ["ufw"],
   "user-mode-linux": ["linux.uml"],

@@ -13,6 +13,8 @@ import {
   type Provenance,
   type Revision,
 } from "../../revisions/revision.ts";
+import { belongsToWitness } from "../../config/secrets/witness_account.ts";
+import { stateDirectory } from "../../revisions/running_config.ts";
 import { RevisionStore } from "../../revisions/store.ts";
 import { identifyLocalNode } from "../own_addresses.ts";
 import type { Target } from "./facts.ts";
@@ -60,8 +62,12 @@ export async function subjectOf(options: SubjectOptions): Promise<Subject> {
   }
   // Without root privileges, the local session refuses the run with better advice.
   const revisions = await new RevisionStore(config.paths.state).list().catch(() => []);
-  const { goal } =
-    revisions.find((it) => it.hash === config.hash || it.goal === undefined && it.isApplied) ?? {};
+  const goalIn = (all: readonly Revision[]) =>
+    all.find((it) => it.hash === config.hash || it.goal === undefined && it.isApplied)?.goal;
+  let goal = goalIn(revisions);
+  if (goal !== undefined && belongsToWitness(config.paths.state)) {
+    goal = goalIn(await revisionsOfDataNodes(subject.target, local, options));
+  }
   if (goal === undefined) return subject;
   const remark = `${file} is a stage of an interrupted run, which this run continues`;
   return { ...subject, target: targetOf(goal, file, options), remark };
@@ -99,14 +105,25 @@ async function earlierRevision(options: SubjectOptions, number: number): Promise
 
 /** Without a local node, the draft serves only to find the nodes. */
 async function revisionsFor(options: SubjectOptions): Promise<readonly Revision[]> {
-  const { file } = options;
+  const isConfined = belongsToWitness(stateDirectory(options));
+  const { file = isConfined ? options.config : undefined } = options;
   const target = file === undefined ? undefined : targetOf(openText(file), file, options);
-  if (!target || localNode(target.config, options)) {
-    return (await History.open(options)).revisions;
-  }
-  await using fleet = new Fleet({ target, local: undefined, draft: {} }, options);
+  const local = target && localNode(target.config, options);
+  if (!target || local !== undefined && !isConfined) return (await History.open(options)).revisions;
+  return await revisionsOfDataNodes(target, local, options);
+}
+
+/**
+ * A return runs the commands of the revision, so a witness must not supply it. That includes the local
+ * node if an unprivileged account can write its revisions.
+ */
+async function revisionsOfDataNodes(
+  target: Target,
+  local: string | undefined,
+  options: SubjectOptions,
+): Promise<readonly Revision[]> {
+  await using fleet = new Fleet({ target, local, draft: {} }, options);
   await fleet.open();
-  // A return runs the commands of the revision, so a witness must not supply it.
   const witnesses = target.config.nodes.filter(({ witness }) => witness).map(({ name }) => name);
   const inventories = await fleet.inventories(target);
   return newestHistory(inventories.filter(({ node }) => !witnesses.includes(node)));

@@ -27,6 +27,7 @@ import { hasSocket, statusIfRunning } from "../../api/client.ts";
 import { systemProgramFindings } from "./system_programs.ts";
 import { secretFindings } from "../../backup/secrets.ts";
 import { platformFindings } from "./platform/platform.ts";
+import { missingPrivileges } from "../witness_account/privileges.ts";
 import { providersOf } from "../../resource/preflight.ts";
 import { runsPrograms } from "../../config/constraints/kind_traits.ts";
 import { boundAddressOf } from "../../config/constraints/link_addresses.ts";
@@ -82,6 +83,7 @@ export async function hostFindings(
  */
 export async function machineFindings(config: Config, node: NodeConfig): Promise<string[]> {
   return [
+    ...missingPrivileges(config, node),
     ...await programs(config, node.name, NO_PLAN),
     ...addresses(config, node),
     ...await blockedPorts(peerConnections(config, node.name), node.name),

@@ -7,6 +7,7 @@ import { volumesServedOn } from "../../config/constraints/shared.ts";
 import { loadText } from "../../config/load.ts";
 import { checkTlsFiles } from "../../config/secrets/tls_files.ts";
 import { permissionProblems } from "../../config/secrets/trust.ts";
+import { isConfined } from "../../config/secrets/witness_account.ts";
 import { nodeNamed, refuseFile } from "../../config/selection.ts";
 import type { Config } from "../../config/types.ts";
 import { namesIn } from "../../os/best_effort.ts";
@@ -144,6 +145,8 @@ async function whyNotAtBoot(service: string | undefined): Promise<string | null>
   if (["disabled", "enabled-runtime", "linked"].includes(state)) {
     return `${disabled} "systemctl enable ${service}"`;
   }
+  // Without privileges, systemd can be asked only through D-Bus, which is optional.
+  if (isConfined()) return whyNoUnit(service, state);
   const { LoadState } = await withTimeout(TIMEOUT_MS, (signal) => showUnit(service, signal));
   return whyNoUnit(service, state) ?? whyNoUnit(service, LoadState);
 }

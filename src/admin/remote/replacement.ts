@@ -4,6 +4,7 @@ import { basename, dirname, join } from "node:path";
 import { syncFolderOf, writeNewFile } from "../../os/disk/durable_file.ts";
 import { CommandError } from "../../base/exit.ts";
 import { reasonOf, statIfExists } from "../../os/disk/file_errors.ts";
+import { witnessIds } from "../../config/secrets/witness_account.ts";
 import { readTextOrEmpty } from "../../os/best_effort.ts";
 import { lockHolders } from "../../os/process/lock_holders.ts";
 import type { FileTransfer } from "./messages.ts";
@@ -80,7 +81,9 @@ export class Replacement {
         throw new CommandError(`${path} is not a regular file. Move it away`);
       }
       // Never widen the permissions of an existing file that may contain secrets.
-      const mode = former && kind !== "script" ? former.mode! & parcel.mode : parcel.mode;
+      // A confined witness reads its configuration through the group.
+      const allowed = parcel.mode | (former && former.gid === witnessIds()?.gid ? 0o040 : 0);
+      const mode = former && kind !== "script" ? former.mode! & allowed : parcel.mode;
       if (former && (former.mode! & 0o777) === mode && bytes.equals(Deno.readFileSync(path))) {
         return undefined;
       }

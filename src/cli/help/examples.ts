@@ -39,6 +39,7 @@ export const EXAMPLES: readonly string[] = [
   "maintenance on",
   'update --run "apt-get -y upgrade" --reboot',
   "shutdown --all --dry-run",
+  "confine",
   "volume create data",
   "volume format --type xfs data",
   "volume fsck data",

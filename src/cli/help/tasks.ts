@@ -21,7 +21,7 @@ export const TASKS: Readonly<Record<string, readonly string[]>> = {
     "import",
     "vm",
   ],
-  "Maintain nodes": ["standby", "unstandby", "maintenance", "update", "shutdown"],
+  "Maintain nodes": ["standby", "unstandby", "maintenance", "update", "shutdown", "confine"],
   "Manage and protect data": ["volume", "snapshot", "backup", "offsite"],
   "Prepare for failures": ["rehearse", "drill", "simulate", "notify"],
   "Recover in an emergency": ["fence", "confirm-off", "quorum"],

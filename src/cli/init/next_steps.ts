@@ -66,5 +66,5 @@ function hostnameSteps({ nodes }: Config, here: NodeConfig): string[] {
 function start(config: Config): string {
   const hasUnit = config.file === DEFAULT_CONFIG_FILE &&
     UNIT_FOLDERS.some((folder) => statIfExists(`${folder}/bascule.service`));
-  return hasUnit ? "systemctl enable --now bascule" : bascule(config, "run");
+  return hasUnit ? "systemctl enable --now bascule && bascule confine" : bascule(config, "run");
 }

@@ -13,7 +13,9 @@ import { checkKeyFile } from "../../config/secrets/key_file.ts";
 import { loadConfig } from "../../config/load.ts";
 import { formatProblem } from "../../config/syntax/problem.ts";
 import { checkTlsFiles } from "../../config/secrets/tls_files.ts";
-import { permissionProblems } from "../../config/secrets/trust.ts";
+import { type PermissionProblem, permissionProblems } from "../../config/secrets/trust.ts";
+import { belongsToWitness, witnessIds } from "../../config/secrets/witness_account.ts";
+import { accountNotes } from "../../admin/witness_account/units.ts";
 import type { Config } from "../../config/types.ts";
 import { whyNoNbdModule } from "../../resource/host/nbd_module.ts";
 import { count } from "../../base/format.ts";
@@ -71,11 +73,7 @@ export async function runCheck(
     return EXIT.usage;
   }
   if (options.host || options.node !== undefined) localNode(config, options);
-  const trust = permissionProblems({
-    "the configuration": options.config,
-    ...(findLocalNode(config, options) &&
-      { "the agent's state": config.paths.state, "the agent's sockets": config.paths.runtime }),
-  });
+  const trust = trustProblems(config, options);
   for (const { severity, text } of trust) {
     printError(severity === "error" ? text : `warning: ${text}`);
   }
@@ -97,6 +95,9 @@ export async function runCheck(
   for (const text of notes) printError(`note: ${text}`);
   const risks = options.host ? await platformWarnings(config, localNode(config, options)) : [];
   for (const text of risks) printError(`warning: ${text}`);
+  if (options.host) {
+    (await accountNotes(config, localNode(config, options).name)).forEach((it) => printError(it));
+  }
   if (!hasKeys) return EXIT.usage;
   if (options.host && lacks.length > 0) {
     printError(`${options.config}: valid, but this machine has ${count(lacks.length, "problem")}`);
@@ -104,6 +105,16 @@ export async function runCheck(
   }
   printLine(`${options.config}: valid; ${summary(config)}`);
   return EXIT.done;
+}
+
+function trustProblems(config: Config, options: GlobalOptions): PermissionProblem[] {
+  const [node, { state, runtime }] = [findLocalNode(config, options), config.paths];
+  const directories = node ? { "the agent's state": state, "the agent's sockets": runtime } : {};
+  const isConfined = node?.witness && belongsToWitness(state);
+  return [
+    ...permissionProblems({ "the configuration": options.config }),
+    ...permissionProblems(directories, isConfined ? witnessIds()?.uid : undefined),
+  ];
 }
 
 /**

@@ -9,6 +9,7 @@
  * @module
  */
 
+import { witnessIds } from "./witness_account.ts";
 import { errorMessage } from "../../base/errors.ts";
 import { writeFileAtomically, writeNewFile } from "../../os/disk/durable_file.ts";
 import { formatProblem, type Problem, Problems, WHOLE_FILE } from "../syntax/problem.ts";
@@ -192,7 +193,8 @@ function whyUntrusted(info: Deno.FileInfo): string | undefined {
       'key; change the mode with "chmod 600"';
   }
   const user = Deno.uid();
-  if (info.uid !== 0 && info.uid !== user) {
+  // Root manages the key of a witness that runs under its own account.
+  if (info.uid !== 0 && info.uid !== user && (user !== 0 || info.uid !== witnessIds()?.uid)) {
     return `is owned by user ${info.uid}, who can read and change the key; change the owner with ` +
       `"chown ${user}"`;
   }

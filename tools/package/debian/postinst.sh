@@ -1,12 +1,15 @@
 #!/bin/sh
 # Does not start an agent, because a new node has no configuration, and never moves a group. A running
-# agent is restarted in place. If it refuses, it keeps running the previous version.
+# agent is restarted in place. If it refuses, it keeps running the previous version. A witness
+# that has root without needing it is restarted under its own account.
 set -e
 [ "$1" = configure ] || exit 0
 
 runs=no
 if [ -z "$DPKG_ROOT" ] && [ -d /run/systemd/system ]; then
   systemctl --system daemon-reload || true
+  # A witness that cannot change its account now keeps running, and the command reports why.
+  bascule confine --quiet || true
   if systemctl --quiet is-active bascule.service; then runs=yes; fi
   deb-systemd-invoke reload 'bascule-witness@*.service' || true
 fi

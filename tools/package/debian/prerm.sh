@@ -4,4 +4,5 @@
 set -e
 if [ "$1" = remove ] && [ -z "$DPKG_ROOT" ] && [ -d /run/systemd/system ]; then
   deb-systemd-invoke stop bascule.service 'bascule-witness@*.service'
+  bascule confine --undo --quiet || true
 fi

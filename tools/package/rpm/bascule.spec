@@ -44,6 +44,7 @@ done
 # An upgrade never moves a group, so running agents are restarted in place.
 if [ -d /run/systemd/system ]; then
   systemctl daemon-reload || :
+  /usr/bin/bascule confine --quiet || :
   systemctl reload --state=active 'bascule-witness@*.service' || :
   if systemctl --quiet is-active bascule.service && ! /usr/bin/bascule restart; then
     echo "bascule: the agent is still running the previous version. To finish the upgrade, run"
@@ -55,6 +56,7 @@ fi
 # If the agent cannot be stopped, the package stays installed.
 if [ "$1" = 0 ] && [ -d /run/systemd/system ]; then
   systemctl stop bascule.service 'bascule-witness@*.service' || exit
+  /usr/bin/bascule confine --undo --quiet || :
   systemctl --quiet disable bascule.service bascule-witness@.service || :
 fi
 

@@ -11,6 +11,7 @@ import { forgetRunningConfig } from "../../../revisions/running_config.ts";
 import { type NodeFile, RevisionStore } from "../../../revisions/store.ts";
 import { runRestart } from "../../restart/restart.ts";
 import { runVolumeResize } from "../../volume/resize.ts";
+import { followConfig, releaseAccount } from "../../witness_account/confine.ts";
 import type { Order } from "../requests.ts";
 import { controlAgent } from "./agent_service.ts";
 import { eraseDisk, prepareDisk, restoreDisk } from "./disk_work.ts";
@@ -83,13 +84,10 @@ export async function obey(
     case "start-agent":
       // A sender of version 0.3.0 has not ordered this.
       await forgetRunningConfig(paths.state);
+      await followConfig(config, node, "start");
       return controlAgent("start");
     case "restart-agent":
-      if (order.inPlace) {
-        return runRestart({ ...options, group: undefined, resource: undefined, disconnect: false });
-      }
-      await forgetRunningConfig(paths.state);
-      return controlAgent("restart");
+      return restartAgent(order.inPlace, file, options);
     case "grow": {
       const mount = mountOf(config.groups, order.volume);
       const filesystem = mount !== undefined && toolsOf(mount.type ?? "ext4") !== undefined;
@@ -104,6 +102,18 @@ export async function obey(
     default:
       return keepRecords(order, file);
   }
+}
+
+/** A change of a witness's account restarts the agent too. */
+async function restartAgent(
+  inPlace: boolean,
+  { config, node }: NodeFile,
+  options: ConfigSelection & Interactive,
+): Promise<unknown> {
+  if (!inPlace) await forgetRunningConfig(config.paths.state);
+  if (await followConfig(config, node, inPlace ? "restart" : "start")) return;
+  if (!inPlace) return controlAgent("restart");
+  return runRestart({ ...options, group: undefined, resource: undefined, disconnect: false });
 }
 
 async function keepRecords(order: Order, file: NodeFile): Promise<unknown> {
@@ -127,6 +137,7 @@ async function keepRecords(order: Order, file: NodeFile): Promise<unknown> {
         // Without the record of a copy, a later run would give its units back.
         forgetTaken(config, resourcesOn(config, node).map(({ id }) => id));
         await forgetCopies(config, node);
+        await followConfig(config, node, "end");
       }
       return remember(config, "pending", order.pending);
     case "abandon":
@@ -134,6 +145,7 @@ async function keepRecords(order: Order, file: NodeFile): Promise<unknown> {
       return remember(config, "pending", null);
     case "forget-cluster":
       await forgetCopies(config, node);
+      await releaseAccount();
       return forgetCluster(config, order.keepsFile);
     default:
       throw new CommandError("the installed bascule is too old for this step. Upgrade it");

@@ -1,0 +1,70 @@
+/** The rule by which a witness keeps root, and the restrictions under which it runs otherwise. */
+import assert from "node:assert/strict";
+import { whyRoot } from "../../src/admin/witness_account/privileges.ts";
+import { parseConfig } from "../../src/config/parse.ts";
+import { ROOT } from "../../tools/source_tree.ts";
+import { testUnless, whyNot } from "../needs.ts";
+import { sh } from "../shell.ts";
+
+function reasonFor({ cluster = "", rest = "", port = 6940, mayPing = false }): string | null {
+  const { config, problems } = parseConfig(
+    `[cluster]\nname = "web"\n${cluster}\n[nodes]
+    a = { links = ["udp://10.0.0.1:6940"] }
+    b = { links = ["udp://10.0.0.2:6940"] }
+    w = { links = ["udp://10.0.0.3:${port}"], witness = true }
+    [groups.web]\nresources = ["ip:10.0.0.50/24"]\n${rest}`,
+    "bascule.toml",
+  );
+  assert.ok(config, JSON.stringify(problems));
+  return whyRoot(config, config.nodes[2]!, mayPing);
+}
+
+const hook = (keys: string) => `[hooks.page]\ncommand = ["/bin/true"]\n${keys}`;
+const channel = (keys: string) => `[notify.channels.ops]\n${keys}`;
+const MAIL = 'kind = "mail"\nto = ["root@example.org"]';
+const PING = 'ping = ["10.0.0.254"]';
+
+// Breaks when a released configuration loses a privilege that its witness uses.
+Deno.test("a witness keeps root for programs, secret files, devices and low ports", () => {
+  const cases = [
+    [{ rest: hook('on = ["problem"]') }, /hook page/],
+    [{ cluster: 'alert = { command = ["/bin/true"] }' }, /cluster\.alert/],
+    [{ rest: channel(MAIL) }, /sendmail/],
+    [{ rest: channel('kind = "ntfy"\nurl_file = "/etc/bascule/url"') }, /reads a file/],
+    [{ rest: '[power]\nups = { w = "ups@10.0.0.9" }' }, /UPS/],
+    [{ rest: '[status]\nlisten = "127.0.0.1:80"' }, /port 80/],
+    [{ port: 694 }, /port 694/],
+    [{ cluster: 'key_file = "/root/key"' }, /\/root\/key/],
+    [{ cluster: PING }, /ping_group_range/],
+  ] as const;
+  for (const [parts, reason] of cases) assert.match(reasonFor(parts) ?? "none", reason);
+});
+
+Deno.test("what only the data nodes do is no reason for root", () => {
+  const cases = [
+    {},
+    { rest: hook('on = ["active"]') },
+    { rest: hook('on = ["problem"]\nnodes = ["a", "b"]') },
+    { rest: channel(`${MAIL}\nnodes = ["a", "b"]`) },
+    { rest: channel('kind = "ntfy"\nurl = "https://example.org/ops"') },
+    { rest: '[power]\nups = { a = "ups@10.0.0.9" }' },
+    { rest: '[status]\nlisten = "127.0.0.1:6940"' },
+    { cluster: PING, mayPing: true },
+  ];
+  for (const parts of cases) assert.equal(reasonFor(parts), null);
+});
+
+// Breaks when the drop-in loses a restriction, or has a line that systemd does not accept.
+testUnless(whyNot(["systemd-analyze"]), "systemd rates a confined witness below 2.5", async () => {
+  const folder = await Deno.makeTempDir();
+  try {
+    await sh(folder, `cp -r ${ROOT}/config/bascule*.service* .; cp -r *.d bascule.service.d`);
+    for (const unit of ["bascule.service", "bascule-witness@.service"]) {
+      const said = await sh(folder, `systemd-analyze security --offline=true ./${unit} 2>&1`);
+      assert.ok(Number(/exposure level.*: ([\d.]+) /.exec(said)?.[1]) < 2.5, said);
+      assert.doesNotMatch(said, /witness-account\.conf/);
+    }
+  } finally {
+    await Deno.remove(folder, { recursive: true });
+  }
+});
