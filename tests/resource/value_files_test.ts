@@ -208,8 +208,9 @@ withDirectory("a status without its value does not replace or confirm a stop", a
 });
 
 withDirectory("a probe without a value suspects only what an agent has started", async (dir) => {
-  using agent = agentIn(dir, "monitor) exit 7;;");
-  const command = { ...commandIn(dir), status: sh("exit 3") };
+  const stop = `rm ${dir}/may-stop || exit 6`;
+  using agent = agentIn(dir, `monitor) exit 7;; stop) ${stop};;`);
+  const command = { ...commandIn(dir), status: sh("exit 3"), stop: sh(stop) };
   const context = testContext({ runtimeDir: dir });
   for (
     const create of [
@@ -221,6 +222,9 @@ withDirectory("a probe without a value suspects only what an agent has started",
     await create({ environmentFiles: {}, parameterFiles: {} }).start(never());
     const restarted = create({});
     assert.equal((await restarted.leftover(never())).state, "failed");
+    // Breaks when the status confirms a failed stop of a service that was not adopted.
+    await assert.rejects(restarted.stop(never(), false), /code 6/);
+    store(`${dir}/may-stop`, "");
     await restarted.stop(never(), false);
     assert.equal((await restarted.leftover(never())).state, "stopped");
   }

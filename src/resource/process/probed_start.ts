@@ -57,16 +57,16 @@ export class ProbedStart {
   }
 
   /**
-   * Why the status cannot show that an inherited service has stopped, or null. Without its password,
-   * a status may report any state.
+   * Why the status cannot show that a service has stopped which an agent has started, or null. Without
+   * its password, a status may report any state.
    */
   async whyUnknown(): Promise<string | null> {
-    return this.#isInherited ? await whyMissing(this.#files) : null;
+    return this.#isInherited || this.isOpen ? await whyMissing(this.#files) : null;
   }
 
   /** Turns a "stopped" that lacked a value into a reason for a stop, if an agent started the service. */
   async distrust(health: Health): Promise<Health> {
-    const why = health.state === "stopped" && this.isOpen ? await whyMissing(this.#files) : null;
+    const why = health.state === "stopped" ? await this.whyUnknown() : null;
     return why === null ? health : { state: "failed", reason: why };
   }
 
@@ -77,7 +77,7 @@ export class ProbedStart {
   async start(steps: Steps, signal: AbortSignal): Promise<boolean> {
     const { id } = this.#config;
     const { log, instance } = this.#context;
-    if (this.#last !== "cut" && await this.whyUnknown() !== null) {
+    if (this.#isInherited && this.#last !== "cut" && await this.whyUnknown() !== null) {
       this.#record("done");
       return true;
     }
