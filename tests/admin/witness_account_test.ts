@@ -1,10 +1,12 @@
 /** The rule by which a witness keeps root, and the restrictions under which it runs otherwise. */
 import assert from "node:assert/strict";
+import { whyVoteIsNeeded } from "../../src/admin/witness_account/change.ts";
 import { whyRoot } from "../../src/admin/witness_account/privileges.ts";
 import { parseConfig } from "../../src/config/parse.ts";
 import { ROOT } from "../../tools/source_tree.ts";
 import { testUnless, whyNot } from "../needs.ts";
 import { sh } from "../shell.ts";
+import { HEALTHY } from "../status/fixtures.ts";
 
 function reasonFor({ cluster = "", rest = "", port = 6940, mayPing = false }): string | null {
   const { config, problems } = parseConfig(
@@ -52,6 +54,25 @@ Deno.test("what only the data nodes do is no reason for root", () => {
     { cluster: PING, mayPing: true },
   ];
   for (const parts of cases) assert.equal(reasonFor(parts), null);
+});
+
+// Breaks when an upgrade restarts the witness while the active node needs it for a majority.
+Deno.test("the vote of a witness is needed unless the other nodes are steady and connected", () => {
+  const reasonWith = (change: object) =>
+    whyVoteIsNeeded({
+      ...HEALTHY,
+      node: "witness",
+      nodes: HEALTHY.nodes.map((node) => node.name === "node2" ? { ...node, ...change } : node),
+    });
+  const misses = (name: string) => [{ code: "link-down", name: "0", detail: "", values: [name] }];
+  assert.equal(reasonWith({}), null);
+  assert.equal(reasonWith({ state: "offline" }), "node2 is offline");
+  assert.equal(reasonWith({ state: "late" }), "node2 is late");
+  assert.equal(reasonWith({ stopping: true }), "node2 is shutting down");
+  assert.equal(
+    reasonWith({ findings: misses("node1") }),
+    "node1 and node2 do not reach each other",
+  );
 });
 
 // Breaks when the drop-in loses a restriction, or has a line that systemd does not accept.

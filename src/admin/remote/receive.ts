@@ -19,6 +19,7 @@ import { hasOneOf } from "../own_addresses.ts";
 import { type CopyRequest, type FileTransfer, MARK, type Reply } from "./messages.ts";
 import { withOwnPaths } from "./own_paths.ts";
 import { lockFolderOf, Replacement } from "./replacement.ts";
+import { lackOfRoot } from "../witness_account/units.ts";
 import { WITNESS_INSTANCES } from "../witness_instances.ts";
 import { toInstance } from "./witness_instance.ts";
 import { providersOf } from "../../resource/preflight.ts";
@@ -93,10 +94,7 @@ class Receiver {
       case "inspect":
         // The agent of an instance sees other files and directories than this process does.
         if (this.#config!.file.startsWith(`${WITNESS_INSTANCES}/`)) return [];
-        return await hostFindings(
-          this.#config!,
-          this.#config!.nodes.find(({ name }) => name === this.#node),
-        );
+        return await this.#findings(this.#config!);
       case "lack": {
         const group = this.#config!.groups.find(({ name }) => name === request.group);
         const providers = providersOf(this.#config!.groups, request.group, this.#node);
@@ -110,6 +108,12 @@ class Receiver {
     this.#files.undo();
     this.#serviceFiles.close();
     this.#lock?.close();
+  }
+
+  /** Unlike `apply`, a push does not give a confined witness the privileges that the file needs. */
+  async #findings(config: Config): Promise<string[]> {
+    const node = config.nodes.find(({ name }) => name === this.#node);
+    return [...await hostFindings(config, node), ...await lackOfRoot(config)];
   }
 
   #stageKey(parcel: FileTransfer): void {

@@ -16,6 +16,7 @@ import { createFolderOf, syncFolderOf, writeFileAtomically } from "../../os/disk
 import { statIfExists } from "../../os/disk/file_errors.ts";
 import { pause } from "../../os/process/timers.ts";
 import { forgetRunningConfig } from "../../revisions/running_config.ts";
+import { Survey } from "../../status/health/survey.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { type AgentUnit, DROP_IN, instancePlaces, outputOf, propertiesOf } from "./units.ts";
 
@@ -45,12 +46,26 @@ export function hasAccount(unit: AgentUnit, isConfined: boolean): boolean {
 export async function whyNotNow({ runtime, config }: AgentUnit): Promise<string | null> {
   const status = await statusIfRunning(runtime);
   if (status === null) return null;
-  const absent = status.nodes.find(({ state }) => state === "offline");
-  if (absent !== undefined && peersOf(status) > 0) {
-    return `${absent.name} is offline, so the cluster depends on the witness's vote`;
-  }
+  const need = peersOf(status) > 0 ? whyVoteIsNeeded(status) : null;
+  if (need !== null) return `${need}, so the cluster depends on the witness's vote`;
   const isEdited = status.config && config && status.config.running !== config.hash;
   return isEdited ? "its configuration file has a change that has not been applied" : null;
+}
+
+/** Why the other nodes may lack a majority without this one, as a clause, or null. */
+export function whyVoteIsNeeded(status: StatusDocument): string | null {
+  const survey = new Survey(status);
+  const peers = status.nodes.filter(({ name }) => name !== status.node);
+  const absent = peers.find(({ name }) => !survey.isSteady(name));
+  if (absent) return `${absent.name} is ${absent.stopping ? "shutting down" : absent.state}`;
+  for (const one of peers) {
+    const other = peers.find(({ name, links }) =>
+      name !== one.name &&
+      links.slice(0, one.links.length).every((_, at) => survey.isLinkDown(at, one.name, name))
+    );
+    if (other) return `${one.name} and ${other.name} do not reach each other`;
+  }
+  return null;
 }
 
 /**
@@ -62,18 +77,18 @@ export async function confine(unit: AgentUnit): Promise<void> {
   if (unit.isInstance) tryRemove(dropInOf(unit.unit));
   else write(dropInOf(unit.unit), await dropInText());
   try {
-    await restart(unit);
+    if (!await restart(unit)) throw new Error("It did not reach the other nodes again");
   } catch (error) {
     await giveBack({ ...unit, isActive: true });
     throw new CommandError(
-      `${unit.unit} did not start under the account ${WITNESS_ACCOUNT}, and runs as root. For the ` +
+      `${unit.unit} did not work under the account ${WITNESS_ACCOUNT}, and runs as root. For the ` +
         `reason, run "journalctl -u ${unit.unit}". ${errorMessage(error)}`,
     );
   }
 }
 
 /** Returns the unit and its files to root. A running agent is restarted. */
-export function giveBack(unit: AgentUnit): Promise<void> {
+export async function giveBack(unit: AgentUnit): Promise<void> {
   const change = async () => {
     // No process of the account may be left while root takes its files.
     await outputOf("systemctl", "stop", unit.unit);
@@ -83,7 +98,7 @@ export function giveBack(unit: AgentUnit): Promise<void> {
     if (unit.isInstance) write(dropInOf(unit.unit), MASK);
     else remove(dropInOf(unit.unit));
   };
-  return restart(unit, change, unit.isActive);
+  await restart(unit, change, unit.isActive);
 }
 
 /**
@@ -110,8 +125,8 @@ export async function removeTemplateDropIn(): Promise<void> {
   await outputOf("systemctl", "daemon-reload");
 }
 
-/** The agent is started even if `change` fails, and has rejoined its cluster on return. */
-async function restart(unit: AgentUnit, change = async () => {}, starts = true): Promise<void> {
+/** Returns whether the agent has rejoined its cluster. The agent is started even if `change` fails. */
+async function restart(unit: AgentUnit, change = async () => {}, starts = true): Promise<boolean> {
   const peers = async () => peersOf(await statusIfRunning(unit.runtime));
   const before = await peers();
   try {
@@ -120,9 +135,11 @@ async function restart(unit: AgentUnit, change = async () => {}, starts = true):
     await outputOf("systemctl", "daemon-reload");
     if (starts) await outputOf("systemctl", "restart", unit.unit);
   }
-  for (let left = REJOIN.polls; starts && left > 0 && await peers() < before; left--) {
+  for (let left = REJOIN.polls; starts && left > 0; left--) {
+    if (await peers() >= before) return true;
     await pause(REJOIN.intervalMs);
   }
+  return false;
 }
 
 function peersOf(status: StatusDocument | null): number {

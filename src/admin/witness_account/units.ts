@@ -143,3 +143,10 @@ export async function accountNotes(config: Config, node: string): Promise<string
       : `note: ${found.unit} does not confine the witness, because it ${found.whyRoot}`,
   ];
 }
+
+/** The warning for a new file that the confined witness of `bascule.service` cannot carry out. */
+export async function lackOfRoot({ file }: Config): Promise<string[]> {
+  if (file !== `${ORDINARY.folder}/bascule.toml` || !belongsToWitness(ORDINARY.state)) return [];
+  const found = await inspectUnit(ORDINARY).catch(() => undefined);
+  return found?.hasDropIn && found.whyRoot ? [needsRoot(Deno.hostname(), found.whyRoot)] : [];
+}

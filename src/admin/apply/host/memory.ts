@@ -46,7 +46,9 @@ export function remember(config: Config, name: Name, value: unknown): void {
   const path = pathOf(config, name);
   if (value !== null) {
     makeStateDirectory(config);
-    writeFileAtomically(path, new TextEncoder().encode(JSON.stringify(value)));
+    // The agent of a confined witness reads these files, and owns the directory.
+    const owner = Deno.statSync(config.paths.state);
+    writeFileAtomically(path, new TextEncoder().encode(JSON.stringify(value)), owner);
   } else if (statIfExists(path) !== undefined) {
     Deno.removeSync(path);
     syncDirectory(config.paths.state);
