@@ -13,6 +13,7 @@
 import { providesVolume } from "../../config/constraints/kind_traits.ts";
 import {
   backoff,
+  deadlineOf,
   type Finished,
   isRising,
   type Operation,
@@ -87,12 +88,8 @@ export class Runner {
     const waits = idle && this.#goal === "up" && !this.#halted && !this.#suspended && !this.#held;
     let at = waits && this.#retryAt > 0 ? this.#retryAt : Infinity;
     for (const slot of this.#slots) {
-      for (const operation of [slot.operation, slot.monitor]) {
-        if (operation !== null) at = Math.min(at, operation.deadline);
-      }
-      if (idle && slot.monitor === null && this.#mayMonitor(slot)) {
-        at = Math.min(at, slot.nextMonitor);
-      }
+      const isDue = idle && slot.monitor === null && this.#mayMonitor(slot);
+      at = Math.min(at, isDue ? slot.nextMonitor : deadlineOf(slot));
     }
     return at;
   }
@@ -165,10 +162,7 @@ export class Runner {
       slot.state !== "stopped" && slot.state !== "left" && this.#isWanted(index)
     );
     this.#rewind = Math.min(left < 0 ? Infinity : left, this.#replacement?.from ?? Infinity);
-    for (const slot of this.#slots) {
-      slot.restarts = [];
-      slot.givenUp = false;
-    }
+    for (const slot of this.#slots) [slot.restarts, slot.givenUp] = [[], false];
   }
 
   #handleStop(now: number, forced: boolean): void {

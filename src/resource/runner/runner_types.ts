@@ -196,6 +196,11 @@ export function slotOf(config: RunnerResource): Slot {
   };
 }
 
+/** The earliest deadline of the resource's operations, or Infinity. */
+export function deadlineOf({ operation, monitor }: Slot): number {
+  return Math.min(operation?.deadline ?? Infinity, monitor?.deadline ?? Infinity);
+}
+
 /** Whether the resource has started, but has not yet passed `rise` health checks. */
 export function isRising(slot: Slot): boolean {
   return slot.state === "running" && slot.awaited > 0;
