@@ -1,4 +1,6 @@
 import assert from "node:assert/strict";
+import { dirname } from "node:path";
+import { gatePath, gateText } from "../../src/resource/systemd/start_gate.ts";
 import { writePackage } from "../../tools/package/debian.ts";
 import { NATIVE } from "../../tools/compile/build.ts";
 import {
@@ -182,4 +184,22 @@ testWhere("which groff", "Markdown is translated to roff without losing text", a
   assert.match(shown, /^( +)\.key = 'v'\n\1 {2}indented$/m);
   assert.match(shown, /interval\s+a \| b\s+Default: 1\s+timeouts\s+Default: none/);
   assert.throws(() => configurationPage("![a](b.png)", "1", date), /cannot show this image/);
+});
+
+// Breaks when the gates name a removed executable, so that systemd starts the services on any node.
+Deno.test("the start gates follow a change between the package and the standalone executable", async () => {
+  const root = await Deno.makeTempDir();
+  try {
+    const gate = root + gatePath("db.service");
+    const textFor = (program: string) =>
+      gateText({ main: "db.service", owner: "/var/lib/bascule", program, definition: "" });
+    await sh(root, `mkdir -p ${dirname(gate)} usr/local/bin && touch usr/local/bin/bascule`);
+    Deno.writeTextFileSync(gate, textFor("/usr/local/bin/bascule"));
+    await sh(root, `DPKG_ROOT=${root} sh ${ROOT}/tools/package/debian/postinst.sh configure`);
+    assert.equal(Deno.readTextFileSync(gate), textFor("/usr/bin/bascule"));
+    await sh(root, `DPKG_ROOT=${root} sh ${ROOT}/tools/package/debian/postrm.sh remove`);
+    assert.equal(Deno.readTextFileSync(gate), textFor("/usr/local/bin/bascule"));
+  } finally {
+    await Deno.remove(root, { recursive: true });
+  }
 });

@@ -5,6 +5,11 @@
 set -e
 [ "$1" = configure ] || exit 0
 
+# A start gate is open if the executable that it names is missing, so it must name the packaged one.
+for gate in "$DPKG_ROOT"/etc/systemd/system/*.d/zz-bascule-gate.conf; do
+  [ ! -f "$gate" ] || sed -i 's,|!/usr/local/bin/bascule$,|!/usr/bin/bascule,' "$gate"
+done
+
 runs=no
 if [ -z "$DPKG_ROOT" ] && [ -d /run/systemd/system ]; then
   systemctl --system daemon-reload || true

@@ -10,6 +10,10 @@ if [ ! -e "$DPKG_ROOT/usr/local/bin/bascule" ]; then
     rm -f "$gate"
     rmdir "${gate%/*}" 2>/dev/null || true
   done
+else
+  for gate in "$DPKG_ROOT"/etc/systemd/system/*.d/zz-bascule-gate.conf; do
+    [ ! -f "$gate" ] || sed -i 's,|!/usr/bin/bascule$,|!/usr/local/bin/bascule,' "$gate"
+  done
 fi
 if [ "$1" = purge ]; then
   # Keep the link if it belongs to a manually installed unit.

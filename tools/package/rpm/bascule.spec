@@ -41,6 +41,10 @@ for file in /usr/local/bin/bascule /etc/systemd/system/bascule.service; do
     echo "  systemctl reenable bascule"
   fi
 done
+# A start gate is open if the executable that it names is missing, so it must name the packaged one.
+for gate in /etc/systemd/system/*.d/zz-bascule-gate.conf; do
+  [ ! -f "$gate" ] || sed -i 's,|!/usr/local/bin/bascule$,|!/usr/bin/bascule,' "$gate"
+done
 # An upgrade never moves a group, so running agents are restarted in place.
 if [ -d /run/systemd/system ]; then
   systemctl daemon-reload || :
@@ -64,6 +68,10 @@ fi
 # The start gates stay if a manually installed executable takes the place of the package.
 if [ "$1" = 0 ] && [ ! -e /usr/local/bin/bascule ]; then
   rm -f /etc/systemd/system/*.d/zz-bascule-gate.conf
+elif [ "$1" = 0 ]; then
+  for gate in /etc/systemd/system/*.d/zz-bascule-gate.conf; do
+    [ ! -f "$gate" ] || sed -i 's,|!/usr/bin/bascule$,|!/usr/local/bin/bascule,' "$gate"
+  done
 fi
 if [ -d /run/systemd/system ]; then
   systemctl daemon-reload || :
