@@ -50,7 +50,7 @@ const MAX_LINES = 1000;
 
 export const reportCommand = defineCommand(
   "report",
-  message`Print diagnostic information about the local node, with secrets removed.`,
+  message`Print diagnostic information about the local node, without the secrets of the configuration.`,
   object({}),
   runReport,
 );
