@@ -20,7 +20,7 @@ export function finishSharedVolumes({ volumes, groups, cluster, open }: Draft): 
       open.add(
         `GFS2 on volume ${name} needs no conversion, but its fcntl locks will fail. A node that ` +
           `loses the volume is reset, so check the watchdog ${cluster.watchdog} on every node. If ` +
-          "the service dlm is enabled, disable it",
+          "the service dlm is enabled, disable it and reboot the node",
       );
     } else if (user !== undefined) {
       open.add(

@@ -163,7 +163,9 @@ export class Mounting {
       return `${sees}, but only OCFS2 and GFS2 can be mounted on several nodes at once`;
     }
     if (gfs2 !== undefined && seen === type) {
-      return `${sees}. For details, run "dmesg". Each node needs a journal, which gfs2_jadd can add`;
+      // The kernel remembers dlm_controld until its module is unloaded (`dlm_user_daemon_available`).
+      return `${sees}. For details, run "dmesg". Each node needs a journal, which gfs2_jadd can add. ` +
+        `If the service dlm has run on ${this.#context.node} since its boot, run "modprobe -r gfs2 dlm"`;
     }
     if (ocfs2 !== undefined && seen === type) {
       return `${sees}. For details, run "dmesg". The nodes must reach each other on TCP port ${ocfs2.port}, ` +

@@ -40,7 +40,7 @@ export async function checkDlm(signal: AbortSignal): Promise<void> {
   if (cluster === CLUSTER_NAME && others.length === 0) return;
   throw new MissingPrerequisite(
     `the kernel's DLM is in use for ${others[0] ?? `the cluster ${cluster}`}, and it supports ` +
-      'only one cluster. Stop its users, and run "systemctl disable --now dlm"',
+      'only one cluster. Stop its users, run "systemctl disable --now dlm", and reboot the node',
   );
 }
 
