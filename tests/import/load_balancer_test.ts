@@ -31,7 +31,9 @@ const checkIn = (text: string) =>
   /command = (.*pgrep.*\])[,\s]+timeout = (".*")[,\s]+fall = (\d+)/.exec(text)!.slice(1);
 
 Deno.test("import: keepalived stays as the load balancer, as in the guide", () => {
-  const text = ofBoth(globals("lvs_flush") + instance("a", 3) + instance("b", 4) + SERVER);
+  const text = ofBoth(
+    globals("lvs_timeouts tcp 900") + instance("a", 3) + instance("b", 4) + SERVER,
+  );
   assert.deepEqual(errorsOf(text), []);
   // Breaks when the user is told to remove the load balancer.
   assert.doesNotMatch(topOf(text), /disable|NOT CARRIED OVER/);
@@ -40,6 +42,13 @@ Deno.test("import: keepalived stays as the load balancer, as in the guide", () =
   assert.deepEqual(checkIn(text), checkIn(configurationsOf("ipvs")[0]!));
   for (const { checks } of parseConfig(text, "").config!.groups) {
     assert.ok(checks!.some(({ name, weight }) => name === "keepalived" && weight === undefined));
+  }
+});
+
+Deno.test("import: keepalived must not empty the table while the address stays", () => {
+  for (const line of ["lvs_flush", "lvs_flush_on_stop VS"]) {
+    const text = ofBoth(globals(line) + instance("a", 3) + SERVER);
+    assert.match(text.replaceAll(/\n#\s*/g, " "), /lvs_flush.*Remove this from keepalived.conf/);
   }
 });
 

@@ -21,6 +21,10 @@ const OPTIONS = "--check --dont-release-ipvs";
 const CHECKER = "^[^ ]*keepalived .*--check( |$)";
 const SECTIONS = ["virtual_server", "virtual_server_group", "SSL"];
 const GLOBAL = /^(lvs_(?!id$)|checker_)/;
+const FLUSHES = /^lvs_flush(_on_?stop)?$/;
+const NO_FLUSH =
+  "the address stays on its node while keepalived restarts, so an empty table would " +
+  "reset all connections. Remove this from keepalived.conf";
 const KEPT = "keepalived continues to use this, so leave it in keepalived.conf";
 
 /** Accounts for the settings of the load balancer, and returns whether there is one. */
@@ -31,6 +35,7 @@ export function keepLoadBalancer(sides: readonly Side[], draft: Draft): boolean 
   for (const { root } of sides) {
     const globals = contentsOf(root, "global_defs").filter(({ name }) => GLOBAL.test(name));
     for (const item of [...root.all(...SECTIONS), ...globals]) item.dismissAll(KEPT);
+    for (const item of globals) if (FLUSHES.test(item.name)) item.lose(NO_FLUSH);
     reviewSynchronization(root, globals);
   }
   for (const { node } of idle) {
@@ -96,7 +101,7 @@ function reviewSynchronization(root: Item, globals: readonly Item[]): void {
     item.lose(
       "with --check, keepalived does not start a synchronization daemon that is bound to an " +
         `instance, so a failover would reset all connections. Replace this with "${line}" in ` +
-        "global_defs, which needs keepalived 2.1.4 or later",
+        "global_defs, which needs keepalived 2.1.4 or later, and the sysctl net.ipv4.vs.backup_only = 0",
     );
   }
 }
