@@ -73,12 +73,14 @@ function machine() {
     scans: 0,
     isElsewhere: false,
     overflows: 0,
+    /** The milliseconds that a scan takes. */
+    delay: 0,
   };
   const tracker = new Tracker({
     scan(visit) {
       state.scans++;
       state.open.forEach(visit);
-      return Promise.resolve(true);
+      return state.delay > 0 ? sleep(state.delay).then(() => true) : Promise.resolve(true);
     },
     counters: () => state.open.join(),
     isElsewhere: () => state.isElsewhere,
@@ -153,6 +155,18 @@ Deno.test("unchanged counters cause no scan, and the list is bounded", async () 
   assert.equal(node.tracker.hasNone(), false);
   for (let n = 0; n <= MAX_CONNECTIONS; n++) node.tracker.lists.add(`${n}`, 1);
   assert.deepEqual([node.tracker.lists.own.size, node.overflows], [MAX_CONNECTIONS, 1]);
+});
+
+// Breaks when the slow scans of a busy move leave new clients unlisted for several seconds.
+Deno.test("only a long series of slow scans causes a rest", async () => {
+  using node = machine();
+  node.delay = 130;
+  node.tracker.setState(ADDRESS, "serving");
+  for (let port = 1; port <= 9; port++) {
+    node.open = [key(port)];
+    await node.tracker.tick();
+  }
+  assert.equal(node.scans, 8);
 });
 
 Deno.test("a failure lasts until the step succeeds for the same address, or for an hour", () => {

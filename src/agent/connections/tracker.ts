@@ -13,8 +13,12 @@ import { ConnectionLists } from "./connection_lists.ts";
 
 /** The interval at which the kernel's counters are read, in milliseconds. */
 const PERIOD = 250;
-/** A scan is followed by a rest of a multiple of its duration, up to a limit in milliseconds. */
-const REST = { factor: 80, longest: 10_000 } as const;
+/**
+ * A scan is followed by a rest of a multiple of the shortest of the last `scans`, up to a limit in
+ * milliseconds. On a busy machine, and above all during a move, several scans in a row wait for a
+ * processor, which says nothing about their cost.
+ */
+const REST = { factor: 80, scans: 8, longest: 10_000 } as const;
 /** A list is dropped when its address has been served by another node for this many periods. */
 const KEPT_PERIODS = 120;
 
@@ -53,7 +57,7 @@ export class Tracker {
   #isScanning = false;
   #isUrgent = false;
   #restEnds = 0;
-  #lastDuration = 0;
+  #durations: readonly number[] = Array(REST.scans).fill(0);
   #endTicks: (() => void) | undefined;
   #isClosed = false;
 
@@ -150,9 +154,8 @@ export class Tracker {
     this.#listed = scan;
     await this.#compare(scan, isComplete);
     const now = performance.now();
-    // A single slow scan is more likely to be due to a busy machine than to a long list.
-    const rest = REST.factor * Math.min(now - began, this.#lastDuration);
-    [this.#restEnds, this.#lastDuration] = [now + Math.min(rest, REST.longest), now - began];
+    this.#durations = [...this.#durations.slice(1), now - began];
+    this.#restEnds = now + Math.min(REST.factor * Math.min(...this.#durations), REST.longest);
     if (!isComplete) this.#counters = null;
     this.#isScanning = false;
     if (this.#isUrgent) await this.#scan();
