@@ -35,7 +35,7 @@ siteTest(
         "witness",
         "stat -c %U%a /etc/bascule/key /usr/local/bin/* /var/*/bascule.* || :",
       ),
-      "root600\nroot755\n",
+      "bascule-witness600\nroot755\n",
     );
     await admin.edit(HARMLESS);
     await admin.apply("applied", "--yes --sudo");

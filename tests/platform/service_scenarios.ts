@@ -63,7 +63,7 @@ async function migrate(): Promise<void> {
     (echo '[Service]\nExecStart='; grep -A1 ^ExecStart= ${ROOT}/config/bascule-witness@.service) |
       sed 's,/usr/local/bin,/root,' >${broken}
     ln -s /usr/local/bin/bascule /root; systemctl daemon-reload`);
-  assert.match(await attempt("bascule confine"), /^exit 1: .*did not start.*runs as root/s);
+  assert.match(await attempt("bascule confine"), /^exit 1: .*did not work.*runs as root/s);
   await untilHealthy("bascule-witness/web");
   await shell(`rm ${broken}; systemctl daemon-reload; bascule confine`);
   await untilHealthy("bascule-witness/web");
