@@ -28,13 +28,17 @@ __attribute__((noreturn)) static void run_confined(char **argv, char **environme
     close_inherited();
     /* This also keeps root from regaining its capabilities in execve(2). */
     must(CALL(prctl, PR_SET_NO_NEW_PRIVS, 1), refused);
-    struct __user_cap_header_struct header = {_LINUX_CAPABILITY_VERSION_3, 0};
-    struct __user_cap_data_struct held[2] = {0}, kept[2] = {0};
-    CALL(capget, &header, held);
-    kept[0].effective = kept[0].permitted = held[0].permitted & KEPT_CAPABILITIES;
-    /* An agent that is not root passes on CAP_NET_BIND_SERVICE only while it is inheritable. */
-    kept[0].inheritable = held[0].inheritable & 1U << CAP_NET_BIND_SERVICE;
-    /* A unit that grants no capabilities may also forbid the call. */
-    if (held[0].permitted | held[1].permitted) must(CALL(capset, &header, kept), refused);
+    if (CALL(geteuid, 0) == 0) {
+        struct __user_cap_header_struct header = {_LINUX_CAPABILITY_VERSION_3, 0};
+        struct __user_cap_data_struct held[2] = {0}, kept[2] = {0};
+        CALL(capget, &header, held);
+        kept[0].effective = kept[0].permitted = held[0].permitted & KEPT_CAPABILITIES;
+        /* A unit that grants no capabilities may also forbid the call. */
+        if (held[0].permitted | held[1].permitted) must(CALL(capset, &header, kept), refused);
+    } else {
+        /* Other users keep only their ambient capabilities in execve(2). A witness's unit forbids capset. */
+        for (int each = 0; each < 64; each++)
+            if (each != CAP_NET_BIND_SERVICE) CALL(prctl, PR_CAP_AMBIENT, PR_CAP_AMBIENT_LOWER, each);
+    }
     run_in_session(argv, environment);
 }
