@@ -13,6 +13,7 @@ import { maskSecrets } from "../../src/resource/output_secrets.ts";
 import { isAbsence } from "../../src/resource/process/program.ts";
 import { readOwnFiles } from "../../src/revisions/own_files.ts";
 import { configOf, edited, problemsOf } from "../config/sample.ts";
+import { until } from "../wait.ts";
 import { never, numberIn, sh, testContext, TIMES, withDirectory } from "./fixtures.ts";
 
 const PASSWORD = ' it\'s "$HOME" \\n ';
@@ -145,12 +146,19 @@ async function adoptWithoutValue(kind: ResourceKind): Promise<void> {
   await kind.start(never());
 }
 
-/** The checks must pass with the right password, and count again with a wrong one. */
+/**
+ * The checks must pass with the right password, and count again with a wrong one. An adoption reads the
+ * file in the background, and a check shares a read that has begun before the file was written.
+ */
 async function assertChecksResume(kind: ResourceKind, path: string): Promise<void> {
   store(path, "sesame\n");
-  assert.deepEqual(await kind.monitor(never()), { state: "running" });
+  await until("the checks resume", async () => {
+    const { state, caveat } = await kind.monitor(never());
+    assert.equal(state, "running");
+    return caveat === undefined;
+  });
   store(path, "wrong\n");
-  assert.notEqual((await kind.monitor(never())).state, "running");
+  await until("a check fails", async () => (await kind.monitor(never())).state !== "running");
 }
 
 // Breaks when a restarted agent fails a healthy service, because its checks lack the password.
