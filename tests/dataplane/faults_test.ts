@@ -3,7 +3,16 @@ import assert from "node:assert/strict";
 import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { boottimeMs } from "../../src/os/clock.ts";
 import { sleep } from "../../src/os/process/timers.ts";
-import { MAIN_MODULE, MIB, randomBytes, Replica, Rig, VOLUME_WORKER, withRig } from "./fixtures.ts";
+import {
+  LONG_TIMEOUT,
+  MAIN_MODULE,
+  MIB,
+  randomBytes,
+  Replica,
+  Rig,
+  VOLUME_WORKER,
+  withRig,
+} from "./fixtures.ts";
 import { LinkProxy } from "./link_proxy.ts";
 import { Pair, type PairOptions } from "./pair.ts";
 import { freePort } from "../ports.ts";
@@ -62,7 +71,7 @@ async function refusedBehind(client: NbdConnection, replica: Replica): Promise<v
 }
 
 Deno.test("a link that is cut repeatedly loses no write, and the peer stays in the in-sync set", () =>
-  withProxiedPair({ timeout: 8000 }, async (pair, proxy, client) => {
+  withProxiedPair({ timeout: LONG_TIMEOUT }, async (pair, proxy, client) => {
     for (let round = 0; round < 4; round++) {
       const written = writeAll(client, 200, 16 * 1024);
       await sleep(5 * round);
@@ -84,7 +93,7 @@ Deno.test("a link that is cut repeatedly loses no write, and the peer stays in t
   }));
 
 Deno.test("a flipped bit ends the session, is logged, and is not written to disk", () =>
-  withProxiedPair({ timeout: 8000 }, async (pair, proxy, client) => {
+  withProxiedPair({ timeout: LONG_TIMEOUT }, async (pair, proxy, client) => {
     proxy.damageAbove = 20_000;
     await writeAll(client, 64, 64 * 1024);
     await client.flush();

@@ -27,6 +27,13 @@ export const AGENT_WORKER = new URL("./agent_worker.ts", import.meta.url).href;
 
 export const MIB = 1 << 20;
 
+/**
+ * The replication timeout for a test that needs no failure detection, in milliseconds. A peer must
+ * reconnect within an eighth of the timeout. That includes durable writes to its metadata, which wait
+ * for the writes of all other tests.
+ */
+export const LONG_TIMEOUT = 120_000;
+
 /** The I/O engines with which the tests run. */
 export const ENGINES: readonly EngineName[] = ["io_uring", "epoll"];
 
@@ -215,8 +222,7 @@ export class Rig {
 }
 
 /** Runs a test with a new rig, and closes the rig even if the test fails. */
-export async function withRig(test: (rig: Rig) => Promise<void>): Promise<void> {
-  const rig = new Rig();
+export async function withRig(test: (rig: Rig) => Promise<void>, rig = new Rig()): Promise<void> {
   try {
     await test(rig);
   } finally {

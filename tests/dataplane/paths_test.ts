@@ -1,14 +1,16 @@
 /** Tests replicas with several addresses, and peers that stay connected without responding. */
 import assert from "node:assert/strict";
 import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
-import { randomBytes, withRig } from "./fixtures.ts";
+import { LONG_TIMEOUT, randomBytes, Rig, withRig } from "./fixtures.ts";
 import { LinkProxy } from "./link_proxy.ts";
 import { Pair } from "./pair.ts";
 import { freePort } from "../ports.ts";
 
 const PIECE = 16 * 1024;
 
+/** The replicas are in memory, so that a reconnection does not wait for the writes of other tests. */
 async function withPaths(
+  timeout: number,
   test: (pair: Pair, first: LinkProxy, second: LinkProxy, client: NbdConnection) => Promise<void>,
 ): Promise<void> {
   await withRig(async (rig) => {
@@ -16,7 +18,7 @@ async function withPaths(
     const [first, second] = [new LinkProxy(port), new LinkProxy(port)];
     try {
       const pair = await Pair.start(rig, {
-        timeout: 4000,
+        timeout,
         through: first.port,
         throughMore: [second.port],
         portB: port,
@@ -33,7 +35,7 @@ async function withPaths(
       await first.close();
       await second.close();
     }
-  });
+  }, new Rig(Deno.makeTempDirSync({ dir: "/dev/shm", prefix: "bascule-" })));
 }
 
 async function writeAll(client: NbdConnection, count: number): Promise<Uint8Array> {
@@ -47,7 +49,7 @@ async function writeAll(client: NbdConnection, count: number): Promise<Uint8Arra
 }
 
 Deno.test("replication switches to the second address when the first hangs, and returns when it recovers", () =>
-  withPaths(async (pair, first, second, client) => {
+  withPaths(12_000, async (pair, first, second, client) => {
     await writeAll(client, 50);
     assert.ok(first.forwarded > 50 * PIECE);
     assert.equal(second.forwarded, 0);
@@ -78,7 +80,7 @@ Deno.test("replication switches to the second address when the first hangs, and 
   }));
 
 Deno.test("an address that refuses connections is skipped without degrading the volume", () =>
-  withPaths(async (pair, first, second, client) => {
+  withPaths(LONG_TIMEOUT, async (pair, first, second, client) => {
     await writeAll(client, 20);
     first.open = false;
     first.cut();

@@ -6,6 +6,7 @@ import { SEED } from "../seed.ts";
 import {
   ENGINES,
   formatReplica,
+  LONG_TIMEOUT,
   MIB,
   must,
   randomBytes,
@@ -47,7 +48,7 @@ for (const engine of ENGINES) {
   for (const protocol of ["A", "B", "C"] as const) {
     Deno.test(`${engine}, protocol ${protocol}: both replicas are identical after random requests`, () =>
       withRig(async (rig) => {
-        const pair = await Pair.start(rig, { engine, protocol });
+        const pair = await Pair.start(rig, { engine, protocol, timeout: LONG_TIMEOUT });
         await pair.promote(pair.a);
         await pair.connected();
         await withClient(pair.a, async (client) => {

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import type { VolumeOperation } from "../../src/volume/types.ts";
-import { ENGINES, MIB, randomBytes, type Replica, withRig } from "./fixtures.ts";
+import { ENGINES, LONG_TIMEOUT, MIB, randomBytes, type Replica, withRig } from "./fixtures.ts";
 import { Pair } from "./pair.ts";
 
 const BLOCK = 4096;
@@ -27,7 +27,7 @@ for (const engine of ENGINES) {
   for (const io of ["buffered", "direct"] as const) {
     Deno.test(`${engine}, ${io} I/O: a verification finds and repairs corruption on the Secondary`, () =>
       withRig(async (rig) => {
-        const pair = await Pair.start(rig, { engine, io });
+        const pair = await Pair.start(rig, { engine, io, timeout: LONG_TIMEOUT });
         await pair.promote(pair.a);
         await pair.connected();
         const client = await NbdConnection.open(pair.a.socket, "data");
