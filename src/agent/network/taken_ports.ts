@@ -2,6 +2,7 @@
 import dgram from "node:dgram";
 import type { Config, NodeConfig } from "../../config/types.ts";
 import { isTcpPortTaken } from "../../os/net/sockets.ts";
+import { releaseUdp } from "../../os/net/udp.ts";
 import { pause } from "../../os/process/timers.ts";
 
 /** How often an export's port must be found in use, and the milliseconds between two probes. */
@@ -70,8 +71,9 @@ function* tcpPorts({ volumes, status }: Config, node: string): Generator<[string
 function isUdpTaken({ host, port }: Port): Promise<boolean> {
   const socket = dgram.createSocket(host.includes(":") ? "udp6" : "udp4");
   return new Promise((resolve) => {
-    const end = (isTaken: boolean) => socket.close(() => resolve(isTaken));
-    socket.on("error", (error) => end("code" in error && error.code === "EADDRINUSE"));
-    socket.bind(port, host, () => end(false));
+    socket.on("error", (error) => {
+      socket.close(() => resolve("code" in error && error.code === "EADDRINUSE"));
+    });
+    socket.bind(port, host, () => resolve(releaseUdp(socket).then(() => false)));
   });
 }

@@ -5,6 +5,7 @@
  */
 import dgram from "node:dgram";
 import { libc } from "../libc.ts";
+import { sleep } from "../process/timers.ts";
 import { decodeInetSockaddr, encodeInetSockaddr } from "./sockets.ts";
 
 const SOCK_DGRAM = 2;
@@ -22,6 +23,8 @@ const MSG_DONTWAIT = 0x40;
 const BUFFER_BYTES = 2 << 20;
 /** A burst is read for at most this many milliseconds before timers get their turn. */
 const SLICE = 20;
+/** The longest wait for the release of a port, in turns of the event loop. Two normally suffice. */
+const RELEASE_TURNS = 1000;
 
 const buffer = new Uint8Array(65_536);
 const sender = new Uint8Array(28);
@@ -92,6 +95,18 @@ export class UdpSocket {
       const { host, port } = decodeInetSockaddr(sender)!;
       events.received(buffer.slice(0, length), host, port);
     }
+  }
+}
+
+/**
+ * Closes a bound socket, and waits until its port is free. The runtime reports the close at once, but
+ * keeps the descriptor until a later turn of the event loop has cancelled the pending receive.
+ */
+export async function releaseUdp(socket: dgram.Socket): Promise<void> {
+  const { address, port } = socket.address();
+  socket.close();
+  for (let turn = 0; turn < RELEASE_TURNS && descriptorAt(address, port) >= 0; turn++) {
+    await sleep(1);
   }
 }
 

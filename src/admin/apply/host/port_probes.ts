@@ -4,6 +4,7 @@ import { once } from "node:events";
 import net from "node:net";
 import { errorMessage } from "../../../base/errors.ts";
 import type { HostPort } from "../../../base/ip.ts";
+import { releaseUdp } from "../../../os/net/udp.ts";
 import type { Socket } from "../facts.ts";
 
 const TIMEOUT_MS = 5000;
@@ -18,7 +19,7 @@ export class PortProbes {
 
   /** Closes the earlier ports, and opens these. */
   async listen(sockets: readonly Socket[], token: string): Promise<(string | null)[]> {
-    this.close();
+    await this.close();
     const results = [];
     for (const socket of sockets) {
       try {
@@ -63,8 +64,12 @@ export class PortProbes {
     return await promise;
   }
 
-  close(): void {
-    for (const each of this.#open.values()) each.close();
+  /** Frees the ports for the test of the next stage, or for the agent. */
+  async close(): Promise<void> {
+    for (const each of this.#open.values()) {
+      if (each instanceof net.Server) each.close();
+      else await releaseUdp(each);
+    }
     this.#open.clear();
   }
 }

@@ -137,7 +137,7 @@ class Session {
 
   async close(): Promise<void> {
     await this.#copy?.end();
-    this.#probes.close();
+    await this.#probes.close();
     this.#files.undo();
     this.#lock?.close();
   }
