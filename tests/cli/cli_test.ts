@@ -169,12 +169,13 @@ test("report prints its sections and redacts the secrets in the configuration", 
   assert.ok(!out.includes("hunter2"), "the report reveals a secret");
 });
 
-test("report redacts secrets in error messages, process lists and mount options", async (directory) => {
-  // This imitates the process list of `systemctl status`.
+test("report redacts secrets in error messages, the state of the unit and mount options", async (directory) => {
+  // This imitates the process list of `systemctl status`, and its excerpt of the journal.
   const tree =
     "  CGroup: /system.slice/bascule.service\n   ├─ 812 /usr/sbin/thing --password hunter2";
   const systemctl = `${directory}/systemctl`;
-  await Deno.writeTextFile(systemctl, `#!/bin/sh\necho "${tree}"\n`, { mode: 0o755 });
+  const journal = 'case "$*" in *--lines=0*) ;; *) echo "login failed with hunter2" ;; esac';
+  await Deno.writeTextFile(systemctl, `#!/bin/sh\necho "${tree}"\n${journal}\n`, { mode: 0o755 });
   const report = async (resource: string) => {
     const file = await writeSample(directory, () => edited(['"ip:192.0.2.3/24"', resource]));
     const env = { PATH: `${directory}:${Deno.env.get("PATH")}` };

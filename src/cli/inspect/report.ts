@@ -40,7 +40,8 @@ const SYSTEM_COMMANDS = [
   ["lsblk", "-o", "NAME,SIZE,TYPE,FSTYPE,MOUNTPOINTS,RO,MODEL"],
   ["ip", "-brief", "address"],
   ["ip", "-stats", "link"],
-  ["systemctl", "--no-pager", "status", "bascule"],
+  // The journal has the unmasked output of the services.
+  ["systemctl", "--no-pager", "--lines=0", "status", "bascule"],
   ["dmesg", "--level=emerg,alert,crit,err,warn"],
 ];
 /** Each command has its own timeout, so that a hung disk cannot block the rest of the report. */

@@ -61,6 +61,7 @@ exec ${shellLine(...selfCommand())} "$@"`,
 export DEMO_NODE="$node"
 exec "$@"`,
     systemctl: `[ "$1" != --no-pager ] || shift
+[ "$1" != --lines=0 ] || shift
 case $#:$1:\${2%.service} in
   2:start:bascule|2:stop:bascule|2:restart:bascule|2:reload:bascule|2:status:bascule) ;;
   *) fail 'this shell supports only "systemctl start|stop|restart|reload|status bascule"' ;;
