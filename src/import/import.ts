@@ -119,7 +119,9 @@ export function importConfiguration(
   const hasPassword = draft.hasPassword || PASSWORD.test(preliminary);
   if (hasPassword) {
     draft.open.add(
-      "this file contains a password from the old files: keep it at mode 0600 on every node",
+      "this file contains a password from the old files: keep it at mode 0600 on every node. " +
+        "To keep the password from the witness and the revisions, move it to parameter_files or " +
+        "environment_files before you apply this file",
     );
   }
   for (const mistake of mistakesIn(preliminary, gaps)) draft.open.add(mistake);
