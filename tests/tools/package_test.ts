@@ -39,6 +39,7 @@ testWhere(
     assert.match(await sh(dir, "zcat usr/share/man/man5/*"), /^\.TH BASCULE\.TOML 5 /);
     const words = (text: string) => text.trim().split(/\s+/);
     assert.deepEqual(words(await sh(dir, "LC_ALL=C ls usr/share/doc/bascule/config")), [
+      "bascule-witness@.service.d",
       "bascule.schema.json",
       "bascule.toml",
       "grafana-dashboard.json",

@@ -41,7 +41,7 @@ export function commonFiles(
   folders: { readonly units: string; readonly zsh: string },
 ): Files {
   // Keep the repository's layout, so that relative links between the pages work.
-  const samples = filesUnder("config").filter((path) => !/\.(service|openrc|conf)$/.test(path));
+  const samples = filesUnder("config").filter((path) => !/\.(service|openrc)$/.test(path));
   const pages = ["README.md", "CHANGELOG.md", "SECURITY.md", ...samples, ...filesUnder("docs")];
   return {
     [EXECUTABLE]: executable,
@@ -68,10 +68,17 @@ export function commonFiles(
   };
 }
 
-/** The leading comment is removed, because it describes manual installation. */
+const UNIT_HEAD = `\
+# On a witness, "bascule confine" adds a drop-in that runs the agent without privileges. The package
+# runs that command if systemd is running. A copy of the drop-in is in /${DOC}/config.
+[Unit]
+Documentation=man:bascule(8) man:bascule.toml(5)
+`;
+
+/** The leading comment is replaced, because it describes manual installation. */
 function packagedUnit(unit: string): string {
   return textOf(`config/${unit}`)
-    .replace(/^(#.*\n)*\[Unit\]\n/, "[Unit]\nDocumentation=man:bascule(8) man:bascule.toml(5)\n")
+    .replace(/^(#.*\n)*\[Unit\]\n/, UNIT_HEAD)
     .replaceAll("/usr/local/bin/bascule", `/${EXECUTABLE}`);
 }
 
