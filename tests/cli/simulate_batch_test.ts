@@ -3,29 +3,33 @@ import { runBatch } from "../../src/cli/simulate/simulate_batch.ts";
 import { drawOptions } from "../../src/sim/ground/options.ts";
 import type { Outcome } from "../../src/sim/simulation.ts";
 
-/** A fake worker that reports worlds like `bascule simulate --stride`, but hangs at seed 13. */
+/**
+ * A fake worker that reports worlds like `bascule simulate --stride`, but hangs at seed 13. At seed 14 it
+ * gets no processor time for longer than the limit, as on a busy machine.
+ */
 const PROGRAM = `
 const value = (name) => Number(Deno.args[Deno.args.indexOf(name) + 1]);
 const from = value("--from");
 for (let seed = from; seed < from + value("--seeds"); seed += value("--stride")) {
   while (seed === 13);
+  if (seed === 14) await new Promise((resolve) => setTimeout(resolve, 3000));
   console.log(JSON.stringify({ seed, violation: null }));
 }
 `;
 
-Deno.test("a batch reports a hanging world by its seed, and continues with the others", async () => {
+Deno.test("a batch reports a hanging world but not a slow one, and continues with the others", async () => {
   const file = await Deno.makeTempFile({ suffix: ".js" });
   try {
     await Deno.writeTextFile(file, PROGRAM);
     const program = [Deno.execPath(), "run", "--no-config", "--quiet", file];
     const outcomes: Outcome[] = [];
-    const batch = { seeds: 8, from: 10, jobs: 2, duration: 60_000, limit: 3000, program };
+    const batch = { seeds: 8, from: 10, jobs: 2, duration: 60_000, limit: 2000, program };
     await runBatch(batch, (outcome) => outcomes.push(outcome));
     const bySeed = outcomes.toSorted((one, other) => one.seed - other.seed);
     assert.deepEqual(bySeed.map(({ seed }) => seed), [10, 11, 12, 13, 14, 15, 16, 17]);
     const broken = bySeed.filter(({ violation }) => violation !== null);
     assert.deepEqual(broken.map(({ seed, violation }) => [seed, violation]), [
-      [13, "the simulation did not finish within 3 s of real time"],
+      [13, "the simulation did not finish within 2 s of processor time"],
     ]);
   } finally {
     await Deno.remove(file);

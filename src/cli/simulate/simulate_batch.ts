@@ -1,4 +1,5 @@
 /** Simulates many worlds in parallel, in subprocesses of this program. */
+import { processorMs } from "../../os/clock.ts";
 import { selfCommand } from "../../os/process/self.ts";
 import type { FaultName } from "../../sim/ground/fault_kinds.ts";
 import { drawWorld, type Theme } from "../../sim/ground/themes.ts";
@@ -18,17 +19,15 @@ export interface Batch {
   readonly jobs: number;
   /** The simulated milliseconds of fault injection in each world. */
   readonly duration: number;
-  /**
-   * The timeout of one world, in real milliseconds. The default is far more than any world needs.
-   */
+  /** The processor time for one world, in milliseconds. The default is far more than any needs. */
   readonly limit?: number;
   /** The command that starts this program as a worker process. */
   readonly program?: readonly string[];
 }
 
 /**
- * A world is assumed to be in an endless loop after this much real time, plus the following
- * fraction of its simulated duration.
+ * A world is assumed to be in an endless loop after this much processor time, plus the following
+ * fraction of its simulated duration. Real time would depend on the load of the machine.
  */
 const BASE_TIMEOUT_MS = 60_000;
 const TIMEOUT_FRACTION = 0.2;
@@ -125,26 +124,37 @@ async function runProcess(
   }).spawn();
   let next = first;
   let rest = "";
-  let timer = setTimeout(() => end.abort(), timeoutMs);
+  let began = 0;
+  const timer = setInterval(() => {
+    if (usedBy(child) - began > timeoutMs) end.abort();
+  }, timeoutMs / 10);
   for await (const text of child.stdout.pipeThrough(new TextDecoderStream())) {
     const lines = (rest + text).split("\n");
     rest = lines.pop()!;
     for (const line of lines) {
-      clearTimeout(timer);
-      timer = setTimeout(() => end.abort(), timeoutMs);
+      began = usedBy(child);
       next += jobs;
       count(JSON.parse(line) as Outcome);
     }
   }
-  clearTimeout(timer);
+  clearInterval(timer);
   const { code, signal } = await child.status;
   if (next >= worlds.length) return next;
   const seed = worlds[next]!;
   const violation = end.signal.aborted
-    ? `the simulation did not finish within ${timeoutMs / 1000} s of real time`
+    ? `the simulation did not finish within ${timeoutMs / 1000} s of processor time`
     : `exception: ${program} ended with ${signal ?? `code ${code}`}; see the error above`;
   count(unfinished(seed, violation));
   return next + jobs;
+}
+
+/** The processor time of a worker in milliseconds, or 0 if it has exited. */
+function usedBy({ pid }: Deno.ChildProcess): number {
+  try {
+    return processorMs(pid);
+  } catch {
+    return 0;
+  }
 }
 
 /** The outcome of a world whose process reported none. */
