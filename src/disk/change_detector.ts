@@ -138,7 +138,7 @@ export class ChangeDetector {
   }
 
   /** Records the state of the disk after a clean close, when no write is in flight any more. */
-  seal({ superblock, sequence }: FoundSuperblock): void {
+  recordCleanClose({ superblock, sequence }: FoundSuperblock): void {
     const { disk, bootId } = this.#init;
     using file = Deno.openSync(disk);
     // Flush before reading the write counter, because a later writeback would look like another

@@ -256,7 +256,7 @@ export function descriptorsOf({ disk, metaFd, mediumFd, watchFds }: LockedReplic
 
 /** Records the state of a cleanly closed disk, and unlocks the disk. */
 export function releaseReplica({ fds, head }: DiskRelease, detector: ChangeDetector): void {
-  if (head !== null) seal(detector, head);
+  if (head !== null) recordCleanClose(detector, head);
   fds.forEach(releaseDisk);
 }
 
@@ -303,10 +303,10 @@ function refuseHeld(subject: Subject): void {
   );
 }
 
-function seal(detector: ChangeDetector, head: Uint8Array): void {
+function recordCleanClose(detector: ChangeDetector, head: Uint8Array): void {
   const newest = newestSuperblock(head);
   try {
-    if (newest.error === undefined) detector.seal(newest);
+    if (newest.error === undefined) detector.recordCleanClose(newest);
   } catch {
     // If the clean close cannot be recorded, the next start checks the disk as it would after a
     // crash.
