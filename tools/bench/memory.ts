@@ -1,7 +1,8 @@
 /**
  * `deno task bench memory` measures how much memory an agent with a large volume uses under full
  * write load, beyond the runtime's own usage, and how long the garbage collector pauses each of its
- * threads. With `--switchovers` or `--against`, it measures executables during switchovers instead.
+ * threads. With `--switchovers` or `--against`, it measures executables during switchovers instead,
+ * and with `--status-port` the process that serves that port.
  *
  * @module
  */
@@ -15,9 +16,11 @@ import { atSite, LoadedCluster } from "./loaded_cluster.ts";
 import { inNamespaces, runWith, wholeNumber } from "./run.ts";
 import { measureSwitchovers } from "./scale/switchover_memory.ts";
 import { watchStalls } from "./stalls.ts";
+import { measureStatusPort } from "./status_memory.ts";
 
 const USAGE = "deno task bench memory [--seconds N] [--size SIZE] [--directory DIR]\n" +
-  "deno task bench memory --switchovers N [--against EXECUTABLE]";
+  "deno task bench memory --switchovers N [--against EXECUTABLE]\n" +
+  "deno task bench memory --status-port";
 /**
  * Pauses longer than this many milliseconds are counted, because they delay requests noticeably.
  */
@@ -39,6 +42,7 @@ interface Settings {
   /** Null selects the write load. */
   readonly switchovers: number | null;
   readonly executables: readonly string[];
+  readonly statusPort: boolean;
 }
 
 function settings(): Settings {
@@ -50,6 +54,7 @@ function settings(): Settings {
       directory: { type: "string", default: "/var/tmp" },
       switchovers: { type: "string" },
       against: { type: "string", multiple: true, default: [] },
+      "status-port": { type: "boolean", default: false },
     },
   });
   const moves = values.switchovers !== undefined || values.against.length > 0;
@@ -59,6 +64,7 @@ function settings(): Settings {
     directory: values.directory,
     switchovers: moves ? wholeNumber("switchovers", values.switchovers ?? "900") : null,
     executables: [`${ROOT}/dist/bascule`, ...values.against.map((path) => Deno.realPathSync(path))],
+    statusPort: values["status-port"],
   };
 }
 
@@ -180,6 +186,7 @@ async function measure({ seconds, size }: Settings, home: string, site: Site): P
 function main(how: Settings): Promise<number> {
   const { switchovers, executables } = how;
   if (switchovers !== null) return inNamespaces(() => measureSwitchovers(executables, switchovers));
+  if (how.statusPort) return atSite(how.directory, measureStatusPort);
   return atSite(how.directory, (home, site) => measure(how, home, site));
 }
 

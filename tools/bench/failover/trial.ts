@@ -332,7 +332,8 @@ function runTime(pid: number): number {
   return sum;
 }
 
-function kibibytes(file: string, key: string): number {
+/** Reads one amount of memory from a file in `/proc`, or 0 if the process has exited. */
+export function kibibytes(file: string, key: string): number {
   const line = readOr(file, "").split("\n").find((each) => each.startsWith(key));
   return Number(line?.match(/\d+/)?.[0] ?? 0);
 }
