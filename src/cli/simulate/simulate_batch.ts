@@ -128,6 +128,7 @@ async function runProcess(
   const timer = setInterval(() => {
     if (usedBy(child) - began > timeoutMs) end.abort();
   }, timeoutMs / 10);
+  using _ = { [Symbol.dispose]: () => clearInterval(timer) };
   for await (const text of child.stdout.pipeThrough(new TextDecoderStream())) {
     const lines = (rest + text).split("\n");
     rest = lines.pop()!;
@@ -137,7 +138,6 @@ async function runProcess(
       count(JSON.parse(line) as Outcome);
     }
   }
-  clearInterval(timer);
   const { code, signal } = await child.status;
   if (next >= worlds.length) return next;
   const seed = worlds[next]!;
