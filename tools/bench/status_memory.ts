@@ -1,5 +1,6 @@
 /** Measures the memory that the process of the status port adds to a data node. */
 import { printLine } from "../../src/cli/base/output.ts";
+import { USUAL_DEADTIME_MS } from "../../src/config/types.ts";
 import { readFromProcess } from "../../src/os/process/process.ts";
 import { sleep } from "../../src/os/process/timers.ts";
 import { bascule } from "./failover/bascule.ts";
@@ -22,7 +23,7 @@ async function statusProcessOf(site: Site): Promise<number> {
 
 /** Prints the figures, and returns the exit code. */
 export async function measureStatusPort(home: string, site: Site): Promise<number> {
-  const cluster = await bascule(3000).prepare(site, home);
+  const cluster = await bascule(USUAL_DEADTIME_MS).prepare(site, home);
   const table = `[status]\nlisten = "${LISTEN}"\n`;
   Deno.writeTextFileSync(`${home}/bascule.toml`, table, { append: true });
   try {
