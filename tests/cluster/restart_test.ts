@@ -6,6 +6,7 @@ import { withoutHolds } from "../../src/sim/machine/first_release.ts";
 import { restartInPlace } from "../../src/sim/machine/restart.ts";
 import { DEADTIME, makeConfig, type Shape } from "./configs.ts";
 import type { Wire } from "./devices.ts";
+import { started, submit } from "./operator.ts";
 import { World } from "./world.ts";
 
 function serving(shape: Shape = {}, wire: Wire = (frame) => frame): World {
@@ -69,6 +70,18 @@ Deno.test("a move or standby during a restart in place leads to an adoption and 
     world.until("b serves", () => world.owner() === "b", DEADTIME);
     assert.deepEqual([adoptions(world), hasNoted(world, "a", "released")], [1, true]);
   }
+});
+
+Deno.test("a group that is being stopped when its agent crashes is adopted first", () => {
+  // Breaks when its leftovers are swept, which resets a node that has GFS2 mounted.
+  const world = started(makeConfig({ volume: false }), { guards: true });
+  world.run(3 * DEADTIME);
+  submit(world, "a", { type: "stop", group: "web" });
+  world.until("the stop has begun", () => hasNoted(world, "a", "stop"), DEADTIME);
+  world.crash("a");
+  world.start("a");
+  world.until("a has released it", () => hasNoted(world, "a", "released"), DEADTIME);
+  assert.deepEqual([adoptions(world), world.owner()], [1, null]);
 });
 
 Deno.test("a sole owner restarts in place without any other node", () => {

@@ -120,7 +120,8 @@ function continueInNewEpoch(state: ClusterState, group: Group, record: GroupReco
 
 /**
  * Starts a taken group once it has a lease. It does not start, and is later released, if it was
- * stopped after the take or a `never_with` group remains on this node.
+ * stopped after the take or a `never_with` group remains on this node. Leftover resources are adopted
+ * even then, because they can be stopped cleanly only after that, unless the take is for volumes alone.
  */
 export function startTaken(state: ClusterState, group: Group): void {
   if (group.pendingStopReason !== null) return;
@@ -129,13 +130,12 @@ export function startTaken(state: ClusterState, group: Group): void {
     return beginStop(state, group, `${state.self.node} may no longer run it`);
   }
   const { stopped, bare } = knownGroup(state, group) ?? {};
-  if (group.volumeSubset === null && (stopped || bare)) {
-    if (!bare) return;
+  if (group.volumeSubset === null && bare) {
     transition(group, { type: "startVolumes", volumes: group.volumes.map(({ name }) => name) });
     return emitStart(state, group);
   }
   if (group.volumeSubset === null && !isAdoptable(group)) {
-    if (hasRivalHere(state, group)) return;
+    if (stopped || hasRivalHere(state, group)) return;
     if (!admitStart(state, group)) return;
     logOutOfOrderStart(state, group);
   }
