@@ -113,13 +113,7 @@ export async function stopStrays(
   for (const resource of isClear ? [] : resources) {
     const { id } = resource.config;
     try {
-      const pids = [];
-      for (const leader of await leftOperations(resource, instance)) {
-        // Once its leader has exited, the number may belong to another process group.
-        if (!isRunning(leader)) continue;
-        await endGroup(leader.pid);
-        pids.push(leader.pid);
-      }
+      const pids = await endLeftOperations(resource, instance);
       if (pids.length === 0) continue;
       removed.push(
         `killed a script of ${id} (pid ${pids.join(", ")}), which the previous agent process ` +
@@ -162,9 +156,20 @@ async function stopRunning(resources: readonly Member[]): Promise<Swept> {
 }
 
 /**
- * Returns the start and stop commands that have outlived their agent. Call this after
- * stopping the service, because a daemon that is run without a script looks like its start command.
+ * Kills the start and stop commands that have outlived their agent, and returns their pids. Stop a
+ * running service first, because a daemon that is run without a script looks like its start command.
  */
+export async function endLeftOperations(resource: Member, instance: string): Promise<number[]> {
+  const pids = [];
+  for (const leader of await leftOperations(resource, instance)) {
+    // Once its leader has exited, the number may belong to another process group.
+    if (!isRunning(leader)) continue;
+    await endGroup(leader.pid);
+    pids.push(leader.pid);
+  }
+  return pids;
+}
+
 async function leftOperations(
   { config, kind }: Member,
   instance: string,

@@ -19,6 +19,7 @@ export function record(epoch: number): GroupRecord {
 export function stage(
   resources: readonly ResourceConfig[],
   volume: Partial<VolumeControl> = {},
+  context: { readonly runtimeDir?: string; readonly instance?: string } = {},
 ): Stage {
   const told: string[] = [];
   const notes: LogEvent[] = [];
@@ -32,6 +33,7 @@ export function stage(
     candidates: ["a"],
   };
   const runner = new GroupRunner(config, {
+    ...context,
     node: "a",
     log: (_level, text) => void told.push(text),
     output: () => undefined,

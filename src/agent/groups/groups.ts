@@ -19,7 +19,7 @@ import { Migrations } from "./migrations.ts";
 import type { MigrationEffect } from "../../protocol/migration.ts";
 import { ServedAddresses } from "../state/served_addresses.ts";
 import { keepsVolumes, keptResources } from "../../config/changes/resource_changes.ts";
-import type { GroupContext } from "../../resource/runner/group_ports.ts";
+import type { GroupContext, StartOptions } from "../../resource/runner/group_ports.ts";
 import { RunningResources } from "../../resource/runner/running_resources.ts";
 import type { GroupsPorts } from "./groups_ports.ts";
 import { guardOf, prepareGuard } from "./guard_of_group.ts";
@@ -45,6 +45,8 @@ interface Managed extends RunningGroup {
   readonly former: FormerResources;
   /** The resources that the runner has now. */
   inRunner: readonly ResourceConfig[];
+  /** The states in which the previous agent process left those, unless they were all running. */
+  readonly standings: StartOptions["standings"];
   readonly migration: Migrations;
   /** The group's record in the epoch of its latest start. */
   started: GroupRecord | null;
@@ -184,7 +186,7 @@ export class Groups {
     managed.started = record;
     const adopts = managed.leftovers.adopt();
     const handedOver = adopts || managed.runner.isIdle ? managed.inRunner : [];
-    managed.runner.start(record, { part, adopts });
+    managed.runner.start(record, { part, adopts, standings: managed.standings });
     if (part === undefined) managed.former.forget(handedOver);
     if (!adopts) return;
     managed.runner.follow(managed.config);
@@ -410,13 +412,14 @@ export class Groups {
     const runner: GroupRunner = new GroupRunner(first, { ...context, ...parts }, {
       ...reportsOf(group, this.#ports, () => managed, () => this.#inMaintenance),
       note: (said) => this.#ports.note(this.#restarts.count(said)),
-      steady: (epoch, resources) => {
+      steady: (epoch, resources, changing) => {
         managed.inRunner = resources;
         this.profiles.steady(group, epoch > 0 ? resources : null, starter);
         this.#ledger.update(managed);
         // A start that a crash interrupts leaves resources behind too.
-        const isListed = (epoch > 0 || !isStopped(runner)) && list.write(resources, configured());
-        guard?.setAdoptableEpoch(isListed ? epoch : 0);
+        const isListed = (epoch > 0 || !isStopped(runner)) &&
+          list.write(resources, configured(), changing?.standings);
+        guard?.setAdoptableEpoch(isListed ? changing?.epoch ?? epoch : 0);
       },
     });
     const others = () =>
@@ -435,7 +438,8 @@ export class Groups {
         this.#ports.note({ level, rule, group, node: this.#node, text, known: {} }),
     });
     const initial = { started: null, known: null, leaseUntil: 0, inRunner: first.resources };
-    const managed: Managed = { config, runner, guard, leftovers, former, migration, ...initial };
+    const left = { leftovers, standings: inheritance === null ? undefined : list.readStandings() };
+    const managed: Managed = { config, runner, guard, former, migration, ...left, ...initial };
     this.#managed.set(group, managed);
     if (this.#inMaintenance) runner.setMaintenance(true);
     return managed;

@@ -146,7 +146,9 @@ function groupObstacle({ groups, file, state }: RestartParts): string | null {
     if (guard === undefined) {
       return `${name} has no guard because the agent was started without the launcher`;
     }
-    if (!guard.isAdoptable) return `not all resources of ${name} are running`;
+    if (!guard.isAdoptable || !group.runner.isSteady) {
+      return `not all resources of ${name} are running`;
+    }
     if (!survivesRestart(group.config, state.self.node, state.config, next)) {
       return `the pushed configuration removes ${name} from ${state.self.node} or changes its ` +
         "volumes";

@@ -132,8 +132,8 @@ export class GroupGuard implements ResourceGuard {
   }
 
   /**
-   * Records that the whole group is running in `epoch`, so that the next agent process may adopt
-   * it. 0 forbids adoption.
+   * Records that the group is running in `epoch`, so that the next agent process may adopt it. 0
+   * forbids adoption.
    */
   setAdoptableEpoch(epoch: number): void {
     if (epoch > 0 && !this.#loggedAbsent) this.#life ??= this.#begin();

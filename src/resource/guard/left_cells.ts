@@ -84,7 +84,7 @@ export async function sweepGuarded<T>(
   return swept;
 }
 
-/** Describes a group that a previous agent process left fully running, and that can be adopted. */
+/** Describes a group that a previous agent process left running, and that can be adopted. */
 export interface Inheritance {
   /** The epoch in which the group was started. */
   readonly epoch: number;
@@ -95,8 +95,8 @@ export interface Inheritance {
 }
 
 /**
- * Reads from a cell whether its group can be adopted. Returns null if the group was starting or
- * stopping, or if the deadline has passed.
+ * Reads from a cell whether its group can be adopted. Returns null if its agent has forbidden that,
+ * or if the deadline has passed.
  */
 export function inheritanceOf(cell: Cell): Inheritance | null {
   const [epoch, until] = [cell.get("epoch"), Math.min(cell.get("until"), cell.get("kept"))];

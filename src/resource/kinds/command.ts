@@ -180,12 +180,12 @@ export class CommandKind implements ResourceKind {
   }
 
   /**
-   * Returns nothing without a status command, because a daemon that is run directly could be
+   * Omits the start if there is no status command, because a daemon that is run directly could be
    * mistaken for an unfinished start.
    */
   commands(): readonly (readonly string[])[] {
     const { start, stop, status } = this.#config;
-    return status === undefined ? [] : [start, stop];
+    return status === undefined ? [stop] : [start, stop];
   }
 
   async #endRest(signal: AbortSignal, forced: boolean): Promise<void> {
@@ -213,6 +213,11 @@ export class CommandKind implements ResourceKind {
     if (result === null || result.code === 0) return;
     const { text } = result;
     if (!await this.#hasStatus()) {
+      // Few commands can stop twice. `#endRest` kills the processes that remain.
+      if (forced && this.#starts.isInterrupted) {
+        const why = "the previous agent process may have stopped it already";
+        return this.#context.log("warning", `${text}, but ${why}`);
+      }
       // A forced stop has succeeded if all processes are gone. The guard may have killed them
       // already.
       if (!forced || !await this.#processes.areGone()) throw new Error(text);

@@ -51,6 +51,11 @@ export class ProbedStart {
     return this.#last !== "none";
   }
 
+  /** Whether its group has been adopted from an agent that died during its start or stop. */
+  get isInterrupted(): boolean {
+    return this.#isInherited && this.#last === "cut";
+  }
+
   /** Called before an adoption. */
   inherit(): void {
     this.#isInherited = true;

@@ -47,7 +47,12 @@ export class EffectCollector {
     }
     const left = slot.state === "left";
     const isAtLimit = action === "monitor" && slot.config.healthCheck && !hasRestartLeft(slot, now);
-    const facts = { ...(left && { left }), ...(isAtLimit && { isAtLimit }) };
+    const isInterrupted = slot.state === "interrupted";
+    const facts = {
+      ...(left && { left }),
+      ...(isInterrupted && { isInterrupted }),
+      ...(isAtLimit && { isAtLimit }),
+    };
     this.#effects.push({ type: "run", operation: id, resource, action, ...facts });
   }
 
@@ -84,6 +89,18 @@ export class EffectCollector {
       // A resource that has failed, or whose stop hangs, may still be reachable.
       const there = slot.state !== "stopped" || slot.operation?.action === "start";
       if (there && slot.config.suspends) this.add({ type: "suspend", resource });
+    });
+  }
+
+  /**
+   * Undoes `suspendAll`. In maintenance mode, a failed resource must be left as it was, so its
+   * address is restored too.
+   */
+  resumeAll(isHeld: boolean): void {
+    this.#slots.forEach((slot, resource) => {
+      const there = slot.state === "running" || slot.operation?.action === "start" ||
+        (isHeld && slot.state === "failed");
+      if (there && slot.config.suspends) this.add({ type: "resume", resource });
     });
   }
 

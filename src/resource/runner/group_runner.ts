@@ -11,6 +11,7 @@ import { contextOf, createResource, forRunner } from "./resource.ts";
 import { drain, enqueue, tickAfter } from "./event_queue.ts";
 import { Runner } from "./runner.ts";
 import {
+  type ResourceState,
   type ResourceStatus,
   type RunnerEffect,
   type RunnerEvent,
@@ -30,6 +31,7 @@ import { withElapsed } from "../../base/phrases.ts";
 import { StraySearch } from "../strays/stray_search.ts";
 import { shownCaveat } from "../caveat.ts";
 import { retune, tunable } from "./supervision.ts";
+import { mustBeAdopted } from "./standing.ts";
 
 /** Runs the resources of one group. No call blocks, and callbacks may be invoked synchronously. */
 export class GroupRunner {
@@ -45,6 +47,8 @@ export class GroupRunner {
     null;
   /** Whether the resources of the previous agent process are being adopted. */
   #adopts = false;
+  /** The ids of the volumes whose devices that process has left, until they are reconnected. */
+  readonly #cutOff = new Set<string>();
   readonly #runner: Runner;
   readonly #prerequisites = new PrerequisiteWatch();
   readonly #evidence = new Evidence();
@@ -54,6 +58,8 @@ export class GroupRunner {
   #timer: ReturnType<typeof setTimeout> | undefined;
   #startEpoch = 0;
   #stopEpoch = 0;
+  /** The kind of the stop since the last start. A `postponed` one waits for an adoption. */
+  #stopKind: "postponed" | "orderly" | "forced" | null = null;
   /**
    * The cleanup of leftovers that is in progress, or null. It resolves to whether all of them were
    * stopped.
@@ -114,17 +120,14 @@ export class GroupRunner {
   start(record: GroupRecord, options: StartOptions = {}): void {
     this.#wanted = true;
     this.#isPartial = options.part !== undefined;
+    this.#stopKind = null;
     this.strays.cancel();
     this.#operations.checks.reset();
     // A node that only resynchronizes its volumes is still waiting for what the group lacked.
     if (options.part === undefined) this.#prerequisites.forget();
     this.#startEpoch = record.epoch;
     this.#adopts = options.adopts ?? false;
-    if (this.#adopts) {
-      this.#operations.mounts.inherit();
-      this.#resources.forEach((_, index) => this.#pass("inherit", index));
-      this.#feed({ type: "adopt" });
-    }
+    if (this.#adopts) this.#inherit(options.standings);
     // All addresses are probed at once, while the resources before them start.
     if (options.part === undefined) this.warmUp();
     this.#feed(startOf(this.#config, options.part));
@@ -224,15 +227,19 @@ export class GroupRunner {
    * Stops the resources in reverse order, whatever their state. It is always answered by `stopped`.
    */
   stop(options: { readonly forced: boolean; readonly epoch: number }): void {
-    this.#context.guard?.stopping(options.forced);
     this.#stopEpoch = options.epoch;
+    // During an adoption, the leftover resources may be blocked on devices that have not been
+    // reconnected yet. Disconnecting those would lose cached writes, so an orderly stop waits.
+    if (!options.forced && this.#stopKind !== "forced") {
+      this.#stopKind = this.#isReconnecting ? "postponed" : "orderly";
+    } else this.#stopKind = "forced";
+    if (this.#stopKind === "postponed") return;
+    this.#context.guard?.stopping(options.forced);
     this.#wanted = false;
     this.#retrying = false;
     this.#retry.reset();
-    // During an adoption, the leftover resources may be blocked on devices that have not been
-    // reconnected yet.
-    const isCutOff = this.#adopts &&
-      this.resources().some(({ kind, state }) => providesVolume(kind) && state !== "running");
+    const isCutOff = this.#cutOff.size > 0;
+    this.#cutOff.clear();
     this.#adopts = false;
     if (options.forced || isCutOff) this.#resources.forEach((resource) => resource.fail?.());
     this.#flushing?.abort();
@@ -291,8 +298,13 @@ export class GroupRunner {
 
   /** Whether resources that are being adopted are still waiting for their volumes. */
   get adopts(): boolean {
-    return this.#adopts &&
-      this.resources().some(({ kind, state }) => providesVolume(kind) && state === "starting");
+    return this.#cutOffStates.includes("starting");
+  }
+
+  /** Whether all resources are up or are being adopted, and none is starting or stopping. */
+  get isSteady(): boolean {
+    return this.#view.isSteady || this.#wanted && this.#adopts && this.#next === null &&
+        this.#runner.standings().every((each) => each === "left");
   }
 
   /**
@@ -314,6 +326,30 @@ export class GroupRunner {
     this.#retry.cancel();
     this.#flushing?.abort();
     this.#operations.close();
+  }
+
+  /** Whether an adoption is reconnecting volumes, and neither a failure nor the lease holds it up. */
+  get #isReconnecting(): boolean {
+    return this.adopts && !this.#runner.isSuspended && !this.#cutOffStates.includes("failed");
+  }
+
+  get #cutOffStates(): ResourceState[] {
+    const { resources } = this.#config;
+    return this.#runner.states().filter((_, index) => this.#cutOff.has(resources[index]!.id));
+  }
+
+  #inherit(standings: StartOptions["standings"]): void {
+    this.#operations.mounts.inherit();
+    for (const [index, { id, kind }] of this.#config.resources.entries()) {
+      const standing = standings?.[index] ?? "left";
+      if (standing !== "stopped") this.#pass("inherit", index);
+      if (standing === "left" && providesVolume(kind)) this.#cutOff.add(id);
+      if (standing !== "interrupted") continue;
+      const text = `${id} was starting or stopping when the previous agent process ended, so it ` +
+        "cannot be adopted and will be stopped";
+      this.#note("warning", "not-adopted", text, index);
+    }
+    this.#feed({ type: "adopt", standings });
   }
 
   get #members(): Member[] {
@@ -351,8 +387,17 @@ export class GroupRunner {
     if (!view.states.includes("starting") && !view.states.includes("stopping")) {
       this.#callbacks.work?.("idle");
     }
-    const isSteady = view.isSteady || (this.#wanted && this.#adopts && this.#next === null);
-    this.#callbacks.steady?.(isSteady ? this.#startEpoch : 0, this.#config.resources);
+    this.#reportStandings();
+    if (this.#stopKind !== "postponed" || this.#isReconnecting) return;
+    this.stop({ forced: false, epoch: this.#stopEpoch });
+  }
+
+  #reportStandings(): void {
+    const [epoch, { resources }] = [this.#startEpoch, this.#config];
+    if (this.isSteady) return this.#callbacks.steady?.(epoch, resources);
+    const standings = this.#runner.standings();
+    const isKept = this.#stopKind !== "forced" && mustBeAdopted(resources, standings);
+    this.#callbacks.steady?.(0, resources, isKept ? { epoch, standings } : undefined);
   }
 
   #feedHold(): void {
@@ -401,6 +446,7 @@ export class GroupRunner {
       this.#callbacks.work?.({ action: action === "start" ? action : "stop", id });
     }
     const result = await this.#operations.run(effect, this.#context.guard, this.#isPartial);
+    if (action === "start" && result.failure === undefined) this.#cutOff.delete(id);
     this.#feed({ type: "finished", operation, ...result });
     if (this.#wanted) void this.#operations.mounts.release();
   }

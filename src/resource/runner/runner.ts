@@ -33,6 +33,7 @@ import { claimRestart, forgetCauses } from "./restart_window.ts";
 import { EffectCollector } from "./effect_collector.ts";
 import * as counts from "./check_counts.ts";
 import { keepsRunning, markKept, newSlots, tuneSlots } from "./replacement.ts";
+import { type Standing, standingOf } from "./standing.ts";
 
 /** Drives the resources of one group. */
 export class Runner {
@@ -104,6 +105,11 @@ export class Runner {
     return this.#slots.map((slot) => stateOf(slot, this.#suspended));
   }
 
+  /** What the next agent process would receive if this one ended now. */
+  standings(): Standing[] {
+    return this.#slots.map(standingOf);
+  }
+
   /** The state of one resource, with the cause of its failure. */
   status(index: number): Omit<ResourceStatus, "id" | "kind"> {
     return statusOf(this.#slots[index]!, this.#suspended);
@@ -116,7 +122,7 @@ export class Runner {
       case "stop":
         return this.#handleStop(now, event.forced);
       case "adopt":
-        return this.#slots.forEach((slot) => slot.state = "left");
+        return this.#slots.forEach((slot, at) => slot.state = event.standings?.[at] ?? "left");
       case "tune":
         return tuneSlots(this.#slots, event, now);
       case "replace":
@@ -194,14 +200,10 @@ export class Runner {
   #handleResume(now: number): void {
     if (!this.#suspended) return;
     this.#suspended = false;
-    this.#slots.forEach((slot, resource) => {
-      // In maintenance mode, a failed resource must be left as it was, so its address is restored
-      // too.
-      const there = slot.state === "running" || slot.operation?.action === "start" ||
-        (this.#held && slot.state === "failed");
-      if (there && slot.config.suspends) this.#out.add({ type: "resume", resource });
+    this.#out.resumeAll(this.#held);
+    for (const slot of this.#slots) {
       slot.nextMonitor = now + (slot.config.monitorInterval || Infinity);
-    });
+    }
     this.#handlePending(now);
   }
 
@@ -389,16 +391,18 @@ export class Runner {
   /** Begins the next operation towards the goal, unless one is in progress. */
   #advance(now: number): void {
     if (this.#slots.some((slot) => slot.operation !== null)) return;
-    if (this.#goal === "up" && (this.#halted || (this.#lost && this.#suspended))) return;
     if (this.#stopping && this.#waitsForLocks) return;
-    const down = this.#goal === "down" ? 0 : this.#held ? Infinity : this.#rewind;
     // Adopt leftover resources first, even in maintenance mode. A resource that must stop may be
-    // blocked until its volume is served.
-    const left = this.#slots.findIndex(({ state }) => state === "left");
+    // blocked until its volume is served, so volumes are adopted even after a failure of the group.
+    const left = this.#slots.findIndex(({ state, config }) =>
+      state === "left" && (!this.#halted || providesVolume(config.kind))
+    );
     if (left >= 0 && !this.#stopping) {
       if (this.#goal === "up" && !this.#suspended) this.#out.run(now, left, "start");
       return;
     }
+    if (this.#goal === "up" && (this.#halted || (this.#lost && this.#suspended))) return;
+    const down = this.#goal === "down" ? 0 : this.#held ? Infinity : this.#rewind;
     const resource = this.#slots.findLastIndex((slot, index) =>
       index >= down && slot.state !== "stopped" && !slot.givenUp &&
       !(this.#goal === "up" && keepsRunning(slot))

@@ -4,6 +4,7 @@ import type { Cause } from "../../base/causes.ts";
 import type { GroupConfig, ResourceBase, ResourceConfig } from "../../config/types.ts";
 import type { Rule } from "../../explanations/rules.ts";
 import type { Caveat } from "../caveat.ts";
+import type { Standing } from "./standing.ts";
 
 /** Milliseconds for an aborted operation to finish before the runner stops waiting for it. */
 export const ABORT_GRACE = 5_000;
@@ -57,10 +58,10 @@ export type RunnerEvent =
   | { readonly type: "start"; readonly only?: readonly number[] }
   | { readonly type: "stop"; readonly forced: boolean }
   /**
-   * The previous agent process left all resources running. A following start adopts them, and a
-   * stop stops them.
+   * The previous agent process left the resources running, or in these `standings`. A following
+   * start adopts them, and a stop stops them.
    */
-  | { readonly type: "adopt" }
+  | { readonly type: "adopt"; readonly standings?: readonly Standing[] | undefined }
   /** Stops the resources from index `from` onwards and replaces them; answered by `replaced`. */
   | ({ readonly type: "replace" } & Replacement)
   /** Gives the resources before index `from` their new settings, and stops nothing. */
@@ -143,7 +144,7 @@ export interface Operation {
 /** The state that the runner keeps for one resource. */
 export interface Slot {
   config: RunnerResource;
-  state: "stopped" | "left" | "running" | "failed" | "unclean";
+  state: Standing | "running" | "failed" | "unclean";
   /** The start or stop that is in progress, if any. */
   operation: Operation | null;
   monitor: Operation | null;
@@ -212,6 +213,7 @@ export function stateOf(slot: Slot, isFrozen: boolean): ResourceState {
     return slot.operation.action === "start" ? "starting" : "stopping";
   }
   if (slot.state === "left" || isRising(slot)) return "starting";
+  if (slot.state === "interrupted") return "stopping";
   const suspended = isFrozen && slot.state === "running" && slot.config.suspends;
   return suspended ? "suspended" : slot.state;
 }
@@ -232,6 +234,8 @@ export type RunnerEffect =
     readonly action: Action;
     /** The resource was started by a previous agent process. */
     readonly left?: true;
+    /** A previous agent process did not finish a start or a stop of the resource. */
+    readonly isInterrupted?: true;
     /** For a check of a resource with `health`: a failure would not lead to a restart in place. */
     readonly isAtLimit?: true;
   }

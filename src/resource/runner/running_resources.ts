@@ -6,6 +6,7 @@ import { firstChanged } from "../../config/changes/resource_changes.ts";
 import type { ResourceConfig } from "../../config/types.ts";
 import { tryRemove } from "../../os/best_effort.ts";
 import { replaceVolatileFile } from "../../os/disk/durable_file.ts";
+import type { Standing } from "./standing.ts";
 
 /** A group's resources in the running configuration. */
 export interface Configured {
@@ -19,7 +20,7 @@ const ENDLESS = { endless: true };
 /** The file in the runtime directory that lists a group's running resources. */
 export class RunningResources {
   readonly #path: string;
-  #written: Configured | null = null;
+  #written: Configured & { readonly standings: string | undefined } | null = null;
 
   constructor(runtimeDir: string, group: string, prefix = "resources") {
     this.#path = `${runtimeDir}/${prefix}.${group}`;
@@ -45,19 +46,32 @@ export class RunningResources {
     }
   }
 
-  /** Records the resources for the next agent process, and returns whether that succeeded. */
-  write(resources: readonly ResourceConfig[], now: Configured): boolean {
-    if (resources === this.#written?.resources && now.textHash === this.#written.textHash) {
-      return true;
+  /** Returns the recorded state of each resource, unless they were all running. */
+  readStandings(): readonly Standing[] | undefined {
+    try {
+      return JSON.parse(Deno.readTextFileSync(this.#path)).standings;
+    } catch {
+      return undefined;
     }
+  }
+
+  /** Records the resources for the next agent process, and returns whether that succeeded. */
+  write(
+    resources: readonly ResourceConfig[],
+    now: Configured,
+    standings?: readonly Standing[],
+  ): boolean {
+    const [old, next] = [this.#written, { ...now, resources, standings: standings?.join() }];
+    const isSame = old?.resources === resources && old.textHash === now.textHash;
+    if (isSame && old.standings === next.standings) return true;
     const textHash = firstChanged(resources, now.resources) === null && now.textHash || null;
     try {
       const text = JSON.stringify(
-        { resources, textHash },
+        { resources, textHash, standings },
         (_, value) => value === Infinity ? ENDLESS : value,
       );
       replaceVolatileFile(this.#path, text, { mode: 0o600 });
-      this.#written = { ...now, resources };
+      this.#written = next;
       return true;
     } catch {
       return false;
