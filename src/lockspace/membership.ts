@@ -57,13 +57,16 @@ export function* serveNewMount(self: Member, id: string): Steps<Outcome> {
 
 /**
  * Serves the lockspace of the previous agent process. The kernel does not reveal whether that process
- * started its last view, so the random `run` makes all members stop and start again.
+ * started its last view, so the random `run` makes all members stop and start again. That process may
+ * also have reported an unmount that the kernel is still completing.
  */
 export function* serveAdoptedMount(self: Member, run: string): Steps<Outcome> {
   const own = self.number - 1;
   const view = (yield* perform("readBoard"))[own]?.view ?? [];
   const entry = view[own];
-  return isLive(entry) ? yield* serve(self, { mount: entry.mount, run }, view) : "evicted";
+  if (isLive(entry)) return yield* serve(self, { mount: entry.mount, run }, view);
+  const kernel = yield* perform("kernel");
+  return kernel === "absent" || kernel === "leaving" ? "unmounted" : "evicted";
 }
 
 /** `prepared` is the view whose members the kernel has, and is empty for a new mount. */

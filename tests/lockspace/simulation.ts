@@ -43,6 +43,10 @@ class Lockspace {
   isReplayed = false;
   isJoined = false;
   isUnmounting = false;
+  /** Whether it has ever been started. */
+  hasId = false;
+  /** Whether it announced its unmount to an agent that has crashed since. */
+  isLeaveMissed = false;
   writes = 0;
 
   constructor(readonly id: string) {}
@@ -113,7 +117,7 @@ class World {
   }
 
   #inject(node: Node): void {
-    const [{ kernel, self, client }, fault] = [node, this.#random.pick(FAULTS)];
+    const [{ kernel, client }, fault] = [node, this.#random.pick(FAULTS)];
     const isMounted = !node.isLost && kernel?.hasWritten && !kernel.isUnmounting;
     if (fault === "failover") this.#volume.failOver();
     else if (fault === "cancel") node.isCancelled = true;
@@ -123,11 +127,29 @@ class World {
     else if (fault === "evict" && client) this.#evict(node);
     else if (fault === "unmount" && isMounted) kernel.isUnmounting = true;
     else if (fault === "withdraw" && isMounted) kernel.state = "withdrawn";
-    else if (fault === "restart" && isMounted && kernel.state === "present") {
-      [node.client, kernel.writes] = [this.#volume.attach(self.node), 0];
-      this.#begin(node, serveAdoptedMount(self, `r${++this.#ids}`));
-    } else return;
+    else if (fault === "restart" && client && !node.isLost) this.#restart(node);
+    else return;
     this.#count(fault);
+  }
+
+  /** Its agent crashes at any point, and the next one adopts the instance. */
+  #restart(node: Node): void {
+    const { kernel, self } = node;
+    [node.client, node.steps] = [this.#volume.attach(self.node), null];
+    // A lockspace that has never been started is refused.
+    if (!kernel?.hasId) return void (node.kernel = null);
+    [kernel.writes, kernel.isJoined] = [0, true];
+    kernel.isLeaveMissed = kernel.state === "leaving" && kernel.members.has(self.number);
+    this.#begin(node, serveAdoptedMount(self, `r${++this.#ids}`));
+  }
+
+  /** The agent eventually answers an unmount whose uevent it has missed, without a stop. */
+  #stateOf(node: Node): KernelState {
+    if (!node.kernel?.isLeaveMissed) return node.kernel?.state ?? "absent";
+    if (this.#random.is(0.8)) return "present";
+    node.kernel = null;
+    this.#count("missed uevent");
+    return "absent";
   }
 
   /** The node does not notice, and continues until its reset. */
@@ -222,7 +244,7 @@ class World {
       case "reaches":
         return done(this.#probe(node, values[0]));
       case "kernel":
-        return done(kernel?.state ?? "absent");
+        return done(this.#stateOf(node));
       case "isCancelled":
         return done(node.isCancelled);
       case "stop":
@@ -261,7 +283,7 @@ class World {
   #start(kernel: Lockspace): void {
     assert.equal(kernel.started, null, `${kernel.id} was started twice`);
     const ids = [...kernel.members.values()].sort();
-    kernel.started = ids.join();
+    [kernel.started, kernel.hasId] = [ids.join(), true];
     // The requests of an evicted node fail, which the check of its writes verifies.
     if (kernel.isReplayed) return;
     const present = this.#nodes.flatMap(({ kernel }) => kernel ?? []);

@@ -14,7 +14,7 @@ Deno.test("GFS2 has one set of members, and no write follows the replay of its j
     }
   }
   // Breaks when the worlds no longer reach the situations that they are meant to check.
-  for (const event of [...FAULTS, "replay", "unmounted", "withdrawn", "write"]) {
+  for (const event of [...FAULTS, "missed uevent", "replay", "unmounted", "withdrawn", "write"]) {
     assert.ok(seen.has(event), `no world had the event ${event}`);
   }
 });

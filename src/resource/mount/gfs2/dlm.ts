@@ -2,6 +2,7 @@
  * Configures the kernel's DLM through configfs, and controls its lockspace through sysfs. The interface
  * is defined in `fs/dlm/config.c` and `lockspace.c` of Linux.
  */
+import { existsSync } from "node:fs";
 import { ipBytes } from "../../../base/ip.ts";
 import type { Member } from "../../../lockspace/lockspace_types.ts";
 import { ERRNO } from "../../../os/errno.ts";
@@ -60,12 +61,18 @@ export async function configureDlm(self: Member, port: number, signal: AbortSign
 
 /** Whether the kernel has the lockspace. */
 export function hasLockspace(): boolean {
-  return readKernelFile(`${CONTROLS}/id`) !== undefined;
+  return idOf(CONTROLS) !== undefined;
 }
 
 /** Whether the kernel has the lockspace, and it has never been started, which sets its id. */
 export function isUnjoined(controls = CONTROLS): boolean {
-  return readKernelFile(`${controls}/id`)?.trim() === "0";
+  return idOf(controls) === "0";
+}
+
+/** Whether an agent has begun to answer an unmount, which it does by removing its own node first. */
+export function isLeaving(self: Member): boolean {
+  const isMember = readKernelFile(`${SPACE}/nodes/${self.number}/nodeid`) !== undefined;
+  return hasLockspace() && !isUnjoined() && !isMember;
 }
 
 /** Makes a mount fail that waits for its first start, and waits until its lockspace is gone. */
@@ -98,7 +105,9 @@ export function isWithdrawn(): boolean {
 export async function keepMembers(numbers: readonly number[], self: Member): Promise<void> {
   const othersIn = async (folder: string) =>
     (await foldersIn(folder)).map(Number).filter((number) => !numbers.includes(number));
-  for (const number of await othersIn(`${SPACE}/nodes`)) {
+  const members = await othersIn(`${SPACE}/nodes`);
+  // `isLeaving` relies on this order.
+  for (const number of members.sort((a, b) => +(b === self.number) - +(a === self.number))) {
     await Deno.remove(`${SPACE}/nodes/${number}`);
   }
   for (const number of await othersIn(`${CLUSTER}/comms`)) {
@@ -127,6 +136,16 @@ export async function startLockspace(): Promise<void> {
 /** Answers the uevent of a mount or an unmount. */
 export function acknowledge(isGranted: boolean): Promise<void> {
   return write(`${CONTROLS}/event_done`, isGranted ? 0 : -ERRNO.EINTR);
+}
+
+/** A read fails with ENODEV if the kernel removes the lockspace after the file has been opened. */
+function idOf(controls: string): string | undefined {
+  try {
+    return readKernelFile(`${controls}/id`)?.trim();
+  } catch (error) {
+    if (existsSync(controls)) throw error;
+    return undefined;
+  }
 }
 
 async function connect({ number, address }: Member): Promise<void> {

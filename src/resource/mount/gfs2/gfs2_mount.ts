@@ -11,18 +11,20 @@ import {
 } from "../../../lockspace/membership.ts";
 import { mountTable } from "../../../os/disk/mount_table.ts";
 import { runningMs } from "../../../os/process/running_time.ts";
-import { unlessAborted, waitAtMost, withTimeout } from "../../../os/process/timers.ts";
+import { unlessAborted, waitAtMost, whenAborted, withTimeout } from "../../../os/process/timers.ts";
 import type { Caveat } from "../../caveat.ts";
 import type { Health, ResourceContext, StopResult } from "../../kind.ts";
 import type { Earlier } from "../../preflight.ts";
 import { LOCK_TABLE } from "../file_systems.ts";
 import { MountKind } from "../mount.ts";
 import type { Mounting } from "../mounting.ts";
+import { withStallTimeout } from "../stall_timeout.ts";
 import { BoardAccess } from "./board_access.ts";
 import {
   checkDlm,
   configureDlm,
   hasLockspace,
+  isLeaving,
   isUnjoined,
   refuseUnjoined,
   refuseUntil,
@@ -31,6 +33,9 @@ import { LockspaceDriver, MEMBERS_TIMEOUT_MS } from "./lockspace_driver.ts";
 
 /** How long a helper program may take, and the kernel to leave the lockspace, in milliseconds. */
 const TIMEOUT_MS = 20_000;
+
+/** A command counts as idle if the device has had no I/O for this many milliseconds. */
+const IDLE_MS = 5_000;
 
 const FAULTS: Readonly<Record<Outcome, string | null>> = {
   unmounted: null,
@@ -60,8 +65,9 @@ export class Gfs2MountKind extends MountKind {
   #lastMount = Promise.resolve();
   /** Why the lockspace is no longer served. */
   #fault: string | null = null;
+  /** Whether a mount(8) or an umount(8) of the previous agent process may still be running. */
   #isInherited = false;
-  /** Whether a start has succeeded for the lockspace that is being served. */
+  /** Whether programs may be using the lockspace that is being served. */
   #isStarted = false;
   #hasRefusedLocks = false;
 
@@ -77,9 +83,13 @@ export class Gfs2MountKind extends MountKind {
     this.#network = network;
   }
 
+  /** The service begins at once, because the stop of any later resource may need locks. */
   override inherit(): void {
     super.inherit();
     this.#isInherited = true;
+    if (!hasLockspace() || isUnjoined()) return;
+    this.#serve(this.#newDriver(), serveAdoptedMount(this.#self, randomId()));
+    this.#isStarted = true;
   }
 
   override async preflight(before: Earlier, signal: AbortSignal): Promise<void> {
@@ -94,13 +104,9 @@ export class Gfs2MountKind extends MountKind {
 
   override async start(signal: AbortSignal): Promise<void> {
     await this.#refuseUnserved();
-    if (hasLockspace() && this.#service === null) {
-      if (!this.#isInherited) throw this.#stuck();
-      this.#serve(this.#newDriver(), serveAdoptedMount(this.#self, randomId()));
-    }
-    this.#isInherited = false;
+    if (hasLockspace() && this.#service === null) throw this.#stuck();
     await super.start(signal);
-    this.#isStarted = true;
+    [this.#isInherited, this.#isStarted] = [false, true];
   }
 
   protected override async mount(mounting: Mounting, signal: AbortSignal): Promise<void> {
@@ -138,8 +144,7 @@ export class Gfs2MountKind extends MountKind {
   override async monitor(): Promise<Health> {
     const { path } = this.#config;
     if (this.#fault !== null) return { state: "failed", reason: this.#fault, hard: true };
-    const there = (await mountTable()).findLast((mount) => mount.path === path);
-    if (there?.type === "gfs2") return { state: "running" };
+    if (await this.#isMounted()) return { state: "running" };
     return { state: "stopped", reason: `GFS2 is not mounted on ${path}` };
   }
 
@@ -155,23 +160,50 @@ export class Gfs2MountKind extends MountKind {
   override async stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
     if (forced && this.#context.leaseHolds?.() === false) this.fail();
     await this.#refuseUnserved();
-    if (hasLockspace() && this.#service === null) {
+    if (hasLockspace() && this.#service === null && !isLeaving(this.#self)) {
       this.#resetIfOrphaned();
       throw this.#stuck();
     }
-    const result = await super.stop(signal, forced);
+    const stopping = super.stop(signal, forced);
+    if (this.#isInherited) await this.#helpLeftCommand(stopping.catch(() => {}));
+    const result = await stopping;
     await waitAtMost(TIMEOUT_MS, this.#service?.ended);
     if (hasLockspace() && !isUnjoined()) throw this.#stuck();
     this.#abandon("it was stopped");
     await refuseUnjoined();
-    this.#fault = null;
+    [this.#isInherited, this.#fault] = [false, null];
     return result;
+  }
+
+  /**
+   * Lets a mount(8) or an umount(8) of the previous agent process end while `stopping` waits for it.
+   * The command has missed its answer if it has neither mounted the file system nor anything to do.
+   */
+  async #helpLeftCommand(stopping: Promise<unknown>): Promise<void> {
+    const isOver = new AbortController();
+    const driver = this.#service?.driver;
+    const isWaiting = () => driver?.watch.mayWait(runningMs()) === true;
+    await Promise.all([
+      refuseUntil(stopping, () => this.#service !== null).finally(() => isOver.abort()),
+      withStallTimeout(this.#config.device, isOver.signal, whenAborted, IDLE_MS, isWaiting)
+        .then(async () => {
+          if (isOver.signal.aborted || await this.#isMounted()) return;
+          driver?.answerMissedRequest();
+        }),
+    ]);
+  }
+
+  async #isMounted(): Promise<boolean> {
+    const { path } = this.#config;
+    return (await mountTable()).findLast((mount) => mount.path === path)?.type === "gfs2";
   }
 
   #serve(driver: LockspaceDriver, steps: Steps<Outcome>): void {
     const abort = new AbortController();
     const ended = driver.run(steps, abort.signal)
-      .then((outcome) => FAULTS[outcome], (error) => `its lockspace failed: ${errorMessage(error)}`)
+      .then((outcome) => FAULTS[outcome])
+      // The kernel may complete an unmount that the previous agent process has acknowledged.
+      .catch((error) => hasLockspace() ? `its lockspace failed: ${errorMessage(error)}` : null)
       .then((fault) => {
         if (abort.signal.aborted) return;
         [this.#service, this.#fault] = [null, fault];

@@ -1,6 +1,12 @@
 /** Carries out the operations of `src/lockspace` on the volume and in the kernel. */
 import type { Board } from "../../../lockspace/board.ts";
-import type { LockspaceIo, Member, Steps, Wait } from "../../../lockspace/lockspace_types.ts";
+import type {
+  KernelState,
+  LockspaceIo,
+  Member,
+  Steps,
+  Wait,
+} from "../../../lockspace/lockspace_types.ts";
 import { DlmRequests } from "../../../os/device/dlm_requests.ts";
 import { connectTo } from "../../../os/net/connect.ts";
 import { runningMs } from "../../../os/process/running_time.ts";
@@ -8,6 +14,7 @@ import { pause, unlessAborted, withTimeout } from "../../../os/process/timers.ts
 import type { BoardAccess } from "./board_access.ts";
 import * as dlm from "./dlm.ts";
 import { LockWatch } from "./lock_watch.ts";
+import { MissedRequest } from "./missed_request.ts";
 
 /** The milliseconds until the next look, for each kind of wait. */
 const PAUSES: Readonly<Record<Wait["for"], number>> = {
@@ -48,6 +55,7 @@ export class LockspaceDriver {
   /** Why the driver has refused to let mount(8) join, if it has. */
   refusal: string | null = null;
   readonly #parts: DriverParts;
+  readonly #missed = new MissedRequest();
   #isLeaving = false;
   #wake = new AbortController();
   #lastBoard: Board = [];
@@ -86,6 +94,28 @@ export class LockspaceDriver {
     }
   }
 
+  /** Answers a request that the kernel may have made while no agent was listening. */
+  answerMissedRequest(): void {
+    this.#missed.isDue = true;
+    this.#wake.abort();
+  }
+
+  async #kernelState(): Promise<KernelState> {
+    const { self } = this.#parts;
+    if (dlm.isWithdrawn()) return "withdrawn";
+    if (!dlm.hasLockspace()) return "absent";
+    if (await this.#missed.isReleased(this.#isLeaving)) {
+      // The release would wait for minutes for the other members to close their connections.
+      await dlm.keepMembers([], self);
+      return "absent";
+    }
+    return this.#isLeaving || dlm.isLeaving(self) ? "leaving" : "present";
+  }
+
+  async #unlessReleased(control: () => Promise<void>): Promise<void> {
+    if (!await this.#missed.isReleased(this.#isLeaving)) await control();
+  }
+
   #io(signal: AbortSignal): AsyncIo {
     const { self, port, board, writers } = this.#parts;
     return {
@@ -95,18 +125,15 @@ export class LockspaceDriver {
       reaches: ({ address }) =>
         withTimeout(CONNECT_TIMEOUT_MS, (limit) => connectTo(address, port, limit), signal)
           .then((connection) => (connection.close(), true), () => false),
-      kernel: () => {
-        if (dlm.isWithdrawn()) return "withdrawn";
-        return !dlm.hasLockspace() ? "absent" : this.#isLeaving ? "leaving" : "present";
-      },
+      kernel: () => this.#kernelState(),
       isCancelled: () => {
         if (this.watch.lasted >= MEMBERS_TIMEOUT_MS) this.refusal = this.watch.obstacle;
         return this.isCancelled || this.refusal !== null;
       },
-      stop: dlm.stopLockspace,
+      stop: () => this.#unlessReleased(dlm.stopLockspace),
       keepMembers: (numbers) => dlm.keepMembers(numbers, self),
       addMember: (member) => dlm.addMember(member, self),
-      start: dlm.startLockspace,
+      start: () => this.#unlessReleased(dlm.startLockspace),
       acknowledge: dlm.acknowledge,
       wait: (wait) => this.#wait(wait, signal),
     };
