@@ -23,6 +23,7 @@ import { DATABASE } from "./trials/database.ts";
 import { DISASTER } from "./trials/disaster.ts";
 import { FILE_SYSTEMS } from "./trials/file_systems.ts";
 import { GFS2 } from "./trials/gfs2.ts";
+import { GFS2_CRASHES } from "./trials/gfs2_crashes.ts";
 import { gfs2AppliedOn } from "./trials/gfs2_apply.ts";
 import { guidesOn } from "./trials/guides.ts";
 import { cableOn, installationOn } from "./trials/installation.ts";
@@ -45,6 +46,7 @@ const trialsOn = (debian: Debian) => [
   ...FILE_SYSTEMS,
   ...OCFS2,
   ...GFS2,
+  ...GFS2_CRASHES,
   ...SNAPSHOTS,
   DISASTER,
   RESCUE,

@@ -5,9 +5,11 @@ import type { Guest } from "../guest.ts";
 import type { Lab } from "../lab.ts";
 import { PLAIN, type Plan } from "../plan.ts";
 import { failure, stoppedPrimary, underLoad, waitForMounts, WRITTEN } from "../shared_writers.ts";
+import { SyncedFiles } from "../synced_files.ts";
 import type { Trial } from "../trial.ts";
 
-const PLAN: Plan = {
+/** Both servers mount GFS2 on /srv. */
+export const PLAN: Plan = {
   ...PLAIN,
   type: "gfs2",
   sizeMiB: 256,
@@ -229,7 +231,30 @@ async function administer(lab: Lab): Promise<void> {
   await checkOffline(lab);
 }
 
-const FSCK = {
+/** No node has a quorum for five times `deadtime`, and the locks are cut off too. */
+async function cutAllNetworks(lab: Lab): Promise<void> {
+  for (const guest of [lab.a, lab.b]) await lab.isolate(guest, true);
+  await lab.sleep(5 * PLAN.deadtime);
+  await Promise.all([lab.a, lab.b].map((guest) => lab.isolate(guest, false)));
+}
+
+/** The first mount after the boot must replay the journals of both servers. */
+async function cutAllPower(lab: Lab): Promise<void> {
+  await waitForMounts(lab);
+  const series = [lab.a, lab.b].map((guest) => ({ guest, files: new SyncedFiles() }));
+  const writers = series.map(({ guest, files }) => files.writeUntilItFails(guest));
+  const haveWritten = () => Promise.resolve(series.every(({ files }) => files.count >= 5));
+  await lab.until("both servers write", haveWritten);
+  await Promise.all(lab.guests.map((guest) => guest.powerCut()));
+  await Promise.all(writers);
+  for (const guest of lab.guests) guest.powerOn();
+  await waitForMounts(lab);
+  for (const { guest, files } of series) await files.verify(lab.other(guest));
+  WRITTEN.set(lab, [...WRITTEN.get(lab) ?? [], ...series.map(({ files }) => files)]);
+}
+
+/** The last trial of a cluster. */
+export const FSCK = {
   about: "after the preceding trials, the file system is clean and complete on both replicas",
   play: checkOffline,
 };
@@ -305,6 +330,20 @@ export const GFS2: readonly Trial[] = [
     plan: PLAN,
     rounds: [2, 12],
     play: (lab) => underLoad(lab, null, async () => await lab.move(lab.other(await lab.owner()))),
+  },
+  {
+    name: "gfs2-no-quorum",
+    about: "all networks fail and return: no write fails, and no server is reset",
+    plan: PLAN,
+    rounds: [2, 4],
+    play: (lab) => underLoad(lab, null, () => cutAllNetworks(lab)),
+  },
+  {
+    name: "gfs2-blackout",
+    about: "all machines lose power at once: both servers mount again, and no synced file is lost",
+    plan: PLAN,
+    rounds: [2, 4],
+    play: cutAllPower,
   },
   { name: "gfs2-fsck", plan: PLAN, ...FSCK },
   {
