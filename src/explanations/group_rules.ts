@@ -40,8 +40,8 @@ export const DECISION_RULES = {
     "The restarted agent has adopted the resources that the previous agent process left running.",
   ),
   "not-adopted": informational(
-    "The resources that the previous agent process left running cannot be adopted and are being " +
-      "stopped. The message reports why.",
+    "Some or all resources that the previous agent process left running cannot be adopted and are " +
+      "being stopped. The message reports why.",
   ),
   "first-take": informational("The group is being started for the first time."),
   "first-take-waits": actNow(

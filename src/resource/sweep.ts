@@ -42,6 +42,20 @@ export type SweepContext = Pick<
   "addressLifetime" | "addresses" | "log" | "group" | "node"
 >;
 
+/** Sweeps all resources of a group. Their stops wait for `devices`, on which they could block. */
+export function sweepGroup(
+  members: readonly Member[],
+  instance: string,
+  context: SweepContext,
+  devices: Promise<void>,
+  search: { afterSweep(swept: Swept): Promise<Swept> },
+): Promise<Swept[]> {
+  return Promise.all([
+    sweepLeftovers(members.map(({ config }) => config), instance, context),
+    devices.then(() => stopStrays(members, instance)).then((swept) => search.afterSweep(swept)),
+  ]);
+}
+
 /**
  * Removes the addresses and routes that a previous agent process left, and kills its supervised
  * processes. Those are recognized by `instance`, which is unique to each state directory. The group
@@ -113,7 +127,13 @@ export async function stopStrays(
   for (const resource of isClear ? [] : resources) {
     const { id } = resource.config;
     try {
-      const pids = await endLeftOperations(resource, instance);
+      const pids = [];
+      for (const leader of await leftOperations(resource, instance)) {
+        // Once its leader has exited, the number may belong to another process group.
+        if (!isRunning(leader)) continue;
+        await endGroup(leader.pid);
+        pids.push(leader.pid);
+      }
       if (pids.length === 0) continue;
       removed.push(
         `killed a script of ${id} (pid ${pids.join(", ")}), which the previous agent process ` +
@@ -156,20 +176,9 @@ async function stopRunning(resources: readonly Member[]): Promise<Swept> {
 }
 
 /**
- * Kills the start and stop commands that have outlived their agent, and returns their pids. Stop a
- * running service first, because a daemon that is run without a script looks like its start command.
+ * Returns the start and stop commands that have outlived their agent. Call this after
+ * stopping the service, because a daemon that is run without a script looks like its start command.
  */
-export async function endLeftOperations(resource: Member, instance: string): Promise<number[]> {
-  const pids = [];
-  for (const leader of await leftOperations(resource, instance)) {
-    // Once its leader has exited, the number may belong to another process group.
-    if (!isRunning(leader)) continue;
-    await endGroup(leader.pid);
-    pids.push(leader.pid);
-  }
-  return pids;
-}
-
 async function leftOperations(
   { config, kind }: Member,
   instance: string,

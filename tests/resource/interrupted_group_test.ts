@@ -182,9 +182,12 @@ Deno.test("the failure of another resource during an adoption disconnects no dev
 });
 
 Deno.test("a volume that cannot be adopted has its device disconnected", async () => {
-  const agent = (await startedFor(4)).crash();
+  const other = { ...RESOURCES[0]!, id: "other" };
+  const agent = (await startedFor(5, [...RESOURCES, other])).crash();
   agent.broken = "volume";
-  assert.match(await outcomeOf(agent), /^adopt volume, startFailed, fail volume, .*stopped$/);
+  const outcome = await outcomeOf(agent);
+  assert.match(outcome, /^adopt volume, startFailed, fail volume, .*stopped$/);
+  assert.doesNotMatch(outcome, /adopt other/, "a disconnected device was attached again");
 });
 
 withDirectory(
@@ -206,6 +209,19 @@ withDirectory(
     assert.match(told.join("\n"), /but the previous agent process may have stopped it already/);
   },
 );
+
+withDirectory("an interrupted start is killed, and its failed stop counts", async (dir, ends) => {
+  const start = sh(`echo $$ >${dir}/pid; exec sleep 60`);
+  const config = { ...service("command:rule"), start, stop: sh("exit 1") } as CommandResource;
+  const context = testContext({ runtimeDir: dir, instance: dir });
+  const cut = assert.rejects(new CommandKind(config, context).start(never()));
+  const pid = ends(await numberIn(`${dir}/pid`));
+  const next = new CommandKind(config, context);
+  next.inherit();
+  await assert.rejects(next.stop(never(), true), /exited with code 1/);
+  assert.ok(!lives(pid));
+  await cut;
+});
 
 Deno.test("a forced stop or a lost lease ends the wait for the volume", async () => {
   const causes = [

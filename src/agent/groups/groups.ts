@@ -19,13 +19,13 @@ import { Migrations } from "./migrations.ts";
 import type { MigrationEffect } from "../../protocol/migration.ts";
 import { ServedAddresses } from "../state/served_addresses.ts";
 import { keepsVolumes, keptResources } from "../../config/changes/resource_changes.ts";
-import type { GroupContext, StartOptions } from "../../resource/runner/group_ports.ts";
+import type { GroupContext } from "../../resource/runner/group_ports.ts";
 import { RunningResources } from "../../resource/runner/running_resources.ts";
 import type { GroupsPorts } from "./groups_ports.ts";
 import { guardOf, prepareGuard } from "./guard_of_group.ts";
 import { emptyGroup, FormerResources } from "./former_resources.ts";
 import { RemnantLedger } from "./remnant_ledger.ts";
-import { reportsOf } from "./runner_reports.ts";
+import { isStopped, reportsOf } from "./runner_reports.ts";
 import { Leftovers } from "./leftovers.ts";
 import { deviceVolumes, volumeControl } from "./volume_control.ts";
 import { backingDisksOf } from "../../resource/host/prerequisites.ts";
@@ -45,8 +45,6 @@ interface Managed extends RunningGroup {
   readonly former: FormerResources;
   /** The resources that the runner has now. */
   inRunner: readonly ResourceConfig[];
-  /** The states in which the previous agent process left those, unless they were all running. */
-  readonly standings: StartOptions["standings"];
   readonly migration: Migrations;
   /** The group's record in the epoch of its latest start. */
   started: GroupRecord | null;
@@ -124,7 +122,7 @@ export class Groups {
   /** Whether the adoption of any leftover resources is pending or in progress. */
   get isAdopting(): boolean {
     return [...this.#managed.values()].some(({ leftovers, runner }) =>
-      leftovers.epoch !== null || runner.adopts
+      leftovers.epoch !== null || runner.adoption.awaitsVolumes
     );
   }
 
@@ -186,7 +184,7 @@ export class Groups {
     managed.started = record;
     const adopts = managed.leftovers.adopt();
     const handedOver = adopts || managed.runner.isIdle ? managed.inRunner : [];
-    managed.runner.start(record, { part, adopts, standings: managed.standings });
+    managed.runner.start(record, { part, adopts, standings: managed.leftovers.standings });
     if (part === undefined) managed.former.forget(handedOver);
     if (!adopts) return;
     managed.runner.follow(managed.config);
@@ -426,7 +424,7 @@ export class Groups {
       [...this.#managed].flatMap(([name, it]) => name === group ? [] : it.config);
     const former = new FormerResources(() => managed.config, others, () => this.#contextOf(group));
     const leftovers = new Leftovers({
-      ...{ group, node: this.#node, runner, guard, inheritance, died, former },
+      ...{ group, node: this.#node, runner, guard, inheritance, died, former, list },
       inRunner: () => managed.inRunner,
       formerChanged: () => this.#ledger.update(managed),
       instance: this.#instance,
@@ -438,8 +436,7 @@ export class Groups {
         this.#ports.note({ level, rule, group, node: this.#node, text, known: {} }),
     });
     const initial = { started: null, known: null, leaseUntil: 0, inRunner: first.resources };
-    const left = { leftovers, standings: inheritance === null ? undefined : list.readStandings() };
-    const managed: Managed = { config, runner, guard, former, migration, ...left, ...initial };
+    const managed: Managed = { config, runner, guard, leftovers, former, migration, ...initial };
     this.#managed.set(group, managed);
     if (this.#inMaintenance) runner.setMaintenance(true);
     return managed;
@@ -483,8 +480,4 @@ export class Groups {
     if (!managed) throw new Error(`${this.#node} is not a candidate for group ${group}`);
     return managed;
   }
-}
-
-function isStopped(runner: GroupRunner): boolean {
-  return runner.resources().every(({ state }) => state === "stopped");
 }

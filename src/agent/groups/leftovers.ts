@@ -9,6 +9,8 @@ import type { GroupRunner } from "../../resource/runner/group_runner.ts";
 import { CRASH_LOOP } from "../../resource/guard/crash_loop.ts";
 import type { GroupGuard } from "../../resource/guard/group_guard.ts";
 import type { Inheritance } from "../../resource/guard/left_cells.ts";
+import type { Standing } from "../../resource/runner/runner_types.ts";
+import type { RunningResources } from "../../resource/runner/running_resources.ts";
 import { StopRetry } from "../../resource/runner/stop_retry.ts";
 import { allSwept, type Swept } from "../../resource/sweep.ts";
 import type { FormerResources } from "./former_resources.ts";
@@ -27,6 +29,8 @@ export interface LeftoversInit {
   readonly formerChanged: () => void;
   /** Describes the running resources that can be adopted, or is null if there are none. */
   readonly inheritance: Inheritance | null;
+  /** The file in which the previous agent process has listed those resources. */
+  readonly list: Pick<RunningResources, "readStandings">;
   /** The agent's state directory. */
   readonly instance: string;
   /** Whether the previous agent process died while resources were running. */
@@ -46,6 +50,8 @@ export interface LeftoversInit {
 
 /** Adopts or sweeps the leftover resources of one group. To sweep is to find and stop them. */
 export class Leftovers {
+  /** The state of each resource that can be adopted, unless they were all running. */
+  readonly standings: readonly Standing[] | undefined;
   readonly #init: LeftoversInit;
   #inheritance: Inheritance | null;
   #known = Promise.resolve();
@@ -65,6 +71,7 @@ export class Leftovers {
   constructor(init: LeftoversInit) {
     this.#init = init;
     this.#inheritance = init.inheritance;
+    this.standings = init.inheritance === null ? undefined : init.list.readStandings();
     this.#unseen = init.died;
   }
 

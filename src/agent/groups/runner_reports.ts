@@ -50,3 +50,8 @@ function unstoppableResources({ config, runner }: Reporting): string {
     ", ",
   );
 }
+
+/** Whether all resources of a runner are stopped. */
+export function isStopped(runner: GroupRunner): boolean {
+  return runner.resources().every(({ state }) => state === "stopped");
+}

@@ -120,8 +120,8 @@ function continueInNewEpoch(state: ClusterState, group: Group, record: GroupReco
 
 /**
  * Starts a taken group once it has a lease. It does not start, and is later released, if it was
- * stopped after the take or a `never_with` group remains on this node. Leftover resources are adopted
- * even then, because they can be stopped cleanly only after that, unless the take is for volumes alone.
+ * stopped after the take or a `never_with` group remains on this node. Leftover resources are still
+ * adopted, because only adopted resources can be stopped cleanly. A take of the volumes alone sweeps them.
  */
 export function startTaken(state: ClusterState, group: Group): void {
   if (group.pendingStopReason !== null) return;

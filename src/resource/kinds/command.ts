@@ -180,12 +180,12 @@ export class CommandKind implements ResourceKind {
   }
 
   /**
-   * Omits the start if there is no status command, because a daemon that is run directly could be
+   * Returns nothing without a status command, because a daemon that is run directly could be
    * mistaken for an unfinished start.
    */
   commands(): readonly (readonly string[])[] {
     const { start, stop, status } = this.#config;
-    return status === undefined ? [stop] : [start, stop];
+    return status === undefined ? [] : [start, stop];
   }
 
   async #endRest(signal: AbortSignal, forced: boolean): Promise<void> {
@@ -213,8 +213,8 @@ export class CommandKind implements ResourceKind {
     if (result === null || result.code === 0) return;
     const { text } = result;
     if (!await this.#hasStatus()) {
-      // Few commands can stop twice. `#endRest` kills the processes that remain.
-      if (forced && this.#starts.isInterrupted) {
+      // A stop command often fails if the service has already stopped.
+      if (forced && this.#starts.isStopInterrupted) {
         const why = "the previous agent process may have stopped it already";
         return this.#context.log("warning", `${text}, but ${why}`);
       }

@@ -13,8 +13,8 @@ import { endAll, POLL_MS } from "./process_group.ts";
 import { isReaper } from "./reaper.ts";
 import { type Surveyed, surveyProcesses } from "./survey.ts";
 
-/** Which command created a process: any command of the resource, or a start under the guard. */
-export type Origin = "any" | "start";
+/** Which command created a process: any of the resource, a start under the guard, or any other. */
+export type Origin = "any" | "start" | "other";
 type Find = () => ProcessIdentity[] | Promise<ProcessIdentity[]>;
 
 /** The time for a daemon that is already exiting, before it is sent SIGTERM. In milliseconds. */
@@ -50,7 +50,8 @@ function isMarked(process: Surveyed, id: string | null, instance: string, origin
   const valueOf = (start: string) =>
     process.marks.find((mark) => mark.startsWith(start))?.slice(start.length);
   if (id !== null && valueOf("BASCULE_RESOURCE=") !== id) return false;
-  if (origin === "start" && valueOf("BASCULE_GUARD=") === undefined) return false;
+  const isGuarded = valueOf("BASCULE_GUARD=") !== undefined;
+  if (origin !== "any" && isGuarded !== (origin === "start")) return false;
   const [mark, path] = [valueOf("BASCULE_INSTANCE="), instance.replace(/ \d+:\d+$/, "")];
   // Older versions recorded only the path, which must lead to the same directory.
   return mark === instance ||
@@ -102,8 +103,9 @@ export async function serviceProcesses(
 export function killMarked(
   id: string,
   instance: string,
+  origin: Origin = "any",
 ): Promise<number[]> {
-  return killFound(() => serviceProcesses(id, instance));
+  return killFound(() => serviceProcesses(id, instance, origin));
 }
 
 async function killFound(find: Find): Promise<number[]> {

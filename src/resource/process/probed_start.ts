@@ -9,7 +9,7 @@ import { withTimeout } from "../../os/process/timers.ts";
 import type { Health, ResourceContext } from "../kind.ts";
 import { requiredValues, type ValueFiles, valueFilesOf, whyMissing } from "../value_files.ts";
 import { killMarked } from "./marked.ts";
-import { StartMark } from "./start_mark.ts";
+import { type Started, StartMark } from "./start_mark.ts";
 
 /** The operations with which a service is checked, cleaned up and started. */
 export interface Steps {
@@ -51,9 +51,9 @@ export class ProbedStart {
     return this.#last !== "none";
   }
 
-  /** Whether its group has been adopted from an agent that died during its start or stop. */
-  get isInterrupted(): boolean {
-    return this.#isInherited && this.#last === "cut";
+  /** Whether its group has been adopted from an agent that died during the stop of the service. */
+  get isStopInterrupted(): boolean {
+    return this.#isInherited && this.#last === "cut" && this.#begun.read()?.isStopping === true;
   }
 
   /** Called before an adoption. */
@@ -109,7 +109,13 @@ export class ProbedStart {
 
   /** Runs `stop`, and records that the service is stopped if it succeeds. */
   async stop<T>(stop: () => Promise<T>): Promise<T> {
-    if (this.#last === "done") this.#record("begun");
+    const { instance } = this.#context;
+    // A script that has outlived its agent could undo this stop, or the start after it. A service
+    // that was being stopped is spared, so that it can still shut down cleanly.
+    if (this.#isInherited && this.#last === "cut" && instance !== undefined) {
+      await killMarked(this.#config.id, instance, this.isStopInterrupted ? "other" : "any");
+    }
+    if (this.#last === "done") this.#record("begun", { isStopping: true });
     const result = await stop();
     this.#record("none");
     this.#isInherited = false;
@@ -130,8 +136,8 @@ export class ProbedStart {
     }
   }
 
-  #record(last: "none" | "begun" | "done"): void {
-    const started = { epoch: this.#context.epoch?.() ?? 0, seen: [] };
+  #record(last: "none" | "begun" | "done", more: Partial<Started> = {}): void {
+    const started = { epoch: this.#context.epoch?.() ?? 0, seen: [], ...more };
     this.#last = last;
     this.#done.write(last === "done" ? started : null);
     this.#begun.write(last === "none" ? null : started);

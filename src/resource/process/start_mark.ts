@@ -12,6 +12,8 @@ export interface Started {
   readonly epoch: number;
   /** The processes that the start was seen to leave running. */
   readonly seen: readonly ProcessIdentity[];
+  /** The start had succeeded, and a stop has begun since. */
+  readonly isStopping?: true;
 }
 
 /** The file in the runtime directory that marks a resource as started. */
@@ -26,8 +28,10 @@ export class StartMark {
   read(): Started | null {
     if (this.#path === undefined) return null;
     try {
-      const { boot, epoch, seen } = JSON.parse(Deno.readTextFileSync(this.#path));
-      return boot === bootId() ? { epoch, seen: [...seen] } : null;
+      const { boot, epoch, seen, isStopping } = JSON.parse(Deno.readTextFileSync(this.#path));
+      return boot === bootId()
+        ? { epoch, seen: [...seen], ...(isStopping && { isStopping }) }
+        : null;
     } catch {
       return null;
     }

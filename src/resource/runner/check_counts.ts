@@ -60,6 +60,11 @@ export function markFailed(slot: Slot): void {
 export function deferAdoption(slot: Slot, now: number): void {
   markFailed(slot);
   slot.awaitsAdoption = true;
+  scheduleCheck(slot, now);
+}
+
+/** Makes the next check due after a full interval, or never if the resource is not monitored. */
+export function scheduleCheck(slot: Slot, now: number): void {
   slot.nextMonitor = now + (slot.config.monitorInterval || Infinity);
 }
 

@@ -47,12 +47,7 @@ export class EffectCollector {
     }
     const left = slot.state === "left";
     const isAtLimit = action === "monitor" && slot.config.healthCheck && !hasRestartLeft(slot, now);
-    const isInterrupted = slot.state === "interrupted";
-    const facts = {
-      ...(left && { left }),
-      ...(isInterrupted && { isInterrupted }),
-      ...(isAtLimit && { isAtLimit }),
-    };
+    const facts = { ...(left && { left }), ...(isAtLimit && { isAtLimit }) };
     this.#effects.push({ type: "run", operation: id, resource, action, ...facts });
   }
 
@@ -69,6 +64,12 @@ export class EffectCollector {
     operation.aborted = reason;
     operation.deadline = now + ABORT_GRACE;
     this.#effects.push({ type: "abort", operation: operation.id, reason });
+  }
+
+  /** Aborts an operation that has reached its deadline. */
+  timeOut(now: number, operation: Operation): void {
+    operation.hasTimedOut = true;
+    this.abort(now, operation, `timed out after ${((now - operation.began) / 1000).toFixed(1)} s`);
   }
 
   /** Aborts all checks and starts. If the stop has just become forced, graceful stops end too. */

@@ -8,7 +8,7 @@ import type { ResourceContext } from "../kind.ts";
 import type { GroupConfig, ResourceConfig } from "../../config/types.ts";
 import type { ProfileContext } from "../strays/port_copies.ts";
 import type { GroupView } from "./group_view.ts";
-import type { Standing } from "./standing.ts";
+import type { Standing } from "./runner_types.ts";
 
 /** The resource that a runner is starting or stopping, or the way in which that work has ended. */
 export type ResourceWork =

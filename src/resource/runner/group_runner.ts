@@ -1,9 +1,10 @@
 /**
  * Runs one group's resources on this node by connecting the pure runner to resources and timers.
  */
+import { Adoption } from "./adoption.ts";
 import { Evidence } from "./evidence.ts";
 import { errorMessage } from "../../base/errors.ts";
-import { providesVolume, runsPrograms } from "../../config/constraints/kind_traits.ts";
+import { runsPrograms } from "../../config/constraints/kind_traits.ts";
 import type { GroupRecord, LogEvent } from "../../protocol/messages.ts";
 import type { GroupConfig } from "../../config/types.ts";
 import type { Member, ResourceKind } from "../kind.ts";
@@ -11,13 +12,12 @@ import { contextOf, createResource, forRunner } from "./resource.ts";
 import { drain, enqueue, tickAfter } from "./event_queue.ts";
 import { Runner } from "./runner.ts";
 import {
-  type ResourceState,
   type ResourceStatus,
   type RunnerEffect,
   type RunnerEvent,
   startOf,
 } from "./runner_types.ts";
-import { allSwept, stopStrays, sweepLeftovers, type Swept } from "../sweep.ts";
+import { allSwept, sweepGroup, type Swept } from "../sweep.ts";
 import type { Rule } from "../../explanations/rules.ts";
 import { firstChanged } from "../../config/changes/resource_changes.ts";
 import type { GroupCallbacks, GroupContext, StartOptions } from "./group_ports.ts";
@@ -31,7 +31,6 @@ import { withElapsed } from "../../base/phrases.ts";
 import { StraySearch } from "../strays/stray_search.ts";
 import { shownCaveat } from "../caveat.ts";
 import { retune, tunable } from "./supervision.ts";
-import { mustBeAdopted } from "./standing.ts";
 
 /** Runs the resources of one group. No call blocks, and callbacks may be invoked synchronously. */
 export class GroupRunner {
@@ -45,10 +44,7 @@ export class GroupRunner {
    */
   #next: { readonly config: GroupConfig; readonly resources: readonly ResourceKind[] } | null =
     null;
-  /** Whether the resources of the previous agent process are being adopted. */
-  #adopts = false;
-  /** The ids of the volumes whose devices that process has left, until they are reconnected. */
-  readonly #cutOff = new Set<string>();
+  readonly adoption: Adoption;
   readonly #runner: Runner;
   readonly #prerequisites = new PrerequisiteWatch();
   readonly #evidence = new Evidence();
@@ -58,8 +54,6 @@ export class GroupRunner {
   #timer: ReturnType<typeof setTimeout> | undefined;
   #startEpoch = 0;
   #stopEpoch = 0;
-  /** The kind of the stop since the last start. A `postponed` one waits for an adoption. */
-  #stopKind: "postponed" | "orderly" | "forced" | null = null;
   /**
    * The cleanup of leftovers that is in progress, or null. It resolves to whether all of them were
    * stopped.
@@ -110,6 +104,12 @@ export class GroupRunner {
     this.strays = new StraySearch(() => this.#members, () => this.#context);
     this.#resources = this.#createFrom(config, 0);
     this.#runner = new Runner(forRunner(config, this.#resources, context));
+    this.adoption = new Adoption({
+      ...{ node: context.node, runner: this.#runner },
+      resources: () => this.#config.resources,
+      inherit: (index) => this.#pass("inherit", index),
+      warn: (text, index) => this.#note("warning", "not-adopted", text, index),
+    });
     if (context.guard) context.guard.onFired = () => this.#feed({ type: "tick" });
   }
 
@@ -120,14 +120,15 @@ export class GroupRunner {
   start(record: GroupRecord, options: StartOptions = {}): void {
     this.#wanted = true;
     this.#isPartial = options.part !== undefined;
-    this.#stopKind = null;
     this.strays.cancel();
     this.#operations.checks.reset();
     // A node that only resynchronizes its volumes is still waiting for what the group lacked.
     if (options.part === undefined) this.#prerequisites.forget();
     this.#startEpoch = record.epoch;
-    this.#adopts = options.adopts ?? false;
-    if (this.#adopts) this.#inherit(options.standings);
+    const { adopts = false, standings } = options;
+    if (adopts) this.#operations.mounts.inherit();
+    this.adoption.begin(adopts, standings);
+    if (adopts) this.#feed({ type: "adopt", standings });
     // All addresses are probed at once, while the resources before them start.
     if (options.part === undefined) this.warmUp();
     this.#feed(startOf(this.#config, options.part));
@@ -203,14 +204,9 @@ export class GroupRunner {
     devices = Promise.resolve(),
     begins = Promise.resolve(true),
   ): Promise<Swept> {
-    const { resources } = this.#config;
-    const all = this.#members;
+    const [members, context] = [this.#members, { ...this.#context, group: this.#config.name }];
     this.strays.cancel();
-    const sweep = (): Promise<Swept[]> =>
-      Promise.all([
-        sweepLeftovers(resources, instance, { ...this.#context, group: this.#config.name }),
-        devices.then(() => stopStrays(all, instance)).then((it) => this.strays.afterSweep(it)),
-      ]);
+    const sweep = () => sweepGroup(members, instance, context, devices, this.strays);
     const { guard } = this.#context;
     guard?.forbidAdoption();
     const sweeps = begins.then((begins) => begins ? guard?.sweep(sweep) ?? sweep() : []);
@@ -228,19 +224,12 @@ export class GroupRunner {
    */
   stop(options: { readonly forced: boolean; readonly epoch: number }): void {
     this.#stopEpoch = options.epoch;
-    // During an adoption, the leftover resources may be blocked on devices that have not been
-    // reconnected yet. Disconnecting those would lose cached writes, so an orderly stop waits.
-    if (!options.forced && this.#stopKind !== "forced") {
-      this.#stopKind = this.#isReconnecting ? "postponed" : "orderly";
-    } else this.#stopKind = "forced";
-    if (this.#stopKind === "postponed") return;
+    if (this.adoption.postponesStop(options.forced)) return;
     this.#context.guard?.stopping(options.forced);
     this.#wanted = false;
     this.#retrying = false;
     this.#retry.reset();
-    const isCutOff = this.#cutOff.size > 0;
-    this.#cutOff.clear();
-    this.#adopts = false;
+    const isCutOff = this.adoption.end();
     if (options.forced || isCutOff) this.#resources.forEach((resource) => resource.fail?.());
     this.#flushing?.abort();
     this.#feed({ type: "stop", forced: options.forced });
@@ -296,15 +285,9 @@ export class GroupRunner {
     });
   }
 
-  /** Whether resources that are being adopted are still waiting for their volumes. */
-  get adopts(): boolean {
-    return this.#cutOffStates.includes("starting");
-  }
-
   /** Whether all resources are up or are being adopted, and none is starting or stopping. */
   get isSteady(): boolean {
-    return this.#view.isSteady || this.#wanted && this.#adopts && this.#next === null &&
-        this.#runner.standings().every((each) => each === "left");
+    return this.#view.isSteady || this.#next === null && this.adoption.keepsAll;
   }
 
   /**
@@ -326,30 +309,6 @@ export class GroupRunner {
     this.#retry.cancel();
     this.#flushing?.abort();
     this.#operations.close();
-  }
-
-  /** Whether an adoption is reconnecting volumes, and neither a failure nor the lease holds it up. */
-  get #isReconnecting(): boolean {
-    return this.adopts && !this.#runner.isSuspended && !this.#cutOffStates.includes("failed");
-  }
-
-  get #cutOffStates(): ResourceState[] {
-    const { resources } = this.#config;
-    return this.#runner.states().filter((_, index) => this.#cutOff.has(resources[index]!.id));
-  }
-
-  #inherit(standings: StartOptions["standings"]): void {
-    this.#operations.mounts.inherit();
-    for (const [index, { id, kind }] of this.#config.resources.entries()) {
-      const standing = standings?.[index] ?? "left";
-      if (standing !== "stopped") this.#pass("inherit", index);
-      if (standing === "left" && providesVolume(kind)) this.#cutOff.add(id);
-      if (standing !== "interrupted") continue;
-      const text = `${id} was starting or stopping when the previous agent process ended, so it ` +
-        "cannot be adopted and will be stopped";
-      this.#note("warning", "not-adopted", text, index);
-    }
-    this.#feed({ type: "adopt", standings });
   }
 
   get #members(): Member[] {
@@ -387,17 +346,10 @@ export class GroupRunner {
     if (!view.states.includes("starting") && !view.states.includes("stopping")) {
       this.#callbacks.work?.("idle");
     }
-    this.#reportStandings();
-    if (this.#stopKind !== "postponed" || this.#isReconnecting) return;
-    this.stop({ forced: false, epoch: this.#stopEpoch });
-  }
-
-  #reportStandings(): void {
     const [epoch, { resources }] = [this.#startEpoch, this.#config];
-    if (this.isSteady) return this.#callbacks.steady?.(epoch, resources);
-    const standings = this.#runner.standings();
-    const isKept = this.#stopKind !== "forced" && mustBeAdopted(resources, standings);
-    this.#callbacks.steady?.(0, resources, isKept ? { epoch, standings } : undefined);
+    if (this.isSteady) this.#callbacks.steady?.(epoch, resources);
+    else this.#callbacks.steady?.(0, resources, this.adoption.forSuccessor(epoch));
+    if (this.adoption.isStopDue) this.stop({ forced: false, epoch: this.#stopEpoch });
   }
 
   #feedHold(): void {
@@ -417,10 +369,10 @@ export class GroupRunner {
       case "replaced":
         ({ config: this.#config, resources: this.#resources } = this.#next!);
         this.#context.guard?.follow(this.#config.resources.map(({ id }) => id));
-        [this.#next, this.#adopts] = [null, false];
+        [this.#next, this.adoption.isActive] = [null, false];
         return this.#callbacks.failureResolved();
       case "started":
-        this.#adopts = false;
+        this.adoption.isActive = false;
         return this.#callbacks.started(this.#startEpoch);
       case "startFailed":
         this.#callbacks.work?.("startFailed");
@@ -446,7 +398,7 @@ export class GroupRunner {
       this.#callbacks.work?.({ action: action === "start" ? action : "stop", id });
     }
     const result = await this.#operations.run(effect, this.#context.guard, this.#isPartial);
-    if (action === "start" && result.failure === undefined) this.#cutOff.delete(id);
+    if (action === "start" && result.failure === undefined) this.adoption.started(id);
     this.#feed({ type: "finished", operation, ...result });
     if (this.#wanted) void this.#operations.mounts.release();
   }

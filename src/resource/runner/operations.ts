@@ -8,7 +8,6 @@ import { HealthChecks, type HealthPorts } from "./health_checks.ts";
 import { perform, type Performer } from "./perform.ts";
 import type { Finished, RunnerEffect, RunnerEvent } from "./runner_types.ts";
 import { interruptRehearsal } from "../process/rehearsed.ts";
-import { endLeftOperations } from "../sweep.ts";
 
 interface Ports
   extends
@@ -62,11 +61,6 @@ export class Operations {
       this.#ports.feed({ type: "stalled", operation, milliseconds });
     const isAdoption = action === "start" && left === true;
     const isChecked = action === "start" && !left && !isPartial;
-    const { instance } = this.#ports.context();
-    // A script that has outlived its agent could undo this stop, or the start after it.
-    const drain = effect.isInterrupted && instance !== undefined
-      ? endLeftOperations(member, instance)
-      : action === "stop" && this.#ports.beforeStop(resource, controller.signal, extend);
     const performer: Performer = {
       resource: kind,
       config,
@@ -76,7 +70,7 @@ export class Operations {
       onlyAdopts: isAdoption && !providesVolume(config.kind),
       excuse: () => this.#ports.feed({ type: "lost", resources: [resource] }),
       checks: isChecked ? this.checks.before(resource, controller.signal, extend) : null,
-      drain: drain || null,
+      drain: action === "stop" ? this.#ports.beforeStop(resource, controller.signal, extend) : null,
       extend,
     };
     let result = await this.mounts.around(

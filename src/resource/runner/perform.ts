@@ -23,8 +23,8 @@ export interface Performer {
   readonly onlyAdopts: boolean;
   /** The checks that a start must pass first, if any. */
   readonly checks: Promise<void> | null;
-  /** The clients or leftover scripts for which a stop must wait first, if any. */
-  readonly drain?: Promise<unknown> | null;
+  /** The clients for which a stop must wait first, if any. */
+  readonly drain?: Promise<void> | null;
   /** Called when a start may have failed because the group was frozen. */
   readonly excuse: () => void;
   /** Postpones the deadline of the operation. */

@@ -25,6 +25,7 @@ import {
   type RunnerResource,
   type Slot,
   slotOf,
+  type Standing,
   type Start,
   stateOf,
   statusOf,
@@ -33,7 +34,7 @@ import { claimRestart, forgetCauses } from "./restart_window.ts";
 import { EffectCollector } from "./effect_collector.ts";
 import * as counts from "./check_counts.ts";
 import { keepsRunning, markKept, newSlots, tuneSlots } from "./replacement.ts";
-import { type Standing, standingOf } from "./standing.ts";
+import { nextAdoption, standingOf } from "./standing.ts";
 
 /** Drives the resources of one group. */
 export class Runner {
@@ -201,9 +202,7 @@ export class Runner {
     if (!this.#suspended) return;
     this.#suspended = false;
     this.#out.resumeAll(this.#held);
-    for (const slot of this.#slots) {
-      slot.nextMonitor = now + (slot.config.monitorInterval || Infinity);
-    }
+    for (const slot of this.#slots) counts.scheduleCheck(slot, now);
     this.#handlePending(now);
   }
 
@@ -281,7 +280,7 @@ export class Runner {
       counts.beginCounting(slot);
       slot.upSince ??= now;
       this.#out.noteEnd(now, resource, operation, "resource-start", "started");
-      slot.nextMonitor = now + (slot.config.monitorInterval || Infinity);
+      counts.scheduleCheck(slot, now);
       if (this.#suspended && slot.config.suspends) this.#out.add({ type: "suspend", resource });
       return;
     }
@@ -376,11 +375,8 @@ export class Runner {
     this.#slots.forEach((slot) => {
       for (const operation of [slot.operation, slot.monitor]) {
         if (operation === null || now < operation.deadline) continue;
-        if (operation.aborted === null) {
-          operation.hasTimedOut = true;
-          const seconds = (now - operation.began) / 1000;
-          this.#out.abort(now, operation, `timed out after ${seconds.toFixed(1)} s`);
-        } else {
+        if (operation.aborted === null) this.#out.timeOut(now, operation);
+        else {
           operation.aborted += " and could not be aborted";
           this.#handleFinished(now, operation.id, { failure: operation.aborted, unclean: true });
         }
@@ -393,10 +389,8 @@ export class Runner {
     if (this.#slots.some((slot) => slot.operation !== null)) return;
     if (this.#stopping && this.#waitsForLocks) return;
     // Adopt leftover resources first, even in maintenance mode. A resource that must stop may be
-    // blocked until its volume is served, so volumes are adopted even after a failure of the group.
-    const left = this.#slots.findIndex(({ state, config }) =>
-      state === "left" && (!this.#halted || providesVolume(config.kind))
-    );
+    // blocked until its volume is served.
+    const left = nextAdoption(this.#slots, this.#halted);
     if (left >= 0 && !this.#stopping) {
       if (this.#goal === "up" && !this.#suspended) this.#out.run(now, left, "start");
       return;

@@ -4,7 +4,6 @@ import type { Cause } from "../../base/causes.ts";
 import type { GroupConfig, ResourceBase, ResourceConfig } from "../../config/types.ts";
 import type { Rule } from "../../explanations/rules.ts";
 import type { Caveat } from "../caveat.ts";
-import type { Standing } from "./standing.ts";
 
 /** Milliseconds for an aborted operation to finish before the runner stops waiting for it. */
 export const ABORT_GRACE = 5_000;
@@ -38,6 +37,12 @@ export type ResourceState =
   | "failed"
   /** The resource survived a forced stop, and may still be running. */
   | "unclean";
+
+/**
+ * The state in which the next agent process receives a resource. It adopts one that is `left`, and
+ * stops one that is `interrupted` before it starts that resource again.
+ */
+export type Standing = "left" | "interrupted" | "stopped";
 
 /** The entry of one resource in the status document. */
 export interface ResourceStatus extends Caveat {
@@ -234,8 +239,6 @@ export type RunnerEffect =
     readonly action: Action;
     /** The resource was started by a previous agent process. */
     readonly left?: true;
-    /** A previous agent process did not finish a start or a stop of the resource. */
-    readonly isInterrupted?: true;
     /** For a check of a resource with `health`: a failure would not lead to a restart in place. */
     readonly isAtLimit?: true;
   }

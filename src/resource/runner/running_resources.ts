@@ -6,7 +6,7 @@ import { firstChanged } from "../../config/changes/resource_changes.ts";
 import type { ResourceConfig } from "../../config/types.ts";
 import { tryRemove } from "../../os/best_effort.ts";
 import { replaceVolatileFile } from "../../os/disk/durable_file.ts";
-import type { Standing } from "./standing.ts";
+import type { Standing } from "./runner_types.ts";
 
 /** A group's resources in the running configuration. */
 export interface Configured {

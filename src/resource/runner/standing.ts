@@ -3,14 +3,9 @@
  * ordinarily disconnects the devices of such a group and stops it, but a mounted GFS2 file system
  * does not survive that. Pure.
  */
+import { providesVolume } from "../../config/constraints/kind_traits.ts";
 import type { ResourceConfig } from "../../config/types.ts";
-import type { Slot } from "./runner_types.ts";
-
-/**
- * The state in which the next agent process receives a resource. It adopts one that is `left`, and
- * stops one that is `interrupted` before it starts that resource again.
- */
-export type Standing = "left" | "interrupted" | "stopped";
+import type { Slot, Standing } from "./runner_types.ts";
 
 /** A failed resource counts as left, because its adoption finds the failure again. */
 export function standingOf({ state, operation, awaited }: Slot): Standing {
@@ -28,4 +23,15 @@ export function mustBeAdopted(
   const mount = resources.findIndex((each) => each.kind === "mount" && each.gfs2 !== undefined);
   return mount >= 0 && standings[mount] !== "stopped" &&
     standings.slice(0, mount).every((each) => each === "left");
+}
+
+/**
+ * The index of the next resource to adopt, or -1. Volumes are adopted even after a failure has halted
+ * the group, because its stop would block on their devices. That does not apply to the failure of a
+ * volume, after which the stop disconnects all devices.
+ */
+export function nextAdoption(slots: readonly Slot[], isHalted: boolean): number {
+  const isVolume = ({ config }: Slot) => providesVolume(config.kind);
+  if (isHalted && slots.some((slot) => isVolume(slot) && slot.state === "failed")) return -1;
+  return slots.findIndex((slot) => slot.state === "left" && (!isHalted || isVolume(slot)));
 }

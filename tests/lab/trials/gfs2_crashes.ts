@@ -54,22 +54,25 @@ const KILL = "kill -KILL $agent";
 /** Kills the agent as soon as a condition holds, while the mount or the umount continues. */
 const killWhen = (condition: string) => `(until ${condition}; do :; done; ${KILL}) &`;
 
-const DURING_MOUNT = {
-  "before it reads the volume": KILL,
-  "while it waits for the members": killWhen(`[[ -e ${LOCKSPACE} ]]`),
-  "after it has joined the members": killWhen(`read id <${LOCKSPACE}/id && ((id))`),
-};
+const DURING_MOUNT = [
+  // The kernel has not read the volume yet.
+  KILL,
+  // The lockspace is waiting for the other members.
+  killWhen(`[[ -e ${LOCKSPACE} ]]`),
+  // The lockspace has joined the other members.
+  killWhen(`read id <${LOCKSPACE}/id && ((id))`),
+];
 
-const DURING_UNMOUNT = {
-  "before it writes to the volume": KILL,
-  "without reading the uevent":
-    `({ dmesg -W & sleep 9; kill $!; } | { grep -qm1 'leaving the lock'; ${KILL}; }) & sleep 2`,
-  "while it answers the uevent": killWhen(
-    "! compgen -G '/sys/kernel/config/dlm/cluster/spaces/shared/nodes/*'",
-  ),
-  // The restarted agent then gives an answer before the kernel has asked for it.
-  "long before the uevent": `sleep 32 </srv/log & set -- -l "$@"; ${KILL}`,
-};
+const DURING_UNMOUNT = [
+  // The kernel has not written to the volume yet.
+  KILL,
+  // The agent has not read the uevent yet, unless it wins the race.
+  `({ dmesg -W & sleep 9; kill $!; } | { grep -qm1 'leaving the lock'; ${KILL}; }) & sleep 2`,
+  // The agent is answering the uevent.
+  killWhen("! compgen -G '/sys/kernel/config/dlm/cluster/spaces/shared/nodes/*'"),
+  // The uevent is so late that the restarted agent answers before the kernel has asked.
+  `sleep 32 </srv/log & set -- -l "$@"; ${KILL}`,
+];
 
 function pidOfAgent(guest: Guest): Promise<string> {
   return guest.must("systemctl show -P MainPID bascule");
@@ -166,8 +169,7 @@ function crashIn(lab: Lab, guest: Guest, program: string, script: string, comman
 }
 
 async function duringMount(lab: Lab, guest: Guest): Promise<void> {
-  for (const [when, script] of Object.entries(DURING_MOUNT)) {
-    console.log(`  the agent dies during a mount, ${when}`);
+  for (const script of DURING_MOUNT) {
     await guest.must(`bascule stop web@${guest.name}`);
     await crashIn(lab, guest, "mount", script, "start");
     await waitForMounts(lab);
@@ -175,8 +177,7 @@ async function duringMount(lab: Lab, guest: Guest): Promise<void> {
 }
 
 async function duringUnmount(lab: Lab, guest: Guest): Promise<void> {
-  for (const [when, script] of Object.entries(DURING_UNMOUNT)) {
-    console.log(`  the agent dies during an unmount, ${when}`);
+  for (const script of DURING_UNMOUNT) {
     await crashIn(lab, guest, "umount", script, "stop");
     await expectStopped(lab, guest);
     await guest.must(`bascule start web@${guest.name}`);

@@ -177,7 +177,7 @@ export class Gfs2MountKind extends MountKind {
 
   /**
    * Lets a mount(8) or an umount(8) of the previous agent process end while `stopping` waits for it.
-   * The command has missed its answer if it has neither mounted the file system nor anything to do.
+   * The command is assumed to await an answer if the file system is not mounted and the device is idle.
    */
   async #helpLeftCommand(stopping: Promise<unknown>): Promise<void> {
     const isOver = new AbortController();
@@ -204,6 +204,7 @@ export class Gfs2MountKind extends MountKind {
       .then((outcome) => FAULTS[outcome])
       // The kernel may complete an unmount that the previous agent process has acknowledged.
       .catch((error) => hasLockspace() ? `its lockspace failed: ${errorMessage(error)}` : null)
+      .catch((error) => `its lockspace cannot be examined: ${errorMessage(error)}`)
       .then((fault) => {
         if (abort.signal.aborted) return;
         [this.#service, this.#fault] = [null, fault];

@@ -105,6 +105,8 @@ export class LockspaceDriver {
     if (dlm.isWithdrawn()) return "withdrawn";
     if (!dlm.hasLockspace()) return "absent";
     if (await this.#missed.isReleased(this.#isLeaving)) {
+      // A withdrawal releases the lockspace too, and may have begun during the wait.
+      if (dlm.isWithdrawn()) return "withdrawn";
       // The release would wait for minutes for the other members to close their connections.
       await dlm.keepMembers([], self);
       return "absent";
