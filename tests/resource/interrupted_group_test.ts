@@ -46,7 +46,8 @@ class Agent {
   constructor(readonly running = new Set<string>(), readonly resources = RESOURCES) {
     const context = { node: "a", log() {}, output() {}, volumes: () => assert.fail() };
     const tell = (text: string) => () => void this.told.push(text);
-    this.runner = new GroupRunner({ name: "files@a", resources } as GroupConfig, context, {
+    const group: Partial<GroupConfig> = { name: "files@a", resources };
+    this.runner = new GroupRunner(group as GroupConfig, context, {
       started: tell("started"),
       startFailed: (epoch) => {
         this.told.push("startFailed");
