@@ -72,7 +72,9 @@ export function isUnjoined(controls = CONTROLS): boolean {
 /** Whether an agent has begun to answer an unmount, which it does by removing its own node first. */
 export function isLeaving(self: Member): boolean {
   const isMember = readKernelFile(`${SPACE}/nodes/${self.number}/nodeid`) !== undefined;
-  return hasLockspace() && !isUnjoined() && !isMember;
+  // The entry is also missing if configfs is not mounted, or if the node had another number.
+  const isConfigured = readKernelFile(`${CLUSTER}/comms/${self.number}/local`)?.trim() === "1";
+  return hasLockspace() && !isUnjoined() && isConfigured && !isMember;
 }
 
 /** Makes a mount fail that waits for its first start, and waits until its lockspace is gone. */

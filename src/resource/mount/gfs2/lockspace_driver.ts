@@ -71,6 +71,8 @@ export class LockspaceDriver {
    */
   async run<T>(steps: Steps<T>, signal: AbortSignal, patience = Infinity): Promise<T> {
     using requests = new DlmRequests();
+    // The previous agent process may have received the uevent.
+    this.#isLeaving ||= dlm.isLeaving(this.#parts.self);
     // The requests have their own timer, because the steps wait while the volume does.
     const timer = setInterval(() => {
       this.#parts.watched();
@@ -111,7 +113,7 @@ export class LockspaceDriver {
       await dlm.keepMembers([], self);
       return "absent";
     }
-    return this.#isLeaving || dlm.isLeaving(self) ? "leaving" : "present";
+    return this.#isLeaving ? "leaving" : "present";
   }
 
   async #unlessReleased(control: () => Promise<void>): Promise<void> {
