@@ -15,8 +15,8 @@ export interface Preflight {
    *
    * It is called about once a minute on a new instance that is never started, also while the group
    * runs on this node. It must change nothing except the agent's own records, and must not touch
-   * the group's file systems. A rejection after the signal was aborted is ignored, because a
-   * slow daemon may still work.
+   * the group's file systems. A rejection after the signal was aborted proves nothing, because a
+   * slow daemon may still work. The result of the previous check then remains valid.
    */
   preflight(before: Earlier, signal: AbortSignal): Promise<void> | void;
 }

@@ -1,10 +1,11 @@
 /** Tests how an agent reports the groups that it would be unable to start. */
 import assert from "node:assert/strict";
+import { existsSync } from "node:fs";
 import { sh, testWhere } from "../shell.ts";
 import { lacksOf } from "./readiness.ts";
 import { Readiness } from "../../src/agent/groups/readiness.ts";
 import { sleep } from "../../src/os/process/timers.ts";
-import { configOf, edited } from "../config/sample.ts";
+import { configOf, edited, SAMPLE } from "../config/sample.ts";
 import { until } from "../wait.ts";
 
 Deno.test("a directory on the mount of an earlier group on the same node is not missing", async () => {
@@ -56,5 +57,47 @@ Deno.test("a failed group is checked again without waiting for the next round", 
     );
   } finally {
     readiness.close();
+  }
+});
+
+Deno.test("a check that times out does not clear a missing prerequisite", async () => {
+  // Breaks when a busy node is reported as ready although it still lacks a container or an image.
+  const folder = await Deno.makeTempDir();
+  const engine = `${folder}/docker`;
+  Deno.writeTextFileSync(engine, `#!/bin/sh\n. ${folder}/script\n`, { mode: 0o755 });
+  const answer = (script: string) => Deno.writeTextFileSync(`${folder}/script`, script);
+  answer("sleep 0.2; echo 'No such container: web' >&2; exit 1");
+  const resource = `{ kind = "container", name = "web", engine = "${engine}" }`;
+  const config = configOf(`${SAMPLE}\n[groups.zz]\nresources = [${resource}]`);
+  const original = setTimeout;
+  let expire = () => {};
+  // A limit of 10 s expires at once, as on a busy machine. The test decides when a longer one does.
+  const controlled = (action: () => void, delay = 0) => {
+    if (delay > 10_000 && delay < 60_000) expire = action;
+    return original(action, delay === 10_000 ? 0 : delay);
+  };
+  Object.assign(globalThis, { setTimeout: controlled });
+  let lack: string | undefined;
+  const events: object[] = [];
+  const readiness = new Readiness({ ...config, groups: config.groups.slice(-1) }, "a", {
+    health: () => ({ state: "running" }),
+    note() {},
+    event: (event) => events.push(event),
+    unready: (lacks) => lack = lacks.zz,
+  });
+  try {
+    await until("the slow engine's answer is reported", () => lack, { timeout: 30_000 });
+    const before = lack;
+    answer(`touch ${folder}/hangs; exec sleep 60`);
+    const tested = readiness.test("zz", "1");
+    await until("the engine hangs", () => existsSync(`${folder}/hangs`), { timeout: 30_000 });
+    expire();
+    await tested;
+    assert.equal(lack, before);
+    assert.deepEqual(events, [{ type: "targetTested", id: "1", reason: before }]);
+  } finally {
+    readiness.close();
+    Object.assign(globalThis, { setTimeout: original });
+    await Deno.remove(folder, { recursive: true });
   }
 });

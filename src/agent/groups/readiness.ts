@@ -7,7 +7,12 @@ import type { Cause, Fault } from "../../base/causes.ts";
 import type { LogEvent } from "../../protocol/messages.ts";
 import { volumesOf } from "../../cluster/queries.ts";
 import type { Config, GroupConfig, VolumeConfig } from "../../config/types.ts";
-import { backingDisksOf, missingPrerequisite } from "../../resource/host/prerequisites.ts";
+import {
+  backingDisksOf,
+  describeLack,
+  firstLack,
+  type Lack,
+} from "../../resource/host/prerequisites.ts";
 import { tlsProblem, unknownOwners } from "../volumes/export_access.ts";
 import type { VolumeStatus } from "../../status/types.ts";
 import { takenPort, type VolumePorts } from "./volume_control.ts";
@@ -20,6 +25,9 @@ import { providersOf } from "../../resource/preflight.ts";
  * a fix is noticed quickly.
  */
 const PAUSES = { ready: 60_000, unready: 5000 } as const;
+
+/** The reason why a group would not start. It has a `lack` if a resource has reported it. */
+type Finding = Fault & { readonly lack?: Lack };
 
 /** The callbacks from the readiness checks to the agent. */
 export interface ReadinessPorts
@@ -37,7 +45,7 @@ export class Readiness {
   readonly #paths: Config["paths"];
   readonly #node: string;
   readonly #ports: ReadinessPorts;
-  readonly #missing = new Map<string, Fault>();
+  readonly #missing = new Map<string, Finding>();
   readonly #tlsProblems = new Map<string, string | null>();
   #timer: ReturnType<typeof setTimeout> | undefined;
   #closed = false;
@@ -106,7 +114,7 @@ export class Readiness {
     this.#schedule();
   }
 
-  async #faultOf(group: GroupConfig, isBeforeMove: boolean): Promise<Fault | null> {
+  async #faultOf(group: GroupConfig, isBeforeMove: boolean): Promise<Finding | null> {
     const { name, resources } = group;
     const volumes = volumesOf(group, this.#volumes);
     const [unknown] = await unknownOwners(volumes);
@@ -119,18 +127,19 @@ export class Readiness {
     const noDevice = needsDevice ? await whyNoNbdModuleAsync() : null;
     for (const each of volumes) await this.#checkTls(each);
     const tls = volumes.map(({ name }) => this.#tlsProblems.get(name)).find(Boolean);
-    const lack = unknown ?? tls ?? noDevice ?? taken.find(Boolean) ??
-      await missingPrerequisite(resources, this.#node, {
-        group: name,
-        isBeforeMove,
-        providers: providersOf(this.#groups, name, this.#node),
-        backingDisks: backingDisksOf(this.#volumes, this.#node),
-        storage: { volumes: this.#volumes, paths: this.#paths },
-        runsElsewhere: () => this.#ports.runsElsewhere?.(name) ?? false,
-      });
-    return lack === null
-      ? null
-      : { text: lack, cause: taken.includes(lack) ? "port-taken" : "unknown" };
+    const text = unknown ?? tls ?? noDevice ?? taken.find(Boolean);
+    if (text) return { text, cause: taken.includes(text) ? "port-taken" : "unknown" };
+    const lack = await firstLack(resources, this.#node, {
+      group: name,
+      isBeforeMove,
+      isInBackground: true,
+      previous: this.#missing.get(name)?.lack,
+      providers: providersOf(this.#groups, name, this.#node),
+      backingDisks: backingDisksOf(this.#volumes, this.#node),
+      storage: { volumes: this.#volumes, paths: this.#paths },
+      runsElsewhere: () => this.#ports.runsElsewhere?.(name) ?? false,
+    });
+    return lack && { text: describeLack(lack), cause: "unknown", lack };
   }
 
   #schedule(): void {
@@ -155,7 +164,7 @@ export class Readiness {
     );
   }
 
-  #report(group: string, fault: Fault | null): void {
+  #report(group: string, fault: Finding | null): void {
     if (fault?.text === this.#missing.get(group)?.text) return;
     const about = { group, node: this.#node, known: {} };
     if (fault === null) {

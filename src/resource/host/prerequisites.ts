@@ -12,7 +12,13 @@ import { checkValueFiles, valueFilesOf } from "../value_files.ts";
  * How long the checks of one resource may take, in milliseconds. A timeout is not reported, so a move
  * must give up first: it would take the silence for a pass.
  */
-const TIMEOUT_MS = { usual: 10_000, beforeMove: 40_000 } as const;
+const TIMEOUT_MS = { usual: 10_000, patient: 40_000 } as const;
+
+/** A missing prerequisite of the resource with this id. */
+export interface Lack {
+  readonly id: string;
+  readonly why: string;
+}
 
 /** The parts of a resource's context that the caller knows, and that allow more checks. */
 export type Known =
@@ -21,6 +27,10 @@ export type Known =
   & {
     /** The result of `providersOf` for the group. */
     readonly providers?: Earlier;
+    /** Whether no command is waiting for the result, so that a busy machine can be given time. */
+    readonly isInBackground?: boolean;
+    /** The result of the previous check. It remains valid if its resource does not answer now. */
+    readonly previous?: Lack | undefined;
   };
 
 /** The first reason why `node`, this machine, would refuse to start these resources, or null. */
@@ -29,9 +39,24 @@ export async function missingPrerequisite(
   node: string,
   known: Known = {},
 ): Promise<string | null> {
+  const lack = await firstLack(resources, node, known);
+  return lack && describeLack(lack);
+}
+
+/** The text of a lack in messages and in the status. */
+export function describeLack({ id, why }: Lack): string {
+  return `${id}: ${why}`;
+}
+
+/** The first of these resources that `node`, this machine, would refuse to start, or null. */
+export async function firstLack(
+  resources: readonly ResourceConfig[],
+  node: string,
+  known: Known,
+): Promise<Lack | null> {
   for (const [index, resource] of resources.entries()) {
     const why = await refusalOf(resource, resources.slice(0, index), node, known);
-    if (why !== null) return `${resource.id}: ${why}`;
+    if (why !== null) return { id: resource.id, why };
     // Heartbeats must continue while a hundred addresses are checked.
     await pause(0);
   }
@@ -43,22 +68,23 @@ export function refusalOf(
   resource: ResourceConfig,
   own: Earlier,
   node: string,
-  { providers = [], ...known }: Known = {},
+  { providers = [], isInBackground, previous, ...known }: Known = {},
 ): Promise<string | null> {
   // Other groups provide storage and daemons. A missing interface is still worth a report.
   const before = KIND_TRAITS[resource.kind].provides === "network" ? own : [...providers, ...own];
   const mounts = [...before, resource].flatMap((one) => one.kind === "mount" ? [one.path] : []);
   const context = { ...idleContext(node), ...known, mounts };
-  const timeout = known.isBeforeMove ? TIMEOUT_MS.beforeMove : TIMEOUT_MS.usual;
+  const timeout = isInBackground || known.isBeforeMove ? TIMEOUT_MS.patient : TIMEOUT_MS.usual;
   return withTimeout(timeout, async (signal) => {
     try {
       if (providesVolume(resource.kind)) return null;
       await checkValueFiles(valueFilesOf(resource), mounts);
       await createResource(resource, context).preflight(before, signal);
+      signal.throwIfAborted();
       return null;
     } catch (error) {
-      if (signal.aborted) return null;
-      return errorMessage(error);
+      if (!signal.aborted) return errorMessage(error);
+      return previous?.id === resource.id ? previous.why : null;
     }
   });
 }
