@@ -250,6 +250,26 @@ Deno.test("the group fails over during a long pause of its owner, which does not
   assert.equal(world.owner(), "b");
 });
 
+Deno.test("a node that has yielded to a failover keeps the group if it returns at once", () => {
+  // Breaks when the node still requests no lease in its next epoch, so that the group fails over again.
+  for (let seed = 1; seed <= 10; seed++) {
+    const world = settled({ volume: false }, seed);
+    const count = (rule: string) => world.node("a").notes.filter((it) => it.rule === rule).length;
+    world.cut("a", ["b", "w"]);
+    world.until("b serves", () => world.owner() === "b", 2 * DEADTIME);
+    world.heal();
+    world.cut("a", ["b"]);
+    world.until("a yields", () => count("yield") > 0, 5 * DEADTIME);
+    world.heal();
+    world.until("b hears a", () => world.view("b").nodes[0]?.state === "online", DEADTIME);
+    world.event("b", { type: "command", id: 1, command: { type: "move", group: "web", to: "a" } });
+    world.until("a serves", () => world.owner() === "a", 5 * DEADTIME);
+    const losses = count("lease-lost");
+    world.run(4 * DEADTIME);
+    assert.deepEqual([count("lease-lost"), world.view("a").groups[0]?.epoch], [losses, 3]);
+  }
+});
+
 Deno.test("an owner that is paused for slightly longer than its lease resumes in the same epoch", () => {
   // Breaks when a pause stops the group although no failover has happened.
   const world = settled();

@@ -29,8 +29,8 @@ export class LeaseState {
   awaitingRead = false;
   /** When the suspended owner last requested a read. */
   readAt = 0;
-  /** Until this time the node asks for no lease, so that an interrupted take can complete. */
-  yieldUntil = 0;
+  /** Until this time the node asks for no lease in this epoch, so that a take from it can complete. */
+  yielded = { epoch: 0, until: 0 };
 
   /** The epoch of this node that a later epoch or era has ended, or 0. */
   supersededIn = 0;

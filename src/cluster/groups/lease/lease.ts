@@ -38,8 +38,9 @@ import { isSuperseded } from "./superseded.ts";
 export function leaseRequests(state: ReadonlyState): Record<string, number> {
   const asks: Record<string, number> = {};
   for (const group of state.groups.values()) {
-    const wants = isServing(group) && state.now >= group.lease.yieldUntil &&
-      !isHopeless(state, group);
+    const { epoch, until } = group.lease.yielded;
+    const yields = epoch === group.epoch && state.now < until;
+    const wants = isServing(group) && !yields && !isHopeless(state, group);
     if (wants) asks[group.config.name] = group.epoch;
   }
   return asks;

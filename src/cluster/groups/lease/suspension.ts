@@ -22,5 +22,5 @@ export function readWhileSuspended(state: ClusterState, group: Group): void {
 
 /** Stops asking for the lease until the voters' windows have closed and a take can complete. */
 export function yieldLease(state: ClusterState, group: Group): void {
-  group.lease.yieldUntil = state.now + 1.5 * state.timing.deadtime;
+  group.lease.yielded = { epoch: group.epoch, until: state.now + 1.5 * state.timing.deadtime };
 }
