@@ -117,9 +117,12 @@ async function play(engine: string, folder: string): Promise<void> {
   assert.equal(await pids(), before);
 
   for (const [fault, repair] of FAULTS) {
+    const copied = async () =>
+      JSON.parse((await two.bascule("status --json")).stdout).connections.copied;
+    // The client of the previous fault may still be listed, and would pass for the new client.
+    await until("node2 knows no client", async () => await copied() === 0, 500);
     await using client = await waitingClient(lan);
-    const status = async () => JSON.parse((await two.bascule("status --json")).stdout);
-    await until("node2 knows a client", async () => (await status()).connections.copied > 0, 500);
+    await until("node2 knows the client", async () => await copied() > 0, 500);
     await one.sh(fault);
     await runsOn("node2");
     await until("the client notices the failover", () => client.output.includes("ended"));
