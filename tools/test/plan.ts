@@ -50,6 +50,7 @@ export const ALWAYS_QUICK: readonly string[] = [
   "tests/cluster/ownership_test.ts",
   "tests/cluster/start_test.ts",
   "tests/cluster/failover_test.ts",
+  "tests/cluster/pause_test.ts",
   "tests/cluster/voter_test.ts",
   "tests/sim/checkers_test.ts",
   "tests/sim/disk_test.ts",
