@@ -66,8 +66,36 @@ Deno.test("import: keepalived is disabled only if it balances nothing", () => {
   assert.match(text, /systemctl disable --now keepalived/);
   assert.doesNotMatch(text, /--check|NOT CARRIED OVER/);
   assert.doesNotMatch(imported(SERVER), /disable|--check/);
-  const uneven = imported(fileOf(1, instance("a", 3) + SERVER), fileOf(2, instance("a", 3)));
-  assert.match(uneven, /copy the virtual_server sections to node2/);
+});
+
+Deno.test("import: a missing file may contain the load balancer", () => {
+  const isReported = (text: string) => /do not disable keepalived/.test(topOf(ofBoth(text)));
+  assert.equal(isReported(`${instance("a", 3)}include conf.d/*.conf`), true);
+  assert.equal(isReported(instance("a", 3)), false);
+});
+
+Deno.test("import: a virtual server that only one director has is reported", () => {
+  const lacksIn = (second: string) =>
+    imported(fileOf(1, instance("a", 3) + SERVER), fileOf(2, instance("a", 3) + second))
+      .match(/(?<=- )node\d lacks "[^"]*"/g);
+  const lack = 'node2 lacks "virtual_server 192.0.2.3 80"';
+  assert.deepEqual(lacksIn(""), [lack]);
+  assert.deepEqual(lacksIn(SERVER.replace(".3 80", ".3 81")), [
+    'node1 lacks "virtual_server 192.0.2.3 81"',
+    lack,
+  ]);
+  assert.equal(lacksIn(SERVER), null);
+});
+
+Deno.test("import: directors that would forward a connection to each other are reported", () => {
+  const isReported = (server: string) =>
+    /node2 is both a director and a real server/.test(ofBoth(instance("a", 3) + server));
+  const own = SERVER.replace("198.51.100.21", "192.0.2.2");
+  assert.equal(isReported(own.replace("NAT", "DR")), true);
+  assert.equal(isReported(own.replace("TCP_CHECK", "lvs_method TUN\n$&")), true);
+  assert.equal(isReported(own), false);
+  assert.equal(isReported(SERVER.replace("NAT", "DR")), false);
+  assert.equal(isReported(own.replace("NAT", "DR").replace("192.0.2.3 80", "fwmark 1")), false);
 });
 
 Deno.test("import: a synchronization daemon that is bound to an instance gets a new line", () => {

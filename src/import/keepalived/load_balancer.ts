@@ -8,6 +8,7 @@
 import { tomlArray } from "../../base/quote.ts";
 import type { Draft, GroupDraft } from "../result/draft.ts";
 import { tomlDuration } from "../result/toml.ts";
+import { isInclude } from "../tree/blocks.ts";
 import { contentsOf, effective, type Item } from "../tree/item.ts";
 import { PGREP } from "./processes.ts";
 import type { Side } from "./sides.ts";
@@ -29,8 +30,10 @@ const KEPT = "keepalived continues to use this, so leave it in keepalived.conf";
 
 /** Accounts for the settings of the load balancer, and returns whether there is one. */
 export function keepLoadBalancer(sides: readonly Side[], draft: Draft): boolean {
-  const idle = sides.filter(({ root }) => root.all("virtual_server").length === 0);
-  if (idle.length === sides.length) return false;
+  if (sides.every(({ root }) => root.all("virtual_server").length === 0)) {
+    reportMissingFiles(sides, draft);
+    return false;
+  }
   draft.oldUnits.delete("keepalived");
   for (const { root } of sides) {
     const globals = contentsOf(root, "global_defs").filter(({ name }) => GLOBAL.test(name));
@@ -38,10 +41,55 @@ export function keepLoadBalancer(sides: readonly Side[], draft: Draft): boolean 
     for (const item of globals) if (FLUSHES.test(item.name)) item.lose(NO_FLUSH);
     reviewSynchronization(root, globals);
   }
-  for (const { node } of idle) {
-    draft.open.add(`copy the virtual_server sections to ${node.name}, which has none`);
-  }
+  compareDirectors(sides, draft);
+  reportLoops(sides, draft);
   return true;
+}
+
+/** The virtual servers are often in files of their own, which exist only on the directors. */
+function reportMissingFiles(sides: readonly Side[], { open }: Draft): void {
+  const includes = sides.flatMap(({ root }) => root.children.filter(isInclude));
+  for (const { value } of includes.filter(({ losses }) => losses.size > 0)) {
+    open.add(
+      `${value} was not found. If it contains a virtual_server on your nodes, do not disable ` +
+        "keepalived, which is then your load balancer, and repeat the import on a node",
+    );
+  }
+}
+
+/** Only the services are compared, because their checks often differ between the nodes. */
+function compareDirectors(sides: readonly Side[], { open }: Draft): void {
+  const servicesOf = ({ root }: Side) =>
+    new Set(root.all("virtual_server").map(({ text }) => text));
+  const all = new Set(sides.flatMap((side) => [...servicesOf(side)]));
+  for (const side of sides) {
+    const lacking = [...all.difference(servicesOf(side))].map((text) => JSON.stringify(text));
+    if (lacking.length === 0) continue;
+    open.add(
+      `${side.node.name} lacks ${lacking.join(", ")}, which another node has. Copy each section ` +
+        "that must survive a failover to its keepalived.conf",
+    );
+  }
+}
+
+/**
+ * Without NAT, a packet keeps the virtual address, so a director that receives it as a real server
+ * balances it again. A firewall mark is the usual way to exempt such packets.
+ */
+function reportLoops(sides: readonly Side[], draft: Draft): void {
+  const methodOf = (section: Item) => section.all("lvs_method", "lb_kind").at(-1)?.value;
+  for (const service of sides.flatMap(({ root }) => root.all("virtual_server"))) {
+    for (const server of service.value === "fwmark" ? [] : service.all("real_server")) {
+      const node = draft.nodeAt(server.value);
+      if (!node || !/^(DR|TUN)$/.test(methodOf(server) ?? methodOf(service) ?? "")) continue;
+      draft.open.add(
+        `${node.name} is both a director and a real server, so two directors can forward a ` +
+          "connection to each other forever. With --check, the sysctl net.ipv4.vs.backup_only no " +
+          "longer prevents that. Before you migrate, balance by a firewall mark (fwmark) that is " +
+          "not set on packets from the other director",
+      );
+    }
+  }
 }
 
 /** keepalived took all its addresses along when it stopped, so every group requires it. */
@@ -101,7 +149,9 @@ function reviewSynchronization(root: Item, globals: readonly Item[]): void {
     item.lose(
       "with --check, keepalived does not start a synchronization daemon that is bound to an " +
         `instance, so a failover would reset all connections. Replace this with "${line}" in ` +
-        "global_defs, which needs keepalived 2.1.4 or later, and the sysctl net.ipv4.vs.backup_only = 0",
+        "global_defs, which needs keepalived 2.1.4 or later, and the sysctl " +
+        "net.ipv4.vs.backup_only = 0. Directors that are also real servers then need a firewall " +
+        "mark that keeps them from balancing each other's packets",
     );
   }
 }
