@@ -68,3 +68,12 @@ Deno.test("import: allow-two-primaries makes a volume shared where that is possi
   assert.equal(isShared(survivor), false);
   assert.match(topOf(survivor), /shared = true was left out of volume r0/);
 });
+
+Deno.test("import: a group that follows the shared file system is not said to run without it", () => {
+  const ordered = `${STACK}${LAYOUTS[1]}order o4 inf: files vip\n`;
+  const text = importedWith(ANSWERS, ordered, dual());
+  assert.match(text, /checks = \["files"\]\nafter = \["files"\]/);
+  assert.match(text, /"rsc_order o4": group vip runs only where group files runs, but/);
+  const free = importedWith(ANSWERS, ordered.replace(/^colocation c3.*\n/m, ""), dual());
+  assert.match(free, /"rsc_order o4": .*group vip also runs without group files/);
+});

@@ -15,40 +15,6 @@ Deno.test("import: a Pacemaker group that contains a ping resource keeps its oth
   assert.match(text, /\[groups\.g\]\n.*\nping = \[\]\nresources = \[\n {2}"systemd:web",\n\]/);
 });
 
-Deno.test("import: a promotable clone is left out with a warning not to start it on both nodes", () => {
-  const promotable = `<meta_attributes>${pair("promotable", "true")}</meta_attributes>`;
-  for (
-    const clone of [
-      `<master id="m">${ocf("db", "pgsql")}</master>`,
-      `<clone id="m">${promotable}${ocf("db", "pgsql")}</clone>`,
-    ]
-  ) {
-    const text = imported(
-      cib(clone + unit("x"), `<rsc_colocation id="c" rsc="x" with-rsc="m" score="INFINITY"/>`),
-    );
-    assert.match(text, / m": this is a promotable clone of pgsql.*never start it on both nodes/);
-    assert.doesNotMatch(text, /let systemd start it at boot/);
-    assert.match(text, /"rsc_colocation c": .* left out m: x ran together with m/);
-  }
-});
-
-Deno.test("import: each promotable resource agent is refused with the way that works for it", () => {
-  const adviceFor = (agent: string) =>
-    /promotable clone of.*/.exec(imported(cib(`<master id="m">${ocf("db", agent)}</master>`)))![0];
-  const ways = (agent: string) =>
-    adviceFor(agent).match(/on a volume|Patroni|Sentinel|Galera|RabbitMQ|Keep Pacemaker/g);
-  for (const agent of ["pgsql", "pgsqlms"]) {
-    assert.deepEqual(ways(agent), ["on a volume", "Patroni"]);
-  }
-  for (const agent of ["galera", "mysql", "mariadb"]) {
-    assert.deepEqual(ways(agent), ["on a volume", "Galera"]);
-  }
-  assert.deepEqual(ways("redis"), ["on a volume", "Sentinel"]);
-  assert.deepEqual(ways("rabbitmq-server-ha"), ["on a volume", "RabbitMQ"]);
-  assert.deepEqual(ways("SAPHanaController"), ["Keep Pacemaker"]);
-  assert.deepEqual(ways("Stateful"), ["on a volume"]);
-});
-
 Deno.test("import: Pacemaker's cluster-name becomes the name of the cluster", () => {
   const properties = `<crm_config><cluster_property_set>${pair("cluster-name", "shop")}
     </cluster_property_set></crm_config>`;

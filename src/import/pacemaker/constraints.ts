@@ -108,7 +108,10 @@ export function readColocations(constraints: readonly Item[], resources: Resourc
   for (const constraint of constraints) {
     const sets = membersOf(constraint, [["rsc", "from"], ["with-rsc", "to"]], "role");
     const found = resolve(constraint, sets.flatMap(({ ids }) => ids), resources, 2);
-    if (found === undefined) continue;
+    if (found === undefined) {
+      reportLostPrimary(constraint, resources);
+      continue;
+    }
     const [first, ...others] = [...found.values()].map(({ primitives }) => primitives[0]!);
     const members = [first!, ...others];
     // A cloned service joins the group of its file system, so that it stops before the unmount.
@@ -148,6 +151,19 @@ export function readColocations(constraints: readonly Item[], resources: Resourc
     }
   }
   return { parts: [...Map.groupBy(resources.primitives, leaderOf).values()], rivals, followers };
+}
+
+/** Reports a colocation with the primary of a clone that was left out. */
+function reportLostPrimary(constraint: Item, { references, draft }: Resources): void {
+  const [follower = "", clone = "", role = ""] = ["rsc", "with-rsc", "with-rsc-role"]
+    .map((name) => constraint.attribute(name)?.value);
+  if (!/^(master|promoted)$/i.test(role) || constraint.losses.size === 0) return;
+  if (!references.get(follower)?.primitives.length) return;
+  if (takeScore(constraint.attribute("score")) <= 0) return;
+  draft.open.add(
+    `${follower} followed the primary of ${clone}, which was not imported, so it can now start ` +
+      `on any node. Before you start bascule, follow the advice for ${clone} below`,
+  );
 }
 
 /** Reads one ordering constraint. */
@@ -221,7 +237,7 @@ function reportCycle(edges: readonly Edge[]): void {
 /** Translates the constraints between resources that are in different groups. */
 export function constrainGroups(
   edges: readonly Edge[],
-  rivals: Colocations["rivals"],
+  { rivals, followers }: Colocations,
   groupOf: ReadonlyMap<Primitive, GroupDraft>,
 ): void {
   for (const { first, then, constraint, isOptional } of edges) {
@@ -229,9 +245,16 @@ export function constrainGroups(
     if (earlier === later) continue;
     later.after.add(earlier);
     if (isOptional) continue;
+    const follows = earlier.everywhere &&
+      followers.some((it) =>
+        groupOf.get(it.follower) === later && groupOf.get(it.clone) === earlier
+      );
     constraint?.differs(
-      `after sets only the order: group ${later.name} also runs without group ${earlier.name}, ` +
-        "and it is not restarted with it. If it must be, merge the groups",
+      follows
+        ? `group ${later.name} runs only where group ${earlier.name} runs, but it keeps running ` +
+          `while a resource of ${earlier.name} is restarted`
+        : `after sets only the order: group ${later.name} also runs without group ` +
+          `${earlier.name}, and it is not restarted with it. If it must be, merge the groups`,
     );
   }
   for (const { constraint, yielding, other } of rivals) {

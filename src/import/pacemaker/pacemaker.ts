@@ -99,7 +99,8 @@ function addGroups(
   draft: Draft,
 ): void {
   const named = (name: string) => constraints.filter((each) => each.name === name);
-  const { parts, rivals, followers } = readColocations(named("rsc_colocation"), resources);
+  const colocations = readColocations(named("rsc_colocation"), resources);
+  const { parts, followers } = colocations;
   const edges: Edge[] = [
     ...resources.sequences.flatMap((all) =>
       all.slice(1).map((then, at) => ({ first: all[at]!, then }))
@@ -127,7 +128,7 @@ function addGroups(
       if (addPrimitive(primitive, group, defaults, draft, part)) unmonitored.push(primitive.id);
     }
   }
-  constrainGroups(edges, rivals, groupOf);
+  constrainGroups(edges, colocations, groupOf);
   const scope = { draft, resources, groupOf, placements };
   for (const location of named("rsc_location")) readLocation(location, scope);
   for (const part of parts) {

@@ -1,5 +1,7 @@
 /** Names what replaces a promotable clone, because bascule promotes only volumes. */
 
+import type { Draft } from "../result/draft.ts";
+
 const VOLUME = "put its data on a volume and run a single instance in the group that has its " +
   "virtual IP address; never start it on both nodes";
 const FOLLOW = 'let the address follow the primary with a check that has expect = "one"';
@@ -20,15 +22,30 @@ const ALTERNATIVES: readonly (readonly [RegExp, string])[] = [
   ],
 ];
 
+/** The failover of SAP HANA is driven by the resource agent, so a check has no election to follow. */
+const isHana = (type: string) => type.startsWith("SAPHana");
+
 /** Why a promotable clone of these resource agents is not imported, and what to do instead. */
 export function whyNotPromoted(types: readonly string[]): string {
   const clone = `this is a promotable clone of ${
     types.join(", ")
   }, but bascule promotes only volumes`;
-  // Its failover is driven by the resource agent, so there is no election that a check could follow.
-  if (types.some((type) => type.startsWith("SAPHana"))) {
-    return `${clone}. Keep Pacemaker for SAP HANA system replication`;
+  if (types.some(isHana)) return `${clone}. Keep Pacemaker for SAP HANA system replication`;
+  if (types.includes("conntrackd")) {
+    return `${clone}. Instead, run conntrackd under systemd on every node, and have a hook call ` +
+      'its script primary-backup.sh on the events "active" and "passive"';
   }
   const others = ALTERNATIVES.filter(([pattern]) => types.some((type) => pattern.test(type)));
   return [clone, `Instead, ${VOLUME}`, ...others.map(([, way]) => way)].join(". ");
+}
+
+/** Withdraws the advice to disable Pacemaker if a clone that was left out still needs it. */
+export function keepPacemakerFor(types: readonly string[], { oldUnits, open }: Draft): void {
+  if (!types.some(isHana)) return;
+  for (const unit of ["pacemaker", "corosync"]) oldUnits.delete(unit);
+  open.add(
+    "SAP HANA needs Pacemaker, so leave it enabled. No resource may be managed by both: before " +
+      "you start bascule, remove HANA's resources and addresses from this file, and the other " +
+      "resources from Pacemaker",
+  );
 }

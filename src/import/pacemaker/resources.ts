@@ -8,7 +8,7 @@ import { hyphenated } from "../tree/reasons.ts";
 import { takeDuration, takeInteger, truthOf } from "../tree/values.ts";
 import { enter, type Pairs, pairsOf, takeAttribute } from "./cib.ts";
 import { ClusterStorage } from "./cluster_storage.ts";
-import { whyNotPromoted } from "./promotable.ts";
+import { keepPacemakerFor, whyNotPromoted } from "./promotable.ts";
 
 /** A primitive or a bundle that becomes a resource. */
 export interface Primitive {
@@ -108,6 +108,7 @@ export class Resources {
       const obstacle = isBuiltIn ? undefined : whyNoClone(element, own, others);
       if (obstacle !== undefined) {
         element.lose(obstacle);
+        keepPacemakerFor(others, this.draft);
         // A group of cloned resources can contain the ping resource.
         for (const leaf of leaves.filter((_, index) => isPing(types[index]!))) {
           this.#readPrimitive(leaf, top, inherited);

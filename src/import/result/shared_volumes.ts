@@ -18,9 +18,10 @@ export function finishSharedVolumes({ volumes, groups, cluster, open }: Draft): 
       user.settings.set("on_stop_failure", '"self-fence"');
       cluster.watchdog ??= "/dev/watchdog";
       open.add(
-        `GFS2 on volume ${name} needs no conversion, but its fcntl locks will fail. A node that ` +
-          `loses the volume is reset, so check the watchdog ${cluster.watchdog} on every node. If ` +
-          "the service dlm is enabled, disable it and reboot the node",
+        `GFS2 on volume ${name} needs no conversion, but its fcntl locks will fail unless it is ` +
+          "mounted with localflocks. A node that loses the volume is reset, so check the watchdog " +
+          `${cluster.watchdog} on every node. If the service dlm is enabled, disable it and reboot ` +
+          "the node",
       );
     } else if (user !== undefined) {
       open.add(
