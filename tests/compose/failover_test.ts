@@ -116,16 +116,20 @@ async function play(engine: string, folder: string): Promise<void> {
   await runsOn("node1");
   assert.equal(await pids(), before);
 
+  const copied = async () =>
+    JSON.parse((await two.bascule("status --json")).stdout).connections.copied;
+  let former = 0;
   for (const [fault, repair] of FAULTS) {
-    const copied = async () =>
-      JSON.parse((await two.bascule("status --json")).stdout).connections.copied;
-    // The client of the previous fault may still be listed, and would pass for the new client.
-    await until("node2 knows no client", async () => await copied() === 0, 500);
-    await using client = await waitingClient(lan);
-    await until("node2 knows the client", async () => await copied() > 0, 500);
+    // A socket that node1 closed without the address cannot send its FIN, and may still be listed.
+    // Only a count above all earlier clients proves that node2 knows a new client.
+    await using connections = new AsyncDisposableStack();
+    const clients: Program[] = [];
+    while (clients.length <= former) clients.push(connections.use(await waitingClient(lan)));
+    await until("node2 knows a client", async () => await copied() > former, 500);
+    former += clients.length;
     await one.sh(fault);
     await runsOn("node2");
-    await until("the client notices the failover", () => client.output.includes("ended"));
+    await until("a client notices", () => clients.some(({ output }) => output.includes("ended")));
     if (engine === "docker") await one.sh("systemctl restart docker");
     await one.sh(repair);
     await until("node1 has no container", async () => await one.sh(`${engine} ps -q`) === "", 500);
