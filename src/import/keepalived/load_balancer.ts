@@ -51,8 +51,9 @@ function reportMissingFiles(sides: readonly Side[], { open }: Draft): void {
   const includes = sides.flatMap(({ root }) => root.children.filter(isInclude));
   for (const { value } of includes.filter(({ losses }) => losses.size > 0)) {
     open.add(
-      `${value} was not found. If it contains a virtual_server on your nodes, do not disable ` +
-        "keepalived, which is then your load balancer, and repeat the import on a node",
+      `the included file ${value} was not found. If it contains a virtual_server, do not disable ` +
+        'keepalived, because keepalived is then your load balancer. Run "bascule import" again ' +
+        "on a node that has this file",
     );
   }
 }
@@ -67,7 +68,7 @@ function compareDirectors(sides: readonly Side[], { open }: Draft): void {
     if (lacking.length === 0) continue;
     open.add(
       `${side.node.name} lacks ${lacking.join(", ")}, which another node has. Copy each section ` +
-        "that must survive a failover to its keepalived.conf",
+        `that must survive a failover to keepalived.conf on ${side.node.name}`,
     );
   }
 }
@@ -84,9 +85,9 @@ function reportLoops(sides: readonly Side[], draft: Draft): void {
       if (!node || !/^(DR|TUN)$/.test(methodOf(server) ?? methodOf(service) ?? "")) continue;
       draft.open.add(
         `${node.name} is both a director and a real server, so two directors can forward a ` +
-          "connection to each other forever. With --check, the sysctl net.ipv4.vs.backup_only no " +
-          "longer prevents that. Before you migrate, balance by a firewall mark (fwmark) that is " +
-          "not set on packets from the other director",
+          "connection to each other forever. Once keepalived runs with --check, the sysctl " +
+          "net.ipv4.vs.backup_only no longer prevents this loop. Before you migrate, balance by a " +
+          "firewall mark (fwmark) that is not set on packets from the other director",
       );
     }
   }

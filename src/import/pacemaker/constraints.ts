@@ -161,8 +161,8 @@ function reportLostPrimary(constraint: Item, { references, draft }: Resources): 
   if (!references.get(follower)?.primitives.length) return;
   if (takeScore(constraint.attribute("score")) <= 0) return;
   draft.open.add(
-    `${follower} followed the primary of ${clone}, which was not imported, so it can now start ` +
-      `on any node. Before you start bascule, follow the advice for ${clone} below`,
+    `${follower} followed the primary of ${clone}, which was not imported, so ${follower} can now ` +
+      `start on any node. Before you start bascule, follow the advice for ${clone} below`,
   );
 }
 

@@ -44,8 +44,8 @@ export function keepPacemakerFor(types: readonly string[], { oldUnits, open }: D
   if (!types.some(isHana)) return;
   for (const unit of ["pacemaker", "corosync"]) oldUnits.delete(unit);
   open.add(
-    "SAP HANA needs Pacemaker, so leave it enabled. No resource may be managed by both: before " +
-      "you start bascule, remove HANA's resources and addresses from this file, and the other " +
-      "resources from Pacemaker",
+    "SAP HANA needs Pacemaker, so leave Pacemaker enabled. Pacemaker and bascule must not manage " +
+      "the same resource. Before you start bascule, remove HANA's resources and addresses from " +
+      "this file, and remove all other resources of this file from Pacemaker",
   );
 }
