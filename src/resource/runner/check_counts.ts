@@ -9,6 +9,7 @@ export function beginCounting(slot: Slot): void {
   slot.failures = 0;
   slot.caveat = undefined;
   slot.awaitsAdoption = false;
+  slot.isHung = false;
   slot.awaited = slot.state === "left" ? 0 : (slot.config.rise ?? 1) - 1;
   slot.state = "running";
 }
@@ -28,6 +29,7 @@ export function countSuccess(
   if (slot.state !== "failed") return;
   slot.state = slot.awaitsAdoption ? "left" : "running";
   slot.pending = null;
+  slot.isHung = false;
   slot.cause = null;
   orders.note("info", "resource-back", resource, `${slot.config.id} is running again`);
 }

@@ -8,6 +8,7 @@ import {
   type RunnerEffect,
   type Slot,
 } from "./runner_types.ts";
+import { gracefulStopTime } from "./hang.ts";
 import { hasRestartLeft } from "./restart_window.ts";
 import type { Rule } from "../../explanations/rules.ts";
 
@@ -36,7 +37,7 @@ export class EffectCollector {
     const slot = this.#slots[resource]!;
     const { kind, startTimeout: start, stopTimeout: stop, monitorTimeout: monitor } = slot.config;
     const forcedStop = kind === "vm" ? Math.max(stop, GUEST_EXIT_TIME) : stop;
-    const timeout = { start, stop, forcedStop, monitor }[action];
+    const timeout = { start, stop: gracefulStopTime(slot), forcedStop, monitor }[action];
     const id = this.#nextOperation++;
     const operation = { id, action, began: now, deadline: now + timeout, aborted: null };
     if (action === "monitor") {

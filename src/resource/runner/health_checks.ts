@@ -95,9 +95,8 @@ export class HealthChecks {
       const isUrgent = outcome.type === "failed" && runningMs() - began >= config.monitorInterval;
       return { caveat: { ...status.caveat, ...caveat }, isUrgent };
     }
-    const hard = reaction.action === "failover";
-    if (hard) this.#failedOverAt = runningMs();
-    return { failure: reaction.reason, isConfirmed: true, hard };
+    if (reaction.action === "failover") this.#failedOverAt = runningMs();
+    return { failure: reaction.reason, isConfirmed: true, hang: reaction.action };
   }
 
   #tallyIfDue(member: Member, status: Finished): HealthTally | null {

@@ -14,6 +14,7 @@
  * @module
  */
 
+import { providesStorage } from "../../config/constraints/kind_traits.ts";
 import { healthWaitOf } from "../../config/constraints/resource_times.ts";
 import type { GroupConfig, ResourceConfig } from "../../config/types.ts";
 import { isBind } from "../../config/groups/bind_mounts.ts";
@@ -111,6 +112,7 @@ export function forRunner(
     get stopTimeout() {
       return stopTime?.(each) ?? each.stopTimeout;
     },
+    isStorage: providesStorage(each),
     suspends: kinds[index]!.suspend !== undefined,
   }));
 }

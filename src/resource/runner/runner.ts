@@ -31,6 +31,7 @@ import {
   statusOf,
 } from "./runner_types.ts";
 import { claimRestart, forgetCauses } from "./restart_window.ts";
+import { firstSuspect } from "./hang.ts";
 import { EffectCollector } from "./effect_collector.ts";
 import * as counts from "./check_counts.ts";
 import { keepsRunning, markKept, newSlots, tuneSlots } from "./replacement.ts";
@@ -236,7 +237,7 @@ export class Runner {
   }
 
   #handleFinished(now: number, id: number, result: Finished): void {
-    const { failure, unclean, hard, caveat, isConfirmed = hard } = result;
+    const { failure, unclean, hard, caveat, hang, isConfirmed = hard } = result;
     const resource = this.#slots.findIndex((slot) =>
       slot.operation?.id === id || slot.monitor?.id === id
     );
@@ -250,7 +251,8 @@ export class Runner {
       if (why === undefined) return counts.countSuccess(slot, resource, this.#out, caveat);
       if (!counts.countFailure(slot, resource, this.#out, { why, isFinal: isConfirmed })) return;
       counts.markFailed(slot);
-      return this.#fail(now, resource, why, hard);
+      slot.isHung = hang !== undefined;
+      return this.#fail(now, resource, why, result);
     }
     const operation = slot.operation!;
     slot.operation = null;
@@ -339,7 +341,7 @@ export class Runner {
    * Handles a failed resource by restarting it in place or, if no restart is left, failing the
    * group.
    */
-  #fail(now: number, resource: number, reason: string, hard = false): void {
+  #fail(now: number, resource: number, reason: string, { hard, hang }: Finished = {}): void {
     const slot = this.#slots[resource]!;
     if (this.#goal === "down" || this.#halted) return;
     const { id } = slot.config;
@@ -349,14 +351,15 @@ export class Runner {
       const text = `${id}: ${reason}. No action is taken until maintenance mode ends`;
       return this.#out.note("error", "failed-held", resource, text);
     }
-    const { attempt, text } = claimRestart(slot, now, reason, hard);
+    const { attempt, text } = claimRestart(slot, now, reason, hard || hang === "failover");
     if (attempt === null) {
       this.#out.note("error", "restarts-used-up", resource, text);
       return this.#halt(id, text);
     }
     this.#retryAt = Math.max(this.#retryAt, now + backoff(attempt));
     this.#out.note("warning", "restart", resource, text);
-    this.#rewindTo(now, resource, `${id}, which it depends on, failed`);
+    const from = hang === "restartGroup" ? firstSuspect(this.#slots, resource) : resource;
+    this.#rewindTo(now, from, `${id}, which it depends on, failed`);
   }
 
   #rewindTo(now: number, resource: number, reason: string): void {

@@ -4,6 +4,7 @@ import type { Cause } from "../../base/causes.ts";
 import type { GroupConfig, ResourceBase, ResourceConfig } from "../../config/types.ts";
 import type { Rule } from "../../explanations/rules.ts";
 import type { Caveat } from "../caveat.ts";
+import type { HangRepair } from "./hang.ts";
 
 /** Milliseconds for an aborted operation to finish before the runner stops waiting for it. */
 export const ABORT_GRACE = 5_000;
@@ -25,6 +26,8 @@ export interface RunnerResource extends ResourceBase {
   readonly kind: ResourceConfig["kind"];
   /** Whether the resource must be withdrawn immediately when the lease is lost. */
   readonly suspends: boolean;
+  /** Whether the resource provides a device or files to the resources after it. */
+  readonly isStorage?: boolean;
 }
 
 /** State of a resource, as `status` shows it. */
@@ -92,6 +95,8 @@ export type RunnerEvent =
     readonly unclean?: boolean;
     /** A restart in place cannot fix this failure. */
     readonly hard?: boolean;
+    /** The failure is a hang that the `health` test has confirmed, and needs this repair. */
+    readonly hang?: HangRepair;
     /** The failure has been observed often enough, so `fall` does not apply. */
     readonly isConfirmed?: boolean;
     /** The next health check is due at once. */
@@ -177,6 +182,8 @@ export interface Slot {
    * The resource was down when a restarted agent tried to adopt it, and has not been started since.
    */
   awaitsAdoption: boolean;
+  /** Whether the resource has been found hung since its last start. */
+  isHung: boolean;
   /** A volume that keeps running while the resources around it are replaced. */
   isKept: boolean;
 }
@@ -198,6 +205,7 @@ export function slotOf(config: RunnerResource): Slot {
     pending: null,
     givenUp: false,
     awaitsAdoption: false,
+    isHung: false,
     isKept: false,
   };
 }
