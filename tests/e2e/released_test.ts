@@ -9,6 +9,7 @@ import { errorMessage } from "../../src/base/errors.ts";
 import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { basculeExecutable } from "../executable.ts";
 import { keepLogs } from "../failure_logs.ts";
+import { longIf } from "../long.ts";
 import { releasedFile, RELEASES } from "../released/releases.ts";
 import { until as poll } from "../wait.ts";
 import { e2eTest, must, Network } from "./network.ts";
@@ -199,9 +200,15 @@ async function openReleased(release: string): Promise<void> {
   }
 }
 
+/**
+ * The data of 0.3.0 is only a variant: it has the disk formats of 0.2.0, and its encrypted backup
+ * repository is in every later archive too.
+ */
+const LONG = ["e5c5532"];
+
 for (const release of RELEASES) {
   // Breaks when a new version cannot read, or misreads, the data of an earlier version.
   const name =
     `a cluster of ${release} that was killed while running is recovered with all its data`;
-  e2eTest(name, ["xz"], () => openReleased(release));
+  longIf(LONG.includes(release), e2eTest)(name, ["xz"], () => openReleased(release));
 }

@@ -4,6 +4,7 @@ import { withoutQueries } from "../../src/base/urls.ts";
 import { urlsOf } from "../../src/status/endpoints/wording.ts";
 import type { StatusDocument } from "../../src/status/types.ts";
 import { publicLog, publicStatus } from "../../src/status/web/public_status.ts";
+import { RELEASES } from "../released/releases.ts";
 import { DOCUMENT, ENDPOINT } from "./fixtures.ts";
 
 /** The paths of all values, without the positions in lists. */
@@ -16,7 +17,8 @@ function pathsOf(value: unknown, path = ""): string[] {
 
 // Breaks when the list lacks a field that a released version has served.
 Deno.test("public status: every field of the released versions stays public", () => {
-  for (const release of ["7d1f035", "d2043cb", "e5c5532", "361059c"]) {
+  // The first release has no recorded status.
+  for (const release of RELEASES.slice(1)) {
     const file = new URL(`../released/${release}.status.json`, import.meta.url);
     const document = JSON.parse(Deno.readTextFileSync(file));
     document.config.changes ??= { live: [], restart: [], refused: [] };
