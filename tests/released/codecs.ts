@@ -3,10 +3,12 @@ import { deflateRawSync, inflateRawSync } from "node:zlib";
 import {
   decodeInventories,
   encodeInventories,
+  profilesIn,
 } from "../../src/agent/exchange/comparison/document.ts";
 import { parseMessage } from "../../src/agent/exchange/message.ts";
 import { Manifest } from "../../src/backup/manifest.ts";
 import { encodeBinding, readBinding } from "../../src/disk/binding.ts";
+import { BOARD, decodeBoard, encodeReport, offsetOf } from "../../src/lockspace/board.ts";
 import * as store from "../../src/snapshot/format.ts";
 import { parseJournal } from "../../src/status/journal_entries.ts";
 import { readGossip, readStored, writeStored } from "../../src/status/notify/shapes.ts";
@@ -77,6 +79,42 @@ const bitmapCodec: Codec = {
   },
 };
 
+/** An example has the term, and for each extent of a small volume its stamp and its confirmation. */
+const confirmationCodec: Codec = {
+  encode({ term, stamps }: { term: number; stamps: [number, boolean][] }) {
+    const [bitmap, page] = [new DirtyBitmap(geometry(16 << 20, 12), 0), new Uint8Array(4096)];
+    bitmap.stamps.term = term;
+    stamps.forEach(([stamp, isConfirmed], extent) => bitmap.stamps.set(extent, stamp, isConfirmed));
+    bitmap.encodePage(0, page);
+    return page;
+  },
+  decode(page) {
+    const layout = geometry(16 << 20, 12);
+    const bitmap = new DirtyBitmap(layout, 0);
+    // A replica takes the term from its superblock.
+    const term = bitmap.stamps.term = 7;
+    bitmap.loadPage(0, page);
+    const stampOf = (
+      _: unknown,
+      at: number,
+    ) => [bitmap.stamps.of(at), bitmap.stamps.isConfirmed(at)];
+    return { term, stamps: Array.from({ length: layout.extents }, stampOf) };
+  },
+};
+
+/** The encoding is the beginning of a GFS2 volume, so it includes the position of each report. */
+const boardCodec: Codec = {
+  encode(reports: never[]) {
+    const head = new Uint8Array(64 << 10);
+    reports.forEach((report, index) => report && head.set(encodeReport(report), offsetOf(index)));
+    return head;
+  },
+  decode(head) {
+    const board = decodeBoard(head.subarray(BOARD.offset, BOARD.offset + BOARD.length));
+    return board.slice(0, board.findLastIndex((report) => report !== null) + 1);
+  },
+};
+
 /** The encoding is the beginning of a `meta_disk`, so it includes the position of the binding. */
 const bindingCodec: Codec = {
   encode({ superblock, binding }: Record<"superblock" | "binding", never>) {
@@ -114,6 +152,14 @@ export const CODECS: Readonly<Record<string, Codec>> = {
     encode: (inventories) => inflateRawSync(encodeInventories(inventories)),
     decode: (bytes) => decodeInventories(deflateRawSync(bytes)),
   }),
+  "inventories with profiles": channelCodec("inventories", {
+    encode: ({ inventories, profiles }) => inflateRawSync(encodeInventories(inventories, profiles)),
+    decode(bytes) {
+      const document = decodeInventories(deflateRawSync(bytes));
+      const { profiles: _, ...inventories } = document;
+      return { inventories, profiles: profilesIn(document) };
+    },
+  }),
   "replication message": {
     encode: replication.encodeControl,
     decode(bytes) {
@@ -143,7 +189,9 @@ export const CODECS: Readonly<Record<string, Codec>> = {
     decode: (bytes) => decodeSuperblock(bytes).superblock,
   },
   "bitmap page": bitmapCodec,
+  "bitmap page with confirmations": confirmationCodec,
   "binding": bindingCodec,
+  "GFS2 board": boardCodec,
   "snapshot store header": {
     encode: (header) => store.encodeHeader(header, 5),
     decode: (bytes) => store.findHeader(bytes)?.header,

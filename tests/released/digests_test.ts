@@ -1,6 +1,6 @@
 /**
- * Tests the formats of version 0.4.0 that have no decoder: digests that nodes compare or store, and
- * files whose reader only reaches a decision. That release has computed all expected values.
+ * Tests the formats of versions 0.4.0 and 0.5.0 that have no decoder: digests that nodes compare or
+ * store, and files whose reader only reaches a decision. The releases have computed the values.
  */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
@@ -15,6 +15,9 @@ import { SealFile } from "../../src/dataplane/seal_file.ts";
 import type { PlaneParts } from "../../src/dataplane/snapshots/store_io.ts";
 import { createEngine } from "../../src/os/io/create_engine.ts";
 import { subjectsOf } from "../../src/resource/comparison/subjects.ts";
+import { ProvenTests } from "../../src/resource/health/proven_tests.ts";
+import { entryOf, RevisionIndex, scriptMarks } from "../../src/revisions/agreement.ts";
+import { draftOf, splitDraft } from "../../src/revisions/drafts.ts";
 import { keptConfig } from "../../src/revisions/running_config.ts";
 import { CHUNK_BLOCKS, combinedSum, EXTENT_CHUNKS, stampOf } from "../../src/volume/disk/seals.ts";
 import { digestOf, placeOf } from "../../src/wire/copy_memory.ts";
@@ -24,6 +27,7 @@ import { withDirectory } from "../resource/fixtures.ts";
 import { releasedFile } from "./releases.ts";
 
 const textOf = (name: string) => Deno.readTextFileSync(releasedFile(`formats/${name}`));
+const REVISION = JSON.parse(textOf("state_files_of_0.5.json"))["revisions/7.json"];
 
 // Breaks when the stored checksums get another meaning, so that intact data seems to be corrupt.
 withDirectory("the checksum file and the stamps are the released ones", async (directory) => {
@@ -110,4 +114,28 @@ withDirectory("the running configuration that the release stores is kept", async
     const kept = keptConfig({ config: file, node: "a", paths: {} }, edited, () => hash);
     assert.deepEqual([kept?.text, kept?.keptAfter], [text, reason]);
   }
+});
+
+// Breaks when two versions find their equal histories different, or rank a revision differently.
+Deno.test("the summary of the revisions in a heartbeat is the released one", () => {
+  const anonymous = { ...REVISION, number: 6, author: undefined };
+  const all = [{ ...REVISION, number: 8, isApplied: false }, REVISION, anonymous];
+  assert.deepEqual(all.map((each) => entryOf(each).rank), [0, 2, 1]);
+  assert.deepEqual(entryOf(REVISION), { number: 7, hash: "0123456789ab", rank: 2, time: 5 });
+  assert.equal(new RevisionIndex(all).digest, "39ba1b0c");
+  assert.deepEqual(scriptMarks(REVISION.files), ["a1f948d1"]);
+});
+
+// Breaks when a draft that an administrator has kept loses its base, and so undoes later changes.
+Deno.test("a draft names its base in the released line", () => {
+  const draft = "# This draft is based on revision 7. Hash: 0123456789ab\n[cluster]\n";
+  assert.equal(draftOf(REVISION), draft);
+  assert.deepEqual(splitDraft(draft).base, { number: 7, hash: "0123456789ab" });
+});
+
+// Breaks when an upgrade in place forgets that a test has passed, and so ignores a hung service.
+withDirectory("the released record of a passed health test is recognized", async (directory) => {
+  await Deno.writeTextFile(`${directory}/health.7692c3ad3540bb80`, "passed\n");
+  const proven = new ProvenTests();
+  assert.deepEqual([proven.has("one", directory), proven.has("two", directory)], [true, false]);
 });

@@ -1,6 +1,6 @@
 /**
  * Messages and state files are serialized objects, so the names of their properties are part of the
- * formats. The examples have every optional field of versions 0.2.0 to 0.4.0.
+ * formats. The examples have every optional field of versions 0.2.0 to 0.5.0.
  */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
@@ -18,6 +18,7 @@ import { ProgressFile } from "../../src/admin/update/progress_file.ts";
 import { copiesText, readCopies } from "../../src/status/timeline/stored_copies.ts";
 import { entriesShape } from "../../src/agent/health/acknowledgement_table.ts";
 import { findingsShape } from "../../src/agent/host/inspector.ts";
+import { ProfileStore } from "../../src/agent/profiles/profile_store.ts";
 import { RevisionStore } from "../../src/revisions/store.ts";
 import { rehearsalRecord } from "../../src/status/rehearsal_status.ts";
 import { CODECS } from "./codecs.ts";
@@ -28,7 +29,11 @@ const readJson = (path: string) => JSON.parse(Deno.readTextFileSync(path));
 const plain = (value: unknown) => JSON.parse(JSON.stringify(value ?? null));
 
 /** For each format, the examples by the SHA-256 of the bytes that their release encodes. */
-const ENCODINGS = Object.entries({ "0.2.0 and 0.3.0": "encodings", "0.4.0": "encodings_of_0.4" })
+const ENCODINGS = Object.entries({
+  "0.2.0 and 0.3.0": "encodings",
+  "0.4.0": "encodings_of_0.4",
+  "0.5.0": "encodings_of_0.5",
+})
   .flatMap(([version, name]) =>
     Object.entries<Record<string, never>>(readJson(releasedFile(`formats/${name}.json`)))
       .map(([format, examples]) => ({ version, format, examples }))
@@ -74,6 +79,7 @@ const READERS: Record<string, (directory: string, path: string) => unknown> = {
     return file.read();
   },
   "revisions/7.json": async (directory) => (await new RevisionStore(directory).list())[0],
+  "profiles.json": (directory) => new ProfileStore(directory, ["web"]).current,
   "acknowledgements.json": (_, path) => entriesShape(readJson(path), path),
   "inspection.json": (_, path) => findingsShape(readJson(path), path),
   "rehearsals.json": (_, path) =>
@@ -93,6 +99,7 @@ const STATE_FILES = Object.entries({
   "0.2.0": "state_files",
   "0.3.0": "state_files_of_0.3",
   "0.4.0": "state_files_of_0.4",
+  "0.5.0": "state_files_of_0.5",
 })
   .flatMap(([version, name]) =>
     Object.entries(readJson(releasedFile(`formats/${name}.json`)))

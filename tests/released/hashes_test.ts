@@ -24,6 +24,10 @@ const HASHES = {
   "formats/defaults_of_0.4.toml":
     "fca62278b53c76520d65a404552fd7a5363c2da512e44b01936b39cf1ab9023a",
   "formats/keys_of_0.4.toml": "39bfcb3bb27576d0e1b1097035bbe39a0ad23700dde5a1ee722eab2775b96efd",
+  "6c17572.toml": "6ab815f46685b552fd7156b39ce0a5c2c437dcabb84c6a0db998039821d9ef07",
+  "formats/defaults_of_0.5.toml":
+    "16f92650bc60d7c91c59391c4b37b8eec46f049e011556eb722b9b84b013e622",
+  "formats/keys_of_0.5.toml": "01cfb9c593585a91ef8adc8699cc07dd4948923339f3fe980e81fd67fe215d91",
 };
 
 const read = (file: string) => configOf(Deno.readTextFileSync(releasedFile(file)));
@@ -60,6 +64,12 @@ Deno.test("the digests of the resources are the released ones", () => {
   });
   assert.deepEqual(layoutOf(read("formats/defaults_of_0.3.toml")), {
     "web": ["5ed5c217", "c09d1d60", "96355d30", "c4324091", "e40fcbe3", "e0b0e45c"],
+  });
+  assert.deepEqual(layoutOf(read("formats/keys_of_0.5.toml")), {
+    "files@a": ["004ff927", "48509e4a"],
+    "files@b": ["004ff927", "48509e4a"],
+    "web": ["5ed5c217", "c09d1d60", "96355d30", "84d518d3", "fe5f9eb6", "2caebb6b", "93e50e77"],
+    "@files": ["3fbda528"],
   });
 });
 
