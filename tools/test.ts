@@ -19,6 +19,7 @@ import { HiddenPrograms } from "./test/hiding.ts";
 import { isShortened, LONG_PREFIX } from "./test/long.ts";
 import { type Options, parseOptions } from "./test/options.ts";
 import { type Job, jobsOf, runInOrder, select, shardOf } from "./test/plan.ts";
+import { ProcessorMeter, type ProcessorTime, timeText, totalOf } from "./test/processor_time.ts";
 import { Report } from "./test/report.ts";
 import { filterFor, followUps, skipsIn } from "./test/skipped.ts";
 
@@ -59,6 +60,8 @@ const LOW_PRIORITY = [
 /** Above this load average for each core, a further job only slows the others down. */
 const OVERLOAD = 4;
 
+const SIGNALS = ["SIGTERM", "SIGINT", "SIGHUP"] as const;
+
 const NOT_RECORDED = "The checkout has been modified, so the results from then on do not count " +
   "towards a release.\n";
 
@@ -70,32 +73,25 @@ interface Run {
   readonly hidden: HiddenPrograms | undefined;
   /** Only the full set is recorded. */
   readonly record: FullRun | undefined;
+  /** The processor time of each job that has ended. */
+  readonly times: ProcessorTime[];
 }
 
 /** The processes that have not ended yet, with their output so far. */
-const running = new Map<Deno.ChildProcess, { text: string }>();
+const running = new Map<Deno.ChildProcess, { text: string; meter: ProcessorMeter }>();
+let isInterrupted = false;
 
-function print(text: string): void {
+function print(text: string, stream: typeof Deno.stderr = Deno.stdout): void {
   const bytes = new TextEncoder().encode(text);
-  writeAllSync(Deno.stdout, bytes);
+  writeAllSync(stream, bytes);
 }
 
-let accounted = 0;
-
-/** The processor time of the children that have ended since the last call (proc_pid_stat(5)). */
-function processorSeconds(): number {
-  const fields = Deno.readTextFileSync("/proc/self/stat").split(") ").at(-1)!.split(" ");
-  const before = accounted;
-  accounted = (Number(fields[13]) + Number(fields[14])) / 100;
-  return accounted - before;
-}
-
-function start(job: Job, { hidden }: Run): Deno.ChildProcess {
+function start(job: Job, { hidden }: Run, meter: ProcessorMeter): Deno.ChildProcess {
   const { files, computes, tests, onlyLong, visible } = job;
   const paths = files.length === 1 ? files : ["tests/together.ts", "--", ...files];
   const filter = tests ? ["--filter", filterFor(tests)] : onlyLong ? ["--filter", LONG_PREFIX] : [];
   const mounts = hidden && visible ? hidden.wrapper(visible) : CAN_UNSHARE ? OWN_MOUNTS : [];
-  const wrappers = [...computes ? LOW_PRIORITY : [], ...mounts];
+  const wrappers = [...meter.wrapper, ...computes ? LOW_PRIORITY : [], ...mounts];
   return new Deno.Command("sh", {
     // The shell merges standard error into standard output, which keeps the order of their lines.
     args: ["-c", 'exec "$@" 2>&1', "sh", ...wrappers, ...DENO_TEST, ...filter, ...paths],
@@ -108,22 +104,32 @@ function start(job: Job, { hidden }: Run): Deno.ChildProcess {
   }).spawn();
 }
 
+/** Never returns after a signal, so that no job starts or counts while the runner is cleaning up. */
+async function stayIfInterrupted(): Promise<void> {
+  if (isInterrupted) await new Promise(() => {});
+}
+
 /** Returns the jobs for the tests that were skipped while programs were hidden. */
 async function runJob(job: Job, run: Run): Promise<Job[]> {
-  const child = start(job, run);
+  await stayIfInterrupted();
+  await using meter = new ProcessorMeter();
+  const child = start(job, run, meter);
   const began = performance.now();
-  const output = { text: "" };
+  const output = { text: "", meter };
   running.set(child, output);
   const abandon = new AbortController();
   const sink = new WritableStream<string>({ write: (text) => void (output.text += text) });
   const read = child.stdout.pipeThrough(new TextDecoderStream())
     .pipeTo(sink, { signal: abandon.signal }).catch(() => {});
   const { code } = await child.status;
-  const used = `# ${processorSeconds().toFixed(1)} s of processor time`;
+  const time = meter.read();
+  run.times.push(time);
   const timer = setTimeout(() => abandon.abort(), OUTPUT_PATIENCE);
   await read;
   clearTimeout(timer);
+  await stayIfInterrupted();
   running.delete(child);
+  const used = `# ${timeText(time)}`;
   const heading = `# ${((performance.now() - began) / 1000).toFixed(1)} s: ${job.files.join(" ")}`;
   Deno.writeTextFileSync(run.log, `${heading}\n${used}\n${output.text}\n`, { append: true });
   const failure = run.report.add(job, output.text, code);
@@ -156,7 +162,9 @@ async function runRound(jobs: readonly Job[], run: Run): Promise<Job[]> {
 }
 
 /** Prints the output of the unfinished tests, so that a test that hangs can be identified. */
-function interrupt({ hidden }: Run): never {
+async function interrupt({ hidden }: Run): Promise<void> {
+  if (isInterrupted) return;
+  isInterrupted = true;
   for (const [child, { text }] of running) {
     print(`\nInterrupted:\n${text}\n`);
     try {
@@ -165,6 +173,7 @@ function interrupt({ hidden }: Run): never {
       // The process has just ended.
     }
   }
+  await Promise.all([...running.values()].map(({ meter }) => meter.killRemains()));
   hidden?.[Symbol.dispose]();
   Deno.exit(1);
 }
@@ -185,12 +194,10 @@ async function runSet({ set, paths, shard, hides }: Options): Promise<number> {
   using hidden = hides ? new HiddenPrograms() : undefined;
   const report = new Report(shortened.length);
   const record = set === "full" ? new FullRun(ROOT, await cleanCommit(ROOT)) : undefined;
-  const run = { report, hidden, record, log: `${ROOT}/dist/test-${name}.log` };
+  const run: Run = { report, hidden, record, times: [], log: `${ROOT}/dist/test-${name}.log` };
   Deno.mkdirSync(`${ROOT}/dist`, { recursive: true });
   Deno.writeTextFileSync(run.log, "");
-  for (const signal of ["SIGTERM", "SIGINT", "SIGHUP"] as const) {
-    Deno.addSignalListener(signal, () => interrupt(run));
-  }
+  for (const signal of SIGNALS) Deno.addSignalListener(signal, () => interrupt(run));
   print(`Running ${files.length} test files. The complete output is in ${run.log}.\n`);
   if (record?.isRecording === false) print(NOT_RECORDED);
   let jobs = jobsOf(files, set).map((job): Job => hides ? { ...job, visible: [] } : job);
@@ -198,13 +205,31 @@ async function runSet({ set, paths, shard, hides }: Options): Promise<number> {
     print("Running the skipped tests with the programs that they need.\n");
   }
   if (record?.isRecording === false) print(NOT_RECORDED);
+  print(`The tests used ${timeText(totalOf(run.times))}.\n`);
   print(report.summary(performance.now() / 1000));
   return report.passes ? 0 : 1;
 }
 
 async function runPaths(paths: readonly string[]): Promise<number> {
-  const [program = "", ...args] = [...DENO_TEST, ...paths];
-  return (await new Deno.Command(program, { args, stdin: "null" }).spawn().status).code;
+  await using meter = new ProcessorMeter();
+  const [program = "", ...args] = [...meter.wrapper, ...DENO_TEST, ...paths];
+  const child = new Deno.Command(program, { args, stdin: "null" }).spawn();
+  // The runner outlives a signal, because it has to remove the cgroup.
+  for (const signal of SIGNALS) {
+    Deno.addSignalListener(signal, () => {
+      isInterrupted = true;
+      try {
+        child.kill(signal);
+      } catch {
+        // The process has just ended.
+      }
+    });
+  }
+  const { code } = await child.status;
+  // Standard output may be a report for another program.
+  print(`The tests used ${timeText(meter.read())}.\n`, Deno.stderr);
+  if (isInterrupted) await meter.killRemains();
+  return code;
 }
 
 if (import.meta.main) {

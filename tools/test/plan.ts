@@ -139,9 +139,14 @@ export function shardOf(
   return divide(files, set, count)[number - 1]!;
 }
 
+/** The name of the files that may share a process with this one, such as `tests/(volume|wire)/`. */
+export function familyOf(file: string): string {
+  return TOGETHER.find((each) => each.test(file))?.source.replace(/[\\^]/g, "") ?? file;
+}
+
 /** Distributes files over jobs, and returns the longest job first. */
 export function jobsOf(files: readonly string[], set: TestSet): Job[] {
-  const groups = Map.groupBy(files, (file) => TOGETHER.find((each) => each.test(file)) ?? file);
+  const groups = Map.groupBy(files, familyOf);
   const seconds = (group: string[]) => secondsOf(group, set);
   const parts = [...groups.values()]
     .flatMap((group) => divide(group, set, Math.ceil(seconds(group) / MOST_SECONDS_TOGETHER)))
