@@ -237,6 +237,7 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/status/monitoring_files_test.ts": 7,
   "tests/status/phases_test.ts": 6,
   "tests/status/port_test.ts": 8,
+  "tests/tools/ci_run_test.ts": 7,
   "tests/tools/compile_test.ts": 10,
   "tests/tools/mutate_test.ts": 20,
   "tests/tools/npm_test.ts": 10,
