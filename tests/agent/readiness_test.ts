@@ -60,13 +60,16 @@ Deno.test("a failed group is checked again without waiting for the next round", 
   }
 });
 
-Deno.test("a check that times out does not clear a missing prerequisite", async () => {
+Deno.test("a check that times out neither passes nor clears a missing prerequisite", async () => {
   // Breaks when a busy node is reported as ready although it still lacks a container or an image.
   const folder = await Deno.makeTempDir();
   const engine = `${folder}/docker`;
   Deno.writeTextFileSync(engine, `#!/bin/sh\n. ${folder}/script\n`, { mode: 0o755 });
   const answer = (script: string) => Deno.writeTextFileSync(`${folder}/script`, script);
-  answer("sleep 0.2; echo 'No such container: web' >&2; exit 1");
+  const hang = () => answer(`touch ${folder}/hangs; exec sleep 60`);
+  const hangs = () =>
+    until("the engine hangs", () => existsSync(`${folder}/hangs`), { timeout: 30_000 });
+  hang();
   const resource = `{ kind = "container", name = "web", engine = "${engine}" }`;
   const config = configOf(`${SAMPLE}\n[groups.zz]\nresources = [${resource}]`);
   const original = setTimeout;
@@ -86,11 +89,18 @@ Deno.test("a check that times out does not clear a missing prerequisite", async 
     unready: (lacks) => lack = lacks.zz,
   });
   try {
-    await until("the slow engine's answer is reported", () => lack, { timeout: 30_000 });
+    await hangs();
+    expire();
+    await until("the timeout is reported", () => lack?.includes("did not finish within 40 s"));
+    Deno.removeSync(`${folder}/hangs`);
+    answer("sleep 0.2; echo 'No such container: web' >&2; exit 1");
+    await readiness.test("zz", "0");
     const before = lack;
-    answer(`touch ${folder}/hangs; exec sleep 60`);
+    assert.match(before!, /container web|web.*container/);
+    events.length = 0;
+    hang();
     const tested = readiness.test("zz", "1");
-    await until("the engine hangs", () => existsSync(`${folder}/hangs`), { timeout: 30_000 });
+    await hangs();
     expire();
     await tested;
     assert.equal(lack, before);

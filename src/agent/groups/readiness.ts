@@ -6,7 +6,7 @@
 import type { Cause, Fault } from "../../base/causes.ts";
 import type { LogEvent } from "../../protocol/messages.ts";
 import { volumesOf } from "../../cluster/queries.ts";
-import type { Config, GroupConfig, VolumeConfig } from "../../config/types.ts";
+import type { Config, GroupConfig, ResourceConfig, VolumeConfig } from "../../config/types.ts";
 import {
   backingDisksOf,
   describeLack,
@@ -46,6 +46,7 @@ export class Readiness {
   readonly #node: string;
   readonly #ports: ReadinessPorts;
   readonly #missing = new Map<string, Finding>();
+  readonly #passed = new WeakSet<ResourceConfig>();
   readonly #tlsProblems = new Map<string, string | null>();
   #timer: ReturnType<typeof setTimeout> | undefined;
   #closed = false;
@@ -134,6 +135,7 @@ export class Readiness {
       isBeforeMove,
       isInBackground: true,
       previous: this.#missing.get(name)?.lack,
+      passed: this.#passed,
       providers: providersOf(this.#groups, name, this.#node),
       backingDisks: backingDisksOf(this.#volumes, this.#node),
       storage: { volumes: this.#volumes, paths: this.#paths },

@@ -9,8 +9,8 @@ import { createResource } from "../runner/resource.ts";
 import { checkValueFiles, valueFilesOf } from "../value_files.ts";
 
 /**
- * How long the checks of one resource may take, in milliseconds. A timeout is not reported, so a move
- * must give up first: it would take the silence for a pass.
+ * How long the checks of one resource may take, in milliseconds. After a timeout the earlier result
+ * stands, so a move must give up first: it would take that result for a new one.
  */
 const TIMEOUT_MS = { usual: 10_000, patient: 40_000 } as const;
 
@@ -31,6 +31,8 @@ export type Known =
     readonly isInBackground?: boolean;
     /** The result of the previous check. It remains valid if its resource does not answer now. */
     readonly previous?: Lack | undefined;
+    /** Collects the resources whose latest check has passed. If given, no other passes by a timeout. */
+    readonly passed?: WeakSet<ResourceConfig>;
   };
 
 /** The first reason why `node`, this machine, would refuse to start these resources, or null. */
@@ -68,7 +70,7 @@ export function refusalOf(
   resource: ResourceConfig,
   own: Earlier,
   node: string,
-  { providers = [], isInBackground, previous, ...known }: Known = {},
+  { providers = [], isInBackground, previous, passed, ...known }: Known = {},
 ): Promise<string | null> {
   // Other groups provide storage and daemons. A missing interface is still worth a report.
   const before = KIND_TRAITS[resource.kind].provides === "network" ? own : [...providers, ...own];
@@ -81,10 +83,16 @@ export function refusalOf(
       await checkValueFiles(valueFilesOf(resource), mounts);
       await createResource(resource, context).preflight(before, signal);
       signal.throwIfAborted();
+      passed?.add(resource);
       return null;
     } catch (error) {
-      if (!signal.aborted) return errorMessage(error);
-      return previous?.id === resource.id ? previous.why : null;
+      if (!signal.aborted) {
+        passed?.delete(resource);
+        return errorMessage(error);
+      }
+      if (previous?.id === resource.id) return previous.why;
+      if (passed?.has(resource) ?? true) return null;
+      return `the test of its prerequisites did not finish within ${timeout / 1000} s`;
     }
   });
 }
