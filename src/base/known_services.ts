@@ -27,6 +27,14 @@ export function acknowledgesUnflushed(name: string): boolean {
   return /^(smbd?|vsftpd|proftpd|pure-ftpd)$/.test(name);
 }
 
+/**
+ * Whether a service has no test of its own and no data to save. If it hangs, only its `stop_timeout`
+ * ends its stop, and a failover waits for that.
+ */
+export function isStatelessBackend(name: string): boolean {
+  return /^php[\d.]*-fpm$/.test(name);
+}
+
 /** Whether a service usually keeps the data of other services. */
 export function isDatabase(name: string): boolean {
   return ["mysql", "postgresql", "redis", "ldap"].includes(schemesOfService(name)[0] ?? "");

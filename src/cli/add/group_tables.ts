@@ -1,6 +1,7 @@
 /** Writes the tables of a new group and of its volume, for `add` and `init`. */
 import type { Discovery } from "../../admin/discovery/discovery.ts";
 import { listed } from "../../base/format.ts";
+import { isStatelessBackend } from "../../base/known_services.ts";
 import { tomlArray, tomlKey, tomlString } from "../../base/quote.ts";
 import { needsAnswer, protocolOf } from "../../base/service_protocols.ts";
 import { reasonsOf } from "./proposal.ts";
@@ -129,6 +130,10 @@ function storageLines({ volume, mount, found }: GroupDraft): TextWithOption[] {
 function serviceLines({ services, found, health = found?.health }: GroupDraft): string[] {
   return services.map((name) => {
     const resource = name.includes(":") ? name : `systemd:${name}`;
+    const unit = resource.replace(/^systemd:/, "");
+    if (isStatelessBackend(unit)) {
+      return `  { kind = "systemd", unit = ${tomlString(unit)}, stop_timeout = "10s" },`;
+    }
     const checked = withHealth(resource, health?.get(name));
     return checked ? `  ${checked},` : entry(resource);
   });
