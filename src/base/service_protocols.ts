@@ -142,6 +142,19 @@ export function protocolOf(url: string): ServiceProtocol & { readonly isTls: boo
   return plain?.tlsPort === undefined ? undefined : { ...plain, port: plain.tlsPort, isTls: true };
 }
 
+/** The user in the endpoints that bascule proposes for PostgreSQL. The role need not exist. */
+export const ENDPOINT_USER = "bascule";
+
+/** Whether PostgreSQL has rejected a login, which it logs. `text` is all that the server has sent. */
+export function isRejectedLogin(text: string): boolean {
+  return /^(R\0\0\0\x08\0\0\0\0)?E/.test(text);
+}
+
+/** Removes the account from a URL, so that a request does not begin a login. */
+export function withoutLogin(url: string): string {
+  return url.replace(/^(postgres(?:ql)?:\/\/)[^/@]*@([^/]*).*/, "$1$2");
+}
+
 /** Whether a request shows more than that the kernel accepts connections. */
 export function needsAnswer(url: string): boolean {
   return !url.startsWith("tcp:");

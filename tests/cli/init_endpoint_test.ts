@@ -87,6 +87,12 @@ Deno.test("init derives its checks from the answers of a running service", async
     ["lsb:apache2", "tcp * 8080", "http://localhost:8080/", "http://192.0.2.3:8080/"],
     ["nginx", "tcp * 80, tcp * 443", "https://localhost/", "https://192.0.2.3/", /^http:/],
     ["slapd", "tcp 192.0.2.3 389", "ldap://192.0.2.3", "ldap://192.0.2.3"],
+    [
+      "postgresql",
+      "tcp * 5432",
+      "postgresql://localhost",
+      "postgresql://bascule@192.0.2.3/postgres",
+    ],
     ["mariadb.service", "tcp 127.0.0.1 3306", "mysql://localhost"],
     ["unbound", "udp ::1 53, tcp * 8953", "dns://[::1]"],
     ["vsftpd", "tcp 192.0.2.1 21"],

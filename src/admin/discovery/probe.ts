@@ -3,7 +3,7 @@
  * would restart a working service, so a URL is used only if the service has just answered it.
  */
 import { schemesOfService } from "../../base/known_services.ts";
-import { protocolOf } from "../../base/service_protocols.ts";
+import { ENDPOINT_USER, protocolOf } from "../../base/service_protocols.ts";
 import { isLinkLocal, parseIp } from "../../config/values/address.ts";
 import type { EndpointConfig } from "../../config/endpoint_types.ts";
 import { type Listener, listeningSockets, socketsOf } from "../../os/net/listeners.ts";
@@ -74,7 +74,10 @@ export async function probeService(
     const local = [["localhost", "127.0.0.1"], ["::1", "::1"]] as const;
     const health = await first(local.filter(([, ip]) => bound.includes(ip) || bound.includes("*")));
     found = { ...(health ?? endpoint) && { health: (health ?? endpoint)! }, ...found };
-    if (endpoint !== undefined) return { ...found, endpoint };
+    if (endpoint === undefined) continue;
+    // Only a login shows a recovery or exhausted connections. Neither is a reason for a restart.
+    const login = `${endpoint.replace("//", `//${ENDPOINT_USER}@`)}/postgres`;
+    return { ...found, endpoint: scheme === "postgresql" ? login : endpoint };
   }
   return found;
 }

@@ -1,6 +1,11 @@
 /** Decides when this node requests the endpoints of one group. */
 import { UNANSWERED } from "../../base/request_failures.ts";
-import { LOGGED_INTERVAL, protocolOf } from "../../base/service_protocols.ts";
+import {
+  isRejectedLogin,
+  LOGGED_INTERVAL,
+  protocolOf,
+  withoutLogin,
+} from "../../base/service_protocols.ts";
 import { type EndpointConfig, endpointsOf } from "../../config/endpoint_types.ts";
 import type { GroupConfig } from "../../config/types.ts";
 import type { EndpointObserver } from "../../status/endpoints/observer.ts";
@@ -30,6 +35,8 @@ export class Prober {
   readonly #results: ResultQueue;
   readonly #endpoints: readonly EndpointConfig[];
   readonly #interval: number;
+  /** When the server last rejected the login of each endpoint, which counts as an answer. */
+  readonly #rejectedAt = new Map<EndpointConfig, number>();
   #pending = new AbortController();
   #recordedAt = -Infinity;
   #latest: Request | undefined;
@@ -86,20 +93,38 @@ export class Prober {
     const request: Request = {
       at,
       vantage,
-      done: this.#request().then((it) => request.result = it),
+      done: this.#request(at).then((it) => request.result = it),
     };
     return request;
   }
 
-  async #request(): Promise<Result> {
-    const { signal } = this.#pending;
+  async #request(now: number): Promise<Result> {
     const results = await Promise.all(this.#endpoints.map(async (endpoint) => ({
-      failure: await requestEndpoint(endpoint, signal).catch(() => UNANSWERED.other),
+      failure: await this.#ask(endpoint, now).catch(() => UNANSWERED.other),
       ...(this.#endpoints.length > 1 && { label: `port ${endpoint.port}` }),
     })));
     // A failure that the service has caused is conclusive, whereas silence may be this node's fault.
     const silences: readonly (string | null)[] = [null, ...Object.values(UNANSWERED)];
     return results.find(({ failure }) => !silences.includes(failure)) ??
       results.find(({ failure }) => failure !== null) ?? { failure: null };
+  }
+
+  /** PostgreSQL logs each login that it rejects, so the requests that follow one begin no login. */
+  async #ask(endpoint: EndpointConfig, now: number): Promise<string | null> {
+    const [{ signal }, quiet] = [this.#pending, withoutLogin(endpoint.url)];
+    if (quiet === endpoint.url) return await requestEndpoint(endpoint, signal);
+    const isQuiet = now - (this.#rejectedAt.get(endpoint) ?? -Infinity) < LOGGED_INTERVAL;
+    let text = "";
+    const failure = await requestEndpoint(
+      isQuiet ? { ...endpoint, url: quiet } : endpoint,
+      signal,
+      {
+        received: (more) => text += more,
+      },
+    );
+    // A recovery may follow an outage, and only a login shows it.
+    if (failure !== null) this.#rejectedAt.delete(endpoint);
+    else if (!isQuiet && isRejectedLogin(text)) this.#rejectedAt.set(endpoint, now);
+    return failure;
   }
 }
