@@ -2,6 +2,7 @@
  * The interface that every kind of resource implements, and the context that a resource receives.
  */
 import type { Config, ResourceConfig } from "../config/types.ts";
+import type { ProcessIdentity } from "../os/process/process.ts";
 import type { ResourceGuard } from "./resource_guard.ts";
 import type { AddressRecord } from "./service_address.ts";
 import type { Caveat } from "./caveat.ts";
@@ -191,6 +192,12 @@ export interface ResourceKind {
   caveat?(): Caveat;
   /** Changes when something other than the agent has restarted the service, if that can be known. */
   invocation?(): string;
+  /** Whether its `doubt` concerns only a part, so that the `health` test applies to the rest. */
+  runsInPart?(): boolean;
+  /** The processes of its systemd units. */
+  processes?(): ProcessIdentity[];
+  /** Whether systemd gives the start in progress more time than `start_timeout`. */
+  isStartExtended?(signal: AbortSignal): Promise<boolean>;
   /**
    * Called before a forced stop of the group. Fails pending requests, so that dependent resources
    * do not block on this one.

@@ -1,11 +1,12 @@
 /** Tests with real agents what happens to a service that runs but does not answer. */
 import assert from "node:assert/strict";
+import { LATE } from "../../src/base/request_failures.ts";
 import { readTextOrEmpty } from "../../src/os/best_effort.ts";
 import { LONG_DEADTIME, VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";
 import { e2eTest, run } from "./network.ts";
 
 /**
- * A mail server that closes its connections in silence while the file `mute` or `stuck` exists. A start
+ * A mail server that leaves its new clients waiting while the file `mute` or `stuck` exists. A start
  * removes `stuck`. The file `asked` gets a letter for each greeting that alpha has received.
  */
 const SERVER = `
@@ -14,16 +15,19 @@ os.chdir(os.environ["BASCULE_RUNTIME_DIR"] + "/..")
 open("asked", "w").close()
 if os.path.exists("stuck"): os.remove("stuck")
 server, other = socket.create_server(("", 25)), socket.create_server(("", 26), backlog=4096)
+waiting = []
 while True:
     client, (address, _) = server.accept()
+    if os.path.exists("mute") or os.path.exists("stuck"):
+        waiting.append(client)
+        continue
     with client, contextlib.suppress(OSError):
-        if os.path.exists("mute") or os.path.exists("stuck"): continue
         client.send(b"220 mail\\r\\n")
         if address == "10.88.0.1": print(end="x", file=open("asked", "a"))
 `;
 const MAIL = `{ kind = "process", name = "mail", command = ${
   JSON.stringify(["python3", "-Sc", SERVER])
-}, health = "smtp://${VIRTUAL_ADDRESS}", monitor_interval = "300ms", start_timeout = "8s", restarts = 1 }`;
+}, health = "smtp://${VIRTUAL_ADDRESS}", monitor_interval = "300ms", monitor_timeout = "2s", fall = 2, start_timeout = "6s", restarts = 1 }`;
 
 e2eTest(
   "a service that does not answer is restarted, then fails over, and is not moved for ever",
@@ -43,7 +47,7 @@ e2eTest(
       const greeting = network.on("client", [
         "bash",
         "-c",
-        `head -1 </dev/tcp/${VIRTUAL_ADDRESS}/25`,
+        `timeout 2 head -1 </dev/tcp/${VIRTUAL_ADDRESS}/25`,
       ]);
       const isServed = async () =>
         readTextOrEmpty(`${alpha.directory}/asked`).length > 1 &&
@@ -71,8 +75,7 @@ e2eTest(
       });
       await cluster.until(
         "beta sees which endpoint fails",
-        async () =>
-          (await beta.group())?.endpoint?.failure === "port 25: the connection was closed",
+        async () => (await beta.group())?.endpoint?.failure === `port 25: ${LATE}`,
       );
 
       Deno.removeSync(`${alpha.directory}/mute`);

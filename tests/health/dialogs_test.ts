@@ -8,8 +8,8 @@ const bytes = (text: string) => Uint8Array.from(text, (letter) => letter.charCod
 /** A step that begins with ">" must be received. Any other step is sent. */
 async function play(url: string, steps: readonly string[]): Promise<string> {
   using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
-  let isBusy = false;
-  const options = { timeout: 60_000, busy: () => void (isBusy = true) };
+  let isAlive = false;
+  const options = { timeout: 60_000, alive: () => void (isAlive = true) };
   const result = requestEndpoint(
     { url, address: "127.0.0.1", ...listener.addr },
     undefined,
@@ -26,7 +26,7 @@ async function play(url: string, steps: readonly string[]): Promise<string> {
       }
     }
   }
-  return await result === null ? "served" : isBusy ? "busy" : "failed";
+  return await result === null ? "served" : isAlive ? "alive" : "failed";
 }
 
 const BIND = ">\x30\x0c\x02\x01\x01\x60\x07\x02\x01\x03\x04\x00\x80\x00";
@@ -39,30 +39,30 @@ const STARTUP = ">\0\0\0\x20\0\x03\0\0user\0app\0database\0caf\xe9\0\0";
 const DIALOGS: readonly (readonly [url: string, result: string, ...steps: string[]])[] = [
   ["smtp://h", "served", "220 mail ESMTP Postfix\r\n", ">QUIT\r\n", "221 2.0.0 Bye\r\n"],
   ["smtp://h", "served", "220-mail ESMTP\r\n220 mail ESMTP\r\n", ">QUIT\r\n"],
-  ["smtp://h", "busy", "421 4.7.0 mail Error: too many connections\r\n"],
+  ["smtp://h", "alive", "421 4.7.0 mail Error: too many connections\r\n"],
   ["smtp://h", "served", "550 Administrative prohibition\r\n", ">QUIT\r\n"],
-  ["smtp://h", "failed", "SSH-2.0-OpenSSH_9.2p1\r\n"],
-  ["smtp://h", "failed"],
+  ["smtp://h", "alive", "SSH-2.0-OpenSSH_9.2p1\r\n"],
+  ["smtp://h", "alive"],
   ["ftp://h", "served", "220 (vsFTPd 3.0.3)\r\n", ">QUIT\r\n", "221 Goodbye.\r\n"],
-  ["ftp://h", "busy", "120 Service ready in 1 minute\r\n"],
-  ["ftp://h", "failed", "500 OOPS: cannot read config file\r\n"],
+  ["ftp://h", "alive", "120 Service ready in 1 minute\r\n"],
+  ["ftp://h", "alive", "500 OOPS: cannot read config file\r\n"],
   ["imap://h", "served", "* OK [CAPABILITY IMAP4rev1] Dovecot ready.\r\n", ">a LOGOUT\r\n"],
-  ["imap://h", "failed", "* OK Waiting for authentication process to respond..\r\n"],
-  ["imap://h", "busy", "* BYE Too many connections\r\n"],
+  ["imap://h", "alive", "* OK Waiting for authentication process to respond..\r\n"],
+  ["imap://h", "alive", "* BYE Too many connections\r\n"],
   ["pop3://h", "served", "+OK Dovecot ready.\r\n", ">QUIT\r\n", "+OK Logging out\r\n"],
   ["ldap://h", "served", BIND, bound("\0"), UNBIND],
   ["ldap://h", "served", BIND, bound("\x30"), UNBIND],
-  ["ldap://h", "busy", BIND, bound("\x33")],
+  ["ldap://h", "alive", BIND, bound("\x33")],
   ["redis://h", "served", ">PING\r\n", "+PONG\r\n", ">QUIT\r\n"],
   ["redis://h", "served", ">PING\r\n", "-NOAUTH Authentication required.\r\n", ">QUIT\r\n"],
-  ["redis://h", "busy", ">PING\r\n", "-LOADING Redis is loading the dataset in memory\r\n"],
+  ["redis://h", "alive", ">PING\r\n", "-LOADING Redis is loading the dataset in memory\r\n"],
   ["postgres://h", "served", ">\0\0\0\x08\x04\xd2\x16\x30", "N", ">"],
   ["postgresql://app@h/caf%E9", "served", STARTUP, "R\0\0\0\x0c\0\0\0\x05salt", ">"],
-  ["postgresql://app@h/caf%E9", "busy", STARTUP, "E\0\0\0\x13SFATAL\0C57P03\0\0"],
+  ["postgresql://app@h/caf%E9", "alive", STARTUP, "E\0\0\0\x13SFATAL\0C57P03\0\0"],
   ["mysql://h", "served", HANDSHAKE, LOGIN, "\x03\0\0\x02\xff\x15\x04"],
   ["mysql://h", "served", HANDSHAKE, LOGIN, "\x04\0\0\x02\xfeab\0", ">\0\0\0\x03"],
   ["mysql://h", "served", "\x10\0\0\0\xff\x6a\x04Host is not allowed"],
-  ["mysql://h", "busy", "\x10\0\0\0\xff\x10\x04Too many connections"],
+  ["mysql://h", "alive", "\x10\0\0\0\xff\x10\x04Too many connections"],
 ];
 
 Deno.test("each protocol needs an answer from the application, and ends its session", async () => {

@@ -8,12 +8,22 @@ import { never, sh, testContext, TIMES, withDirectory } from "../resource/fixtur
 
 /** A service whose test has passed once, and fails from then on. One failure suffices. */
 async function failing(directory: string) {
-  const state = { invocation: "1", caveat: {} as Caveat, isUp: true, isLeaving: false };
+  const state = {
+    invocation: "1",
+    caveat: {} as Caveat,
+    isUp: true,
+    isLeaving: false,
+    isPartial: false,
+  };
   const healthCheck = { command: sh(`mkdir ${directory}/passed`), fall: 1 };
   const times = { ...TIMES, startTimeout: 600_000, monitorTimeout: 60_000 };
   const member: Member = {
     config: { kind: "systemd", id: "systemd:app", unit: "app.service", ...times, healthCheck },
-    kind: { invocation: () => state.invocation, caveat: () => state.caveat } as ResourceKind,
+    kind: {
+      invocation: () => state.invocation,
+      caveat: () => state.caveat,
+      runsInPart: () => state.isPartial,
+    } as ResourceKind,
   };
   const migration = () => ({
     ...state,
@@ -68,3 +78,9 @@ withDirectory(
     }
   },
 );
+
+withDirectory("a working unit that could not start does not turn the test off", async (dir) => {
+  const { state, check } = await failing(dir);
+  state.isPartial = true;
+  assert.equal(await check({ caveat: { doubt: "b.service could not be started" } }), "failed");
+});

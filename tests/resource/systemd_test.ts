@@ -36,7 +36,10 @@ working("the only process of a forking service is its main process, unless it ma
 working("an umbrella fails only with a part that should be running");
 working("a part that cannot start is only reported if no other node could run it");
 working("the successful exit of a part is a failure if the part is a daemon");
-working("a stop continues a service that was sent SIGSTOP");
+working("a hung unit is killed after a few seconds, also behind an init script");
 
 const UPGRADE = "the restart or upgrade of a working unit is no failure";
-long(systemdTest)(UPGRADE, ["working_unit_scenarios.ts", UPGRADE], 60);
+const EXTENSION = "a unit that extends its own timeout outlasts start_timeout";
+for (const name of [UPGRADE, EXTENSION]) {
+  long(systemdTest)(name, ["working_unit_scenarios.ts", name], 60);
+}

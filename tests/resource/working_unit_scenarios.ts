@@ -5,7 +5,7 @@
  * Usage: working_unit_scenarios.ts NAME
  */
 import assert from "node:assert/strict";
-import { identityOf, isRunning, statOf } from "../../src/os/process/process.ts";
+import { statOf } from "../../src/os/process/process.ts";
 import { showSettings, unitLeads } from "../../src/resource/comparison/units.ts";
 import { findingsOf } from "../../src/resource/host/findings.ts";
 import type { ResourceKind } from "../../src/resource/kind.ts";
@@ -15,6 +15,8 @@ import { MainProcesses } from "../../src/resource/systemd/main_processes.ts";
 import { showUnit } from "../../src/resource/systemd/systemctl.ts";
 import { unitProcesses } from "../../src/resource/systemd/unit_processes.ts";
 import { isResting } from "../../src/resource/systemd/working_units.ts";
+import { assertRepaired, daemon, patientStop, settings } from "../health/hung_service.ts";
+import { record, stage } from "./runner_stage.ts";
 import { eventually, lives, never, numberIn, testContext, TIMES } from "./fixtures.ts";
 import {
   activeState,
@@ -216,6 +218,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     await first.stop(never(), false);
     await last.start(never());
     assert.deepEqual(await last.monitor(never()), reported);
+    assert.ok(last.runsInPart(), "its health test stays on");
     adopting.inherit();
     assert.deepEqual(await adopting.monitor(never()), reported);
     await adopting.start(never());
@@ -277,21 +280,34 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     }
   },
 
-  async "a stop continues a service that was sent SIGSTOP"() {
-    // Breaks when the stop of a frozen slapd takes the whole stop_timeout.
-    program("/run/daemon", DAEMON);
-    program("/run/stop", "#!/bin/sh\nkill $1; while [ -e /proc/$1 ]; do sleep 0.02; done");
-    unit("mta.service", [...FORKS, "ExecStop=/bin/sh -c '/run/stop $$(cat /run/pid)'"]);
-    for (const type of TYPES) {
-      const { kind } = resource(type);
-      await kind.start(never());
-      const daemon = identityOf(await numberIn("/run/pid"))!;
-      Deno.kill(daemon.pid, "SIGSTOP");
-      await eventually("it has stopped", () => statOf(daemon.pid)?.state === "T");
-      await kind.stop(never(), false);
-      assert.ok(!isRunning(daemon));
-      Deno.removeSync("/run/pid");
-    }
+  async "a hung unit is killed after a few seconds, also behind an init script"() {
+    // Breaks when the stop of a deadlocked slapd takes the whole stop_timeout.
+    await Promise.all(TYPES.map((type) => {
+      const [name, dir, script] = [`hung-${type}`, `/run/${type}`, `/etc/init.d/hung-${type}`];
+      program(`${dir}/stop`, `#!/bin/sh\n${patientStop(dir)}`);
+      program(script, `#!/bin/sh\nexec systemctl "$1" ${name}`);
+      unit(`${name}.service`, [`ExecStart=${daemon(dir)}`, `ExecStop=${dir}/stop`]);
+      const own = type === "lsb" ? { kind: type, script } : { kind: type, unit: `${name}.service` };
+      return assertRepaired(dir, { id: name, ...settings(dir), ...own });
+    }));
+  },
+
+  async "a unit that extends its own timeout outlasts start_timeout"() {
+    // Breaks when a long recovery of MariaDB is aborted at every attempt.
+    const extend = "systemd-notify EXTEND_TIMEOUT_USEC=60000000";
+    program("/run/slow", `#!/bin/sh\n${extend}; sleep 7; systemd-notify --ready; exec sleep 1000`);
+    const lines = ["Type=notify", "NotifyAccess=all", "ExecStart=/run/slow"];
+    const results = await Promise.all(["5s", "infinity"].map(async (limit) => {
+      const name = `slow-${limit}.service`;
+      const { config } = unit(name, [...lines, `TimeoutStartSec=${limit}`], { startTimeout: 4000 });
+      const { runner, told } = stage([config]);
+      const result = () => told.find((line) => /^start(ed|Failed) 1/.test(line));
+      runner.start(record(1));
+      await eventually("the end of the start", result);
+      runner.close();
+      return result()!.split(" ")[0];
+    }));
+    assert.deepEqual(results, ["started", "startFailed"]);
   },
 };
 

@@ -192,6 +192,7 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/e2e/writeback_test.ts": 35,
   "tests/e2e/wrong_disk_test.ts": 19,
   "tests/health/databases_test.ts": 6,
+  "tests/health/hang_test.ts": 6,
   "tests/health/runner_test.ts": 10,
   "tests/import/packaged_test.ts": 7,
   "tests/lab/cluster_test.ts": 240,

@@ -13,6 +13,9 @@ const TIMEOUTS = 4;
 /** The default `start_timeout`, and the most that a container's health check adds to it. */
 const CONTAINER_START = { default: 30_000, healthCheck: 900_000 } as const;
 
+/** The default `start_timeout` of a unit, a resource agent and a Compose project. */
+export const SERVICE_START_TIMEOUT = 300_000;
+
 type Volumes = readonly Pick<VolumeConfig, "name" | "timeout">[];
 
 /**

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { SERVICE_START_TIMEOUT } from "../constraints/resource_times.ts";
 import { warnOfEngine } from "./unguarded_containers.ts";
 import { ipResource, readIp } from "./ip_resource.ts";
 import { readRoute, routeOfLine } from "./route_resource.ts";
@@ -282,7 +283,7 @@ function readId(kind: Kind, reader: TableReader, context: ResourceContext): stri
 function serviceTimes(kind: ServiceKind): Times {
   if (kind === "vm") return { ...times(true), startTimeout: 120_000, stopTimeout: 120_000 };
   if (kind !== "systemd" && kind !== "ocf" && kind !== "compose") return times(true);
-  const most = { startTimeout: 300_000, stopTimeout: 120_000 };
+  const most = { startTimeout: SERVICE_START_TIMEOUT, stopTimeout: 120_000 };
   return { ...times(true), ...most, ...(kind === "ocf" && { monitorTimeout: 120_000 }) };
 }
 

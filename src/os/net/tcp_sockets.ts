@@ -33,6 +33,7 @@ const IPPROTO_TCP = 6;
  */
 const OPEN_STATES = [1, 3, 4, 8, 9, 11].reduce((mask, state) => mask | 1 << state, 0);
 const LISTEN = 10;
+const [SYN_RECV, FIN_WAIT2, TIME_WAIT] = [3, 5, 6];
 /** Offsets in `struct nlmsghdr`. */
 const HEADER = { type: 4, sequence: 8, end: 16 } as const;
 /** Offsets in `struct inet_diag_msg`. */
@@ -45,11 +46,17 @@ const MESSAGE = {
   interface: 40,
   cookie: 44,
   idEnd: 52,
+  unread: 56,
   inode: 68,
   attributes: 72,
 } as const;
 /** Offsets in `struct tcp_info`. */
-const INFO = { lastDataReceived: 52, dataSegmentsReceived: 152 } as const;
+const INFO = {
+  lastDataReceived: 52,
+  bytesAcknowledged: 120,
+  bytesReceived: 128,
+  dataSegmentsReceived: 152,
+} as const;
 /** The refusals of this many requests fit into the receive buffer of a netlink socket. */
 const BATCH = 100;
 
@@ -64,6 +71,16 @@ export interface TcpSocket {
   readonly inode: number;
   /** The start of the kernel's description. Its cookie excludes a later socket with the same ports. */
   readonly id: Uint8Array;
+}
+
+/** What a connection has carried, as its local process sees it. */
+export interface Transfer {
+  /** The bytes that the other end has acknowledged. Retransmissions to a dead client add nothing. */
+  readonly sent: number;
+  /** The bytes that the process has read. Those that wait in the kernel are not included. */
+  readonly read: number;
+  /** The process has closed the connection first, and the kernel has discarded its counters. */
+  readonly isOver: boolean;
 }
 
 /** Reports each open connection. */
@@ -84,6 +101,26 @@ export function describeSockets(visit: (socket: TcpSocket) => void): Promise<voi
     const retransmits = bytes[start + MESSAGE.retransmits]!;
     visit({ key: keyOf(bytes, start), silentFor, retransmits, inode, id });
   });
+}
+
+/** The open and the recently closed connections of one local port. */
+export async function transfersOn(port: number): Promise<Map<ConnectionKey, Transfer>> {
+  const states = OPEN_STATES & ~(1 << SYN_RECV) | 1 << FIN_WAIT2 | 1 << TIME_WAIT;
+  const request = requestFor(1 << INET_DIAG_INFO - 1, states);
+  request.fixed.set([port >> 8, port & 255], MESSAGE.id);
+  const found = new Map<ConnectionKey, Transfer>();
+  await visitDump(request, (bytes, start, end) => {
+    const info = findAttribute(bytes, start + MESSAGE.attributes, end, [INET_DIAG_INFO]);
+    const long = (at: number) =>
+      readU32(bytes, info + at) + 2 ** 32 * readU32(bytes, info + at + 4);
+    const transfer = info < 0 ? { sent: 0, read: 0, isOver: true } : {
+      sent: long(INFO.bytesAcknowledged),
+      read: long(INFO.bytesReceived) - readU32(bytes, start + MESSAGE.unread),
+      isOver: false,
+    };
+    found.set(keyOf(bytes, start), transfer);
+  });
+  return found;
 }
 
 /**
@@ -134,11 +171,11 @@ export async function resetSockets(sockets: readonly TcpSocket[]): Promise<void>
   }
 }
 
-function requestFor(extensions: number): DumpRequest {
+function requestFor(extensions: number, states = OPEN_STATES): DumpRequest {
   // struct inet_diag_req: family, two lengths, extensions, socket ID, states, tables.
   const fixed = new Uint8Array(60);
   fixed[3] = extensions;
-  fixed.set(u32(OPEN_STATES), MESSAGE.idEnd);
+  fixed.set(u32(states), MESSAGE.idEnd);
   const what = "list TCP sockets";
   return { protocol: NETLINK.SOCK_DIAG, type: TCPDIAG_GETSOCK, fixed, attributes: [], what };
 }

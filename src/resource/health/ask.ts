@@ -6,6 +6,7 @@ import { isLinkLocal, parseIp } from "../../config/values/address.ts";
 import { waitAtMost, withTimeout } from "../../os/process/timers.ts";
 import { runCommand } from "../process/child.ts";
 import { addressesOf } from "../resource_addresses.ts";
+import { ClientWatch } from "./client_watch.ts";
 import type { Outcome } from "./tally.ts";
 import { availableValues, whyMissing } from "../value_files.ts";
 
@@ -34,15 +35,21 @@ export async function askService(question: Question, signal: AbortSignal): Promi
   const { test, resource: { monitorTimeout: timeout }, group } = question;
   if ("command" in test) return await run(test.command, question, signal);
   const { requestEndpoint } = await import("./request.ts");
-  const { url, port, address = addressOf(group) } = test;
-  let type: "failed" | "excused" = "failed";
-  const busy = () => void (type = "excused");
-  const reason = await requestEndpoint({ url, address, port }, signal, { timeout, busy });
-  return reason === null ? { type: "passed" } : { type, reason };
+  const virtual = group.flatMap(addressesOf).map(({ address }) => address);
+  const { url, port, address = firstUsable(virtual) } = test;
+  using clients = new ClientWatch({ address, port }, timeout);
+  let [isAlive, servesOthers] = [false, false];
+  const reason = await requestEndpoint({ url, address, port }, signal, {
+    timeout,
+    alive: () => isAlive = true,
+    silent: async (ownPort) => void (servesOthers = await clients.hasServed(ownPort, virtual)),
+  });
+  if (reason === null) return { type: "passed" };
+  if (servesOthers) return { type: "excused", reason: `${reason}, but it serves other clients` };
+  return { type: isAlive ? "excused" : "failed", reason };
 }
 
-function addressOf(group: readonly ResourceConfig[]): string {
-  const virtual = group.flatMap(addressesOf).map(({ address }) => address);
+function firstUsable(virtual: readonly string[]): string {
   return virtual.find((address) => {
     const ip = parseIp(address);
     return ip && !isLinkLocal(ip);

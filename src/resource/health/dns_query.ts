@@ -21,7 +21,7 @@ const EDNS_1 = [0, 0, 41, 2, 0, 0, 1, 0, 0, 0, 0];
 export async function queryDns(
   { url, address, port }: EndpointConfig,
   signal: AbortSignal | undefined,
-  { timeout = RESPONSE_TIMEOUT, declined, busy }: RequestOptions,
+  { timeout = RESPONSE_TIMEOUT, declined, alive }: RequestOptions,
 ): Promise<string | null> {
   const { createSocket } = await import("node:dgram");
   if (signal?.aborted) return CANCELLED;
@@ -40,14 +40,14 @@ export async function queryDns(
     if (!isOurs || answer.length < 12) return;
     // A server that listens on all addresses may answer from the node's own, which clients discard.
     if (parseIp(from.address)?.text !== address) {
-      busy?.();
+      alive?.();
       return finish("the answer came from another address, so clients discard it");
     }
     const code = answer[3]! & 15;
     if (code === 0 || name === "") return finish(null);
     declined?.();
     // A resolver also reports the failures of other servers in this way.
-    if (RESULT_CODES[code] === "SERVFAIL") busy?.();
+    if (RESULT_CODES[code] === "SERVFAIL") alive?.();
     finish(`the answer has the result code ${RESULT_CODES[code] ?? code}`);
   });
   const send = () => socket.send(query, port, address, fail);

@@ -44,6 +44,8 @@ interface Ends {
   finish(failure: string | null): void;
   /** Replaces the time limit. */
   finishAfter(milliseconds: number, failure: () => string | null): void;
+  /** Reports that the service has neither answered nor closed the connection. */
+  timeOut(failure: string): string;
 }
 
 /** Resolves to null if the request was served, and otherwise to a short reason. It never rejects. */
@@ -61,11 +63,17 @@ export async function requestEndpoint(
   const fail = ({ code = "" }: Error & { code?: string }) => {
     // A closed port is the only way in which a TCP service can decline.
     if (code === "ECONNREFUSED" && url.protocol === "tcp:") options.declined?.();
+    if (REASONS[code] === CLOSED) options.alive?.();
     finish(REASONS[code] ?? UNANSWERED.other);
   };
   const abort = () => finish(CANCELLED);
   signal?.addEventListener("abort", abort);
-  let cancel = afterRunning(options.timeout ?? CONNECT_TIMEOUT, () => finish(UNANSWERED.ETIMEDOUT));
+  let isSilent = false;
+  const timeOut = (failure: string) => (isSilent = true, failure);
+  let cancel = afterRunning(
+    options.timeout ?? CONNECT_TIMEOUT,
+    () => finish(timeOut(UNANSWERED.ETIMEDOUT)),
+  );
   const finishAfter: Ends["finishAfter"] = (milliseconds, result) => {
     cancel();
     cancel = afterRunning(milliseconds, () => finish(result()));
@@ -73,12 +81,13 @@ export async function requestEndpoint(
   const { address: host, port } = endpoint;
   const socket = connect({ host, port }).on("error", fail).on("connect", () => {
     if (url.protocol === "tcp:") return finish(null);
-    converse(socket, url, options, { finish, finishAfter }).catch(fail);
+    converse(socket, url, options, { finish, finishAfter, timeOut }).catch(fail);
   });
   const failure = await promise;
-  cancel();
   signal?.removeEventListener("abort", abort);
+  if (isSilent) await options.silent?.(socket.localPort);
   socket.destroy();
+  cancel();
   return failure;
 }
 
@@ -98,8 +107,14 @@ async function converse(
     const isForeign = dialog !== undefined && left < MAX_BYTES.dialog;
     return isForeign ? "the response is incomplete, or in another protocol" : otherwise;
   };
-  const end = (otherwise: string | null) => ends.finish(resultOr(otherwise));
-  ends.finishAfter(timeout, () => resultOr(lateAfter(timeout)));
+  const end = (otherwise: string | null) => {
+    if (result === undefined) options.alive?.();
+    ends.finish(resultOr(otherwise));
+  };
+  ends.finishAfter(
+    timeout,
+    () => result === undefined ? ends.timeOut(resultOr(lateAfter(timeout))!) : result,
+  );
   const stream = isTls ? await withTls(socket, url) : socket;
   const declined = options.isStrict ? "the server declined the TLS handshake" : null;
   for (const each of new Set([socket, stream])) {
@@ -120,7 +135,7 @@ async function converse(
   if (talk.request !== "") stream.write(talk.request, "latin1");
 }
 
-function httpOf(url: URL, { isStrict, declined, busy }: RequestOptions): Conversation {
+function httpOf(url: URL, { isStrict, declined, alive }: RequestOptions): Conversation {
   const reader = new StatusReader(isStrict ? 300 : 500);
   return {
     request: `GET ${url.pathname}${url.search} HTTP/1.1\r\nHost: ${url.host}\r\n` +
@@ -129,13 +144,14 @@ function httpOf(url: URL, { isStrict, declined, busy }: RequestOptions): Convers
       const result = reader.take(more);
       if (reader.hasBadStatus) declined?.();
       // The error of a start page is that of an application, which a restart of its server does not cure.
-      if (reader.isBusy || reader.hasBadStatus && url.pathname + url.search === "/") busy?.();
+      const counts = reader.hasBadStatus && !reader.isBusy && url.pathname + url.search !== "/";
+      if (result && !counts) alive?.();
       return result;
     },
   };
 }
 
-function dialogOf(url: URL, dialog: Dialog, { declined, busy }: RequestOptions): Conversation {
+function dialogOf(url: URL, dialog: Dialog, { declined, alive }: RequestOptions): Conversation {
   const { farewell } = dialog;
   let [text, isOver] = ["", false];
   return {
@@ -144,7 +160,7 @@ function dialogOf(url: URL, dialog: Dialog, { declined, busy }: RequestOptions):
       text += more;
       if (!dialog.busy.test(text)) return dialog.served.test(text) ? null : undefined;
       declined?.();
-      busy?.();
+      alive?.();
       return "the server answers that it cannot accept clients now";
     },
     reply(message) {

@@ -8,8 +8,13 @@ export interface RequestOptions {
   readonly isStrict?: boolean;
   /** Called if the failure is an answer of the service. */
   declined?(): void;
-  /** Also called if that answer shows a working service, which a restart would not help. */
-  busy?(): void;
+  /**
+   * Called if the failure shows a working service, which a restart would not help. It has answered that
+   * it is busy, has answered in another protocol, or has accepted and closed the connection.
+   */
+  alive?(): void;
+  /** Awaited if the time limit expires, while the connection from this port is still open. Not for UDP. */
+  silent?(localPort: number | undefined): Promise<void>;
   /** Receives the response piece by piece, including the headers of HTTP. */
   received?(text: string): void;
 }

@@ -2,11 +2,21 @@
  * Decides what the results of a resource's `health` test mean. A restart or a failover harms a service
  * that is only slow, so each needs more evidence than a report does. Pure.
  */
+import type { Effort } from "../../os/process/effort.ts";
 import type { Caveat } from "../caveat.ts";
 
 /**
- * The result of one test. `excused` is a failure that is no sign of a hang: the service has answered
- * that it is busy, its storage is stalled, or the test could not be run.
+ * The milliseconds for which an idle service may fail its tests after a start. With the default
+ * interval before the first test, this ends 35 s after the start.
+ */
+export const FIRST_ANSWER_TIME = 30_000;
+
+/** The least effort in each millisecond that counts as work. A daemon that only waits needs far less. */
+const WORK: Effort = { processorMs: 0.02, storageBytes: 64 };
+
+/**
+ * The result of one test. `excused` is a failure that is no sign of a hang: the service has reacted or
+ * serves other clients, its storage is stalled, or the test could not be run.
  */
 export type Outcome =
   | { readonly type: "passed" }
@@ -20,31 +30,50 @@ export type Origin = "started" | "found";
 
 /** The settings of the resource, and what the rest of the agent knows. */
 export interface Circumstances {
+  /** When the test began. */
+  readonly began: number;
   readonly fall: number;
   readonly startTimeout: number;
   readonly hasRestartLeft: boolean;
   /** Whether the test has ever passed on this node. Otherwise the test itself may be at fault. */
   readonly isProven: boolean;
-  /** Why the group must not fail over, or null. */
-  whyNoFailover(): string | null;
+  /** Whether another node could run the group. */
+  readonly canFailOver: boolean;
+  /** Why the group must not fail over again, or null. */
+  readonly failoverLimit: string | null;
+  /** The totals of the processes that may still be starting, or null if they tell nothing. */
+  readonly effort: Effort | null;
 }
+
+/**
+ * The repair of a hang. A failed test shows that the group does not answer, and not which resource
+ * is at fault. If a restart of the tested resource has not helped, the repair therefore includes all
+ * services of the group.
+ */
+export type HangRepair = "restart" | "restartGroup" | "failover";
 
 /** The resource keeps running, or it has failed. */
 export type Reaction =
   | { readonly action: "none"; readonly caveat: Caveat; readonly note?: string }
-  | { readonly action: "restart" | "failover"; readonly reason: string };
+  | { readonly action: HangRepair; readonly reason: string };
 
 /** The results of one resource since its start. */
 export class HealthTally {
   readonly #origin: Origin;
   #hasPassed = false;
-  /** When the failures before the first success began. */
-  #waitsSince: number | undefined;
+  /** When the failures before the first success began, and since when they have shown no work. */
+  #wait: { readonly since: number; idleSince: number } | undefined;
+  #effort: Effort & { readonly at: number } | null = null;
   #passedAt = -Infinity;
   #failures = 0;
 
   constructor(origin: Origin) {
     this.#origin = origin;
+  }
+
+  /** Whether the service has answered since its start. */
+  get hasPassed(): boolean {
+    return this.#hasPassed;
   }
 
   /** Whether a test is needed, if successful ones are to be `interval` milliseconds apart. */
@@ -56,38 +85,50 @@ export class HealthTally {
     this.#passedAt = outcome.type === "passed" ? now : -Infinity;
     this.#hasPassed ||= outcome.type === "passed";
     if (outcome.type !== "failed") {
-      [this.#failures, this.#waitsSince] = [0, undefined];
+      [this.#failures, this.#wait] = [0, undefined];
       const caveat = outcome.type === "excused"
         ? { doubt: `health check failed: ${outcome.reason}` }
         : {};
       return { action: "none", caveat };
     }
     const { reason } = outcome;
-    if (this.#hasPassed) return this.#count(reason, facts);
-    if (this.#origin === "found" && !facts.isProven) {
+    if (!this.#hasPassed && this.#origin === "found" && !facts.isProven) {
       const doubt = `its health check has never passed, and may be wrong: ${reason}`;
       return { action: "none", caveat: { doubt } };
     }
-    if (now - (this.#waitsSince ??= now) >= facts.startTimeout) return this.#count(reason, facts);
-    return { action: "none", caveat: { transition: `it does not answer yet: ${reason}` } };
+    this.#failures++;
+    if (!this.#hasPassed && (this.#mayBeStarting(now, facts) || this.#failures < facts.fall)) {
+      this.#failures = Math.min(this.#failures, facts.fall - 1);
+      return { action: "none", caveat: { transition: `it does not answer yet: ${reason}` } };
+    }
+    if (this.#failures >= facts.fall) return this.#repair(reason, facts);
+    const note = `health check failed (${this.#failures} of ${facts.fall}): ${reason}`;
+    // A single failure must not change the verdict, because `fall` exists to tolerate it.
+    return { action: "none", caveat: this.#failures > 1 ? { doubt: note } : {}, note };
   }
 
-  #count(why: string, { fall, hasRestartLeft, isProven, whyNoFailover }: Circumstances): Reaction {
-    if (++this.#failures < fall) {
-      const note = `health check failed (${this.#failures} of ${fall}): ${why}`;
-      // A single failure must not change the verdict, because `fall` exists to tolerate it.
-      return { action: "none", caveat: this.#failures > 1 ? { doubt: note } : {}, note };
-    }
-    // A start on this node has just been tried, so another node is more likely to help.
+  #mayBeStarting(now: number, { began, effort, startTimeout }: Circumstances): boolean {
+    const [wait, old] = [this.#wait ??= { since: began, idleSince: began }, this.#effort];
+    this.#effort = effort && { ...effort, at: now };
+    const hasGrown = (key: keyof Effort) =>
+      effort === null || old !== null && effort[key] - old[key] > WORK[key] * (now - old.at);
+    if (hasGrown("processorMs") || hasGrown("storageBytes")) wait.idleSince = now;
+    return now - wait.since < startTimeout && now - wait.idleSince < FIRST_ANSWER_TIME;
+  }
+
+  #repair(why: string, facts: Circumstances): Reaction {
+    const { fall, hasRestartLeft, isProven, canFailOver, failoverLimit } = facts;
+    // A start of this resource has just been tried, so the fault is probably elsewhere.
     const hasNeverServed = !this.#hasPassed && this.#origin === "started";
     const reason = `health check failed${hasNeverServed ? " ever since its start" : ""}: ${why}`;
     if (hasRestartLeft && !hasNeverServed) return { action: "restart", reason };
-    const bar = whyNoFailover();
+    // A failed group that no other node takes is restarted without end, which a wrong test must not cause.
+    const bar = canFailOver ? failoverLimit : isProven ? null : "no other node can run the group";
     if (bar === null) {
       const limit = hasRestartLeft ? "" : "; its restart limit is reached";
       return { action: "failover", reason: reason + limit };
     }
-    if (hasRestartLeft && isProven) return { action: "restart", reason };
+    if (hasRestartLeft && isProven) return { action: "restartGroup", reason };
     const failure = `${reason}; it keeps running because ${bar}`;
     const isNew = this.#failures === fall;
     return { action: "none", caveat: { failure }, ...(isNew && { note: failure }) };

@@ -1,6 +1,7 @@
 /** The base class for scripts whose status is checked before they are started. */
 
 import type { ResourceConfig } from "../../config/types.ts";
+import type { ProcessIdentity } from "../../os/process/process.ts";
 import type { Caveat } from "../caveat.ts";
 import { ExitWatch } from "../process/exit_watch.ts";
 import { ProbedStart } from "../process/probed_start.ts";
@@ -65,7 +66,6 @@ export abstract class ProbingScriptKind extends ScriptKind {
 
   override async stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
     const unit = this.#units.exist ? this.#unit() : undefined;
-    if (!forced) this.#units.continueProcesses();
     this.#units.health.end();
     // During a shutdown the script's own "systemctl stop" would wait for the agent's exit. A forced
     // stop does not run the script for a service that has stopped.
@@ -94,6 +94,18 @@ export abstract class ProbingScriptKind extends ScriptKind {
 
   invocation(): string {
     return this.#units.health.invocation;
+  }
+
+  runsInPart(): boolean {
+    return this.#units.health.hasBrokenPart;
+  }
+
+  processes(): ProcessIdentity[] {
+    return this.#units.processes;
+  }
+
+  isStartExtended(signal: AbortSignal): Promise<boolean> {
+    return this.#units.isStartExtended(signal);
   }
 
   caveat(): Caveat {

@@ -1,6 +1,7 @@
 /** The `systemd` resource: a systemd unit. */
 
 import type { SystemdResource } from "../../config/types.ts";
+import type { ProcessIdentity } from "../../os/process/process.ts";
 import type { Caveat } from "../caveat.ts";
 import { ExitWatch } from "../process/exit_watch.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
@@ -80,7 +81,6 @@ export class SystemdKind implements ResourceKind {
   async stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
     this.#isInherited = false;
     const { unit } = this.#config;
-    if (!forced) this.#units.continueProcesses();
     this.#units.health.end();
     if (!hasSystemd()) return { clean: true };
     // Queue a stop before any SIGKILL. Otherwise Restart= would start the killed unit again.
@@ -120,6 +120,18 @@ export class SystemdKind implements ResourceKind {
 
   invocation(): string {
     return this.#units.health.invocation;
+  }
+
+  runsInPart(): boolean {
+    return this.#units.health.hasBrokenPart;
+  }
+
+  processes(): ProcessIdentity[] {
+    return this.#units.processes;
+  }
+
+  isStartExtended(signal: AbortSignal): Promise<boolean> {
+    return this.#units.isStartExtended(signal);
   }
 
   caveat(): Caveat {

@@ -4,22 +4,27 @@
  *
  * - `health/request.ts` makes a request in one of the protocols, also for endpoints and named checks.
  * - `health/ask.ts` runs the request or the command of a resource.
+ * - `health/traffic.ts` tells a service that is busy with other clients from one that hangs.
  * - `health/tally.ts` decides whether the results justify a restart or a failover.
  *
  * @module
  */
-import { mountPointOf } from "../../config/constraints/kind_traits.ts";
+import { mountPointOf, runsPrograms } from "../../config/constraints/kind_traits.ts";
 import type { HealthConfig } from "../../config/endpoint_types.ts";
 import type { ResourceConfig } from "../../config/types.ts";
 import type { Rule } from "../../explanations/rules.ts";
+import { type Effort, effortOf } from "../../os/process/effort.ts";
+import type { ProcessIdentity } from "../../os/process/process.ts";
+import { waitAtMost } from "../../os/process/timers.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import { childEnvironment, type Member, type ResourceContext, type ResourceKind } from "../kind.ts";
 import { maskSecrets } from "../output_secrets.ts";
+import { processesOf, type Starter } from "../resource_processes.ts";
 import type { Finished } from "./runner_types.ts";
 import { askingTime, askService } from "../health/ask.ts";
 import { ProvenTests } from "../health/proven_tests.ts";
 import { STORAGE_TIME, StorageProbe } from "../health/storage_probe.ts";
-import { HealthTally, type Origin, type Outcome } from "../health/tally.ts";
+import { FIRST_ANSWER_TIME, HealthTally, type Origin, type Outcome } from "../health/tally.ts";
 
 /**
  * A node fails a group over for its health at most once in these milliseconds. An overload follows the
@@ -27,10 +32,13 @@ import { HealthTally, type Origin, type Outcome } from "../health/tally.ts";
  */
 const FAILOVER_PAUSE = 86_400_000;
 
+/** The milliseconds for finding the processes of the services, and for reading their counters. */
+const SURVEY_TIME = 3000;
+
 /** What the tests need from the group's runner. */
 export interface HealthPorts {
   members(): readonly Member[];
-  context(): ResourceContext;
+  context(): ResourceContext & Partial<Pick<Starter, "guard">>;
   inMaintenance(): boolean;
   isRunning(index: number): boolean;
   note(rule: Rule, text: string, index: number, level?: "info"): void;
@@ -43,17 +51,41 @@ export class HealthChecks {
   readonly #tallies = new WeakMap<ResourceKind, { subject: string; tally: HealthTally }>();
   readonly #proven = new ProvenTests();
   readonly #storage = new StorageProbe();
+  /** When each resource was last started or found running, and when its test last passed. */
+  readonly #beganAt = new WeakMap<ResourceKind, number>();
+  readonly #passedAt = new WeakMap<ResourceKind, number>();
+  readonly #hung = new WeakSet<ResourceKind>();
+  /**
+   * The services that did not answer soon after their previous start. They get their whole
+   * `start_timeout`, or one that waits without visible work would never complete a start.
+   */
+  readonly #slow = new WeakSet<ResourceKind>();
   #failedOverAt = -Infinity;
 
   constructor(ports: HealthPorts) {
     this.#ports = ports;
   }
 
-  /** Discards the results of a resource, which has the whole `start_timeout` to answer again. */
+  /** Discards the results of a resource, which then gets time for its first answer again. */
   begin(member: Member, origin: Origin): HealthTally {
     const tally = new HealthTally(origin);
     this.#tallies.set(member.kind, { subject: subjectOf(member), tally });
+    this.#beganAt.set(member.kind, runningMs());
+    this.#hung.delete(member.kind);
     return tally;
+  }
+
+  /** Whether the resource has failed its test since its last start. */
+  isHung({ kind }: Member): boolean {
+    return this.#hung.has(kind);
+  }
+
+  /** The visible processes of a running resource. */
+  async processesOf({ config, kind }: Member): Promise<ProcessIdentity[]> {
+    const { instance, guard } = this.#ports.context();
+    const inUnits = kind.processes?.() ?? [];
+    if (instance === undefined) return inUnits;
+    return [...inUnits, ...await processesOf(config.id, { instance, guard }).catch(() => [])];
   }
 
   /** Permits another failover, because an administrator has cleared the group's failures. */
@@ -75,18 +107,25 @@ export class HealthChecks {
     const test = member?.config.healthCheck;
     const tally = member && test && !signal.aborted && this.#tallyIfDue(member, status);
     if (!tally) return status;
-    const [{ config }, { runtimeDir }] = [member, this.#ports.context()];
-    extend(askingTime(config) + STORAGE_TIME);
+    const [{ config, kind }, { runtimeDir, canFailOver }] = [member, this.#ports.context()];
+    extend(askingTime(config) + STORAGE_TIME + SURVEY_TIME);
     const began = runningMs();
     const outcome = await this.#observe(member, test, signal);
+    const effort = outcome.type === "failed" && !tally.hasPassed && !signal.aborted
+      ? await waitAtMost(SURVEY_TIME, this.#effortOfStart(index)) ?? null
+      : null;
     if (signal.aborted) return status;
-    if (outcome.type === "passed") this.#proven.add(testOf(config), runtimeDir);
+    if (outcome.type === "passed") this.#recordPass(member, tally);
+    const hasOtherNode = outcome.type !== "failed" || canFailOver?.() !== false;
     const reaction = tally.judge(runningMs(), outcome, {
+      began,
+      effort,
       fall: test.fall,
       startTimeout: config.startTimeout,
       hasRestartLeft: !isAtLimit,
       isProven: this.#proven.has(testOf(config), runtimeDir),
-      whyNoFailover: () => this.#whyNoFailover(),
+      canFailOver: hasOtherNode,
+      failoverLimit: this.#failoverLimit(),
     });
     if (reaction.action === "none") {
       const { note, caveat } = reaction;
@@ -95,14 +134,24 @@ export class HealthChecks {
       const isUrgent = outcome.type === "failed" && runningMs() - began >= config.monitorInterval;
       return { caveat: { ...status.caveat, ...caveat }, isUrgent };
     }
-    if (reaction.action === "failover") this.#failedOverAt = runningMs();
+    if (reaction.action === "failover" && hasOtherNode) this.#failedOverAt = runningMs();
+    this.#hung.add(kind);
+    if (!tally.hasPassed) this.#slow.add(kind);
     return { failure: reaction.reason, isConfirmed: true, hang: reaction.action };
+  }
+
+  #recordPass({ config, kind }: Member, { hasPassed }: HealthTally): void {
+    this.#proven.add(testOf(config), this.#ports.context().runtimeDir);
+    this.#passedAt.set(kind, runningMs());
+    const wasQuick = runningMs() - this.#beganAt.get(kind)! < FIRST_ANSWER_TIME;
+    if (!hasPassed && wasQuick) this.#slow.delete(kind);
   }
 
   #tallyIfDue(member: Member, status: Finished): HealthTally | null {
     const { transition, failure, doubt } = { ...status.caveat, ...member.kind.caveat?.() };
     // The service may be stopped or paused on purpose, as a guest is for a snapshot or a migration.
-    const isAway = (status.failure ?? transition ?? failure ?? doubt) !== undefined ||
+    const isAway = (status.failure ?? transition ?? failure) !== undefined ||
+      doubt !== undefined && !member.kind.runsInPart?.() ||
       this.#ports.context().migration?.isLeaving;
     const known = this.#tallies.get(member.kind);
     const isSame = !isAway && known?.subject === subjectOf(member);
@@ -129,11 +178,27 @@ export class HealthChecks {
     return { type: this.#ports.inMaintenance() ? "excused" : "failed", reason };
   }
 
-  #whyNoFailover(): string | null {
-    const { node, canFailOver } = this.#ports.context();
-    if (canFailOver?.() === false) return "no other node can run the group";
+  /**
+   * The tested service may be waiting for an earlier one that has started with it. A service that was
+   * already running when the test last passed does other work.
+   */
+  async #effortOfStart(tested: number): Promise<Effort | null> {
+    const members = this.#ports.members().slice(0, tested + 1);
+    const { config, kind } = members[tested]!;
+    // A guest may boot for minutes while it is nearly idle.
+    if (config.kind === "vm" || this.#slow.has(kind)) return null;
+    const passedAt = this.#passedAt.get(kind) ?? -Infinity;
+    const starting = members.filter(({ config, kind }, index) =>
+      index === tested || runsPrograms(config) && (this.#beganAt.get(kind) ?? 0) > passedAt
+    );
+    const found = await Promise.all(starting.map((each) => this.processesOf(each)));
+    if (found.at(-1)!.length === 0) return null;
+    return await effortOf(new Set(found.flat().map(({ pid }) => pid)));
+  }
+
+  #failoverLimit(): string | null {
     if (runningMs() - this.#failedOverAt >= FAILOVER_PAUSE) return null;
-    return `a failover from ${node} in the last 24 hours has not helped`;
+    return `a failover from ${this.#ports.context().node} in the last 24 hours has not helped`;
   }
 }
 

@@ -1,9 +1,9 @@
 /** The operations in progress on one group's resources, and the checks that surround them. */
 import { providesVolume, runsPrograms } from "../../config/constraints/kind_traits.ts";
 import { MountWatch, type WatchPorts } from "../strays/mount_watch.ts";
-import type { ResourceContext } from "../kind.ts";
 import { PortCopies, type ProfileContext } from "../strays/port_copies.ts";
 import { StartChecks } from "../strays/start_checks.ts";
+import { HUNG_STOPS } from "./hang.ts";
 import { HealthChecks, type HealthPorts } from "./health_checks.ts";
 import { perform, type Performer } from "./perform.ts";
 import type { Finished, RunnerEffect, RunnerEvent } from "./runner_types.ts";
@@ -14,7 +14,7 @@ interface Ports
     Omit<WatchPorts, "note" | "node" | "runtimeDir" | "providers">,
     HealthPorts,
     Pick<Performer, "prerequisites" | "evidence"> {
-  context(): ResourceContext & ProfileContext;
+  context(): ReturnType<HealthPorts["context"]> & ProfileContext;
   feed(event: RunnerEvent): void;
   /** See `ClientConnections.beforeStop`. */
   beforeStop(index: number, signal: AbortSignal, extend: Performer["extend"]): Promise<void> | null;
@@ -61,6 +61,8 @@ export class Operations {
       this.#ports.feed({ type: "stalled", operation, milliseconds });
     const isAdoption = action === "start" && left === true;
     const isChecked = action === "start" && !left && !isPartial;
+    const killsProcesses = action === "stop" && this.health.isHung(member) &&
+      HUNG_STOPS[config.kind] === "killProcesses";
     const performer: Performer = {
       resource: kind,
       config,
@@ -71,6 +73,8 @@ export class Operations {
       excuse: () => this.#ports.feed({ type: "lost", resources: [resource] }),
       checks: isChecked ? this.checks.before(resource, controller.signal, extend) : null,
       drain: action === "stop" ? this.#ports.beforeStop(resource, controller.signal, extend) : null,
+      hungProcesses: killsProcesses ? () => this.health.processesOf(member) : undefined,
+      log: (text) => this.#ports.note("stop-failed", text, resource),
       extend,
     };
     let result = await this.mounts.around(

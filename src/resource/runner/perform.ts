@@ -3,11 +3,16 @@ import type { Evidence } from "./evidence.ts";
 import { causeOf } from "../../base/causes.ts";
 import { errorMessage } from "../../base/errors.ts";
 import type { ResourceBase } from "../../config/types.ts";
+import { isRunning, killProcess, type ProcessIdentity } from "../../os/process/process.ts";
+import { afterRunning } from "../../os/process/running_time.ts";
+import { waitAtMost } from "../../os/process/timers.ts";
 import type { GroupGuard } from "../guard/group_guard.ts";
 import { startGuarded } from "../guard/guarded_start.ts";
 import type { ResourceKind } from "../kind.ts";
 import type { PrerequisiteWatch } from "../process/prerequisite_watch.ts";
 import { watchStalls } from "../systemd/stalls.ts";
+import { watchExtensions } from "../systemd/start_extension.ts";
+import { HUNG_STOP_TIME } from "./hang.ts";
 import type { Action, Finished } from "./runner_types.ts";
 import { maskSecrets } from "../output_secrets.ts";
 
@@ -25,6 +30,10 @@ export interface Performer {
   readonly checks: Promise<void> | null;
   /** The clients for which a stop must wait first, if any. */
   readonly drain?: Promise<void> | null;
+  /** For the stop of a hung script: the processes that are killed if they do not exit soon. */
+  readonly hungProcesses?: (() => Promise<ProcessIdentity[]>) | undefined;
+  /** Reports such a kill. */
+  readonly log?: (text: string) => void;
   /** Called when a start may have failed because the group was frozen. */
   readonly excuse: () => void;
   /** Postpones the deadline of the operation. */
@@ -43,6 +52,9 @@ export async function perform(
   using _stalls = resource.usesSystemd && action !== "monitor"
     ? watchStalls(timeout, extend)
     : null;
+  using _extensions = action === "start" && resource.isStartExtended
+    ? watchExtensions(timeout, (it) => resource.isStartExtended!(it), extend)
+    : null;
   try {
     switch (action) {
       case "start":
@@ -59,6 +71,7 @@ export async function perform(
       case "forcedStop": {
         if (performer.drain) await performer.drain;
         if (guard) await guard.settled(signal, action === "forcedStop");
+        using _kill = await killLater(performer);
         const { clean } = await resource.stop(signal, action === "forcedStop");
         return { unclean: !clean };
       }
@@ -72,6 +85,19 @@ export async function perform(
     }
     return { failure: maskSecrets(errorMessage(error), config) };
   }
+}
+
+/** The processes are listed before the stop, so that its script is not among them. */
+async function killLater({ hungProcesses, config, log }: Performer): Promise<Disposable | null> {
+  if (hungProcesses === undefined) return null;
+  const processes = await waitAtMost(HUNG_STOP_TIME, hungProcesses()) ?? [];
+  const cancel = afterRunning(HUNG_STOP_TIME, () => {
+    const left = processes.filter(isRunning);
+    for (const each of left) killProcess(each, "SIGKILL");
+    if (left.length === 0) return;
+    log?.(`${config.id} did not stop within ${HUNG_STOP_TIME / 1000} s, and was sent SIGKILL`);
+  });
+  return { [Symbol.dispose]: cancel };
 }
 
 async function checkHealth(

@@ -4,7 +4,7 @@ import type { Cause } from "../../base/causes.ts";
 import type { GroupConfig, ResourceBase, ResourceConfig } from "../../config/types.ts";
 import type { Rule } from "../../explanations/rules.ts";
 import type { Caveat } from "../caveat.ts";
-import type { HangRepair } from "./hang.ts";
+import type { HangRepair } from "../health/tally.ts";
 
 /** Milliseconds for an aborted operation to finish before the runner stops waiting for it. */
 export const ABORT_GRACE = 5_000;

@@ -2,7 +2,8 @@
 
 import { existsSync } from "node:fs";
 import type { ResourceBase } from "../../config/types.ts";
-import { killProcess, statOf } from "../../os/process/process.ts";
+import { monotonicMs } from "../../os/clock.ts";
+import type { ProcessIdentity } from "../../os/process/process.ts";
 import { pause, withTimeout } from "../../os/process/timers.ts";
 import type { Health, ResourceContext } from "../kind.ts";
 import { unitProcesses } from "./unit_processes.ts";
@@ -12,6 +13,7 @@ import { type NeededMount, removeStartBlock } from "./drop_in.ts";
 import { RefusedStarts } from "./refused_starts.ts";
 import { installDropIns, uninstallDropIns } from "./reload.ts";
 import { isShuttingDown, prepareShutdownOrder, type ShutdownOrder } from "./shutdown_order.ts";
+import { isStartExtended } from "./start_extension.ts";
 import { UnitHealth } from "./unit_health.ts";
 import type { ExitWatch } from "../process/exit_watch.ts";
 import { mountTable } from "../../os/disk/mount_table.ts";
@@ -74,16 +76,17 @@ export class ManagedUnits {
     if (this.exist) await systemctl(["reset-failed", "--", ...this.#units], signal);
   }
 
-  /**
-   * Must precede a graceful stop. A process that has been sent SIGSTOP cannot obey the unit's ExecStop=,
-   * and systemd continues it only after that command has ended.
-   */
-  continueProcesses(): void {
-    // The guard may have stopped them.
-    if (this.#context.leaseHolds?.() === false) return;
-    for (const each of this.health.states.flatMap(unitProcesses)) {
-      if (statOf(each.pid)?.state === "T") killProcess(each, "SIGCONT");
+  /** The processes of the working units, while the resource is running. */
+  get processes(): ProcessIdentity[] {
+    return this.health.states.flatMap(unitProcesses);
+  }
+
+  /** Whether one of the units is starting, and has been given more time by systemd. */
+  async isStartExtended(signal: AbortSignal): Promise<boolean> {
+    for (const unit of this.#units) {
+      if (isStartExtended(await showUnit(unit, signal), monotonicMs(), this.#config)) return true;
     }
+    return false;
   }
 
   /**

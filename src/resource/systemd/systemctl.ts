@@ -44,6 +44,8 @@ export interface UnitState {
   readonly ExecStart: string;
   readonly RemainAfterExit: string;
   readonly Restart: string;
+  /** A time span such as `1min 30s`, or `infinity`. An extension does not change it. */
+  readonly TimeoutStartUSec: string;
   readonly InvocationID: string;
   /** The number of automatic restarts since the unit was started. */
   readonly NRestarts: string;
@@ -95,6 +97,7 @@ const NOTHING: UnitState = {
   ExecStart: "",
   RemainAfterExit: "",
   Restart: "",
+  TimeoutStartUSec: "",
   InvocationID: "",
   NRestarts: "0",
   Job: "",

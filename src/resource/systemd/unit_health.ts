@@ -56,6 +56,11 @@ export class UnitHealth {
     return transition ? { transition } : {};
   }
 
+  /** Whether a part could not be started, although others run. */
+  get hasBrokenPart(): boolean {
+    return this.#broken.size > 0;
+  }
+
   /** Whether no main process is known to have exited. */
   get lives(): boolean {
     return this.#all().every(({ lives }) => lives);

@@ -1,6 +1,7 @@
 /** Judges one running unit by its state, its jobs and its main processes. */
 
 import type { ResourceBase } from "../../config/types.ts";
+import { monotonicMs } from "../../os/clock.ts";
 import { identityOf, isRunning, type ProcessIdentity } from "../../os/process/process.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import { type Health, type ResourceContext, serviceOutput } from "../kind.ts";
@@ -14,6 +15,7 @@ import {
   systemctl,
   type UnitState,
 } from "./systemctl.ts";
+import { isStartExtended } from "./start_extension.ts";
 import { hasStoppedCleanly, UnitJobs } from "./unit_jobs.ts";
 import { DAEMON_AGE, isResting, isUmbrella, UNAWAITED } from "./working_units.ts";
 
@@ -147,7 +149,10 @@ export class UnitMonitor {
   #duringJob(state: UnitState, isUpgrading: boolean): Health | null {
     // systemd queues the restart of a part only when the remaining processes have exited.
     const restartsItself = this.#isPart && state.Restart !== "no";
-    const job = this.#jobs.observe(state, isUpgrading, runningMs(), this.#config, restartsItself);
+    const limits = isStartExtended(state, monotonicMs(), this.#config)
+      ? { ...this.#config, startTimeout: Infinity }
+      : this.#config;
+    const job = this.#jobs.observe(state, isUpgrading, runningMs(), limits, restartsItself);
     this.awaitsUpgrade = isUpgrading && job?.overdue === null;
     this.transition = job !== null && !job.serves && job.overdue === null ? job.activity : null;
     if (job === null) return null;
