@@ -1,6 +1,7 @@
 /** Tests which sockets conflict with those of a service. */
 import assert from "node:assert/strict";
 import {
+  isOutOfReach,
   obstructs,
   overlaps,
   portable,
@@ -56,6 +57,17 @@ for (
     );
   });
 }
+
+Deno.test("a local socket is out of reach only for the clients of a service on the network", () => {
+  // Breaks when a local resolver is killed, or a copy of a local backend is spared.
+  const cases = [
+    ["127.0.0.53:53 192.0.2.50:53", "127.0.0.53:53"],
+    ["127.0.0.53:53 192.0.2.50:53", "192.0.2.50:53"],
+    ["127.0.0.1:9000", "127.0.0.1:9000"],
+  ] as const;
+  const results = cases.map(([service, other]) => isOutOfReach(parse(service), parse(other)[0]!));
+  assert.deepEqual(results, [true, false, false]);
+});
 
 Deno.test("a node's own address is recorded as its subnet, and a link-local one is not", () => {
   const listeners = ["2001:db8:0:1f::5", "fe80::1", "192.0.2.130"]

@@ -50,6 +50,10 @@ assert.match(
 );
 assert.deepEqual(more, []);
 
+// Breaks when a server without a unit is killed although no client of the group can reach it.
+spared.push(await start("cron", server("cron", "127.0.0.2")));
+assert.match((await copies.describe(resources, false)).join(), /only on the loopback interface/);
+
 // Breaks when the only server on a port is killed on the active node, because it bears no mark.
 const copy = await start("crond", server("crond"));
 const env = { BASCULE_RESOURCE: "lsb:app", BASCULE_INSTANCE: "test" };

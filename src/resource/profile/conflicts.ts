@@ -77,6 +77,14 @@ export function takesClients(
   );
 }
 
+/**
+ * Whether a socket takes none of a service's clients, because they come from other machines and cannot
+ * reach it. The clients of a service that is only local are the group's other services.
+ */
+export function isOutOfReach(service: readonly Listener[], other: Listener): boolean {
+  return isLocal(other) && !service.every(isLocal);
+}
+
 /** Whether only programs on the same machine can reach a socket. */
 export function isLocal({ protocol, address }: Listener): boolean {
   return protocol === "unix" || address.startsWith("127.") || address === "::1";

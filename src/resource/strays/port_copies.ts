@@ -22,6 +22,7 @@ import { isClusterCgroup } from "../process/unit_mark.ts";
 import {
   forClients,
   isLocal,
+  isOutOfReach,
   listenerText,
   obstructs,
   overlaps,
@@ -55,8 +56,8 @@ interface Copy {
   readonly process: FileUser;
   /** Its conflicting sockets, by inode. */
   readonly sockets: ReadonlyMap<number, Listener>;
-  /** The unit or container that an administrator has set up for it. Such a copy is only reported. */
-  readonly keeper: string | null;
+  /** Why it is only reported, and only if it is in the service's way. Null if it is stopped. */
+  readonly excuse: string | null;
 }
 
 /** The search for the copies of one group's services. */
@@ -83,7 +84,7 @@ export class PortCopies {
   }
 
   /**
-   * Stops the copies that nothing keeps running, and describes them. `survivors` describes those that
+   * Stops the copies that have no excuse, and describes them. `survivors` describes those that
    * have withstood SIGKILL.
    *
    * @param how `orderly` begins with SIGTERM, which is safe only while the group's files are absent.
@@ -95,7 +96,7 @@ export class PortCopies {
     signal?: AbortSignal,
   ): Promise<{ readonly stopped: string[]; readonly survivors: string[] }> {
     const find = async () =>
-      (await this.#find(resources, how === "beside")).filter(({ keeper }) => keeper === null);
+      (await this.#find(resources, how === "beside")).filter(({ excuse }) => excuse === null);
     const first = await find();
     let [left, family] = [first, [] as FileUser[]];
     for (const name of SIGNALS.slice(how === "orderly" ? 0 : 1)) {
@@ -167,14 +168,14 @@ export class PortCopies {
     if (!inodes.isDisjointFrom(suspect.sockets)) return [];
     return [...suspect.sockets.keys()].filter((inode) =>
       takesClients(own, actual.get(inode)!, virtualAddresses?.() ?? []) &&
-      (suspect.keeper === null || !isLocal(actual.get(inode)!))
+      (suspect.excuse === null || !isLocal(actual.get(inode)!))
     );
   }
 }
 
 /** Returns the sockets of a suspect that are in the way of a service that is not running. */
-function inTheWay({ service, sockets, keeper }: Copy): number[] {
-  return [...sockets].filter(([, each]) => keeper === null || obstructs(service.listeners, each))
+function inTheWay({ service, sockets, excuse }: Copy): number[] {
+  return [...sockets].filter(([, each]) => excuse === null || obstructs(service.listeners, each))
     .map(([inode]) => inode);
 }
 
@@ -199,10 +200,22 @@ async function suspectsAmong(
       );
       if (sockets.size === 0 || !await runsProgramOf(service, process.pid)) continue;
       if (await isMarked(process.pid)) break;
-      found.push({ service, process, sockets, keeper: await keeperOf(process.pid) });
+      found.push({ service, process, sockets, excuse: await excuseOf(service, process, sockets) });
     }
   }
   return found;
+}
+
+/** An administrator has set up such a process, or it cannot give any client the wrong data. */
+async function excuseOf(
+  { listeners }: ServiceProfile,
+  { pid }: FileUser,
+  sockets: Copy["sockets"],
+): Promise<string | null> {
+  const keeper = await keeperOf(pid);
+  if (keeper !== null) return `belongs to ${keeper}`;
+  const isApart = sockets.values().every((each) => isOutOfReach(listeners, each));
+  return isApart ? "listens only on the loopback interface" : null;
 }
 
 async function runsProgramOf({ programs }: ServiceProfile, pid: number): Promise<boolean> {
@@ -227,15 +240,15 @@ async function familyOf(copies: readonly Copy[]): Promise<FileUser[]> {
 }
 
 function describe(copies: readonly Copy[]): string[] {
-  const groups = Map.groupBy(copies, ({ service, keeper }) => `${service.id} ${keeper}`);
+  const groups = Map.groupBy(copies, ({ service, excuse }) => `${service.id} ${excuse}`);
   return [...groups.values()].map((all) => {
-    const [{ service, keeper }] = all as [Copy];
+    const [{ service, excuse }] = all as [Copy];
     const sockets = new Set(all.flatMap(({ sockets }) => [...sockets.values()].map(listenerText)));
     const text = `a copy of ${service.id} on ${[...sockets].slice(0, 3).join(", ")} as ` +
       nameUsers(all.map(({ process }) => process));
-    return keeper === null
+    return excuse === null
       ? text
-      : `${text}, which belongs to ${keeper}. The agent does not stop it, so give it another ` +
+      : `${text}, which ${excuse}. The agent does not stop it, so give it another ` +
         "address or port, or disable it";
   });
 }
