@@ -330,9 +330,9 @@ export class Agent {
   }
 
   #ports(): ClusterPorts {
-    const { config: { paths }, crashes } = this.#init;
+    const { paths } = this.#init.config;
     const event = this.#dispatch.bind(this);
-    const parts = { groups: this.#groups, watchdog: this.#watchdog, crashes, event };
+    const parts = { groups: this.#groups, watchdog: this.#watchdog, event };
     return {
       keepHold: async (length) =>
         this.#dispatch({ type: "holdKept", durable: await storeHold(paths.state, length) }),
@@ -355,7 +355,7 @@ export class Agent {
       },
       testTarget: (group, id) => void this.#readiness?.test(group, id),
       prepareMove: (effect) => void this.#groups.prepareMove(effect),
-      start: (...what) => startGroup(this.#shell.state, parts, ...what),
+      start: (...what) => startGroup(parts, ...what),
       stop: (group, epoch, forced) => this.#groups.stop(group, epoch, forced),
       lease: (...lease) => passLease(this.#groups, this.#volumes, ...lease),
       share: (effect) => this.#volumes.attachments.share(effect),
@@ -405,7 +405,6 @@ export class Agent {
     try {
       // Reasons name resources, and leave the node in heartbeats and in votes.
       if ("reason" in event || event.type === "unready") event = this.#init.secrets.hide(event);
-      this.#init.crashes.observe(event);
       if (this.#shell.dispatch(event)) this.#watchdog.stepped(boottimeMs());
       this.#pushes.observe(this.#shell.state);
       this.#init.configs.observe(this.#shell.state);

@@ -150,8 +150,9 @@ export interface ResourceKind {
   commands?(): readonly (readonly string[])[];
   /**
    * Adopts the resource that the previous agent process left running. A start or a stop follows.
+   * If that process was starting or stopping the resource, `isInterrupted` is set, and a stop follows.
    */
-  inherit?(): void;
+  inherit?(isInterrupted?: boolean): void;
   /**
    * Called before a restart in place. The resource must stay up until the next agent process adopts
    * it.

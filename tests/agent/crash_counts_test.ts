@@ -88,25 +88,6 @@ Deno.test("the restart of a service that was stopped in maintenance mode is no c
   }
 });
 
-Deno.test("only a start that has not ended counts as interrupted, and only once", () => {
-  const directory = Deno.makeTempDirSync();
-  const state = started(makeConfig({ groups: ["mail"] })).node("a").state!;
-  const start = () => {
-    const record = new CrashRecord(directory, "boot", () => 0);
-    record.begin(() => RUN);
-    return record;
-  };
-  try {
-    const first = start();
-    for (const group of ["web", "mail"]) first.beginStart(state, group);
-    first.observe({ type: "started", group: "mail", epoch: 1 });
-    assert.deepEqual(start().interrupted, [{ group: "web", failures: 1, cleanups: 0 }]);
-    assert.deepEqual(start().interrupted, []);
-  } finally {
-    Deno.removeSync(directory, { recursive: true });
-  }
-});
-
 Deno.test("the ban after an interrupted start lasts only while another node can serve", () => {
   // Breaks when the group fails back into the next crash, or one crash keeps it off its last node.
   const past = { group: "web", reason: "crash", failures: 1, cleanups: 0, isTentative: true };

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { sleep } from "../../src/os/process/timers.ts";
+import { long } from "../long.ts";
 import { type Cluster, DEADTIME, VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";
 import { SCRIPT, services, withScript } from "./daemon.ts";
 import { blocks, Ledger } from "./ledger.ts";
@@ -200,8 +201,8 @@ e2eTest(
     }),
 );
 
-e2eTest(
-  "a group fails over when the agent is killed during its start",
+long(e2eTest)(
+  "a group fails over when the agent is killed during each of its starts",
   [],
   () =>
     withCluster({ sizeMiB: 8, resources: [RESOURCE] }, async (cluster) => {
@@ -215,13 +216,14 @@ e2eTest(
       );
       await cluster.createVolumes();
       for (const node of cluster.nodes) node.start();
-      await cluster.until("alpha is starting the group", () => existsSync(mark));
-      // If beta needed a resync, alpha would get a second attempt.
-      await cluster.waitInSync(alpha);
-      await alpha.kill();
-      alpha.start();
+      for (const attempt of [1, 2]) {
+        await cluster.until(`alpha makes attempt ${attempt}`, () => existsSync(mark));
+        await alpha.kill();
+        Deno.removeSync(mark);
+        alpha.start();
+      }
       await cluster.waitForOwner(beta);
-      const reason = "the agent crashed while the group was starting";
+      const reason = "the agent crashed repeatedly";
       await cluster.until("alpha reports its ban", () => alpha.log.includes(reason));
     }),
 );

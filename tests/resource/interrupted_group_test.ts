@@ -1,12 +1,13 @@
-/** An agent dies at each step of a group with GFS2, and the next one adopts that group. */
+/** An agent dies at each step of a group, and the next one adopts that group. */
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { setImmediate } from "node:timers/promises";
 import type { CommandResource, GroupConfig, ResourceConfig } from "../../src/config/types.ts";
 import type { ResourceContext, ResourceKind } from "../../src/resource/kind.ts";
 import { CommandKind } from "../../src/resource/kinds/command.ts";
-import type { ChangingGroup } from "../../src/resource/runner/group_ports.ts";
+import type { ChangingGroup } from "../../src/resource/runner/adoption.ts";
 import { GroupRunner } from "../../src/resource/runner/group_runner.ts";
+import { crashFailure } from "../../src/resource/guard/crash_loop.ts";
 import { RunningResources } from "../../src/resource/runner/running_resources.ts";
 import {
   eventually,
@@ -25,7 +26,7 @@ const service = (id: string) => ({ kind: "command", id, ...LIMITS, start: [], st
 const MOUNT = { kind: "mount", id: "mount", ...LIMITS, path: "/nonexistent", device: "/dev/null" };
 const RESOURCES = [
   { kind: "attachment", id: "volume", ...LIMITS, volume: "data" },
-  { ...MOUNT, gfs2: { port: 1, nodes: [] } },
+  MOUNT,
   service("db"),
   service("web"),
 ] as ResourceConfig[];
@@ -146,7 +147,7 @@ Deno.test("a crash at any step of a restart keeps the mount and fails nothing", 
 });
 
 Deno.test("a stop that a crash has interrupted continues once the volume is back", async () => {
-  // Breaks when the stop disconnects the device, which GFS2 does not survive.
+  // Breaks when the stop disconnects the device, which loses cached writes.
   for (const steps of [0, 1, 2]) {
     const agent = await startedFor(4);
     agent.runner.stop({ forced: false, epoch: 1 });
@@ -239,15 +240,47 @@ Deno.test("a forced stop or a lost lease ends the wait for the volume", async ()
   }
 });
 
-Deno.test("a changing group is not adoptable without a GFS2 mount, or after a forced stop", async () => {
-  const unmounted = await startedFor(0);
-  const ordinary = await startedFor(3, RESOURCES.with(1, MOUNT as ResourceConfig));
-  const forced = await startedFor(4);
-  forced.runner.stop({ forced: true, epoch: 1 });
-  for (const { runner, left } of [unmounted, ordinary, forced]) {
+Deno.test("an interrupted promotion is repeated, and an unprobed address is not adopted", async () => {
+  const first = ["volume", "ip"].map((kind) => ({ ...RESOURCES[0]!, kind, id: kind }));
+  const resources = [...first, service("db")] as ResourceConfig[];
+  const expected = [["left", "stopped", "stopped"], ["left", "stopped", "stopped"]];
+  for (const [steps, standings] of expected.entries()) {
+    const { runner, left } = await startedFor(steps, resources);
     runner.close();
-    assert.equal(left, undefined);
+    assert.deepEqual(left?.standings, standings);
   }
+});
+
+Deno.test("no resource starts while a stop waits for the volume", async () => {
+  const agent = await startedFor(1, [{ ...RESOURCES[0]!, kind: "volume" }, service("db")] as never);
+  agent.runner.stop({ forced: false, epoch: 1 });
+  for (let step = 0; step < 2; step++) await agent.finish();
+  const next = agent.crash();
+  next.runner.stop({ forced: false, epoch: 2 });
+  assert.equal(await outcomeOf(next), "adopt volume, stop volume, stopped");
+});
+
+Deno.test("a group is not adoptable after a stop, during a forced one, or in a resync", async () => {
+  const [stopped, forced] = [await startedFor(4), await startedFor(4)];
+  stopped.runner.stop({ forced: false, epoch: 1 });
+  await stopped.finishAll();
+  forced.runner.stop({ forced: true, epoch: 1 });
+  const [resync, bare] = [{}, { bare: true } as const].map((more) => {
+    const agent = new Agent(undefined, [{ ...RESOURCES[0]!, kind: "volume" }, MOUNT] as never);
+    agent.runner.start({ ...record(1), ...more }, { part: ["data"] });
+    return agent;
+  });
+  const agents = [stopped, forced, resync!, bare!];
+  for (const { runner } of agents) runner.close();
+  assert.deepEqual(agents.map(({ left }) => left?.epoch), [undefined, undefined, undefined, 1]);
+});
+
+Deno.test("only a repeated crash during a start or a stop fails a group that can move", () => {
+  const cases = [[2, true, 2], [1, true, 2], [3, false, 2], [3, true, 1]] as const;
+  const fails = cases.map(([deaths, isChanging, nodes]) =>
+    crashFailure(deaths, isChanging, ["a", "b"].slice(0, nodes)) !== null
+  );
+  assert.deepEqual(fails, [true, false, false, false]);
 });
 
 withDirectory("the file of the running resources follows each change of their states", (dir) => {

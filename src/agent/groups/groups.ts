@@ -182,6 +182,7 @@ export class Groups {
   start(group: string, record: GroupRecord, part?: readonly string[]): void {
     const managed = this.#expect(group);
     managed.started = record;
+    const reason = managed.leftovers.crashFailure(managed.config.candidates);
     const adopts = managed.leftovers.adopt();
     const handedOver = adopts || managed.runner.isIdle ? managed.inRunner : [];
     managed.runner.start(record, { part, adopts, standings: managed.leftovers.standings });
@@ -189,6 +190,9 @@ export class Groups {
     if (!adopts) return;
     managed.runner.follow(managed.config);
     void managed.leftovers.stopRemoved();
+    // The group is adopted even so, because only then can it be stopped cleanly.
+    if (reason === null || part !== undefined) return;
+    this.#ports.event({ type: "startFailed", group, epoch: record.epoch, reason });
   }
 
   /** Does work ahead of the outage of a failover or switchover, and reports its end to the core. */
@@ -417,7 +421,7 @@ export class Groups {
         // A start that a crash interrupts leaves resources behind too.
         const isListed = (epoch > 0 || !isStopped(runner)) &&
           list.write(resources, configured(), changing?.standings);
-        guard?.setAdoptableEpoch(isListed ? changing?.epoch ?? epoch : 0);
+        guard?.setAdoptableEpoch(isListed ? changing?.epoch ?? epoch : 0, epoch > 0);
       },
     });
     const others = () =>

@@ -6,7 +6,7 @@ import type { ClusterEvent } from "../../protocol/events.ts";
 import type { LogEvent } from "../../protocol/messages.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import type { GroupRunner } from "../../resource/runner/group_runner.ts";
-import { CRASH_LOOP } from "../../resource/guard/crash_loop.ts";
+import { CRASH_LOOP, crashFailure } from "../../resource/guard/crash_loop.ts";
 import type { GroupGuard } from "../../resource/guard/group_guard.ts";
 import type { Inheritance } from "../../resource/guard/left_cells.ts";
 import type { Standing } from "../../resource/runner/runner_types.ts";
@@ -119,6 +119,11 @@ export class Leftovers {
       this.abandonAdoption("the lease expired before the restarted agent could adopt them");
     this.#timer = setTimeout(late, until - boottimeMs());
     if (deaths >= CRASH_LOOP) event({ type: "crashLoop", group, deaths });
+  }
+
+  /** The failure that the crashes before the pending adoption amount to, or null. */
+  crashFailure(candidates: readonly string[]): string | null {
+    return crashFailure(this.#inheritance?.deaths ?? 0, this.standings !== undefined, candidates);
   }
 
   /** Called when the group starts. Returns true if the leftover resources have been adopted. */

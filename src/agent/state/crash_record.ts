@@ -2,13 +2,9 @@
  * Counts the crashes of the agent. systemd restarts a crashed agent so quickly that the other nodes
  * may never miss it. The record is in the runtime directory, so it never waits for a disk.
  */
-import type { ReadonlyState, RunHistory } from "../../cluster/queries.ts";
-import type { ClusterEvent, PastFailure } from "../../protocol/events.ts";
+import type { RunHistory } from "../../cluster/queries.ts";
 import { recentCrashes } from "../../status/health/crashes.ts";
 import type { StatusDocument } from "../../status/types.ts";
-
-/** A start in progress, with the counts that apply if it fails. */
-type Start = Omit<PastFailure, "reason">;
 
 /** The crashes since the machine booted. */
 export class CrashRecord {
@@ -17,9 +13,6 @@ export class CrashRecord {
   readonly #now: () => number;
   #times: readonly number[] = [];
   #run: RunHistory | null = null;
-  readonly #starts = new Map<string, Start>();
-  /** The starts that the crash of the previous agent has interrupted. */
-  interrupted: readonly Start[] = [];
 
   /** @param now returns the milliseconds since the boot with the id `boot` */
   constructor(directory: string, boot: string, now: () => number) {
@@ -34,26 +27,11 @@ export class CrashRecord {
    * @param count derives the history of this run from that of the previous one, if that crashed
    */
   begin(count: (crashed: RunHistory | null) => RunHistory): void {
-    const { times, run, starts } = this.#read();
-    this.interrupted = run === null ? [] : starts;
+    const { times, run } = this.#read();
     const now = this.#now();
     this.#times = recentCrashes(run === null ? times : [...times, now], now);
     this.#run = count(run);
     this.#write();
-  }
-
-  /** Records that the resources of a group are about to start. */
-  beginStart({ groups }: ReadonlyState, group: string): void {
-    const { count = 0, cleanups = 0 } = groups.get(group)?.failures ?? {};
-    this.#starts.set(group, { group, failures: count + 1, cleanups });
-    this.#write();
-  }
-
-  /** Records the end of a start, if the event reports one. */
-  observe(event: ClusterEvent): void {
-    const ends = event.type === "started" || event.type === "startFailed" ||
-      event.type === "stopped";
-    if (ends && this.#starts.delete(event.group)) this.#write();
   }
 
   /** Records that the agent has ended in order. */
@@ -74,27 +52,21 @@ export class CrashRecord {
     return crashes === 0 ? {} : { crashes };
   }
 
-  #read(): { times: readonly number[]; run: RunHistory | null; starts: readonly Start[] } {
+  #read(): { times: readonly number[]; run: RunHistory | null } {
     try {
-      const { boot, times, run, starts = [] } = JSON.parse(Deno.readTextFileSync(this.#path));
+      const { boot, times, run } = JSON.parse(Deno.readTextFileSync(this.#path));
       const numbers = run === null ? [] : [run.startedAt, run.crashes, run.withdrawnUntil];
-      for (const { failures, cleanups } of starts) numbers.push(failures, cleanups);
       if (boot === this.#boot && times.concat(numbers).every(Number.isFinite)) {
-        return { times, run, starts };
+        return { times, run };
       }
     } catch {
       // This is the first agent since the boot, or the record is damaged.
     }
-    return { times: [], run: null, starts: [] };
+    return { times: [], run: null };
   }
 
   #write(): void {
-    const record = {
-      boot: this.#boot,
-      times: this.#times,
-      run: this.#run,
-      starts: [...this.#starts.values()],
-    };
+    const record = { boot: this.#boot, times: this.#times, run: this.#run };
     try {
       Deno.writeTextFileSync(this.#path, JSON.stringify(record), { mode: 0o600 });
     } catch {

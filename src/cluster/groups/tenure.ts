@@ -121,7 +121,7 @@ function continueInNewEpoch(state: ClusterState, group: Group, record: GroupReco
 /**
  * Starts a taken group once it has a lease. It does not start, and is later released, if it was
  * stopped after the take or a `never_with` group remains on this node. Leftover resources are still
- * adopted, because only adopted resources can be stopped cleanly. A take of the volumes alone sweeps them.
+ * adopted, because only adopted resources can be stopped cleanly. A take for a resync sweeps them.
  */
 export function startTaken(state: ClusterState, group: Group): void {
   if (group.pendingStopReason !== null) return;
@@ -154,13 +154,7 @@ function emitStart(state: ClusterState, group: Group): void {
   logEvent(state, "info", "start", text, { epoch: group.epoch, version: record.version }, {
     group: group.config.name,
   });
-  if (part !== null) {
-    requestSweep(
-      state,
-      group,
-      group.isStoppedWithVolumes ? "the group is stopped" : "only a resync is running",
-    );
-  }
+  if (part !== null && !record.bare) requestSweep(state, group, "only a resync is running");
   adoptLeftovers(group);
   const start = { type: "start", group: group.config.name, record } as const;
   emit(state, part === null ? start : { ...start, part });

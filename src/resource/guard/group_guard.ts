@@ -121,7 +121,6 @@ export class GroupGuard implements ResourceGuard {
     if (cell === undefined) return false;
     this.#left.splice(this.#left.indexOf(cell), 1);
     cell.storeForSuccessor("deaths", cell.get("deaths") + 1);
-    this.#stableAt = boottimeMs() + STABLE_AFTER_MS;
     this.#life = this.#startGuarding(cell, true);
     return true;
   }
@@ -132,11 +131,12 @@ export class GroupGuard implements ResourceGuard {
   }
 
   /**
-   * Records that the group is running in `epoch`, so that the next agent process may adopt it. 0
-   * forbids adoption.
+   * Records that the group has resources in `epoch`, so that the next agent process may adopt it. 0
+   * forbids adoption. `isSteady` is false while resources are starting or stopping.
    */
-  setAdoptableEpoch(epoch: number): void {
-    if (epoch > 0 && !this.#loggedAbsent) this.#life ??= this.#begin();
+  setAdoptableEpoch(epoch: number, isSteady = true): void {
+    this.#stableAt = isSteady ? Math.min(this.#stableAt, boottimeMs() + STABLE_AFTER_MS) : Infinity;
+    if (epoch > 0 && !this.#loggedAbsent && !this.#stopping) this.#life ??= this.#begin();
     this.#life?.cell.storeForSuccessor("epoch", epoch);
   }
 

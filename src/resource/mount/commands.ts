@@ -1,4 +1,7 @@
 /** The commands of mounts that differ between util-linux and BusyBox. */
+import { waitAtMost } from "../../os/process/timers.ts";
+import { childEnvironment, type ResourceContext } from "../kind.ts";
+import { Child } from "../process/child.ts";
 import { fallbackFor, isBusyBox } from "../process/busybox.ts";
 import type { ForeignMount } from "../../os/disk/mount_table.ts";
 
@@ -24,4 +27,22 @@ export async function bindCommands(
     ["mount", "--make-rprivate", path],
     ...flags.length > 0 ? [["mount", "-o", `remount,bind,${flags.join(",")}`, source, path]] : [],
   ];
+}
+
+const LAZY_TIMEOUT_MS = 3_000;
+
+/** Detaches a path for the resource `id`. The kernel completes the unmount when the last user is gone. */
+export async function unmountLazily(
+  path: string,
+  id: string,
+  context: ResourceContext,
+): Promise<void> {
+  const child = await Child.spawn({
+    command: ["umount", "-l", path],
+    environment: childEnvironment(context, id),
+    onLine: (line) => context.log("debug", `${id}: ${line}`),
+  });
+  // If there are no users, even a lazy unmount writes the data back immediately, and may block
+  // forever.
+  await waitAtMost(LAZY_TIMEOUT_MS, child.exited);
 }

@@ -3,10 +3,11 @@
 import type { MountResource } from "../../config/types.ts";
 import { isClaimed } from "../../os/disk/claimed.ts";
 import type { SIGNAL } from "../../os/process/process.ts";
-import { pause, waitAtMost, whenAborted } from "../../os/process/timers.ts";
+import { pause, whenAborted } from "../../os/process/timers.ts";
 import { Child, runCommand } from "../process/child.ts";
-import { foreignUnmount } from "./commands.ts";
+import { foreignUnmount, unmountLazily } from "./commands.ts";
 import { type FileUser, holdersOf } from "./file_users.ts";
+import { endFormerCommands } from "./former_commands.ts";
 import { whenThawed } from "./freeze.ts";
 import { childEnvironment } from "../kind.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult, VolumeDevice } from "../kind.ts";
@@ -71,6 +72,8 @@ export class MountKind implements ResourceKind {
    * the device by the kernel.
    */
   #taken = false;
+  /** Whether a check or a mount(8) of the previous agent process may still be running. */
+  #isInterrupted = false;
   /** The virtual device number that the files of a mounted btrfs report. */
   #virtualDevice: number | undefined;
   #health: MountHealth;
@@ -90,8 +93,8 @@ export class MountKind implements ResourceKind {
     this.#health = new MountHealth(config);
   }
 
-  inherit(): void {
-    this.#taken = true;
+  inherit(isInterrupted = false): void {
+    [this.#taken, this.#isInterrupted] = [true, isInterrupted];
   }
 
   preflight(before: Earlier, _signal: AbortSignal): Promise<void> {
@@ -179,6 +182,11 @@ export class MountKind implements ResourceKind {
 
   async stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
     const { clean } = await withStallTimeout(this.#config.device, signal, async (patience) => {
+      if (this.#isInterrupted) {
+        const isMounted = async () => (await this.#mounts()).length > 0;
+        await endFormerCommands(this.#config.id, this.#context, isMounted, patience, forced);
+        this.#isInterrupted = false;
+      }
       if (forced) return await this.#force(patience);
       await whenThawed(this.#config.path, patience);
       const why = await this.#unmount(patience, BUSY_TIMEOUT_MS);
@@ -446,28 +454,18 @@ export class MountKind implements ResourceKind {
     const users = await this.#findUsers();
     signalUsers(users, how, named, (text) => this.#context.log("warning", `${id} ${text}`));
     for (const other of others.toReversed()) {
-      if (!belongs(other)) await this.#detachPath(other.path);
+      if (!belongs(other)) await unmountLazily(other.path, id, this.#context);
     }
     return users.length > 0;
   }
 
   /** Unmounts lazily. The kernel completes the unmount when the last user is gone. */
   async #detach(): Promise<void> {
-    const { path } = this.#config;
-    for (const mount of (await this.#mounts()).toReversed()) await this.#detachPath(mount.path);
+    const { id, path } = this.#config;
+    for (const mount of (await this.#mounts()).toReversed()) {
+      await unmountLazily(mount.path, id, this.#context);
+    }
     if ((await this.#mounts()).length > 0) throw new Error(`even a lazy unmount of ${path} failed`);
-  }
-
-  async #detachPath(path: string): Promise<void> {
-    const { id } = this.#config;
-    const child = await Child.spawn({
-      command: ["umount", "-l", path],
-      environment: childEnvironment(this.#context, id),
-      onLine: (line) => this.#context.log("debug", `${id}: ${line}`),
-    });
-    // If there are no users, even a lazy unmount writes the data back immediately, and may block
-    // forever.
-    await waitAtMost(EXIT_TIMEOUT_MS, child.exited);
   }
 
   async #users(): Promise<string> {

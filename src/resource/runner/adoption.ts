@@ -1,16 +1,31 @@
 /** A group runner's side of an adoption, as the successor of an agent process and as a predecessor. */
 import { providesVolume } from "../../config/constraints/kind_traits.ts";
 import type { ResourceConfig } from "../../config/types.ts";
-import type { ChangingGroup } from "./group_ports.ts";
+import type { GroupRecord } from "../../protocol/messages.ts";
 import type { Runner } from "./runner.ts";
 import type { ResourceState, Standing } from "./runner_types.ts";
-import { mustBeAdopted } from "./standing.ts";
+
+/** A group that is starting or stopping resources in this epoch. */
+export interface ChangingGroup {
+  readonly epoch: number;
+  readonly standings: readonly Standing[];
+}
+
+/** The options for starting a group. */
+export interface StartOptions {
+  /** Whether to adopt the resources, which the previous agent process left running. */
+  readonly adopts?: boolean;
+  /** For an adoption: the state of each resource, if they were not all running. */
+  readonly standings?: readonly Standing[] | undefined;
+  /** If set, only the volumes with these names are started. */
+  readonly part?: readonly string[] | undefined;
+}
 
 interface Ports {
   readonly node: string;
   readonly runner: Runner;
   resources(): readonly ResourceConfig[];
-  inherit(index: number): void;
+  inherit(index: number, isInterrupted: boolean): void;
   warn(text: string, index: number): void;
 }
 
@@ -26,18 +41,26 @@ export class Adoption {
   readonly #cutOff = new Set<string>();
   /** The kind of the stop since the last start of the group. */
   #stop: "postponed" | "orderly" | "forced" | null = null;
+  /** Whether the group has been started, and has neither stopped since nor lost its devices. */
+  #isAdoptable = false;
+  #epoch = 0;
 
   constructor(ports: Ports) {
     this.#ports = ports;
   }
 
   /** Called at each start of the group. Without `standings`, all resources were left running. */
-  begin(adopts: boolean, standings: readonly Standing[] = []): void {
+  begin(
+    { epoch, bare }: GroupRecord,
+    { adopts = false, standings = [], part }: StartOptions,
+  ): void {
     const { node } = this.#ports;
-    [this.isActive, this.#stop] = [adopts, null];
+    [this.isActive, this.#stop, this.#epoch] = [adopts, null, epoch];
+    // A resync has no clients, and the next agent process would take it for the whole group.
+    this.#isAdoptable = part === undefined || bare === true;
     for (const [index, { id, kind }] of adopts ? this.#ports.resources().entries() : []) {
       const standing = standings[index] ?? "left";
-      if (standing !== "stopped") this.#ports.inherit(index);
+      if (standing !== "stopped") this.#ports.inherit(index, standing === "interrupted");
       if (standing === "left" && providesVolume(kind)) this.#cutOff.add(id);
       if (standing !== "interrupted") continue;
       const text = `${id} was starting or stopping when the previous agent process on ${node} ` +
@@ -55,7 +78,7 @@ export class Adoption {
   postponesStop(forced: boolean): boolean {
     if (forced || this.#stop === "forced") this.#stop = "forced";
     else this.#stop = this.#isReconnecting ? "postponed" : "orderly";
-    return this.#stop === "postponed";
+    return this.isStopPostponed;
   }
 
   /** Called when the stop begins. Returns whether any device has not been reconnected. */
@@ -63,11 +86,22 @@ export class Adoption {
     const isCutOff = this.#cutOff.size > 0;
     this.#cutOff.clear();
     this.isActive = false;
+    this.#isAdoptable &&= !isCutOff && this.#stop !== "forced";
     return isCutOff;
   }
 
+  /** Called when the stop has ended. Whatever has survived it is swept. */
+  stopped(): void {
+    this.#isAdoptable &&= this.#stop === null;
+  }
+
+  /** Whether a stop is waiting. No resource may start meanwhile. */
+  get isStopPostponed(): boolean {
+    return this.#stop === "postponed";
+  }
+
   get isStopDue(): boolean {
-    return this.#stop === "postponed" && !this.#isReconnecting;
+    return this.isStopPostponed && !this.#isReconnecting;
   }
 
   /** Whether any volume is still being adopted. */
@@ -84,11 +118,11 @@ export class Adoption {
     return this.isActive && this.#ports.runner.standings().every((each) => each === "left");
   }
 
-  /** Describes a group that is not steady, if the next agent process must adopt it nevertheless. */
-  forSuccessor(epoch: number): ChangingGroup | undefined {
+  /** Describes a group that is not steady, if the next agent process can adopt it. */
+  forSuccessor(): ChangingGroup | undefined {
     const standings = this.#ports.runner.standings();
-    const isKept = this.#stop !== "forced" && mustBeAdopted(this.#ports.resources(), standings);
-    return isKept ? { epoch, standings } : undefined;
+    const isLeft = this.#isAdoptable && standings.some((each) => each !== "stopped");
+    return isLeft ? { epoch: this.#epoch, standings } : undefined;
   }
 
   /** A failed volume or a lost lease would keep the stop waiting indefinitely. */

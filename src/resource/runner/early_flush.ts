@@ -1,4 +1,5 @@
 /** Flushes the cached data of a group that is still serving, so that its stop has little to write. */
+import { withElapsed } from "../../base/phrases.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import type { ResourceKind } from "../kind.ts";
 
@@ -21,4 +22,14 @@ export async function flushInRounds(
     if (took <= SHORT_MS || took > PROGRESS * previous) return;
     previous = took;
   }
+}
+
+/** Flushes the resources, and returns the text for the event log. */
+export async function describeFlush(
+  resources: readonly ResourceKind[],
+  signal: AbortSignal,
+): Promise<string> {
+  const began = runningMs();
+  await flushInRounds(resources, signal);
+  return withElapsed("Cached data was flushed before the stop", runningMs() - began);
 }

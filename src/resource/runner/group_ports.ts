@@ -8,7 +8,7 @@ import type { ResourceContext } from "../kind.ts";
 import type { GroupConfig, ResourceConfig } from "../../config/types.ts";
 import type { ProfileContext } from "../strays/port_copies.ts";
 import type { GroupView } from "./group_view.ts";
-import type { Standing } from "./runner_types.ts";
+import type { ChangingGroup } from "./adoption.ts";
 
 /** The resource that a runner is starting or stopping, or the way in which that work has ended. */
 export type ResourceWork =
@@ -38,21 +38,15 @@ export interface GroupCallbacks {
    */
   failureResolved(): void;
   /**
-   * Called after each step. `epoch` is the current epoch if all resources are up and none is
-   * starting or stopping, and otherwise 0. In the latter case, `changing` is given if the next
-   * agent process must adopt the group nevertheless.
+   * Called before each start or stop of a resource, and after each step. `epoch` is the current
+   * epoch if all resources are up and none is starting or stopping, and otherwise 0. In the latter
+   * case, `changing` is given if the next agent process can adopt the group.
    */
   steady?(epoch: number, resources: GroupConfig["resources"], changing?: ChangingGroup): void;
   /** Reports what the runner does from now on, for the phases of a move. */
   work?(work: ResourceWork): void;
   /** Writes an event to the process log and the event log. */
   note(note: LogEvent): void;
-}
-
-/** A group that is starting or stopping resources in this epoch. */
-export interface ChangingGroup {
-  readonly epoch: number;
-  readonly standings: readonly Standing[];
 }
 
 /** Takes care of the TCP connections to the virtual IP addresses of a group. */
@@ -84,13 +78,3 @@ export type GroupContext =
     /** Milliseconds after which a stop is forced. The default is the resource's `stop_timeout`. */
     readonly stopTime?: (resource: ResourceConfig) => number;
   };
-
-/** The options for starting a group. */
-export interface StartOptions {
-  /** Whether to adopt the resources, which the previous agent process left running. */
-  readonly adopts?: boolean;
-  /** For an adoption: the state of each resource, if they were not all running. */
-  readonly standings?: readonly Standing[] | undefined;
-  /** If set, only the volumes with these names are started. */
-  readonly part?: readonly string[] | undefined;
-}

@@ -1,7 +1,7 @@
 /**
  * Runs one group's resources on this node by connecting the pure runner to resources and timers.
  */
-import { Adoption } from "./adoption.ts";
+import { Adoption, type StartOptions } from "./adoption.ts";
 import { Evidence } from "./evidence.ts";
 import { errorMessage } from "../../base/errors.ts";
 import { runsPrograms } from "../../config/constraints/kind_traits.ts";
@@ -20,14 +20,13 @@ import {
 import { allSwept, sweepGroup, type Swept } from "../sweep.ts";
 import type { Rule } from "../../explanations/rules.ts";
 import { firstChanged } from "../../config/changes/resource_changes.ts";
-import type { GroupCallbacks, GroupContext, StartOptions } from "./group_ports.ts";
+import type { GroupCallbacks, GroupContext } from "./group_ports.ts";
 import { type GroupView, viewOf } from "./group_view.ts";
 import { Operations } from "./operations.ts";
-import { flushInRounds } from "./early_flush.ts";
+import { describeFlush } from "./early_flush.ts";
 import { StopRetry } from "./stop_retry.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import { PrerequisiteWatch } from "../process/prerequisite_watch.ts";
-import { withElapsed } from "../../base/phrases.ts";
 import { StraySearch } from "../strays/stray_search.ts";
 import { shownCaveat } from "../caveat.ts";
 import { retune, tunable } from "./supervision.ts";
@@ -107,7 +106,7 @@ export class GroupRunner {
     this.adoption = new Adoption({
       ...{ node: context.node, runner: this.#runner },
       resources: () => this.#config.resources,
-      inherit: (index) => this.#pass("inherit", index),
+      inherit: (index, isInterrupted) => this.#pass("inherit", index, isInterrupted),
       warn: (text, index) => this.#note("warning", "not-adopted", text, index),
     });
     if (context.guard) context.guard.onFired = () => this.#feed({ type: "tick" });
@@ -125,10 +124,9 @@ export class GroupRunner {
     // A node that only resynchronizes its volumes is still waiting for what the group lacked.
     if (options.part === undefined) this.#prerequisites.forget();
     this.#startEpoch = record.epoch;
-    const { adopts = false, standings } = options;
-    if (adopts) this.#operations.mounts.inherit();
-    this.adoption.begin(adopts, standings);
-    if (adopts) this.#feed({ type: "adopt", standings });
+    if (options.adopts) this.#operations.mounts.inherit();
+    this.adoption.begin(record, options);
+    if (options.adopts) this.#feed({ type: "adopt", standings: options.standings });
     // All addresses are probed at once, while the resources before them start.
     if (options.part === undefined) this.warmUp();
     this.#feed(startOf(this.#config, options.part));
@@ -179,9 +177,8 @@ export class GroupRunner {
   /** Flushes the cached data of a group that is serving. A stop abandons this. Never rejects. */
   async flush(): Promise<void> {
     if (this.#runner.states().some((state) => state !== "running")) return;
-    const [{ signal }, began] = [this.#flushing = new AbortController(), runningMs()];
-    await flushInRounds(this.#resources, signal);
-    const text = withElapsed("Cached data was flushed before the stop", runningMs() - began);
+    const { signal } = this.#flushing = new AbortController();
+    const text = await describeFlush(this.#resources, signal);
     if (!signal.aborted) this.#note("info", "stop-flushed", text, 0);
   }
 
@@ -207,9 +204,8 @@ export class GroupRunner {
     const [members, context] = [this.#members, { ...this.#context, group: this.#config.name }];
     this.strays.cancel();
     const sweep = () => sweepGroup(members, instance, context, devices, this.strays);
-    const { guard } = this.#context;
-    guard?.forbidAdoption();
-    const sweeps = begins.then((begins) => begins ? guard?.sweep(sweep) ?? sweep() : []);
+    context.guard?.forbidAdoption();
+    const sweeps = begins.then((begins) => begins ? context.guard?.sweep(sweep) ?? sweep() : []);
     this.#feed({ type: "hold", on: true });
     this.#sweeping = sweeps.then((swept) => {
       this.#sweeping = null;
@@ -224,7 +220,7 @@ export class GroupRunner {
    */
   stop(options: { readonly forced: boolean; readonly epoch: number }): void {
     this.#stopEpoch = options.epoch;
-    if (this.adoption.postponesStop(options.forced)) return;
+    if (this.adoption.postponesStop(options.forced)) return this.#feedHold();
     this.#context.guard?.stopping(options.forced);
     this.#wanted = false;
     this.#retrying = false;
@@ -233,6 +229,7 @@ export class GroupRunner {
     if (options.forced || isCutOff) this.#resources.forEach((resource) => resource.fail?.());
     this.#flushing?.abort();
     this.#feed({ type: "stop", forced: options.forced });
+    this.#feedHold();
   }
 
   /**
@@ -346,15 +343,19 @@ export class GroupRunner {
     if (!view.states.includes("starting") && !view.states.includes("stopping")) {
       this.#callbacks.work?.("idle");
     }
-    const [epoch, { resources }] = [this.#startEpoch, this.#config];
-    if (this.isSteady) this.#callbacks.steady?.(epoch, resources);
-    else this.#callbacks.steady?.(0, resources, this.adoption.forSuccessor(epoch));
+    this.#informSuccessor();
     if (this.adoption.isStopDue) this.stop({ forced: false, epoch: this.#stopEpoch });
   }
 
+  #informSuccessor(): void {
+    if (this.isSteady) this.#callbacks.steady?.(this.#startEpoch, this.#config.resources);
+    else this.#callbacks.steady?.(0, this.#config.resources, this.adoption.forSuccessor());
+  }
+
   #feedHold(): void {
-    const on = this.#inMaintenance || this.#deferred || this.#sweeping !== null;
-    this.#feed({ type: "hold", on: on || this.#isBlocked, isBlocked: this.#isBlocked });
+    const waits = this.#deferred || this.#sweeping !== null || this.adoption.isStopPostponed;
+    const on = this.#inMaintenance || waits || this.#isBlocked;
+    this.#feed({ type: "hold", on, isBlocked: this.#isBlocked });
   }
 
   #carryOut(effect: RunnerEffect): void {
@@ -378,16 +379,15 @@ export class GroupRunner {
         this.#callbacks.work?.("startFailed");
         return this.#callbacks.startFailed(this.#startEpoch, ...this.#failure(effect));
       case "stopped":
+        this.adoption.stopped();
         this.#callbacks.work?.("idle");
         return this.#reportStopped(this.#stopEpoch, effect.clean);
       case "failed":
         return this.#callbacks.failed(...this.#failure(effect));
-      case "note": {
-        const { level, rule, text } = effect;
+      case "note":
         // Outside maintenance the hold is short, and the restart after it reports the failure.
-        if (rule === "failed-held" && !this.#inMaintenance) return;
-        return this.#note(level, rule, text, effect.resource);
-      }
+        if (effect.rule === "failed-held" && !this.#inMaintenance) return;
+        return this.#note(effect.level, effect.rule, effect.text, effect.resource);
     }
   }
 
@@ -395,6 +395,7 @@ export class GroupRunner {
     const { operation, resource, action } = effect;
     const { id } = this.#config.resources[resource]!;
     if (action !== "monitor") {
+      this.#informSuccessor();
       this.#callbacks.work?.({ action: action === "start" ? action : "stop", id });
     }
     const result = await this.#operations.run(effect, this.#context.guard, this.#isPartial);
@@ -429,10 +430,10 @@ export class GroupRunner {
     else void this.#sweeping.then((swept) => stopped(epoch, clean && swept));
   }
 
-  #pass(what: "suspend" | "resume" | "inherit" | "leave", index: number): void {
+  #pass(what: "suspend" | "resume" | "inherit" | "leave", index: number, isCut = false): void {
     if (what === "resume" && this.#operations.mounts.withholds(this.#resources[index]!)) return;
     try {
-      this.#resources[index]![what]?.();
+      this.#resources[index]![what]?.(isCut);
     } catch (error) {
       const reason = errorMessage(error);
       const { id } = this.#config.resources[index]!;

@@ -17,6 +17,7 @@ export interface GroupView {
   readonly isSuspended: boolean;
 }
 
+/** `isWanted` is whether the group has been started and not stopped since. */
 export function viewOf({ resources }: GroupConfig, runner: Runner, isWanted: boolean): GroupView {
   const states = runner.states();
   const isSteady = isWanted && states.every((state) => UP.includes(state));

@@ -1,28 +1,18 @@
-/**
- * Describes a group that is starting or stopping resources to the next agent process. That process
- * ordinarily disconnects the devices of such a group and stops it, but a mounted GFS2 file system
- * does not survive that. Pure.
- */
+/** Describes a group that is starting or stopping resources to the next agent process. Pure. */
 import { providesVolume } from "../../config/constraints/kind_traits.ts";
-import type { ResourceConfig } from "../../config/types.ts";
 import type { Slot, Standing } from "./runner_types.ts";
 
 /** A failed resource counts as left, because its adoption finds the failure again. */
-export function standingOf({ state, operation, awaited }: Slot): Standing {
+export function standingOf({ config: { kind }, state, operation, awaited }: Slot): Standing {
   const isAdoption = state === "left" && operation?.action === "start";
-  if (operation !== null && !isAdoption) return "interrupted";
+  if (operation !== null && !isAdoption) {
+    // A promotion can be repeated, and only a promoted volume can be flushed and stopped cleanly.
+    if (kind === "volume") return "left";
+    // Another machine may still have the address, which an adoption would add without a probe.
+    return kind === "ip" && operation.action === "start" ? "stopped" : "interrupted";
+  }
   if (state === "running") return awaited > 0 ? "interrupted" : "left";
   return state === "failed" ? "left" : state === "unclean" ? "interrupted" : state;
-}
-
-/** Whether the group may have a GFS2 mount, and everything before that mount can be adopted. */
-export function mustBeAdopted(
-  resources: readonly ResourceConfig[],
-  standings: readonly Standing[],
-): boolean {
-  const mount = resources.findIndex((each) => each.kind === "mount" && each.gfs2 !== undefined);
-  return mount >= 0 && standings[mount] !== "stopped" &&
-    standings.slice(0, mount).every((each) => each === "left");
 }
 
 /**

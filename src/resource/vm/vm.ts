@@ -65,6 +65,8 @@ export class VmKind implements ResourceKind {
   /** QEMU has refused a resume, which libvirt's state does not show. */
   #needsReset = false;
   #isInherited = false;
+  /** The previous agent process was starting or stopping the guest, which may never have run. */
+  #isInterrupted = false;
   readonly #firmware: FirmwareKeeper;
   /** Updates `#audit`, and returns the reason if that fails. The files may be on a frozen volume. */
   readonly #compare: () => Promise<string | undefined>;
@@ -84,9 +86,10 @@ export class VmKind implements ResourceKind {
     this.#compare = boundedQuery(compare, undefined, () => config.monitorTimeout / 4);
   }
 
-  inherit(): void {
+  inherit(isInterrupted = false): void {
     this.#isInherited = true;
-    this.#own = qemuOf(this.#config.name);
+    this.#isInterrupted = this.#isCreating = isInterrupted;
+    if (!isInterrupted) this.#own = qemuOf(this.#config.name);
   }
 
   async preflight(before: Earlier, signal: AbortSignal): Promise<void> {
@@ -149,6 +152,7 @@ export class VmKind implements ResourceKind {
   async stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
     const { name } = this.#config;
     this.#watch.end();
+    if (this.#isInterrupted && !forced) await this.#claimIfRunning(signal);
     // A guest that an earlier run of the agent has left can be stopped without a start.
     if (this.#guest !== undefined && this.#isInherited) this.#firmware.begin();
     if (!forced) await this.#context.migration?.cancel();
@@ -156,7 +160,11 @@ export class VmKind implements ResourceKind {
     if (qemu !== undefined && !forced) await this.#shutDown(qemu, signal);
     if (qemu !== undefined || this.#isCreating) await destroy(name, qemu);
     await this.#firmware.end(forced);
-    this.#isCreating = this.#needsReset = this.#isInherited = false;
+    this.#isCreating =
+      this.#needsReset =
+      this.#isInherited =
+      this.#isInterrupted =
+        false;
     this.#audit = {};
     this.#own = undefined;
     this.#stalledSince = null;
@@ -250,6 +258,13 @@ export class VmKind implements ResourceKind {
     this.#context.guard?.enclosure()?.started(qemu.pid);
   }
 
+  /** The crash of the agent has paused a guest that has used an export since. */
+  async #claimIfRunning(signal: AbortSignal): Promise<void> {
+    const qemu = this.#qemu;
+    const state = qemu === undefined ? "" : await this.#state(signal).catch(() => "");
+    if (conditionOf(state) === "serving" || state === IO_ERROR) this.#enclose(qemu!);
+  }
+
   /** Resumes the guest. The enclosure refuses to run the command after the guard has fired. */
   async #resume(signal: AbortSignal): Promise<void> {
     await virsh(["resume", this.#config.name], signal, this.#context.guard?.enclosure())
@@ -294,7 +309,9 @@ export class VmKind implements ResourceKind {
       if (signal.aborted) throw new Error("the guest has not shut down");
       if (runningMs() < pressAt) continue;
       pressAt = runningMs() + SHUTDOWN_INTERVAL;
-      const state = await this.#state(signal).catch(() => "");
+      // An inherited guest may have paused only because its export was gone for a moment.
+      const asked = this.#isInherited ? this.#tend(signal) : this.#state(signal);
+      const state = await asked.catch(() => "");
       const isPaused = state.startsWith("paused");
       if (conditionOf(state) === "broken" || state === IO_ERROR || isPaused && qemu !== this.#own) {
         return;

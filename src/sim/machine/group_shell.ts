@@ -10,10 +10,12 @@ import { serviceDigests } from "../../protocol/layout.ts";
 import type { GroupRecord } from "../../protocol/messages.ts";
 import { firstChanged, keptResources } from "../../config/changes/resource_changes.ts";
 import type { GroupConfig } from "../../config/types.ts";
+import { crashFailure } from "../../resource/guard/crash_loop.ts";
+import { Adoption } from "../../resource/runner/adoption.ts";
+import { viewOf } from "../../resource/runner/group_view.ts";
 import { enqueue } from "../../resource/runner/event_queue.ts";
 import { Runner } from "../../resource/runner/runner.ts";
 import {
-  type Action,
   type ResourceStatus,
   type RunnerEffect,
   type RunnerEvent,
@@ -25,8 +27,9 @@ import type { Environment } from "../ground/environment.ts";
 import type { Guards } from "./guards.ts";
 import type { RemnantReports } from "./remnant_reports.ts";
 import type { Core } from "./host.ts";
-import type { Abort, Result, SimulatedResource } from "./simulated_resource.ts";
+import type { Abort, SimulatedResource } from "./simulated_resource.ts";
 import { Service, type ServiceHost } from "./service.ts";
+import { volumeResource } from "./volume_resource.ts";
 import type { VolumeShell } from "./volume_shell.ts";
 import type { AttachmentShell } from "./attachment_shell.ts";
 import { attachedVolumes } from "../../config/constraints/shared.ts";
@@ -77,6 +80,8 @@ export class GroupShell {
   /** The configuration without the effect of `trim`. */
   #whole: GroupConfig;
   readonly #runner: Runner;
+  readonly #adoption: Adoption;
+  #isWanted = false;
   #parts: SimulatedResource[] = [];
   readonly #running = new Map<number, Abort>();
   readonly #queue: RunnerEvent[] = [];
@@ -111,13 +116,19 @@ export class GroupShell {
     this.volumes = ownVolumes(config);
     this.#use(config, this.#partsFrom(config, 0));
     this.#runner = new Runner(this.#forRunner(config));
+    this.#adoption = new Adoption({
+      ...{ node: agent.machine.name, runner: this.#runner },
+      resources: () => this.#config.resources,
+      inherit: (index) => this.#service(index)?.adopt(),
+      warn: () => agent.machine.world.rules.add("not-adopted"),
+    });
   }
 
   #partsFrom({ resources }: GroupConfig, from: number): SimulatedResource[] {
     return resources.map((resource, index): SimulatedResource => {
       if (index < from) return this.#parts[index]!;
       if (resource.kind === "volume") {
-        return { run: (action, finish) => this.#volume(resource.volume, action, finish) };
+        return volumeResource(this.#agent, resource.volume, () => this.#started!);
       }
       if (resource.kind === "attachment") return this.#agent.attachments.get(resource.volume)!;
       const died = (reason: string) => this.#feed({ type: "died", resource: index, reason });
@@ -248,15 +259,20 @@ export class GroupShell {
       if (isNew) this.#agent.machine.world.order.starts(this.#agent, name);
       this.life = "up";
     }
-    this.#guards.start(this.#config.name, record.epoch, (adopts) => {
+    this.#guards.start(this.#config.name, record.epoch, (left, deaths) => {
+      const [{ resources, candidates }, adopts] = [this.#config, left !== null];
+      const standings = left?.standings &&
+        resources.map(({ id }) => left.standings!.get(id) ?? "stopped");
       for (const volume of attachedVolumes(this.#config)) {
         this.#agent.attachments.get(volume)!.begin(record.epoch, adopts);
       }
-      if (adopts) {
-        for (const service of this.services) service.adopt();
-        this.#feed({ type: "adopt" });
-      }
+      this.#isWanted = true;
+      this.#adoption.begin(record, { adopts, standings, part });
+      if (adopts) this.#feed({ type: "adopt", standings });
       this.#feed(startOf(this.#config, part));
+      const reason = crashFailure(deaths, standings !== undefined, candidates);
+      if (reason === null || part !== undefined) return;
+      this.#agent.dispatch({ type: "startFailed", group: name, epoch: record.epoch, reason });
     });
   }
 
@@ -266,7 +282,15 @@ export class GroupShell {
     this.#frozen ||= forced;
     if (!forced) this.#agent.machine.world.order.stops(this.#agent, this.#config.name);
     if (this.life === "up") this.life = "stopping";
-    this.#order({ type: "stop", forced });
+    this.#guards.whenSwept(this.#config.name, () => this.#stop(forced));
+  }
+
+  #stop(forced: boolean): void {
+    if (this.#adoption.postponesStop(forced)) return this.hold(this.#held);
+    this.#isWanted = false;
+    this.#adoption.end();
+    this.#feed({ type: "stop", forced });
+    this.hold(this.#held);
   }
 
   /** Suspends the group because its lease has expired. */
@@ -284,7 +308,7 @@ export class GroupShell {
   /** Turns maintenance mode on or off. The runner also stays on hold while starts are deferred. */
   hold(on: boolean): void {
     this.#held = on;
-    this.#feed({ type: "hold", on: on || this.#deferred });
+    this.#feed({ type: "hold", on: on || this.#deferred || this.#adoption.isStopPostponed });
   }
 
   /** Sets whether starts must wait until the search for stray copies has finished. */
@@ -324,6 +348,18 @@ export class GroupShell {
       this.#runner.states().some((it) => it !== "running");
     this.#setTimer();
     this.#agent.remnants.update();
+    this.#informSuccessor();
+    if (this.#adoption.isStopDue && !this.#closed) this.#stop(false);
+  }
+
+  #informSuccessor(): void {
+    const { name, resources } = this.#config;
+    const isSteady = viewOf(this.#config, this.#runner, this.#isWanted).isSteady ||
+      this.#next === null && this.#adoption.keepsAll;
+    if (isSteady) return this.#guards.describe(name, {});
+    const byId = this.#adoption.forSuccessor()?.standings
+      .map((each, index) => [resources[index]!.id, each] as const);
+    this.#guards.describe(name, byId ? { standings: new Map(byId) } : null);
   }
 
   #setTimer(): void {
@@ -348,6 +384,8 @@ export class GroupShell {
     switch (effect.type) {
       case "run": {
         const { operation, resource, action } = effect;
+        if (action !== "monitor") this.#informSuccessor();
+        const { id } = this.#config.resources[resource]!;
         let ended = false;
         const abort = this.#parts[resource]!.run(action, (result) => {
           if (ended) return;
@@ -357,6 +395,7 @@ export class GroupShell {
             if (machine.agent !== this.#agent) return;
             machine.onMain(() => {
               this.#running.delete(operation);
+              if (action === "start" && result.failure === undefined) this.#adoption.started(id);
               this.#feed({ type: "finished", operation, ...result });
             });
           });
@@ -371,9 +410,10 @@ export class GroupShell {
         return this.#service(effect.resource)?.[effect.type]();
       case "replaced":
         this.#use(this.#next!.config, this.#next!.parts);
-        this.#next = null;
+        [this.#next, this.#adoption.isActive] = [null, false];
         return tell({ type: "prerequisiteRestored", group });
       case "started":
+        this.#adoption.isActive = false;
         machine.world.order.look();
         return tell({ type: "started", group, epoch: this.#startEpoch });
       case "startFailed":
@@ -386,6 +426,7 @@ export class GroupShell {
         });
       case "stopped":
         this.life = "down";
+        this.#adoption.stopped();
         this.#guards.stopped(group);
         return tell({ type: "stopped", group, epoch: this.#stopEpoch, clean: effect.clean });
       case "failed":
@@ -399,32 +440,5 @@ export class GroupShell {
   #service(resource: number): Service | null {
     const part = this.#parts[resource];
     return part instanceof Service ? part : null;
-  }
-
-  /**
-   * Runs an action on a volume resource. Starting promotes the replica, and stopping demotes it.
-   */
-  #volume(name: string, action: Action, finish: (result: Result) => void): Abort {
-    const volume = this.#agent.volumes.get(name)!;
-    const failed = (failure: string) => finish({ failure });
-    switch (action) {
-      case "start": {
-        const record = this.#started!;
-        const lineage = this.#agent.lineageOf(record);
-        const entry = record.volumes[name];
-        if (entry === undefined) failed("the cluster state does not list the volume");
-        else volume.promote(record, lineage, entry, () => finish({}), failed);
-        break;
-      }
-      case "stop":
-      case "forcedStop":
-        volume.demote(action === "forcedStop", (clean) => finish({ unclean: !clean }));
-        break;
-      case "monitor": {
-        const ill = volume.healthProblem();
-        finish(ill === null ? {} : { failure: ill });
-      }
-    }
-    return (reason) => failed(`aborted: ${reason}`);
   }
 }

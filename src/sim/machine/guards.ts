@@ -3,6 +3,7 @@
  */
 import { countRun, type RunHistory } from "../../cluster/groups/failures/withdrawal.ts";
 import { CRASH_LOOP, STABLE_AFTER_MS } from "../../resource/guard/crash_loop.ts";
+import type { Standing } from "../../resource/runner/runner_types.ts";
 import type { Environment } from "../ground/environment.ts";
 import { Violation } from "../ground/violation.ts";
 import type { Guest } from "./guests.ts";
@@ -23,10 +24,18 @@ export interface GuardHost extends Host {
   readonly world: GuardWorld;
 }
 
+/** A group that can be adopted. Without `standings`, all its resources are running. */
+export interface Left {
+  readonly standings?: ReadonlyMap<string, Standing>;
+}
+
 /** The state of one group's guard. Times refer to the machine's clock. */
 interface Cell {
   readonly epoch: number;
-  readonly since: number;
+  /** Since when no resource has been starting or stopping. */
+  steadySince: number;
+  /** The standings that the next agent finds, by the ids of the resources, or null if it must sweep. */
+  left: Left | null;
   until: number;
   kept: number;
   deaths: number;
@@ -61,8 +70,8 @@ export class Guards {
 
   /** The epoch of each group that has leftover resources. */
   get left(): Record<string, number> {
-    const cells = [...this.#cells].filter(([group]) =>
-      !this.runsUnleased(group) || this.runsOn(group)
+    const cells = [...this.#cells].filter(([group, { left }]) =>
+      left !== null && (!this.runsUnleased(group) || this.runsOn(group))
     );
     return Object.fromEntries(cells.map(([group, { epoch }]) => [group, epoch]));
   }
@@ -108,10 +117,10 @@ export class Guards {
     this.#leases.set(group, { until, kept });
   }
 
-  /** Starts a group's guard, and tells `then` whether leftover resources were adopted. */
-  start(group: string, epoch: number, then: (adopts: boolean) => void): void {
+  /** Starts a group's guard, and passes to `then` the leftover resources that it adopts, if any. */
+  start(group: string, epoch: number, then: (left: Left | null, deaths: number) => void): void {
     const { world, name } = this.#machine;
-    if (!world.options.guards) return then(false);
+    if (!world.options.guards) return then(null, 0);
     this.whenSwept(group, () => {
       const { now } = this.#machine;
       const left = this.#cells.get(group);
@@ -128,9 +137,20 @@ export class Guards {
       if (adopts) this.#unleased.delete(group);
       if (epoch > (last?.epoch ?? 0)) world.newestStarts.set(group, { node: name, epoch });
       const deaths = adopts || left?.state === "tended" ? left.deaths : 0;
-      this.#cells.set(group, { epoch, since: now, until: 0, kept: 0, deaths, state: "tended" });
-      then(adopts);
+      const cell = { epoch, steadySince: Infinity, left: null, until: 0, kept: 0, deaths };
+      this.#cells.set(group, { ...cell, state: "tended" });
+      then(adopts ? left.left : null, deaths);
     });
+  }
+
+  /** Records what the next agent would find of a group. */
+  describe(group: string, left: Left | null): void {
+    const cell = this.#cells.get(group);
+    if (cell?.state !== "tended") return;
+    const { now } = this.#machine;
+    if (now - cell.steadySince >= STABLE_AFTER_MS) cell.deaths = 0;
+    cell.left = left;
+    cell.steadySince = left && !left.standings ? Math.min(cell.steadySince, now) : Infinity;
   }
 
   /** Called when a group has stopped. */
@@ -170,7 +190,7 @@ export class Guards {
       if (cell.state !== "tended") continue;
       const { until = 0, kept = 0 } = this.#leases.get(group) ?? {};
       if (this.#held && until > now) this.#unleased.add(group);
-      const deaths = planned ? 0 : now - cell.since < STABLE_AFTER_MS ? cell.deaths + 1 : 1;
+      const deaths = planned ? 0 : now - cell.steadySince < STABLE_AFTER_MS ? cell.deaths + 1 : 1;
       const most = now + SOLE * world.options.deadtime;
       Object.assign(cell, { until: Math.min(until, most), kept, deaths, state: "left" });
     }
@@ -191,10 +211,10 @@ export class Guards {
   inherit(agent: Core): void {
     this.runs = countRun(agent.state, this.runs);
     for (const cell of this.#cells.values()) cell.until = Math.min(cell.until, cell.kept);
-    for (const [group, { state, until, deaths }] of this.#cells) {
-      if (state === "sweeping") this.sweep(agent, group);
+    for (const [group, { state, until, deaths, left }] of this.#cells) {
+      if (state === "sweeping" || left === null) this.sweep(agent, group);
       this.#expire(agent, group, until);
-      if (deaths >= CRASH_LOOP) agent.dispatch({ type: "crashLoop", group, deaths });
+      if (left && deaths >= CRASH_LOOP) agent.dispatch({ type: "crashLoop", group, deaths });
     }
   }
 

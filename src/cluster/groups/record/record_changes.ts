@@ -133,6 +133,8 @@ export function takeChange(
   // can then move cleanly.
   const keepsWish = base?.wanted !== undefined &&
     (base.wanted === state.self.node || isAdoptable(group));
+  // An adoption continues the previous epoch's service, because only that can be stopped cleanly.
+  const isBare = isAdoptable(group) ? base?.bare : base?.stopped;
   const draft = (): Draft => {
     const volumes: Record<string, VolumeRecord> = {};
     const mints: PendingGeneration[] = [];
@@ -173,7 +175,7 @@ export function takeChange(
       ...(base?.cleanups === undefined ? {} : { cleanups: base.cleanups }),
       ...(lineage === undefined ? {} : { lineage }),
       ...(base?.stopped && { stopped: true }),
-      ...(base?.stopped && group.volumes.length > 0 && { bare: true }),
+      ...(isBare && group.volumes.length > 0 && { bare: true }),
     };
     const proposal: Proposal = takes ? { value, takes } : { value };
     return { proposal, mints };

@@ -1,0 +1,126 @@
+/** The agent is killed while it starts, restarts or stops a service that writes to a file system. */
+import assert from "node:assert/strict";
+import { existsSync } from "node:fs";
+import { long } from "../long.ts";
+import { type Cluster, RESTART_DEADTIME, withCluster } from "./cluster.ts";
+import { MOUNT_TOOLS, mountMissing, SERVE_FILE_RECONNECTING } from "./mounts.ts";
+import { e2eTest, must } from "./network.ts";
+import type { Node } from "./node.ts";
+
+const NEEDS = [...MOUNT_TOOLS, "nbdkit", "flock", ...await mountMissing("ext4")];
+/** The parent of a node's directory is shared by all nodes. */
+const shell = (script: string) =>
+  JSON.stringify(["sh", "-c", `cd "$BASCULE_RUNTIME_DIR/.."\n${script}`]);
+
+const MOUNT = `set -e; uri="nbd+unix:///data?socket=$PWD/run/data.sock"
+${SERVE_FILE_RECONNECTING}
+blkid -p fuse/nbd >/dev/null || mkfs.ext4 -q fuse/nbd
+mount -o loop fuse/nbd mnt`;
+const UNMOUNT = `! mountpoint -q mnt || umount mnt || exit
+while mountpoint -q fuse; do umount fuse; done`;
+/** It writes one line when its stop begins and one when that ends, and never flushes them. */
+const SERVICE = `exec 9>>../lock; flock -n 9 || touch ../twice
+end() {
+  trap '' TERM; echo stopping >>mnt/log
+  while [ -e ../hold-stop ]; do touch ../held; sleep 0.05; done
+  echo stopped >>mnt/log; exit
+}
+trap end TERM; echo started >>mnt/log; touch ready
+while :; do sleep 0.1; done`;
+const HEALTH = "[ -e ready ] && { [ ! -e ../hold-start ] || ! touch ../held; }";
+const RESOURCES = [
+  `{ kind = "command", name = "files", start = ${shell(MOUNT)}, stop = ${shell(UNMOUNT)}, ` +
+  `status = ${shell("mountpoint -q mnt || exit 3")}, start_timeout = "60s" }`,
+  `{ kind = "process", name = "app", command = ${shell(SERVICE)}, health = ${shell(HEALTH)}, ` +
+  'start_timeout = "10m", stop_timeout = "10m" }',
+];
+
+/** Lets `cause` begin a start or a stop of the service, and restarts the agent in the middle of it. */
+async function crash(cluster: Cluster, node: Node, step: "start" | "stop", cause: () => unknown) {
+  const [hold, held] = [`hold-${step}`, "held"].map((it) => `${cluster.network.directory}/${it}`);
+  Deno.writeTextFileSync(hold!, "");
+  const caused = cause();
+  await cluster.until(`the service is in its ${step}`, () => existsSync(held!));
+  const adoptions = () => node.log.split("adopted web").length;
+  const before = adoptions();
+  await node.kill();
+  Deno.removeSync(hold!);
+  node.start();
+  await cluster.until("the group is adopted", () => adoptions() > before);
+  Deno.removeSync(held!);
+  await caused;
+}
+
+/** Asserts that the service has run once at a time, and that each of its stops is on the volume. */
+async function assertClean(cluster: Cluster, node: Node, leastStops: number): Promise<void> {
+  await cluster.waitForOwner(node);
+  const log = Deno.readTextFileSync(`/proc/${node.pid}/root${node.directory}/mnt/log`);
+  assert.match(log, new RegExp(`^(started\nstopping\nstopped\n){${leastStops},}started\n$`));
+  assert.ok(!existsSync(`${cluster.network.directory}/twice`));
+  for (const { log } of cluster.nodes) assert.doesNotMatch(log, /leftover-swept|guard-ended/);
+}
+
+/** Each agent process would otherwise get a mount namespace of its own. */
+async function keepMounts(node: Node): Promise<void> {
+  const pid = await must([...node.enter, "sh", "-c", "setsid sleep 600 >/dev/null 2>&1 & echo $!"]);
+  node.enter = ["nsenter", "--mount", "--net", "--target", pid.trim()];
+}
+
+function scene(body: (cluster: Cluster) => Promise<void>): () => Promise<void> {
+  const options = { sizeMiB: 16, deadtime: RESTART_DEADTIME, resources: RESOURCES };
+  return () =>
+    withCluster(options, async (cluster) => {
+      for (const node of [cluster.alpha, cluster.beta]) await keepMounts(node);
+      await body(cluster);
+    });
+}
+
+e2eTest(
+  "a start or a stop that a crash interrupts is repeated, and a second crash causes a switchover",
+  NEEDS,
+  scene(async (cluster) => {
+    // Breaks when a crash of the agent kills the service, or a fatal start is repeated forever.
+    const { alpha, beta, witness } = cluster;
+    await cluster.createVolumes();
+    await crash(cluster, alpha, "start", () => cluster.nodes.forEach((node) => node.start()));
+    await assertClean(cluster, alpha, 1);
+    await crash(cluster, alpha, "stop", () => alpha.bascule("restart", "web", "process:app"));
+    await assertClean(cluster, beta, 2);
+    assert.match(alpha.log, /failed on alpha: the agent crashed repeatedly/);
+
+    await crash(cluster, beta, "stop", () => must(witness.command("stop", "web")));
+    await must(witness.command("start", "web"));
+    await assertClean(cluster, beta, 3);
+  }),
+  180_000,
+);
+
+long(e2eTest)(
+  "a switchover that a crash interrupts is completed",
+  NEEDS,
+  scene(async (cluster) => {
+    const { alpha, beta, witness } = cluster;
+    await cluster.start();
+    await crash(cluster, alpha, "stop", () => witness.bascule("move", "web", "beta"));
+    await assertClean(cluster, beta, 1);
+  }),
+  180_000,
+);
+
+long(e2eTest)(
+  "the volumes of a stopped group are adopted without a start of its service",
+  NEEDS,
+  scene(async (cluster) => {
+    const { alpha } = cluster;
+    await cluster.start();
+    await must(alpha.command("stop", "web"));
+    await cluster.until("it is served", async () => (await alpha.volume())?.role === "Primary");
+    await alpha.kill();
+    alpha.start();
+    await cluster.until("the group is adopted", () => alpha.log.includes("adopted web"));
+    await must(alpha.command("start", "web"));
+    await assertClean(cluster, alpha, 1);
+    assert.equal(alpha.log.split("process:app started").length - 1, 2);
+  }),
+  180_000,
+);
