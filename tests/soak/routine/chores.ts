@@ -1,5 +1,6 @@
 /** The routine work of an administrator. Each chore announces only what it is known to interrupt. */
 import type { SeededRandom } from "../../../src/sim/ground/seeded_random.ts";
+import { VIRTUAL_ADDRESS } from "../../e2e/cluster.ts";
 import { namesIn } from "../files.ts";
 import type { Machine } from "../machine.ts";
 import { SERVICES, type Subject } from "./announcements.ts";
@@ -39,6 +40,19 @@ async function restartServices(routine: Routine): Promise<void> {
       () => routine.run(routine.active, `systemctl restart ${unit}`),
     );
   }
+}
+
+/** Occupies all 150 workers of Apache for longer than its `health` test tolerates a hang. */
+async function reachConnectionLimit(routine: Routine): Promise<void> {
+  const { active, passive } = routine;
+  const uploads = `python3 ${import.meta.dirname}/uploads.py ${VIRTUAL_ADDRESS} 200 55`;
+  await Promise.all([
+    routine.run(passive, uploads),
+    routine.expect(
+      "the status reports that Apache does not answer",
+      () => active.status?.groups[0]?.resources?.some(({ doubt }) => doubt !== undefined),
+    ),
+  ]);
 }
 
 /** Like unattended upgrades, this does not use maintenance mode. */
@@ -144,6 +158,7 @@ async function upgradeBascule(routine: Routine): Promise<void> {
 /** The chores by name. */
 export const CHORES: Readonly<Record<string, Chore>> = {
   checkpoint,
+  "connection-limit": reachConnectionLimit,
   "log-rotation": async (routine) => {
     for (const server of routine.site.servers) {
       await routine.run(server, "logrotate --force /etc/logrotate.conf");

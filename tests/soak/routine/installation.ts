@@ -64,7 +64,7 @@ function configuration(site: Site, webhook: string): string {
     backup = { to = "${directory}/backups", every = "${BACKUP_INTERVAL}ms", keep = 3 }
     ${replicas.join("\n")}
     [groups.web]
-    endpoint = "postgresql://${VIRTUAL_ADDRESS}"
+    endpoint = "postgresql://bascule@${VIRTUAL_ADDRESS}/postgres"
     resources = ["volume:data",
       { kind = "mount", path = "/srv", device = "/dev/data", type = "ext4" },
       ${services}, "ip:${VIRTUAL_ADDRESS}/24"]
