@@ -14,6 +14,7 @@ async function failing(directory: string) {
     isUp: true,
     isLeaving: false,
     isPartial: false,
+    canFailOver: true,
   };
   const healthCheck = { command: sh(`mkdir ${directory}/passed`), fall: 1 };
   const times = { ...TIMES, startTimeout: 600_000, monitorTimeout: 60_000 };
@@ -32,7 +33,7 @@ async function failing(directory: string) {
   });
   const checks = new HealthChecks({
     members: () => [member],
-    context: () => testContext({ migration: migration() }),
+    context: () => testContext({ migration: migration(), canFailOver: () => state.canFailOver }),
     inMaintenance: () => false,
     isRunning: () => state.isUp,
     note() {},
@@ -43,7 +44,7 @@ async function failing(directory: string) {
   };
   checks.begin(member, "started");
   await check();
-  return { state, check };
+  return { state, check, checks };
 }
 
 withDirectory("a test is not run until all resources of the group are running", async (dir) => {
@@ -83,4 +84,14 @@ withDirectory("a working unit that could not start does not turn the test off", 
   const { state, check } = await failing(dir);
   state.isPartial = true;
   assert.equal(await check({ caveat: { doubt: "b.service could not be started" } }), "failed");
+});
+
+withDirectory("a failure that moves nothing does not use up the day's failover", async (dir) => {
+  const { state, checks } = await failing(dir);
+  const repair = async () =>
+    (await checks.complete({ resource: 0, isAtLimit: true }, {}, never(), () => {})).hang;
+  state.canFailOver = false;
+  assert.equal(await repair(), "failover");
+  state.canFailOver = true;
+  assert.deepEqual([await repair(), await repair()], ["failover", undefined]);
 });

@@ -115,3 +115,15 @@ withDirectory("nginx may close the agent's connections, but must not refuse them
   await until("nginx listens", () => Deno.stat(`${dir}/pid`).catch(() => false));
   assert.deepEqual(await types(), servers.map(() => "excused"));
 }, { needs: ["nginx", "openssl"] });
+
+withDirectory("the TLS handshakes of other clients do not hide a hung application", async (dir) => {
+  const { tls } = await makeCertificates(`${dir}/tls`);
+  const [cert, key] = [Deno.readTextFileSync(tls.certificate), Deno.readTextFileSync(tls.key)];
+  const released = Promise.withResolvers<void>();
+  const options = { hostname: "127.0.0.1", port: 0, cert, key, onListen() {} };
+  await using server = Deno.serve(options, () => released.promise.then(() => new Response("")));
+  const request = () => ask("https://h/", "127.0.0.1", server.addr.port, 1000);
+  const all = await Promise.all([0, 300, 600].map((delay) => pause(delay).then(request)));
+  released.resolve();
+  assert.deepEqual(all.map(({ type }) => type), ["failed", "failed", "failed"]);
+}, { needs: ["openssl"] });
