@@ -338,6 +338,7 @@ export class Agent {
         this.#dispatch({ type: "holdKept", durable: await storeHold(paths.state, length) }),
       sweep: (group, reason) => this.#groups.abandonAdoption(group, reason),
       search: (group) => void this.#groups.search(group),
+      retry: (group, order) => this.#groups.retry(group, order),
       deferStarts: (group, on) => this.#groups.deferStarts(group, on),
       migration: (effect) => this.#groups.migration(effect),
       persist: (records) => this.#store.append(...records),

@@ -53,6 +53,7 @@ export interface ClusterPorts {
   /** Stops stray copies of a group's resources; answered by `searched`. */
   search(group: string): void;
   /** While this is on, no resource of the group is started or restarted. */
+  retry(group: string, order: { readonly after: number; readonly isProbation: boolean }): void;
   deferStarts(group: string, on: boolean): void;
   /** Performs a step of a live migration. */
   migration(effect: MigrationEffect): void;
@@ -294,6 +295,8 @@ export class ClusterShell {
         return ports.sweep(effect.group, effect.reason);
       case "search":
         return ports.search(effect.group);
+      case "retry":
+        return ports.retry(effect.group, { after: effect.after, isProbation: effect.isProbation });
       case "deferStarts":
         return ports.deferStarts(effect.group, effect.on);
       case "migration":

@@ -37,6 +37,7 @@ const CAUSES = [
   "state-unwritable",
   // Groups and their resources.
   "start-timeout",
+  "hard-error",
   "unclean-stop",
   "attachment-lost",
   "guest-disks-differ",

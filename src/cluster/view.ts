@@ -20,11 +20,12 @@ import {
   ownReplicas,
   statedUnready,
 } from "./groups/placement/facts.ts";
-import { nodeReports, stateOnPeer } from "./groups/placement/group_location.ts";
+import { isRetriedOn, nodeReports, stateOnPeer } from "./groups/placement/group_location.ts";
 import { isUnread, withConstraints } from "./groups/placement/colocation.ts";
 import { silenceStep } from "./liveness.ts";
 import { rankCandidates, type RankedCandidate } from "./ownership/candidates.ts";
 import { decideFromGroupFacts } from "./ownership/decide.ts";
+import { retrying } from "./ownership/last_resort.ts";
 import { countVotes, hasQuorum, type Votes } from "./register/quorum.ts";
 import { silentVotersProblem } from "./register/silent_voters.ts";
 import {
@@ -39,7 +40,7 @@ import {
   knownGroup,
   type ReadonlyState,
 } from "./state/cluster_state.ts";
-import { isLeaving, isServing, type ReadonlyGroup } from "./state/group_state.ts";
+import { isLeaving, isRetrying, isServing, type ReadonlyGroup } from "./state/group_state.ts";
 import { type FrameCounters, isAlive } from "./state/peer_state.ts";
 import { needsMajority } from "./state/quorum_policy.ts";
 import { leavingNodes, pushUnderWay, votersToPush } from "./voters/config_push.ts";
@@ -330,7 +331,7 @@ function groupView(state: ReadonlyState, group: ReadonlyGroup, now: number): Gro
     epoch: record?.epoch ?? group.epoch,
     leaseUntil: group.lease.until,
     movedTo: record?.wanted ?? null,
-    why: decisionNow(state, group, now),
+    why: retryOnPeer(state, group, failures) ?? decisionNow(state, group, now),
     failed: Object.fromEntries(
       Object.entries(failures).map(([node, failure]) => [node, failureText(failure)]),
     ),
@@ -340,6 +341,18 @@ function groupView(state: ReadonlyState, group: ReadonlyGroup, now: number): Gro
     unreadyCauses,
     candidates: rankCandidates(withConstraints(state, group, facts)),
   };
+}
+
+/** Explains a failed group that has an active node, as that node does. */
+function retryOnPeer(
+  state: ReadonlyState,
+  group: ReadonlyGroup,
+  failures: GroupView["failures"],
+): Decision | null {
+  const node = knownGroup(state, group)?.owner?.node ?? "";
+  const isRetried = group.placement.decision.why.rule === "owned" && hasQuorum(state) &&
+    Object.hasOwn(failures, node) && isRetriedOn(state, group, node);
+  return isRetried ? retrying(node, failures[node]!) : null;
 }
 
 /**
@@ -385,10 +398,11 @@ function groupStateOf(
 ): GroupState {
   switch (group.phase) {
     case "taken":
-      return "taking";
+      return isRetrying(group) ? "failed" : "taking";
     case "starting":
     case "running":
       if (isFrozen(group, now)) return "frozen";
+      if (isRetrying(group)) return "failed";
       if (group.isStoppedWithVolumes) return group.phase === "running" ? "stopped" : "stopping";
       return group.volumeSubset === null ? group.phase : "starting";
     case "stopping":
@@ -402,6 +416,7 @@ function groupStateOf(
       if (owned && record.stopped) {
         return nodeReports(state, record.owner.node, "volumesOnly", group) ? "stopped" : "stopping";
       }
+      if (owned && isRetriedOn(state, group, record.owner.node)) return "failed";
       if (owned) return stateOnPeer(state, group, record);
       if (awaitsRecord(state, group) || mayServeUnheard(state, group, record)) return "unknown";
       return group.failures.ban || hasFailedEverywhere(state, group) ? "failed" : "stopped";

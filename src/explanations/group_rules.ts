@@ -225,8 +225,20 @@ export const LIFECYCLE_RULES = {
     "The lease was renewed before another node took over, so the group has resumed.",
   ),
   "failed": actNow(
-    "The group failed on the node and is temporarily banned from it. The message reports why.",
+    "The group failed on the node and is temporarily banned from it, unless no other node can " +
+      "run it. The message reports why.",
     "Fix the cause, then run `bascule cleanup GROUP` to lift the ban immediately.",
+  ),
+  "retrying": actNow(
+    "The group has failed, and no other node can run it. It keeps its volumes and mounts on the " +
+      "active node, which retries the failed resource.",
+    "Fix the cause on that node. The group then starts automatically.",
+  ),
+  "retry-failed": informational(
+    "A retry of a failed group has failed. The event is recorded only if the reason is new.",
+  ),
+  "retry-elsewhere": informational(
+    "A failed group leaves the node that was retrying it, because a better node is available.",
   ),
   "failed-held": actSoon(
     "A resource failed in maintenance mode. The cluster takes no action until maintenance mode " +

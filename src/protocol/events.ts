@@ -172,8 +172,6 @@ export interface PastFailure {
    * The `cleanups` counter of the group's record at that time. A later cleanup clears the failure.
    */
   readonly cleanups: number;
-  /** The group may not be at fault, so the failure must not keep it from running at all. */
-  readonly isTentative?: boolean;
 }
 
 /** An action that the core requests from the agent. Effects are carried out in sequence. */
@@ -241,6 +239,16 @@ export type ClusterEffect =
     readonly group: string;
     readonly record: GroupRecord;
     readonly part?: readonly string[];
+  }
+  /**
+   * Stop the failed resources and all later ones, and start them again `after` these milliseconds.
+   * With `isProbation`, answer `started` only when the group has kept running for a while.
+   */
+  | {
+    readonly type: "retry";
+    readonly group: string;
+    readonly after: number;
+    readonly isProbation: boolean;
   }
   /**
    * Stop the resources in reverse order, draining and flushing the volumes. A `forced` stop skips

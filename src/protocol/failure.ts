@@ -1,6 +1,9 @@
 /** The facts about a group's failure, and about a node that cannot run a group. */
 import type { Cause } from "../base/causes.ts";
 
+/** The longest pause before a retry that is not costly, in milliseconds. */
+export const MAX_RETRY_PAUSE = 30_000;
+
 /** What is known about a failure besides its message. */
 export interface FailureFacts {
   readonly code?: Cause;
@@ -8,6 +11,11 @@ export interface FailureFacts {
   readonly resource?: string;
   /** The lines of the resource's output or journal that probably show the cause. */
   readonly output?: readonly string[];
+  /**
+   * How the node may retry the group if no other node can run it. `soon` and `late` keep the volumes
+   * running, and `late` means that a retry is costly. If this is absent, the group must stop first.
+   */
+  readonly retry?: "soon" | "late" | "never" | undefined;
 }
 
 /** A failure of a group. `reason` is for people, and no code may interpret it. */

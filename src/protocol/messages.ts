@@ -209,13 +209,22 @@ export interface ReplicaHealth {
 }
 
 /** The ban of a node from running a group, as that node reports it. */
-export interface GroupFailure extends Omit<Failure, "resource"> {
+export interface GroupFailure extends Omit<Failure, "resource" | "retry"> {
   /** After an unclean stop: the failure that made the stop necessary. */
   readonly cause?: string;
   /** Failures since the last cleanup that have not aged out. */
   readonly count: number;
   /** Milliseconds until the ban ends. If it is absent, only a cleanup ends the ban. */
   readonly againIn?: number;
+  /**
+   * Milliseconds until the node retries the group, provided that no other node can run it. If it is
+   * absent, the ban forbids the node even then.
+   */
+  readonly retryIn?: number;
+  /** With `retryIn`: the milliseconds for which the group has served on the node, for its rank. */
+  readonly servedFor?: number;
+  /** The reason why the latest retry has failed, if it differs from `reason`. */
+  readonly latest?: string;
   /**
    * The group's volumes are Secondary on that node, so resources that may still be running cannot
    * write to them.

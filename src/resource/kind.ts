@@ -124,6 +124,8 @@ export interface StopResult {
  * started.
  */
 export interface ResourceKind {
+  /** Whether each start runs jobs, such as the migration of a database, that may be unsafe to repeat. */
+  readonly runsJobs?: boolean;
   /** Whether its operations wait for systemd, whose stalls then extend their timeouts. */
   readonly usesSystemd?: boolean;
   /** Whether the agent reports its failures as events, so that a periodic check only runs `health`. */

@@ -41,6 +41,9 @@ const sentFailure = object({
   output: optional(list(phrase)),
   count,
   againIn: optional(count),
+  retryIn: optional(count),
+  servedFor: optional(count),
+  latest: optional(phrase),
   released: optional(flag),
 }, "drop");
 

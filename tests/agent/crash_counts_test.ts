@@ -2,10 +2,6 @@ import assert from "node:assert/strict";
 import { RestartCounts } from "../../src/agent/groups/restart_counts.ts";
 import { CrashRecord } from "../../src/agent/state/crash_record.ts";
 import type { LogEvent } from "../../src/protocol/messages.ts";
-import { DEADTIME, makeConfig } from "../cluster/configs.ts";
-import { constrained, places, settled } from "../cluster/constraint_world.ts";
-import type { World } from "../cluster/world.ts";
-import { execute, started } from "../cluster/operator.ts";
 
 const DAY = 24 * 3600_000;
 const RUN = { startedAt: 5, crashes: 2, withdrawnUntil: 0 };
@@ -85,62 +81,5 @@ Deno.test("the restart of a service that was stopped in maintenance mode is no c
   assert.equal(crashesAfter("failed-held", "restart"), 0);
   for (const end of ["restart", "resource-back", "resource-start"] as const) {
     assert.equal(crashesAfter("failed-held", end, "restart"), 1);
-  }
-});
-
-Deno.test("the ban after an interrupted start lasts only while another node can serve", () => {
-  // Breaks when the group fails back into the next crash, or one crash keeps it off its last node.
-  const past = { group: "web", reason: "crash", failures: 1, cleanups: 0, isTentative: true };
-  for (const volume of [true, false]) {
-    for (const end of ["cleanup", "loss"]) {
-      const world = started(makeConfig({ volume, failback: "now" }));
-      world.crash("a");
-      world.node("a").sensors.barred = past;
-      world.start("a");
-      world.run(30 * DEADTIME);
-      assert.equal(world.owner(), "b");
-      if (end === "loss") world.crash("b");
-      else execute(world, "w", { type: "cleanup", group: "web" });
-      world.until("a runs the group", () => world.owner() === "a", 5 * DEADTIME);
-    }
-  }
-});
-
-function interruptStart(world: World, failures = 1): void {
-  world.crash("a");
-  const past = { group: "web", reason: "crash", failures, cleanups: 0, isTentative: true };
-  world.node("a").sensors.barred = past;
-  world.start("a");
-  world.run(6 * DEADTIME);
-}
-
-Deno.test("the ban after an interrupted start keeps no constrained group down", () => {
-  // Breaks when web takes the only node of its rival, or leaves the only node of its partner.
-  for (const [key, only] of [["togetherWith", "a"], ["neverWith", "b"]] as const) {
-    const mail = { [key]: ["web"], candidates: [only], prefer: [] };
-    const world = settled(constrained({ mail }));
-    interruptStart(world);
-    assert.equal(places(world), `a ${only}`);
-  }
-});
-
-Deno.test("the ban after an interrupted start ends if clients reach no other node", () => {
-  const world = started(makeConfig({ ping: ["192.0.2.1"] }));
-  interruptStart(world);
-  for (const node of ["a", "b"]) {
-    world.event(node, { type: "reach", targets: { "192.0.2.1": node === "a" } });
-  }
-  world.until("a runs the group", () => world.owner() === "a", 10 * DEADTIME);
-});
-
-Deno.test("the ban after an interrupted start awaits a resync only the second time", () => {
-  // Breaks when one crash keeps the group down for a whole resync, or a crash loop never ends.
-  for (const [failures, owner] of [[1, "a"], [2, "b"]] as const) {
-    const world = started(makeConfig());
-    world.crash("b");
-    world.run(4 * DEADTIME);
-    world.start("b");
-    interruptStart(world, failures);
-    world.until(`${owner} runs the group`, () => world.owner() === owner, 10 * DEADTIME);
   }
 });

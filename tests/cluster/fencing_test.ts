@@ -319,7 +319,8 @@ Deno.test("fencing: a node that owns a group only for a resync fences its peer t
   const world = settled({ failureTimeout: 8 * DEADTIME });
   for (const cut of ["a>b#0", "b>a#0"]) world.cuts.add(cut);
   world.run(5 * DEADTIME);
-  world.event("a", { type: "failed", group: "web", reason: "the service has died" });
+  const facts = { retry: "never" } as const;
+  world.event("a", { type: "failed", group: "web", reason: "the service has died", facts });
   world.until("a resynchronizes", () => noted(world, "a", "resync-first") > 0, 4 * DEADTIME);
   world.run(DEADTIME);
   world.crash("b");

@@ -13,6 +13,7 @@ const SERVICES = [{ kind: "all" }, { kind: "resync", volumes: ["data"] }] as con
 const PLAIN = [
   "start",
   "started",
+  "retry",
   "cancelStop",
   "stopResources",
   "prepareRelease",

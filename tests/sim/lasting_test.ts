@@ -47,8 +47,11 @@ function blockTakes({ network }: World): void {
 }
 
 /** Bans a group from a node without an injected fault. */
+/** A failure after which the node does not retry the group. */
+const HARD = { retry: "never" } as const;
+
 function failOn(world: World, node: string, group: string): void {
-  world.machine(node).agent!.dispatch({ type: "failed", group, reason: "planted" });
+  world.machine(node).agent!.dispatch({ type: "failed", group, reason: "planted", facts: HARD });
 }
 
 const kill = (node: string): TimedFault => ({ at: LATER, fault: "kill", node, down: null });
@@ -82,7 +85,7 @@ Deno.test("P4 is violated if a group fails although its node has no fault", () =
   const failure = { fault: "groupFails", node: "n2", group: "web", for: null } as const;
   assert.equal(violationOf({}, [kill("n1"), { at: 16_000, ...failure }]), null);
   const found = violationOf({}, [kill("n1")], (world) => {
-    const event = { type: "failed", group: "web", reason: "planted" } as const;
+    const event = { type: "failed", group: "web", reason: "planted", facts: HARD } as const;
     world.schedule.after(6000, () => world.machine("n2").agent!.dispatch(event));
   });
   assert.match(found!, /^P4: no node runs web .* n2 shows failed/);

@@ -26,8 +26,8 @@ export const ORDER_MUTATIONS: readonly Mutation[] = [
     world: tiedBy("batch:neverWith:web"),
     patches: [{
       file: "src/cluster/groups/placement/colocation.ts",
-      before: " || eligibleNodes(input).length === 0",
-      after: "",
+      before: "const hasNodes = eligibleNodes(input).length > 0;",
+      after: "const hasNodes = true;",
     }],
   },
   {

@@ -13,7 +13,7 @@ import { boottimeMs } from "../../os/clock.ts";
 import { GroupRunner } from "../../resource/runner/group_runner.ts";
 import type { GroupGuard } from "../../resource/guard/group_guard.ts";
 import { instanceOf } from "../../resource/process/marked.ts";
-import type { ResourceStatus } from "../../resource/runner/runner_types.ts";
+import type { ResourceStatus, Retry } from "../../resource/runner/runner_types.ts";
 import { RestartCounts } from "./restart_counts.ts";
 import { Migrations } from "./migrations.ts";
 import type { MigrationEffect } from "../../protocol/migration.ts";
@@ -22,7 +22,8 @@ import { keepsVolumes, keptResources } from "../../config/changes/resource_chang
 import type { GroupContext } from "../../resource/runner/group_ports.ts";
 import { RunningResources } from "../../resource/runner/running_resources.ts";
 import type { GroupsPorts } from "./groups_ports.ts";
-import { guardOf, prepareGuard } from "./guard_of_group.ts";
+import { guardOf } from "./guard_of_group.ts";
+import { prepareMove } from "./move_preparation.ts";
 import { emptyGroup, FormerResources } from "./former_resources.ts";
 import { RemnantLedger } from "./remnant_ledger.ts";
 import { isStopped, reportsOf } from "./runner_reports.ts";
@@ -196,21 +197,8 @@ export class Groups {
   }
 
   /** Does work ahead of the outage of a failover or switchover, and reports its end to the core. */
-  async prepareMove(effect: MovePreparation): Promise<void> {
-    const managed = this.#expect(effect.group);
-    const { config, runner, guard, leftovers } = managed;
-    if (effect.type === "flush") {
-      await runner.flush();
-      this.#ports.event({ ...effect, type: "flushed" });
-    } else if (effect.type === "prepareHandover") {
-      // The start of the guard would distort the response times that the address probes measure.
-      await prepareGuard(config, runner, guard);
-      await runner.prepareHandover();
-      this.#ports.event({ ...effect, type: "handoverPrepared" });
-    } else if (leftovers.epoch === null) {
-      runner.warmUp();
-      await prepareGuard(config, runner, guard);
-    }
+  prepareMove(effect: MovePreparation): Promise<void> {
+    return prepareMove(this.#expect(effect.group), effect, this.#ports.event);
   }
 
   /**
@@ -270,6 +258,11 @@ export class Groups {
   /** While this is on, no resource of the group is started or restarted. */
   deferStarts(group: string, on: boolean): void {
     this.#managed.get(group)?.runner.deferStarts(on);
+  }
+
+  /** Retries a failed group; answered by a `started` or `startFailed` event. */
+  retry(group: string, order: Retry): void {
+    this.#expect(group).runner.retry(order);
   }
 
   /** Performs a step of a live migration. */

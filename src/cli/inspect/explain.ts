@@ -150,13 +150,16 @@ export function explainGroup(
   const [first, ...rest] = rows;
   if (first !== undefined) lines.push(...formatTable(first, rest));
   lines.push(...checkLines(group, nodes));
-  for (const [failed, { count, againIn }] of Object.entries(failures)) {
+  for (const [failed, { count, againIn, retryIn, latest }] of Object.entries(failures)) {
     const cleanup = `"bascule cleanup ${name}"`;
-    const again = againIn === undefined
+    const again = failed === owner && retryIn !== undefined && group.state === "failed"
+      ? retryIn > 0 ? `the next retry is in ${Math.ceil(retryIn / 1000)} s` : "it is being retried"
+      : againIn === undefined
       ? `banned until you run ${cleanup}`
       : `banned for another ${Math.ceil(againIn / 1000)} s, or until you run ${cleanup}`;
     const times = count === 1 ? "once" : `${count} times`;
     lines.push(`  failed     on ${failed} ${times}: ${again}`);
+    if (latest !== undefined) lines.push(`  last retry on ${failed}: ${latest}`);
   }
   if (profile !== undefined) lines.push(...profileLines(profile));
   lines.push(...comparison.filter((it) => it.group === writtenName(name)).flatMap(comparedLines));

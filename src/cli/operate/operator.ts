@@ -149,7 +149,7 @@ export async function runStandby(
     if (owner === node && ["starting", "running", "frozen"].includes(state)) {
       throw new CommandError(`${name} is still running on ${node}${why}`);
     }
-    if (owner !== null || isInstance(name)) continue;
+    if (owner !== null && state !== "failed" || isInstance(name)) continue;
     printLine(`${name} is not running on any node${why}`);
     // The target has failed after the forecast. A script must not go on to reboot the node.
     const wasRunning = before.some((each) => each.name === name && each.state === "running");

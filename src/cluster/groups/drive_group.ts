@@ -14,6 +14,7 @@ import { type Group, isLeaving } from "../state/group_state.ts";
 import { watchNodes } from "./conditions/node_stability.ts";
 import { reviewLeftovers } from "./failures/adoption.ts";
 import { clearFailure } from "./failures/failures.ts";
+import { driveRetry } from "./failures/retries.ts";
 import { mustGiveWay } from "./lease/conflicts.ts";
 import { holdsLease, updateLease } from "./lease/lease.ts";
 import { rememberEndedOwner } from "./lease/owner_loss.ts";
@@ -39,7 +40,6 @@ import { warmUpAhead } from "./warm_up.ts";
 import { afterPush } from "./transition/volume_changes.ts";
 import { driveHandover, successorAtShutdown, successorFor } from "./stopping/handover.ts";
 import { afterTargetTest } from "./target_tests.ts";
-import { banCausesOutage } from "./tentative_ban.ts";
 
 /** Applies all rules to one group. */
 export function driveGroup(state: ClusterState, group: Group): void {
@@ -49,7 +49,7 @@ export function driveGroup(state: ClusterState, group: Group): void {
   reviewLease(state, group);
   advanceStartOrStop(state, group);
   readWhileSuspended(state, group);
-  if (startAsSoleReplica(state, group)) return;
+  if (startAsSoleReplica(state, group)) return driveRetry(state, group);
   // The decision does not wait for a running proposal, because `status` and other groups use it.
   const isCurrent = !needsRead(state.registers.get(group.register)!);
   driveProposals(state, group, isCurrent ? decideAndLeave(state, group) : null);
@@ -62,7 +62,7 @@ function followClusterState(state: ClusterState, group: Group): void {
   followRecord(state, group);
   orderReplicas(state, group);
   retryWithEarlier(state, group);
-  clearFailure(state, group, banCausesOutage(state, group));
+  clearFailure(state, group);
   warmUpAhead(state, group);
 }
 
@@ -83,6 +83,7 @@ function advanceStartOrStop(state: ClusterState, group: Group): void {
   // The paused copy of a guest must be validated before a start can resume it.
   driveArrival(state, group);
   if (group.phase === "taken" && holdsLease(state, group)) startTaken(state, group);
+  driveRetry(state, group);
   if (isShutDown(state, group)) {
     leave(state, group, "the agent is shutting down", successorAtShutdown(state, group));
   }
@@ -95,8 +96,9 @@ function decideAndLeave(state: ClusterState, group: Group): Decision {
   if (isLeaving(group) || state.restart === "parked") return group.placement.decision;
   const decision = updateDecision(state, group);
   const { action, why } = decision;
-  // Only an administrator's `stop` interrupts a start.
-  const mayLeave = group.phase !== "starting" || why.rule === "operator-stop";
+  // Only an administrator's `stop` interrupts a start. A failed group leaves between two retries.
+  const isPausing = state.now < (group.tenure?.retryAt ?? 0);
+  const mayLeave = group.phase !== "starting" || isPausing || why.rule === "operator-stop";
   if (action === "release" && mayLeave && holdsLease(state, group)) {
     leave(state, group, why.text, successorFor(decision));
   }
@@ -118,13 +120,14 @@ function updateDecision(state: ClusterState, group: Group): Decision {
       ? "error"
       : action === "take" || action === "release"
       ? "info"
-      : why.rule === "no-candidate" || why.rule === "config-differs"
+      : ["no-candidate", "retrying", "config-differs"].includes(why.rule)
       ? "warning"
       : "debug";
     logEvent(state, level, why.rule, why.text, why.known, { group: group.config.name });
     if (action === "take") warnOfLoss(state, group);
     // The next start on this node ends an outage, so it is not announced as a switchover.
-    if (why.rule === "no-candidate" && group.failures.ban !== null) forgetLastOwner(group);
+    const isDown = why.rule === "no-candidate" || why.rule === "retrying";
+    if (isDown && group.failures.ban !== null) forgetLastOwner(group);
   }
   return decision;
 }

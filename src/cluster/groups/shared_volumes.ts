@@ -84,7 +84,8 @@ export function handleAttachment(state: ClusterState, event: AttachmentEvent): v
   // The other faults are no reason to avoid this node.
   if (fault === "unreachable" || fault === "crashed") {
     const [reason, resource] = [reasonOf(volume, fault), `attachment:${volume}`];
-    markFailed(state, group, { code: "attachment-lost", resource, reason });
+    // The ban ends when the Primary is reachable, and no retry could succeed before.
+    markFailed(state, group, { code: "attachment-lost", resource, reason, retry: "never" });
   }
   // The lease ends now, so the eviction does not depend on how the stop goes.
   endByForce(state, group);

@@ -30,7 +30,7 @@ export function startAsSoleReplica(state: ClusterState, group: Group): boolean {
   if (group.phase !== "idle" || !epoch || epoch <= group.epoch) return false;
   // Without a quorum, the local voter's record is the best evidence of maintenance mode.
   const maintenance = acceptedCluster(state.acceptor)?.maintenance ?? false;
-  const barred = state.unfit !== null || group.failures.ban !== null;
+  const barred = state.unfit !== null || now < (group.failures.ban?.retryAt ?? 0);
   const adopts = group.leftoverEpoch === epoch;
   const isEarly = now - startedAt < (adopts ? timing.keepalive : timing.deadtime);
   if (state.shutdown || (maintenance && !adopts) || barred || isEarly) return false;

@@ -17,13 +17,16 @@ import {
   requestHeartbeat,
 } from "../state/cluster_state.ts";
 import { type Group, isAdoptable, type ReadonlyGroup } from "../state/group_state.ts";
+import { isUnderWay } from "../state/migration_state.ts";
 import { type TakenService, transition } from "../state/lifecycle.ts";
 import { adoptLeftovers, requestSweep } from "./failures/adoption.ts";
-import { markFailed } from "./failures/failures.ts";
+import { recordFailure, recordStart } from "./failures/failures.ts";
+import { endRetries, orderRetry } from "./failures/retries.ts";
 import { deferFailure, takeDeferredFailure } from "./failures/maintenance.ts";
 import { clearVotes } from "./lease/lease.ts";
 import { admitStart } from "./migration/migration_target.ts";
 import { hasRivalHere, isPlaced } from "./placement/colocation.ts";
+import { decideWithConstraints } from "./placement/constrained_decision.ts";
 import { logOutOfOrderStart } from "./placement/start_order.ts";
 import { noteRunning, watchArrival } from "./start_announcement.ts";
 import { abandonHandover, endHandover } from "./stopping/handover.ts";
@@ -100,9 +103,11 @@ function serviceFor(state: ReadonlyState, group: ReadonlyGroup, record: GroupRec
   });
   // An ineligible node took the group only to resync its data to another node, unless it adopts the
   // group or an administrator promoted it.
-  const isIneligible = group.failures.ban !== null || ratingOf(group.config, state.reach).failed ||
+  const { ban } = group.failures;
+  const isIneligible = ban?.retryAt === Infinity || ratingOf(group.config, state.reach).failed ||
     knownCluster(state)?.standby.includes(state.self.node) ||
-    isPlaced(state, group) && group.placement.decision.leaves !== undefined;
+    ban !== null && group.phase === "idle" && state.now < ban.retryAt ||
+    (ban !== null || isPlaced(state, group)) && group.placement.decision.leaves !== undefined;
   const onlyResyncs = isIneligible && !isAdoptable(group) && !isPromoted(state, group);
   const isPartial = part.length > 0 && (onlyResyncs || part.length < group.volumes.length);
   return isPartial ? { kind: "resync", volumes: part } : { kind: "all" };
@@ -162,13 +167,21 @@ function emitStart(state: ClusterState, group: Group): void {
 
 /**
  * Handles a failure that restarts could not fix: bans and stops the group, so that another node can
- * take it.
+ * take it. If no other node can, the group stays and is retried.
  */
 function handleGroupFailure(state: ClusterState, group: Group, failure: Failure): void {
   if (state.restart === "parked") return;
   if (state.maintenance) return deferFailure(state, group, failure);
-  markFailed(state, group, failure);
-  beginStop(state, group, failure.reason);
+  recordFailure(state, group, failure);
+  if (!staysAfter(state, group, failure)) return beginStop(state, group, failure.reason);
+  transition(group, { type: "retry" });
+  orderRetry(state, group);
+}
+
+function staysAfter(state: ClusterState, group: Group, { retry }: Failure): boolean {
+  if (retry === undefined || group.failures.ban!.retryAt === Infinity) return false;
+  if (group.pendingStopReason !== null || isUnderWay(group.migration.departure)) return false;
+  return decideWithConstraints(state, group).action !== "release";
 }
 
 /** Handles a failure that occurred in maintenance mode, once that mode has ended. */
@@ -198,6 +211,8 @@ export function handleRunnerReport(
       transition(group, { type: "started" });
       if (group.constraints.isTied) requestHeartbeat(state);
       if (group.volumeSubset !== null) return;
+      recordStart(state, group);
+      endRetries(group);
       return noteRunning(state, group);
     case "startFailed":
     case "failed":

@@ -13,7 +13,7 @@ import {
   type ReadonlyState,
 } from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
-import type { ReadonlyGroup } from "../state/group_state.ts";
+import { isRetrying, type ReadonlyGroup } from "../state/group_state.ts";
 import { isUnderWay } from "../state/migration_state.ts";
 import { needsMajority } from "../state/quorum_policy.ts";
 
@@ -68,7 +68,10 @@ function restartRefusal(state: ReadonlyState, own: readonly ReadonlyGroup[]): st
     if (group.isStoppedWithVolumes) {
       return `group ${name} is stopped, and its volumes may be in use on ${state.self.node}`;
     }
-    if (phase !== "running" || volumeSubset !== null) {
+    // The retries of a failed group may never end, so the next agent process adopts it as it is.
+    if (
+      phase !== "running" && !(phase === "starting" && isRetrying(group)) || volumeSubset !== null
+    ) {
       return `group ${name} is starting, stopping or moving`;
     }
     if (frozenSince !== null) return `group ${name} has no lease`;
@@ -78,6 +81,7 @@ function restartRefusal(state: ReadonlyState, own: readonly ReadonlyGroup[]): st
     const against = ineligibilityReason(facts, {
       ...factsOf(facts, state.self.node)!,
       standby: false,
+      failed: null,
     });
     if (against !== null) {
       return `${state.self.node} could not resume group ${group.config.name} after the restart, ` +

@@ -23,6 +23,7 @@ import { firstTake } from "./first_take.ts";
 import type { GroupFacts, NodeFacts, OwnershipInput } from "./input.ts";
 import { ownerLives } from "./record_volumes.ts";
 import { leaveBattery } from "./battery.ts";
+import { decideAsLastResort, lastResorts } from "./last_resort.ts";
 import { reachableReplica } from "./replica_eligibility.ts";
 import {
   decideAsResyncSource,
@@ -110,6 +111,7 @@ function decideAsOwner(input: OwnershipInput): Decision {
   // volumes.
   if (input.bare) return staysStopped(input);
   if (own.rating.failed !== undefined) return leaveFailing(own, best);
+  if (own.failed !== null) return decideAsLastResort(input, best);
   // Any other eligible node is a second primary, which may be outdated whatever its score is.
   if (input.group.checks?.some(requiresPrimary)) return serving(input);
   const reasons = [
@@ -289,7 +291,7 @@ function decideByRank(input: OwnershipInput, record: GroupRecord): Decision {
   const others = ranked.filter(({ node }) =>
     !(record.owner?.node === node && node !== self.node && ownerLives(input, record))
   );
-  const able = others.filter(({ against }) => against === null).map(({ node }) => node);
+  const able = ableAmong(input, others);
   // Consider taking the group just for a resync only if no node can run the whole group.
   const parts = able.length > 0 ? [] : resyncPlans(input, record, ranked.map(({ node }) => node))
     .filter(({ source }) => others.some(({ node }) => node === source));
@@ -341,6 +343,13 @@ function decideByRank(input: OwnershipInput, record: GroupRecord): Decision {
   return takeDecision(self.node, record, known, parts[rank], against);
 }
 
+/** The eligible nodes or, if there are none, the banned nodes that may retry the group. */
+function ableAmong(input: OwnershipInput, ranked: readonly RankedCandidate[]): string[] {
+  const able = ranked.filter(({ against }) => against === null).map(({ node }) => node);
+  if (able.length > 0) return able;
+  return lastResorts(input).filter((node) => ranked.some((each) => each.node === node));
+}
+
 /**
  * Whether a node that has just started need not wait for the nodes that it has not heard. In a
  * switchover, the wait would leave the group stopped, or return it to the node that has released it.
@@ -378,7 +387,8 @@ function takeDecision(
     ? `The group was last active on ${self}`
     : `The lease of ${record.owner.node} has expired`;
   if (part === undefined) {
-    const does = record.owner?.node === self ? "is resuming it" : "is taking over";
+    const usual = record.owner?.node === self ? "is resuming it" : "is taking over";
+    const does = against === null ? usual : "is retrying it, because no other node can run it";
     const why: Reason = { rule: "take", text: `${from}, so ${self} ${does}`, known };
     return { action: "take", to: self, why };
   }

@@ -10,14 +10,22 @@ export interface Ban extends Failure {
   readonly at: number;
   /** The end of the ban, or Infinity if only a cleanup ends it. */
   readonly until: number;
-  /** The group may not be at fault, so the ban ends if no other node can run the group. */
-  readonly isTentative?: boolean;
+  /** When the node may retry the group as a last resort, or Infinity if the ban forbids that. */
+  readonly retryAt: number;
+  /** The number of short pauses that have followed the first one. */
+  readonly retries: number;
+  /** The reason why the latest retry has failed, if it differs from the first reason. */
+  readonly latest?: string | undefined;
 }
 
 export class FailureState {
   ban: Ban | null = null;
   /** The number of failures. It is reset `failure_timeout` after `countedSince`. */
   count = 0;
+  /** When the group last finished starting on this node, or null if it never has. */
+  startedAt: number | null = null;
+  /** The longest time for which the group ran before one of the counted failures. */
+  servedFor = 0;
   /** When the last ban expired. */
   countedSince = 0;
   /** The number of cleanups in the known record. */

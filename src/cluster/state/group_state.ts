@@ -183,6 +183,12 @@ export function isStarting({ phase }: ReadonlyGroup): boolean {
   return phase === "taken" || phase === "starting";
 }
 
+/** Whether this node holds the whole group despite its ban, because no other node can run it. */
+export function isRetrying(group: ReadonlyGroup): boolean {
+  const { ban } = group.failures;
+  return isStarting(group) && group.volumeSubset === null && ban !== null && ban.retryAt < Infinity;
+}
+
 /** Whether this node is about to stop, is stopping or is releasing the group. */
 export function isLeaving({ phase, pendingStopReason }: ReadonlyGroup): boolean {
   return pendingStopReason !== null || phase === "stopping" || phase === "releasing";

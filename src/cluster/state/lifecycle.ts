@@ -35,6 +35,8 @@ export interface MemberRequest {
 export interface Tenure {
   /** A failure in maintenance mode, which is handled when that mode ends. */
   deferredFailure: Failure | null;
+  /** When the latest retry of a failed group is due, or null if the group is not being retried. */
+  retryAt: number | null;
   readonly memberRequests: MemberRequest[];
 }
 
@@ -80,6 +82,7 @@ export type LifecycleEvent =
     readonly type:
       | "start"
       | "started"
+      | "retry"
       | "cancelStop"
       | "stopResources"
       | "prepareRelease"
@@ -126,6 +129,8 @@ export function nextState(state: Lifecycle, event: LifecycleEvent): Lifecycle | 
         service: event.service,
         tenure: withoutRequests(tenure),
       };
+    case "retry":
+      return isStarted ? { ...state, phase: "starting" } : null;
     case "start":
       return phase === "taken" ? { ...state, phase: "starting" } : null;
     case "startVolumes":
@@ -157,13 +162,14 @@ export function nextState(state: Lifecycle, event: LifecycleEvent): Lifecycle | 
 }
 
 function afterIdle(event: LifecycleEvent): Lifecycle | null {
-  const fresh = { tenure: { deferredFailure: null, memberRequests: [] }, pendingStopReason: null };
+  const tenure = { deferredFailure: null, retryAt: null, memberRequests: [] };
+  const fresh = { tenure, pendingStopReason: null };
   if (event.type === "take") return { phase: "taken", service: event.service, ...fresh };
   if (event.type !== "startAsSole") return null;
   return { phase: "starting", service: { kind: "sole" }, ...fresh };
 }
 
 /** A request to change the in-sync set is valid only while its epoch is being served. */
-function withoutRequests({ deferredFailure }: Tenure): Tenure {
-  return { deferredFailure, memberRequests: [] };
+function withoutRequests(tenure: Tenure): Tenure {
+  return { ...tenure, memberRequests: [] };
 }

@@ -38,6 +38,7 @@ const ENGINE_SHARE = 0.7;
 
 /** Implements the resource `"compose:NAME"`. */
 export class ComposeKind implements ResourceKind {
+  runsJobs = false;
   readonly #config: ComposeResource;
   readonly #context: ResourceContext;
   readonly #watch: ExitWatch;
@@ -76,6 +77,7 @@ export class ComposeKind implements ResourceKind {
       this.#context.log("info", `${this.#config.id} is already running and is not started again`);
     } else {
       const project = await this.#load(signal);
+      this.runsJobs = project.services.some(({ isOneShot }) => isOneShot);
       await this.stop(signal, false);
       await this.#launch(await this.#create(project, signal), signal);
     }

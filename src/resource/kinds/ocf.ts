@@ -129,7 +129,8 @@ export class OcfKind extends ProbingScriptKind {
     if (unknown !== null) return { why: `${text}; ${unknown}`, refused: false };
     const isVague = action === "start" && code !== 0 && !HARD.includes(code);
     const invalid = isVague ? await this.whyInvalid(signal).catch(() => null) : null;
-    return outcomeOf(code, invalid === null ? text : `${text}; ${invalid}`);
+    const outcome = outcomeOf(code, invalid === null ? text : `${text}; ${invalid}`);
+    return { ...outcome, isHard: HARD.includes(code) };
   }
 
   override async monitor(signal: AbortSignal): Promise<Health> {

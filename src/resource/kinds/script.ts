@@ -7,6 +7,7 @@ import type { ResourceBase } from "../../config/types.ts";
 import { pause } from "../../os/process/timers.ts";
 import { type ChildOptions, type CommandResult, runCommand } from "../process/child.ts";
 import { childEnvironment, operationOutput } from "../kind.ts";
+import { FaultError } from "../../base/causes.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
 import { endLeftovers, stopOrKill } from "../process/marked.ts";
 import { outletsOf } from "../process/output/outlet.ts";
@@ -32,6 +33,8 @@ export interface Outcome {
    * or permitted.
    */
   readonly refused: boolean;
+  /** Whether a resource agent has reported that no further attempt on this node can succeed. */
+  readonly isHard?: boolean;
   /** The error, if the script itself is missing. */
   readonly absence?: Error;
 }
@@ -92,9 +95,10 @@ export abstract class ScriptKind implements ResourceKind {
     const limit = runningMs() + START_TIMEOUT_SHARE * this.#limits.startTimeout;
     const begun = this.#begun;
     this.#begun = true;
-    const { why, refused, absence } = await this.#try("start", signal);
+    const { why, refused, isHard, absence } = await this.#try("start", signal);
     this.#begun = begun || !refused;
     if (why === null) return this.confirms ? await this.#untilRunning(signal, limit) : undefined;
+    if (isHard) throw new FaultError(why, { fault: "hard-error" });
     if (refused || !this.confirms || !await this.#runs(signal)) throw absence ?? new Error(why);
     this.#warn(`${why}, but its status reports that it is running`);
   }

@@ -31,6 +31,16 @@ export function holdMount(runtime: string, volume: string): MountHold | null {
   return { isStartWaiting: () => file.statSync().size > 0, [Symbol.dispose]: () => file.close() };
 }
 
+/** Whether a command holds the lock that prevents mounting the volume. */
+export function isHeld(runtime: string, volume: string): boolean {
+  try {
+    using file = Deno.openSync(fileOf(runtime, volume));
+    return !file.tryLockSync(false);
+  } catch {
+    return false; // No command has ever created the file.
+  }
+}
+
 /**
  * Waits until no command holds the lock that prevents mounting the volume. `waits` is called once
  * if waiting is necessary.

@@ -42,7 +42,7 @@ export class PrerequisiteWatch {
    * polls, and calls `onReady` once when all prerequisites are present, unless `forget` is called
    * first.
    *
-   * @param mayCheck whether the group has stopped, so that its resources can be checked
+   * @param mayCheck whether the group has stopped or is being retried, so that its resources can be checked
    */
   watch(mayCheck: () => boolean, onReady: () => void): boolean {
     if (this.#lacking.size === 0) return false;

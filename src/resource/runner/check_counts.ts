@@ -16,12 +16,14 @@ export function beginCounting(slot: Slot): void {
 
 /** Counts a successful check. In maintenance mode, an administrator may have repaired the resource. */
 export function countSuccess(
+  now: number,
   slot: Slot,
   resource: number,
   orders: EffectCollector,
   caveat?: Caveat,
 ): void {
   slot.caveat = caveat;
+  if (caveat?.transition === undefined) slot.passedAt = now;
   slot.awaited = Math.max(0, slot.awaited - 1);
   // Otherwise a resource whose checks alternate could remain in the state "starting" for ever.
   if (slot.awaited > 0) return;

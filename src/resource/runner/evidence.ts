@@ -39,6 +39,6 @@ export class Evidence {
     const found = this.output(facts.resource);
     const isTaken = found.output?.some((line) => PORT_TAKEN.test(line));
     const code = this.#causes.get(facts.resource) ?? (isTaken ? "port-taken" : "unknown");
-    return { code, ...found, ...facts };
+    return { code, ...found, ...facts, ...(code === "hard-error" && { retry: "never" }) };
   }
 }

@@ -13,6 +13,7 @@ import { drain, enqueue, tickAfter } from "./event_queue.ts";
 import { Runner } from "./runner.ts";
 import {
   type ResourceStatus,
+  type Retry,
   type RunnerEffect,
   type RunnerEvent,
   startOf,
@@ -21,14 +22,14 @@ import { allSwept, sweepGroup, type Swept } from "../sweep.ts";
 import type { Rule } from "../../explanations/rules.ts";
 import { firstChanged } from "../../config/changes/resource_changes.ts";
 import type { GroupCallbacks, GroupContext } from "./group_ports.ts";
-import { type GroupView, viewOf } from "./group_view.ts";
+import { type GroupView, statusesOf, viewOf } from "./group_view.ts";
 import { Operations } from "./operations.ts";
 import { describeFlush } from "./early_flush.ts";
+import { firstToRetry } from "./retry_scope.ts";
 import { StopRetry } from "./stop_retry.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import { PrerequisiteWatch } from "../process/prerequisite_watch.ts";
 import { StraySearch } from "../strays/stray_search.ts";
-import { shownCaveat } from "../caveat.ts";
 import { retune, tunable } from "./supervision.ts";
 
 /** Runs the resources of one group. No call blocks, and callbacks may be invoked synchronously. */
@@ -163,6 +164,11 @@ export class GroupRunner {
     this.#feed({ type: "replace", from, resources });
   }
 
+  /** Stops the resources from the failed one onwards, and starts them again after a pause. */
+  retry(order: Retry): void {
+    this.#feed({ type: "retry", ...order, from: firstToRetry(this.#config, this.#context) });
+  }
+
   /** Leaves the resources to the next agent process, just before a restart in place. */
   leave(): void {
     this.#resources.forEach((_, index) => this.#pass("leave", index));
@@ -275,11 +281,7 @@ export class GroupRunner {
 
   /** State of the resources, in order. */
   resources(): ResourceStatus[] {
-    return this.#config.resources.map(({ id, kind }, index) => {
-      const status = this.#runner.status(index);
-      const caveat = shownCaveat(this.#resources[index]!.caveat?.(), status.state === "running");
-      return { id, kind, ...status, ...caveat, ...(status.failure && this.#evidence.output(id)) };
-    });
+    return statusesOf(this.#members, this.#runner, this.#evidence);
   }
 
   /** Whether all resources are up or are being adopted, and none is starting or stopping. */
@@ -374,6 +376,7 @@ export class GroupRunner {
         return this.#callbacks.failureResolved();
       case "started":
         this.adoption.isActive = false;
+        this.#prerequisites.forget();
         return this.#callbacks.started(this.#startEpoch);
       case "startFailed":
         this.#callbacks.work?.("startFailed");
@@ -406,10 +409,8 @@ export class GroupRunner {
 
   /** Starts polling for any missing prerequisite, and returns the message and facts of a failure. */
   #failure({ reason, facts }: Extract<RunnerEffect, { facts: unknown }>) {
-    const isAwaited = this.#prerequisites.watch(
-      () => this.isIdle,
-      () => this.#callbacks.failureResolved(),
-    );
+    const mayCheck = () => this.isIdle || this.#runner.isRetrying;
+    const isAwaited = this.#prerequisites.watch(mayCheck, () => this.#callbacks.failureResolved());
     const hint = `. ${this.#context.node} can run the group again as soon as this is fixed`;
     return [isAwaited ? reason + hint : reason, this.#evidence.complete(facts)] as const;
   }

@@ -1,7 +1,10 @@
 /** Summarizes the state of a runner for the parts of the agent that follow it. */
 import type { GroupConfig } from "../../config/types.ts";
+import { shownCaveat } from "../caveat.ts";
+import type { Member } from "../kind.ts";
+import type { Evidence } from "./evidence.ts";
 import type { Runner } from "./runner.ts";
-import type { ResourceState } from "./runner_types.ts";
+import type { ResourceState, ResourceStatus } from "./runner_types.ts";
 
 /** The states in which a resource has been started, and no start or stop is in progress. */
 const UP = ["running", "suspended", "failed"];
@@ -22,4 +25,17 @@ export function viewOf({ resources }: GroupConfig, runner: Runner, isWanted: boo
   const states = runner.states();
   const isSteady = isWanted && states.every((state) => UP.includes(state));
   return { resources, states, isWanted, isSteady, isSuspended: runner.isSuspended };
+}
+
+/** The entries of the resources in the status document, in order. */
+export function statusesOf(
+  members: readonly Member[],
+  runner: Runner,
+  evidence: Evidence,
+): ResourceStatus[] {
+  return members.map(({ config: { id, kind }, kind: resource }, index) => {
+    const status = runner.status(index);
+    const caveat = shownCaveat(resource.caveat?.(), status.state === "running");
+    return { id, kind, ...status, ...caveat, ...(status.failure && evidence.output(id)) };
+  });
 }

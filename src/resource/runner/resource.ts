@@ -33,6 +33,7 @@ import { Ocfs2MountKind } from "../mount/ocfs2_mount.ts";
 import { Gfs2MountKind } from "../mount/gfs2/gfs2_mount.ts";
 import { OcfKind } from "../kinds/ocf.ts";
 import { ProcessKind } from "../kinds/process.ts";
+import { isCostlyToStart } from "./retries.ts";
 import type { RunnerResource } from "./runner_types.ts";
 import { SystemdKind } from "../kinds/systemd.ts";
 import { VolumeKind } from "../kinds/volume.ts";
@@ -113,6 +114,9 @@ export function forRunner(
       return stopTime?.(each) ?? each.stopTimeout;
     },
     isStorage: providesStorage(each),
+    get isCostly() {
+      return kinds[index]!.runsJobs ?? isCostlyToStart(each);
+    },
     suspends: kinds[index]!.suspend !== undefined,
   }));
 }

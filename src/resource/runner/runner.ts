@@ -10,6 +10,7 @@
  * cleanly stopped.
  */
 
+import type { Cause } from "../../base/causes.ts";
 import { providesVolume } from "../../config/constraints/kind_traits.ts";
 import {
   backoff,
@@ -20,6 +21,7 @@ import {
   type Replacement,
   type ResourceState,
   type ResourceStatus,
+  type Retry,
   type RunnerEffect,
   type RunnerEvent,
   type RunnerResource,
@@ -33,8 +35,10 @@ import {
 import { claimRestart, forgetCauses } from "./restart_window.ts";
 import { firstSuspect } from "./hang.ts";
 import { EffectCollector } from "./effect_collector.ts";
+import { Probation, quieted, retryFacts, retryIndex } from "./retries.ts";
 import * as counts from "./check_counts.ts";
 import { keepsRunning, markKept, newSlots, tuneSlots } from "./replacement.ts";
+import { endForcedStop, endGracefulStop } from "./stop_results.ts";
 import { nextAdoption, standingOf } from "./standing.ts";
 
 /** Drives the resources of one group. */
@@ -65,6 +69,8 @@ export class Runner {
    */
   #lost = false;
   #retryAt = 0;
+  /** Set while a failed group is being retried. */
+  #probation: Probation | null = null;
   #replacement: Replacement | null = null;
   readonly #out: EffectCollector;
 
@@ -79,7 +85,7 @@ export class Runner {
     this.#checkDeadlines(now);
     this.#advance(now);
     forgetCauses(this.#slots, (index) => this.#goal === "up" && this.#isWanted(index));
-    return this.#out.take();
+    return this.#probation === null ? this.#out.take() : this.#out.take().map(quieted);
   }
 
   /**
@@ -89,7 +95,7 @@ export class Runner {
   wakeAt(): number {
     const idle = this.#slots.every((slot) => slot.operation === null);
     const waits = idle && this.#goal === "up" && !this.#halted && !this.#suspended && !this.#held;
-    let at = waits && this.#retryAt > 0 ? this.#retryAt : Infinity;
+    let at = waits ? this.#retryAt || (this.#probation?.wakeAt ?? Infinity) : Infinity;
     for (const slot of this.#slots) {
       const isDue = idle && slot.monitor === null && this.#mayMonitor(slot);
       at = Math.min(at, isDue ? slot.nextMonitor : deadlineOf(slot));
@@ -100,6 +106,11 @@ export class Runner {
   /** Whether the group has lost its lease. */
   get isSuspended(): boolean {
     return this.#suspended;
+  }
+
+  /** Whether the group has failed, and is being retried. */
+  get isRetrying(): boolean {
+    return this.#probation !== null;
   }
 
   /** State of each resource, in order. */
@@ -123,6 +134,8 @@ export class Runner {
         return this.#handleStart(event);
       case "stop":
         return this.#handleStop(now, event.forced);
+      case "retry":
+        return this.#handleRetry(now, event, event.from);
       case "adopt":
         return this.#slots.forEach((slot, at) => slot.state = event.standings?.[at] ?? "left");
       case "tune":
@@ -173,8 +186,17 @@ export class Runner {
     for (const slot of this.#slots) [slot.restarts, slot.givenUp] = [[], false];
   }
 
+  #handleRetry(now: number, { after, isProbation }: Retry, from = Infinity): void {
+    if (this.#goal === "down") return;
+    this.#started = this.#halted = false;
+    this.#probation = isProbation ? new Probation() : null;
+    this.#retryAt = after > 0 ? now + after : 0;
+    for (const slot of this.#slots) [slot.restarts, slot.pending] = [[], null];
+    this.#rewindTo(now, retryIndex(this.#slots, Math.min(from, this.#rewind)), "it is retried");
+  }
+
   #handleStop(now: number, forced: boolean): void {
-    this.#queuedStart = null;
+    this.#queuedStart = this.#probation = null;
     if (!this.#stopping) {
       this.#stopping = true;
       this.#clean = true;
@@ -248,7 +270,7 @@ export class Runner {
       const why = slot.monitor.aborted ?? failure;
       slot.monitor = null;
       slot.nextMonitor = now + (result.isUrgent ? 0 : slot.config.monitorInterval);
-      if (why === undefined) return counts.countSuccess(slot, resource, this.#out, caveat);
+      if (why === undefined) return counts.countSuccess(now, slot, resource, this.#out, caveat);
       if (!counts.countFailure(slot, resource, this.#out, { why, isFinal: isConfirmed })) return;
       counts.markFailed(slot);
       slot.isHung = hang !== undefined;
@@ -264,20 +286,20 @@ export class Runner {
       slot.state = "failed";
       return this.#rewindTo(now, resource, why);
     }
-    switch (operation.action) {
-      case "start":
-        return this.#startEnded(now, resource, operation, why || undefined);
-      case "stop":
-        this.#clean &&= unclean !== true;
-        return this.#stopEnded(now, resource, operation, failure);
-      case "forcedStop":
-        this.#clean &&= unclean !== true;
-        return this.#forcedStopEnded(now, resource, operation, failure);
-    }
+    const { action } = operation;
+    if (action === "start") return this.#startEnded(now, resource, operation, why || undefined);
+    this.#clean &&= unclean !== true;
+    const end = { now, resource, operation, failure };
+    if (action === "stop") return endGracefulStop(slot, this.#out, end, this.#forced);
+    const survival = endForcedStop(slot, this.#out, end);
+    if (survival === null) return;
+    this.#clean = false;
+    if (this.#goal === "up") this.#halt(resource, survival, true);
   }
 
   #startEnded(now: number, resource: number, operation: Operation, why?: string): void {
     const slot = this.#slots[resource]!;
+    this.#probation?.reset();
     if (why === undefined) {
       counts.beginCounting(slot);
       slot.upSince ??= now;
@@ -293,48 +315,8 @@ export class Runner {
     if (hasRun) return this.#fail(now, resource, why);
     if (this.#started) return this.#fail(now, resource, `did not start: ${why}`);
     const reason = `${slot.config.id} did not start: ${why}`;
-    this.#halted = true;
     this.#out.note("error", "start-failed", resource, reason);
-    const code = operation.hasTimedOut && { code: "start-timeout" } as const;
-    this.#out.add({ type: "startFailed", reason, facts: { resource: slot.config.id, ...code } });
-  }
-
-  #stopEnded(
-    now: number,
-    resource: number,
-    operation: Operation,
-    failure: string | undefined,
-  ): void {
-    const slot = this.#slots[resource]!;
-    if (failure === undefined) {
-      slot.state = "stopped";
-      return this.#out.noteEnd(now, resource, operation, "resource-stop", "stopped");
-    }
-    slot.state = "failed";
-    if (this.#forced) return;
-    const why = operation.aborted ?? failure;
-    this.#out.note("warning", "stop-failed", resource, `${slot.config.id} did not stop: ${why}`);
-    this.#out.run(now, resource, "forcedStop");
-  }
-
-  #forcedStopEnded(
-    now: number,
-    resource: number,
-    operation: Operation,
-    failure: string | undefined,
-  ): void {
-    const slot = this.#slots[resource]!;
-    if (failure === undefined) {
-      slot.state = "stopped";
-      return this.#out.noteEnd(now, resource, operation, "resource-forcedStop", "stopped by force");
-    }
-    slot.state = "unclean";
-    slot.givenUp = true;
-    this.#clean = false;
-    const why = operation.aborted ?? failure;
-    const reason = `${slot.config.id} survived a forced stop and may still be running: ${why}`;
-    this.#out.note("error", "stop-unclean", resource, reason);
-    if (this.#goal === "up") this.#halt(slot.config.id, reason);
+    this.#halt(resource, reason, false, operation.hasTimedOut && { code: "start-timeout" });
   }
 
   /**
@@ -351,14 +333,17 @@ export class Runner {
       const text = `${id}: ${reason}. No action is taken until maintenance mode ends`;
       return this.#out.note("error", "failed-held", resource, text);
     }
+    const isGroup = hang === "restartGroup" || hang === "failover";
+    const from = isGroup ? firstSuspect(this.#slots, resource) : resource;
+    this.#rewind = Math.min(this.#rewind, from);
+    if (this.#probation !== null) return this.#halt(resource, `${id}: ${reason}`, hard);
     const { attempt, text } = claimRestart(slot, now, reason, hard || hang === "failover");
     if (attempt === null) {
       this.#out.note("error", "restarts-used-up", resource, text);
-      return this.#halt(id, text);
+      return this.#halt(resource, text, hard);
     }
     this.#retryAt = Math.max(this.#retryAt, now + backoff(attempt));
     this.#out.note("warning", "restart", resource, text);
-    const from = hang === "restartGroup" ? firstSuspect(this.#slots, resource) : resource;
     this.#rewindTo(now, from, `${id}, which it depends on, failed`);
   }
 
@@ -369,9 +354,11 @@ export class Runner {
     }
   }
 
-  #halt(resource: string, reason: string): void {
+  #halt(index: number, reason: string, isHard = false, known?: { code: Cause }): void {
     this.#halted = true;
-    this.#out.add({ type: this.#started ? "failed" : "startFailed", reason, facts: { resource } });
+    const resource = this.#slots[index]!.config.id;
+    const facts = { resource, ...known, ...retryFacts(this.#slots, this.#rewind, isHard) };
+    this.#out.add({ type: this.#started ? "failed" : "startFailed", reason, facts });
   }
 
   #checkDeadlines(now: number): void {
@@ -409,7 +396,7 @@ export class Runner {
     if (this.#goal === "down") return this.#finishStop(now);
     if (this.#suspended) return;
     if (!this.#held) {
-      if (now < this.#retryAt) return;
+      if (now < this.#retryAt) return this.#monitor(now);
       this.#rewind = Infinity;
       for (const slot of this.#slots) slot.isKept &&= this.#replacement !== null;
       this.#lost = false;
@@ -422,10 +409,15 @@ export class Runner {
     const isUp = this.#slots.every((slot, index) =>
       slot.state === "running" || (this.#held && slot.pending !== null) || !this.#isWanted(index)
     );
-    if (!this.#started && isUp && !this.#slots.some(isRising)) {
-      this.#started = true;
+    const isReady = !this.#started && isUp && !this.#slots.some(isRising);
+    if (isReady && this.#probation?.isPassed(this.#slots, now) !== false) {
+      [this.#started, this.#probation] = [true, null];
       this.#out.add({ type: "started" });
     }
+    this.#monitor(now);
+  }
+
+  #monitor(now: number): void {
     this.#slots.forEach((slot, index) => {
       if (slot.monitor === null && this.#mayMonitor(slot) && now >= slot.nextMonitor) {
         this.#out.run(now, index, "monitor");
@@ -473,8 +465,10 @@ export class Runner {
 
   #mayMonitor(slot: Slot): boolean {
     const watched = slot.state === "running" || (this.#held && slot.state === "failed");
-    return slot.config.monitorInterval > 0 && watched && (this.#started || isRising(slot)) &&
-      this.#goal === "up" && !this.#suspended && !this.#isBlocked && !this.#halted &&
-      (this.#rewind === Infinity || this.#held);
+    // A retry cannot succeed if an earlier resource has failed, so that is checked between retries.
+    const isSettled = this.#probation !== null ||
+      (this.#started || isRising(slot)) && (this.#rewind === Infinity || this.#held);
+    return slot.config.monitorInterval > 0 && watched && isSettled && this.#goal === "up" &&
+      !this.#suspended && !this.#isBlocked && !this.#halted;
   }
 }

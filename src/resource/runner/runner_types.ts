@@ -1,8 +1,8 @@
 /** The events and effects of a group's runner, and the states of a resource. */
 
-import type { Cause } from "../../base/causes.ts";
 import type { GroupConfig, ResourceBase, ResourceConfig } from "../../config/types.ts";
 import type { Rule } from "../../explanations/rules.ts";
+import type { FailureFacts } from "../../protocol/failure.ts";
 import type { Caveat } from "../caveat.ts";
 import type { HangRepair } from "../health/tally.ts";
 
@@ -28,6 +28,8 @@ export interface RunnerResource extends ResourceBase {
   readonly suspends: boolean;
   /** Whether the resource provides a device or files to the resources after it. */
   readonly isStorage?: boolean;
+  /** Whether its start is too costly or harmful to be repeated every few seconds. */
+  readonly isCostly?: boolean;
 }
 
 /** State of a resource, as `status` shows it. */
@@ -65,6 +67,8 @@ export type RunnerEvent =
   /** Starts the resources whose indices are in `only`, or all resources if it is absent. */
   | { readonly type: "start"; readonly only?: readonly number[] }
   | { readonly type: "stop"; readonly forced: boolean }
+  /** Continues after a failure. The resources from index `from` restart even if they are running. */
+  | ({ readonly type: "retry"; readonly from?: number } & Retry)
   /**
    * The previous agent process left the resources running, or in these `standings`. A following
    * start adopts them, and a stop stops them.
@@ -114,6 +118,12 @@ export type RunnerEvent =
   | { readonly type: "stalled"; readonly operation: number; readonly milliseconds: number }
   | { readonly type: "tick" };
 
+/** The cluster core's order to retry a failed group. See the effect `retry` in `protocol/events.ts`. */
+export interface Retry {
+  readonly after: number;
+  readonly isProbation: boolean;
+}
+
 /** The complete new list of resources, and the index of the first one that must be restarted. */
 export interface Replacement {
   readonly from: number;
@@ -159,6 +169,8 @@ export interface Slot {
   operation: Operation | null;
   monitor: Operation | null;
   nextMonitor: number;
+  /** When a health check last found the resource running and in no transition. */
+  passedAt: number;
   /** Failed health checks that count towards `fall`. */
   failures: number;
   /** Successful health checks that are still needed to reach `rise`. */
@@ -196,6 +208,7 @@ export function slotOf(config: RunnerResource): Slot {
     operation: null,
     monitor: null,
     nextMonitor: Infinity,
+    passedAt: -Infinity,
     failures: 0,
     awaited: 0,
     restarts: [],
@@ -259,11 +272,11 @@ export type RunnerEffect =
   | {
     readonly type: "startFailed" | "failed";
     readonly reason: string;
-    readonly facts: { readonly resource: string; readonly code?: Cause };
+    readonly facts: FailureFacts & { readonly resource: string };
   }
   | {
     readonly type: "note";
-    readonly level: "info" | "warning" | "error";
+    readonly level: "debug" | "info" | "warning" | "error";
     readonly rule: Rule;
     readonly resource: number;
     readonly text: string;

@@ -26,11 +26,15 @@ export class Harms {
   }
 
   /** Whether the group is banned from a machine, and a fault was in effect when the ban began. */
-  explainsBan({ name, agent, now, rate }: Machine, group: GroupConfig): boolean {
+  explainsBan(machine: Machine, group: GroupConfig): boolean {
+    const { agent, now, rate } = machine;
     const ban = agent!.state.groups.get(group.name)?.failures.ban;
-    if (!ban) return false;
     // The added millisecond covers rounding in the conversion from the machine's clock.
-    const at = this.#world.now - (now - ban.at) / rate + 1;
+    return !!ban && this.affects(machine, group, this.#world.now - (now - ban.at) / rate + 1);
+  }
+
+  /** Whether a fault of the group's services or disks on a machine is in effect at a time. */
+  affects({ name }: Machine, group: GroupConfig, at = this.#world.now): boolean {
     const volumes = ownVolumes(group).map((volume) => `${name} volume ${volume}`);
     const causes = [name, `${name} group ${group.name}`, ...volumes];
     return this.#all.some(({ what, from, until }) =>

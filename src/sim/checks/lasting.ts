@@ -5,6 +5,8 @@
  */
 import { view } from "../../cluster/view.ts";
 import { ownVolumes } from "../../config/constraints/volume_sets.ts";
+import { MAX_RETRY_PAUSE } from "../../protocol/failure.ts";
+import { PROBATION_TIME } from "../../resource/runner/retries.ts";
 import { Violation } from "../ground/violation.ts";
 import type { Machine } from "../machine/machine.ts";
 import { areInContact, clusterOf, hasMajority, isClearCut, isObstructed } from "./contact.ts";
@@ -23,6 +25,8 @@ const PATIENCE = {
   /** `attach_timeout`, or the wait for a group on an unresponsive node. */
   constraints: 5,
 } as const;
+/** The further milliseconds for which a group may be down if only a banned node can run it. */
+const RETRY_TIME = MAX_RETRY_PAUSE + PROBATION_TIME;
 /** The cluster is at rest when nothing has changed for this many deadtimes. */
 const REST = 6;
 /** A group flaps if it is started or resumed more often than this under the same faults. */
@@ -98,7 +102,8 @@ class GroupWatch {
   readonly #name: string;
   readonly #patience: number;
   /** The current outage, with the deadtimes of it in which a node could have served the group. */
-  #outage: { readonly since: number; avoidable: number; initdead: number } | null = null;
+  #outage: { readonly since: number; avoidable: number; initdead: number; retry: number } | null =
+    null;
   /** The time since which the group has stayed on its node under the current faults. */
   #placedAt = 0;
   /** The deadtimes for which the group has run on a node that checks or a lost network rule out. */
@@ -141,10 +146,12 @@ class GroupWatch {
     if (this.#isMisplaced(elapsed)) return false;
     const able = problem === null ? undefined : ableToRun(world, name);
     if (able === undefined) return true;
-    const outage = this.#outage ??= { since: world.now, avoidable: 0, initdead: 0 };
+    const outage = this.#outage ??= { since: world.now, avoidable: 0, initdead: 0, retry: 0 };
     outage.avoidable += elapsed;
     if (isBooting(able)) outage.initdead = world.file.cluster.initdead / world.options.deadtime;
-    if (outage.avoidable < this.#patience + outage.initdead) return false;
+    const group = groupOn(able, name)!;
+    if (world.harms.explainsBan(able, group)) outage.retry = RETRY_TIME / world.options.deadtime;
+    if (outage.avoidable < this.#patience + outage.initdead + outage.retry) return false;
     const shown = view(able.agent!.state, able.now).groups.find((each) => each.name === name)!;
     throw new Violation(
       "P4",

@@ -44,8 +44,26 @@ export function ableToRun(world: Watched, name: string): Machine | undefined {
   return world.machines.find((machine) => {
     const group = groupOn(machine, name);
     return group !== undefined && canDecide(world, machine) && canServe(world, machine, group) &&
-      fitsConstraints(world, machine, group) && !isBarredByFiles(world, machine, group);
+        fitsConstraints(world, machine, group) && !isBarredByFiles(world, machine, group) ||
+      group !== undefined && mustRetry(world, machine, group);
   });
+}
+
+/** Whether a banned machine could serve the group again, and nothing excuses it from a retry. */
+function mustRetry(world: Watched, machine: Machine, group: GroupConfig): boolean {
+  const { state } = machine.agent!;
+  const ban = state.groups.get(group.name)?.failures.ban;
+  if (!ban || ban.retryAt === Infinity || ban.retry === "late") return false;
+  // The group may stay on any node that is still broken, and no other group moves for a retry.
+  if (world.machines.some((each) => world.harms.affects(each, group))) return false;
+  const { partners, rivals } = constraintsOf(state.config.groups, group.name);
+  const placeOf = (name: string) => groupRecordOf(world, name)?.owner?.node;
+  const isInTheWay = rivals.some((name) => placeOf(name) === machine.name) ||
+    partners.some((name) =>
+      name !== group.name && (placeOf(name) ?? machine.name) !== machine.name
+    );
+  return !isInTheWay && canDecide(world, machine) && canServe(world, machine, group, true) &&
+    !isBarredByFiles(world, machine, group);
 }
 
 function fitsConstraints(world: Watched, machine: Machine, group: GroupConfig): boolean {
@@ -169,7 +187,7 @@ function isFilled(world: Watched, { agent }: Machine): boolean {
     );
 }
 
-function canServe(world: Watched, machine: Machine, group: GroupConfig): boolean {
+function canServe(world: Watched, machine: Machine, group: GroupConfig, isRetry = false): boolean {
   const { state } = machine.agent!;
   const cluster = clusterOf(world)!;
   const record = groupRecordOf(world, group.name);
@@ -180,14 +198,17 @@ function canServe(world: Watched, machine: Machine, group: GroupConfig): boolean
   if (cluster.standby.includes(machine.name) || machine.sensors.readings.unfit) return false;
   if (costOfChecks(machine, group) === Infinity) return false;
   // A group that failed on a node without any injected fault is still required to run.
-  if (world.harms.explainsBan(machine, group)) return false;
+  if (!isRetry && world.harms.explainsBan(machine, group)) return false;
   // In maintenance mode, no group is started, but running groups must keep running.
   if (cluster.maintenance && (own.phase !== "running" || own.epoch !== record?.epoch)) return false;
   if (cluster.maintenance && (own.volumeSubset !== null || own.deferredFailure !== null)) {
     return false;
   }
-  // Maintenance mode also holds the restart that a push has begun.
-  if (cluster.maintenance && machine.agent!.groups.get(group.name)?.isReplacing) return false;
+  // Maintenance mode also holds a restart in place, after a push or a failure.
+  const shell = machine.agent!.groups.get(group.name);
+  const isHeld = shell?.isReplacing ||
+    shell?.resources().some(({ state }) => state === "failed" || state === "stopped");
+  if (cluster.maintenance && isHeld) return false;
   if (!attachedVolumes(group).every((volume) => canAttach(world, machine, group, volume))) {
     return false;
   }

@@ -275,6 +275,12 @@ const DRAWS: Readonly<Record<FaultName, Draw>> = {
   groupFails: ofOwner(({ node, group, during }) => [
     { fault: "groupFails", node, group, for: during() },
   ]),
+  // A broken file on a volume affects every node, and a broken setting only some.
+  breaks: ofOwner(({ world, group, random, during }) => {
+    const [how, duration] = [random.pick(["start", "exit"] as const), during(1, 15)];
+    return world.machines.filter(({ witness }) => !witness && random.is(0.9))
+      .map(({ name: node }) => ({ fault: "breaks", node, group, how, for: duration }));
+  }),
   selfFence: ofOwner(({ node, group, during }) => [
     { fault: "selfFence", node, group, down: during(0.5, 4) },
   ]),

@@ -196,6 +196,14 @@ export type Fault =
     readonly group: string;
     readonly for: Duration;
   }
+  /** The services of a group exit. Until `for`, they cannot start, or exit soon after each start. */
+  | {
+    readonly fault: "breaks";
+    readonly node: string;
+    readonly group: string;
+    readonly how: "start" | "exit";
+    readonly for: Duration;
+  }
   /** A group could not be stopped, so the machine resets itself. The next run remembers the failure. */
   | {
     readonly fault: "selfFence";
@@ -337,6 +345,7 @@ export const FAULT_NAMES: ReadonlySet<string> = new Set<Fault["fault"]>([
   "edit",
   "readings",
   "groupFails",
+  "breaks",
   "selfFence",
   "store",
   "badSector",

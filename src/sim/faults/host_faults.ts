@@ -10,16 +10,27 @@ import type { Fault, Undo } from "./faults.ts";
 import { clientInterfaces } from "../ground/client_networks.ts";
 import { disturb } from "./network_faults.ts";
 
-type HostFault = Extract<
-  Fault,
-  { fault: "serviceDies" | "ail" | "readings" | "groupFails" | "selfFence" }
->;
+const HOST_FAULTS = [
+  "serviceDies",
+  "ail",
+  "readings",
+  "groupFails",
+  "breaks",
+  "selfFence",
+] as const;
+
+type HostFault = Extract<Fault, { fault: typeof HOST_FAULTS[number] }>;
+
+export function isHostFault(fault: Fault): fault is HostFault {
+  return HOST_FAULTS.some((each) => each === fault.fault);
+}
 
 /** Carries out the fault on a machine whose agent runs. */
 export function harmHost(world: World, machine: Machine, fault: HostFault, undo: Undo): void {
   const agent = machine.agent!;
   if ("group" in fault) {
-    world.harms.add(`${machine.name} group ${fault.group}`, "down" in fault ? fault.down : 0);
+    const duration = "down" in fault ? fault.down : fault.fault === "breaks" ? fault.for : 0;
+    world.harms.add(`${machine.name} group ${fault.group}`, duration);
   }
   switch (fault.fault) {
     case "serviceDies": {
@@ -51,6 +62,10 @@ export function harmHost(world: World, machine: Machine, fault: HostFault, undo:
       const repaired = () => machine.agent?.dispatch({ type: "prerequisiteRestored", group });
       return undo(fault.for, () => machine.onMain(repaired));
     }
+    case "breaks":
+      machine.broken.set(fault.group, fault.how);
+      machine.onMain(() => agent.groups.get(fault.group)?.services.forEach((it) => it.sicken()));
+      return undo(fault.for, () => machine.broken.delete(fault.group));
     case "selfFence": {
       const { group } = fault;
       const record = world.registers.newest(`group:${group}`) as GroupRecord | undefined;

@@ -14,7 +14,7 @@ import { GOOD_READINGS } from "../machine/sensors.ts";
 import type { World } from "../world.ts";
 import { describeFault, type Duration, type Fault, type TimedFault, type Undo } from "./faults.ts";
 import { chooseReplica, copyFile, refusalOfPush, restartForFile, settleSizes } from "./files.ts";
-import { harmHost, plugAll } from "./host_faults.ts";
+import { harmHost, isHostFault, plugAll } from "./host_faults.ts";
 import { currentProtocol, startAll, startAllWhenStopped } from "./late_starts.ts";
 import { isRestoreDetectable, mayLoseVoterState, originalOf } from "./state_loss.ts";
 import { disturb } from "./network_faults.ts";
@@ -101,6 +101,7 @@ export class Injector {
       machine.fuse = -1;
       machine.release();
       machine.voteDisk.latency = null;
+      machine.broken.clear();
       Object.assign(machine.ailment, { fails: 0, hangs: 0, lies: 0 });
       const isNamed = hasNode(variants[this.#settled]!, machine.name);
       const isOld = isNamed && machine.isOlderThan(protocol);
@@ -209,13 +210,8 @@ export class Injector {
         return this.#cleanUp();
       case "edit":
         return copyFile(this.#world, fault);
-      case "serviceDies":
-      case "ail":
-      case "readings":
-      case "groupFails":
-      case "selfFence":
-        return harmHost(this.#world, machine, fault, this.#undo);
       default:
+        if (isHostFault(fault)) return harmHost(this.#world, machine, fault, this.#undo);
         return this.#applyToStorage(machine, fault);
     }
   }

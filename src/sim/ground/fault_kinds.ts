@@ -19,6 +19,7 @@ export const THEMED_FAULTS = [
   "lostWriteback",
   "repair",
   "rottenCopy",
+  "breaks",
 ] as const;
 
 /** All kinds of fault that can be generated randomly. */

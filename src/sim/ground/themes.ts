@@ -29,6 +29,7 @@ export const THEMES = [
   "settings",
   "copies",
   "commits",
+  "retries",
 ] as const;
 
 /** The subject of a world. */
@@ -124,6 +125,15 @@ const SKETCHES: Readonly<Record<Theme, (random: SeededRandom) => Sketch>> = {
     runners: random.pick([2, 2, 2, 3]),
     guards: random.is(0.3),
     sometimes: [...OUTAGES, "move", "standby", "stopGroup", "groupFails", "restart"],
+  }),
+  retries: (random) => ({
+    layout: `${random.pick([WEB, WEB, NO_VOLUME])};app@n1=job2,ip2`,
+    ties: random.pick(["", "", "app:togetherWith:web", "app:after:web", "app:neverWith:web"]),
+    ...(random.is(0.2) ? FENCING : { runners: random.pick([2, 2, 3]), guards: random.is(0.3) }),
+    // No ban ends before the world does.
+    failureTimeout: 1000,
+    always: ["breaks"],
+    sometimes: [...OUTAGES, "move", "standby", "stopGroup", "maintenance", "restart"],
   }),
   placement: (random) => ({
     layout: random.pick([WEB, NO_VOLUME]),

@@ -290,6 +290,8 @@ export class Agent {
       case "sweep":
       case "search":
         return this.#stopStrays(effect);
+      case "retry":
+        return this.groups.get(effect.group)?.retry(effect);
       case "deferStarts":
         return this.groups.get(effect.group)?.deferStarts(effect.on);
       case "migration":

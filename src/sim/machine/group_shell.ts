@@ -2,6 +2,7 @@
  * The resources of one group on one machine: the production runner with simulated services, driven
  * as the daemon's group runner drives it.
  */
+import { providesStorage } from "../../config/constraints/kind_traits.ts";
 import { stopTimeOf } from "../../config/constraints/resource_times.ts";
 import { ownVolumes } from "../../config/constraints/volume_sets.ts";
 import type { ClusterEvent } from "../../protocol/events.ts";
@@ -14,9 +15,11 @@ import { crashFailure } from "../../resource/guard/crash_loop.ts";
 import { Adoption } from "../../resource/runner/adoption.ts";
 import { viewOf } from "../../resource/runner/group_view.ts";
 import { enqueue } from "../../resource/runner/event_queue.ts";
+import { isCostlyToStart } from "../../resource/runner/retries.ts";
 import { Runner } from "../../resource/runner/runner.ts";
 import {
   type ResourceStatus,
+  type Retry,
   type RunnerEffect,
   type RunnerEvent,
   type RunnerResource,
@@ -133,7 +136,7 @@ export class GroupShell {
       if (resource.kind === "attachment") return this.#agent.attachments.get(resource.volume)!;
       const died = (reason: string) => this.#feed({ type: "died", resource: index, reason });
       if (resource.kind === "vm" && resource.migration) return this.#guest(died);
-      return new Service(this.#agent.machine, resource.id, resource.kind === "ip", died);
+      return new Service(this.#agent.machine, this.#config.name, resource, died);
     });
   }
 
@@ -157,6 +160,8 @@ export class GroupShell {
     return resources.map((resource) => ({
       ...resource,
       stopTimeout: stopTimeOf(resource, this.#agent.state.config.volumes),
+      isStorage: providesStorage(resource),
+      isCostly: isCostlyToStart(resource),
       suspends: resource.kind === "ip",
     }));
   }
@@ -274,6 +279,11 @@ export class GroupShell {
       if (reason === null || part !== undefined) return;
       this.#agent.dispatch({ type: "startFailed", group: name, epoch: record.epoch, reason });
     });
+  }
+
+  /** Retries the failed resources. */
+  retry({ after, isProbation }: Retry): void {
+    this.#order({ type: "retry", after, isProbation });
   }
 
   /** Stops the resources in reverse order. */

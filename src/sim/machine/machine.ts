@@ -95,6 +95,7 @@ export class Machine {
   lastRun: Agent | null = null;
   /** The current fault rates of this machine's services. */
   readonly ailment: ServiceFaults = { fails: 0, hangs: 0, lies: 0 };
+  readonly broken = new Map<string, "start" | "exit">();
   readonly main = new Thread();
   readonly worker = new Thread();
   /** The number of effects until the agent is killed, or -1 if no crash is scheduled. */

@@ -20,11 +20,14 @@ export interface ServiceFaults {
 /** The parts of the simulated machine that a service uses. */
 export interface ServiceHost extends Host {
   readonly ailment: ServiceFaults;
+  /** The groups whose services cannot `start`, or `exit` soon after each start. */
+  readonly broken: ReadonlyMap<string, "start" | "exit">;
 }
 
 /** One simulated service or address. */
 export class Service implements SimulatedResource {
   readonly #machine: ServiceHost;
+  readonly #group: string;
   readonly #id: string;
   readonly #isAddress: boolean;
   readonly #died: (reason: string) => void;
@@ -33,13 +36,14 @@ export class Service implements SimulatedResource {
 
   constructor(
     machine: ServiceHost,
-    id: string,
-    isAddress: boolean,
+    group: string,
+    { id, kind }: { readonly id: string; readonly kind: string },
     died: (reason: string) => void,
   ) {
     this.#machine = machine;
+    this.#group = group;
     this.#id = id;
-    this.#isAddress = isAddress;
+    this.#isAddress = kind === "ip";
     this.#died = died;
   }
 
@@ -70,6 +74,15 @@ export class Service implements SimulatedResource {
     this.#died("it exited unexpectedly");
   }
 
+  /** Lets the service exit if its group is broken on this machine. */
+  sicken(): void {
+    if (this.#breakage !== undefined) this.die();
+  }
+
+  get #breakage(): "start" | "exit" | undefined {
+    return this.#machine.broken.get(this.#group);
+  }
+
   run(action: Action, finish: (result: Result) => void): Abort {
     const { world, ailment } = this.#machine;
     const { random } = world;
@@ -91,6 +104,10 @@ export class Service implements SimulatedResource {
       this.#later(random.between(1, 30 + slow), () => {
         if (over) return;
         if (lies) return end({});
+        if (action === "start" && this.#breakage !== undefined) {
+          if (this.#breakage === "start") return end({ failure: `${this.#id} is broken` });
+          this.#later(random.between(50, 500), () => this.sicken());
+        }
         if (action === "start") this.#up = !fails || random.is(0.5);
         else if (action !== "monitor" && (!fails || random.is(0.5))) this.#up = false;
         if (fails) end({ failure: `${this.#id} refuses to ${action}` });

@@ -8,6 +8,17 @@ export function withOutput(reason: string, output: readonly string[] = []): stri
   return [reason, ...output.filter((line) => !reason.includes(line))];
 }
 
+/** Describes the retries of a failed group on its active node, if it has one. */
+export function retryDetails({ owner, failures, resources }: GroupStatus): string[] {
+  if (owner === null) return [];
+  const latest = failures?.[owner]?.latest;
+  const keeps = resources.some(({ kind }) => kind === "volume") ? "has its volumes and " : "";
+  return [
+    `No other node can run the group, so ${owner} ${keeps}keeps trying to start it`,
+    ...(latest === undefined ? [] : [`The latest retry failed for a different reason: ${latest}`]),
+  ];
+}
+
 /** Describes the bans of a group. The same failure on several nodes is described once. */
 export function banDetails({ failed = {}, failures }: GroupStatus): string[] {
   const outputOf = (node: string) => failures?.[node]?.output ?? [];

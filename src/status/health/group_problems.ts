@@ -1,12 +1,13 @@
 /** The problems of groups: a group is not serving, or could not run on one of its nodes. */
 import { updateRemedies } from "./config_problems.ts";
-import { banDetails, withOutput } from "./failure_details.ts";
+import { banDetails, retryDetails, withOutput } from "./failure_details.ts";
 import { listed } from "../../base/format.ts";
 import type { GroupStatus } from "../types.ts";
 import { confirmed, destructive, manual, problem, remedy, run } from "./problem.ts";
 import { restoreSteps } from "./quorum_problems.ts";
 import { attachingGroups, isStoppedByOperator, type Survey } from "./survey.ts";
-import type { Problem, Remedy } from "../health_types.ts";
+import { MAX_RETRY_PAUSE } from "../../protocol/failure.ts";
+import type { Problem, Remedy, Step } from "../health_types.ts";
 import {
   blockedLocks,
   failedResources,
@@ -127,8 +128,8 @@ function stateProblem(survey: Survey, group: GroupStatus): Problem {
     return problem("group-failed", "group", name, {
       ...down,
       summary: `Group ${name} has failed on ${listed(nodes)}`,
-      details: banDetails(group),
-      remedies: [cleanup(group, nodes)],
+      details: [...banDetails(group), ...retryDetails(group)],
+      remedies: [...repairInPlace(group), cleanup(group, nodes)],
     });
   }
   if (survey.isUnread(group)) {
@@ -222,23 +223,29 @@ function adopt(volume: string, node: string, replicas: readonly string[]): Remed
   );
 }
 
-function cleanup({ name: group, failures }: GroupStatus, nodes: readonly string[]): Remedy {
+function cleanup(group: GroupStatus, nodes: readonly string[]): Remedy {
   return remedy(
     "Fix the cause, and let the cluster try again",
-    ...nodes.map((node) => {
-      const { code, output } = failures?.[node] ?? {};
-      const general =
-        `Fix the cause that "bascule explain ${group}" and "bascule logs ${group}" show`;
-      const repair = startRepair(code);
-      if (repair === undefined) return manual(node, general);
-      // The cause may have been guessed from a harmless line of the output.
-      return manual(
-        node,
-        output?.length ? `${general}. The output suggests this: ${repair}` : repair,
-      );
-    }),
-    run(nodes[0]!, "Lift the ban", `bascule cleanup ${group}`),
+    ...nodes.map((node) => repairStep(group, node)),
+    run(nodes[0]!, "Lift the ban", `bascule cleanup ${group.name}`),
   );
+}
+
+/** The remedy for a failed group whose active node will retry it soon. */
+function repairInPlace(group: GroupStatus): Remedy[] {
+  const { owner, failures } = group;
+  if (owner === null || (failures?.[owner]?.retryIn ?? Infinity) > MAX_RETRY_PAUSE) return [];
+  const title = `Fix the cause on ${owner}, which then starts the group automatically`;
+  return [remedy(title, repairStep(group, owner))];
+}
+
+function repairStep({ name, failures }: GroupStatus, node: string): Step {
+  const { code, output } = failures?.[node] ?? {};
+  const general = `Fix the cause that "bascule explain ${name}" and "bascule logs ${name}" show`;
+  const repair = startRepair(code);
+  if (repair === undefined) return manual(node, general);
+  // The cause may have been guessed from a harmless line of the output.
+  return manual(node, output?.length ? `${general}. The output suggests this: ${repair}` : repair);
 }
 
 function bans(group: GroupStatus): Problem[] {

@@ -9,7 +9,7 @@ export function roleOf(
 ): "active" | "passive" | "fault" | null {
   const { owner, state, resources, failed = {} } = group;
   if (owner === node && state === "running") return "active";
-  if (owner === node && state === "frozen") return "fault";
+  if (owner === node && (state === "frozen" || state === "failed")) return "fault";
   // A group that an administrator has stopped can keep its volumes.
   const isDown = resources.every((each) =>
     each.state === "stopped" || each.state === "unclean" ||

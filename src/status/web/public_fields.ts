@@ -65,7 +65,7 @@ export const PUBLIC_FIELDS: Readonly<Record<string, string>> = {
     "misdirected unconfirmed blocked risk riskCause unreplicated",
   "groups.failed": "*",
   "groups.failures": "",
-  "groups.failures.*": "cause count againIn released reason output code",
+  "groups.failures.*": "cause count againIn retryIn servedFor released reason latest output code",
   "groups.unready": "*",
   "groups.unreadyCauses": "*",
   "groups.promotion": "volume holders unusable",

@@ -1,22 +1,64 @@
 /**
  * Failures of a group on this node. A failure bans the group from the node for `failure_timeout`.
  * The ban doubles with each further failure until the failure count expires. A permanent fault is
- * therefore retried less and less often, and a temporary fault needs no administrator.
+ * therefore tried less and less often, and a temporary fault needs no administrator.
+ *
+ * Most bans are only a preference (see `ownership/last_resort.ts`). Their `retryAt` is the end of a much
+ * shorter pause, after which the node may run the group if no other node can.
  */
 import type { Ban } from "../../state/failure_state.ts";
-import type { Failure } from "../../../protocol/failure.ts";
+import { type Failure, MAX_RETRY_PAUSE } from "../../../protocol/failure.ts";
 import type { PastFailure } from "../../../protocol/events.ts";
 import { failureText } from "../../../protocol/wording.ts";
 import {
   type ClusterState,
   knownGroup,
   logEvent,
+  type ReadonlyState,
   requestHeartbeat,
 } from "../../state/cluster_state.ts";
-import type { Group } from "../../state/group_state.ts";
+import { type Group, isRetrying } from "../../state/group_state.ts";
 
 /** The maximum length of a ban, as a multiple of `failure_timeout`. */
 const MAX_BAN_FACTOR = 16;
+/** The pause before the first retry, in milliseconds. It doubles with each further retry. */
+const FIRST_PAUSE = 1_000;
+
+/**
+ * Records a failure that the runner has reported. A failed retry only prolongs the ban, so that the
+ * first cause stays visible and raises no further alert.
+ */
+export function recordFailure(state: ClusterState, group: Group, failure: Failure): void {
+  const { failures, config: { name } } = group;
+  const [{ ban }, { reason, retry }] = [failures, failure];
+  if (ban === null || ban.retryAt === Infinity || retry === "never") {
+    return markFailed(state, group, failure);
+  }
+  if (retry === "late") failures.count += 1;
+  const retries = retry === "late" ? ban.retries : ban.retries + 1;
+  const until = state.now + banLength(group);
+  const retryAt = retry === "late" ? until : state.now + pauseAfter(retries);
+  const latest = isRepeated(reason, ban.reason) ? undefined : reason;
+  failures.ban = { ...ban, until, retry, retryAt, retries, latest };
+  requestHeartbeat(state);
+  const level = latest === undefined || isRepeated(reason, ban.latest ?? "") ? "debug" : "warning";
+  const text = `A retry of group ${name} failed on ${state.self.node}: ${reason}`;
+  logEvent(state, level, "retry-failed", text, { reason }, { group: name });
+}
+
+/** Times and process ids vary, and an earlier reason may go on to describe the restarts in place. */
+function isRepeated(reason: string, earlier: string): boolean {
+  const letters = (text: string) => text.replace(/\P{L}/gu, "");
+  return letters(earlier).includes(letters(reason));
+}
+
+function pauseAfter(retries: number): number {
+  return Math.min(FIRST_PAUSE * 2 ** retries, MAX_RETRY_PAUSE);
+}
+
+function banLength({ config, failures }: Group): number {
+  return config.failureTimeout * Math.min(2 ** (failures.count - 1), MAX_BAN_FACTOR);
+}
 
 /**
  * Bans the group from this node. `length` overrides the duration in milliseconds, and is Infinity
@@ -28,14 +70,17 @@ export function markFailed(
   failure: Failure,
   length?: number,
 ): void {
-  const { name, failureTimeout } = group.config;
+  const { name } = group.config;
+  measureService(state, group);
   group.failures.count += 1;
-  const duration = length ??
-    Math.min(failureTimeout * 2 ** (group.failures.count - 1), failureTimeout * MAX_BAN_FACTOR);
+  const duration = length ?? banLength(group);
   const until = state.now + duration;
+  const isForbidden = failure.retry === "never" || until === Infinity;
+  const pause = failure.retry === "late" ? duration : FIRST_PAUSE;
+  const retry = { retryAt: isForbidden ? Infinity : state.now + pause, retries: 0 };
   const cleanups = knownGroup(state, group)?.cleanups ?? 0;
   const before = failure.code === "unclean-stop" && precedingFailure(group.failures.ban);
-  group.failures.ban = { ...failure, ...before, cleanups, at: state.now, until };
+  group.failures.ban = { ...failure, ...before, ...retry, cleanups, at: state.now, until };
   requestHeartbeat(state);
   const when = until === Infinity
     ? `until you run "bascule cleanup ${name}"`
@@ -45,6 +90,25 @@ export function markFailed(
     `is banned from ${state.self.node} ${when}`;
   const known = { epoch: group.epoch, reason: failure.reason, failures: group.failures.count };
   logEvent(state, "error", "failed", text, known, { group: name });
+}
+
+/**
+ * A service that is broken on one node may still appear to start there, so the nodes are ranked by how
+ * long it ran. A node that cannot start it now but has done so before comes next.
+ */
+function measureService({ now }: ClusterState, { phase, failures }: Group): void {
+  const { startedAt, count, servedFor } = failures;
+  const ran = startedAt === null ? 0 : phase === "running" ? Math.ceil(now - startedAt) + 1 : 1;
+  failures.servedFor = Math.max(ran, count === 0 ? 0 : servedFor);
+}
+
+/** Records that all resources of the group have started, which ends the ban of a last resort. */
+export function recordStart(state: ClusterState, { failures }: Group): void {
+  failures.startedAt = state.now;
+  if (failures.ban === null || failures.ban.retryAt === Infinity) return;
+  failures.ban = null;
+  failures.countedSince = state.now;
+  requestHeartbeat(state);
 }
 
 /** An unclean stop must not hide the failure that made the stop necessary. */
@@ -57,12 +121,10 @@ function precedingFailure(ban: Ban | null): Pick<Ban, "cause" | "output"> {
 export function restoreBan(state: ClusterState, past: PastFailure): void {
   const group = state.groups.get(past.group);
   if (group === undefined) return;
-  const { cleanups, isTentative = false } = past;
-  if (isTentative && (group.failures.ban !== null || group.config.candidates.length < 2)) return;
   group.failures.count = past.failures - 1;
-  markFailed(state, group, { reason: past.reason });
+  markFailed(state, group, { reason: past.reason, retry: "never" });
   // Use the stored cleanup count, because the record may not have been read yet.
-  group.failures.ban = { ...group.failures.ban!, cleanups, isTentative };
+  group.failures.ban = { ...group.failures.ban!, cleanups: past.cleanups };
 }
 
 /**
@@ -74,18 +136,17 @@ export function handlePrerequisiteRestored(state: ClusterState, name: string): v
   if (group === undefined || group.failures.ban === null || group.failures.ban.until === Infinity) {
     return;
   }
-  const rest = state.timing.deadtime * (2 ** group.failures.count - 2);
-  group.failures.ban = {
-    ...group.failures.ban,
-    until: Math.min(group.failures.ban.until, state.now + rest),
-  };
+  const { ban, count } = group.failures;
+  const end = state.now + state.timing.deadtime * (2 ** (count + ban.retries) - 2);
+  const retryAt = ban.retryAt === Infinity ? Infinity : Math.min(ban.retryAt, end);
+  group.failures.ban = { ...ban, until: Math.min(ban.until, end), retryAt };
 }
 
 /**
  * Lifts a ban that has expired or was cleaned up, and resets the failure count after
  * `failure_timeout` without a failure.
  */
-export function clearFailure(state: ClusterState, group: Group, endsEarly: boolean): void {
+export function clearFailure(state: ClusterState, group: Group): void {
   const { name, failureTimeout } = group.config;
   const record = knownGroup(state, group);
   const cleanups = record?.cleanups ?? 0;
@@ -105,7 +166,7 @@ export function clearFailure(state: ClusterState, group: Group, endsEarly: boole
   }
   if (cleanups > failed.cleanups) {
     forgetGroupFailures(group);
-  } else if (state.now >= failed.until || endsEarly) {
+  } else if (state.now >= failed.until && !isRetrying(group)) {
     group.failures.ban = null;
     group.failures.countedSince = state.now;
     const text = `Group ${name} may run on ${state.self.node} again: the ban expired after ` +
@@ -113,8 +174,15 @@ export function clearFailure(state: ClusterState, group: Group, endsEarly: boole
     logEvent(state, "info", "failure-aged", text, { failures: group.failures.count }, {
       group: name,
     });
+  } else if (record?.stopped && failed.retry !== undefined && isPausing(state, failed)) {
+    // A stopped group starts only its volumes, which have not failed, so they can stay on this node.
+    group.failures.ban = { ...failed, retryAt: state.now };
   } else return;
   requestHeartbeat(state);
+}
+
+function isPausing({ now }: ReadonlyState, { retryAt }: Ban): boolean {
+  return now < retryAt && retryAt < Infinity;
 }
 
 /** Bans the group from this node for `length` milliseconds, before its record has been read. */
@@ -124,7 +192,7 @@ export function banAtStart(
   reason: string,
   length: number,
 ): void {
-  markFailed(state, group, { reason }, length);
+  markFailed(state, group, { reason, retry: "never" }, length);
   // The cleanups in the record, which has not been read yet, precede this ban and must not lift it.
   group.failures.ban = { ...group.failures.ban!, cleanups: Infinity };
 }

@@ -10,7 +10,7 @@ import {
 import { requiresPrimary } from "../../../config/constraints/check_results.ts";
 import { sameIncarnation } from "../../../protocol/ballot.ts";
 import { factsOf, lostNetworks, nodeIneligibility } from "../../ownership/candidates.ts";
-import type { OwnershipInput } from "../../ownership/input.ts";
+import type { NodeFacts, OwnershipInput } from "../../ownership/input.ts";
 import { knownGroup, type ReadonlyState } from "../../state/cluster_state.ts";
 import type { ReadonlyGroup } from "../../state/group_state.ts";
 import { gatherFacts } from "./facts.ts";
@@ -164,14 +164,36 @@ export function withConstraints(
   group: ReadonlyGroup,
   input: OwnershipInput,
 ): OwnershipInput {
+  if (!isPlaced(state, group)) return input;
   // A group that no node can take has no placement yet, and may need a resync to any node.
-  if (!isPlaced(state, group) || eligibleNodes(input).length === 0) return input;
+  const hasNodes = eligibleNodes(input).length > 0;
+  const isResort = ({ failed }: NodeFacts) => failed?.retryIn !== undefined;
+  if (!hasNodes && !input.nodes.some(isResort)) return input;
   const places = computePlacement(state, group);
   const nodes = input.nodes.map((facts) => {
-    const tie = violatedConstraint(group, facts.node, (name) => places.get(name));
+    const tie = isResort(facts)
+      ? violatedConstraint(group, facts.node, placesForRetry(state, group, places))
+      : hasNodes
+      ? violatedConstraint(group, facts.node, (name) => places.get(name))
+      : null;
     return tie === null ? facts : { ...facts, tie };
   });
   return { ...input, nodes };
+}
+
+/**
+ * A group that is being retried has no place, but other retries must respect its node. If two such
+ * groups were taken at the same time, only the one of lower priority gives way.
+ */
+function placesForRetry(
+  state: ReadonlyState,
+  { phase, config, constraints: { placed } }: ReadonlyGroup,
+  places: Places,
+): (group: string) => string | undefined {
+  const respected = phase === "idle" ? placed : placed.slice(0, placed.indexOf(config.name));
+  return (name) =>
+    places.get(name) ??
+      (respected.includes(name) ? occupiedBy(state, state.groups.get(name)!) : undefined);
 }
 
 /**

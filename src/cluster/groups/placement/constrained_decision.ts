@@ -9,6 +9,7 @@ import {
   leaveFailing,
   serving,
 } from "../../ownership/decide.ts";
+import { decideAsLastResort, lastResorts } from "../../ownership/last_resort.ts";
 import { release, wait } from "../../ownership/decision.ts";
 import type { OwnershipInput } from "../../ownership/input.ts";
 import { type ClusterState, knownGroup, type ReadonlyState } from "../../state/cluster_state.ts";
@@ -52,7 +53,8 @@ function asCandidate(state: ClusterState, group: Group, input: OwnershipInput): 
   if (decision.to === undefined) endWaitForEarlier(group);
   // An ineligible node takes the group only for a resync, which need not wait for other groups.
   if (decision.to === undefined || decision.leaves !== undefined) return decision;
-  if (ineligibilityReason(tied, factsOf(tied, decision.to)!) !== null) return decision;
+  const isEligible = ineligibilityReason(tied, factsOf(tied, decision.to)!) === null;
+  if (!isEligible && !lastResorts(tied).includes(decision.to)) return decision;
   return awaitRoom(state, group, decision.to) ?? awaitEarlier(state, group, decision.to) ??
     decision;
 }
@@ -87,6 +89,9 @@ function asOwner(state: ReadonlyState, group: ReadonlyGroup, input: OwnershipInp
   const own = decide(input);
   const places = computePlacement(state, group);
   const to = places.get(group.config.name);
+  if (to === undefined && factsOf(input, node)!.failed !== null) {
+    return asLastResort(state, group, input, own);
+  }
   if (to === node) {
     return own.to !== undefined && !mayLead(state, group, own) ? serving(input) : own;
   }
@@ -109,6 +114,24 @@ function asOwner(state: ReadonlyState, group: ReadonlyGroup, input: OwnershipInp
   );
   const result = to === undefined && isCut ? "stops, because no reachable node can run it" : goes;
   return release("makes-room", `${node} ${against}, so the group ${result}`, to);
+}
+
+/** A failed group without a place stays, unless it is in the way of another group. */
+function asLastResort(
+  state: ReadonlyState,
+  group: ReadonlyGroup,
+  input: OwnershipInput,
+  own: Decision,
+): Decision {
+  const { node } = state.self;
+  if (own.action === "release" && own.why.rule !== "retry-elsewhere") {
+    return release(own.why.rule, own.why.text, undefined);
+  }
+  const tied = withConstraints(state, group, input);
+  const { tie } = factsOf(tied, node)!;
+  return tie === undefined
+    ? decideAsLastResort(tied, undefined)
+    : release("makes-room", `${node} ${tie}, so the failed group stops`, undefined);
 }
 
 /**

@@ -122,10 +122,11 @@ export function statedFailures(state: ReadonlyState): Record<string, GroupFailur
     const failure = statedFailure(state, group);
     if (failure === null) continue;
     const cause = failure.cause && { cause: shortened(state, failure.cause) };
+    const latest = failure.latest && { latest: shortened(state, failure.latest) };
     const output = failure.output && causeLines(failure.output, room);
     room -= output?.join("").length ?? 0;
     const reason = shortened(state, failure.reason);
-    stated[name] = { ...failure, reason, ...cause, ...(output && { output }) };
+    stated[name] = { ...failure, reason, ...cause, ...latest, ...(output && { output }) };
   }
   return stated;
 }
@@ -154,14 +155,17 @@ export function shortened({ groups }: ReadonlyState, reason: string): string {
 
 /** Returns the group's ban from this node in the form that peers see, or null. */
 export function statedFailure(state: ReadonlyState, group: ReadonlyGroup): GroupFailure | null {
-  const { ban: failed, count: failures } = group.failures;
+  const { ban: failed, count: failures, servedFor } = group.failures;
   if (failed === null) return null;
-  const { reason, cause, code, output } = failed;
+  const { reason, cause, code, output, latest, retryAt } = failed;
+  const retryIn = Math.max(0, Math.ceil(retryAt - state.now));
   const stated = {
     reason,
     ...(cause && { cause }),
     ...(code && { code }),
     ...(output && { output }),
+    ...(latest && { latest }),
+    ...(retryAt < Infinity && { retryIn, servedFor }),
     count: failures,
   };
   if (failed.until === Infinity) {

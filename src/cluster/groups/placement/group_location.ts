@@ -6,7 +6,13 @@ import { firstTake } from "../../ownership/first_take.ts";
 import type { OwnershipInput } from "../../ownership/input.ts";
 import { refusalLasts } from "../../register/windows.ts";
 import { type GroupIn, knownGroup, type ReadonlyState } from "../../state/cluster_state.ts";
-import { isAdoptable, isLeaving, isStarting, type ReadonlyGroup } from "../../state/group_state.ts";
+import {
+  isAdoptable,
+  isLeaving,
+  isRetrying,
+  isStarting,
+  type ReadonlyGroup,
+} from "../../state/group_state.ts";
 import { ownerLostSince } from "../lease/owner_loss.ts";
 
 const HINTS = {
@@ -40,6 +46,14 @@ export function nodeReports(
 ): boolean {
   if (node === state.self.node) return HINTS[hint](group);
   return state.membership.peers.get(node)?.heartbeat?.[hint]?.includes(group.config.name) ?? false;
+}
+
+/** Whether `node` holds the group despite its ban, as it has last reported. */
+export function isRetriedOn(state: ReadonlyState, group: ReadonlyGroup, node: string): boolean {
+  if (node === state.self.node) return isRetrying(group);
+  const failure = state.membership.peers.get(node)?.heartbeat?.failed[group.config.name];
+  return failure?.retryIn !== undefined && nodeReports(state, node, "starting", group) &&
+    !nodeReports(state, node, "volumesOnly", group);
 }
 
 /** Returns the state of a group whose recorded owner is a peer, according to its last heartbeat. */

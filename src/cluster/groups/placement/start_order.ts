@@ -10,7 +10,9 @@ import {
   primaryGroupName,
 } from "../../../config/constraints/shared.ts";
 import type { Decision } from "../../../protocol/decision.ts";
+import { factsOf } from "../../ownership/candidates.ts";
 import { wait } from "../../ownership/decision.ts";
+import { lastResorts } from "../../ownership/last_resort.ts";
 import { resyncPlans } from "../../ownership/resync_first.ts";
 import {
   type ClusterState,
@@ -27,6 +29,7 @@ import {
   groupsNamed,
   holderOf,
   isHeardByOthers,
+  isRetriedOn,
   nodeReports,
 } from "./group_location.ts";
 import { isUnread, occupiedBy, withConstraints } from "./colocation.ts";
@@ -59,9 +62,16 @@ function isReportedUp(state: ReadonlyState, primary: ReadonlyGroup): boolean {
  * its state.
  */
 export function mayStillStart(state: ReadonlyState, group: ReadonlyGroup): boolean {
-  if (isUnread(state, group) || holderOf(state, group) !== null) return true;
-  const input = withConstraints(state, group, gatherFacts(state, group));
-  return eligibleNodes(input).length > 0 ||
+  if (isUnread(state, group)) return true;
+  const holder = holderOf(state, group);
+  const facts = gatherFacts(state, group);
+  // Nothing waits for a failed group during the pauses between its retries.
+  const isPausing = holder !== null && isRetriedOn(state, group, holder) &&
+    factsOf(facts, holder)?.failed?.retryIn !== 0;
+  if (holder !== null && !isPausing) return true;
+  const input = withConstraints(state, group, facts);
+  if (isPausing) return eligibleNodes(input).length > 0;
+  return eligibleNodes(input).length > 0 || lastResorts(input).length > 0 ||
     input.record !== null &&
       resyncPlans(input, input.record, group.config.candidates).length > 0 ||
     input.nodes.some(({ node, alive, replicas, rating }) =>

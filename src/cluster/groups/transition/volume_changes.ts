@@ -2,7 +2,7 @@
 import type { GroupTransition } from "../../../config/constraints/group_transition.ts";
 import type { GroupRecord } from "../../../protocol/messages.ts";
 import { type ClusterState, knownGroup, type ReadonlyState } from "../../state/cluster_state.ts";
-import type { Group, ReadonlyGroup } from "../../state/group_state.ts";
+import { type Group, isRetrying, type ReadonlyGroup } from "../../state/group_state.ts";
 import type { Change } from "../../state/register_state.ts";
 import { lineageOf } from "../placement/facts.ts";
 import { gainChange, plainChange } from "../record/record_changes.ts";
@@ -30,7 +30,7 @@ export function mustStop(
 ): boolean {
   if (step.stops || !step.next!.candidates.includes(state.self.node)) return true;
   if (step.gains.length + step.loses.length === 0) return false;
-  return group.volumeSubset !== null ||
+  return group.volumeSubset !== null || isRetrying(group) ||
     unrecordedGains(state, group, step).some((volume) =>
       !fitsEpoch(state, group, volume) || !holdsData(state, volume)
     );

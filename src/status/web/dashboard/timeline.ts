@@ -32,6 +32,7 @@ const TITLES: Partial<Record<Rule, (event: MergedEvent) => string>> = {
   "restart": ({ known, node }) => `${known.resource} failed on ${node} and was restarted`,
   "restarts-used-up": ({ known, node }) => `${known.resource} has no restart left on ${node}`,
   "no-candidate": ({ group }) => `No node can run group ${group}`,
+  "retrying": ({ group, node }) => `${node} keeps retrying group ${group}`,
   "instance-waits": ({ group }) => `Instance ${group} cannot run`,
   "failover": ({ group, node }) => `Group ${group} failed over to ${node}`,
 };

@@ -1,0 +1,30 @@
+/**
+ * Retries a failed group in place, on the node that `ownership/last_resort.ts` has chosen. The group
+ * is in the phase `starting` and keeps its ban until the runner reports that it has recovered.
+ */
+import { type ClusterState, emit } from "../../state/cluster_state.ts";
+import { type Group, isRetrying } from "../../state/group_state.ts";
+
+/** Orders the runner to start the failed resources again when the pause of the ban has ended. */
+export function orderRetry(state: ClusterState, group: Group): void {
+  const { ban } = group.failures;
+  const at = Math.max(state.now, ban?.retryAt ?? 0);
+  group.tenure!.retryAt = ban === null ? null : at;
+  const order = { after: at - state.now, isProbation: ban !== null };
+  emit(state, { type: "retry", group: group.config.name, ...order });
+}
+
+/** Informs the runner that a start is a retry, that a pause was shortened, or of a cleanup. */
+export function driveRetry(state: ClusterState, group: Group): void {
+  if (group.phase !== "starting") return;
+  const [{ retryAt }, { ban }] = [group.tenure!, group.failures];
+  const isNews = retryAt === null
+    ? isRetrying(group)
+    : ban === null || Math.max(state.now, ban.retryAt) < retryAt;
+  if (isNews) orderRetry(state, group);
+}
+
+/** Called when the group has started. */
+export function endRetries({ tenure }: Group): void {
+  tenure!.retryAt = null;
+}

@@ -1,0 +1,57 @@
+/**
+ * A ban for a failed service is a preference. If no node without a ban is eligible, the group runs on
+ * a node whose only objection is its ban, and is retried there. Its volumes then stay mounted, so an
+ * administrator can repair its files, and the service returns without a command.
+ *
+ * For example, a service has run on node1 for a week, crashes too often, and cannot start on node2.
+ * Both nodes are now banned. The group returns to node1, because it has served there, and stays until
+ * it runs again or the ban of node2 ends.
+ *
+ * Only this module waives a ban. Placements, moves and forecasts treat a banned node as ineligible, so
+ * no other group moves for a retry. A node of 0.5.0 reports no `retryIn`, and is never a last resort.
+ */
+import type { Decision } from "../../protocol/decision.ts";
+import type { GroupFailure } from "../../protocol/messages.ts";
+import { failureText } from "../../protocol/wording.ts";
+import { factsOf, lostNetworks, rankReceivers } from "./candidates.ts";
+import { none, release } from "./decision.ts";
+import type { OwnershipInput } from "./input.ts";
+
+/** The banned nodes that could retry the group now, best first. */
+export function lastResorts(input: OwnershipInput): string[] {
+  // A node that serves without a quorum must take the group even during a pause.
+  const isDue = (node: string, failed: GroupFailure | null) =>
+    failed?.retryIn === 0 ||
+    failed?.retryIn !== undefined && input.serving && node === input.self.node;
+  const due = input.nodes.filter(({ node, failed }) => isDue(node, failed));
+  if (due.length === 0) return [];
+  const nodes = input.nodes.map((facts) =>
+    due.includes(facts) ? { ...facts, failed: null } : facts
+  );
+  return rankReceivers({ ...input, nodes })
+    .filter(({ node, against }) => against === null && due.some((each) => each.node === node))
+    .map(({ node }) => node)
+    .toSorted((one, other) => compareResorts(input, one, other));
+}
+
+/** A retry changes neither criterion, so a group does not move back and forth between two nodes. */
+function compareResorts(input: OwnershipInput, one: string, other: string): number {
+  const servedFor = (node: string) => factsOf(input, node)?.failed?.servedFor ?? 0;
+  return lostNetworks(input, one) - lostNetworks(input, other) || servedFor(other) - servedFor(one);
+}
+
+/** Decides for a banned owner. `best` is the best eligible node without a ban. */
+export function decideAsLastResort(input: OwnershipInput, best: string | undefined): Decision {
+  const { node } = input.self;
+  const to = best ?? lastResorts(input).find((other) => compareResorts(input, other, node) < 0);
+  return to === undefined
+    ? retrying(node, factsOf(input, node)!.failed!)
+    : release("retry-elsewhere", `The group has failed on ${node}, so it moves to ${to}`, to);
+}
+
+/** The decision that a failed group stays on `node`. */
+export function retrying(node: string, failure: GroupFailure): Decision {
+  const text = `The group has failed (${failureText(failure)}). No other node can run it, so it ` +
+    `stays on ${node}, which keeps trying to start it`;
+  return none("retrying", text, { owner: node });
+}
