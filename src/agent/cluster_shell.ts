@@ -294,7 +294,9 @@ export class ClusterShell {
       case "sweep":
         return ports.sweep(effect.group, effect.reason);
       case "search":
-        return ports.search(effect.group);
+      case "suspend":
+      case "resume":
+        return ports[effect.type](effect.group);
       case "retry":
         return ports.retry(effect.group, { after: effect.after, isProbation: effect.isProbation });
       case "deferStarts":
@@ -327,10 +329,6 @@ export class ClusterShell {
         const { group, epoch, until, kept, forVolumes } = effect;
         return ports.lease(group, epoch, until, kept, forVolumes);
       }
-      case "suspend":
-        return ports.suspend(effect.group);
-      case "resume":
-        return ports.resume(effect.group);
       case "assign":
       case "roster":
         return ports.share(effect);

@@ -3,21 +3,10 @@ import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { long } from "../long.ts";
 import { type Cluster, RESTART_DEADTIME, withCluster } from "./cluster.ts";
-import { MOUNT_TOOLS, mountMissing, SERVE_FILE_RECONNECTING } from "./mounts.ts";
+import { FILES, keepMounts, NEEDS, shell } from "./mounted_volume.ts";
 import { e2eTest, must } from "./network.ts";
 import type { Node } from "./node.ts";
 
-const NEEDS = [...MOUNT_TOOLS, "nbdkit", "flock", ...await mountMissing("ext4")];
-/** The parent of a node's directory is shared by all nodes. */
-const shell = (script: string) =>
-  JSON.stringify(["sh", "-c", `cd "$BASCULE_RUNTIME_DIR/.."\n${script}`]);
-
-const MOUNT = `set -e; uri="nbd+unix:///data?socket=$PWD/run/data.sock"
-${SERVE_FILE_RECONNECTING}
-blkid -p fuse/nbd >/dev/null || mkfs.ext4 -q fuse/nbd
-mount -o loop fuse/nbd mnt`;
-const UNMOUNT = `! mountpoint -q mnt || umount mnt || exit
-while mountpoint -q fuse; do umount fuse; done`;
 /** It writes one line when its stop begins and one when that ends, and never flushes them. */
 const SERVICE = `exec 9>>../lock; flock -n 9 || touch ../twice
 end() {
@@ -29,8 +18,7 @@ trap end TERM; echo started >>mnt/log; touch ready
 while :; do sleep 0.1; done`;
 const HEALTH = "[ -e ready ] && { [ ! -e ../hold-start ] || ! touch ../held; }";
 const RESOURCES = [
-  `{ kind = "command", name = "files", start = ${shell(MOUNT)}, stop = ${shell(UNMOUNT)}, ` +
-  `status = ${shell("mountpoint -q mnt || exit 3")}, start_timeout = "60s" }`,
+  FILES,
   `{ kind = "process", name = "app", command = ${shell(SERVICE)}, health = ${shell(HEALTH)}, ` +
   'start_timeout = "10m", stop_timeout = "10m" }',
 ];
@@ -58,12 +46,6 @@ async function assertClean(cluster: Cluster, node: Node, leastStops: number): Pr
   assert.match(log, new RegExp(`^(started\nstopping\nstopped\n){${leastStops},}started\n$`));
   assert.ok(!existsSync(`${cluster.network.directory}/twice`));
   for (const { log } of cluster.nodes) assert.doesNotMatch(log, /leftover-swept|guard-ended/);
-}
-
-/** Each agent process would otherwise get a mount namespace of its own. */
-async function keepMounts(node: Node): Promise<void> {
-  const pid = await must([...node.enter, "sh", "-c", "setsid sleep 600 >/dev/null 2>&1 & echo $!"]);
-  node.enter = ["nsenter", "--mount", "--net", "--target", pid.trim()];
 }
 
 function scene(body: (cluster: Cluster) => Promise<void>): () => Promise<void> {

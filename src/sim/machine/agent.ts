@@ -329,11 +329,9 @@ export class Agent {
       case "fence":
         return world.fences.fence(this, effect.node, effect.attempt);
       case "commandDone":
-        this.#answers.get(effect.id)?.(effect.error ?? null);
-        return void this.#answers.delete(effect.id);
+        return this.#answer(effect.id, effect.error ?? null);
       case "maintenance":
-        for (const group of this.groups.values()) group.hold(effect.on);
-        return machine.guards.hold(effect.on);
+        return this.#hold(effect.on);
       case "enforceLeases":
         return machine.guards.enforceLeases(this, effect.on);
       case "config":
@@ -348,6 +346,16 @@ export class Agent {
       case "note":
         return world.note(machine.name, effect.note);
     }
+  }
+
+  #answer(id: number, error: string | null): void {
+    this.#answers.get(id)?.(error);
+    this.#answers.delete(id);
+  }
+
+  #hold(on: boolean): void {
+    for (const group of this.groups.values()) group.hold(on);
+    this.machine.guards.hold(on);
   }
 
   #stopStrays(effect: Extract<PromptEffect, { type: "sweep" | "search" }>): void {
