@@ -24,6 +24,7 @@ export {
 } from "./state/cluster_state.ts";
 export {
   isAdoptable,
+  isRetrying,
   isServing,
   isStarting,
   type ReadonlyGroup,

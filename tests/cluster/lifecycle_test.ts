@@ -66,7 +66,7 @@ Deno.test("taking a group again drops the old epoch's requests, but keeps a plan
   const running: Lifecycle = {
     phase: "running",
     service: { kind: "sole" },
-    tenure: { deferredFailure: { reason: "crashed" }, memberRequests: [request] },
+    tenure: { deferredFailure: { reason: "crashed" }, retryAt: null, memberRequests: [request] },
     pendingStopReason: "moved",
   };
   assert.deepEqual(nextState(running, { type: "retake", ...EPOCH, service: { kind: "all" } }), {

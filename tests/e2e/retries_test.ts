@@ -8,7 +8,7 @@ import type { Node } from "./node.ts";
 
 /** It exits when it cannot write, so each of its starts appears to succeed. */
 const SERVICE = `basename "$PWD" >>../starts
-while head -c 65536 /dev/zero >mnt/work.new; do mv mnt/work.new mnt/work; sleep 0.2; done; exit 1`;
+while head -c 8192 /dev/zero >>mnt/log; do sleep 0.2; done; exit 1`;
 const RESOURCES = [
   FILES,
   `{ kind = "process", name = "app", command = ${shell(SERVICE)}, restarts = 0 }`,
@@ -69,7 +69,7 @@ e2eTest(
     const { alpha, witness } = cluster;
     const { verdict, problems } = (await witness.status())!.health!;
     assert.deepEqual([verdict, problems[0]!.code], ["DOWN", "group-failed"]);
-    assert.match(problems[0]!.remedies[0]!.title, /on alpha, which then starts the group/);
+    assert.match(problems[0]!.remedies[0]!.text, /on alpha, which then starts the group/);
     const epoch = await cluster.epoch(alpha);
     await repair(cluster, alpha);
     assert.equal(await cluster.epoch(alpha), epoch);
@@ -85,7 +85,7 @@ long(e2eTest)(
   withFullVolume(async (cluster) => {
     const { alpha } = cluster;
     const epoch = await cluster.epoch(alpha);
-    await must(alpha.command("restart"));
+    await must(alpha.command("restart", "--disconnect"));
     await awaitRetries(cluster);
     assert.equal(await cluster.epoch(alpha), epoch + 1);
     assert.doesNotMatch(alpha.log, /leftover-swept|guard-ended/);

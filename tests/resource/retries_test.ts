@@ -49,7 +49,7 @@ Deno.test("an earlier resource is checked between retries, and restarts if it ha
 /** Runs a group in which all operations succeed, except that its checks have the result `check`. */
 function drive(resources: RunnerResource[]) {
   const runner = new Runner(resources);
-  const reports: { type: string; facts?: { retry?: string } }[] = [];
+  const reports: { type: string; facts?: { retry?: string | undefined } }[] = [];
   const self = { now: 0, check: (_: number): Finished => ({}), stops: [] as string[], feed, pass };
   function feed(event: Parameters<Runner["step"]>[1]) {
     for (const effect of runner.step(self.now, event)) {
@@ -102,7 +102,7 @@ Deno.test("a failure states whether a retry is cheap, costly, forbidden or needs
   const unreached = new Runner([db, guest]);
   const { operation } = unreached.step(0, { type: "start" }).find((it) => it.type === "run")!;
   const effects = unreached.step(0, { type: "finished", operation, failure: "it is broken" });
-  assert.equal(effects.find((it) => it.type === "startFailed")?.facts.retry, "soon");
+  assert.equal(effects.find((it) => "facts" in it)?.facts.retry, "soon");
 });
 
 Deno.test("file system checks, calls to a cloud and guests are costly", () => {

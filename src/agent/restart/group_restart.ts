@@ -2,7 +2,13 @@
  * Implements `bascule restart GROUP [RESOURCE]`, which restarts resources on the active node
  * without a switchover.
  */
-import { isUnderWay, knownGroup, type ReadonlyState, runsAt } from "../../cluster/queries.ts";
+import {
+  isRetrying,
+  isUnderWay,
+  knownGroup,
+  type ReadonlyState,
+  runsAt,
+} from "../../cluster/queries.ts";
 import { providesVolume } from "../../config/constraints/kind_traits.ts";
 import { pause } from "../../os/process/timers.ts";
 import type { Groups } from "../groups/groups.ts";
@@ -31,6 +37,9 @@ export async function restartGroup(
     return `${name} is stopped. To start it, run "bascule start ${name}"`;
   }
   const owner = runsAt(state, group);
+  if (isRetrying(group)) {
+    return `${name} has failed, and is being retried. To retry it now, run "bascule cleanup ${name}"`;
+  }
   if (owner === null) {
     return `${name} is not running on any node. For the reason, run "bascule explain ${name}"`;
   }

@@ -7,7 +7,7 @@
  * @module
  */
 import { errorMessage } from "../../base/errors.ts";
-import { knownCluster, type ReadonlyState } from "../../cluster/queries.ts";
+import { isRetrying, knownCluster, type ReadonlyState } from "../../cluster/queries.ts";
 import { hurryWorkers, runsInRealTime } from "../../os/process/scheduling.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import { pause, sleep } from "../../os/process/timers.ts";
@@ -146,7 +146,9 @@ function groupObstacle({ groups, file, state }: RestartParts): string | null {
     if (guard === undefined) {
       return `${name} has no guard because the agent was started without the launcher`;
     }
-    if (!guard.isAdoptable || !group.runner.isSteady) {
+    // The retries of a failed group may never end, so the next agent process adopts it as it is.
+    const own = state.groups.get(name);
+    if (!guard.isAdoptable || !group.runner.isSteady && !(own && isRetrying(own))) {
       return `not all resources of ${name} are running`;
     }
     if (!survivesRestart(group.config, state.self.node, state.config, next)) {

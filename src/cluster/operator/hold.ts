@@ -68,7 +68,6 @@ function restartRefusal(state: ReadonlyState, own: readonly ReadonlyGroup[]): st
     if (group.isStoppedWithVolumes) {
       return `group ${name} is stopped, and its volumes may be in use on ${state.self.node}`;
     }
-    // The retries of a failed group may never end, so the next agent process adopts it as it is.
     if (
       phase !== "running" && !(phase === "starting" && isRetrying(group)) || volumeSubset !== null
     ) {
