@@ -290,10 +290,9 @@ export class Agent {
       case "sweep":
       case "search":
         return this.#stopStrays(effect);
-      case "retry":
-        return this.groups.get(effect.group)?.retry(effect);
       case "deferStarts":
-        return this.groups.get(effect.group)?.deferStarts(effect.on);
+      case "retry":
+        return this.groups.get(effect.group)?.paceStarts(effect);
       case "migration":
         return world.guests.get(effect.group)!.carryOut(machine, effect);
       case "forget":
@@ -329,9 +328,10 @@ export class Agent {
       case "fence":
         return world.fences.fence(this, effect.node, effect.attempt);
       case "commandDone":
-        return this.#answer(effect.id, effect.error ?? null);
+        return this.#answers.get(effect.id)?.(effect.error ?? null);
       case "maintenance":
-        return this.#hold(effect.on);
+        for (const group of this.groups.values()) group.hold(effect.on);
+        return machine.guards.hold(effect.on);
       case "enforceLeases":
         return machine.guards.enforceLeases(this, effect.on);
       case "config":
@@ -346,16 +346,6 @@ export class Agent {
       case "note":
         return world.note(machine.name, effect.note);
     }
-  }
-
-  #answer(id: number, error: string | null): void {
-    this.#answers.get(id)?.(error);
-    this.#answers.delete(id);
-  }
-
-  #hold(on: boolean): void {
-    for (const group of this.groups.values()) group.hold(on);
-    this.machine.guards.hold(on);
   }
 
   #stopStrays(effect: Extract<PromptEffect, { type: "sweep" | "search" }>): void {

@@ -5,7 +5,7 @@
 import { providesStorage } from "../../config/constraints/kind_traits.ts";
 import { stopTimeOf } from "../../config/constraints/resource_times.ts";
 import { ownVolumes } from "../../config/constraints/volume_sets.ts";
-import type { ClusterEvent } from "../../protocol/events.ts";
+import type { ClusterEffect, ClusterEvent } from "../../protocol/events.ts";
 import type { Remnants } from "../../protocol/config_hints.ts";
 import { serviceDigests } from "../../protocol/layout.ts";
 import type { GroupRecord } from "../../protocol/messages.ts";
@@ -19,7 +19,6 @@ import { isCostlyToStart } from "../../resource/runner/retries.ts";
 import { Runner } from "../../resource/runner/runner.ts";
 import {
   type ResourceStatus,
-  type Retry,
   type RunnerEffect,
   type RunnerEvent,
   type RunnerResource,
@@ -281,11 +280,6 @@ export class GroupShell {
     });
   }
 
-  /** Retries the failed resources. */
-  retry({ after, isProbation }: Retry): void {
-    this.#order({ type: "retry", after, isProbation });
-  }
-
   /** Stops the resources in reverse order. */
   stop(epoch: number, forced: boolean): void {
     this.#stopEpoch = epoch;
@@ -321,9 +315,10 @@ export class GroupShell {
     this.#feed({ type: "hold", on: on || this.#deferred || this.#adoption.isStopPostponed });
   }
 
-  /** Sets whether starts must wait until the search for stray copies has finished. */
-  deferStarts(on: boolean): void {
-    this.#deferred = on;
+  /** Retries the failed resources, or sets whether starts must wait for the search for stray copies. */
+  paceStarts(effect: Extract<ClusterEffect, { type: "retry" | "deferStarts" }>): void {
+    if (effect.type === "retry") return this.#order(effect);
+    this.#deferred = effect.on;
     this.hold(this.#held);
   }
 

@@ -10,8 +10,8 @@ export function withOutput(reason: string, output: readonly string[] = []): stri
 
 /** Describes the retries of a failed group on its active node, if it has one. */
 export function retryDetails({ owner, failures, resources }: GroupStatus): string[] {
-  if (owner === null) return [];
-  const latest = failures?.[owner]?.latest;
+  const { retryIn, latest } = failures?.[owner ?? ""] ?? {};
+  if (retryIn === undefined) return [];
   const keeps = resources.some(({ kind }) => kind === "volume") ? "has its volumes and " : "";
   return [
     `No other node can run the group, so ${owner} ${keeps}keeps trying to start it`,
