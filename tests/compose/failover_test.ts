@@ -8,7 +8,7 @@ import { must, run } from "../e2e/network.ts";
 import { Program, WAITING } from "../e2e/waiting.ts";
 import { basculeExecutable } from "../executable.ts";
 import { keepLogs } from "../failure_logs.ts";
-import { longIf } from "../long.ts";
+import { long, longIf } from "../long.ts";
 import { skippedFor } from "../needs.ts";
 import { besideSystemd } from "../resource/with_systemd.ts";
 import { ENGINES, whyNoEngine } from "./engines.ts";
@@ -89,11 +89,41 @@ async function waitingClient(lan: Program): Promise<Program> {
   return client;
 }
 
+const join = (host: number) => `ip address add 10.0.0.${host}/24 dev link0; ip link set link0 up`;
+
+/** The agent is killed while the project is half started, and again while it is half stopped. */
+async function interrupt(engine: string, folder: string): Promise<void> {
+  await using one = await boot("node1", engine, folder);
+  await using two = await boot("node2", engine, folder);
+  await using _lan = await startSwitch(one.pid, two.pid);
+  const crashAt = (line: string, skipped = 0) =>
+    one.sh(`until tail -n +${skipped + 1} ${folder}/log | grep -q '${line}'; do sleep 0.02; done
+      kill -KILL ${AGENT}; systemctl restart bascule@node1`);
+  const runsOn = (name: string) =>
+    until(`the project runs on ${name}`, async () => {
+      return new RegExp(`^shop +${name} +running`, "m").test((await two.bascule("status")).stdout);
+    }, 500);
+
+  await one.sh(`${join(1)}; systemctl start bascule@node1`);
+  await two.sh(`${join(2)}; systemctl start bascule@node2 bascule@witness`);
+  await crashAt("db node1");
+  await runsOn("node1");
+  await Promise.all([crashAt("web stopped", logOf(folder).length), two.bascule("move shop node2")]);
+  await runsOn("node2");
+
+  const log = logOf(folder);
+  const first = log.findIndex((line) => line.endsWith("node2"));
+  assert.equal(log[first - 1], "db stopped node1");
+  assert.ok(log.slice(first).every((line) => line.endsWith("node2")));
+  const events = Deno.readTextFileSync(`${folder}/node1.log`);
+  assert.match(events, /adopted shop/);
+  assert.doesNotMatch(events, /leftover-swept|guard-ended/);
+}
+
 async function play(engine: string, folder: string): Promise<void> {
   await using one = await boot("node1", engine, folder);
   await using two = await boot("node2", engine, folder);
   await using lan = await startSwitch(one.pid, two.pid);
-  const join = (host: number) => `ip address add 10.0.0.${host}/24 dev link0; ip link set link0 up`;
   const shows = (pattern: RegExp, node = two) =>
     until(`${pattern}`, async () => pattern.test((await node.bascule("status")).stdout), 1_000);
   const runsOn = async (name: string) => {
@@ -149,24 +179,33 @@ async function play(engine: string, folder: string): Promise<void> {
   assert.deepEqual(turns, ["node1", ...FAULTS.flatMap(() => ["node2", "node1"]), "node2"]);
 }
 
+async function withStack(engine: string, scenario: typeof play): Promise<void> {
+  const folder = await Deno.makeTempDir({ prefix: "bascule-compose-" });
+  try {
+    await Deno.symlink(Deno.realPathSync(await basculeExecutable()), `${folder}/bascule`);
+    await must([`${folder}/bascule`, "config", "key", `${folder}/key`]);
+    await Deno.writeTextFile(`${folder}/bascule.toml`, configuration(folder, engine));
+    const serve = "nc -ll -p 7000 -e /bin/cat & exec sh /shared/service web";
+    writeStack(folder, { web: { command: ["sh", "-c", serve], ports: ["7000:7000"] } });
+    await scenario(engine, folder);
+  } catch (cause) {
+    const logs = ["node1", "node2"].map((node) => `${folder}/${node}.log`);
+    const { stdout } = await run(["tail", "-n", "40", ...logs]);
+    throw new Error(`${stdout}\n${keepLogs(logs)}`, { cause });
+  } finally {
+    await Deno.remove(folder, { recursive: true });
+  }
+}
+
 for (const engine of ENGINES) {
-  const name = `a stack never runs twice when its agent is killed, paused or isolated (${engine})`;
-  longIf(engine !== "docker", skippedFor(whyNoEngine(engine)))(name, async () => {
-    // Breaks when a container outlives the lease, or its engine applies "restart: always".
-    const folder = await Deno.makeTempDir({ prefix: "bascule-compose-" });
-    try {
-      await Deno.symlink(Deno.realPathSync(await basculeExecutable()), `${folder}/bascule`);
-      await must([`${folder}/bascule`, "config", "key", `${folder}/key`]);
-      await Deno.writeTextFile(`${folder}/bascule.toml`, configuration(folder, engine));
-      const serve = "nc -ll -p 7000 -e /bin/cat & exec sh /shared/service web";
-      writeStack(folder, { web: { command: ["sh", "-c", serve], ports: ["7000:7000"] } });
-      await play(engine, folder);
-    } catch (cause) {
-      const logs = ["node1", "node2"].map((node) => `${folder}/${node}.log`);
-      const { stdout } = await run(["tail", "-n", "40", ...logs]);
-      throw new Error(`${stdout}\n${keepLogs(logs)}`, { cause });
-    } finally {
-      await Deno.remove(folder, { recursive: true });
-    }
-  });
+  const test = skippedFor(whyNoEngine(engine));
+  // Breaks when a container outlives the lease, or its engine applies "restart: always".
+  longIf(engine !== "docker", test)(
+    `a stack never runs twice when its agent is killed, paused or isolated (${engine})`,
+    () => withStack(engine, play),
+  );
+  long(test)(
+    `a stack is adopted when its agent is killed during a start or a stop (${engine})`,
+    () => withStack(engine, interrupt),
+  );
 }

@@ -1,9 +1,11 @@
 /** A virtual machine on an ordinary volume, with real agents, libvirt and QEMU. */
 import assert from "node:assert/strict";
+import { existsSync } from "node:fs";
 import { long } from "../long.ts";
 import { testUnless, whyNot } from "../needs.ts";
 import { type Cluster, DEADTIME, withCluster } from "../e2e/cluster.ts";
 import { e2eTest, must } from "../e2e/network.ts";
+import type { Node } from "../e2e/node.ts";
 import { GUEST_ADDRESS, Hosts, NEEDS } from "./hosts.ts";
 
 e2eTest(
@@ -67,6 +69,56 @@ e2eTest(
       await hosts.assertRuns(alpha, 4);
       hosts.assertRecords(alpha);
     }),
+);
+
+/** While the file `hold-COMMAND` exists, that command waits. It then fails without any effect. */
+const HOLDING_VIRSH = `#!/bin/sh
+cd "$(dirname "$0")"
+for word; do
+  [ -e "hold-$word" ] || continue
+  touch held; while [ -e "hold-$word" ]; do sleep 0.05; done; exit 1
+done
+PATH=\${PATH#*:} exec virsh "$@"`;
+
+async function interruptions(cluster: Cluster): Promise<void> {
+  const [{ alpha, beta, network }, hosts] = [cluster, new Hosts(cluster)];
+  const bin = `${network.directory}/bin`;
+  cluster.reconfigure([`deadtime = "${DEADTIME}ms"`, 'deadtime = "10s"']);
+  await hosts.prepare('monitor_interval = "1s"');
+  Deno.mkdirSync(bin);
+  Deno.writeTextFileSync(`${bin}/virsh`, HOLDING_VIRSH, { mode: 0o755 });
+  const path = `PATH=${bin}:${Deno.env.get("PATH")}`;
+  for (const node of [alpha, beta]) node.enter = [...node.enter, "env", path];
+  const crashAt = async (command: string, node: Node, cause: () => unknown, pauses = false) => {
+    Deno.writeTextFileSync(`${bin}/hold-${command}`, "");
+    const caused = cause();
+    await cluster.until(`virsh ${command} is called`, () => existsSync(`${bin}/held`));
+    await node.kill();
+    const state = async () => (await hosts.virsh(node, "domstate", "guest")).stdout;
+    await cluster.until("the guest waits", async () => !pauses || /paused/.test(await state()));
+    for (const name of ["held", `hold-${command}`]) Deno.removeSync(`${bin}/${name}`);
+    node.start();
+    await caused;
+  };
+
+  // Breaks when a paused domain is resumed that the previous agent has not vouched for.
+  await cluster.createVolumes();
+  await crashAt("resume", alpha, () => cluster.nodes.forEach((node) => node.start()));
+  await hosts.assertRuns(alpha, 1);
+  await cluster.waitInSync(alpha);
+  await must(alpha.command("move", "web", "beta"));
+  await hosts.assertRuns(beta, 2);
+
+  // Breaks when a guest that has paused for lack of its export is powered off.
+  await crashAt("shutdown", beta, () => must(alpha.command("stop", "web")), true);
+  assert.equal(hosts.reported("shutdown").length, 2);
+  hosts.assertRecords(beta);
+}
+
+long(e2eTest)(
+  "a crash of the agent during the start or the stop of a guest never powers it off",
+  NEEDS,
+  () => withCluster({}, interruptions),
 );
 
 /** Puts QEMU into the run state that a KVM internal error sets. */
