@@ -2,6 +2,7 @@
 import type { Refused } from "../../protocol/messages.ts";
 import { nextBetween } from "../../protocol/random.ts";
 import { groupOfRegister, knownCluster, type ReadonlyState } from "../state/cluster_state.ts";
+import { isAdoptable } from "../state/group_state.ts";
 import type { DeepReadonly } from "../state/deep_readonly.ts";
 import { isAlive, isMutuallyReachable } from "../state/peer_state.ts";
 import { fencesForQuorum } from "../state/quorum_policy.ts";
@@ -65,8 +66,9 @@ export function backOff(
   const most = Math.min(deadtime, keepalive * register.failures);
   // Some reads also use the short delay. A stopping agent waits for its read, while the owner may
   // write once per `keepalive`. A solo peer raises its ballots unseen, and the cluster cannot fail
-  // over until this node has read.
-  const catchesUp = attempt.rival === knownCluster(state)?.solo || isBecomingJoint(state);
+  // over until this node has read. An adoption must be complete before the lease expires.
+  const catchesUp = attempt.rival === knownCluster(state)?.solo || isBecomingJoint(state) ||
+    state.groups.values().some(isAdoptable);
   const pause = change !== null || state.phase === "stopping" || catchesUp
     ? nextBetween(state.random, keepalive / 16, Math.max(most, keepalive) / 4)
     : nextBetween(state.random, keepalive / 2, Math.max(most, 2 * keepalive));
