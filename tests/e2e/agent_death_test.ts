@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { sleep } from "../../src/os/process/timers.ts";
 import { long } from "../long.ts";
+import { untilAdoptable } from "./adoptable.ts";
 import { type Cluster, DEADTIME, VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";
 import { SCRIPT, services, withScript } from "./daemon.ts";
 import { blocks, Ledger } from "./ledger.ts";
@@ -218,6 +219,7 @@ long(e2eTest)(
       for (const node of cluster.nodes) node.start();
       for (const attempt of [1, 2]) {
         await cluster.until(`alpha makes attempt ${attempt}`, () => existsSync(mark));
+        await untilAdoptable(cluster, alpha);
         await alpha.kill();
         Deno.removeSync(mark);
         alpha.start();

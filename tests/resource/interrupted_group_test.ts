@@ -7,6 +7,7 @@ import type { ResourceContext, ResourceKind } from "../../src/resource/kind.ts";
 import { CommandKind } from "../../src/resource/kinds/command.ts";
 import type { ChangingGroup } from "../../src/resource/runner/adoption.ts";
 import { GroupRunner } from "../../src/resource/runner/group_runner.ts";
+import { endFormerCommands } from "../../src/resource/mount/former_commands.ts";
 import { crashFailure } from "../../src/resource/guard/crash_loop.ts";
 import { RunningResources } from "../../src/resource/runner/running_resources.ts";
 import {
@@ -224,6 +225,29 @@ withDirectory("an interrupted start is killed, and its failed stop counts", asyn
   assert.ok(!lives(pid));
   await cut;
 });
+
+withDirectory(
+  "the stop of an interrupted mount outlasts the former commands",
+  async (dir, ends) => {
+    // Breaks when a mount(8) of the previous agent completes after the group has been released.
+    const env = { BASCULE_RESOURCE: "mount", BASCULE_INSTANCE: dir };
+    const child = new Deno.Command("sleep", { args: ["60"], env }).spawn();
+    const end = (isMounted: boolean, signal: AbortSignal, forced = false) =>
+      endFormerCommands(
+        "mount",
+        { instance: dir },
+        () => Promise.resolve(isMounted),
+        signal,
+        forced,
+      );
+    ends(child.pid);
+    await assert.rejects(end(false, AbortSignal.abort()), /is still running/);
+    await end(true, never(), true);
+    assert.ok(lives(child.pid), "the daemon of a FUSE mount was killed");
+    await end(false, never(), true);
+    assert.equal((await child.status).signal, "SIGKILL");
+  },
+);
 
 Deno.test("a forced stop or a lost lease ends the wait for the volume", async () => {
   const causes = [

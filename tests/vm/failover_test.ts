@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { long } from "../long.ts";
 import { testUnless, whyNot } from "../needs.ts";
+import { untilAdoptable } from "../e2e/adoptable.ts";
 import { type Cluster, DEADTIME, withCluster } from "../e2e/cluster.ts";
 import { e2eTest, must } from "../e2e/network.ts";
 import type { Node } from "../e2e/node.ts";
@@ -93,6 +94,7 @@ async function interruptions(cluster: Cluster): Promise<void> {
     Deno.writeTextFileSync(`${bin}/hold-${command}`, "");
     const caused = cause();
     await cluster.until(`virsh ${command} is called`, () => existsSync(`${bin}/held`));
+    await untilAdoptable(cluster, node);
     await node.kill();
     const state = async () => (await hosts.virsh(node, "domstate", "guest")).stdout;
     await cluster.until("the guest waits", async () => !pauses || /paused/.test(await state()));
