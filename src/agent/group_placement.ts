@@ -1,5 +1,5 @@
 /** Tells the groups of this node what the cluster core knows about the other nodes. */
-import { type ReadonlyState, view } from "../cluster/queries.ts";
+import { hasBetterResort, type ReadonlyState, view } from "../cluster/queries.ts";
 import { constraintsOf } from "../config/constraints/constraints.ts";
 import { isInstance, writtenName } from "../config/constraints/instances.ts";
 import { providersOf } from "../resource/preflight.ts";
@@ -27,6 +27,8 @@ export function canFailOver(state: ReadonlyState, name: string): boolean {
       it.name !== name && writtenName(it.name) === writtenName(name) && it.state === "running"
     );
   }
+  const group = state.groups.get(name);
+  if (group !== undefined && hasBetterResort(state, group)) return true;
   // The partners move together, so they are no obstacle to each other. A rival would be.
   const { partners, placed } = constraintsOf(state.config.groups, name);
   const hasRival = placed.length > partners.length;

@@ -1,5 +1,6 @@
 /** A failed group that no other node can run stays on a banned node, which retries it. */
 import assert from "node:assert/strict";
+import { canFailOver } from "../../src/agent/group_placement.ts";
 import type { Config, GroupConfig } from "../../src/config/types.ts";
 import { MAX_RETRY_PAUSE } from "../../src/protocol/failure.ts";
 import { PROBATION_TIME } from "../../src/resource/runner/retries.ts";
@@ -81,6 +82,17 @@ Deno.test("a group returns at once to the node on which it has served, whatever 
   world.run(4 * DEADTIME);
   assert.equal(resourcesOn(world, "b"), "running,running");
   world.until("web runs on b", () => where(world) === "running on b", PROBATION_TIME);
+});
+
+Deno.test("a group can fail over to a banned node only if it has served for longer there", () => {
+  // Breaks when a service that never answers on its new node is left there until the other ban ends.
+  const world = cluster();
+  world.run(10 * DEADTIME);
+  breakOn(world, "a");
+  assert.equal(where(world), "running on b");
+  assert.ok(canFailOver(world.node("b").state!, "web"));
+  world.run(15 * DEADTIME);
+  assert.ok(!canFailOver(world.node("b").state!, "web"));
 });
 
 Deno.test("a retry that fails for a new reason is reported beside the first cause", () => {

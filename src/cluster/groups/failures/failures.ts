@@ -17,7 +17,7 @@ import {
   type ReadonlyState,
   requestHeartbeat,
 } from "../../state/cluster_state.ts";
-import { type Group, isRetrying } from "../../state/group_state.ts";
+import { type Group, isRetrying, type ReadonlyGroup } from "../../state/group_state.ts";
 
 /** The maximum length of a ban, as a multiple of `failure_timeout`. */
 const MAX_BAN_FACTOR = 16;
@@ -71,7 +71,7 @@ export function markFailed(
   length?: number,
 ): void {
   const { name } = group.config;
-  measureService(state, group);
+  group.failures.servedFor = timeServed(state, group);
   group.failures.count += 1;
   const duration = length ?? banLength(group);
   const until = state.now + duration;
@@ -93,13 +93,13 @@ export function markFailed(
 }
 
 /**
- * A service that is broken on one node may still appear to start there, so the nodes are ranked by how
- * long it ran. A node that cannot start it now but has done so before comes next.
+ * The rank of this node as a last resort, if the group fails now. A broken service may still appear to
+ * start, so the rank is the length of its run. A node that has only started it earlier has the rank 1.
  */
-function measureService({ now }: ClusterState, { phase, failures }: Group): void {
+export function timeServed({ now }: ReadonlyState, { phase, failures }: ReadonlyGroup): number {
   const { startedAt, count, servedFor } = failures;
   const ran = startedAt === null ? 0 : phase === "running" ? Math.ceil(now - startedAt) + 1 : 1;
-  failures.servedFor = Math.max(ran, count === 0 ? 0 : servedFor);
+  return Math.max(ran, count === 0 ? 0 : servedFor);
 }
 
 /** Records that all resources of the group have started, which ends the ban of a last resort. */

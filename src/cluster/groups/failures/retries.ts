@@ -2,8 +2,21 @@
  * Retries a failed group in place, on the node that `ownership/last_resort.ts` has chosen. The group
  * is in the phase `starting` and keeps its ban until the runner reports that it has recovered.
  */
-import { type ClusterState, emit } from "../../state/cluster_state.ts";
-import { type Group, isRetrying } from "../../state/group_state.ts";
+import { factsOf } from "../../ownership/candidates.ts";
+import { lastResorts } from "../../ownership/last_resort.ts";
+import { type ClusterState, emit, type ReadonlyState } from "../../state/cluster_state.ts";
+import { type Group, isRetrying, type ReadonlyGroup } from "../../state/group_state.ts";
+import { withConstraints } from "../placement/colocation.ts";
+import { gatherFacts } from "../placement/facts.ts";
+import { timeServed } from "./failures.ts";
+
+/** Whether the group would return to a banned node if it failed on this node now. */
+export function hasBetterResort(state: ReadonlyState, group: ReadonlyGroup): boolean {
+  const input = withConstraints(state, group, gatherFacts(state, group));
+  return lastResorts(input).some((node) =>
+    node !== state.self.node && factsOf(input, node)!.failed!.servedFor! > timeServed(state, group)
+  );
+}
 
 /** Orders the runner to start the failed resources again when the pause of the ban has ended. */
 export function orderRetry(state: ClusterState, group: Group): void {
