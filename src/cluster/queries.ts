@@ -10,7 +10,7 @@ export { searchingNodes } from "./groups/failures/search.ts";
 export type { RunHistory } from "./groups/failures/withdrawal.ts";
 export { ownerLostSince } from "./groups/lease/owner_loss.ts";
 export { gatherFacts, isStartingOnPeer, lineageOf, runsAt } from "./groups/placement/facts.ts";
-export { hasBetterResort } from "./groups/failures/retries.ts";
+export { hasBetterResort } from "./groups/retries.ts";
 export { holderOf, nodeReports } from "./groups/placement/group_location.ts";
 export { unsearchedGroups } from "./operator/maintenance.ts";
 export { factsOf, riskOf } from "./ownership/candidates.ts";

@@ -97,6 +97,7 @@ Deno.test("a failure states whether a retry is cheap, costly, forbidden or needs
   assert.equal(retryOf([VOLUME, guest, db, IP]), "soon");
   assert.equal(retryOf([VOLUME, db, guest]), "late");
   assert.equal(retryOf([db], { hard: true }), "never");
+  assert.equal(retryOf([resource("attachment", "shared", CHECKED)]), "never");
   assert.equal(retryOf([db, VOLUME]), undefined);
 
   const unreached = new Runner([db, guest]);

@@ -14,7 +14,7 @@ import { type Group, isLeaving } from "../state/group_state.ts";
 import { watchNodes } from "./conditions/node_stability.ts";
 import { reviewLeftovers } from "./failures/adoption.ts";
 import { clearFailure } from "./failures/failures.ts";
-import { driveRetry } from "./failures/retries.ts";
+import { driveRetry } from "./retries.ts";
 import { mustGiveWay } from "./lease/conflicts.ts";
 import { holdsLease, updateLease } from "./lease/lease.ts";
 import { rememberEndedOwner } from "./lease/owner_loss.ts";

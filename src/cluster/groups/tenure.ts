@@ -21,7 +21,7 @@ import { isUnderWay } from "../state/migration_state.ts";
 import { type TakenService, transition } from "../state/lifecycle.ts";
 import { adoptLeftovers, requestSweep } from "./failures/adoption.ts";
 import { recordFailure, recordStart } from "./failures/failures.ts";
-import { endRetries, orderRetry } from "./failures/retries.ts";
+import { endRetries, orderRetry } from "./retries.ts";
 import { deferFailure, takeDeferredFailure } from "./failures/maintenance.ts";
 import { clearVotes } from "./lease/lease.ts";
 import { admitStart } from "./migration/migration_target.ts";

@@ -1,6 +1,6 @@
 /**
  * The runner's part in the retries of a failed group that no other node can run. The cluster core
- * orders each retry (`cluster/groups/failures/retries.ts`). Pure.
+ * orders each retry (`cluster/groups/retries.ts`). Pure.
  */
 import { mountPointOf, providesVolume } from "../../config/constraints/kind_traits.ts";
 import { isBind } from "../../config/groups/bind_mounts.ts";
@@ -36,6 +36,8 @@ export function retryFacts(
   if (isHard) return { retry: "never" };
   const repeated = slots.slice(retryIndex(slots, rewind))
     .filter(({ state, operation }) => state !== "stopped" || operation !== null);
+  // Each new attachment disturbs the other users, and the ban ends when the Primary is reachable.
+  if (repeated[0]?.config.kind === "attachment") return { retry: "never" };
   // A volume starts only once in each epoch.
   if (repeated.some(({ config }) => providesVolume(config.kind))) return {};
   return { retry: repeated.some(({ config }) => config.isCostly) ? "late" : "soon" };

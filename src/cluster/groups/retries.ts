@@ -2,13 +2,13 @@
  * Retries a failed group in place, on the node that `ownership/last_resort.ts` has chosen. The group
  * is in the phase `starting` and keeps its ban until the runner reports that it has recovered.
  */
-import { factsOf } from "../../ownership/candidates.ts";
-import { lastResorts } from "../../ownership/last_resort.ts";
-import { type ClusterState, emit, type ReadonlyState } from "../../state/cluster_state.ts";
-import { type Group, isRetrying, type ReadonlyGroup } from "../../state/group_state.ts";
-import { withConstraints } from "../placement/colocation.ts";
-import { gatherFacts } from "../placement/facts.ts";
-import { timeServed } from "./failures.ts";
+import { factsOf } from "../ownership/candidates.ts";
+import { lastResorts } from "../ownership/last_resort.ts";
+import { type ClusterState, emit, type ReadonlyState } from "../state/cluster_state.ts";
+import { type Group, isRetrying, type ReadonlyGroup } from "../state/group_state.ts";
+import { withConstraints } from "./placement/colocation.ts";
+import { gatherFacts } from "./placement/facts.ts";
+import { timeServed } from "./failures/failures.ts";
 
 /** Whether the group would return to a banned node if it failed on this node now. */
 export function hasBetterResort(state: ReadonlyState, group: ReadonlyGroup): boolean {
