@@ -1,4 +1,4 @@
-/** Mutations of the rules for stopped groups and for constraints between groups. */
+/** Mutations of the rules for stopped and failed groups, and for constraints between groups. */
 import { DEFAULT_OPTIONS } from "../../src/sim/ground/options.ts";
 import type { DirectedWorld, Mutation } from "./mutation.ts";
 
@@ -28,6 +28,28 @@ export const ORDER_MUTATIONS: readonly Mutation[] = [
       file: "src/cluster/groups/placement/colocation.ts",
       before: "const hasNodes = eligibleNodes(input).length > 0;",
       after: "const hasNodes = true;",
+    }],
+  },
+  {
+    number: 235,
+    name: "banned-node-is-no-last-resort",
+    seeds: 40,
+    theme: "retries",
+    patches: [{
+      file: "src/cluster/ownership/last_resort.ts",
+      before: "due.length === 0",
+      after: "due.length >= 0",
+    }],
+  },
+  {
+    number: 236,
+    name: "failed-group-is-not-retried",
+    seeds: 40,
+    theme: "retries",
+    patches: [{
+      file: "src/cluster/groups/retries.ts",
+      before: "after: at - state.now",
+      after: "after: 20 * (at - state.now)",
     }],
   },
   {
