@@ -192,7 +192,7 @@ const TABLE = {
   "instance-down": warning(
     "A group with `everywhere = true` is down on one node, but runs on another.",
   ),
-  "group-banned": warning("A group failed on a node, and cannot fail over to that node."),
+  "group-banned": warning("A group failed on a node, and avoids that node."),
   "group-unready": warning(
     "A node is missing a program, unit, user, interface or free port for a group.",
   ),

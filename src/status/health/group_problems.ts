@@ -255,7 +255,9 @@ function bans(group: GroupStatus): Problem[] {
       at: node,
       summary: `Group ${name} failed on ${node}`,
       details: withOutput(reason, failures?.[node]?.output),
-      consequence: `${name} cannot fail over to ${node} while that node is banned`,
+      consequence: failures?.[node]?.retryIn === undefined
+        ? `${name} cannot fail over to ${node} while that node is banned`
+        : `${name} fails over to ${node} only as a last resort, and may fail there again`,
       remedies: [cleanup(group, [node])],
     })
   );
