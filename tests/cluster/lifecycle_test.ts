@@ -72,7 +72,7 @@ Deno.test("taking a group again drops the old epoch's requests, but keeps a plan
   assert.deepEqual(nextState(running, { type: "retake", ...EPOCH, service: { kind: "all" } }), {
     phase: "starting",
     service: { kind: "all" },
-    tenure: { deferredFailure: { reason: "crashed" }, memberRequests: [] },
+    tenure: { deferredFailure: { reason: "crashed" }, retryAt: null, memberRequests: [] },
     pendingStopReason: "moved",
   });
 });

@@ -205,7 +205,8 @@ export const SITUATIONS: readonly Situation[] = [{
     if (text.startsWith("Fix the cause")) await sh(network.directory, "rm -f broken");
     return text.startsWith("Fix the cause");
   },
-  runs: ["alpha: bascule cleanup web"],
+  // The group returns on alpha without a command, and only the ban of beta remains to be lifted.
+  runs: ["beta: bascule cleanup web"],
 }, {
   name: "the disk of the active node is dead",
   needs: ["losetup", "blockdev"],
