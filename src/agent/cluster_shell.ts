@@ -53,7 +53,7 @@ export interface ClusterPorts {
   /** Stops stray copies of a group's resources; answered by `searched`. */
   search(group: string): void;
   /** While this is on, no resource of the group is started or restarted. */
-  retry(group: string, order: { readonly after: number; readonly isProbation: boolean }): void;
+  retry(group: string, order: { readonly after: number; readonly probation: number }): void;
   deferStarts(group: string, on: boolean): void;
   /** Performs a step of a live migration. */
   migration(effect: MigrationEffect): void;
@@ -298,7 +298,7 @@ export class ClusterShell {
       case "resume":
         return ports[effect.type](effect.group);
       case "retry":
-        return ports.retry(effect.group, { after: effect.after, isProbation: effect.isProbation });
+        return ports.retry(effect.group, { after: effect.after, probation: effect.probation });
       case "deferStarts":
         return ports.deferStarts(effect.group, effect.on);
       case "migration":

@@ -242,13 +242,13 @@ export type ClusterEffect =
   }
   /**
    * Stop the failed resources and all later ones, and start them again `after` these milliseconds.
-   * With `isProbation`, answer `started` only when the group has kept running for a while.
+   * Answer `started` only when the group has then kept running for `probation` milliseconds.
    */
   | {
     readonly type: "retry";
     readonly group: string;
     readonly after: number;
-    readonly isProbation: boolean;
+    readonly probation: number;
   }
   /**
    * Stop the resources in reverse order, draining and flushing the volumes. A `forced` stop skips

@@ -4,11 +4,18 @@ import type { Cause } from "../base/causes.ts";
 /** The longest pause before a retry that is not costly, in milliseconds. */
 export const MAX_RETRY_PAUSE = 30_000;
 
+/** Whether a node waits for a costly retry. The remaining time of a short pause may be rounded up. */
+export function isLongPause(retryIn: number): boolean {
+  return retryIn > MAX_RETRY_PAUSE + 1;
+}
+
 /** What is known about a failure besides its message. */
 export interface FailureFacts {
   readonly code?: Cause;
   /** The id of the resource that has failed. */
   readonly resource?: string;
+  /** The resource's own error, without the rest of the reason. It only tells failures apart. */
+  readonly symptom?: string;
   /** The lines of the resource's output or journal that probably show the cause. */
   readonly output?: readonly string[];
   /**

@@ -209,7 +209,7 @@ export interface ReplicaHealth {
 }
 
 /** The ban of a node from running a group, as that node reports it. */
-export interface GroupFailure extends Omit<Failure, "resource" | "retry"> {
+export interface GroupFailure extends Omit<Failure, "resource" | "retry" | "symptom"> {
   /** After an unclean stop: the failure that made the stop necessary. */
   readonly cause?: string;
   /** Failures since the last cleanup that have not aged out. */

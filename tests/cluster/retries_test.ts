@@ -1,9 +1,9 @@
 /** A failed group that no other node can run stays on a banned node, which retries it. */
 import assert from "node:assert/strict";
 import { canFailOver } from "../../src/agent/group_placement.ts";
+import { PROBATION } from "../../src/cluster/groups/retries.ts";
 import type { Config, GroupConfig } from "../../src/config/types.ts";
 import { MAX_RETRY_PAUSE } from "../../src/protocol/failure.ts";
-import { PROBATION_TIME } from "../../src/resource/runner/retries.ts";
 import { DEADTIME, type Shape } from "./configs.ts";
 import { ask, constrained, count, places, settled } from "./constraint_world.ts";
 import { edited, execute } from "./operator.ts";
@@ -11,7 +11,7 @@ import { World } from "./world.ts";
 
 const BAN = 600_000;
 /** The longest time from a repair to the end of the next retry. */
-const RECOVERY = MAX_RETRY_PAUSE + PROBATION_TIME + DEADTIME;
+const RECOVERY = MAX_RETRY_PAUSE + PROBATION.first + DEADTIME;
 
 function cluster(groups: Record<string, Partial<GroupConfig>> = {}, shape: Shape = {}): World {
   return settled(constrained(groups, { failureTimeout: BAN, ...shape }));
@@ -59,7 +59,7 @@ for (const how of ["start", "exit"] as const) {
         const group = shown(world, node);
         assert.deepEqual([group.state, group.owner, group.epoch], ["failed", "a", epoch]);
         assert.deepEqual([group.failed, group.why.why.rule], [failed, "retrying"]);
-        assert.ok(group.failures.a!.retryIn! <= MAX_RETRY_PAUSE);
+        assert.ok(group.failures.a!.retryIn! <= MAX_RETRY_PAUSE + 1);
       }
     }
     assert.deepEqual(Object.keys(failed), ["a", "b"]);
@@ -81,7 +81,7 @@ Deno.test("a group returns at once to the node on which it has served, whatever 
   world.node("b").agent!.groups.get("web")!.services[0]!.die();
   world.run(4 * DEADTIME);
   assert.equal(resourcesOn(world, "b"), "running,running");
-  world.until("web runs on b", () => where(world) === "running on b", PROBATION_TIME);
+  world.until("web runs on b", () => where(world) === "running on b", PROBATION.first);
 });
 
 Deno.test("a group can fail over to a banned node only if it has served for longer there", () => {
@@ -100,6 +100,12 @@ Deno.test("a retry that fails for a new reason is reported beside the first caus
   breakOn(world, "ab");
   assert.match(shown(world).failures.a!.reason, /it exited unexpectedly/);
   assert.match(shown(world).failures.a!.latest!, /did not start: process:web is broken/);
+  const fail = (symptom: string) => {
+    const facts = { resource: "process:web", symptom, retry: "soon" } as const;
+    world.event("a", { type: "failed", group: "web", reason: symptom, facts });
+    return shown(world, "a").failures.a!.latest;
+  };
+  assert.deepEqual([fail("it exited"), fail("it exited unexpectedly")], ["it exited", undefined]);
 });
 
 Deno.test("a failed group moves when another node can run it", () => {
@@ -111,6 +117,51 @@ Deno.test("a failed group moves when another node can run it", () => {
   assert.deepEqual([where(world), shown(world).epoch], ["failed on a", epoch]);
   assert.equal(ask(world, { type: "standby", node: "b", on: false }), null);
   world.until("web runs on b", () => where(world) === "running on b", 4 * DEADTIME);
+});
+
+Deno.test("a retry that hangs does not keep the group from another node", () => {
+  const { groups: [web], ...rest } = constrained({}, { failureTimeout: BAN });
+  const resources = web!.resources.map((each) => ({ ...each, startTimeout: BAN }));
+  const world = settled({ ...rest, groups: [{ ...web!, resources }] });
+  world.crash("b");
+  breakOn(world, "a");
+  world.node("a").ailment.hangs = 1;
+  world.run(10 * DEADTIME);
+  assert.equal(resourcesOn(world, "a"), "running,starting");
+  world.start("b");
+  world.until("web runs on b", () => where(world) === "running on b", 10 * DEADTIME);
+});
+
+Deno.test("a group that keeps failing after its recovery must run for longer, until a cleanup", () => {
+  // Breaks when a service that crashes ten seconds after each start sends alerts without end.
+  const world = cluster();
+  world.crash("b");
+  world.run(5 * DEADTIME);
+  const recovery = () => {
+    world.node("a").agent!.groups.get("web")!.services[0]!.die();
+    world.until("web has failed", () => where(world) === "failed on a", DEADTIME);
+    const began = world.now;
+    world.until("web runs again", () => where(world) === "running on a", 2 * PROBATION.longest);
+    return Math.floor((world.now - began) / PROBATION.first);
+  };
+  assert.deepEqual([recovery(), recovery(), recovery()], [1, 2, 4]);
+  assert.equal(ask(world, { type: "cleanup", group: "web" }), null);
+  world.run(DEADTIME);
+  assert.equal(recovery(), 1);
+});
+
+Deno.test("a costly retry is not awaited if another node can retry, or a prerequisite returns", () => {
+  for (const other of ["banned", "down"]) {
+    const world = cluster();
+    breakOn(world, "ab");
+    if (other === "down") world.crash("b");
+    world.run(70 * DEADTIME);
+    world.event("a", { type: "failed", group: "web", reason: "busy", facts: { retry: "late" } });
+    repair(world, "ab");
+    if (other === "down") world.event("a", { type: "prerequisiteRestored", group: "web" });
+    const expected = `running on ${other === "down" ? "a" : "b"}`;
+    world.until(expected, () => where(world) === expected, PROBATION.first + 2 * DEADTIME);
+  }
 });
 
 Deno.test("the other node is tried again when its ban ends", () => {

@@ -23,7 +23,7 @@ function group(kind: RunnerResource["kind"] = "systemd") {
   return [script, hangs] as const;
 }
 
-Deno.test("a hung unit is killed after 5 s, and has its whole timeout after its restart", () => {
+Deno.test("a hung unit is killed after 5 s, and has its whole timeout once it has answered", () => {
   const [s, hangs] = group();
   table(
     [() => hangs("restart"), "ip:stop"],
@@ -34,6 +34,8 @@ Deno.test("a hung unit is killed after 5 s, and has its whole timeout after its 
     [() => s.ends("web:forcedStop"), "web:start"],
     [() => s.ends("web:start"), "ip:start"],
     [() => s.ends("ip:start"), ""],
+    [() => s.pass(100), "web:monitor"],
+    [() => s.ends("web:monitor"), ""],
     [() => s.event(STOP), "ip:stop"],
     [() => s.ends("ip:stop"), "web:stop"],
     [() => s.pass(119_000), ""],

@@ -14,6 +14,7 @@ const FACTS: Circumstances = {
   canFailOver: true,
   failoverLimit: null,
   effort: null,
+  idleTime: 30_000,
 };
 const LIMITED = { failoverLimit: "it has not helped" };
 
@@ -48,6 +49,7 @@ Deno.test("a service that stays silent after its start fails over without anothe
   assert.equal(reactions("started", "---"), "ttF");
   assert.equal(reactions("started", "---", { fall: 1 }), "ttF");
   assert.equal(reactions("started", "-----", { fall: 5 }), "ttttF");
+  assert.equal(reactions("started", "------", { idleTime: 60_000 }), "tttttF");
   assert.equal(reactions("started", "--+---"), "tt..dR");
   assert.equal(reactions("started", "--??--+"), "ttddtt.", "a recovery extends the time");
 });

@@ -3,13 +3,19 @@ import assert from "node:assert/strict";
 import type { GroupConfig, ResourceConfig } from "../../src/config/types.ts";
 import { holdMount } from "../../src/resource/mount/mount_hold.ts";
 import type { GroupContext } from "../../src/resource/runner/group_ports.ts";
-import { isCostlyToStart, PROBATION_TIME } from "../../src/resource/runner/retries.ts";
+import { HUNG_STOP_TIME } from "../../src/resource/runner/hang.ts";
+import { isCostlyToStart } from "../../src/resource/runner/retries.ts";
 import { firstToRetry } from "../../src/resource/runner/retry_scope.ts";
 import { Runner } from "../../src/resource/runner/runner.ts";
-import type { Finished, RunnerResource } from "../../src/resource/runner/runner_types.ts";
+import type {
+  Finished,
+  RunnerEvent,
+  RunnerResource,
+} from "../../src/resource/runner/runner_types.ts";
 import { IP, resource, Script, VOLUME } from "./script.ts";
 
-const RETRY = { type: "retry", after: 2000, isProbation: true } as const;
+const PROBATION_TIME = 5000;
+const RETRY = { type: "retry", after: 2000, probation: PROBATION_TIME } as const;
 const WEB = resource("process", "web", { restarts: 0 });
 const CHECKED = { restarts: 0, monitorInterval: 1000 };
 
@@ -46,12 +52,29 @@ Deno.test("an earlier resource is checked between retries, and restarts if it ha
   assert.equal(script.event(RETRY), "db:stop");
 });
 
+Deno.test("a mount that is lost between retries is restarted in place, up to its limit", () => {
+  // Breaks when the volume stays unmounted for the length of a ban, or is checked at every retry.
+  const mount = resource("mount", "mount", { isStorage: true, isCostly: true, restarts: 1 });
+  const script = new Script(mount, WEB).up();
+  script.died("web");
+  script.event(RETRY);
+  script.ends("web:stop");
+  assert.equal(script.died("mount"), "mount:stop");
+  script.ends("mount:stop");
+  assert.equal(script.pass(2000), "mount:start");
+  script.ends("mount:start");
+  script.ends("web:start", "it is broken");
+  script.event(RETRY);
+  script.ends("web:stop");
+  assert.match(script.died("mount"), /^startFailed/);
+});
+
 /** Runs a group in which all operations succeed, except that its checks have the result `check`. */
 function drive(resources: RunnerResource[]) {
   const runner = new Runner(resources);
   const reports: { type: string; facts?: { retry?: string | undefined } }[] = [];
   const self = { now: 0, check: (_: number): Finished => ({}), stops: [] as string[], feed, pass };
-  function feed(event: Parameters<Runner["step"]>[1]) {
+  function feed(event: RunnerEvent) {
     for (const effect of runner.step(self.now, event)) {
       if (effect.type !== "run") reports.push(effect);
       if (effect.type !== "run") continue;
@@ -85,6 +108,21 @@ Deno.test("after a hang, all services are retried, and the retry lasts until the
   assert.deepEqual([group.pass(30_000), group.stops], [[], ["web", "php"]]);
   group.check = () => ({});
   assert.deepEqual(group.pass(2000), [{ type: "started" }]);
+});
+
+Deno.test("a service that hangs again in a retry is still killed soon", () => {
+  const runner = new Runner([resource("systemd", "web", { ...CHECKED, stopTimeout: 90_000 })]);
+  const perform = (now: number, event: RunnerEvent, result: Finished = {}) => {
+    const { operation } = runner.step(now, event).find((it) => it.type === "run")!;
+    runner.step(now, { type: "finished", operation, ...result });
+  };
+  perform(0, { type: "start" });
+  perform(1000, { type: "tick" }, { failure: "no answer", isConfirmed: true, hang: "failover" });
+  perform(1000, RETRY);
+  perform(3000, { type: "tick" });
+  perform(8000, { type: "tick" }, { caveat: { transition: "it does not answer yet" } });
+  runner.step(8000, { type: "stop", forced: false });
+  assert.equal(runner.wakeAt(), 8000 + HUNG_STOP_TIME);
 });
 
 Deno.test("a failure states whether a retry is cheap, costly, forbidden or needs a new epoch", () => {

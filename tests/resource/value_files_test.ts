@@ -73,7 +73,12 @@ withDirectory(
       "stop second",
     ]);
     const events: string[] = [];
-    resourceLogs(({ text }) => events.push(text), "db", "a", () => [config])
+    resourceLogs(
+      ({ text }) => events.push(text),
+      "db",
+      "a",
+      () => ({ config: { resources: [config] }, runner: { isRetrying: false } }),
+    )
       .log("warning", "first second third");
     assert.deepEqual(events, ["… … third"]);
   },

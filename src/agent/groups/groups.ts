@@ -452,7 +452,7 @@ export class Groups {
       leaseHolds: () => (this.#managed.get(group)?.leaseUntil ?? 0) > boottimeMs(),
       leaseEnd: () => this.#managed.get(group)?.leaseUntil ?? 0,
       requiresFence: () => this.#managed.get(group)?.config.requiresFence === true,
-      ...resourceLogs(note, group, node, () => this.#managed.get(group)?.config.resources ?? []),
+      ...resourceLogs(note, group, node, () => this.#managed.get(group)),
       volumes: (volume) =>
         volumeControl(
           this.#ports,

@@ -10,7 +10,7 @@
 import type { Decision } from "../../protocol/decision.ts";
 import { needsRead } from "../register/proposer.ts";
 import { type ClusterState, knownGroup, logEvent } from "../state/cluster_state.ts";
-import { type Group, isLeaving } from "../state/group_state.ts";
+import { type Group, isLeaving, isRetrying } from "../state/group_state.ts";
 import { watchNodes } from "./conditions/node_stability.ts";
 import { reviewLeftovers } from "./failures/adoption.ts";
 import { clearFailure } from "./failures/failures.ts";
@@ -96,9 +96,8 @@ function decideAndLeave(state: ClusterState, group: Group): Decision {
   if (isLeaving(group) || state.restart === "parked") return group.placement.decision;
   const decision = updateDecision(state, group);
   const { action, why } = decision;
-  // Only an administrator's `stop` interrupts a start. A failed group leaves between two retries.
-  const isPausing = state.now < (group.tenure?.retryAt ?? 0);
-  const mayLeave = group.phase !== "starting" || isPausing || why.rule === "operator-stop";
+  // Only an administrator's `stop` interrupts a start, unless that start is a retry, which may hang.
+  const mayLeave = group.phase !== "starting" || isRetrying(group) || why.rule === "operator-stop";
   if (action === "release" && mayLeave && holdsLease(state, group)) {
     leave(state, group, why.text, successorFor(decision));
   }

@@ -10,6 +10,12 @@ import { withConstraints } from "./placement/colocation.ts";
 import { gatherFacts } from "./placement/facts.ts";
 import { timeServed } from "./failures/failures.ts";
 
+/**
+ * The milliseconds for which a retried group must run before it counts as recovered. The time doubles
+ * whenever the group fails again soon afterwards, because each recovery sends alerts and runs hooks.
+ */
+export const PROBATION = { first: 5_000, longest: 40_000 } as const;
+
 /** Whether the group would return to a banned node if it failed on this node now. */
 export function hasBetterResort(state: ReadonlyState, group: ReadonlyGroup): boolean {
   const input = withConstraints(state, group, gatherFacts(state, group));
@@ -20,10 +26,11 @@ export function hasBetterResort(state: ReadonlyState, group: ReadonlyGroup): boo
 
 /** Orders the runner to start the failed resources again when the pause of the ban has ended. */
 export function orderRetry(state: ClusterState, group: Group): void {
-  const { ban } = group.failures;
+  const { ban, count } = group.failures;
   const at = Math.max(state.now, ban?.retryAt ?? 0);
   group.tenure!.retryAt = ban === null ? null : at;
-  const order = { after: at - state.now, isProbation: ban !== null };
+  const probation = Math.min(PROBATION.first * 2 ** (count - 1), PROBATION.longest);
+  const order = { after: at - state.now, probation: ban === null ? 0 : probation };
   emit(state, { type: "retry", group: group.config.name, ...order });
 }
 

@@ -79,7 +79,10 @@ export function move(
     // the group to it.
     const against = chosen.against ?? (isJoining(state, chosen.node) ? JOINING : null);
     if (chosen.node !== owner && against !== null) {
-      return refuse(state, pending, `${chosen.node} cannot run ${name} now: it ${against}`);
+      const hint = chosen.objection?.code === "banned"
+        ? `. To lift the ban, run "bascule cleanup ${name}"`
+        : "";
+      return refuse(state, pending, `${chosen.node} cannot run ${name} now: it ${against}${hint}`);
     }
     const moves = record.wanted === chosen.node
       ? []

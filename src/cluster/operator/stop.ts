@@ -9,6 +9,7 @@ import { holderOf, nodeReports } from "../groups/placement/group_location.ts";
 import { isUp, mayStillStart } from "../groups/placement/start_order.ts";
 import { plainChange } from "../groups/record/record_changes.ts";
 import { factsOf } from "../ownership/candidates.ts";
+import { retrying } from "../ownership/last_resort.ts";
 import { type ClusterState, knownCluster, knownGroup } from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
 import { type Group, isPinned } from "../state/group_state.ts";
@@ -91,9 +92,10 @@ function awaitStart(state: ClusterState, pending: PendingCommand, group: Group):
   const owner = factsOf(gatherFacts(state, group), runsAt(state, group) ?? "");
   if (isUp(state, group) && !owner?.failed) return { done: true };
   explainWait(pending, `${name} to run`);
-  return trackLackOfCandidates(state, pending, group)
-    ? refuse(`group ${name} is allowed to start, but is not running. ${why.text}`)
-    : "waiting";
+  if (!trackLackOfCandidates(state, pending, group)) return "waiting";
+  const holder = factsOf(gatherFacts(state, group), holderOf(state, group) ?? "");
+  const { text } = holder?.failed ? retrying(holder.node, holder.failed).why : why;
+  return refuse(`group ${name} is allowed to start, but is not running. ${text}`);
 }
 
 /**

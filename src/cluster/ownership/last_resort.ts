@@ -11,6 +11,7 @@
  * no other group moves for a retry. A node of 0.5.0 reports no `retryIn`, and is never a last resort.
  */
 import type { Decision } from "../../protocol/decision.ts";
+import { isLongPause } from "../../protocol/failure.ts";
 import type { GroupFailure } from "../../protocol/messages.ts";
 import { failureText } from "../../protocol/wording.ts";
 import { factsOf, lostNetworks, rankReceivers } from "./candidates.ts";
@@ -43,15 +44,19 @@ function compareResorts(input: OwnershipInput, one: string, other: string): numb
 /** Decides for a banned owner. `best` is the best eligible node without a ban. */
 export function decideAsLastResort(input: OwnershipInput, best: string | undefined): Decision {
   const { node } = input.self;
-  const to = best ?? lastResorts(input).find((other) => compareResorts(input, other, node) < 0);
+  const failure = factsOf(input, node)!.failed!;
+  // A node that must wait for a costly retry gives way to any node that can retry now.
+  const isWaiting = isLongPause(failure.retryIn ?? 0);
+  const isBetter = (other: string) => isWaiting || compareResorts(input, other, node) < 0;
+  const to = best ?? lastResorts(input).find((other) => other !== node && isBetter(other));
   return to === undefined
-    ? retrying(node, factsOf(input, node)!.failed!)
+    ? retrying(node, failure)
     : release("retry-elsewhere", `The group has failed on ${node}, so it moves to ${to}`, to);
 }
 
 /** The decision that a failed group stays on `node`. */
 export function retrying(node: string, failure: GroupFailure): Decision {
-  const text = `The group has failed (${failureText(failure)}). No other node can run it, so it ` +
-    `stays on ${node}, which keeps trying to start it`;
+  const text = `The group has failed (${failureText(failure)}). All other nodes are banned ` +
+    `or unavailable, so it stays on ${node}, which keeps trying to start it`;
   return none("retrying", text, { owner: node });
 }

@@ -14,8 +14,8 @@ export interface Ban extends Failure {
   readonly retryAt: number;
   /** The number of short pauses that have followed the first one. */
   readonly retries: number;
-  /** The reason why the latest retry has failed, if it differs from the first reason. */
-  readonly latest?: string | undefined;
+  /** The failure of the latest retry, if it differs from the first failure. */
+  readonly latest?: Failure | undefined;
 }
 
 export class FailureState {

@@ -34,6 +34,8 @@ export interface Circumstances {
   readonly began: number;
   readonly fall: number;
   readonly startTimeout: number;
+  /** The milliseconds for which the service may fail its tests after a start without visible work. */
+  readonly idleTime: number;
   readonly hasRestartLeft: boolean;
   /** Whether the test has ever passed on this node. Otherwise the test itself may be at fault. */
   readonly isProven: boolean;
@@ -76,6 +78,11 @@ export class HealthTally {
     return this.#hasPassed;
   }
 
+  /** Whether this agent has started the service, and it has not answered since. */
+  get hasNeverServed(): boolean {
+    return !this.#hasPassed && this.#origin === "started";
+  }
+
   /** Whether a test is needed, if successful ones are to be `interval` milliseconds apart. */
   isDue(now: number, interval = 0): boolean {
     return now - this.#passedAt >= interval;
@@ -107,19 +114,20 @@ export class HealthTally {
     return { action: "none", caveat: this.#failures > 1 ? { doubt: note } : {}, note };
   }
 
-  #mayBeStarting(now: number, { began, effort, startTimeout }: Circumstances): boolean {
+  #mayBeStarting(now: number, facts: Circumstances): boolean {
+    const { began, effort, startTimeout, idleTime } = facts;
     const [wait, old] = [this.#wait ??= { since: began, idleSince: began }, this.#effort];
     this.#effort = effort && { ...effort, at: now };
     const hasGrown = (key: keyof Effort) =>
       effort === null || old !== null && effort[key] - old[key] > WORK[key] * (now - old.at);
     if (hasGrown("processorMs") || hasGrown("storageBytes")) wait.idleSince = now;
-    return now - wait.since < startTimeout && now - wait.idleSince < FIRST_ANSWER_TIME;
+    return now - wait.since < startTimeout && now - wait.idleSince < idleTime;
   }
 
   #repair(why: string, facts: Circumstances): Reaction {
     const { fall, hasRestartLeft, isProven, canFailOver, failoverLimit } = facts;
     // A start of this resource has just been tried, so the fault is probably elsewhere.
-    const hasNeverServed = !this.#hasPassed && this.#origin === "started";
+    const { hasNeverServed } = this;
     const reason = `health check failed${hasNeverServed ? " ever since its start" : ""}: ${why}`;
     if (hasRestartLeft && !hasNeverServed) return { action: "restart", reason };
     // A failed group that no other node takes is restarted without end, which a wrong test must not cause.

@@ -9,7 +9,6 @@ export function beginCounting(slot: Slot): void {
   slot.failures = 0;
   slot.caveat = undefined;
   slot.awaitsAdoption = false;
-  slot.isHung = false;
   slot.awaited = slot.state === "left" ? 0 : (slot.config.rise ?? 1) - 1;
   slot.state = "running";
 }
@@ -23,7 +22,7 @@ export function countSuccess(
   caveat?: Caveat,
 ): void {
   slot.caveat = caveat;
-  if (caveat?.transition === undefined) slot.passedAt = now;
+  if (caveat?.transition === undefined) [slot.passedAt, slot.isHung] = [now, false];
   slot.awaited = Math.max(0, slot.awaited - 1);
   // Otherwise a resource whose checks alternate could remain in the state "starting" for ever.
   if (slot.awaited > 0) return;
@@ -31,7 +30,6 @@ export function countSuccess(
   if (slot.state !== "failed") return;
   slot.state = slot.awaitsAdoption ? "left" : "running";
   slot.pending = null;
-  slot.isHung = false;
   slot.cause = null;
   orders.note("info", "resource-back", resource, `${slot.config.id} is running again`);
 }

@@ -4,7 +4,7 @@
 import type { FailureFacts } from "../../protocol/failure.ts";
 import type { LogEvent } from "../../protocol/messages.ts";
 import type { GroupGuard } from "../guard/group_guard.ts";
-import type { ResourceContext } from "../kind.ts";
+import type { ResourceContext, ResourceKind } from "../kind.ts";
 import type { GroupConfig, ResourceConfig } from "../../config/types.ts";
 import type { ProfileContext } from "../strays/port_copies.ts";
 import type { GroupView } from "./group_view.ts";
@@ -47,6 +47,12 @@ export interface GroupCallbacks {
   work?(work: ResourceWork): void;
   /** Writes an event to the process log and the event log. */
   note(note: LogEvent): void;
+}
+
+/** The configuration of a group, and the resources that implement it. */
+export interface Definition {
+  readonly config: GroupConfig;
+  readonly resources: readonly ResourceKind[];
 }
 
 /** Takes care of the TCP connections to the virtual IP addresses of a group. */

@@ -21,7 +21,7 @@ import {
 import { allSwept, sweepGroup, type Swept } from "../sweep.ts";
 import type { Rule } from "../../explanations/rules.ts";
 import { firstChanged } from "../../config/changes/resource_changes.ts";
-import type { GroupCallbacks, GroupContext } from "./group_ports.ts";
+import type { Definition, GroupCallbacks, GroupContext } from "./group_ports.ts";
 import { type GroupView, statusesOf, viewOf } from "./group_view.ts";
 import { Operations } from "./operations.ts";
 import { describeFlush } from "./early_flush.ts";
@@ -39,11 +39,8 @@ export class GroupRunner {
   readonly #callbacks: GroupCallbacks;
   readonly #create: typeof createResource;
   #resources: readonly ResourceKind[];
-  /**
-   * The new configuration and resources, which take effect once the changed resources have stopped.
-   */
-  #next: { readonly config: GroupConfig; readonly resources: readonly ResourceKind[] } | null =
-    null;
+  /** The new configuration and resources, which take effect once the changed ones have stopped. */
+  #next: Definition | null = null;
   readonly adoption: Adoption;
   readonly #runner: Runner;
   readonly #prerequisites = new PrerequisiteWatch();
@@ -68,7 +65,7 @@ export class GroupRunner {
   /** Whether the group has been started and not stopped since. */
   #wanted = false;
   /** Whether the current stop is an internal retry, whose completion is not reported. */
-  #retrying = false;
+  #repeatsStop = false;
   readonly #retry = new StopRetry();
   #flushing: AbortController | undefined;
   /** Whether only the volumes were started last. */
@@ -229,7 +226,7 @@ export class GroupRunner {
     if (this.adoption.postponesStop(options.forced)) return this.#feedHold();
     this.#context.guard?.stopping(options.forced);
     this.#wanted = false;
-    this.#retrying = false;
+    this.#repeatsStop = false;
     this.#retry.reset();
     const isCutOff = this.adoption.end();
     if (options.forced || isCutOff) this.#resources.forEach((resource) => resource.fail?.());
@@ -246,14 +243,14 @@ export class GroupRunner {
     this.#retry.cancel();
     if (this.#wanted || !this.#runner.states().includes("unclean")) return;
     if (this.#inMaintenance) return this.#retry.schedule(() => this.retryStop());
-    this.#retrying = true;
+    this.#repeatsStop = true;
     this.#feed({ type: "stop", forced: true });
   }
 
   /** An administrator has cleared the failures of the group. */
   cleanUp(): void {
     this.strays.acknowledgeHiddenFiles();
-    this.#operations.health.forgetFailover();
+    this.#operations.health.forgetFailures();
   }
 
   /** Called when the lease is lost. Virtual IP addresses are removed before this returns. */
@@ -282,6 +279,11 @@ export class GroupRunner {
   /** State of the resources, in order. */
   resources(): ResourceStatus[] {
     return statusesOf(this.#members, this.#runner, this.#evidence);
+  }
+
+  /** Whether the group has failed, and is being retried. */
+  get isRetrying(): boolean {
+    return this.#runner.isRetrying;
   }
 
   /** Whether all resources are up or are being adopted, and none is starting or stopping. */
@@ -409,7 +411,7 @@ export class GroupRunner {
 
   /** Starts polling for any missing prerequisite, and returns the message and facts of a failure. */
   #failure({ reason, facts }: Extract<RunnerEffect, { facts: unknown }>) {
-    const mayCheck = () => this.isIdle || this.#runner.isRetrying;
+    const mayCheck = () => this.isIdle || this.isRetrying;
     const isAwaited = this.#prerequisites.watch(mayCheck, () => this.#callbacks.failureResolved());
     const hint = `. ${this.#context.node} can run the group again as soon as this is fixed`;
     return [isAwaited ? reason + hint : reason, this.#evidence.complete(facts)] as const;
@@ -423,11 +425,8 @@ export class GroupRunner {
     const { stopped } = this.#callbacks;
     this.#context.guard?.stopped(clean);
     if (this.#runner.states().includes("unclean")) this.#retry.schedule(() => this.retryStop());
-    if (this.#retrying) {
-      this.#retrying = false;
-      return;
-    }
-    if (this.#sweeping === null) stopped(epoch, clean);
+    if (this.#repeatsStop) this.#repeatsStop = false;
+    else if (this.#sweeping === null) stopped(epoch, clean);
     else void this.#sweeping.then((swept) => stopped(epoch, clean && swept));
   }
 

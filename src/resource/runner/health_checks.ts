@@ -56,10 +56,10 @@ export class HealthChecks {
   readonly #passedAt = new WeakMap<ResourceKind, number>();
   readonly #hung = new WeakSet<ResourceKind>();
   /**
-   * The services that did not answer soon after their previous start. They get their whole
-   * `start_timeout`, or one that waits without visible work would never complete a start.
+   * How often each service has not answered after a start. The time for its first answer doubles each
+   * time, or one that waits without visible work would never complete a start.
    */
-  readonly #slow = new WeakSet<ResourceKind>();
+  #silentStarts = new WeakMap<ResourceKind, number>();
   #failedOverAt = -Infinity;
 
   constructor(ports: HealthPorts) {
@@ -71,11 +71,10 @@ export class HealthChecks {
     const tally = new HealthTally(origin);
     this.#tallies.set(member.kind, { subject: subjectOf(member), tally });
     this.#beganAt.set(member.kind, runningMs());
-    this.#hung.delete(member.kind);
     return tally;
   }
 
-  /** Whether the resource has failed its test since its last start. */
+  /** Whether the resource has been found hung, and has not answered since. */
   isHung({ kind }: Member): boolean {
     return this.#hung.has(kind);
   }
@@ -88,8 +87,9 @@ export class HealthChecks {
     return [...inUnits, ...await processesOf(config.id, { instance, guard }).catch(() => [])];
   }
 
-  /** Permits another failover, because an administrator has cleared the group's failures. */
-  forgetFailover(): void {
+  /** Permits another failover and a prompt repair, because an administrator has cleared the failures. */
+  forgetFailures(): void {
+    this.#silentStarts = new WeakMap();
     this.#failedOverAt = -Infinity;
   }
 
@@ -116,12 +116,15 @@ export class HealthChecks {
       : null;
     if (signal.aborted) return status;
     if (outcome.type === "passed") this.#recordPass(member, tally);
+    if (outcome.type !== "failed") this.#hung.delete(kind);
+    const silentStarts = this.#silentStarts.get(kind) ?? 0;
     const hasOtherNode = outcome.type !== "failed" || canFailOver?.() !== false;
     const reaction = tally.judge(runningMs(), outcome, {
       began,
       effort,
       fall: test.fall,
       startTimeout: config.startTimeout,
+      idleTime: FIRST_ANSWER_TIME * 2 ** silentStarts,
       hasRestartLeft: !isAtLimit,
       isProven: this.#proven.has(testOf(config), runtimeDir),
       canFailOver: hasOtherNode,
@@ -136,7 +139,7 @@ export class HealthChecks {
     }
     if (reaction.action === "failover" && hasOtherNode) this.#failedOverAt = runningMs();
     this.#hung.add(kind);
-    if (!tally.hasPassed) this.#slow.add(kind);
+    if (tally.hasNeverServed) this.#silentStarts.set(kind, silentStarts + 1);
     return { failure: reaction.reason, isConfirmed: true, hang: reaction.action };
   }
 
@@ -144,7 +147,7 @@ export class HealthChecks {
     this.#proven.add(testOf(config), this.#ports.context().runtimeDir);
     this.#passedAt.set(kind, runningMs());
     const wasQuick = runningMs() - this.#beganAt.get(kind)! < FIRST_ANSWER_TIME;
-    if (!hasPassed && wasQuick) this.#slow.delete(kind);
+    if (!hasPassed && wasQuick) this.#silentStarts.delete(kind);
   }
 
   #tallyIfDue(member: Member, status: Finished): HealthTally | null {
@@ -186,7 +189,7 @@ export class HealthChecks {
     const members = this.#ports.members().slice(0, tested + 1);
     const { config, kind } = members[tested]!;
     // A guest may boot for minutes while it is nearly idle.
-    if (config.kind === "vm" || this.#slow.has(kind)) return null;
+    if (config.kind === "vm") return null;
     const passedAt = this.#passedAt.get(kind) ?? -Infinity;
     const starting = members.filter(({ config, kind }, index) =>
       index === tested || runsPrograms(config) && (this.#beganAt.get(kind) ?? 0) > passedAt

@@ -9,9 +9,6 @@ import type { ResourceConfig } from "../../config/types.ts";
 import type { FailureFacts } from "../../protocol/failure.ts";
 import type { RunnerEffect, Slot } from "./runner_types.ts";
 
-/** The milliseconds for which all resources must run before a retry counts as successful. */
-export const PROBATION_TIME = 5_000;
-
 /** Whether each start of a resource may check a file system, call a cloud or boot a guest. */
 export function isCostlyToStart(resource: ResourceConfig): boolean {
   if (resource.kind === "mount") return !isBind(resource) && resource.fsck !== "never";
@@ -58,6 +55,11 @@ export class Probation {
   /** When the health checks are due, or null while a resource is down. */
   #checksAt: number | null = null;
   #isDue = false;
+  readonly #length: number;
+
+  constructor(length: number) {
+    this.#length = length;
+  }
 
   /** The time at which {@linkcode isPassed} must be called again, or Infinity. */
   get wakeAt(): number {
@@ -75,7 +77,7 @@ export class Probation {
       state !== "stopped" && config.monitorInterval > 0
     );
     if (this.#checksAt === null) {
-      this.#checksAt = now + PROBATION_TIME;
+      this.#checksAt = now + this.#length;
       for (const slot of checked) slot.nextMonitor = this.#checksAt;
     }
     const checksAt = this.#checksAt;

@@ -10,8 +10,8 @@
  * cleanly stopped.
  */
 
-import type { Cause } from "../../base/causes.ts";
 import { providesVolume } from "../../config/constraints/kind_traits.ts";
+import type { FailureFacts } from "../../protocol/failure.ts";
 import {
   backoff,
   deadlineOf,
@@ -183,15 +183,18 @@ export class Runner {
       slot.state !== "stopped" && slot.state !== "left" && this.#isWanted(index)
     );
     this.#rewind = Math.min(left < 0 ? Infinity : left, this.#replacement?.from ?? Infinity);
-    for (const slot of this.#slots) [slot.restarts, slot.givenUp] = [[], false];
+    for (const slot of this.#slots) [slot.restarts, slot.givenUp, slot.isHung] = [[], false, false];
   }
 
-  #handleRetry(now: number, { after, isProbation }: Retry, from = Infinity): void {
+  #handleRetry(now: number, { after, probation }: Retry, from = Infinity): void {
     if (this.#goal === "down") return;
     this.#started = this.#halted = false;
-    this.#probation = isProbation ? new Probation() : null;
+    this.#probation = probation > 0 ? new Probation(probation) : null;
     this.#retryAt = after > 0 ? now + after : 0;
-    for (const slot of this.#slots) [slot.restarts, slot.pending] = [[], null];
+    for (const slot of this.#slots) {
+      if (probation === 0 || !slot.config.isStorage) slot.restarts = [];
+      slot.pending = null;
+    }
     this.#rewindTo(now, retryIndex(this.#slots, Math.min(from, this.#rewind)), "it is retried");
   }
 
@@ -316,7 +319,8 @@ export class Runner {
     if (this.#started) return this.#fail(now, resource, `did not start: ${why}`);
     const reason = `${slot.config.id} did not start: ${why}`;
     this.#out.note("error", "start-failed", resource, reason);
-    this.#halt(resource, reason, false, operation.hasTimedOut && { code: "start-timeout" });
+    const code = operation.hasTimedOut && { code: "start-timeout" } as const;
+    this.#halt(resource, reason, false, { symptom: why, ...code });
   }
 
   /**
@@ -336,11 +340,15 @@ export class Runner {
     const isGroup = hang === "restartGroup" || hang === "failover";
     const from = isGroup ? firstSuspect(this.#slots, resource) : resource;
     this.#rewind = Math.min(this.#rewind, from);
-    if (this.#probation !== null) return this.#halt(resource, `${id}: ${reason}`, hard);
+    const facts = { symptom: reason };
+    // Storage keeps its restarts in place, because its retry would wait as long as the ban.
+    if (this.#probation !== null && !slot.config.isStorage) {
+      return this.#halt(resource, `${id}: ${reason}`, hard, facts);
+    }
     const { attempt, text } = claimRestart(slot, now, reason, hard || hang === "failover");
     if (attempt === null) {
       this.#out.note("error", "restarts-used-up", resource, text);
-      return this.#halt(resource, text, hard);
+      return this.#halt(resource, text, hard, facts);
     }
     this.#retryAt = Math.max(this.#retryAt, now + backoff(attempt));
     this.#out.note("warning", "restart", resource, text);
@@ -354,10 +362,10 @@ export class Runner {
     }
   }
 
-  #halt(index: number, reason: string, isHard = false, known?: { code: Cause }): void {
+  #halt(index: number, reason: string, isHard = false, known?: FailureFacts): void {
     this.#halted = true;
     const resource = this.#slots[index]!.config.id;
-    const facts = { resource, ...known, ...retryFacts(this.#slots, this.#rewind, isHard) };
+    const facts = { ...known, resource, ...retryFacts(this.#slots, this.#rewind, isHard) };
     this.#out.add({ type: this.#started ? "failed" : "startFailed", reason, facts });
   }
 

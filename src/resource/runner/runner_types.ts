@@ -121,7 +121,7 @@ export type RunnerEvent =
 /** The cluster core's order to retry a failed group. See the effect `retry` in `protocol/events.ts`. */
 export interface Retry {
   readonly after: number;
-  readonly isProbation: boolean;
+  readonly probation: number;
 }
 
 /** The complete new list of resources, and the index of the first one that must be restarted. */
@@ -194,7 +194,7 @@ export interface Slot {
    * The resource was down when a restarted agent tried to adopt it, and has not been started since.
    */
   awaitsAdoption: boolean;
-  /** Whether the resource has been found hung since its last start. */
+  /** Whether the resource has been found hung, and has not answered since. */
   isHung: boolean;
   /** A volume that keeps running while the resources around it are replaced. */
   isKept: boolean;

@@ -3,10 +3,10 @@
  * passes until the cluster is stable. Meanwhile, every group that can run must run, accept writes
  * and stay on its node. At the end, no node may claim a quorum that it cannot use.
  */
+import { PROBATION } from "../../cluster/groups/retries.ts";
 import { view } from "../../cluster/view.ts";
 import { ownVolumes } from "../../config/constraints/volume_sets.ts";
 import { MAX_RETRY_PAUSE } from "../../protocol/failure.ts";
-import { PROBATION_TIME } from "../../resource/runner/retries.ts";
 import { Violation } from "../ground/violation.ts";
 import type { Machine } from "../machine/machine.ts";
 import { areInContact, clusterOf, hasMajority, isClearCut, isObstructed } from "./contact.ts";
@@ -26,7 +26,7 @@ const PATIENCE = {
   constraints: 5,
 } as const;
 /** The further milliseconds for which a group may be down if only a banned node can run it. */
-const RETRY_TIME = MAX_RETRY_PAUSE + PROBATION_TIME;
+const RETRY_TIME = MAX_RETRY_PAUSE + PROBATION.longest;
 /** The cluster is at rest when nothing has changed for this many deadtimes. */
 const REST = 6;
 /** A group flaps if it is started or resumed more often than this under the same faults. */

@@ -9,12 +9,17 @@ export function withOutput(reason: string, output: readonly string[] = []): stri
 }
 
 /** Describes the retries of a failed group on its active node, if it has one. */
-export function retryDetails({ owner, failures, resources }: GroupStatus): string[] {
+export function retryDetails(
+  { owner, failures, resources }: GroupStatus,
+  isSuspended: boolean,
+): string[] {
   const { retryIn, latest } = failures?.[owner ?? ""] ?? {};
   if (retryIn === undefined) return [];
   const keeps = resources.some(({ kind }) => kind === "volume") ? "has its volumes and " : "";
   return [
-    `No other node can run the group, so ${owner} ${keeps}keeps trying to start it`,
+    isSuspended
+      ? `Maintenance mode has suspended the retries on ${owner}`
+      : `All other nodes are banned or unavailable, so ${owner} ${keeps}keeps trying to start the group`,
     ...(latest === undefined ? [] : [`The latest retry failed for a different reason: ${latest}`]),
   ];
 }

@@ -6,7 +6,7 @@ import type { GroupStatus } from "../types.ts";
 import { confirmed, destructive, manual, problem, remedy, run } from "./problem.ts";
 import { restoreSteps } from "./quorum_problems.ts";
 import { attachingGroups, isStoppedByOperator, type Survey } from "./survey.ts";
-import { MAX_RETRY_PAUSE } from "../../protocol/failure.ts";
+import { isLongPause } from "../../protocol/failure.ts";
 import type { Problem, Remedy, Step } from "../health_types.ts";
 import {
   blockedLocks,
@@ -93,7 +93,7 @@ function stateProblems(survey: Survey, group: GroupStatus): Problem[] {
 
 function stateProblem(survey: Survey, group: GroupStatus): Problem {
   const { name, owner, state, reason, why, failed = {} } = group;
-  const { node, starting } = survey.document;
+  const { node, starting, maintenance = false } = survey.document;
   const where = owner === null ? "" : ` on ${owner}`;
   const users = attachingGroups(survey.document, group).filter((each) => survey.isServing(each))
     .map((each) => each.name);
@@ -128,8 +128,8 @@ function stateProblem(survey: Survey, group: GroupStatus): Problem {
     return problem("group-failed", "group", name, {
       ...down,
       summary: `Group ${name} has failed on ${listed(nodes)}`,
-      details: [...banDetails(group), ...retryDetails(group)],
-      remedies: [...repairInPlace(group), cleanup(group, nodes)],
+      details: [...banDetails(group), ...retryDetails(group, maintenance)],
+      remedies: [...maintenance ? [] : repairInPlace(group), cleanup(group, nodes)],
     });
   }
   if (survey.isUnread(group)) {
@@ -234,7 +234,7 @@ function cleanup(group: GroupStatus, nodes: readonly string[]): Remedy {
 /** The remedy for a failed group whose active node will retry it soon. */
 function repairInPlace(group: GroupStatus): Remedy[] {
   const { owner, failures } = group;
-  if (owner === null || (failures?.[owner]?.retryIn ?? Infinity) > MAX_RETRY_PAUSE) return [];
+  if (owner === null || isLongPause(failures?.[owner]?.retryIn ?? Infinity)) return [];
   const title = `Fix the cause on ${owner}, which then starts the group automatically`;
   return [remedy(title, repairStep(group, owner))];
 }

@@ -34,22 +34,23 @@ export function recordFailure(state: ClusterState, group: Group, failure: Failur
   if (ban === null || ban.retryAt === Infinity || retry === "never") {
     return markFailed(state, group, failure);
   }
-  if (retry === "late") failures.count += 1;
+  if (retry === "late" && ban.retry === "late") failures.count += 1;
   const retries = retry === "late" ? ban.retries : ban.retries + 1;
   const until = state.now + banLength(group);
   const retryAt = retry === "late" ? until : state.now + pauseAfter(retries);
-  const latest = isRepeated(reason, ban.reason) ? undefined : reason;
+  const latest = isRepeated(failure, ban) ? undefined : failure;
   failures.ban = { ...ban, until, retry, retryAt, retries, latest };
   requestHeartbeat(state);
-  const level = latest === undefined || isRepeated(reason, ban.latest ?? "") ? "debug" : "warning";
+  const level = latest === undefined || isRepeated(failure, ban.latest) ? "debug" : "warning";
   const text = `A retry of group ${name} failed on ${state.self.node}: ${reason}`;
   logEvent(state, level, "retry-failed", text, { reason }, { group: name });
 }
 
-/** Times and process ids vary, and an earlier reason may go on to describe the restarts in place. */
-function isRepeated(reason: string, earlier: string): boolean {
-  const letters = (text: string) => text.replace(/\P{L}/gu, "");
-  return letters(earlier).includes(letters(reason));
+/** Times and process ids vary, and the symptom of a failed restart has a prefix. */
+function isRepeated(failure: Failure, earlier: Failure | undefined): boolean {
+  if (earlier === undefined || failure.resource !== earlier.resource) return false;
+  const letters = ({ reason, symptom = reason }: Failure) => symptom.replace(/\P{L}/gu, "");
+  return letters(earlier).endsWith(letters(failure)) || letters(failure).endsWith(letters(earlier));
 }
 
 function pauseAfter(retries: number): number {
@@ -137,8 +138,9 @@ export function handlePrerequisiteRestored(state: ClusterState, name: string): v
     return;
   }
   const { ban, count } = group.failures;
-  const end = state.now + state.timing.deadtime * (2 ** (count + ban.retries) - 2);
-  const retryAt = ban.retryAt === Infinity ? Infinity : Math.min(ban.retryAt, end);
+  const end = state.now + state.timing.deadtime * (2 ** count - 2);
+  // A short pause stays, because a prerequisite that only seems to be present would cause a busy loop.
+  const retryAt = ban.retry === "late" ? Math.min(ban.retryAt, end) : ban.retryAt;
   group.failures.ban = { ...ban, until: Math.min(ban.until, end), retryAt };
 }
 
@@ -151,6 +153,8 @@ export function clearFailure(state: ClusterState, group: Group): void {
   const record = knownGroup(state, group);
   const cleanups = record?.cleanups ?? 0;
   if (cleanups > group.failures.cleanups) {
+    // A retry that has succeeded leaves a count without a ban.
+    if (group.failures.ban === null) group.failures.count = 0;
     group.failures.cleanups = cleanups;
     group.failures.cleanedIn = record!.version;
   } else if (record !== null && cleanups < group.failures.cleanups) {

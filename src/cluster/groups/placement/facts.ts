@@ -164,7 +164,7 @@ export function statedFailure(state: ReadonlyState, group: ReadonlyGroup): Group
     ...(cause && { cause }),
     ...(code && { code }),
     ...(output && { output }),
-    ...(latest && { latest }),
+    ...(latest && { latest: latest.reason }),
     ...(retryAt < Infinity && { retryIn, servedFor }),
     count: failures,
   };
