@@ -27,6 +27,11 @@ const straysOf = (node: Node) => node.journal().filter(({ rule }) => rule === "s
 
 async function endsWithStrayCopy(cluster: Cluster): Promise<void> {
   const { alpha, beta, network } = cluster;
+  // Otherwise maintenance mode postpones the cleanup of beta's start, which then finds the copy.
+  await cluster.until(
+    "beta has read the cluster state",
+    async () => (await beta.status())?.nodes.every(({ voter }) => voter) === true,
+  );
   await say(alpha, "maintenance", "on");
   await cluster.until("beta knows", async () => (await beta.status())?.maintenance === true);
   await byHand(cluster, alpha, "stop");
