@@ -100,6 +100,8 @@ export interface GroupFacts {
   /** How long this node has had a quorum without interruption, in milliseconds. */
   readonly quorumFor: number;
   readonly maintenance: boolean;
+  /** The quorum mode is `survivor`, so an unreachable owner may still be serving. */
+  readonly decidesApart?: boolean;
   /** This agent process is the recorded owner and has not begun to stop the group. */
   readonly serving: boolean;
   /** The recorded owner is a previous agent process on this node, which left the group running. */

@@ -20,6 +20,9 @@ import type { OwnershipInput } from "./input.ts";
 
 /** The banned nodes that could retry the group now, best first. */
 export function lastResorts(input: OwnershipInput): string[] {
+  // A node on which the group has failed must not depose one that may be serving it well.
+  const owner = factsOf(input, input.record?.owner?.node ?? "");
+  if (input.decidesApart && owner?.alive === false) return [];
   // A node that serves without a quorum must take the group even during a pause.
   const isDue = (node: string, failed: GroupFailure | null) =>
     failed?.retryIn === 0 ||

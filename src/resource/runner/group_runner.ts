@@ -378,7 +378,7 @@ export class GroupRunner {
         return this.#callbacks.failureResolved();
       case "started":
         this.adoption.isActive = false;
-        this.#prerequisites.forget();
+        if (!this.#isPartial) this.#prerequisites.forget();
         return this.#callbacks.started(this.#startEpoch);
       case "startFailed":
         this.#callbacks.work?.("startFailed");

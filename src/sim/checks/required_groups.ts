@@ -54,6 +54,11 @@ function mustRetry(world: Watched, machine: Machine, group: GroupConfig): boolea
   const { state } = machine.agent!;
   const ban = state.groups.get(group.name)?.failures.ban;
   if (!ban || ban.retryAt === Infinity || ban.retry === "late") return false;
+  // A banned survivor cannot know whether an unreachable owner is still serving.
+  const { owner } = groupRecordOf(world, group.name) ?? {};
+  if (world.survivors && owner && !areInContact(world, machine, world.machine(owner.node))) {
+    return false;
+  }
   // The group may stay on any node that is still broken, and no other group moves for a retry.
   if (world.machines.some((each) => world.harms.affects(each, group))) return false;
   const { partners, rivals } = constraintsOf(state.config.groups, group.name);

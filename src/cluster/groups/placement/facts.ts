@@ -20,6 +20,7 @@ import {
 } from "../../state/cluster_state.ts";
 import { isAdoptable, isServing, type ReadonlyGroup } from "../../state/group_state.ts";
 import { isAlive, isMutuallyReachable, type ReadonlyPeer } from "../../state/peer_state.ts";
+import { decidesApart } from "../../state/quorum_policy.ts";
 import { rankingConfig } from "../conditions/followed_users.ts";
 import { networkFacts } from "../conditions/network_facts.ts";
 import { heldFor, peerRating, reachOf } from "../conditions/node_stability.ts";
@@ -235,6 +236,7 @@ export function gatherGroupFacts(state: ReadonlyState, group: ReadonlyGroup): Gr
     quorum: hasQuorum(state),
     quorumFor: quorumFor(state),
     maintenance: cluster?.maintenance ?? false,
+    decidesApart: decidesApart(state.config),
     serving: isServing(group),
     adopts: group.phase === "idle" && isAdoptable(group),
     part: group.isStoppedWithVolumes ? null : group.volumeSubset,
