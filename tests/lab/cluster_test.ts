@@ -3,6 +3,7 @@
  * a volume, a power cut, and the node's return.
  */
 import assert from "node:assert/strict";
+import { long } from "../long.ts";
 import { supportsUserMode } from "./hardware.ts";
 import { Lab, missingLabPrerequisites } from "./lab.ts";
 import { PLAIN, VIRTUAL_ADDRESS } from "./plan.ts";
@@ -74,10 +75,25 @@ const SCENES: Readonly<Record<string, (lab: Lab) => Promise<void>>> = {
   },
 };
 
-async function play(context: Deno.TestContext): Promise<void> {
+/** Breaks when the retries keep the volume mounted, so that it can never be checked. */
+async function checkFailedGroup(lab: Lab): Promise<void> {
+  const unit = "/etc/systemd/system/web.service";
+  const edit = `echo 'ExecStartPre=/usr/bin/test ! -e broken' >>${unit} && systemctl daemon-reload`;
+  for (const guest of [lab.a, lab.b]) await guest.must(edit);
+  await lab.a.must("touch /srv/broken && sync && pkill -KILL -x tail");
+  await lab.until("node1 retries the group", async () => {
+    const [group] = (await lab.status(lab.a))?.groups ?? [];
+    return group?.state === "failed" && group.owner === "node1" && "node2" in group.failed!;
+  });
+  await lab.until("it is mounted", async () => await lab.a.must("ls /srv/broken || true") !== "");
+  await lab.a.must("bascule volume fsck data -- debugfs -w -R 'rm broken'");
+  await lab.waitForOwner(lab.a);
+}
+
+async function play(context: Deno.TestContext, scenes: typeof SCENES): Promise<void> {
   const lab = await Lab.create(EMULATED ? PATIENT : PLAIN, EMULATED);
   try {
-    for (const [name, scene] of Object.entries(SCENES)) {
+    for (const [name, scene] of Object.entries(scenes)) {
       const settled = () => lab.settle().then(() => scene(lab));
       // Skip the remaining steps, which would fail for the same reason.
       if (!await context.step(name, () => lab.withLogsOnFailure(settled))) break;
@@ -88,5 +104,13 @@ async function play(context: Deno.TestContext): Promise<void> {
 }
 
 const needs = missingLabPrerequisites(EMULATED);
-if (needs === "") Deno.test({ name: NAME, fn: play, timeout: 30 * 60_000 });
-else Deno.test.ignore(`not run here (needs ${needs}): ${NAME}`, () => {});
+
+function labTest(name: string, scenes: typeof SCENES): void {
+  if (needs === "") Deno.test({ name, fn: (it) => play(it, scenes), timeout: 30 * 60_000 });
+  else Deno.test.ignore(`not run here (needs ${needs}): ${name}`, () => {});
+}
+
+labTest(NAME, SCENES);
+long(labTest)("volume fsck unmounts the volume of a group that is being retried", {
+  "the check repairs the service": checkFailedGroup,
+});
