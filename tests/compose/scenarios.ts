@@ -33,8 +33,10 @@ const CONFIG: ComposeResource = {
 const UP = `${program ?? `${engine}-compose`} -p shop -f ${DIR}/compose.yaml up -d`;
 
 const sh = (script: string) => must(["sh", "-ec", script], 170_000);
+/** xargs exits with 123 if a container was removed after it was listed. */
 const inspect = async (field: string) =>
-  (await sh(`${engine} ps -aq | xargs -r ${engine} inspect -f '{{${field}}}'`)).match(/\S+/g) ?? [];
+  (await sh(`${engine} ps -aq | xargs -r ${engine} inspect -f '{{${field}}}' || [ $? = 123 ]`))
+    .match(/\S+/g) ?? [];
 const pids = async () => (await inspect(".State.Pid")).map(Number).filter(lives);
 const newKind = (context = testContext({ runtimeDir: DIR })) => new ComposeKind(CONFIG, context);
 const hears = async (group: GuardedGroup, start: string) => {
