@@ -33,10 +33,9 @@ const CONFIG: ComposeResource = {
 const UP = `${program ?? `${engine}-compose`} -p shop -f ${DIR}/compose.yaml up -d`;
 
 const sh = (script: string) => must(["sh", "-ec", script], 170_000);
-/** xargs exits with 123 if a container was removed after it was listed. */
+/** `inspect` fails if there is no container, or if one was removed after it was listed. */
 const inspect = async (field: string) =>
-  (await sh(`${engine} ps -aq | xargs -r ${engine} inspect -f '{{${field}}}' || [ $? = 123 ]`))
-    .match(/\S+/g) ?? [];
+  (await sh(`${engine} inspect -f '{{${field}}}' $(${engine} ps -aq) || :`)).match(/\S+/g) ?? [];
 const pids = async () => (await inspect(".State.Pid")).map(Number).filter(lives);
 const newKind = (context = testContext({ runtimeDir: DIR })) => new ComposeKind(CONFIG, context);
 const hears = async (group: GuardedGroup, start: string) => {
