@@ -68,7 +68,7 @@ export function backOff(
   // write once per `keepalive`. A solo peer raises its ballots unseen, and the cluster cannot fail
   // over until this node has read. An adoption must be complete before the lease expires.
   const catchesUp = attempt.rival === knownCluster(state)?.solo || isBecomingJoint(state) ||
-    state.groups.values().some(isAdoptable);
+    delaysAdoption(state, register);
   const pause = change !== null || state.phase === "stopping" || catchesUp
     ? nextBetween(state.random, keepalive / 16, Math.max(most, keepalive) / 4)
     : nextBetween(state.random, keepalive / 2, Math.max(most, 2 * keepalive));
@@ -163,4 +163,11 @@ export function countedPromises(
   });
   if (others.length + awaited.length >= needed) return null;
   return [...promises.values()];
+}
+
+/** An adoption needs the record of its group and that of the cluster. */
+function delaysAdoption(state: ReadonlyState, { name }: ReadonlyRegister): boolean {
+  if (name === "cluster") return state.groups.values().some(isAdoptable);
+  const group = groupOfRegister(state, name);
+  return !!group && isAdoptable(group);
 }
