@@ -179,6 +179,26 @@ Deno.test("the remaining node retries a group whose last resort has died", () =>
   world.until("web runs on b", () => where(world) === "running on b", RECOVERY);
 });
 
+Deno.test("a failed group is released for a healthy node that only the witness can reach", () => {
+  const world = cluster({ app: {} });
+  world.cut("a", ["b"]);
+  world.run(4 * DEADTIME);
+  breakOn(world, "a", "app");
+  world.until("app runs on b", () => where(world, "app") === "running on b", RECOVERY);
+});
+
+Deno.test("a failed group keeps its volumes when the other node dies, or lacks its data", () => {
+  for (const lose of [(it: World) => it.crash("b"), (it: World) => it.cut("a", ["b"])]) {
+    const world = cluster();
+    breakOn(world, "ab");
+    world.run(4 * DEADTIME);
+    world.watch = () => assert.equal(world.node("a").plane!.state.role, "Primary");
+    lose(world);
+    world.run(RECOVERY);
+    assert.equal(where(world), "failed on a");
+  }
+});
+
 Deno.test("the only up-to-date replica retries its group without a quorum", () => {
   const world = cluster();
   world.crash("b");

@@ -343,11 +343,15 @@ function decideByRank(input: OwnershipInput, record: GroupRecord): Decision {
   return takeDecision(self.node, record, known, parts[rank], against);
 }
 
-/** The eligible nodes or, if there are none, the banned nodes that may retry the group. */
+/**
+ * The nodes that may take the group, in the order of their turns. The banned nodes that may retry it
+ * get a turn if no other node is eligible, or if the others are cut off and may never take theirs.
+ */
 function ableAmong(input: OwnershipInput, ranked: readonly RankedCandidate[]): string[] {
   const able = ranked.filter(({ against }) => against === null).map(({ node }) => node);
-  if (able.length > 0) return able;
-  return lastResorts(input).filter((node) => ranked.some((each) => each.node === node));
+  if (able.some((node) => !factsOf(input, node)!.cutOff)) return able;
+  const resorts = lastResorts(input).filter((node) => ranked.some((each) => each.node === node));
+  return [...able, ...resorts];
 }
 
 /**

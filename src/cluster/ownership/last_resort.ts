@@ -14,9 +14,9 @@ import type { Decision } from "../../protocol/decision.ts";
 import { isLongPause } from "../../protocol/failure.ts";
 import type { GroupFailure } from "../../protocol/messages.ts";
 import { failureText } from "../../protocol/wording.ts";
-import { factsOf, lostNetworks, rankReceivers } from "./candidates.ts";
+import { factsOf, ineligibilityReason, lostNetworks, rankReceivers } from "./candidates.ts";
 import { none, release } from "./decision.ts";
-import type { OwnershipInput } from "./input.ts";
+import type { NodeFacts, OwnershipInput } from "./input.ts";
 
 /** The banned nodes that could retry the group now, best first. */
 export function lastResorts(input: OwnershipInput): string[] {
@@ -52,9 +52,26 @@ export function decideAsLastResort(input: OwnershipInput, best: string | undefin
   const isWaiting = isLongPause(failure.retryIn ?? 0);
   const isBetter = (other: string) => isWaiting || compareResorts(input, other, node) < 0;
   const to = best ?? lastResorts(input).find((other) => other !== node && isBetter(other));
-  return to === undefined
-    ? retrying(node, failure)
-    : release("retry-elsewhere", `The group has failed on ${node}, so it moves to ${to}`, to);
+  const failed = `The group has failed on ${node}`;
+  if (to !== undefined) return release("retry-elsewhere", `${failed}, so it moves to ${to}`, to);
+  // This node takes the group again when its pause ends, unless the other node has taken it.
+  const apart = failure.retryIn === 0 ? undefined : eligibleApart(input);
+  if (apart === undefined) return retrying(node, failure);
+  const text = `${failed}, so it is released for ${apart}, which only other nodes can reach`;
+  return release("retry-elsewhere", text, undefined);
+}
+
+/**
+ * A node that may be able to take the group with the votes of others, although it is not in contact
+ * with this one. Its last report may be old, so a ban that would expire is disregarded.
+ */
+function eligibleApart(input: OwnershipInput): string | undefined {
+  return input.nodes.find((facts) => {
+    if (!facts.isHeardElsewhere || !input.group.candidates.includes(facts.node)) return false;
+    const failed = facts.failed?.againIn === undefined ? facts.failed : null;
+    const supposed: NodeFacts = { ...facts, alive: true, phase: "running", failed };
+    return ineligibilityReason(input, supposed) === null;
+  })?.node;
 }
 
 /** The decision that a failed group stays on `node`. */

@@ -28,8 +28,11 @@ function isSuperseded(world: Observed, machine: Machine, group: GroupConfig): bo
   const identity = ({ groups }: Pick<Config, "groups">) =>
     groups.find(({ name }) => name === group.name)?.resources
       .filter(({ kind }) => kind !== "process").map(({ id }) => id).sort().join();
+  // A node that has the pushed file also declares the file superseded that it is still running.
+  const replacedOn = ({ knownFiles: { ran }, variant }: Machine) =>
+    variants[variant] === pushed ? ran : ran.slice(0, -1);
   return identity(pushed) !== identity({ groups: [group] }) &&
-    machines.some(({ knownFiles }) => knownFiles.ran.slice(0, -1).includes(hash));
+    machines.some((each) => replacedOn(each).includes(hash));
 }
 
 /** A resource runs in another group, or may do so on an unreachable node that needs no lease. */

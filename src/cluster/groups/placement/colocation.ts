@@ -171,7 +171,9 @@ export function withConstraints(
   if (!hasNodes && !input.nodes.some(isResort)) return input;
   const places = computePlacement(state, group);
   const nodes = input.nodes.map((facts) => {
-    const tie = isResort(facts)
+    // A node that is out of contact has its turn before the banned nodes, under the same constraints.
+    const isApart = facts.cutOff || facts.isHeardElsewhere;
+    const tie = isResort(facts) || !hasNodes && isApart
       ? violatedConstraint(group, facts.node, placesForRetry(state, group, places))
       : hasNodes
       ? violatedConstraint(group, facts.node, (name) => places.get(name))

@@ -335,6 +335,7 @@ function nodeFacts(
     oldFile: peer.heartbeat?.oldFile?.includes(group.config.name) ?? false,
     bystander: isBystander(state, peer),
     cutOff: alive && isCutOff(state, peer),
+    isHeardElsewhere: isHeardElsewhere(state, peer),
     joining: isJoining(state, node),
     replicas: peer.heartbeat?.replicas ?? {},
   };
@@ -351,6 +352,14 @@ function isBystander({ config }: ReadonlyState, { node, heartbeat }: ReadonlyPee
 function isCutOff({ now, timing }: ReadonlyState, peer: ReadonlyPeer): boolean {
   return !isMutuallyReachable(peer, timing) ||
     peer.heartbeat?.cutOff === true && now - peer.aliveSince >= timing.deadtime;
+}
+
+/** The other nodes get a further deadtime to notice that a peer has died. */
+function isHeardElsewhere({ membership, now, timing }: ReadonlyState, peer: ReadonlyPeer): boolean {
+  return now - peer.answeredAt >= 2 * timing.deadtime &&
+    membership.peers.values().some((other) =>
+      isAlive(other) && Object.hasOwn(other.heartbeat?.network?.hears ?? {}, peer.node)
+    );
 }
 
 /** Whether a configured node is not yet in the list of voters. */
