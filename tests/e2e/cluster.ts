@@ -19,6 +19,7 @@
  * @module
  */
 import assert from "node:assert/strict";
+import { drillBlockers } from "../../src/admin/drill/checks.ts";
 import { errorMessage } from "../../src/base/errors.ts";
 import { createKeyFile } from "../../src/config/secrets/key_file.ts";
 import { sleep } from "../../src/os/process/timers.ts";
@@ -254,6 +255,14 @@ sleep 0.2
       if (volume?.upToDate.length !== 2 || volume.connection !== "Connected") return false;
       if (volume.peers[0]?.disk !== "UpToDate") return false;
       return (await this.other(primary).volume())?.disk === "UpToDate";
+    });
+  }
+
+  /** Waits until `node` sees nothing that would make it refuse a drill, such as a link that is not up yet. */
+  waitUntilDrillable(node: Node): Promise<void> {
+    return this.until(`${node.name} would accept a drill`, async () => {
+      const status = await node.status();
+      return !!status && drillBlockers(status, status.groups[0]!).length === 0;
     });
   }
 

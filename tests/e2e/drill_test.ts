@@ -29,6 +29,7 @@ e2eTest(
     withCluster({ export: served, group: [`failback = "now"`] }, async (cluster) => {
       const { alpha, beta, witness } = cluster;
       await cluster.start();
+      await cluster.waitUntilDrillable(alpha);
       const epoch = await cluster.epoch(alpha);
       const { code, stdout, stderr } = await alpha.bascule(
         "drill",
@@ -92,6 +93,7 @@ e2eTest(
     withCluster({ resources: [PATIENT] }, async (cluster) => {
       const { alpha, beta } = cluster;
       await cluster.start();
+      await cluster.waitUntilDrillable(alpha);
       const [program = "", ...args] = alpha.command("drill", "web", "--yes");
       const drill = new Deno.Command(program, {
         args,
@@ -143,6 +145,7 @@ e2eTest(
     }, async (cluster) => {
       const { alpha } = cluster;
       await cluster.start();
+      await cluster.waitUntilDrillable(alpha);
       const { code, stdout, stderr } = await alpha.bascule("drill", "web", "--yes");
       assert.equal(code, 1);
       assert.match(

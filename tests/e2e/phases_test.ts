@@ -64,7 +64,8 @@ e2eTest(
         await cluster.start();
         onNext(beta, "start", `${setClock}; sleep 2.5`);
         onNext(beta, "stop", "sleep 2");
-        const { stdout } = await witness.bascule("drill", "web", "--yes");
+        await cluster.waitUntilDrillable(witness);
+        const stdout = await must(witness.command("drill", "web", "--yes"));
         // A busy disk can be slower still, so the service need not be marked as the slowest phase.
         for (const action of ["start", "stop"]) {
           const line = new RegExp(`([\\d.]+) s  service  ${action} of command:app on beta`);
@@ -79,6 +80,7 @@ e2eTest(
         );
 
         onNext(beta, "start", "sleep 0.6; exit 1");
+        await cluster.waitUntilDrillable(alpha);
         const failed = await alpha.bascule("drill", "web", "--yes");
         assert.match(failed.stdout, /^Phases of alpha → beta → alpha: /m);
         assertTook(await lastMove(cluster, alpha), "failed start of command:app on beta", 100);

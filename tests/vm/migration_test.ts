@@ -145,6 +145,7 @@ async function operate(cluster: Cluster): Promise<void> {
   cluster.reconfigure(["[volumes.data]", "[volumes.data]\nshared = true"]);
   await cluster.start();
   await hosts.assertRuns(alpha, 1);
+  await cluster.waitUntilDrillable(alpha);
   assert.match(await must(alpha.command("drill", "web", "--yes")), /pauses briefly/);
   await hosts.assertRuns(alpha, 1);
 
