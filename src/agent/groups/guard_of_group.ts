@@ -15,7 +15,8 @@ export function guardOf(
   if (program !== null) return new GroupGuard({ group, program, ...options });
   if (resources.some(runsPrograms)) {
     const text = `Group ${group} has no guard because the agent was started without the ` +
-      "launcher. Its programs would keep running if the agent died";
+      "launcher. Its programs would keep running if the agent died. Use the package or the " +
+      "standalone executable";
     options.note({ level: "info", rule: "guard-absent", text, known: {} });
   }
   return undefined;

@@ -427,7 +427,7 @@ export class GroupGuard implements ResourceGuard {
       cell.add("cgroupName", name);
     } catch (error) {
       const text = `Cannot create a cgroup for ${group} (${errorMessage(error)}), so its guard ` +
-        "finds processes only by their environment and their parents, and freezes them with SIGSTOP";
+        "may miss a detached daemon. Use cgroup v2, and run the agent as root";
       if (!this.#loggedLimit) this.#note("info", "guard-limited", text);
       this.#loggedLimit = true;
     }
