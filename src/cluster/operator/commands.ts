@@ -6,15 +6,11 @@
 import { startTimeOf, stopTimeOf } from "../../config/constraints/resource_times.ts";
 import { layoutOf } from "../../protocol/layout.ts";
 import { migrationOf } from "../../protocol/migration.ts";
-import { type OperatorCommand, OUTDATED_BASIS } from "../../protocol/operator_command.ts";
+import type { OperatorCommand } from "../../protocol/operator_command.ts";
 import { requestText } from "../../protocol/wording.ts";
 import { forgetGroupFailures } from "../groups/failures/failures.ts";
-import { migrationError } from "../groups/migration/migration_hints.ts";
 import { OFFER_TIMEOUT_MS } from "../groups/migration/migration_source.ts";
-import { gatherFacts, runsAt } from "../groups/placement/facts.ts";
-import { withConstraints } from "../groups/placement/colocation.ts";
 import { plainChange } from "../groups/record/record_changes.ts";
-import { rankCandidates } from "../ownership/candidates.ts";
 import { electorateFor } from "../register/electorate.ts";
 import { isFree, needsRead, startChange } from "../register/proposer.ts";
 import { countVotes, hasQuorum } from "../register/quorum.ts";
@@ -29,27 +25,19 @@ import {
 } from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
 import type { Group, ReadonlyGroup } from "../state/group_state.ts";
-import { isAlive } from "../state/peer_state.ts";
 import { needsMajority } from "../state/quorum_policy.ts";
 import { expectsFence } from "../voters/fencing.ts";
-import { followedPrimaryOn } from "./followed_primary.ts";
 import { confirmOff, forceQuorum, promote } from "./forced.ts";
 import { hold } from "./hold.ts";
 import { confirmEndWithOwners } from "./maintenance.ts";
 import { move, unmove } from "./move.ts";
-import {
-  awaitTargetTests,
-  clusterChange,
-  ensureCurrent,
-  explainWait,
-  markRecorded,
-  stillWaiting,
-} from "./progress.ts";
+import { clusterChange, ensureCurrent, stillWaiting } from "./progress.ts";
 import { push } from "./push.ts";
 import { shutDown } from "./shutdown.ts";
+import { standby } from "./standby.ts";
 import { stopOrStart } from "./stop.ts";
 import { affectedGroups } from "../../config/constraints/group_transition.ts";
-import { movesFrom, TEST_TIMEOUT_MS } from "../groups/target_tests.ts";
+import { TEST_TIMEOUT_MS } from "../groups/target_tests.ts";
 
 /**
  * The minimum milliseconds that a command waits for a quorum, which is enough for an agent that has
@@ -61,12 +49,13 @@ const QUORUM_TIMEOUT_MS = 3000;
 export function handleCommand(state: ClusterState, id: number, command: OperatorCommand): void {
   const { deadtime } = state.timing;
   let timeout = 10 * deadtime + 5000;
-  if (command.type === "move" || command.type === "standby" && command.on) {
-    timeout += TEST_TIMEOUT_MS;
-  }
+  const isSwitchover = command.type === "move" || command.type === "standby" && command.on;
+  if (isSwitchover) timeout += TEST_TIMEOUT_MS;
+  // A group that cannot start on its target returns before the command is answered.
+  const trips = isSwitchover ? 2 : 1;
   for (const group of movedBy(state, command)) {
     for (const each of group.config.resources) {
-      timeout += stopTimeOf(each, group.usedVolumes) + startTimeOf(each);
+      timeout += trips * (stopTimeOf(each, group.usedVolumes) + startTimeOf(each));
     }
     const migration = migrationOf(group.config);
     if (migration !== undefined) timeout += OFFER_TIMEOUT_MS + migration.timeout;
@@ -95,6 +84,7 @@ export function handleCommand(state: ClusterState, id: number, command: Operator
     target: null,
     recorded: false,
     emptied: null,
+    switchover: { legs: [], hopeAt: state.now, failure: null },
     proposed: false,
     endsMaintenance: false,
     noQuorumSince: null,
@@ -251,66 +241,6 @@ function withRecord(
     if (!ensureCurrent(state, group.register, pending)) return "waiting";
     return then(group);
   });
-}
-
-function standby(
-  state: ClusterState,
-  pending: PendingCommand,
-  { node, on, basis }: Extract<OperatorCommand, { type: "standby" }>,
-): Progress {
-  if (!state.config.nodes.some(({ name }) => name === node)) {
-    const names = state.config.nodes.map(({ name }) => name).join(", ");
-    return { done: true, error: `there is no node ${node}; the configuration has ${names}` };
-  }
-  const record = knownCluster(state);
-  if (!ensureCurrent(state, "cluster", pending) || record === null) return "waiting";
-  if (record.standby.includes(node) === on) {
-    markRecorded(pending);
-    return on ? awaitEvacuation(state, pending, node) : { done: true };
-  }
-  if (pending.recorded) {
-    return { done: true, error: `another command has since taken ${node} out of standby mode` };
-  }
-  // Two nodes that are emptied at the same moment would each rely on the other.
-  if (basis !== undefined && basis !== record.version) return { done: true, error: OUTDATED_BASIS };
-  const error = on ? followedPrimaryOn(state, node) : null;
-  if (error !== null) return { done: true, error };
-  const untested = on &&
-    awaitTargetTests(state, pending, movesFrom(state, node), `standby ${node}`);
-  if (untested) return untested;
-  const others = record.standby.filter((each) => each !== node);
-  const purpose = on ? "standby" : "unstandby";
-  return clusterChange(purpose, record, { standby: on ? [...others, node] : others });
-}
-
-/**
- * Waits until a node in standby mode runs no group, so that it can be powered off as soon as the
- * command returns.
- */
-function awaitEvacuation(state: ClusterState, pending: PendingCommand, node: string): Progress {
-  const groups = [...state.groups.values()];
-  const owner = (group: Group) => knownGroup(state, group)?.owner?.node;
-  const peer = state.membership.peers.get(node);
-  if (state.maintenance || peer !== undefined && !isAlive(peer)) return { done: true };
-  pending.emptied ??= groups.filter((group) => owner(group) === node);
-  const left = pending.emptied.filter((group) =>
-    owner(group) === node || isExpectedToStart(state, group)
-  );
-  if (left.length === 0) return { done: true };
-  const errors = left.map((group) => migrationError(state, group, pending));
-  if (!errors.includes(null)) {
-    return { done: true, error: `${node} is in standby mode, but ${errors.join("; ")}` };
-  }
-  explainWait(pending, `${left.map(({ config }) => config.name).join(", ")} to leave ${node}`);
-  return "waiting";
-}
-
-/** Whether the group is not running yet, but is expected to start because a node can run it. */
-function isExpectedToStart(state: ReadonlyState, group: ReadonlyGroup): boolean {
-  return runsAt(state, group) === null && !knownGroup(state, group)?.stopped &&
-    rankCandidates(withConstraints(state, group, gatherFacts(state, group))).some(({ against }) =>
-      against === null
-    );
 }
 
 function maintenance(

@@ -22,10 +22,18 @@ import {
   requestHeartbeat,
 } from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
-import type { DeepReadonly } from "../state/deep_readonly.ts";
 import type { Group, ReadonlyGroup } from "../state/group_state.ts";
 import { isUnderWay } from "../state/migration_state.ts";
-import { awaitTargetTests, ensureCurrent, markRecorded } from "./progress.ts";
+import { awaitTargetTests, ensureCurrent, explainWait, markRecorded } from "./progress.ts";
+import {
+  beginSwitchover,
+  isExpectedToStart,
+  mayReturnTo,
+  outcomeText,
+  ranking,
+  unfinishedLegs,
+  watchTargets,
+} from "./switchover.ts";
 import { knownFailure, movesWith } from "../groups/target_tests.ts";
 
 /**
@@ -90,6 +98,7 @@ export function move(
     const untested = awaitTargetTests(state, pending, moves, `move ${name} ${chosen.node}`);
     if (untested !== null) return untested;
     pending.target = chosen.node;
+    beginSwitchover(state, pending, moves);
     // The owner learns from a heartbeat whether the move is cold.
     if (migrationOf(group.config)) requestHeartbeat(state);
   }
@@ -98,12 +107,43 @@ export function move(
     return { register: group.register, change: plainChange("move", record, { wanted: target }) };
   }
   markRecorded(pending);
+  if (watchTargets(state, pending) !== null) return bringBack(state, pending, group, record);
   return awaitTarget(state, pending, group, record);
+}
+
+/** Returns the group to the node that it came from, and restores the target of an earlier move. */
+function bringBack(
+  state: ReadonlyState,
+  pending: PendingCommand,
+  group: ReadonlyGroup,
+  record: GroupRecord,
+): Progress {
+  const { legs, failure } = pending.switchover;
+  const { from, to, wanted: earlier } = legs.find(({ name }) => name === group.config.name) ?? {};
+  const { wanted, ...rest } = record;
+  const want = (node: string | undefined): Progress => ({
+    register: group.register,
+    change: plainChange("move", rest, node === undefined ? {} : { wanted: node }),
+  });
+  const able = ranking(state, group).filter(({ against }) => against === null);
+  const mayReturn = able.some(({ node }) => node === from && mayReturnTo(state, node));
+  const isTaken = record.owner !== null && record.owner.node !== to;
+  // Any other target has been set by a later command.
+  const isOwnWish = [undefined, from, to].includes(wanted);
+  if (isOwnWish && mayReturn && !isTaken && able[0]!.node !== from && wanted !== from) {
+    return want(from);
+  }
+  const outcome = outcomeText(state, pending);
+  explainWait(pending, `the groups to return, because ${failure}`);
+  if (outcome === null) return "waiting";
+  const restored = earlier === record.owner?.node ? earlier : undefined;
+  if (isOwnWish && wanted !== restored) return want(restored);
+  return { done: true, error: `${failure}. ${outcome}` };
 }
 
 function awaitTarget(
   state: ReadonlyState,
-  pending: DeepReadonly<PendingCommand>,
+  pending: PendingCommand,
   group: ReadonlyGroup,
   record: GroupRecord,
 ): Progress {
@@ -131,7 +171,8 @@ function awaitTarget(
     return { done: true, error: `the switchover to ${target} was abandoned: ${since}` };
   }
   const node = runsAt(state, group);
-  if (node === null || node === target) return node === null ? "waiting" : { done: true };
+  if (node === null) return "waiting";
+  if (node === target) return awaitsCompanion(state, pending) ? "waiting" : { done: true };
   if (isMigrating || failure !== null) return "waiting";
   // The owner may still reach a target that this node does not.
   const hears = state.membership.peers.get(node)?.heartbeat?.network?.hears ?? {};
@@ -141,6 +182,13 @@ function awaitTarget(
   const error = `${target} has become unreachable, so group ${name} stays on ${node}. The ` +
     `switchover continues when ${target} returns, unless you run "bascule unmove ${name}"`;
   return { done: true, error };
+}
+
+/** A colocated group that cannot start on the target would take the moved group back with it. */
+function awaitsCompanion(state: ReadonlyState, pending: PendingCommand): boolean {
+  return unfinishedLegs(state, pending).some(({ name }) =>
+    isExpectedToStart(state, state.groups.get(name)!)
+  );
 }
 
 /** A take by another node removes the target from the record, and so does `unmove`. */

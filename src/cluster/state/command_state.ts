@@ -4,6 +4,24 @@ import type { OperatorCommand } from "../../protocol/operator_command.ts";
 import type { Group } from "./group_state.ts";
 import type { Change } from "./register_state.ts";
 
+/** The move of one group by a command. */
+export interface Leg {
+  readonly name: string;
+  readonly from: string;
+  readonly to: string;
+  /** The target of an earlier `move`, which applies again if the group returns. */
+  readonly wanted: string | undefined;
+}
+
+/** The moves that a command has caused. See `operator/switchover.ts`. */
+export interface Switchover {
+  readonly legs: readonly Leg[];
+  /** The last time at which each of the groups had a node, or was about to get one. */
+  hopeAt: number;
+  /** Why the command is taking its change back, or null. */
+  failure: string | null;
+}
+
 /** A command that is not answered yet. */
 export interface PendingCommand {
   readonly id: number;
@@ -25,6 +43,8 @@ export interface PendingCommand {
   recorded: boolean;
   /** For `standby`, the groups that the node owned when the change was recorded. */
   emptied: readonly Group[] | null;
+  /** For `move` and `standby` without `force`, the groups that return if they cannot start. */
+  switchover: Switchover;
   /** A change has been proposed, so it may take effect even if the command reports a failure. */
   proposed: boolean;
   /** For `maintenance off`: every owner has responded, and is now asked to enforce its leases. */
