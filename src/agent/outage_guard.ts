@@ -7,12 +7,14 @@ import type { LogEvent } from "../protocol/messages.ts";
 import { OUTDATED_BASIS } from "../protocol/operator_command.ts";
 import {
   type Intervention,
+  type Outage,
   outagesOf,
   outageText,
   overrideText,
   refusalText,
   whyNoUnmount,
 } from "../status/health/command_forecast.ts";
+import { excusing } from "../status/health/objections.ts";
 import type { StatusDocument } from "../status/types.ts";
 import type { FileState } from "./config_file.ts";
 
@@ -22,6 +24,23 @@ import type { FileState } from "./config_file.ts";
  */
 const PATIENCE_MS = 3000;
 const POLL_MS = 250;
+/** The cluster core refuses a move for these objections itself, after a fresh read of its records. */
+const REFUSED_BY_THE_CORE = excusing(
+  "unreachable",
+  "unreported",
+  "stopping",
+  "standby",
+  "unfit",
+  "old-file",
+  "conflict",
+  "banned",
+  "replica",
+  "joining",
+  "check-failed",
+  "check-pending",
+  "disconnected",
+  "unpinged",
+);
 
 /** The parts of the agent that the guard uses. */
 export interface GuardParts {
@@ -57,21 +76,27 @@ export async function unlessOutage(
   return error === OUTDATED_BASIS ? await unlessOutage(parts, command, carryOut) : error;
 }
 
-function refusalOf(document: StatusDocument, intervention: Intervention): string | null {
+/** The message with which the agent refuses a command, or null. */
+export function refusalOf(document: StatusDocument, intervention: Intervention): string | null {
   // A node is not taken away on an incomplete view. The other commands may be needed to complete it.
   const unread = document.groups.find(({ why }) => why?.rule === "unread");
   if (unread !== undefined && document.quorum.have && "node" in intervention) {
     return `nothing was changed, because ${document.node} has not read the state of group ` +
       `${unread.name} yet. Repeat the command later. ${overrideText(intervention)}`;
   }
-  const outages = outagesOf(document, intervention);
+  const outages = intervention.type === "move"
+    ? outagesOfMove(document, intervention)
+    : outagesOf(document, intervention);
   return outages.length === 0 ? null : refusalText(outages, intervention);
 }
 
-/**
- * Returns null for a command that needs no forecast. The cluster core checks the target of `move`, and
- * the remaining commands either stop no group or are meant to.
- */
+/** Leaves to the core what it refuses even with `force`, such as a move against a constraint. */
+function outagesOfMove(document: StatusDocument, move: Intervention): Outage[] {
+  const isImpossible = outagesOf(document, move, () => true).length > 0;
+  return isImpossible ? [] : outagesOf(document, move, REFUSED_BY_THE_CORE);
+}
+
+/** Returns null for a command that needs no forecast, because it stops no group or is meant to. */
 function interventionOf({ state, file }: GuardParts, command: AgentCommand): Intervention | null {
   if (command.force) return null;
   switch (command.type) {
@@ -81,6 +106,9 @@ function interventionOf({ state, file }: GuardParts, command: AgentCommand): Int
       return command.all ? null : { type: "shutdown", node: state.self.node };
     case "fence":
       return command;
+    case "move":
+      // The core refuses a move in maintenance mode or without quorum, and knows the remedy.
+      return state.maintenance || state.quorumSince === null ? null : command;
     case "start":
       return { type: "start", group: command.group };
     case "maintenance":

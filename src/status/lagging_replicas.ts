@@ -1,4 +1,5 @@
 /** The replicas that a resync is about to bring up to date, and the cluster after that. */
+import { Survey } from "./health/survey.ts";
 import type { StatusDocument } from "./types.ts";
 
 /** A replica that is reachable and usable, but does not have every write yet. */
@@ -9,6 +10,8 @@ export interface Lag {
 
 /** The replicas that are expected to catch up without an administrator. */
 export function laggingReplicas(status: StatusDocument): Lag[] {
+  // A node whose disk has failed is not connected, so only its own report shows that.
+  const failed = new Survey(status).reports("disk-failed");
   return status.volumes.flatMap(({ name, upToDate, peers, role, disk, split, standAlone }) => {
     if (split !== undefined || standAlone !== undefined || upToDate.length === 0) return [];
     if (!upToDate.some((node) => isReachable(status, node))) return [];
@@ -17,6 +20,7 @@ export function laggingReplicas(status: StatusDocument): Lag[] {
       .filter(({ node, disk }) =>
         !upToDate.includes(node) && disk !== "Diskless" && isReachable(status, node)
       )
+      .filter(({ node }) => !failed.some((each) => each.name === name && each.node === node))
       .map(({ node }) => ({ volume: name, node }));
   });
 }

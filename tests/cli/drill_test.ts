@@ -24,15 +24,24 @@ const HEALTHY: StatusDocument = {
   cluster: "web",
   node: "a",
   quorum: { have: true, mode: "majority", votes: 3, expected: 3 },
-  nodes: ["a", "b", "w"].map((name) => ({ name, state: "online", role: "data", links: [] })),
+  nodes: ["a", "b", "w"].map((name) => ({
+    name,
+    state: "online",
+    role: "data",
+    links: [{ address: `udp://${name}:6940`, up: true }],
+  })),
   groups: [GROUP],
   volumes: [VOLUME],
 };
 
 Deno.test("a drill reports each condition that makes it unsafe to start", () => {
-  const found = (document: Partial<StatusDocument>, group: Partial<GroupStatus> = {}) =>
-    drillBlockers({ ...HEALTHY, ...document }, { ...GROUP, ...group });
-  const node = (change: object) => ({ nodes: [{ ...HEALTHY.nodes[0]!, ...change }] });
+  const found = (document: Partial<StatusDocument>, change: Partial<GroupStatus> = {}) => {
+    const group = { ...GROUP, ...change };
+    return drillBlockers({ ...HEALTHY, groups: [group], ...document }, group);
+  };
+  const node = (change: object) => ({
+    nodes: HEALTHY.nodes.with(0, { ...HEALTHY.nodes[0]!, ...change }),
+  });
   assert.deepEqual(found({}), []);
   const cases: [Partial<StatusDocument>, Partial<GroupStatus>, RegExp][] = [
     [
@@ -49,13 +58,20 @@ Deno.test("a drill reports each condition that makes it unsafe to start", () => 
       /^a is unreachable on udp/,
     ],
     [node({ sameConfig: false }), {}, /^configuration mismatch on a\./],
+    [
+      node({
+        interfaceFaults: [{ name: "eth0", fault: "no-carrier", links: [], groups: ["web"] }],
+      }),
+      {},
+      /^a has no carrier on eth0, which web needs/,
+    ],
     [{}, { state: "frozen" }, /^web is frozen/],
     [{}, { failures: { b: { reason: "it exited", count: 1 } } }, /"bascule cleanup web"$/],
     [{}, { candidates: GROUP.candidates!.slice(0, 1) }, /^no other node is a candidate for web$/],
     [
       {},
-      { candidates: [{ ...GROUP.candidates![1]!, against: "has no replica of data" }] },
-      /^b cannot run web: it has no replica/,
+      { candidates: [{ ...GROUP.candidates![1]!, against: "cannot run any group" }] },
+      /^a move to b would leave web without a node: b cannot run any group$/,
     ],
     [
       {},
@@ -74,7 +90,7 @@ Deno.test("a drill reports each condition that makes it unsafe to start", () => 
   ];
   for (const [document, group, text] of cases) {
     const lines = found(document, group);
-    assert.equal(lines.length, 1, lines.join("\n"));
+    assert.equal(lines.length, 1, `${text}: ${lines.join("\n")}`);
     assert.match(lines[0]!, text);
   }
 });

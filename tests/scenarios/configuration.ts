@@ -49,6 +49,15 @@ export function optionsOf(words: readonly string[]): {
  * node a fence device.
  */
 export function configure(words: readonly string[], more: readonly string[]): Config {
+  const text = configurationText(words, more);
+  const { config, problems } = parseConfig(text, "bascule.toml");
+  const said = problems.map((problem) => formatProblem("bascule.toml", problem)).join("\n");
+  assert.ok(config, `${said}\n${text}`);
+  return config;
+}
+
+/** The file from which {@linkcode configure} builds the configuration. */
+export function configurationText(words: readonly string[], more: readonly string[]): string {
   const { names, options } = optionsOf(words);
   const tables = new Tables();
   tables.set("cluster", "name", '"scenario"');
@@ -99,8 +108,5 @@ export function configure(words: readonly string[], more: readonly string[]): Co
     assert.ok(table, `"${line}" is not a setting such as groups.web.failback = "now"`);
     tables.set(table, key!, value!);
   }
-  const { config, problems } = parseConfig(tables.text(), "bascule.toml");
-  const said = problems.map((problem) => formatProblem("bascule.toml", problem)).join("\n");
-  assert.ok(config, `${said}\n${tables.text()}`);
-  return config;
+  return tables.text();
 }

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { obstacles } from "../../src/admin/update/plan.ts";
 import type { GuestMemory } from "../../src/protocol/config_hints.ts";
 import { causeOf } from "../../src/status/health/acknowledged.ts";
-import { outagesOf } from "../../src/status/health/command_forecast.ts";
+import { type Intervention, outagesOf } from "../../src/status/health/command_forecast.ts";
 import { healthOf } from "../../src/status/health/health.ts";
 import type { GroupStatus, StatusDocument } from "../../src/status/types.ts";
 import { node } from "./changes.ts";
@@ -46,7 +46,9 @@ Deno.test("guests that fit one by one, but not together, are not promised a fail
   assert.ok(first!.stoppedBy.some(({ kind, node }) => kind === "node" && node === "node1"));
   assert.deepEqual([problem!.id, others], ["guest-memory-short:node2:node1", []]);
   assert.match(JSON.stringify(problem!.remedies), /Add memory/);
-  assert.deepEqual(outagesOf(small, { type: "standby", node: "node1" }), []);
+  const refused = (command: Intervention) => outagesOf(small, command).map(({ group }) => group);
+  assert.deepEqual(refused({ type: "standby", node: "node1" }), ["a", "b"]);
+  assert.deepEqual(refused({ type: "move", group: "a" }), []);
 });
 
 Deno.test("an acknowledged overcommitment permits an update, but is still no promise", () => {

@@ -14,8 +14,10 @@ import { isCutOff, isUsed } from "./plan/agents.ts";
 import type { Ports } from "./ports.ts";
 import { checkKeeper, checkStopped } from "./release_checks.ts";
 import { describeStep, type Step, STEP_KINDS } from "./steps.ts";
-import { asHarm, GroupFailed, Watch } from "./watch.ts";
+import { asHarm, GroupFailed, Harmed, Watch } from "./watch.ts";
 import { writtenName } from "../../config/constraints/instances.ts";
+import { outagesOf, outageText } from "../../status/health/command_forecast.ts";
+import { laggingReplicas } from "../../status/lagging_replicas.ts";
 import { isStoppedByOperator } from "../../status/health/survey.ts";
 
 const isPreparation = ({ action }: Step) => STEP_KINDS[action] === "preparation";
@@ -234,8 +236,17 @@ export class Execution {
       // A node that is only now joining the cluster cannot push.
       const via = able.find(({ config }) => config?.running !== hash) ?? able[0];
       if (via === undefined) return `${self} has no quorum. Check the addresses and the firewall`;
+      // An undo must not be refused. Otherwise a node may have failed since the plan was made.
+      const force = this.#isRestoring || this.job.choices.provenance?.undoes !== undefined;
+      const isNew = via.config?.pushed !== hash;
+      const outages = isNew && !force ? outagesOf(via, { type: "push", config }) : [];
+      if (outages.length > 0) {
+        if (laggingReplicas(via).length > 0) since = undefined;
+        if (now() - (since ??= now()) < PUSH_RETRY_MS) return outageText(outages);
+        throw new Harmed(outageText(outages));
+      }
       try {
-        await nodes.order(via.node, { action: "command", command: { type: "push", hash } });
+        await nodes.order(via.node, { action: "command", command: { type: "push", hash, force } });
       } catch (error) {
         if (!(error instanceof CommandError)) throw error;
         // The later steps wait for a push that is recorded but not complete.
@@ -247,7 +258,7 @@ export class Execution {
         throw error;
       }
       return undefined;
-    });
+    }, true);
   }
 
   async #verify(): Promise<void> {

@@ -5,12 +5,17 @@
  * @module
  */
 
+import { outagesOf } from "../../status/health/command_forecast.ts";
+import { excusing } from "../../status/health/objections.ts";
 import {
   attachingGroups,
   isStoppedByOperator,
   whyDisconnected,
 } from "../../status/health/survey.ts";
 import type { GroupStatus, StatusDocument, VolumeStatus } from "../../status/types.ts";
+
+/** These objections have lines of their own, which name their remedies. */
+const LISTED_SEPARATELY = excusing("banned", "quorum", "replica", "standby", "unreachable");
 
 /** The nodes to which a drill moves a group, in order. The last one is `home`, where it started. */
 export interface Route {
@@ -52,10 +57,11 @@ export function drillBlockers(document: StatusDocument, group: GroupStatus): str
     );
   }
   for (const each of [group, ...companionsOf(document, group)]) {
-    found.push(...groupBlockers(each));
-    for (const { name } of nodes) {
-      const why = whyDisconnected(nodes, name, each.name);
-      if (why !== null) found.push(`${name} ${why}, which ${each.name} needs. Repair that network`);
+    found.push(...groupBlockers({ ...document, maintenance: false }, each));
+    // The forecast judges only the other nodes, but the group must also return.
+    const why = whyDisconnected(nodes, each.owner ?? "", each.name);
+    if (why !== null) {
+      found.push(`${each.owner} ${why}, which ${each.name} needs. Repair that network`);
     }
     for (const volume of volumesOf(document, each)) {
       found.push(...volumeBlockers(volume, document.node));
@@ -72,6 +78,7 @@ export function companionsOf({ groups }: StatusDocument, group: GroupStatus): Gr
 }
 
 function groupBlockers(
+  document: StatusDocument,
   { name, owner, state, candidates = [], failures = {} }: GroupStatus,
 ): string[] {
   if (owner === null || state !== "running") {
@@ -85,13 +92,13 @@ function groupBlockers(
   if (others.length === 0) found.push(`no other node is a candidate for ${name}`);
   const reached = candidates.find(({ node }) => node === owner)?.reaches ?? 0;
   const lost = candidates.find(({ node }) => node === owner)?.penalty ?? 0;
-  for (const { node, against, objection, reaches, of, penalty = 0 } of others) {
+  for (const { node, reaches, of, penalty = 0 } of others) {
     if (penalty > lost) {
       found.push(`a check of ${name} fails on ${node}. Run "bascule explain ${name}"`);
     }
-    // A move takes the other groups along, and is refused if one of them cannot follow.
-    if (against !== null && objection?.code !== "constraint" && !failed.includes(node)) {
-      found.push(`${node} cannot run ${name}: it ${against}`);
+    const move = { type: "move", group: name, to: node } as const;
+    for (const { group, reason } of outagesOf(document, move, LISTED_SEPARATELY)) {
+      found.push(`a move to ${node} would leave ${group} without a node: ${reason}`);
     }
     if ((reaches ?? of) < reached) found.push(`${node} reaches fewer ping targets than ${owner}`);
   }

@@ -5,6 +5,7 @@
  * @module
  */
 import { WHILE_UPDATING } from "../../status/health/comparison_problems.ts";
+import { groupsThatNeed } from "../../status/health/command_forecast.ts";
 import { reportedHealth } from "../../status/health/health.ts";
 import type { Problem } from "../../status/health_types.ts";
 import type { GroupStatus, StatusDocument } from "../../status/types.ts";
@@ -59,22 +60,10 @@ export function obstacles(status: StatusDocument, excused: string | null): Probl
 
 /** A group that is down while `node` is in standby mode, because its other nodes have failed. */
 export function strandedGroup(status: StatusDocument, node: string): GroupStatus | undefined {
-  const stateOf = (node: string) => status.nodes.find(({ name }) => name === node)?.state;
-  if (!status.quorum.have || stateOf(node) !== "standby") return undefined;
+  const { state } = status.nodes.find(({ name }) => name === node) ?? {};
+  if (!status.quorum.have || state !== "standby") return undefined;
   const down = obstacles(status, node).flatMap(({ stops = [] }) => stops);
-  return status.groups.find(({ name, candidates = [], failed = {}, checks = [] }) => {
-    // Ignore failed checks on `node`, because they may test an instance that standby mode has
-    // stopped.
-    const ineligible = status.nodes.filter((each) =>
-      each.name !== node &&
-      checks.some(({ name, weight }) => weight === undefined && each.checks?.[name] === false)
-    ).map(({ name }) => name);
-    const usable = candidates.filter(({ node, against }) =>
-      stateOf(node) !== "offline" && !ineligible.includes(node) &&
-      (against === null || !Object.hasOwn(failed, node))
-    );
-    return down.includes(name) && usable.length === 1 && usable[0]!.node === node;
-  });
+  return groupsThatNeed(status, node).find(({ name }) => down.includes(name));
 }
 
 /** Whether it is worth waiting for all of these problems without a time limit. */

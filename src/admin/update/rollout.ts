@@ -15,7 +15,7 @@ import type { Current, Progress } from "./progress_file.ts";
 const REPORT_INTERVAL = 10_000;
 const FIGURES = /\b\d+/g;
 
-/** The update has stopped and has ended the standby mode of a node, because a group needs it. */
+/** The update has stopped and has left no node in standby mode, because a group needs that node. */
 export class NodeNeeded extends CommandError {}
 
 /** The cluster operations that a rolling update uses. */
@@ -88,8 +88,7 @@ export class Rollout {
     const ports = this.#ports;
     if (step === "standby") {
       await this.#awaitHealth(node);
-      ports.say(`${node}: entering standby mode.`);
-      await ports.standby(node, true);
+      await this.#enterStandby(node);
       this.#record({ node, step: "run" });
     } else if (step === "run") {
       await this.#runCommand(node);
@@ -103,6 +102,18 @@ export class Rollout {
       ports.say(`${node}: updated.`);
     }
     return true;
+  }
+
+  async #enterStandby(node: string): Promise<void> {
+    const ports = this.#ports;
+    ports.say(`${node}: entering standby mode.`);
+    try {
+      await ports.standby(node, true);
+    } catch (error) {
+      if (!(error instanceof CommandError)) throw error;
+      const { state } = (await ports.status())?.nodes.find(({ name }) => name === node) ?? {};
+      throw state === "online" ? new NodeNeeded(error.message) : error;
+    }
   }
 
   async #runCommand(node: string): Promise<void> {
@@ -172,8 +183,7 @@ export class Rollout {
       name === node && role !== "witness" && state === "online"
     );
     if (!isEligible && !groups.some(({ owner }) => owner === node)) return;
-    this.#ports.say(`${node}: entering standby mode.`);
-    await this.#ports.standby(node, true);
+    await this.#enterStandby(node);
     const { groups: after } = await this.#awaitHealth(node);
     const left = after.find(({ owner }) => owner === node);
     if (left !== undefined) throw new CommandError(`group ${left.name} is still on ${node}`);

@@ -1,12 +1,15 @@
 /**
  * Applies the rules of quorum, replication and placement to a status document, to find the groups that
- * would be serving after a failure or a command.
+ * would be serving after a failure or a command. This is the only forecast. `health` and every command
+ * ask it, so that no command carries out a move that another would refuse.
  */
 import { place } from "../../config/constraints/placement.ts";
 import type { SingleFailure } from "../health_types.ts";
 import type { CandidateStatus, GroupStatus, NodeStatus } from "../types.ts";
 import { missingRole, whyUnpromotable } from "./check_problems.ts";
 import { breakingDifference } from "./comparison_problems.ts";
+import { memoryLack } from "./guest_memory.ts";
+import { type Excuse, excusing, type ObjectionCode } from "./objections.ts";
 import { unusablePaths } from "./path_problems.ts";
 import { primaryGroups, reachesNothing, type Survey, whyDisconnected } from "./survey.ts";
 
@@ -18,11 +21,18 @@ export class Aftermath {
   readonly #survey: Survey;
   readonly #failure: Partial<SingleFailure>;
   readonly #isSettled: boolean;
+  readonly #excuses: Excuse;
   readonly #alive: readonly NodeStatus[];
   readonly #quorums = new Map<string, boolean>();
   readonly #places = new Map<GroupStatus, string | undefined>();
 
-  private constructor(survey: Survey, failure: Partial<SingleFailure>, isSettled: boolean) {
+  private constructor(
+    survey: Survey,
+    failure: Partial<SingleFailure>,
+    isSettled: boolean,
+    excuses: Excuse,
+  ) {
+    this.#excuses = excuses;
     this.#survey = survey;
     this.#failure = failure;
     this.#isSettled = isSettled;
@@ -32,13 +42,13 @@ export class Aftermath {
   }
 
   /** The cluster if one part failed now. */
-  static ofFailure(survey: Survey, failure: SingleFailure): Aftermath {
-    return new Aftermath(survey, failure, false);
+  static ofFailure(survey: Survey, failure: SingleFailure, excuses = excusing()): Aftermath {
+    return new Aftermath(survey, failure, false, excuses);
   }
 
   /** The cluster when its shutdowns, switchovers and starts have ended, and a part may have failed. */
-  static settled(survey: Survey, failure?: SingleFailure): Aftermath {
-    return new Aftermath(survey, failure ?? {}, true);
+  static settled(survey: Survey, excuses = excusing(), failure?: SingleFailure): Aftermath {
+    return new Aftermath(survey, failure ?? {}, true, excuses);
   }
 
   /** Whether the group would be serving again without an administrator. */
@@ -47,7 +57,7 @@ export class Aftermath {
     if (group.instanceOf !== undefined) {
       return this.#survey.servingInstances(group).some((each) => this.#stays(each));
     }
-    return this.nodeOf(group) !== undefined;
+    return this.nodeOf(group) !== undefined && this.#lackOfMemory(group) === undefined;
   }
 
   /** The node that the group or instance would be placed on. */
@@ -57,7 +67,7 @@ export class Aftermath {
   }
 
   #place(group: GroupStatus): string | undefined {
-    if (group.ties === undefined) return this.#stays(group) ? group.owner! : this.#takers(group)[0];
+    if (group.ties === undefined) return this.#stays(group) ? group.owner! : this.takers(group)[0];
     // Leave a group that continues without quorum out of the placement, as the other nodes would.
     const isApart = (each: GroupStatus) => this.#stays(each) && !this.#hasQuorum(each.owner!);
     if (isApart(group)) return group.owner!;
@@ -67,7 +77,7 @@ export class Aftermath {
         return [];
       }
       const at = this.#stays(each) ? each.owner! : undefined;
-      const nodes = [...(at === undefined ? [] : [at]), ...this.#takers(each)];
+      const nodes = [...(at === undefined ? [] : [at]), ...this.takers(each)];
       return [{ name, partners: each.ties.partners, rivals: each.ties.rivals, nodes, at }];
     });
     return place(claims).get(group.name);
@@ -78,6 +88,11 @@ export class Aftermath {
     const lost = this.#lostVolume(group);
     if (lost !== undefined) return `volume ${lost} would have no Primary`;
     if (group.instanceOf !== undefined) return "no other instance would keep running";
+    return this.#lackOfMemory(group) ?? this.whyUnplaced(group);
+  }
+
+  /** Explains why a group or an instance would be placed on no other node. */
+  whyUnplaced(group: GroupStatus): string {
     if (this.#survey.document.maintenance) return "the cluster is in maintenance mode";
     if ((group.candidates ?? []).every(({ node }) => node === group.owner) && !this.#isSettled) {
       return "no other node is configured to run it";
@@ -121,40 +136,61 @@ export class Aftermath {
     if (copies.some((nodes) => nodes.length === 0)) return false;
     const isSole = volumes.length > 0 &&
       volumes.every(({ upToDate }) => upToDate.every((it) => it === owner || this.#hasLeft(it)));
-    return isSole || this.#hasQuorum(owner) && !this.#lacksFence(owner, group);
+    const hasQuorum = this.#hasQuorum(owner) || this.#excuses("quorum", owner, group.name);
+    const hasFence = !this.#lacksFence(owner, group) || this.#excuses("fence", owner, group.name);
+    return isSole || hasQuorum && hasFence;
   }
 
   /** The nodes that could start the group. */
-  #takers(group: GroupStatus): string[] {
+  takers(group: GroupStatus): string[] {
     if (this.#survey.document.maintenance) return [];
     return this.#successors(group).filter((each) => this.#objection(group, each) === null)
       .map(({ node }) => node);
   }
 
+  /** The first objection that is not excused, as the end of a sentence about the node. */
   #objection(group: GroupStatus, candidate: CandidateStatus): string | null {
+    for (const [code, text] of this.#objections(group, candidate)) {
+      if (text && !this.#excuses(code, candidate.node, group.name)) return text;
+    }
+    return null;
+  }
+
+  /** Tests a candidate, only as far as the caller reads. An objection without a text does not apply. */
+  *#objections(
+    group: GroupStatus,
+    candidate: CandidateStatus,
+  ): Generator<[ObjectionCode, string | null | undefined | false]> {
     const { node, against, objection } = candidate;
+    const survey = this.#survey;
     // The ban is a problem of its own, which has the details.
-    if (objection?.code === "banned") return "is banned after a failure";
+    yield ["banned", objection?.code === "banned" && "is banned after a failure"];
     // The service is expected to replace a primary that has failed together with its node.
-    const isPromoted = missingRole(this.#survey, group, candidate) === "one" &&
+    const isPromoted = missingRole(survey, group, candidate) === "one" &&
       !this.#node(group.owner ?? "");
     // A constraint depends only on where other groups run, and so changes when they move.
-    if (against !== null && objection?.code !== "constraint" && !isPromoted) return against;
-    if (!this.#node(node)) return "is unreachable";
-    const unpromotable = isPromoted && whyUnpromotable(group, this.#node(node));
-    if (unpromotable) return unpromotable;
-    const disconnected = whyDisconnected(this.#alive, node, group.name);
-    if (disconnected !== null) return disconnected;
-    if (reachesNothing(this.#survey, node, group)) {
-      return "reaches no ping target and no node on the client network";
-    }
-    const behind = this.#survey.volumesOf(group).find(({ name }) => !this.#holds(name, node));
-    if (behind !== undefined) return `has no up-to-date replica of volume ${behind.name}`;
-    if (group.unready?.[node] !== undefined) return "would fail to start it";
-    const difference = breakingDifference(this.#survey.document, group, node);
-    if (difference !== null) return difference;
-    if (this.#lacksFence(node, group)) return `could not fence ${this.#failure.node}`;
-    return this.#hasQuorum(node) ? null : "would have no quorum";
+    const isWaived = isPromoted || objection?.code === "constraint";
+    // The agents of old versions report no code.
+    yield [objection?.code ?? "unfit", !isWaived && against];
+    yield ["unreachable", !this.#node(node) && "is unreachable"];
+    if (!this.#node(node)) return;
+    yield ["unpromotable", isPromoted && whyUnpromotable(group, this.#node(node))];
+    yield ["disconnected", whyDisconnected(this.#alive, node, group.name)];
+    const isAlone = reachesNothing(survey, node, group);
+    yield ["unpinged", isAlone && "reaches no ping target and no node on the client network"];
+    const behind = survey.volumesOf(group).find(({ name }) => !this.#holds(name, node));
+    yield ["replica", behind && `has no up-to-date replica of volume ${behind.name}`];
+    yield ["unready", group.unready?.[node] !== undefined && "would fail to start it"];
+    yield ["difference", breakingDifference(survey.document, group, node)];
+    yield ["fence", this.#lacksFence(node, group) && `could not fence ${this.#failure.node}`];
+    yield ["quorum", !this.#hasQuorum(node) && "would have no quorum"];
+  }
+
+  /** The memory of a host is short only for all arriving guests together, so the placement comes first. */
+  #lackOfMemory(group: GroupStatus): string | undefined {
+    const lack = memoryLack(this.#survey, this, group);
+    const counts = lack?.isCertain && !this.#excuses("memory", lack.node, group.name);
+    return counts ? lack.text : undefined;
   }
 
   /** Whether a node would have to fence the failed node to run the group, but cannot. */

@@ -6,12 +6,14 @@ import { groupsNamed } from "../../config/constraints/instances.ts";
 import type { Config } from "../../config/types.ts";
 import type { GroupStatus, StatusDocument } from "../types.ts";
 import { Aftermath } from "./aftermath.ts";
+import { type Excuse, excusing } from "./objections.ts";
 import { pushedGroups } from "./pushed_groups.ts";
 import { isStoppedByOperator, Survey } from "./survey.ts";
 
 /** A command that can stop a group, although that is not its purpose. */
 export type Intervention =
   | { readonly type: "standby" | "shutdown" | "fence"; readonly node: string }
+  | { readonly type: "move"; readonly group: string; readonly to?: string }
   | { readonly type: "start"; readonly group: string }
   | { readonly type: "disconnect"; readonly volume: string }
   | { readonly type: "push"; readonly config: Config }
@@ -27,18 +29,26 @@ export interface Outage {
 const MAX_NAMED = 5;
 
 /** Returns the groups that have a node now, or are about to get one, but not after the command. */
-export function outagesOf(document: StatusDocument, command: Intervention): Outage[] {
+export function outagesOf(
+  document: StatusDocument,
+  command: Intervention,
+  excused = excusing(),
+): Outage[] {
   // A push takes effect when maintenance mode ends.
   if (command.type === "push" && document.maintenance) {
-    return outagesOf({ ...document, maintenance: false }, command);
+    return outagesOf({ ...document, maintenance: false }, command, excused);
   }
+  // The target repeats a failed test of its prerequisites before a planned move, which then decides.
+  const isRetested = command.type === "standby" || command.type === "move";
+  const excuses: Excuse = (code, node, group) =>
+    isRetested && code === "unready" || excused(code, node, group);
   const [present, next] = [new Survey(document), new Survey(applied(document, command))];
   // The groups have already lost an unreachable node, and fencing it may be what lets them fail over.
   if (command.type === "fence" && !present.isOnline(command.node)) return [];
   const before = Aftermath.settled(present);
   const after = command.type === "fence"
-    ? Aftermath.settled(next, { kind: "node", node: command.node })
-    : Aftermath.settled(next);
+    ? Aftermath.settled(next, excuses, { kind: "node", node: command.node })
+    : Aftermath.settled(next, excuses);
   const remaining = new Map(next.document.groups.map((group) => [group.name, group]));
   const outages = document.groups.flatMap((group) => {
     const later = remaining.get(group.name);
@@ -66,10 +76,11 @@ function applied(document: StatusDocument, command: Intervention): StatusDocumen
   });
   switch (command.type) {
     case "standby":
-      // The target repeats a failed test of its prerequisites before the move, which then decides.
-      return withGroups(({ unready: _unready, ...group }) =>
+      return withGroups((group) =>
         without(group, command.node, "standby", "would be in standby mode")
       );
+    case "move":
+      return withGroups((group) => group.name === command.group ? moved(group, command.to) : group);
     case "shutdown":
       return {
         ...withGroups((group) => without(group, command.node, "stopping", "would be shut down")),
@@ -100,6 +111,33 @@ function applied(document: StatusDocument, command: Intervention): StatusDocumen
     case "maintenance-off":
       return { ...document, maintenance: false };
   }
+}
+
+/** A group that is not running loses nothing by a move, and neither does one that stays on its node. */
+function moved(group: GroupStatus, to: string | undefined): GroupStatus {
+  const targets = (group.candidates ?? [])
+    .filter(({ node }) => node !== group.owner && node === (to ?? node));
+  return group.state === "running" && targets.length > 0
+    ? { ...group, state: "stopping", candidates: targets }
+    : group;
+}
+
+/** The groups that have no node, but would run on `node` if it left standby mode. */
+export function groupsThatNeed(document: StatusDocument, node: string): GroupStatus[] {
+  // A start may succeed against these predictions, and is therefore awaited.
+  const excuses = excusing("check-pending", "unready", "difference");
+  const now = Aftermath.settled(new Survey(document), excuses);
+  // The checks of the node are not consulted, because they may test an instance that standby has stopped.
+  const groups = document.groups.map((group) => ({
+    ...group,
+    candidates: (group.candidates ?? []).map((each) =>
+      each.node === node && group.failed?.[node] === undefined ? { ...each, against: null } : each
+    ),
+  }));
+  const later = Aftermath.settled(new Survey({ ...document, groups }), excuses);
+  return document.groups.filter((group, index) =>
+    !now.serves(group) && later.nodeOf(groups[index]!) === node
+  );
 }
 
 function without(
@@ -145,6 +183,8 @@ export function overrideText(command: Intervention): string {
     case "standby":
     case "fence":
       return accept(`${command.type} ${command.node}`);
+    case "move":
+      return accept(["move", command.group, command.to].filter(Boolean).join(" "));
     case "shutdown":
       return `${accept("shutdown")} on ${command.node}`;
     case "start":

@@ -31,13 +31,11 @@ export function forecastOf(survey: Survey): Readiness[] {
         : "the group is not running";
       return { group: name, ready: false, reason, stoppedBy: [] };
     }
-    const stoppedBy = failuresOf(survey, group).filter((failure) =>
-      !after(failure).serves(group) || memoryLack(survey, after(failure), group)?.isCertain
-    );
+    const stoppedBy = failuresOf(survey, group).filter((failure) => !after(failure).serves(group));
     const ready = !stoppedBy.some(({ kind, node }) => kind === "node" && node === owner);
     const failover = after({ kind: "node", node: owner });
-    const lack = failover.serves(group) ? memoryLack(survey, failover, group) : undefined;
-    const reason = ready ? null : lack?.text ?? failover.reason(group);
+    const lack = memoryLack(survey, failover, group);
+    const reason = ready ? null : failover.reason(group);
     const doubt = ready &&
       (rehearsalDoubt(survey, name) ?? doubtAbout(survey.document, group) ?? lack?.text);
     const without = leftBehind(survey, group)?.detail;

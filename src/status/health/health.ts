@@ -22,7 +22,7 @@ import { quorumProblems } from "./quorum_problems.ts";
 import { recurringProblems } from "./recurring_problems.ts";
 import { rehearsalProblems } from "./rehearsal_problems.ts";
 import { speedProblems } from "./speed_problems.ts";
-import { memoryProblems, shortHostOf } from "./guest_memory.ts";
+import { memoryProblems, shortHostOf } from "./memory_problems.ts";
 import { Survey } from "./survey.ts";
 import type { ClusterHealth, Problem, Readiness, Verdict } from "../health_types.ts";
 import { volumeProblems } from "./volume_problems.ts";

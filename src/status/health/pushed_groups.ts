@@ -35,10 +35,14 @@ function candidateOf(
 ): CandidateStatus {
   const present = candidates.find((each) => each.node === node);
   if (present?.objection && !CONFIGURED.includes(present.objection.code)) return present;
-  const able = { node, against: null, reaches: null, of: 0 };
-  const { state, checks = {} } = nodes.find(({ name }) => name === node) ?? {};
+  const of = group.ping.length;
+  const able = { node, against: null, reaches: present?.of === of ? present.reaches : null, of };
+  const { state, unfit, checks = {} } = nodes.find(({ name }) => name === node) ?? {};
   if (state === "standby") {
     return { ...able, against: "is in standby mode", objection: { code: "standby" } };
+  }
+  if (unfit) {
+    return { ...able, against: `cannot run any group (${unfit})`, objection: { code: "unfit" } };
   }
   const { name: check } =
     group.checks?.find(({ name, weight }) => weight === undefined && checks[name] === false) ?? {};

@@ -1,5 +1,4 @@
 /** Carries out the orders that need no state of the session. */
-import { askAgent } from "../../../api/client.ts";
 import { askForced } from "../../../api/forced_command.ts";
 import { CommandError } from "../../../base/exit.ts";
 import type { Interactive } from "../../../base/terminal.ts";
@@ -93,12 +92,11 @@ export async function obey(
       const filesystem = mount !== undefined && toolsOf(mount.type ?? "ext4") !== undefined;
       return runVolumeResize({ ...options, volume: order.volume, filesystem });
     }
-    case "command":
-      // The plan has been checked for outages, and an undo must not be refused.
-      if (order.command.type === "push") {
-        return askForced(paths.runtime, order.command, true).then(() => ({}));
-      }
-      return askAgent(paths.runtime, "POST", "/v1/command", order.command);
+    case "command": {
+      // Senders up to version 0.5.0 do not say whether a push is an undo, and expect it to be forced.
+      const { force = order.command.type === "push", ...command } = order.command;
+      return askForced(paths.runtime, command, force).then(() => ({}));
+    }
     default:
       return keepRecords(order, file);
   }

@@ -1,47 +1,87 @@
 /**
- * Predicts where each group will run, and whether it can fail over. It combines the objections that
- * the agents report with the function by which they place their groups.
+ * Predicts where each group will run after a plan, and whether it can fail over. It asks the forecast
+ * of `bascule health` about the cluster that the plan would leave.
  */
-import { constraintsOf } from "../../../config/constraints/constraints.ts";
 import { transitionOf } from "../../../config/constraints/group_transition.ts";
 import { isInstance } from "../../../config/constraints/instances.ts";
-import { place, type Places } from "../../../config/constraints/placement.ts";
 import type { GroupConfig } from "../../../config/types.ts";
 import { identityOf } from "../../../protocol/layout.ts";
-import { isStoppedByOperator } from "../../../status/health/survey.ts";
+import { Aftermath } from "../../../status/health/aftermath.ts";
+import type { Excuse } from "../../../status/health/objections.ts";
+import { isStoppedByOperator, Survey } from "../../../status/health/survey.ts";
+import type { GroupStatus, StatusDocument } from "../../../status/types.ts";
 import type { Outlook, Step } from "../steps.ts";
+import { excusedBy, plannedStatus } from "./planned_status.ts";
 import { sidesOf, stateOf } from "./sides.ts";
 import { groupOfVolume, type Situation } from "./situation.ts";
 
 /** The outlook of every group after these steps. Adds an obstacle for a service that would stay down. */
 export function outlookOf(situation: Situation, steps: readonly Step[]): Outlook[] {
-  const places = placesAfter(situation, steps);
-  return situation.config.groups.map((group) => {
+  const excuses = excusedBy(situation, steps);
+  // The run waits for the quorum, and stops agents cleanly.
+  const whileRunning: Excuse = (code, node, group) =>
+    code === "quorum" || code === "fence" || excuses(code, node, group);
+  let document = startingPoint(situation, steps, whileRunning);
+  for (const step of steps.filter((it) => it.action === "restart-agent" && !it.inPlace)) {
+    document = settle(settle(document, whileRunning), whileRunning, step.node);
+  }
+  const last = Aftermath.settled(new Survey(document), whileRunning);
+  const survey = new Survey(settle(document, whileRunning));
+  return survey.document.groups.map((group, index) => {
     const { name } = group;
-    const node = places.get(name) ?? null;
+    const node = group.state === "running" ? group.owner : null;
     const outlook = { group: name, node, failsOverTo: null };
     if (isStopped(situation, name)) {
-      return { ...outlook, reason: "an administrator has stopped it" };
+      return { ...outlook, node: null, reason: "an administrator has stopped it" };
     }
-    if (node === null) {
-      const reason = reasonsAgainst(situation, group, group.candidates);
-      if (isServing(situation, group) && !situation.choices.provenance?.undoes) {
-        situation.obstacles.push(
-          `group ${name} would stay down, because ${reason}. Remove the cause. If you intend this, ` +
-            'stop the service with "bascule stop GROUP" first',
-        );
-      }
-      return { ...outlook, reason };
+    const arriving = document.groups[index]!;
+    if (node === null || !isInstance(name) && !last.serves(arriving)) {
+      const reason = isInstance(name) ? last.whyUnplaced(arriving) : last.reason(arriving);
+      requireDispensable(situation, situation.config.groups[index]!, reason);
+      return { ...outlook, node: null, reason };
     }
     if (isInstance(name)) return { ...outlook, reason: null };
-    const heir = placed(situation, places, node).get(name);
-    const others = group.candidates.filter((each) => each !== node);
-    const reason = heir ? whyNoQuorum(situation) : reasonsAgainst(situation, group, others);
-    return { ...outlook, failsOverTo: reason === null ? heir! : null, reason };
+    const failover = Aftermath.ofFailure(survey, { kind: "node", node }, excuses);
+    return failover.serves(group)
+      ? { ...outlook, failsOverTo: failover.nodeOf(group)!, reason: null }
+      : { ...outlook, reason: failover.reason(group) };
   });
 }
 
-function placesAfter(situation: Situation, steps: readonly Step[]): Places {
+function requireDispensable(situation: Situation, group: GroupConfig, reason: string): void {
+  if (!isServing(situation, group) || situation.choices.provenance?.undoes) return;
+  situation.obstacles.push(
+    `group ${group.name} would stay down, because ${reason}. Remove the cause. If you intend this, ` +
+      'stop the service with "bascule stop GROUP" first',
+  );
+}
+
+/** The cluster at the moment of the push. The groups that will move or start have no node yet. */
+function startingPoint(
+  situation: Situation,
+  steps: readonly Step[],
+  excuses: Excuse,
+): StatusDocument {
+  const planned = plannedStatus(situation, steps);
+  const at = nodesAtFirst(situation, steps);
+  const forecast = Aftermath.settled(new Survey(planned), excuses);
+  const groups = planned.groups.map((group, index): GroupStatus => {
+    const { prefer, failback, candidates: nodes } = situation.config.groups[index]!;
+    const { name, movedTo, candidates = [] } = group;
+    const order = [movedTo, ...prefer, ...nodes];
+    const ranked = candidates.toSorted((a, b) => order.indexOf(a.node) - order.indexOf(b.node));
+    const free: GroupStatus = { ...group, state: "stopped", candidates: ranked };
+    const best = forecast.takers(free)[0];
+    const node = at.get(name);
+    const isDrawn = best !== undefined && best !== node &&
+      (best === movedTo || failback === "now" && prefer.includes(best));
+    const stays = node !== undefined && nodes.includes(node) && !isDrawn;
+    return stays ? { ...free, owner: node, state: "running" } : free;
+  });
+  return { ...planned, groups };
+}
+
+function nodesAtFirst(situation: Situation, steps: readonly Step[]): Map<string, string> {
   const { config, running, activeGroups } = situation;
   const at = new Map(activeGroups.map(({ name, owner }) => [name, owner!]));
   // A group that must stop for the change starts again on its preferred node.
@@ -57,75 +97,20 @@ function placesAfter(situation: Situation, steps: readonly Step[]): Places {
     ),
   ];
   for (const { volume, node } of seeds) at.set(groupOfVolume(config, volume)?.name ?? "", node);
-  let places = placed(situation, at);
-  for (const step of steps.filter((it) => it.action === "restart-agent" && !it.inPlace)) {
-    places = placed(situation, placed(situation, places, step.node));
-  }
-  return places;
+  return at;
 }
 
-/** Places the groups, which are now on the nodes `at`, without the node that is `lost`. */
-function placed(situation: Situation, at: Places, lost?: string): Places {
-  const { config: { groups }, status } = situation;
-  const requestOf = (name: string) => {
-    const group = groups.find((each) => each.name === name)!;
-    const nodes = [...new Set([...group.prefer, ...group.candidates])].filter((node) =>
-      node !== lost && group.candidates.includes(node) && !isStopped(situation, name) &&
-      objectionTo(situation, group, node) === null
-    );
-    const failsBack = group.failback === "now" && group.prefer.includes(nodes[0] ?? "");
-    const wanted = status?.groups.find((each) => each.name === name)?.movedTo ?? undefined;
-    return {
-      name,
-      ...constraintsOf(groups, name),
-      nodes,
-      at: at.get(name),
-      leaves: failsBack,
-      wanted,
-    };
-  };
-  return new Map(
-    groups.flatMap(({ name }) => [...place(constraintsOf(groups, name).placed.map(requestOf))]),
-  );
-}
-
-/** Why a node cannot run a group once the plan has been carried out and the resyncs have ended. */
-function objectionTo(
-  { status, skipped, survey }: Situation,
-  group: GroupConfig,
-  node: string,
-): string | null {
-  if (skipped.includes(node)) return "is skipped";
-  const { state, unfit, checks = {} } = status?.nodes.find(({ name }) => name === node) ?? {};
-  if (state === "standby") return "is in standby mode";
-  const present = status?.groups.find(({ name }) => name === group.name);
-  const { objection, against } = present?.candidates?.find((each) => each.node === node) ?? {};
-  // The run lifts the bans of a group that is down.
-  if (objection?.code === "banned" && present!.state === "running") return against!;
-  if (unfit) return `cannot run any group (${unfit})`;
-  const failed = group.checks?.find(({ name, weight }) => {
-    const tried = survey.checks?.find((it) => it.node === node && it.check === name);
-    return weight === undefined && (tried ? tried.failure !== null : checks[name] === false);
+/** The document when every group has reached its node, without the node that is `absent`. */
+function settle(document: StatusDocument, excuses: Excuse, absent?: string): StatusDocument {
+  const failure = absent === undefined ? undefined : { kind: "node", node: absent } as const;
+  const after = Aftermath.settled(new Survey(document), excuses, failure);
+  const groups = document.groups.map((group): GroupStatus => {
+    const owner = after.nodeOf(group);
+    return owner === undefined
+      ? { ...group, state: "stopped" }
+      : { ...group, owner, state: "running" };
   });
-  return failed ? `fails the required check ${failed.name}` : null;
-}
-
-function reasonsAgainst(
-  situation: Situation,
-  group: GroupConfig,
-  nodes: readonly string[],
-): string {
-  const tie = "is ruled out by together_with or never_with";
-  return nodes.map((node) => `${node} ${objectionTo(situation, group, node) ?? tie}`).join(
-    " and ",
-  ) ||
-    "no other node is configured to run it";
-}
-
-function whyNoQuorum({ config: { cluster, nodes }, skipped }: Situation): string | null {
-  const isKept = cluster.quorum !== "majority" ||
-    2 * (nodes.length - skipped.length - 1) > nodes.length;
-  return isKept ? null : "the remaining nodes would have no quorum";
+  return { ...document, groups };
 }
 
 function isStopped({ status }: Situation, group: string): boolean {
