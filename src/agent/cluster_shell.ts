@@ -52,8 +52,9 @@ export interface ClusterPorts {
   sweep(group: string, reason: string): void;
   /** Stops stray copies of a group's resources; answered by `searched`. */
   search(group: string): void;
-  /** While this is on, no resource of the group is started or restarted. */
+  /** Starts the failed resources again; answered by `started` or `startFailed`. */
   retry(group: string, order: { readonly after: number; readonly probation: number }): void;
+  /** While this is on, no resource of the group is started or restarted. */
   deferStarts(group: string, on: boolean): void;
   /** Performs a step of a live migration. */
   migration(effect: MigrationEffect): void;
