@@ -28,6 +28,8 @@ function planOf(world: World, document: StatusDocument, edit: readonly string[])
   const replicas = config.volumes.map(({ name: volume, size }) => ({
     volume,
     needsStore: false,
+    unformattable: null,
+    unadoptable: null,
     disk: { holds: "replica", use: "served", size, isBlank: false } as const,
   }));
   const hosts = document.nodes.filter(({ state }) => state !== "offline").map((
