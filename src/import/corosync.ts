@@ -6,7 +6,15 @@ import { type Draft, type NodeDraft, plainName } from "./result/draft.ts";
 import { addressOf } from "./result/services.ts";
 import { type Dialect, readBlocks } from "./tree/blocks.ts";
 import { contentsOf, effective, type Item, type SourceFile } from "./tree/item.ts";
-import { AUTHENTICATED, explain, LOGS, notCarried, notNeeded, UNICAST } from "./tree/reasons.ts";
+import {
+  AUTHENTICATED,
+  changesFailover,
+  explain,
+  LOGS,
+  notNeeded,
+  onlyDiffers,
+  UNICAST,
+} from "./tree/reasons.ts";
 import { takeInteger } from "./tree/values.ts";
 
 /** The colon after a key is not a token, so it is skipped. */
@@ -40,12 +48,12 @@ const REASONS = [
     LOGS,
   ),
   notNeeded("expected_votes|(quorum_)?votes 1", "every configured node has one vote"),
-  notCarried("(quorum_)?votes", "every configured node has exactly one vote"),
+  changesFailover("(quorum_)?votes", "every configured node has exactly one vote"),
   notNeeded(
     "(two_node|wait_for_all|last_man_standing|auto_tie_breaker) 0|wait_for_all 1",
     "the quorum mode in [cluster] determines when a node may run groups",
   ),
-  notCarried(
+  onlyDiffers(
     "two_node|last_man_standing(_window)?|auto_tie_breaker(_node)?",
     "a node without a majority cannot take over. Two nodes need a witness, or the quorum mode " +
       '"fencing" or "survivor"',
@@ -130,5 +138,7 @@ function readQuorumDevice(device: Item, draft: Draft): void {
   node.witness = true;
   if (isQualifiedName(host)) node.dnsName = host;
   if (ip !== undefined && !node.links.includes(ip)) node.links.push(ip);
-  draft.open.add(`run bascule instead of corosync-qnetd on ${host}, which becomes the witness`);
+  draft.notes.step.add(
+    `run bascule instead of corosync-qnetd on ${host}, which becomes the witness`,
+  );
 }

@@ -25,7 +25,8 @@ import { importReactor } from "./reactor/reactor.ts";
 import { type Answers, applyAnswers, realNamesOf } from "./result/answers.ts";
 import { Draft, type HostFacts } from "./result/draft.ts";
 import { finish, type Gap } from "./result/finish.ts";
-import { writeConfiguration, writeSummary } from "./result/write.ts";
+import { reportOf } from "./result/report.ts";
+import { writeConfiguration } from "./result/write.ts";
 import { type Account, accountOf } from "./tree/account.ts";
 import { includePatterns, readWithIncludes } from "./tree/blocks.ts";
 import { ImportError, type Item, type SourceFile } from "./tree/item.ts";
@@ -34,11 +35,10 @@ import { ImportError, type Item, type SourceFile } from "./tree/item.ts";
 export interface Imported {
   /** The configuration file. */
   readonly text: string;
-  /**
-   * The lists at the top of the file: the remaining steps, and everything that was not carried
-   * over.
-   */
+  /** The verdict and the lists at the top of the file. */
   readonly summary: readonly string[];
+  /** Whether no resource became part of a group, so that the file must not be used. */
+  readonly hasFailed: boolean;
   readonly account: Account;
   /** The missing values that {@link Answers} can supply. */
   readonly gaps: readonly Gap[];
@@ -98,12 +98,14 @@ export function includesOf(file: SourceFile, main = file): readonly string[] {
 /**
  * Creates one configuration from all files.
  *
+ * @param isVerbose whether the result also lists the settings that require no action
  * @throws {ImportError} if a file is malformed or an answer is invalid
  */
 export function importConfiguration(
   files: readonly SourceFile[],
   surroundings: HostFacts,
   answers: Answers = {},
+  isVerbose = false,
 ): Imported {
   let { draft, roots } = translate(files, new Draft(surroundings));
   const realNames = realNamesOf(draft, answers);
@@ -115,18 +117,20 @@ export function importConfiguration(
   const gaps = finish(draft);
   const account = accountOf(roots);
   const names = withIncluded(files).map(({ name }) => name);
-  const preliminary = writeConfiguration(draft, account, names);
+  const preliminary = writeConfiguration(draft, reportOf(draft, account, isVerbose), names);
   const hasPassword = draft.hasPassword || PASSWORD.test(preliminary);
   if (hasPassword) {
-    draft.open.add(
+    draft.notes.step.add(
       "this file contains a password from the old files: keep it at mode 0600 on every node. " +
         "To keep the password from the witness and the revisions, move it to parameter_files or " +
         "environment_files before you apply this file",
     );
   }
-  for (const mistake of mistakesIn(preliminary, gaps)) draft.open.add(mistake);
-  const text = writeConfiguration(draft, account, names);
-  return { text, summary: writeSummary(draft, account), account, gaps, hasPassword };
+  for (const mistake of mistakesIn(preliminary, gaps)) draft.notes.failover.add(mistake);
+  const report = reportOf(draft, account, isVerbose);
+  const text = writeConfiguration(draft, report, names);
+  const hasFailed = draft.hasLostAllResources;
+  return { text, summary: report.lines, hasFailed, account, gaps, hasPassword };
 }
 
 /** Passwords in command lines: `password=…`, `--password …`, `user:…@` in a URL, `mysql -p…`. */
@@ -143,7 +147,7 @@ function translate(files: readonly SourceFile[], draft: Draft): { draft: Draft; 
     throw new ImportError(`${mains[0]?.name}: the file is empty or contains only comments`);
   }
   for (const { name } of mains.filter(isEmpty)) {
-    draft.open.add(`${name} contains no settings; check that it is the right file`);
+    draft.notes.step.add(`${name} contains no settings; check that it is the right file`);
   }
   const hasHaCf = full.some((file) => signedFormat(file) === "heartbeat");
   const byFormat = Map.groupBy(full, (file) => formatOf(file, hasHaCf));

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { shellLine } from "../../src/base/quote.ts";
-import { errorsOf } from "../import/importing.ts";
+import { errorsOf, REPORTED_STATEMENT } from "../import/importing.ts";
 import { testUnless, whyNot } from "../needs.ts";
 import { bascule } from "./program.ts";
 
@@ -13,14 +13,11 @@ Deno.test("import follows includes, and never overwrites its output file", async
     const output = `${folder}/bascule.toml`;
     const run = () => bascule("import", `${SAMPLES}drbd9/drbd.conf`, "--output", output);
     const [status, out, summary] = await run();
-    assert.deepEqual([status, out], [
-      0,
-      `${output}: written. The comments at the top list the remaining manual steps\n`,
-    ]);
+    assert.deepEqual([status, out], [0, `${output}: written\n`]);
     const text = await Deno.readTextFile(output);
-    assert.match(summary, /^STILL TO DO\n.*\nNOT CARRIED OVER/s);
-    assert.ok(text.replace(/^# ?/gm, "").includes(summary), "the file begins with the summary");
-    assert.match(text, /^# Imported from drbd\.conf, global_common\.conf, web\.res\./);
+    assert.match(summary, /^READY AFTER \d+ STEPS: .*\nSTILL TO DO\n.*--verbose/s);
+    assert.ok(text.replace(/^# ?/gm, "").startsWith(summary), "the file begins with the summary");
+    assert.match(text, /^# Imported from drbd\.conf, global_common\.conf, web\.res\./m);
     assert.match(text, /\[volumes\.web-1\]/);
     const [code, , err] = await run();
     assert.equal(code, 1);
@@ -39,7 +36,7 @@ Deno.test("import follows includes, and never overwrites its output file", async
     );
     await Deno.writeTextFile(`${folder}/keepalived`, "global_defs {\n}\ninclude parts/*\n");
     const [, parts, none] = await bascule("import", `${folder}/keepalived`);
-    assert.doesNotMatch(none, /NOT CARRIED OVER/);
+    assert.doesNotMatch(none, REPORTED_STATEMENT);
     assert.match(parts, /^\[groups\.A\]$/m);
     assert.doesNotMatch(parts, /node3/);
   } finally {

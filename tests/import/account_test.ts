@@ -74,7 +74,12 @@ function outcomeOf(
   const edited = { ...file, text: lines.with(at, changed).join("\n") };
   const where = `${file.name}:${at + 1}: ${changed}`;
   try {
-    const { text, account } = importConfiguration(files.with(files.indexOf(file), edited), NOWHERE);
+    const { text, account } = importConfiguration(
+      files.with(files.indexOf(file), edited),
+      NOWHERE,
+      {},
+      true,
+    );
     const entry = account.lost.find(({ item }) => contains(item, word));
     if (entry !== undefined) {
       const { file, line } = entry.item.place;

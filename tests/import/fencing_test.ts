@@ -6,7 +6,16 @@ import { parseConfig } from "../../src/config/parse.ts";
 import { devicesOf } from "../../src/config/types.ts";
 import { importConfiguration } from "../../src/import/import.ts";
 import type { Answers } from "../../src/import/result/answers.ts";
-import { cib, errorsOf, imported, importedWith, NOWHERE, pair, topOf } from "./importing.ts";
+import {
+  cib,
+  errorsOf,
+  imported,
+  importedWith,
+  NOWHERE,
+  pair,
+  REPORTED_STATEMENT,
+  topOf,
+} from "./importing.ts";
 
 const SERVERS = {
   servers: [{ name: "a", addresses: ["192.0.2.1"] }, { name: "b", addresses: ["192.0.2.2"] }],
@@ -59,7 +68,7 @@ Deno.test("import: a fence password makes the result private, and no report show
       "node a b\nstonith_host * external/ipmi a 203.0.113.1 admin sesame lan more\n",
     ]
   ) {
-    const result = importConfiguration([{ name: "old", text }], NOWHERE);
+    const result = importConfiguration([{ name: "old", text }], NOWHERE, {}, true);
     assert.ok(result.hasPassword);
     assert.match(result.text, /^parameters = .*"sesame"/m);
     assert.doesNotMatch(result.summary.join("\n"), /sesame/);
@@ -141,7 +150,7 @@ Deno.test("import: fencing levels are the same in XML, crm and pcs", () => {
       ["ipmilan ip=bmc reboot", "apc port=1 reboot + apc port=3 reboot"],
       ["apc port=2 reboot + apc port=4 reboot"],
     ]);
-    assert.doesNotMatch(result, /NOT CARRIED OVER/);
+    assert.doesNotMatch(topOf(result), REPORTED_STATEMENT);
   }
 });
 

@@ -19,7 +19,7 @@ function imports(
   answers: Answers,
 ): void {
   Deno.test(`import: the sample ${name} produces the expected configuration`, () => {
-    const { text } = importConfiguration(files, surroundings);
+    const { text } = importConfiguration(files, surroundings, {}, true);
     const path = `${EXPECTED}${name}.toml`;
     if (Deno.env.get("BASCULE_REWRITE") === "1") Deno.writeTextFileSync(path, text);
     assert.equal(text, Deno.readTextFileSync(path));
@@ -132,7 +132,7 @@ Deno.test("import: the password of a stonith_host is not copied to the result", 
 Deno.test("import: a line break in a quoted setting cannot escape from its comment", () => {
   const old = `resource r { net { shared-secret "top"; ping-int "1\n[nodes.evil]"; }
     on a { disk /dev/x; } }`;
-  const { text } = importConfiguration([{ name: "0", text: old }], NOWHERE);
+  const { text } = importConfiguration([{ name: "0", text: old }], NOWHERE, {}, true);
   assert.match(text, /nodes\.evil/);
   assert.doesNotMatch(text, /^\[nodes\.evil\]/m);
   assert.doesNotMatch(text, /top"/);

@@ -26,10 +26,10 @@ export function sample(folder: string, ...names: string[]): SourceFile[] {
   }));
 }
 
-/** Imports texts, which are named by their numbers. Each list entry is joined into one line. */
+/** Imports texts verbosely. They are named by their numbers. Each list entry is joined into one line. */
 export function importedWith(answers: Answers, ...texts: string[]): string {
   const files = texts.map((text, index) => ({ name: `${index}`, text }));
-  return importConfiguration(files, NOWHERE, answers).text.replace(
+  return importConfiguration(files, NOWHERE, answers, true).text.replace(
     /\n#(?: {3}| (?=systemctl))/g,
     " ",
   );
@@ -39,6 +39,9 @@ export function importedWith(answers: Answers, ...texts: string[]): string {
 export function imported(...texts: string[]): string {
   return importedWith({}, ...texts);
 }
+
+/** Matches a report about a statement of the old files. */
+export const REPORTED_STATEMENT = /^(# )?- \S+:\d+, "/m;
 
 /** The comments at the top of a result. */
 export function topOf(text: string): string {

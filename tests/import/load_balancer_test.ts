@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { parseConfig } from "../../src/config/parse.ts";
 import { configurationsOf } from "../guides/configurations.ts";
 import { guideText } from "../guides/steps.ts";
-import { errorsOf, importedWith, topOf } from "./importing.ts";
+import { errorsOf, importedWith, REPORTED_STATEMENT, topOf } from "./importing.ts";
 
 const SERVER = `virtual_server 192.0.2.3 80 {
   lb_kind NAT
@@ -36,7 +36,8 @@ Deno.test("import: keepalived stays as the load balancer, as in the guide", () =
   );
   assert.deepEqual(errorsOf(text), []);
   // Breaks when the user is told to remove the load balancer.
-  assert.doesNotMatch(topOf(text), /disable|NOT CARRIED OVER/);
+  assert.doesNotMatch(topOf(text), /disable/);
+  assert.doesNotMatch(topOf(text), REPORTED_STATEMENT);
   assert.ok(topOf(text).includes(/DAEMON_ARGS=".*"/.exec(guideText("ipvs"))![0]));
   assert.match(text, /"virtual_server 192.0.2.3 80".*leave it in keepalived.conf/);
   assert.deepEqual(checkIn(text), checkIn(configurationsOf("ipvs")[0]!));
@@ -64,7 +65,8 @@ Deno.test("import: the check rejects a keepalived that runs VRRP", () => {
 Deno.test("import: keepalived is disabled only if it balances nothing", () => {
   const text = ofBoth(globals("lvs_sync_daemon eth1 a") + instance("a", 3));
   assert.match(text, /systemctl disable --now keepalived/);
-  assert.doesNotMatch(text, /--check|NOT CARRIED OVER/);
+  assert.doesNotMatch(text, /--check/);
+  assert.doesNotMatch(topOf(text), REPORTED_STATEMENT);
   assert.doesNotMatch(imported(SERVER), /disable|--check/);
 });
 

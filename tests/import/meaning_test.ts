@@ -40,7 +40,7 @@ Deno.test("import: defaults that differ from the old software are reported", () 
   assert.doesNotMatch(imported(instance("V", 5, "notify /n root")), /keepalived_script/);
   assert.match(topOf(imported(crm("primitive x Dummy"))), /3 restarts.*after 10 minutes/);
   const explicit = "primitive x Dummy meta migration-threshold=2 failure-timeout=60";
-  assert.doesNotMatch(imported(crm(explicit)), /check the defaults|merged/);
+  assert.doesNotMatch(imported(crm(explicit)), /unlike Pacemaker|merged/);
   const colocated = crm("primitive x Dummy", "primitive y Dummy", "colocation c inf: y x");
   assert.match(topOf(imported(colocated)), /merged into y: .*stops its whole group/);
 });

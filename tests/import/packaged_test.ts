@@ -9,6 +9,7 @@ import { parseConfig } from "../../src/config/parse.ts";
 import { importConfiguration } from "../../src/import/import.ts";
 import { must } from "../e2e/network.ts";
 import { testUnless, whyNot } from "../needs.ts";
+import { NOWHERE } from "./importing.ts";
 
 const NAME = "import: the examples of Debian's heartbeat, drbd-utils and keepalived are converted";
 const FETCH = 'cd "$0" && apt-get -qq download heartbeat drbd-utils keepalived && ' +
@@ -23,7 +24,7 @@ function textAt(path: string): string {
 
 function imported(paths: readonly string[], edit = (text: string) => text): string {
   const files = paths.map((path) => ({ name: basename(path, ".gz"), text: edit(textAt(path)) }));
-  const { text } = importConfiguration(files, { addressesOf: () => [], sizeOf: () => undefined });
+  const { text } = importConfiguration(files, NOWHERE, {}, true);
   const errors = parseConfig(text, "").problems.filter(({ severity }) => severity === "error");
   assert.deepEqual(errors.filter(({ message }) => !OPEN.test(message)), [], paths.join());
   return text;

@@ -1,7 +1,7 @@
 /** The import of tracked scripts and interfaces, clones and bans. */
 import assert from "node:assert/strict";
 import { configOf } from "../config/sample.ts";
-import { DRBD, importedWith, topOf } from "./importing.ts";
+import { DRBD, importedWith, REPORTED_STATEMENT, topOf } from "./importing.ts";
 
 /** Imports files into a valid configuration. */
 function convert(...texts: string[]) {
@@ -42,7 +42,7 @@ Deno.test("import: a weight is kept only if it could outweigh the priorities", (
   ] as const;
   for (const [{ groups, top }, weight, report] of cases) {
     assert.equal(groups[0]!.checks!.find(({ name }) => name === "c")!.weight, weight, top);
-    if (report === null) assert.doesNotMatch(top, /NOT CARRIED/);
+    if (report === null) assert.doesNotMatch(top, REPORTED_STATEMENT);
     else assert.match(top, report);
   }
   assert.throws(() => keepalived(101, TRACK, "weight much"), /0:6: weight must be/);
@@ -62,7 +62,7 @@ Deno.test("import: the interface of an instance is tracked, and names can differ
     text,
     /wana = \{ interface = \{ a = "wana", b = "wanb" \} \}[^]*checks = \["eth0", "wana"\]/,
   );
-  assert.doesNotMatch(top, /NOT CARRIED/);
+  assert.doesNotMatch(top, REPORTED_STATEMENT);
   const vmac = "virtual_router_id 5; use_vmac; virtual_ipaddress {; 10.0.0.6/24 dev vrrp.5; }";
   assert.deepEqual(keepalived(101, vmac).groups[0]!.checks, [{ name: "eth0" }]);
   assert.equal(keepalived(101, "dont_track_primary").checks, undefined);

@@ -49,15 +49,16 @@ colocation c ${colocation}
     ...more,
   ));
 
-Deno.test("import: Pacemaker is not disabled if SAP HANA still needs it", () => {
-  const text = withAddress("ocf:suse:SAPHana");
-  assert.doesNotMatch(text, /systemctl disable/);
-  assert.match(text, /STILL TO DO\n# - SAP HANA needs Pacemaker/);
-  assert.match(withAddress("pgsql"), /systemctl disable --now pacemaker corosync/);
+Deno.test("import: Pacemaker is not disabled if a promotable clone still needs it", () => {
+  for (const agent of ["ocf:suse:SAPHana", "pgsql"]) {
+    const text = withAddress(agent);
+    assert.doesNotMatch(text, /systemctl disable/);
+    assert.match(text, /^# NOT REPLACEABLE: .*\n# Leave the old cluster software running/);
+  }
 });
 
 Deno.test("import: an address that no longer follows its primary is a remaining step", () => {
-  const step = /- vip followed the primary of m, [^]*NOT CARRIED OVER/;
+  const step = /CAN GO WRONG\n(# - .*\n)*# - vip followed the primary of m, /;
   assert.match(withAddress("pgsqlms"), step);
   assert.match(withAddress("ocf:suse:SAPHana", "2000: vip:Started m:Promoted"), step);
   assert.doesNotMatch(withAddress("pgsqlms", "-inf: vip m:Master"), /followed the primary/);

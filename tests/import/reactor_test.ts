@@ -55,7 +55,7 @@ Deno.test("import: a promoter's resource agent keeps its name and its parameters
   });
   assert.doesNotMatch(top, /OCF_RESOURCE_INSTANCE/);
   const renamed = result(start(`ocf:x:lun lu-1 ${words}`)).top;
-  assert.match(renamed, /contains a password[^]*different OCF_RESOURCE_INSTANCE/);
+  assert.match(renamed, /different OCF_RESOURCE_INSTANCE[^]*contains a password/);
   assert.doesNotMatch(renamed, /sesame/);
 });
 
@@ -140,6 +140,8 @@ Deno.test("import: the enabled snippets of drbd-reactor are read", () => {
       const { text } = importConfiguration(
         readFiles(names.map((it) => `${directory}/${it}`)),
         NOWHERE,
+        {},
+        true,
       );
       assert.deepEqual(text.match(/^\[groups.*/gm), ["[groups.on]"]);
       assert.doesNotMatch(topOf(text), /main:/);

@@ -18,7 +18,7 @@ function tracked(kind: "script" | "process", bodies: readonly string[], script?:
   const scriptAt = (path: string) => path === "/opt/c" ? script : undefined;
   const { text, summary } = importConfiguration(files, { ...NOWHERE, scriptAt }, {
     survivor: true,
-  });
+  }, true);
   const config = parseConfig(text, "").config!;
   const checks = config.nodes.flatMap(({ name }) => checksOn(config, name)).filter((check) =>
     "command" in check

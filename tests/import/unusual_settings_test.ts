@@ -199,9 +199,9 @@ Deno.test("import: a network file system keeps its resource agent", () => {
   );
 });
 
-Deno.test("import: the result begins with instructions to disable the old cluster software", () => {
+Deno.test("import: the header has instructions to disable the old cluster software", () => {
   assert.match(
-    imported(DRBD, "a drbddisk::r0\n").slice(0, 500),
+    topOf(imported(DRBD, "a drbddisk::r0\n")),
     /disable the old cluster software on every node: systemctl disable --now heartbeat drbd/,
   );
 });

@@ -24,8 +24,9 @@ export const importCommand = defineCommand(
       drbd-reactor.toml and its snippets,
       corosync.conf and the output of "cibadmin --query", "crm configure show" or "pcs config", and
       writes a bascule.toml. Specify all files in one command. On a terminal, it asks for the values
-      that the files lack, unless you give them as options. The remaining manual steps, and every
-      setting that was not carried over, are listed on standard error and at the top of the result.`,
+      that the files lack, unless you give them as options. The first line of the result and of
+      standard error states whether bascule can replace the cluster. The remaining steps follow. If
+      no resource can be imported, the command writes nothing and exits with status 1.`,
   },
   object({
     files: multiple(
@@ -62,6 +63,10 @@ export const importCommand = defineCommand(
       "VOLUME=SIZE",
       message`The size of a volume, in bytes or with a unit. It must be the size of the DRBD device. May be repeated.`,
     )),
+    verbose: option("--verbose", {
+      description:
+        message`Also list the differences that require no action, and the settings that are not needed.`,
+    }),
   }),
   // The readers and the XML parser are loaded only when they are needed.
   async (options) => (await import("./run.ts")).runImport(options),

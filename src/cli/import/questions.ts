@@ -30,6 +30,7 @@ export function fenceAgentsOf(texts: readonly string[]): FenceAgentAnswer[] {
 export function askForGaps(run: (answers: Answers) => Imported, given: Answers): Imported {
   let answers = given;
   let result = run(answers);
+  if (result.hasFailed) return result;
   const skipped = new Set<string>();
   if (result.gaps.length > 0) {
     printError("The old files lack some values. To leave one open, press Enter.");

@@ -18,23 +18,25 @@ export interface ImportOptions {
   readonly fence: string | undefined;
   readonly survivor: boolean;
   readonly sizes: readonly string[];
+  readonly verbose: boolean;
 }
 
 /** Returns exit status 0 if the result was written, even if it is incomplete. */
 export function runImport(options: ImportOptions): number {
   const { output } = options;
-  const { text, summary, hasPassword } = convert(options);
+  const { text, summary, hasFailed, hasPassword } = convert(options);
+  if (hasFailed) {
+    throw new CommandError([...summary, "", "No configuration was written."].join("\n"));
+  }
   if (output === undefined) writeText(Deno.stdout, text);
   else writeResult(output, text, hasPassword ? 0o600 : 0o644);
-  if (summary.length > 0) printError(summary.join("\n"));
-  if (output !== undefined) {
-    printLine(`${output}: written. The comments at the top list the remaining manual steps`);
-  }
+  printError(summary.join("\n"));
+  if (output !== undefined) printLine(`${output}: written`);
   return EXIT.done;
 }
 
 function convert(
-  { files: paths, servers, witness, fenceAgents, fence, survivor, sizes }: ImportOptions,
+  { files: paths, servers, witness, fenceAgents, fence, survivor, sizes, verbose }: ImportOptions,
 ): Imported {
   const plain: Answers = {
     servers: servers.map(serverOf),
@@ -46,7 +48,7 @@ function convert(
   try {
     const answers = { ...plain, fenceAgents: fenceAgentsOf(fenceAgents) };
     const files = readFiles(paths);
-    const run = (given: Answers) => importConfiguration(files, THIS_MACHINE, given);
+    const run = (given: Answers) => importConfiguration(files, THIS_MACHINE, given, verbose);
     const canAsk = Deno.stdin.isTerminal() && Deno.stderr.isTerminal();
     return canAsk ? askForGaps(run, answers) : run(answers);
   } catch (error) {

@@ -190,9 +190,9 @@ class ResourceReader {
 /** The files that LINSTOR generates have this path in place of the disk of every other node. */
 const LINSTOR_PLACEHOLDER = "/dev/drbd/this/is/not/used";
 
-function reportLinstor({ name, resource, replicas }: VolumeDraft, { open }: Draft): void {
+function reportLinstor({ name, resource, replicas }: VolumeDraft, { notes }: Draft): void {
   for (const { node } of replicas.filter(({ disk }) => disk === LINSTOR_PLACEHOLDER)) {
-    open.add(
+    notes.failover.add(
       `set the disk of volume ${name} on ${node.name}, because LINSTOR's file has only a ` +
         `placeholder: run "drbdadm sh-ll-dev ${resource}" on ${node.name}`,
     ).add(
@@ -205,7 +205,7 @@ function reportLinstor({ name, resource, replicas }: VolumeDraft, { open }: Draf
 function allowsTwoPrimaries(options: readonly Item[]): boolean {
   const option = effective(options, "allow-two-primaries");
   if (option === undefined || option.args.length > 0 && !truthOf(option.value)) return false;
-  option.take(1).differs(ONE_PRIMARY);
+  option.take(1).requires(ONE_PRIMARY);
   return true;
 }
 

@@ -18,10 +18,11 @@ export function addHandlers(
   for (const name of ["initial-split-brain", "split-brain"]) {
     const item = effective(options, name);
     if (item === undefined || ACTS.test(item.value)) continue;
-    item.differs(
+    item.requires(
       "the handler becomes a hook, which runs if a split brain is not resolved automatically. It " +
         "receives only DRBD_RESOURCE, DRBD_VOLUME and DRBD_MINOR from DRBD's variables. Keep its " +
         "script when you uninstall DRBD",
+      "step",
     );
     const environment = tomlTable([
       ["DRBD_RESOURCE", tomlString(volume.resource)],

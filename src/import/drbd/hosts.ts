@@ -79,7 +79,7 @@ function takeEndpoint(item: Item, from: number): string | undefined {
   const ip = parseIp(hostOf(whole)) ?? refuseValue(item, "an IP address with a port");
   const read = parseEndpoint(whole);
   if ("value" in read && ip.bytes[0] !== 127) return read.value.text;
-  item.differs("other nodes cannot reach this address, so the replica uses the node's first link");
+  item.requires("other nodes cannot reach this address, so the replica uses the node's first link");
   return undefined;
 }
 
@@ -117,7 +117,7 @@ export function connectionsOf(
     ];
     if (!pair.every((host) => members.includes(host))) {
       for (const section of connection.children.filter(({ name }) => name === "net")) {
-        section.lose("this connection leads to a node that stores no replica");
+        section.lose("this connection leads to a node that stores no replica", "difference");
       }
       continue;
     }
@@ -138,7 +138,7 @@ function endOf(item: Item, { node, address: own }: Host): string | undefined {
   if (address !== undefined) node.addresses.add(hostOf(address));
   const via = args.indexOf("via");
   if (via >= 0) {
-    item.take(Infinity).differs(
+    item.take(Infinity).requires(
       args[via + 1] === "outside-address"
         ? "the nodes are behind NAT, but bascule uses the same address to listen and to connect. " +
           "The nodes must reach each other at their own addresses, for example through a VPN"

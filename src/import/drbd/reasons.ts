@@ -1,6 +1,6 @@
 /** The outcomes of the DRBD options that are not translated. */
 
-import { notCarried, notNeeded } from "../tree/reasons.ts";
+import { changesFailover, notCarried, notNeeded, onlyDiffers } from "../tree/reasons.ts";
 
 const NO = "(no|off|0)";
 
@@ -23,7 +23,7 @@ export const REASONS = [
     "verify-alg|csums-alg|csums-after-crash-only|data-integrity-alg",
     "replication, resync and verification use built-in checksums",
   ),
-  notCarried(
+  onlyDiffers(
     "rate|resync-rate",
     "the resync rate is not fixed and can fill the network; to limit it, set rate_max in resync",
   ),
@@ -36,11 +36,11 @@ export const REASONS = [
     "it tunes DRBD's own buffers and wire protocol",
   ),
   notNeeded("al-extents", "the activity log is sized automatically, unless you set al_extents"),
-  notCarried(
+  onlyDiffers(
     "resync-after|after|group",
     "volumes are resynchronized at the same time; resync_max of a node limits their total rate",
   ),
-  notCarried(
+  onlyDiffers(
     `(disk|md)-flushes ${NO}|no-(disk|md)-flushes`,
     "bascule always passes flushes to the disk, so writes can be slower than with DRBD",
   ),
@@ -54,7 +54,7 @@ export const REASONS = [
       "\\S*/(crm-(un)?fence-peer(\\.9)?\\.sh|drbd-peer-outdater)(?!.*[;&|])",
     "the cluster tracks which replicas are in sync, and it never promotes an outdated replica",
   ),
-  notCarried(
+  onlyDiffers(
     "fencing",
     "no node is powered off, but an outdated replica is never promoted. For power fencing " +
       '(STONITH), set quorum = "fencing"',
@@ -63,7 +63,7 @@ export const REASONS = [
     "quorum majority|on-no-quorum suspend-io",
     "the cluster's quorum applies to all volumes, and I/O is suspended without it",
   ),
-  notCarried(
+  onlyDiffers(
     "quorum|on-no-quorum|quorum-minimum-redundancy|on-no-data-accessible",
     "the cluster's quorum applies to all volumes. Without it, I/O is suspended until freeze_limit",
   ),
@@ -71,7 +71,7 @@ export const REASONS = [
     `(allow-two-primaries|auto-promote) ${NO}`,
     "a volume is Primary only on the active node of its group",
   ),
-  notCarried(
+  changesFailover(
     "become-primary-on both",
     "to attach a shared volume on both nodes, put it in a group with everywhere = true",
   ),
@@ -79,12 +79,12 @@ export const REASONS = [
     "become-primary-on|auto-promote",
     "a volume is Primary only on the active node of its group; see prefer of that group",
   ),
-  notCarried(
+  onlyDiffers(
     "(degr-|outdated-)?wfc-timeout|wait-after-sb",
     "at startup, a node waits for a quorum and never starts with data that may be outdated; " +
       "see initdead, sole_boot and after_power_loss",
   ),
-  notCarried(
+  onlyDiffers(
     "timeout|ping-int|ping-timeout|connect-int|ko-count",
     "a replica is considered lost after the volume's timeout, which is 2 × deadtime by default",
   ),
@@ -92,16 +92,16 @@ export const REASONS = [
     "on-suspended-primary-outdated force-secondary|rr-conflict retry-connect",
     "a suspended Primary is demoted and reconnects when it learns of a failover",
   ),
-  notCarried("disk-timeout", "a disk is considered failed after disk_timeout, by default 30 s"),
+  onlyDiffers("disk-timeout", "a disk is considered failed after disk_timeout, by default 30 s"),
   notNeeded(
     "(after-sb-[012]pri|rr-conflict) disconnect",
     "this is also bascule's default: an administrator resolves a split brain",
   ),
-  notCarried(
+  onlyDiffers(
     "after-sb-[012]pri|rr-conflict|always-asbp",
     "a split brain is resolved only as after_split_brain specifies, by default manually",
   ),
-  notCarried(
+  onlyDiffers(
     "on-io-error",
     "a failed disk is detached and the volume is served from the other replica; on_io_error = " +
       '"hand-over" moves the group instead',
@@ -114,5 +114,8 @@ export const REASONS = [
     "the handler is not run, because it acts on DRBD or the machine, or because no event matches " +
       "exactly; to run a command on a problem such as disk-failed or no-quorum, add it to [hooks]",
   ),
-  notCarried("proxy", "DRBD Proxy is not used, so the replicas must reach each other directly"),
+  changesFailover(
+    "proxy",
+    "DRBD Proxy is not used, so the replicas must reach each other directly",
+  ),
 ];

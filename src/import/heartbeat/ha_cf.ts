@@ -10,7 +10,15 @@ import type { Draft } from "../result/draft.ts";
 import { addPing, addressOf } from "../result/services.ts";
 import { effective, Item, rootOf, type SourceFile } from "../tree/item.ts";
 import { wordLines } from "../tree/lines.ts";
-import { explain, LOGS, notCarried, notNeeded, UNICAST } from "../tree/reasons.ts";
+import {
+  changesFailover,
+  explain,
+  LOGS,
+  notCarried,
+  notNeeded,
+  onlyDiffers,
+  UNICAST,
+} from "../tree/reasons.ts";
 import { takeDuration, takeTruth, truthOf } from "../tree/values.ts";
 
 const TIMES = ["keepalive", "deadtime", "warntime", "initdead"] as const;
@@ -30,16 +38,16 @@ const REASONS = [
   notNeeded("autojoin none", "all nodes are listed in the configuration file"),
   notCarried("autojoin", "nodes cannot join automatically; add each node as [nodes.NAME]"),
   notNeeded("realtime (on|yes|true)|rtprio", "the agent uses real-time scheduling by default"),
-  notCarried("realtime", "the agent uses real-time scheduling unless you set realtime = false"),
+  onlyDiffers("realtime", "the agent uses real-time scheduling unless you set realtime = false"),
   notNeeded("respawn \\S+ \\S*/dopd", "the cluster tracks which replicas are in sync"),
   notCarried("respawn", "the program is no longer started; run it from systemd"),
-  notCarried("stonith_host", NO_EQUIVALENT),
-  notCarried(
+  changesFailover("stonith_host", NO_EQUIVALENT),
+  changesFailover(
     "stonith",
     "the file with the parameters of the device is not read; give each data node a fence " +
       "(option --fence-agent)",
   ),
-  notCarried("deadping", "a group moves after ping_settle, which is 10 s by default"),
+  onlyDiffers("deadping", "a group moves after ping_settle, which is 10 s by default"),
   notCarried(
     "bcast|mcast6?|udp",
     "heartbeats are sent by unicast; check that the links of each node include its own address " +
@@ -73,7 +81,7 @@ export function importHaCf(roots: readonly Item[], draft: Draft): void {
   if (watchdog !== undefined) cluster.watchdog = watchdog.takeValue();
   const manager = setting("crm", "pacemaker");
   const hasPacemaker = manager !== undefined && truthOf(manager.takeValue()) !== false;
-  if (hasPacemaker) draft.open.add(NEEDS_PACEMAKER);
+  if (hasPacemaker) draft.notes.failover.add(NEEDS_PACEMAKER);
   const failback = setting("auto_failback", "nice_failback");
   // Heartbeat's default, "legacy", fails back. nice_failback is older and means the opposite.
   const failsBack = failback === undefined || /^legacy$/i.test(failback.takeValue()) ||
@@ -126,7 +134,7 @@ function readDirective(item: Item, draft: Draft): void {
     const targets = item.take(Infinity).args.slice(name === "ping" ? 0 : 1);
     addPing(draft, item, targets);
     if (name === "ping_group" && targets.length > 1) {
-      item.differs("each target is counted separately, so the loss of one can move a group");
+      item.requires("each target is counted separately, so the loss of one can move a group");
     }
   }
 }
@@ -142,7 +150,7 @@ function readPingUsers(items: readonly Item[], hasPacemaker: boolean, draft: Dra
     else user.lose("there are no ping targets; list them as ping in [cluster]");
   }
   if (hasTargets && users.length === 0 && !hasPacemaker) {
-    draft.open.add(
+    draft.notes.failover.add(
       "check ping: without ipfail, Heartbeat only logged unreachable ping targets, but bascule " +
         "moves groups to the node that reaches more of them",
     );

@@ -35,7 +35,7 @@ export function importHaresources(files: readonly SourceFile[], draft: Draft): r
   draft.withoutQuorum = "Heartbeat";
   const seen = new Set<string>();
   if (draft.cluster.failback === undefined) {
-    draft.open.add(
+    draft.notes.failover.add(
       "import ha.cf as well: without it, no group fails back, although Heartbeat did by default",
     );
   }
@@ -56,7 +56,7 @@ export function importHaresources(files: readonly SourceFile[], draft: Draft): r
 function readLine(line: Item, members: readonly string[], draft: Draft): void {
   const node = members.length > 0 ? draft.findNode(line.name) : draft.node(line.name, line);
   if (node === undefined) {
-    line.differs(
+    line.requires(
       `ha.cf has no such node, only ${members.join(", ")}, so the group has no preferred node`,
     );
   }
@@ -72,7 +72,7 @@ function readLine(line: Item, members: readonly string[], draft: Draft): void {
     else addScript({ draft, group, source }, script, args);
   }
   if (group.resources.some(({ toml }) => /^"(lsb|heartbeat):/.test(toml))) {
-    draft.open.add(
+    draft.notes.failover.add(
       "check the scripts in haresources. Heartbeat neither monitored them nor limited their " +
         "time, but bascule runs their status action every 5 s, restarts those that fail, and allows " +
         "30 s for a start or a stop; see monitor_interval, start_timeout and stop_timeout",
@@ -88,7 +88,7 @@ function isAddress(word: string): boolean {
 export function addScript(target: Target, script: string, args: readonly string[]): void {
   const { draft, group, source, settings = [] } = target;
   const ignoreFrom = (count: number) => {
-    if (args.length > count) source.differs(`${args.slice(count).join("::")} was left out`);
+    if (args.length > count) source.requires(`${args.slice(count).join("::")} was left out`);
   };
   const [device = "", path = "", type, options] = args;
   const mount = { device, path, type, options };

@@ -99,7 +99,10 @@ export function virtualMacOf(
   const name = option(item, "name") ??
     (/^(|group|netlink_notify_msg|.*:.*)$/.test(item.value) ? `vrrp.${id}` : item.takeValue());
   if (given !== undefined) item.takeAt(item.args.indexOf(given));
-  item.differs(`the interface is named vmac… instead of ${name}; adapt any firewall rules`);
+  item.requires(
+    `the interface is named vmac… instead of ${name}; adapt any firewall rules and scripts`,
+    "step",
+  );
   // An address of five bytes is completed with the router ID.
   const bytes = (given ?? `00:00:5e:00:${isIpv6 ? 2 : 1}`).split(":").filter((byte) => byte !== "");
   const mac = [...bytes, id.toString(16)].slice(0, 6).map((byte) => byte.padStart(2, "0"));

@@ -47,7 +47,7 @@ export function importKeepalived(files: readonly SourceFile[], draft: Draft): re
       [line.name, ...line.take(Infinity).args].flatMap((name) => {
         const found = byName.get(name);
         if (found !== undefined && free.delete(found)) return [found];
-        line.differs(`${name} is not an instance, or it is already in a sync group`);
+        line.requires(`${name} is not an instance, or it is already in a sync group`);
         return [];
       })
     );
@@ -56,6 +56,7 @@ export function importKeepalived(files: readonly SourceFile[], draft: Draft): re
   }
   for (const instance of free) addGroup([instance], undefined, sides.length, draft);
   if (isBalancing) {
+    draft.hasLeftOutService = true;
     const own = draft.groups.slice(firstGroup).filter(({ resources }) => resources.length > 0);
     requireChecker(own, sides, draft);
   }
@@ -188,7 +189,7 @@ function readPreference(
   const [best, second] = [ranks[0]!, ranks[1]];
   for (const [index, [other]] of others.entries()) {
     if (other!.node === best.node && other!.failback === best.failback) continue;
-    instances[index + 1]![0].section.differs(
+    instances[index + 1]![0].section.requires(
       "the priority and the preemption of the first instance in the sync group apply to all",
     );
   }
@@ -199,7 +200,7 @@ function readPreference(
   // A node never preempts another one with the same priority.
   group.failback = second?.priority === best.priority ? "never" : best.failback;
   if (second === undefined) {
-    draft.open.add(
+    draft.notes.failover.add(
       `prefer and failback of group ${group.name} are a guess, because only the priority of ` +
         `${best.node.name} is known; import the keepalived.conf of every node`,
     );

@@ -47,10 +47,10 @@ export function keepLoadBalancer(sides: readonly Side[], draft: Draft): boolean 
 }
 
 /** The virtual servers are often in files of their own, which exist only on the directors. */
-function reportMissingFiles(sides: readonly Side[], { open }: Draft): void {
+function reportMissingFiles(sides: readonly Side[], { notes }: Draft): void {
   const includes = sides.flatMap(({ root }) => root.children.filter(isInclude));
   for (const { value } of includes.filter(({ losses }) => losses.size > 0)) {
-    open.add(
+    notes.failover.add(
       `the included file ${value} was not found. If it contains a virtual_server, do not disable ` +
         'keepalived, because keepalived is then your load balancer. Run "bascule import" again ' +
         "on a node that has this file",
@@ -59,14 +59,14 @@ function reportMissingFiles(sides: readonly Side[], { open }: Draft): void {
 }
 
 /** Only the services are compared, because their checks often differ between the nodes. */
-function compareDirectors(sides: readonly Side[], { open }: Draft): void {
+function compareDirectors(sides: readonly Side[], { notes }: Draft): void {
   const servicesOf = ({ root }: Side) =>
     new Set(root.all("virtual_server").map(({ text }) => text));
   const all = new Set(sides.flatMap((side) => [...servicesOf(side)]));
   for (const side of sides) {
     const lacking = [...all.difference(servicesOf(side))].map((text) => JSON.stringify(text));
     if (lacking.length === 0) continue;
-    open.add(
+    notes.failover.add(
       `${side.node.name} lacks ${lacking.join(", ")}, which another node has. Copy each section ` +
         `that must survive a failover to keepalived.conf on ${side.node.name}`,
     );
@@ -83,7 +83,7 @@ function reportLoops(sides: readonly Side[], draft: Draft): void {
     for (const server of service.value === "fwmark" ? [] : service.all("real_server")) {
       const node = draft.nodeAt(server.value);
       if (!node || !/^(DR|TUN)$/.test(methodOf(server) ?? methodOf(service) ?? "")) continue;
-      draft.open.add(
+      draft.notes.failover.add(
         `${node.name} is both a director and a real server, so two directors can forward a ` +
           "connection to each other forever. Once keepalived runs with --check, the sysctl " +
           "net.ipv4.vs.backup_only no longer prevents this loop. Before you migrate, balance by a " +
@@ -100,7 +100,7 @@ export function requireChecker(
   draft: Draft,
 ): void {
   if (groups.length === 0) return;
-  draft.open.add(
+  draft.notes.failover.add(
     "keepalived remains the load balancer, so leave it enabled. Before you start bascule, make " +
       `it give up the addresses on every node: set DAEMON_ARGS="${OPTIONS}" in ` +
       "/etc/default/keepalived (on RHEL and SUSE, KEEPALIVED_OPTIONS in " +
@@ -121,7 +121,7 @@ export function requireChecker(
   for (const group of groups) {
     group.checks.set(check, "required");
     if (!isSynchronized || group.failback !== "now") continue;
-    draft.open.add(
+    draft.notes.failover.add(
       `consider failback = "never" for group ${group.name}. A node that has just booted does not ` +
         "know the established connections yet, so an immediate failback resets them",
     );

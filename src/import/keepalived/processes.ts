@@ -38,7 +38,7 @@ function matchOf(process: Item, mode: Item | undefined, full: Item | undefined):
   const hasArguments = process.args.length > 1;
   if (!hasArguments && !mode && !full) {
     if (process.value.length > MAX_NAME_LENGTH) {
-      process.differs(
+      process.requires(
         `the check never finds a name of more than ${MAX_NAME_LENGTH} characters; shorten it`,
       );
     }

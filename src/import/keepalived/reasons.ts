@@ -1,6 +1,13 @@
 /** The outcomes of the keepalived settings that are not translated. */
 
-import { AUTHENTICATED, notCarried, notNeeded, UNICAST } from "../tree/reasons.ts";
+import {
+  AUTHENTICATED,
+  changesFailover,
+  notCarried,
+  notNeeded,
+  onlyDiffers,
+  UNICAST,
+} from "../tree/reasons.ts";
 
 /** For statements at any depth. The first match applies. */
 export const REASONS = [
@@ -27,7 +34,7 @@ export const REASONS = [
     "enable_script_security",
     "bascule does not check who can modify the scripts; make them writable only by root",
   ),
-  notCarried(
+  onlyDiffers(
     "vrrp_strict|strict_mode|no_accept",
     "bascule adds no firewall rules, so the node accepts all packets for its virtual IP addresses",
   ),
@@ -35,12 +42,12 @@ export const REASONS = [
     "notification_email(_from)?|smtp_\\w+|no_email_faults",
     "no mail is sent; to be notified of failovers, add a mail channel to [notify]",
   ),
-  notCarried(
+  onlyDiffers(
     "(vrrp_)?(garp|gna)_\\w+|garp_group",
     "an address is announced announce_count times when it starts, again after 5 s and 10 s, and " +
       "once in each announce_interval",
   ),
-  notCarried(
+  changesFailover(
     "(vrrp_)?track_(file|bfd)|bfd_instance",
     "this is not tracked; write a command for it in [checks], or make the service a resource",
   ),
@@ -48,11 +55,11 @@ export const REASONS = [
     "notify_(deleted|master_rx_lower_pri)|(vrrp_)?notify_fifo(_script)?",
     "hooks have no such event and write to no FIFO; see [hooks] for the available events",
   ),
-  notCarried(
+  changesFailover(
     "virtual_rules",
     "the rules are not added; write a resource of kind command that adds them",
   ),
-  notCarried(
+  changesFailover(
     "static_(ipaddress|routes|rules)",
     "keepalived set these on every node; add them to the nodes' network configuration",
   ),

@@ -27,14 +27,14 @@ export function reviewScript(item: Item, use: keyof typeof ADVICE, draft: Draft)
   // A keepalived that remains as a load balancer still causes a failover when it stops.
   if (!draft.oldUnits.has("keepalived")) return;
   const report = (where: string) =>
-    item.differs(`${where} operates or tests keepalived, which no longer runs. ${ADVICE[use]}`);
+    item.requires(`${where} operates or tests keepalived, which no longer runs. ${ADVICE[use]}`);
   if (usesKeepalived(item.value)) report("the command");
   for (const [path] of item.value.trim().replace(/\s+/g, " ").matchAll(PROGRAM)) {
     const lines = draft.surroundings.scriptAt?.(path)?.split("\n");
     const index = lines?.findIndex(usesKeepalived) ?? -1;
     if (index >= 0) report(`line ${index + 1} of ${path}`);
     if (lines !== undefined || SYSTEM_PROGRAM.test(path)) continue;
-    draft.open.add(
+    draft.notes.failover.add(
       `check that ${path}, which the import could not read, does not stop, start or test ` +
         `keepalived. ${ADVICE[use]}`,
     );

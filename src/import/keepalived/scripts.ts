@@ -8,7 +8,10 @@ export function userOf(item: Item | undefined, at: number): string | undefined {
   if (user === undefined) return undefined;
   item!.takeAt(at, at + 1);
   if (group !== undefined && group !== user) {
-    item!.differs(`the script runs with the groups of ${user}, not with the group ${group}`);
+    item!.requires(
+      `the script runs with the groups of ${user}, not with the group ${group}`,
+      "step",
+    );
   }
   return user;
 }

@@ -49,7 +49,7 @@ export function sidesOf(files: readonly SourceFile[], draft: Draft): readonly Si
     routerId?.dismiss("it is only a label in keepalived's messages");
     user?.dismiss("no script that runs as this user is imported");
     if (user === undefined && hasScriptWithoutUser(root)) {
-      draft.open.add(
+      draft.notes.step.add(
         "scripts without a user run as root. If the account keepalived_script exists, keepalived " +
           "used that instead; in that case, set user on the checks and hooks",
       );
@@ -91,7 +91,7 @@ export function readLinks(sides: readonly Side[], draft: Draft): void {
       owners.add(other);
       other.links.push(ip);
       if (addresses.length > 1 && !other.isPlaceholder) {
-        draft.open.add(`check that ${ip}, which is a unicast_peer, belongs to ${other.name}`);
+        draft.notes.step.add(`check that ${ip}, which is a unicast_peer, belongs to ${other.name}`);
       }
     }
   }
@@ -128,7 +128,7 @@ export function mirror(model: Item, copy: Item): void {
     }
     if (same.used !== undefined) item.takeAt(...same.used);
     if (same.unneeded !== undefined) item.dismiss(same.unneeded);
-    for (const why of same.losses) item.lose(why);
+    for (const [why, severity] of same.losses) item.lose(why, severity);
     mirror(same, item);
   }
   for (const item of model.children) {

@@ -48,7 +48,7 @@ export function addChecks(
     }
     for (const tracked of trackedCommands("track_process", versions, draft)) {
       if (ignoresWeights && tracked.weight !== 0) {
-        tracked.source.differs("the weight applies to the whole group, not only to this instance");
+        tracked.source.requires("the weight applies to the whole group, not only to this instance");
       }
       all.push(tracked);
     }
@@ -200,7 +200,7 @@ function commandByNode(
   const isSame = entries.every(([, command]) => command === tomlArray(first));
   for (const node of data) {
     if (commands.get(node) !== undefined || isSame && !commands.has(node)) continue;
-    source.differs(
+    source.requires(
       `${node.name} has no command of its own, so it runs that of ${source.place.file}`,
     );
   }

@@ -19,7 +19,7 @@ export function followClones(followers: Colocations["followers"], { draft, group
     own.checks.set(draft.check(other.name, [["instance", tomlString(other.name)]]), "required");
     if (own.volumes.size === 0) { for (const node of other.banned) own.banned.add(node); }
     if (other.after.delete(own)) {
-      constraint.differs(
+      constraint.requires(
         `${other.name} now starts first, because ${own.name} runs only where it is running`,
       );
     }
@@ -35,7 +35,7 @@ export function reportCloneLimits({ draft, groupOf, resources }: Scope): void {
       group.canRunOn(node) && !group.banned.has(node)
     );
     if (takeInteger(most) >= length) continue;
-    most.differs(
+    most.requires(
       `${group.name} runs on all ${length} of its nodes; to run fewer instances, set nodes`,
     );
   }

@@ -46,7 +46,7 @@ export function addCloudAgent(
     return true;
   }
   if (!device) {
-    target.draft.open.add(
+    target.draft.notes.failover.add(
       `the interface eth0 of ${ip} is a guess; compare it with the output of "ip link"`,
     );
   }
@@ -68,7 +68,7 @@ function addElasticIp(
   ];
   if (inner && others.some((each) => movedAddress(each) === inner)) {
     for (const pair of parameters.values()) pair.take(1);
-    source.differs(
+    source.requires(
       `it needs no resource, because AWS moves an Elastic IP together with ${inner}. ` +
         "Associate the two addresses again after the old cluster has stopped",
     );
@@ -86,7 +86,7 @@ function addElasticIp(
   return true;
 }
 
-function providerKeys({ agent, parameters }: Primitive, { providers, open }: Draft): Settings {
+function providerKeys({ agent, parameters }: Primitive, { providers, notes }: Draft): Settings {
   for (const name of OF_THE_CLIENT) parameters.get(name)?.dismiss("the agent calls the API itself");
   for (const name of ["profile", "auth_type", "api_token"]) {
     parameters.get(name)?.dismiss("the credentials are in a file that the provider specifies");
@@ -96,7 +96,9 @@ function providerKeys({ agent, parameters }: Primitive, { providers, open }: Dra
     region: parameters.get("region")?.takeValue() || providers.get(kind)?.region,
   });
   const secret = kind === "aws" ? "an access key (instance roles are not used)" : "the API token";
-  open.add(`complete [providers.${kind}], and put ${secret} into the file that it specifies`);
+  notes.failover.add(
+    `complete [providers.${kind}], and put ${secret} into the file that it specifies`,
+  );
   const tables = parameters.get("routing_table")?.takeValue().match(/[^\s,]+/g);
   return [
     ["provider", tomlString(kind)],

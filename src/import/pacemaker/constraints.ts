@@ -60,7 +60,7 @@ export function resolve(
     lost.join(", ") || "its resource"
   }`;
   if (found.size >= least) {
-    if (lost.length > 0) constraint.differs(`a part of ${why}`);
+    if (lost.length > 0) constraint.requires(`a part of ${why}`);
     constraint.take(1);
     return found;
   }
@@ -135,7 +135,7 @@ export function readColocations(constraints: readonly Item[], resources: Resourc
           leaders.set(leaderOf(other), leaderOf(joined[0]!));
         }
       }
-      if (joined.length < members.length) constraint.differs(WITH_CLONE);
+      if (joined.length < members.length) constraint.requires(WITH_CLONE);
     } else if (members.some(isCloned)) {
       constraint.lose(WITH_CLONE);
     } else if (score <= -INFINITY && set === undefined) {
@@ -160,9 +160,9 @@ function reportLostPrimary(constraint: Item, { references, draft }: Resources): 
   if (!/^(master|promoted)$/i.test(role) || constraint.losses.size === 0) return;
   if (!references.get(follower)?.primitives.length) return;
   if (takeScore(constraint.attribute("score")) <= 0) return;
-  draft.open.add(
+  draft.notes.failover.add(
     `${follower} followed the primary of ${clone}, which was not imported, so ${follower} can now ` +
-      `start on any node. Before you start bascule, follow the advice for ${clone} below`,
+      `start on any node. Before you start bascule, follow the advice for ${clone}`,
   );
 }
 
@@ -230,7 +230,7 @@ export function inStartOrder(
 
 function reportCycle(edges: readonly Edge[]): void {
   for (const { constraint } of edges) {
-    constraint?.differs("the ordering constraints form a cycle; check the order of the resources");
+    constraint?.requires("the ordering constraints form a cycle; check the order of the resources");
   }
 }
 
@@ -249,12 +249,13 @@ export function constrainGroups(
       followers.some((it) =>
         groupOf.get(it.follower) === later && groupOf.get(it.clone) === earlier
       );
-    constraint?.differs(
+    constraint?.requires(
       follows
         ? `group ${later.name} runs only where group ${earlier.name} runs, but it keeps running ` +
           `while a resource of ${earlier.name} is restarted`
         : `after sets only the order: group ${later.name} also runs without group ` +
           `${earlier.name}, and it is not restarted with it. If it must be, merge the groups`,
+      follows ? "difference" : "failover",
     );
   }
   for (const { constraint, yielding, other } of rivals) {

@@ -64,7 +64,7 @@ export function readLocation(constraint: Item, scope: Scope): void {
     else if (isSimple && attributes.every(isPing)) {
       for (const group of groups) placements.get(group)!.usesPing = true;
       if ([...groups].some(({ everywhere }) => everywhere)) {
-        constraint.differs("instances run regardless of ping targets; give the group a check");
+        constraint.requires("instances run regardless of ping targets; give the group a check");
       }
       readPingRule(constraint, rule, draft);
     } else {
@@ -84,7 +84,7 @@ export function readOptIn(
   const { scores } = placements.get(group)!;
   for (const node of draft.nodes.filter((each) => group.canRunOn(each) && !scores.has(each))) {
     if (group.volumes.size === 0) group.banned.add(node);
-    else {symmetric.differs(
+    else {symmetric.requires(
         `${group.name} can now also run on ${node.name}, which stores its volumes`,
       );}
   }
@@ -119,7 +119,7 @@ function addScore(
   // Pacemaker starts nothing on a node whose score is negative, but other scores can outweigh a finite one.
   if (isBanned && group.volumes.size === 0) group.banned.add(node);
   else if (score < 0) {
-    constraint.differs(
+    constraint.requires(
       `${group.name} can now also run on ${node.name}` +
         (group.volumes.size > 0
           ? ", which is only less preferred, because a node that stores a group's volumes cannot be excluded"
@@ -127,7 +127,9 @@ function addScore(
     );
   }
   if (/^cli-(prefer|ban|standby)-/.test(constraint.value)) {
-    constraint.differs("this is left over from a manual move; check prefer and nodes of the group");
+    constraint.requires(
+      "this is left over from a manual move; check prefer and nodes of the group",
+    );
   }
 }
 
@@ -143,7 +145,7 @@ function nodesOf(rule: Item, { nodes }: Draft): readonly NodeDraft[] | undefined
   const short = (text = "") => text.toLowerCase().split(".")[0];
   for (const [, , value] of tests) {
     if (nodes.some(({ name }) => short(name) === short(value))) continue;
-    rule.differs(`the files define no node ${value}; check prefer and nodes of the group`);
+    rule.requires(`the files define no node ${value}; check prefer and nodes of the group`);
   }
   return nodes.filter(({ name }) => {
     const results = tests.map(([, is, value]) => (short(value) === short(name)) === (is === "eq"));
@@ -171,7 +173,7 @@ function readPingRule(constraint: Item, rule: Item, { cluster }: Draft): void {
         "reaches any",
     );
   } else {
-    constraint.differs(
+    constraint.requires(
       "the group always moves to the node that reaches the most ping targets, regardless of " +
         "this rule's condition, its score and the stickiness",
     );

@@ -88,7 +88,7 @@ function chooseMonitor(monitors: readonly Operation[]) {
     const interval = item === undefined ? 0 : takeDuration(item);
     if (interval === 0) dismissOperation(op, "it only sets the timeout of the initial probe");
     else if (isPassiveRole(setting("role")?.value)) {
-      op.lose("a resource is monitored only on the node where it runs");
+      op.lose("a resource is monitored only on the node where it runs", "difference");
     } else return [{ ...monitor, interval, level: setting("OCF_CHECK_LEVEL") }];
     return [];
   });
@@ -97,6 +97,7 @@ function chooseMonitor(monitors: readonly Operation[]) {
     op.lose(
       `a resource has one health check, so this ${level ? "deep " : ""}monitor every ` +
         `${JSON.parse(tomlDuration(interval))} is left out in favour of the most frequent one`,
+      "step",
     );
   }
   if (first?.level !== undefined && first.level.value === "0") takeInteger(first.level);

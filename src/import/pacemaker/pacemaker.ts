@@ -29,7 +29,7 @@ import { followClones, reportCloneLimits } from "./clones.ts";
 
 /** Translates the tree of a CIB. */
 export function importPacemaker(roots: readonly Item[], draft: Draft): void {
-  draft.open.delete(NEEDS_PACEMAKER);
+  draft.notes.failover.delete(NEEDS_PACEMAKER);
   const cibs = roots.flatMap((root) => [root, ...enter(root, "cib")]);
   for (const status of cibs.flatMap((cib) => cib.all("status"))) {
     status.dismissAll("it is the state of the running cluster, not configuration");
@@ -86,7 +86,7 @@ function readProperties(properties: Pairs, { cluster }: Draft): void {
   const watchdog = properties.get("have-watchdog");
   if (!truthOf(watchdog?.value)) return;
   cluster.watchdog ??= "/dev/watchdog";
-  watchdog!.take(1).differs(
+  watchdog!.take(1).requires(
     "the agent feeds /dev/watchdog in place of sbd; check the device, and disable sbd",
   );
 }
@@ -141,7 +141,7 @@ function addGroups(
   reportStopped(resources.primitives);
   reportRecovery(parts, groupOf, draft);
   if (unmonitored.length === 0) return;
-  draft.open.add(
+  draft.notes.failover.add(
     `Pacemaker did not monitor ${unmonitored.join(", ")}, but bascule checks every resource and ` +
       'restarts it if it fails; to turn that off, set monitor_interval = "0s"',
   );
@@ -192,12 +192,12 @@ function readPlacement(
 function reportRecovery(
   parts: readonly (readonly Primitive[])[],
   groupOf: ReadonlyMap<Primitive, GroupDraft>,
-  { open }: Draft,
+  { notes }: Draft,
 ): void {
   const services = parts.map((part) => part.filter((each) => !isVolume(each)));
   const merged = services.filter((part) => part.some(({ top }) => top !== part[0]!.top));
   if (merged.length > 0) {
-    open.add(
+    notes.failover.add(
       `colocated resources were merged into ${
         merged.map(([it]) => groupOf.get(it!)!.name).join(", ")
       }: check the order. ` +
@@ -211,7 +211,7 @@ function reportRecovery(
     ...lacks("failure-timeout") ? ["retries a failed node after 10 minutes (failure_timeout)"] : [],
   ];
   if (defaults.length > 0) {
-    open.add(`check the defaults: unlike Pacemaker, bascule ${defaults.join(" and ")}`);
+    notes.difference.add(`by default, unlike Pacemaker, bascule ${defaults.join(" and ")}`);
   }
 }
 
@@ -219,7 +219,7 @@ function reportStopped(primitives: readonly Primitive[]): void {
   const byRole = Map.groupBy(primitives, ({ meta }) => meta.get("target-role"));
   for (const [role, members] of byRole) {
     if (role === undefined || /^(started|master|promoted)$/i.test(role.takeValue())) continue;
-    role.differs(
+    role.requires(
       `${members.map(({ id }) => id).join(", ")} ${members.length > 1 ? "were" : "was"} stopped, ` +
         'but bascule starts every resource. Remove what must stay stopped, or run "bascule stop ' +
         'GROUP" after the first start',

@@ -165,7 +165,7 @@ function addAgent(
   const written = [...parameters].filter(([, { value }]) => value !== IN_FILE).map(
     ([name, pair]) => {
       if (/^\*{6}$/.test(pair.value)) {
-        pair.differs("the output hides this password, so enter it in the result");
+        pair.requires("the output hides this password, so enter it in the result");
       }
       if (isSecretName(name) && pair.value !== "") draft.hasPassword = true;
       return [name, tomlString(withNewDevices(draft, pair.value))] as const;
@@ -203,7 +203,7 @@ function addContainer({ group, source, settings = [] }: Target): void {
     );
   }
   const image = takeAttribute(engine, "image") ?? "IMAGE";
-  engine.take(1).differs(
+  engine.take(1).requires(
     `bascule does not create containers; run "${engine.name} create --name ${source.value} ` +
       `${image}" on each node, with the options of the bundle`,
   );

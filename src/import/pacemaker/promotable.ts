@@ -1,7 +1,5 @@
 /** Names what replaces a promotable clone, because bascule promotes only volumes. */
 
-import type { Draft } from "../result/draft.ts";
-
 const VOLUME = "put its data on a volume and run a single instance in the group that has its " +
   "virtual IP address; never start it on both nodes";
 const FOLLOW = 'let the address follow the primary with a check that has expect = "one"';
@@ -37,15 +35,4 @@ export function whyNotPromoted(types: readonly string[]): string {
   }
   const others = ALTERNATIVES.filter(([pattern]) => types.some((type) => pattern.test(type)));
   return [clone, `Instead, ${VOLUME}`, ...others.map(([, way]) => way)].join(". ");
-}
-
-/** Withdraws the advice to disable Pacemaker if a clone that was left out still needs it. */
-export function keepPacemakerFor(types: readonly string[], { oldUnits, open }: Draft): void {
-  if (!types.some(isHana)) return;
-  for (const unit of ["pacemaker", "corosync"]) oldUnits.delete(unit);
-  open.add(
-    "SAP HANA needs Pacemaker, so leave Pacemaker enabled. Pacemaker and bascule must not manage " +
-      "the same resource. Before you start bascule, remove HANA's resources and addresses from " +
-      "this file, and remove all other resources of this file from Pacemaker",
-  );
 }

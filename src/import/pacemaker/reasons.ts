@@ -1,7 +1,15 @@
 /** The outcomes of the parts of a CIB that are not translated. */
 
 import type { Item } from "../tree/item.ts";
-import { explain, FENCING, notCarried, notNeeded, type Reason } from "../tree/reasons.ts";
+import {
+  changesFailover,
+  explain,
+  FENCING,
+  notCarried,
+  notNeeded,
+  onlyDiffers,
+  type Reason,
+} from "../tree/reasons.ts";
 
 const NO = "(false|no|off|0)";
 const YES = "(true|yes|on|1)";
@@ -26,12 +34,12 @@ const PROPERTIES = [
     `(stonith|fencing)-enabled ${NO}|(stonith|fencing)-watchdog-timeout 0s?`,
     'bascule does not fence either, unless you set quorum = "fencing"',
   ),
-  notCarried(
+  changesFailover(
     "(stonith|fencing)-watchdog-timeout",
     "a failover does not wait for a node to reset itself; see watchdog in [cluster]",
   ),
-  notCarried("(stonith|fencing)-(enabled|action|timeout)", FENCING),
-  notCarried(
+  changesFailover("(stonith|fencing)-(enabled|action|timeout)", FENCING),
+  onlyDiffers(
     "(stonith|fencing)-[\\w-]+|[\\w-]+-fencing(-delay)?|fence-reaction",
     "bascule fences one node at a time, retries without a limit, and favours the active node " +
       "in a fence race",
@@ -40,7 +48,7 @@ const PROPERTIES = [
     "no-quorum-policy (stop|demote)",
     "a node without quorum suspends I/O and removes its virtual IP addresses",
   ),
-  notCarried(
+  onlyDiffers(
     "no-quorum-policy",
     "a node without quorum always suspends I/O and removes its virtual IP addresses, so two " +
       'nodes need a witness, or the quorum mode "fencing" or "survivor"',
@@ -50,13 +58,13 @@ const PROPERTIES = [
       `(symmetric-cluster|is-managed-default|stop-orphan-(resources|actions)) ${YES}`,
     DEFAULT,
   ),
-  notCarried("maintenance-mode|is-managed-default|stop-all-resources", UNMANAGED),
-  notCarried(
+  changesFailover("maintenance-mode|is-managed-default|stop-all-resources", UNMANAGED),
+  changesFailover(
     "symmetric-cluster",
     "every data node can run every group, even without a location constraint that allows it",
   ),
-  notCarried("placement-strategy", UTILIZATION),
-  notCarried(
+  changesFailover("placement-strategy", UTILIZATION),
+  onlyDiffers(
     "start-failure-is-fatal|default-resource-failure-stickiness",
     "a group fails over when a resource fails to start or has used up its restarts",
   ),
@@ -69,25 +77,25 @@ const META = [
     DEFAULT,
   ),
   notNeeded("description", "it is only a comment"),
-  notCarried("is-managed|maintenance", UNMANAGED),
-  notCarried("allow-migrate", "only QEMU guests can migrate; the resource is stopped and started"),
-  notCarried("ordered|col+ocated", "the resources of a group start in order on one node"),
+  changesFailover("is-managed|maintenance", UNMANAGED),
+  onlyDiffers("allow-migrate", "only QEMU guests can migrate; the resource is stopped and started"),
+  changesFailover("ordered|col+ocated", "the resources of a group start in order on one node"),
 ];
 
 const OPERATIONS = [
-  notCarried(
+  changesFailover(
     "on-fail",
     "a failed resource is restarted, and then its group fails over. After a failed stop, the " +
       'node needs "bascule cleanup", or it is reset if on_stop_failure = "self-fence"',
   ),
   notNeeded("start-delay 0s?|requires (nothing|quorum)|prereq nothing", DEFAULT),
-  notCarried("start-delay", "the first health check is not delayed"),
+  changesFailover("start-delay", "the first health check is not delayed"),
   notNeeded("record-pending", BOOKKEEPING),
 ];
 
 /** For the parameters of the resource agents that a built-in kind replaces. */
 export const PARAMETERS = [
-  notCarried(
+  onlyDiffers(
     "arp-[\\w-]+",
     "announcements are controlled only by announce_count and announce_interval",
   ),
@@ -100,8 +108,11 @@ export const PARAMETERS = [
 
 const NODES = [
   notNeeded(`(standby|maintenance) ${NO}|type (normal|member)`, DEFAULT),
-  notCarried("standby", 'the node starts as a normal node; run "bascule standby NODE" afterwards'),
-  notCarried("maintenance", UNMANAGED),
+  changesFailover(
+    "standby",
+    'the node starts as a normal node; run "bascule standby NODE" afterwards',
+  ),
+  changesFailover("maintenance", UNMANAGED),
 ];
 
 const ELEMENTS = [
@@ -116,9 +127,15 @@ const ELEMENTS = [
     "acls|role|user|acl_target|acl_group",
     "there are no roles; the file mode of the agent's socket controls access",
   ),
-  notCarried("bundle", 'create a container on each node and add it to a group as "container:NAME"'),
-  notCarried("rsc_ticket", "tickets are not supported, so the resources run without one"),
-  notCarried("tags?", "tags are not supported, and neither are constraints that refer to them"),
+  changesFailover(
+    "bundle",
+    'create a container on each node and add it to a group as "container:NAME"',
+  ),
+  changesFailover("rsc_ticket", "tickets are not supported, so the resources run without one"),
+  changesFailover(
+    "tags?",
+    "tags are not supported, and neither are constraints that refer to them",
+  ),
 ];
 
 /** The attributes of the `cib` element. */

@@ -3,12 +3,12 @@
 import type { Draft, VolumeDraft } from "../result/draft.ts";
 import { addPing } from "../result/services.ts";
 import { ONE_PRIMARY } from "../result/shared_volumes.ts";
-import { type Item, OVERRIDDEN } from "../tree/item.ts";
+import { type Item, OVERRIDDEN, type Severity } from "../tree/item.ts";
 import { hyphenated } from "../tree/reasons.ts";
 import { takeDuration, takeInteger, truthOf } from "../tree/values.ts";
 import { enter, type Pairs, pairsOf, takeAttribute } from "./cib.ts";
 import { ClusterStorage } from "./cluster_storage.ts";
-import { keepPacemakerFor, whyNotPromoted } from "./promotable.ts";
+import { whyNotPromoted } from "./promotable.ts";
 
 /** A primitive or a bundle that becomes a resource. */
 export interface Primitive {
@@ -105,10 +105,10 @@ export class Resources {
       const others = types.filter((_, at) =>
         !this.storage.volumeOf(leaves[at]!) && !this.storage.whyUnneeded(leaves[at]!)
       );
-      const obstacle = isBuiltIn ? undefined : whyNoClone(element, own, others);
-      if (obstacle !== undefined) {
-        element.lose(obstacle);
-        keepPacemakerFor(others, this.draft);
+      const loss = isBuiltIn ? undefined : whyNoClone(element, own, others);
+      if (loss !== undefined) {
+        element.lose(loss.why, loss.severity);
+        this.draft.hasLeftOutService = true;
         // A group of cloned resources can contain the ping resource.
         for (const leaf of leaves.filter((_, index) => isPing(types[index]!))) {
           this.#readPrimitive(leaf, top, inherited);
@@ -132,7 +132,7 @@ export class Resources {
     for (const name of ["promotable", "clone-node-max"]) meta.get(name)?.take(1);
     for (const [name, usual, how] of CLONE_OPTIONS) {
       const pair = meta.get(name);
-      if (pair !== undefined && truthOf(pair.takeValue()) !== usual) pair.differs(how);
+      if (pair !== undefined && truthOf(pair.takeValue()) !== usual) pair.requires(how);
     }
   }
 
@@ -191,7 +191,7 @@ export class Resources {
   #readPing(sources: readonly Item[], parameters: Pairs, meta: Pairs): void {
     const hosts = parameters.get("host_list");
     if (this.draft.cluster.ping.size > 0) {
-      hosts?.differs(
+      hosts?.requires(
         "all ping targets are merged in [cluster]; a group can have its own ping list",
       );
     }
@@ -207,7 +207,7 @@ export class Resources {
         dampen.differs("all groups share the ping_settle of [cluster], which is at least 3 s");
       }
     }
-    for (const name of ["attempts", "timeout"]) parameters.get(name)?.lose(timing);
+    for (const name of ["attempts", "timeout"]) parameters.get(name)?.lose(timing, "difference");
     for (const op of sources.flatMap(operationsOf)) dismissOperation(op, timing);
     const role = meta.get("target-role");
     if (/^stopped$/i.test(role?.takeValue() ?? "")) role!.differs("the targets are pinged anyway");
@@ -268,7 +268,7 @@ function readCloneOptions(meta: Pairs, volumes: readonly VolumeDraft[]): void {
   for (const [name, pair] of meta) {
     if (/^(master|promoted)-max$/.test(name) && takeInteger(pair) > 1) {
       for (const volume of volumes) volume.shared = true;
-      pair.differs(ONE_PRIMARY);
+      pair.requires(ONE_PRIMARY);
     } else if (
       /^(promotable|notify|interleave|ordered|(clone|master|promoted)-(node-)?max)$/.test(name)
     ) {
@@ -277,16 +277,25 @@ function readCloneOptions(meta: Pairs, volumes: readonly VolumeDraft[]): void {
   }
 }
 
-function whyNoClone(element: Item, meta: Pairs, agents: readonly string[]): string | undefined {
+function whyNoClone(
+  element: Item,
+  meta: Pairs,
+  agents: readonly string[],
+): { why: string; severity: Severity } | undefined {
+  if (element.name.startsWith("master") || truthOf(meta.get("promotable")?.value)) {
+    return { why: whyNotPromoted(agents), severity: "obstacle" };
+  }
   const types = agents.join(", ");
+  if (/Filesystem|IPaddr|IPv6addr|controld|dlm|o2cb|LVM|lvmlockd|clvm|drbd/.test(types)) {
+    const why =
+      `this clone of ${types} shares storage or an address between nodes, which bascule ` +
+      "supports only for OCFS2 or a single GFS2 directly on an imported DRBD resource. Do not " +
+      "start it at boot; use a single instance in a group instead";
+    return { why, severity: "obstacle" };
+  }
   const perNode = meta.get("clone-node-max")?.value ?? "1";
-  return element.name.startsWith("master") || truthOf(meta.get("promotable")?.value)
-    ? whyNotPromoted(agents)
-    : /Filesystem|IPaddr|IPv6addr|controld|dlm|o2cb|LVM|lvmlockd|clvm|drbd/.test(types)
-    ? `this clone of ${types} shares storage or an address between nodes, which bascule supports ` +
-      "only for OCFS2 or a single GFS2 directly on an imported DRBD resource. Do not start it at " +
-      "boot; use a single instance in a group instead"
-    : truthOf(meta.get("globally-unique")?.value) || perNode !== "1"
-    ? `the instances of this clone of ${types} differ from each other; write one group for each`
-    : undefined;
+  if (!truthOf(meta.get("globally-unique")?.value) && perNode === "1") return undefined;
+  const why =
+    `the instances of this clone of ${types} differ from each other; write one group for each`;
+  return { why, severity: "failover" };
 }

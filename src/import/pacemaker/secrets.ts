@@ -7,6 +7,9 @@ const SECRETS = "/var/lib/pacemaker/lrm/secrets";
 
 /** Returns the path of the file, and notes at the parameter that the file must stay. */
 export function secretFile(resource: string, name: string, parameter: Item | undefined): string {
-  parameter?.differs(`the value is read from ${SECRETS}; keep that file on every data node`);
+  parameter?.requires(
+    `the value is read from ${SECRETS}; keep that file on every data node`,
+    "step",
+  );
   return `${SECRETS}/${resource}/${name}`;
 }

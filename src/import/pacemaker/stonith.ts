@@ -38,7 +38,7 @@ export function readFencing(
       ? "fencing was disabled, so the device was not in use"
       : translate(primitive);
     if (typeof device === "string") {
-      source.lose(device);
+      source.lose(device, isDisabled ? "difference" : "failover");
       continue;
     }
     property("enabled")?.take(1);
@@ -104,7 +104,7 @@ function withSecrets<T extends Exclude<Translation, string>>(
   const [parameters, files] = [new Map(device.parameters), new Map(device.files)];
   for (const [name, value] of device.parameters) {
     const old = name === "password" ? password ?? name : name;
-    if (/^\*{3,}$/.test(value)) pairs.get(old)?.differs("the value is masked; enter the real one");
+    if (/^\*{3,}$/.test(value)) pairs.get(old)?.requires("the value is masked; enter the real one");
     if (value !== IN_FILE) continue;
     parameters.delete(name);
     files.set(name, secretFile(id, old, pairs.get(old)));
@@ -142,10 +142,11 @@ function intervalOf({ sources }: Primitive): number | undefined {
 function explainParameters(parameters: Pairs): void {
   for (const [name, pair] of parameters) {
     if (pair.isClaimed) continue;
-    if (/^(pcmk_delay_(base|max)|delay)$/.test(name)) pair.lose(RACE);
+    if (/^(pcmk_delay_(base|max)|delay)$/.test(name)) pair.lose(RACE, "difference");
     else if (name === "pcmk_host_check") pair.dismiss("each node has its own fence");
-    else if (/^pcmk_\w+_timeout$/.test(name)) pair.lose("one timeout applies to all actions");
-    else if (/^pcmk_\w+_retries$/.test(name)) pair.dismiss("a failed fence is always retried");
+    else if (/^pcmk_\w+_timeout$/.test(name)) {
+      pair.lose("one timeout applies to all actions", "difference");
+    } else if (/^pcmk_\w+_retries$/.test(name)) pair.dismiss("a failed fence is always retried");
   }
 }
 

@@ -19,7 +19,9 @@ export function addVirtualDomain(target: Target, primitive: Primitive): boolean 
   const xml = config.takeValue();
   const guess = plainName(xml.replace(/^.*\/|\.xml$/g, "")).replace(/^\d+$/, "vm$&");
   const name = draft.freeName("resource", guess);
-  draft.open.add(`check that the <name> in ${xml} is ${name}, or correct the name of the resource`);
+  draft.notes.failover.add(
+    `check that the <name> in ${xml} is ${name}, or correct the name of the resource`,
+  );
   const own: Settings = [["kind", tomlString("vm")], ["name", tomlString(name)], [
     "xml",
     tomlString(xml),

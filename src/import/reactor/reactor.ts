@@ -22,7 +22,10 @@ export function importReactor(files: readonly SourceFile[], draft: Draft): reado
   const roots = files.flatMap(readReactor);
   const promoters = roots.flatMap((root) => root.all("promoter")).filter((promoter) => {
     if (!promoter.place.file.endsWith(".toml.disabled")) return promoter.take();
-    promoter.lose("the snippet is disabled; to import it, give it a name that ends in .toml");
+    promoter.lose(
+      "the snippet is disabled; to import it, give it a name that ends in .toml",
+      "step",
+    );
     return false;
   });
   const sections = promoters.flatMap((promoter) => contentsOf(promoter, "resources"));
@@ -59,7 +62,7 @@ function addGroup(source: Item, draft: Draft): void {
   // Import the group even without its DRBD resource, so that its settings are still reported.
   if (draft.resources.has(source.name)) addVolumes(target, source.name);
   else {
-    draft.open.add(
+    draft.notes.failover.add(
       `DRBD resource ${source.name} is not defined, so its group has no replicated data; import ` +
         "the DRBD configuration as well. LINSTOR keeps it in /var/lib/linstor.d",
     );
@@ -67,7 +70,7 @@ function addGroup(source: Item, draft: Draft): void {
   if (choiceOf(source, "runner", "systemd", "shell") === "shell") addShellCommands(target);
   else {
     addUnits(target);
-    draft.open.add(
+    draft.notes.failover.add(
       "at the cutover, stop drbd-reactor on every node. That can leave its services running, so " +
         `then run "systemctl stop 'drbd-services@${
           escapedName(source.name)
@@ -122,7 +125,7 @@ function readPolicies({ draft, group, source }: Target): void {
   }
   const others = draft.nodes.filter((node) => !group.canRunOn(node)).map(({ name }) => name);
   if (others.length > 0) {
-    source.differs(
+    source.requires(
       `the group cannot run on ${others.join(", ")}, because it needs a local replica, whereas ` +
         "drbd-reactor could also promote a diskless node. All nodes of the cluster count for the quorum",
     );

@@ -1,6 +1,6 @@
 /** The outcomes of the drbd-reactor settings that are not translated. */
 
-import { LOGS, notCarried, notNeeded } from "../tree/reasons.ts";
+import { changesFailover, LOGS, notCarried, notNeeded, onlyDiffers } from "../tree/reasons.ts";
 
 const OWN = "it applies only to drbd-reactor or to DRBD itself";
 
@@ -27,18 +27,18 @@ export const RESOURCE_REASONS = [
     "(dependencies|target)-as (Requires|BindsTo)",
     "each resource of a group depends on the resources before it",
   ),
-  notCarried(
+  onlyDiffers(
     "(dependencies|target)-as",
     "the group starts and requires all its resources, so it fails over if one of them cannot run",
   ),
   notNeeded("on-drbd-demote-failure none", "bascule does not reset a node by default either"),
-  notCarried(
+  changesFailover(
     "on-drbd-demote-failure",
     "a node that cannot stop the group is not reset, and the group fails over anyway. To reset " +
       'the node, set on_stop_failure = "self-fence" in the group and watchdog in [cluster]',
   ),
   notNeeded("secondary-force true", "a volume is demoted even if it is still in use"),
-  notCarried("secondary-force", "a volume is demoted even if it is still in use"),
+  onlyDiffers("secondary-force", "a volume is demoted even if it is still in use"),
   notNeeded(
     "sleep-before-promote-factor|fencing-promote-delay",
     "the nodes agree on the active node instead of racing for the promotion",

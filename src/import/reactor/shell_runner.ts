@@ -21,13 +21,13 @@ export function addShellCommands(target: Target): void {
       ["stop", commandLine(stop)],
     ]),
   });
-  source.differs(
+  source.requires(
     "each list of commands must finish within 30 s (start_timeout, stop_timeout). The guard does " +
       "not cover the mounts, addresses and units that commands start, so replace those commands " +
       "with resources of kind mount, ip and systemd",
   );
   if (entriesOf(source, "stop").length > 0) return;
-  draft.open.add(
+  draft.notes.failover.add(
     `write the stop command of group ${group.name}. Without a stop list, drbd-reactor ran the ` +
       "start commands again in reverse order, which was not imported",
   );

@@ -44,7 +44,7 @@ function addUnit({ draft, group, source }: Target): void {
   group.resources.push({ toml: tomlString(`systemd:${unit}`), service: unit });
   const devices = [...group.volumes].map((it) => `${it.device} instead of ${it.oldDevice}`)
     .join(", ") || "/dev/nbd… instead of /dev/drbd…";
-  draft.open.add(
+  draft.notes.failover.add(
     unit.endsWith(".mount")
       ? `if ${unit} mounts a DRBD device, delete that unit on every node at the cutover, and ` +
         `replace it with ${
@@ -106,7 +106,7 @@ function addAgent(target: Target, entry: Item): Item {
   };
   const name = addOcfAgent({ ...target, source }, primitive, { settings: AGENT_TIMES });
   if (name !== undefined && name !== escapedName(id)) {
-    source.differs(
+    source.requires(
       "the agent gets a different OCF_RESOURCE_INSTANCE than under drbd-reactor. Set any parameter " +
         "whose default depends on that name, such as scsi_id and scsi_sn of an iSCSI logical unit",
     );

@@ -7,7 +7,7 @@
 
 import { isPlainName } from "../../config/values/names.ts";
 import type { Device, Level, MethodDraft } from "./fence_devices.ts";
-import type { Item } from "../tree/item.ts";
+import type { Item, Severity } from "../tree/item.ts";
 import { type Settings, tomlTable } from "./toml.ts";
 
 /** Facts that are not in the files, but that this machine may know. */
@@ -145,8 +145,15 @@ export class Draft {
   readonly providers = new Map<"aws" | "hetzner", { readonly region: string | undefined }>();
   /** The hooks by name, as inline tables. */
   readonly hooks = new Map<string, string>();
-  /** Values that are missing or were guessed, for the top of the file. */
-  readonly open = new Set<string>();
+  /** The reports that belong to no single item, such as values that are missing or were guessed. */
+  readonly notes: Readonly<Record<Severity, Set<string>>> = {
+    obstacle: new Set(),
+    failover: new Set(),
+    step: new Set(),
+    difference: new Set(),
+  };
+  /** Whether a service of the old cluster was left out without even an empty group. */
+  hasLeftOutService = false;
   /** The systemd units of the old cluster software. */
   readonly oldUnits = new Set<string>();
   /**
@@ -172,6 +179,12 @@ export class Draft {
     readonly surroundings: HostFacts,
     readonly realNames: ReadonlyMap<string, string> = new Map(),
   ) {}
+
+  /** Whether the old cluster has resources, of which none has become part of a group. */
+  get hasLostAllResources(): boolean {
+    const hadResources = this.hasLeftOutService || this.groups.length > 0;
+    return hadResources && this.groups.every(({ resources }) => resources.length === 0);
+  }
 
   /** The node with this name. Case does not matter, and a short name matches a qualified one. */
   findNode(name: string): NodeDraft | undefined {

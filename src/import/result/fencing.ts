@@ -44,15 +44,19 @@ export function assignDevices(draft: Draft): void {
     if (isIn(uses)) continue;
     const isUnclear = ambiguous.includes(device) || device.isFixed && device.hosts.size === 0;
     const unused = "it belongs to no data node, or to no fencing level that was carried over";
-    device.source.lose(isIn(sound) ? replaced : isUnclear ? NO_TARGET : unused);
+    if (isIn(sound)) device.source.lose(replaced, "difference");
+    else device.source.lose(isUnclear ? NO_TARGET : unused);
   }
   for (const level of fenceLevels) {
     const isIn = (some: readonly Use[]) => some.some((use) => use.level === level);
     if (isIn(uses) || level.target === undefined) continue;
-    level.source.lose(
-      isIn(sound) ? replaced : `the level with ${level.ids.join(", ")} applies to no data node, ` +
-        "or not all of its devices were carried over",
-    );
+    if (isIn(sound)) level.source.lose(replaced, "difference");
+    else {
+      level.source.lose(
+        `the level with ${level.ids.join(", ")} applies to no data node, or not all of its ` +
+          "devices were carried over",
+      );
+    }
   }
 }
 
@@ -84,7 +88,7 @@ function usesFor(node: NodeDraft, draft: Draft): Use[] {
 /** A level whose target was not understood may be that of this node. */
 function needsOthers({ id, source }: Device, node: NodeDraft, { fenceLevels }: Draft): boolean {
   if (!fenceLevels.some(({ ids }) => ids.length > 1 && ids.includes(id))) return false;
-  source.differs(`it is not used for ${node.name}, because it may control only one power supply`);
+  source.requires(`it is not used for ${node.name}, because it may control only one power supply`);
   return true;
 }
 
@@ -96,7 +100,7 @@ function agentFor(device: Device, node: NodeDraft, draft: Draft): AgentDraft {
   const { hostParameter, hosts, parameters, source } = device;
   if (hostParameter === undefined) return device;
   if (hosts.size === 0) {
-    source.differs(
+    source.requires(
       `the device has no list of nodes, so each node's name is used as its ${hostParameter}; ` +
         "check that the device knows the nodes by these names",
     );
@@ -113,7 +117,7 @@ function keyOf(method: readonly AgentDraft[]): string {
 
 /** Two nodes fence each other. With more voters, only a group on shared storage needs the fence. */
 export function chooseFencing(draft: Draft): void {
-  const { nodes, groups, cluster, open } = draft;
+  const { nodes, groups, cluster, notes } = draft;
   const agents = nodes.flatMap(({ fence }) => fence.flat());
   const lacking = nodes.filter(({ witness, fence }) => !witness && fence.length === 0);
   const isComplete = agents.length > 0 && lacking.length === 0;
@@ -130,7 +134,7 @@ export function chooseFencing(draft: Draft): void {
       settings.set("requires_fence", "true");
     }
     for (const path of cluster.quorum === "fencing" ? [] : networkMounts) {
-      open.add(
+      notes.failover.add(
         `${path} of group ${name} is a network file system, to which the old node can still send ` +
           "cached writes after a failover. " + (requiresFence
             ? "The group has requires_fence = true for that reason"
@@ -138,7 +142,7 @@ export function chooseFencing(draft: Draft): void {
       );
     }
     for (const disk of sharedDisks) {
-      open.add(
+      notes.failover.add(
         `check that ${disk} of group ${name} is shared storage, because it is not replicated` +
           (requiresFence
             ? ". The group has requires_fence = true for that reason"
@@ -150,15 +154,17 @@ export function chooseFencing(draft: Draft): void {
   }
   if (agents.length === 0) return;
   draft.hasPassword ||= agents.some(({ parameters }) => [...parameters.keys()].some(isSecretName));
-  open.add(
+  notes.failover.add(
     'install the package fence-agents, and run "bascule check --host" and "bascule fence --check" ' +
       "on each data node",
   );
   for (const { name } of lacking) {
-    open.add(`${name} cannot be fenced: add its fence (option --fence-agent ${name}=AGENT,…)`);
+    notes.failover.add(
+      `${name} cannot be fenced: add its fence (option --fence-agent ${name}=AGENT,…)`,
+    );
   }
   if (requiresFence && groups.every(({ settings }) => !settings.has("requires_fence"))) {
-    open.add(
+    notes.failover.add(
       "with three or more nodes, a failover fences no node unless the group has requires_fence = " +
         "true. Set that on every group that uses a shared disk or a network file system. If " +
         "there is none, you can remove the fence entries",

@@ -43,7 +43,9 @@ export function finish(draft: Draft): readonly Gap[] {
   }
   finishMigrations(draft);
   const gaps = gapsOf(draft);
-  for (const gap of gaps) draft.open.add(adviceFor(gap));
+  for (const gap of gaps) {
+    draft.notes[gap.kind === "quorum" ? "failover" : "step"].add(adviceFor(gap));
+  }
   return gaps;
 }
 
@@ -93,32 +95,37 @@ function adviceFor(gap: Gap): string {
  * Warns that bascule needs a majority if the old software did not. Two-node clusters get the advice
  * to add a witness instead.
  */
-function reportMajority({ nodes: { length }, withoutQuorum, open }: Draft): void {
+function reportMajority({ nodes, withoutQuorum, notes }: Draft): void {
+  const { length } = nodes;
   if (withoutQuorum === undefined || length < MIN_VOTERS) return;
   const majority = Math.floor(length / 2) + 1;
-  open.add(
-    `plan for the quorum: ${withoutQuorum} kept serving on the last remaining node, but bascule ` +
+  // Two data nodes and a witness still survive the loss of either data node, as before.
+  const isPair = nodes.filter(({ witness }) => !witness).length === 2;
+  notes[isPair ? "difference" : "failover"].add(
+    `${withoutQuorum} kept serving on the last remaining node, but bascule ` +
       `needs a majority of ${majority} of the ${length} nodes. With fewer, no group fails over, ` +
       "and the active node removes its virtual IP addresses, unless it has the only up-to-date " +
       "replicas of the group's volumes",
   );
 }
 
-function checkNodes({ nodes, lines, open }: Draft): void {
+function checkNodes({ nodes, lines, notes }: Draft): void {
   const data = nodes.filter(({ witness }) => !witness);
   if (data.length === 2) { for (const node of data) node.lines.push(...lines); }
   else if (lines.length > 0) {
-    open.add(
+    notes.step.add(
       `add serial:DEVICE to the links of the two nodes that are connected by ${lines.join(", ")}`,
     );
   }
   for (const { name } of nodes.filter(({ isLabel, isMember }) => isLabel && !isMember)) {
-    open.add(`check that ${name}, which is an ID in keepalived.conf, is the host name of its node`);
+    notes.step.add(
+      `check that ${name}, which is an ID in keepalived.conf, is the host name of its node`,
+    );
   }
   const members = data.filter(({ isMember }) => isMember).map(({ name }) => name);
   for (const { name, isMember } of members.length >= 2 ? data : []) {
     if (isMember) continue;
-    open.add(
+    notes.failover.add(
       `${name} is not a node of the old cluster manager, which has ${members.join(", ")}. If it ` +
         "is another name for one of these nodes, use one name in all files and import them again",
     );
@@ -127,8 +134,12 @@ function checkNodes({ nodes, lines, open }: Draft): void {
 
 function checkGroups(draft: Draft): void {
   const groups = draft.groups.filter(({ resources }) => resources.length > 0);
+  if (draft.hasLostAllResources) {
+    draft.notes.obstacle.add("no resource of the old cluster could be imported into a group");
+    return;
+  }
   if (groups.length === 0) {
-    draft.open.add(
+    draft.notes.failover.add(
       "define the groups: import haresources, keepalived.conf, drbd-reactor's files or the " +
         "Pacemaker configuration, or add [groups.NAME]",
     );
@@ -136,7 +147,7 @@ function checkGroups(draft: Draft): void {
   }
   for (const group of groups) {
     for (const { name } of group.prefer.filter((node) => !group.canRunOn(node))) {
-      draft.open.add(
+      draft.notes.failover.add(
         `${name} was a preferred node of group ${group.name}, but it cannot run that group, ` +
           "because it is a witness or does not store the group's volumes",
       );
@@ -145,14 +156,14 @@ function checkGroups(draft: Draft): void {
     if (
       group.banned.size > 0 && draft.nodes.every((node) => node.witness || group.banned.has(node))
     ) {
-      draft.open.add(
+      draft.notes.failover.add(
         `group ${group.name} was not allowed on any data node, but it can now run on all of them: set its nodes, or remove it`,
       );
     }
   }
   const used = new Set(groups.flatMap(({ volumes }) => [...volumes]));
   for (const { name } of draft.volumes.filter((volume) => !used.has(volume))) {
-    draft.open.add(
+    draft.notes.failover.add(
       `no group uses volume ${name}: add "volume:${name}" to the resources of a group`,
     );
   }
@@ -161,7 +172,7 @@ function checkGroups(draft: Draft): void {
 /**
  * Makes the heartbeat timeouts consistent, because the old software accepts contradictory values.
  */
-function adjustTimes({ cluster, open }: Draft): void {
+function adjustTimes({ cluster, notes }: Draft): void {
   const { keepalive, deadtime, warntime, initdead } = cluster;
   if (deadtime !== undefined && keepalive === undefined) {
     cluster.keepalive = Math.max(10, Math.min(1000, Math.floor(deadtime / 5)));
@@ -170,7 +181,7 @@ function adjustTimes({ cluster, open }: Draft): void {
       2 * keepalive,
       deadtime ?? Math.max(USUAL_DEADTIME_MS, 5 * keepalive),
     );
-    open.add(
+    notes.step.add(
       deadtime === undefined
         ? "check deadtime: the old file has none, so it was set to five times keepalive, but at " +
           `least ${USUAL_DEADTIME_MS / 1000}s`
@@ -180,10 +191,10 @@ function adjustTimes({ cluster, open }: Draft): void {
   const dead = cluster.deadtime ?? USUAL_DEADTIME_MS;
   if (warntime !== undefined && (warntime > dead || warntime < (cluster.keepalive ?? 200))) {
     delete cluster.warntime;
-    open.add("warntime was not between keepalive and deadtime, so its default is used");
+    notes.difference.add("warntime was not between keepalive and deadtime, so its default is used");
   }
   if (initdead !== undefined && initdead < dead) {
     cluster.initdead = dead;
-    open.add("check initdead: it was increased, because it must be at least deadtime");
+    notes.step.add("check initdead: it was increased, because it must be at least deadtime");
   }
 }

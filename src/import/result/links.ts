@@ -44,13 +44,13 @@ export function findLinks(draft: Draft): void {
     for (const index of used) {
       if (index < kept || node.witness) continue;
       if (sharedBits(row[index]!, model.all[index]!) >= NETWORK_BITS) continue;
-      draft.open.add(
+      draft.notes.failover.add(
         `check that ${row[index]} of ${node.name} and ${model.all[index]} of ${model.node.name} ` +
           "can reach each other, because they were paired as one link",
       );
     }
     for (const address of all.filter((each) => !node.links.includes(each))) {
-      draft.open.add(
+      draft.notes.step.add(
         `${address} of ${node.name} is not used as a link, because not every data node has a ` +
           "known address on that network; add the other addresses to use that network, too",
       );
@@ -99,7 +99,7 @@ function assignPool(network: string, addresses: ReadonlySet<string>, draft: Draf
   });
   if (unclear.length === 0) return;
   if (unclear.length !== free.size) {
-    draft.open.add(
+    draft.notes.failover.add(
       `the node that has ${unclear.join(", ")} on ${network} is unknown: add each address to ` +
         "the links of its node",
     );
@@ -107,7 +107,7 @@ function assignPool(network: string, addresses: ReadonlySet<string>, draft: Draf
   }
   const nodes = [...free];
   if (nodes.length > 1) {
-    draft.open.add(
+    draft.notes.failover.add(
       `check the addresses on ${network}: the old file does not specify which node has which ` +
         "address, so " +
         nodes.map(({ name }, index) => `${unclear[index]} was assigned to ${name}`).join(", "),

@@ -3,7 +3,7 @@
 import type { Draft } from "./draft.ts";
 
 /** Must run when the groups, the shared volumes and the quorum mode are final. */
-export function finishMigrations({ groups, cluster, open }: Draft): void {
+export function finishMigrations({ groups, cluster, notes }: Draft): void {
   for (const { name, resources, volumes } of groups) {
     if (resources.every(({ migrating }) => migrating === undefined)) continue;
     const toml = resources.at(-1)!.migrating;
@@ -11,7 +11,7 @@ export function finishMigrations({ groups, cluster, open }: Draft): void {
       [...volumes].every(({ shared }) => shared);
     if (toml !== undefined && isPossible) resources[volumes.size] = { toml };
     else {
-      open.add(
+      notes.failover.add(
         `a switchover of group ${name} reboots its virtual machines. For live migration, give each ` +
           "one a group that contains nothing else but its volumes, set shared = true for these " +
           'volumes and migrate = true for the virtual machine, and do not use quorum = "survivor"',

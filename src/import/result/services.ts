@@ -64,7 +64,7 @@ export function addAddress(target: Target, { ip, prefix, device, label }: Addres
   }
   const whole = `${ip}/${given}`;
   if (prefix === "") {
-    draft.open.add(
+    draft.notes.failover.add(
       `the prefix length of ${whole} is a guess; compare it with the output of "ip address"`,
     );
   }
@@ -154,7 +154,7 @@ export function addMount(target: Target, { device, path, type, options }: Mount)
   const isLast = volume !== undefined && volume === group.lastVolume;
   warnOfDevice(target, device, volume);
   if (/^(gfs2?|ocfs2)$/.test(type ?? "") && !group.everywhere) {
-    source.differs(
+    source.requires(
       `${type} needs a lock manager, which bascule provides only for OCFS2 and GFS2 on a shared ` +
         "volume in a group with everywhere = true",
     );
@@ -184,18 +184,18 @@ function warnOfDevice(
   volume?: VolumeDraft,
 ): void {
   if (volume !== undefined && !group.volumes.has(volume)) {
-    draft.open.add(
+    draft.notes.failover.add(
       `${shown(source)} mounts volume ${volume.name}, but group ${group.name} does not start ` +
         `that volume first; put "volume:${volume.name}" before the mount`,
     );
   } else if (volume === undefined && device.startsWith("/dev/drbd")) {
-    draft.open.add(
+    draft.notes.failover.add(
       `no imported DRBD resource has the device ${device}; import the DRBD configuration as well`,
     );
   } else if (volume === undefined && group.volumes.size === 0) {
     group.sharedDisks.push(device);
   } else if (volume === undefined) {
-    draft.open.add(
+    draft.notes.failover.add(
       `check that ${device} is stored on a volume of group ${group.name}. Otherwise it is not ` +
         "replicated. If it is shared storage, configure fencing and set requires_fence = true",
     );
@@ -212,12 +212,12 @@ export function checkStorageAgent({ draft, group, source }: Target, type: string
   ) {
     if (group.volumes.size === 0) group.sharedDisks.push(`the ${type} storage`);
     else {
-      source.differs(
+      source.requires(
         `${type} must now use /dev/nbd… instead of /dev/drbd…, and never the backing disk; check its own configuration`,
       );
     }
   } else if (/drbd(?!links)/i.test(type) && draft.volumes.length > 0) {
-    source.differs(
+    source.requires(
       "this script seems to operate DRBD, which must never run on the disks of bascule's volumes; " +
         'replace it with "volume:NAME"',
     );
@@ -235,7 +235,7 @@ export function addPing(draft: Draft, source: Item, targets: readonly string[]):
   for (const target of targets) {
     const ip = addressOf(draft, target);
     if (ip !== undefined) draft.cluster.ping.add(ip);
-    else source.differs(`host names are not resolved; add the address of ${target} to ping`);
+    else source.requires(`host names are not resolved; add the address of ${target} to ping`);
   }
 }
 

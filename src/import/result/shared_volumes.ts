@@ -10,28 +10,28 @@ export const ONE_PRIMARY = "the volume has shared = true: one node is Primary, a
   "everywhere = true; clustered LVM is not supported. Remove the key if only one node needs the volume";
 
 /** Lists the remaining steps, and makes a volume ordinary if it cannot be shared and need not be. */
-export function finishSharedVolumes({ volumes, groups, cluster, open }: Draft): void {
+export function finishSharedVolumes({ volumes, groups, cluster, notes }: Draft): void {
   for (const volume of volumes.filter(({ shared }) => shared)) {
     const { name, settings } = volume;
     const user = groups.find((group) => group.everywhere && group.volumes.has(volume));
     if (user !== undefined && volume.holdsGfs2) {
       user.settings.set("on_stop_failure", '"self-fence"');
       cluster.watchdog ??= "/dev/watchdog";
-      open.add(
+      notes.failover.add(
         `GFS2 on volume ${name} needs no conversion, but its fcntl locks will fail unless it is ` +
           "mounted with localflocks. A node that loses the volume is reset, so check the watchdog " +
           `${cluster.watchdog} on every node. If the service dlm is enabled, disable it and reboot ` +
           "the node",
       );
     } else if (user !== undefined) {
-      open.add(
+      notes.failover.add(
         `if OCFS2 on volume ${name} used Pacemaker's cluster stack, convert it after the agents ` +
           `have started: bascule volume fsck ${name} -- tunefs.ocfs2 --update-cluster-stack. ` +
           "fcntl locks then apply only within each node. If the service o2cb is enabled, disable it",
       );
     } else if (cluster.quorum === "survivor" || settings.get("protocol") === '"A"') {
       volume.shared = false;
-      open.add(
+      notes.failover.add(
         `shared = true was left out of volume ${name}, because it is not possible with protocol A ` +
           'or quorum = "survivor"',
       );

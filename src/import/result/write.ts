@@ -1,49 +1,33 @@
-/** Writes a draft as the text of a `bascule.toml`, with the lists of outcomes as comments. */
+/** Writes a draft as the text of a `bascule.toml`, with the report as comments. */
 
 import { tomlArray, tomlKey, tomlString } from "../../base/quote.ts";
 import { formatSize } from "../../config/syntax/units.ts";
 import { USUAL_DEADTIME_MS } from "../../config/types.ts";
 import { healthHint } from "./health.ts";
 import { fenceLines } from "./fence_lines.ts";
-import type { Account, Entry } from "../tree/account.ts";
 import type { Draft, GroupDraft, NodeDraft, VolumeDraft } from "./draft.ts";
+import { type Report, wrap } from "./report.ts";
 import { lockLines } from "./shared_volumes.ts";
 import { tomlDuration, tomlTable } from "./toml.ts";
 
-const WIDTH = 100;
 const LINK_PORT = 6940;
 
-/** The lists that the user must read. They go to the top of the file and to standard error. */
-export function writeSummary({ open }: Draft, { lost }: Account): string[] {
-  return [
-    ...open.size === 0 ? [] : ["STILL TO DO", ...[...open].flatMap((text) => wrap(text, "- "))],
-    ...open.size > 0 && lost.length > 0 ? [""] : [],
-    ...lost.length === 0 ? [] : ["NOT CARRIED OVER, OR ONLY IN PART", ...listOf(lost)],
-  ];
-}
-
-/** Returns the complete text of the new configuration file. */
+/**
+ * Returns the complete text of the new configuration file.
+ *
+ * @param report the verdict and the lists, which become its first lines
+ */
 export function writeConfiguration(
   draft: Draft,
-  account: Account,
+  report: Report,
   files: readonly string[],
 ): string {
-  const { nodes, volumes, groups, cluster, oldUnits } = draft;
-  // DRBD is stopped last, because the others use it.
-  const units = [...oldUnits].sort((a, b) => Number(a === "drbd") - Number(b === "drbd"));
-  const summary = writeSummary(draft, account);
+  const { nodes, volumes, groups, cluster } = draft;
   const lines = [
-    ...comment(`Imported from ${files.join(", ")}.`),
-    ...comment('Check this file with "bascule check -c FILE".'),
-    ...comment(
-      'Create the cluster key with "bascule config key". Set up the nodes with "bascule apply".',
-    ),
-    ...units.length === 0 ? [] : comment(
-      "Before you start bascule on any node, stop and disable the old cluster software on " +
-        `every node: systemctl disable --now ${units.join(" ")}`,
-    ),
+    ...commented(report.lines),
     "#",
-    ...commented(summary.length > 0 ? summary : ["Nothing is missing, and nothing was lost."]),
+    ...comment(`Imported from ${files.join(", ")}.`),
+    ...report.isReplaceable ? instructionLines(draft) : [],
     ...clusterLines(draft),
     ...nodes.flatMap((node) => nodeLines(node, cluster.fence)),
     ...nodes.length >= 3 || cluster.quorum !== "majority" ? [] : witnessLines(nodes[0]),
@@ -54,31 +38,24 @@ export function writeConfiguration(
     ...groups.filter(isWritten).flatMap((group) => groupLines(group, draft)),
     ...draft.hooks.size === 0 ? [] : ["", "[hooks]"],
     ...[...draft.hooks].map(([name, table]) => `${tomlKey(name)} = ${table}`),
-    ...account.unneeded.length === 0
-      ? []
-      : ["", ...commented(["NOT NEEDED", ...listOf(account.unneeded)])],
+    ...report.unneeded.length === 0 ? [] : ["", ...commented(report.unneeded)],
   ];
   return lines.join("\n") + "\n";
 }
 
-/** One entry for each reason, which lists all items that have this reason. */
-function listOf(entries: readonly Entry[]): string[] {
-  return [...Map.groupBy(entries, ({ why }) => why)].flatMap(([why, same]) =>
-    wrap(`${[...new Set(same.map(({ shown }) => shown))].join("; ")}: ${why}`, "- ")
-  );
-}
-
-/** Wraps a text so that it fits in a comment. Later lines are indented as far as `first`. */
-function wrap(text: string, first = ""): string[] {
-  const lines: string[] = [];
-  // A control character would end the comment or control the terminal.
-  for (const word of text.replace(/\p{Cc}+/gu, " ").split(" ")) {
-    const line = lines.at(-1);
-    if (line === undefined) lines.push(first + word);
-    else if (line.length + word.length + 3 > WIDTH) lines.push(" ".repeat(first.length) + word);
-    else lines[lines.length - 1] += ` ${word}`;
-  }
-  return lines;
+function instructionLines({ oldUnits }: Draft): string[] {
+  // DRBD is stopped last, because the others use it.
+  const units = [...oldUnits].sort((a, b) => Number(a === "drbd") - Number(b === "drbd"));
+  return [
+    ...comment('Check this file with "bascule check -c FILE".'),
+    ...comment(
+      'Create the cluster key with "bascule config key". Set up the nodes with "bascule apply".',
+    ),
+    ...units.length === 0 ? [] : comment(
+      "Before you start bascule on any node, stop and disable the old cluster software on " +
+        `every node: systemctl disable --now ${units.join(" ")}`,
+    ),
+  ];
 }
 
 function commented(lines: readonly string[]): string[] {

@@ -1,6 +1,6 @@
 /** Collects the outcome of every item of the trees, for the lists in the result. */
 
-import type { Item } from "./item.ts";
+import type { Item, Severity } from "./item.ts";
 
 /** One item that is reported. */
 export interface Entry {
@@ -13,7 +13,7 @@ export interface Entry {
 /** The items that were not simply translated. */
 export interface Account {
   /** Items that were not carried over, or only with a difference. */
-  readonly lost: Entry[];
+  readonly lost: (Entry & { readonly severity: Severity })[];
   readonly unneeded: Entry[];
 }
 
@@ -30,21 +30,28 @@ export function isSecretName(name: string): boolean {
 /** Walks the trees. The contents of an item that is not carried over are reported with it. */
 export function accountOf(roots: readonly Item[]): Account {
   const account: Account = { lost: [], unneeded: [] };
-  const visit = (item: Item): void => {
-    const report = (list: Entry[], why: string) => list.push({ item, shown: shown(item), why });
-    if (item.losses.size > 0 || !item.isClaimed) {
-      for (const why of item.losses.size > 0 ? item.losses : [UNKNOWN]) report(account.lost, why);
-      return;
+  const report = (item: Item, reasons: Iterable<readonly [string, Severity]>): void => {
+    for (const [why, severity] of reasons) {
+      account.lost.push({ item, shown: shown(item), why, severity });
     }
+  };
+  // A section that is not needed as a whole can still name a program that requires a step.
+  const reportNotes = (item: Item): void => {
+    report(item, item.notes);
+    item.children.forEach(reportNotes);
+  };
+  const visit = (item: Item): void => {
+    if (!item.isClaimed) return report(item, [[UNKNOWN, "step"]]);
+    if (item.losses.size > 0) return report(item, item.losses);
     const { used, unneeded = "" } = item;
     if (used === undefined) {
-      report(account.unneeded, unneeded);
-      if (item.isOpaque) return;
+      account.unneeded.push({ item, shown: shown(item), why: unneeded });
+      if (item.isOpaque) return reportNotes(item);
     } else {
-      for (const how of item.differences) report(account.lost, how);
+      report(item, item.notes);
       const rest = item.args.filter((_, index) => !used.has(index));
       const words = isSecret(item) ? "a part" : quoted(rest);
-      if (rest.length > 0) report(account.lost, `${words} has no translation and was left out`);
+      if (rest.length > 0) report(item, [[`${words} has no translation and was left out`, "step"]]);
     }
     item.children.forEach(visit);
   };

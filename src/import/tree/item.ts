@@ -34,6 +34,16 @@ export interface Place {
   readonly line: number;
 }
 
+/**
+ * What a report means for the migration:
+ *
+ * - `obstacle`: bascule has no equivalent of a service, so it cannot replace the cluster.
+ * - `failover`: a step that decides whether a failover happens, works or is safe.
+ * - `step`: any other step.
+ * - `difference`: a change of behaviour that requires no action.
+ */
+export type Severity = "obstacle" | "failover" | "step" | "difference";
+
 /** A statement or XML element, an XML attribute, or one of Pacemaker's name-value pairs. */
 export type Form = "statement" | "attribute" | "pair";
 
@@ -68,9 +78,9 @@ export class Item {
   /** Whether `unneeded` also applies to everything in the item, known or not. */
   isOpaque = false;
   /** Why the item, including everything in it, is not carried over. */
-  readonly losses = new Set<string>();
-  /** How the translation differs from the original. */
-  readonly differences = new Set<string>();
+  readonly losses = new Map<string, Severity>();
+  /** How the translation differs from the original, and what the user must do about it. */
+  readonly notes = new Map<string, Severity>();
 
   constructor(
     readonly name: string,
@@ -129,9 +139,14 @@ export class Item {
     return this.take(1).value;
   }
 
-  /** Marks the item as translated with a difference in behaviour, which is reported. */
+  /** Marks the item as translated with a difference that requires no action. */
   differs(how: string): this {
-    this.differences.add(how);
+    return this.requires(how, "difference");
+  }
+
+  /** Marks the item as translated, but only complete after a step of the user. */
+  requires(step: string, severity: Severity = "failover"): this {
+    this.notes.set(step, severity);
     return this.take();
   }
 
@@ -147,8 +162,8 @@ export class Item {
   }
 
   /** Marks the item and everything in it as not carried over. */
-  lose(why: string): void {
-    this.losses.add(why);
+  lose(why: string, severity: Severity = "failover"): void {
+    this.losses.set(why, severity);
   }
 
   /** Throws the error for malformed input at this item. */

@@ -1,26 +1,37 @@
 /** Tables that give the outcome of the known settings that are not translated. */
 
-import type { Item } from "./item.ts";
+import type { Item, Severity } from "./item.ts";
 
 /** The outcome of the items whose text begins with a pattern. */
 export interface Reason {
   readonly pattern: RegExp;
-  readonly isNeeded: boolean;
+  /** Undefined if the setting is not needed. */
+  readonly severity: Severity | undefined;
   readonly why: string;
 }
 
-function reason(pattern: string, isNeeded: boolean, why: string): Reason {
-  return { pattern: new RegExp(`^(?:${pattern})(?: |$)`, "i"), isNeeded, why };
+function reason(pattern: string, severity: Severity | undefined, why: string): Reason {
+  return { pattern: new RegExp(`^(?:${pattern})(?: |$)`, "i"), severity, why };
 }
 
 /** Settings whose absence changes neither safety nor behaviour. */
 export function notNeeded(pattern: string, why: string): Reason {
-  return reason(pattern, false, why);
+  return reason(pattern, undefined, why);
 }
 
-/** Settings whose absence changes something. `why` gives the consequence or the alternative. */
+/** Settings whose absence changes the behaviour in a way that requires no action. */
+export function onlyDiffers(pattern: string, why: string): Reason {
+  return reason(pattern, "difference", why);
+}
+
+/** Settings that the user must replace. `why` gives the consequence or the alternative. */
 export function notCarried(pattern: string, why: string): Reason {
-  return reason(pattern, true, why);
+  return reason(pattern, "step", why);
+}
+
+/** Like {@link notCarried}, for settings that decide whether a failover happens or is safe. */
+export function changesFailover(pattern: string, why: string): Reason {
+  return reason(pattern, "failover", why);
 }
 
 /** Applies the first matching reason to each item that is still unclaimed. */
@@ -31,7 +42,7 @@ export function explain(items: readonly Item[], reasons: readonly Reason[]): voi
     // Old Pacemaker versions have underscores where newer ones have hyphens.
     const spelled = item.form === "statement" ? text : text.replace(/^\S+/, hyphenated);
     const found = reasons.find(({ pattern }) => pattern.test(spelled));
-    if (found?.isNeeded) item.lose(found.why);
+    if (found?.severity !== undefined) item.lose(found.why, found.severity);
     else if (found !== undefined) item.dismiss(found.why);
   }
 }
