@@ -37,7 +37,7 @@ const SIGNS: readonly (readonly [Format, RegExp])[] = [
     "heartbeat",
     /^(node|keepalive|(dead|warn)time|initdead|udpport|[bmu]cast|serial|auto_failback|logfacility)\s+[^\s=]/,
   ],
-  ["keepalived", /^include\s+[^\s;]+$/],
+  ["keepalived", /^(@\S+\s+)?include[abmrw]?\s+[^\s;]+$/],
 ];
 
 /** The format of a file, unless it is `haresources`, which has no keywords. */

@@ -15,12 +15,12 @@ import { type Format, formatOf, FORMATS, isEmpty, signedFormat } from "./format.
 import { importAuthkeys, importHaCf, readHaCf } from "./heartbeat/ha_cf.ts";
 import { importHaresources } from "./heartbeat/haresources.ts";
 import { importKeepalived } from "./keepalived/keepalived.ts";
-import { keepalivedIncludes } from "./keepalived/lines.ts";
+import { readKeepalived } from "./keepalived/lines.ts";
 import { readCrm } from "./pacemaker/crm.ts";
 import { importPacemaker } from "./pacemaker/pacemaker.ts";
 import { readPcs } from "./pacemaker/pcs.ts";
 import { readXml } from "./pacemaker/xml.ts";
-import { reactorIncludes } from "./reactor/files.ts";
+import { readReactor } from "./reactor/files.ts";
 import { importReactor } from "./reactor/reactor.ts";
 import { type Answers, applyAnswers, realNamesOf } from "./result/answers.ts";
 import { Draft, type HostFacts } from "./result/draft.ts";
@@ -28,7 +28,7 @@ import { finish, type Gap } from "./result/finish.ts";
 import { reportOf } from "./result/report.ts";
 import { writeConfiguration } from "./result/write.ts";
 import { type Account, accountOf } from "./tree/account.ts";
-import { includePatterns, readWithIncludes } from "./tree/blocks.ts";
+import { readWithIncludes } from "./tree/blocks.ts";
 import { ImportError, type Item, type SourceFile } from "./tree/item.ts";
 
 /** The result of an import. */
@@ -75,24 +75,29 @@ const READERS: Readonly<Record<Format, readonly [Reader, readonly string[]]>> = 
   authkeys: [importAuthkeys, ["heartbeat"]],
 };
 
-/**
- * The include patterns in a file.
- *
- * @param main the file on the command line that includes this one, and that determines its format
- */
-export function includesOf(file: SourceFile, main = file): readonly string[] {
-  switch (signedFormat(main)) {
-    case "drbd":
-      return includePatterns(readDrbd(file));
-    case "heartbeat":
-      return includePatterns(readHaCf(file));
-    case "keepalived":
-      return keepalivedIncludes(file);
-    case "reactor":
-      return reactorIncludes(file);
-    default:
-      return [];
+/** The parsers of the formats that can include files. */
+const INCLUDERS: Readonly<Partial<Record<Format, (file: SourceFile) => unknown>>> = {
+  drbd: (file) => readWithIncludes(file, readDrbd),
+  heartbeat: (file) => readWithIncludes(file, readHaCf),
+  keepalived: readKeepalived,
+  reactor: readReactor,
+};
+
+/** The given files that no other one includes. */
+function mainFilesOf(files: readonly SourceFile[]): readonly SourceFile[] {
+  for (const file of files.length > 1 ? files : []) {
+    const format = signedFormat(file);
+    try {
+      if (format !== undefined) INCLUDERS[format]?.(file);
+    } catch (error) {
+      // An included file need not be valid on its own. A main file is parsed again later.
+      if (!(error instanceof ImportError)) throw error;
+    }
   }
+  const included = new Set(files.flatMap((file) => withIncluded([file]).slice(1)));
+  const mains = files.filter((file) => !included.has(file));
+  // If all files include each other, the first one counts as the main file.
+  return mains.length > 0 ? mains : files.slice(0, 1);
 }
 
 /**
@@ -107,11 +112,12 @@ export function importConfiguration(
   answers: Answers = {},
   isVerbose = false,
 ): Imported {
-  let { draft, roots } = translate(files, new Draft(surroundings));
+  const mains = mainFilesOf(files);
+  let { draft, roots } = translate(mains, new Draft(surroundings));
   const realNames = realNamesOf(draft, answers);
   // Translate again with the real host names, which is simpler than replacing every placeholder.
   if (realNames.size > 0) {
-    ({ draft, roots } = translate(files, new Draft(surroundings, realNames)));
+    ({ draft, roots } = translate(mains, new Draft(surroundings, realNames)));
   }
   applyAnswers(draft, answers);
   const gaps = finish(draft);
@@ -137,11 +143,7 @@ export function importConfiguration(
 const PASSWORD =
   /(?:passw(?:or)?d|_pwd|secret|token)=[^\s…]|--passw|sshpass[ ",]+-p|ipmitool[^\n]{0,200}[ "]-P|:\/\/[^\s/:]{1,64}:[^\s/@]{1,64}@|(?:mysql|redis-cli|curl)[^\n]{0,200}[ "](?:-p[^\s"]|-[au][ "])/i;
 
-function translate(files: readonly SourceFile[], draft: Draft): { draft: Draft; roots: Item[] } {
-  const included = new Set(files.flatMap((file) => withIncluded([file]).slice(1)));
-  // If all files include each other, the first one counts as the main file.
-  const isMain = (file: SourceFile) => !included.has(file);
-  const mains = files.some(isMain) ? files.filter(isMain) : files.slice(0, 1);
+function translate(mains: readonly SourceFile[], draft: Draft): { draft: Draft; roots: Item[] } {
   const full = mains.filter((file) => !isEmpty(file));
   if (full.length === 0) {
     throw new ImportError(`${mains[0]?.name}: the file is empty or contains only comments`);

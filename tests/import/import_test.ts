@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { importConfiguration, includesOf } from "../../src/import/import.ts";
+import { importConfiguration } from "../../src/import/import.ts";
 import type { Answers } from "../../src/import/result/answers.ts";
 import type { HostFacts } from "../../src/import/result/draft.ts";
 import { ImportError, type SourceFile } from "../../src/import/tree/item.ts";
@@ -143,14 +143,6 @@ Deno.test("import: control characters and quotes in a name still produce valid T
   const errors = errorsOf(importConfiguration(files, NOWHERE).text);
   assert.match(errors.join(), /a cluster needs at least 2 nodes/);
   assert.doesNotMatch(errors.join(), /ontrol/);
-});
-
-Deno.test("import: the include patterns of DRBD and keepalived files are found", () => {
-  const [file] = sample("drbd9", "drbd.conf");
-  assert.deepEqual(includesOf(file!), ["drbd.d/global_common.conf", "drbd.d/*.res"]);
-  assert.deepEqual(includesOf({ name: "k", text: "global_defs {\n}\ninclude /etc/k/*.conf\n" }), [
-    "/etc/k/*.conf",
-  ]);
 });
 
 Deno.test("a cluster without its own timeout gets the one that init writes", () => {

@@ -1,7 +1,6 @@
 /** Reads the files of the old cluster, and the facts about it that this machine has. */
-import { basename, dirname, resolve } from "node:path";
+import { basename, dirname, isAbsolute, join, resolve } from "node:path";
 import { parseIp } from "../../config/values/address.ts";
-import { includesOf } from "../../import/import.ts";
 import type { HostFacts } from "../../import/result/draft.ts";
 import type { SourceFile } from "../../import/tree/item.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
@@ -11,26 +10,36 @@ import { reasonOf } from "../../os/disk/file_errors.ts";
 const MAX_BYTES = 16 << 20;
 const SECTOR = 512;
 
-/** Reads the files and those that they include. A file that is named twice is read once. */
+/**
+ * Reads the files. Those that they include are read when the import asks for them. A file that is
+ * named twice is read once.
+ */
 export function readFiles(paths: readonly string[]): SourceFile[] {
-  const found = new Map<string, { name: string } & SourceFile>();
-  const visit = (name: string, main?: SourceFile): SourceFile => {
-    const known = found.get(resolve(name));
+  const opened = new Map<string, SourceFile>();
+  const open = (path: string): SourceFile => {
+    const absolute = resolve(path);
+    const known = opened.get(absolute);
     if (known !== undefined) return known;
-    const file = { name, text: readText(name), includes: new Map<string, SourceFile[]>() };
-    found.set(resolve(name), file);
-    for (const pattern of includesOf(file, main)) {
-      const matches = expand(dirname(name), pattern);
-      file.includes.set(pattern, matches.map((match) => visit(match, main ?? file)));
-    }
+    // Reports use the base name of a file, unless another file has it.
+    const isAmbiguous = [...paths, ...opened.keys()].some((other) =>
+      basename(other) === basename(path) && resolve(other) !== absolute
+    );
+    const matches = new Map<string, SourceFile[]>();
+    const get = (pattern: string): SourceFile[] => {
+      const whole = isAbsolute(pattern) ? pattern : join(dirname(path), pattern);
+      if (!matches.has(pattern)) matches.set(pattern, expand(whole).filter(isFile).map(open));
+      return matches.get(pattern)!;
+    };
+    const file = {
+      name: isAmbiguous ? path : basename(path),
+      text: readText(path),
+      directory: dirname(absolute),
+      includes: { get, values: () => matches.values() },
+    };
+    opened.set(absolute, file);
     return file;
   };
-  const files = new Set(paths.map((name) => visit(name)));
-  // Reports use the base name of a file, unless several files share it.
-  for (const [short, same] of Map.groupBy(found.values(), ({ name }) => basename(name))) {
-    if (same.length === 1) same[0]!.name = short;
-  }
-  return [...files];
+  return [...new Set(paths.map(open))];
 }
 
 function readText(name: string): string {
@@ -48,24 +57,30 @@ function readText(name: string): string {
   }
 }
 
-/**
- * Lists the files that match a path with wildcards in its last component. A relative path is
- * resolved against `folder`.
- */
-function expand(folder: string, pattern: string): string[] {
-  const whole = pattern.startsWith("/") ? pattern : `${folder}/${pattern}`;
-  const name = basename(whole).replace(/[.+^${}()|\\]/g, "\\$&").replaceAll("*", ".*").replaceAll(
-    "?",
-    ".",
-  );
+/** Lists the paths that match a pattern. Any of its components can have wildcards. */
+function expand(pattern: string): string[] {
+  if (!/[*?[]/.test(pattern)) return [pattern];
+  const name = basename(pattern).replace(/[.+^${}()|\\]/g, "\\$&").replaceAll("*", ".*")
+    .replaceAll("?", ".").replaceAll("[!", "[^");
+  return expand(dirname(pattern)).flatMap((folder) => {
+    try {
+      // Editors leave hidden files, which a wildcard does not match.
+      const wanted = new RegExp(`^(?!\\.)${name}$`);
+      return [...Deno.readDirSync(folder)].map((entry) => entry.name)
+        .filter((entry) => wanted.test(entry)).sort().map((entry) => join(folder, entry));
+    } catch {
+      // A missing directory has no matches.
+      return [];
+    }
+  });
+}
+
+/** A path that cannot be examined counts as a file, so that reading it reports the reason. */
+function isFile(path: string): boolean {
   try {
-    // Editors leave hidden files, which a wildcard does not match.
-    return [...Deno.readDirSync(dirname(whole))].map((entry) => entry.name)
-      .filter((entry) => new RegExp(`^(?!\\.)${name}$`).test(entry)).sort()
-      .map((entry) => `${dirname(whole)}/${entry}`);
-  } catch {
-    // A missing directory has no matches.
-    return [];
+    return Deno.statSync(path).isFile;
+  } catch (error) {
+    return !(error instanceof Deno.errors.NotFound || error instanceof Deno.errors.NotADirectory);
   }
 }
 

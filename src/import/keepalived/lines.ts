@@ -1,11 +1,25 @@
 /**
  * Parses `keepalived.conf`, including the preprocessing that lets all nodes share one file.
  * `$NAME=value` defines a substitution, and a line that begins with `@main` applies only to the
- * node with that configuration ID.
+ * node with that configuration ID. As in `read_line` of keepalived's `lib/parser.c`, one pass
+ * substitutes and includes, because a pattern can use a variable that an included file defines.
  */
 
-import { type Dialect, readBlocks, readWithIncludes } from "../tree/blocks.ts";
-import { type Item, refuse, type SourceFile } from "../tree/item.ts";
+import {
+  type Dialect,
+  isInclude,
+  MAX_INCLUSIONS,
+  NO_SUCH_FILE,
+  readBlocks,
+} from "../tree/blocks.ts";
+import {
+  type Item,
+  MAX_DEPTH,
+  type Place,
+  refuse,
+  refuseDepth,
+  type SourceFile,
+} from "../tree/item.ts";
 
 const KEEPALIVED: Dialect = {
   name: "keepalived",
@@ -17,59 +31,139 @@ const KEEPALIVED: Dialect = {
 const MAX_ROUNDS = 10;
 const MAX_LENGTH = 10_000;
 
-/** The IDs in the conditions of a file and its includes, in the order of their first appearance. */
-export function configIds(main: SourceFile): readonly string[] {
-  const files = new Set([main]);
+/** Far more configuration IDs than a cluster can have nodes. */
+const MAX_IDS = 65;
+
+const QUOTED_OR_COMMENT = /("(?:[^"\\]|\\.)*"|'[^']*')|[#!].*/g;
+const CONDITION = /^@(\^?)([\w.-]+)\s+/;
+const INCLUDE = /^(?<before>[^"']*[{}])?\s*include[abmrw]?\s+"?(?<pattern>[^"]+)"?$/;
+
+/** The configuration as one node reads it. */
+export interface Reading {
+  /** The node's configuration ID, if the conditions name it. */
+  readonly id: string | undefined;
+  readonly root: Item;
+  /** The include statements that found files at a path that does not depend on the main file. */
+  readonly absoluteIncludes: readonly Item[];
+}
+
+/** Parses a file once for each node that reads it. */
+export function readKeepalived(main: SourceFile): Reading[] {
   const ids = new Set<string>();
-  for (const { text, includes } of files) {
-    for (const [, id = ""] of text.matchAll(/^[ \t]*@\^?([\w.-]+)\s/gm)) ids.add(id);
-    for (const file of [...includes?.values() ?? []].flat()) files.add(file);
+  const unnamed = new Preprocessor(undefined, ids);
+  unnamed.add([main]);
+  const readers: Preprocessor[] = [];
+  // The set grows while it is iterated, if a file that only one node includes names further IDs.
+  for (const id of ids) {
+    if (readers.length === MAX_IDS) break;
+    const reader = new Preprocessor(id, ids);
+    reader.add([main]);
+    readers.push(reader);
   }
-  return [...ids];
+  // If the conditions name only one node, the other node is the one that they do not name.
+  if (readers.length < 2) readers.push(unnamed);
+  return readers.map((reader) => reader.parse(main));
 }
 
-/** The include patterns that any node follows. */
-export function keepalivedIncludes({ text }: SourceFile): readonly string[] {
-  const include = /^[ \t]*(?:@\S+[ \t]+)?include[abmrw]?[ \t]+"?([^\s"]+)/gm;
-  return [...text.matchAll(include)].map(([, pattern = ""]) => pattern);
-}
+/** Collects the lines that one node reads, each with its origin. */
+class Preprocessor {
+  readonly #lines: string[] = [];
+  readonly #places: Place[] = [];
+  readonly #definitions = new Map<string, string>();
+  readonly #missing = new Set<Place>();
+  readonly #absolute = new Set<Place>();
+  /** The value of `${_PWD}` on the lines that use it. */
+  readonly #directories = new Map<Place, string>();
+  #inclusions = 0;
 
-/** Parses the configuration as the node with this ID reads it. */
-export function readKeepalived(main: SourceFile, id: string | undefined): Item {
-  const definitions = new Map(id === undefined ? [] : [["_INSTANCE", id]]);
-  return readWithIncludes(main, (file) => {
-    const lines = file.text.split("\n").map((line, index) =>
-      preprocess(line.trim(), id, definitions) ??
-        refuse({ file: file.name, line: index + 1 }, "multi-line definitions are not supported")
-    );
-    return readBlocks({ ...file, text: lines.join("\n") }, KEEPALIVED);
-  });
-}
+  /** @param ids receives the IDs of all conditions */
+  constructor(readonly id: string | undefined, readonly ids: Set<string>) {
+    if (id !== undefined) this.#definitions.set("_INSTANCE", id);
+  }
 
-/** The line after preprocessing, or undefined if it begins a definition of several lines. */
-function preprocess(
-  line: string,
-  id: string | undefined,
-  definitions: Map<string, string>,
-): string | undefined {
-  const filled = (text: string): string => {
+  /** Adds the last of these files. Each of them includes the next. */
+  add(chain: readonly SourceFile[]): void {
+    const file = chain.at(-1)!;
+    for (const [index, written] of file.text.split("\n").entries()) {
+      const place = { file: file.name, line: index + 1 };
+      const line = this.#preprocess(written.replace(QUOTED_OR_COMMENT, "$1").trim(), file, place);
+      const { before = "", pattern } = INCLUDE.exec(line)?.groups ?? {};
+      if (pattern === undefined) this.#emit(line, place);
+      else {
+        this.#emit(`${before} include ${JSON.stringify(pattern)}`, place);
+        this.#include(pattern, chain, place);
+      }
+    }
+  }
+
+  parse(main: SourceFile): Reading {
+    const text = this.#lines.join("\n");
+    const root = readBlocks({ ...main, text }, KEEPALIVED, (line) => this.#places[line - 1]!);
+    const absoluteIncludes: Item[] = [];
+    for (const item of root.descendants()) {
+      const directory = this.#directories.get(item.place);
+      if (isInclude(item)) {
+        item.takeValue();
+        if (this.#missing.has(item.place)) item.lose(NO_SUCH_FILE);
+        else if (this.#absolute.has(item.place)) absoluteIncludes.push(item);
+      } else if (directory !== undefined && !directory.startsWith("/etc/keepalived")) {
+        const step =
+          `\${_PWD} was replaced with ${directory}; correct the path if the nodes have ` +
+          "the file in a different directory";
+        item.notes.set(step, "failover");
+      }
+    }
+    return { id: this.id, root, absoluteIncludes };
+  }
+
+  #emit(line: string, place: Place): void {
+    if (line === "") return;
+    this.#lines.push(line);
+    this.#places.push(place);
+  }
+
+  #include(pattern: string, chain: readonly SourceFile[], place: Place): void {
+    if (chain.length > MAX_DEPTH) refuseDepth(place);
+    const files = chain.at(-1)!.includes?.get(pattern) ?? [];
+    if (files.length === 0) this.#missing.add(place);
+    if (pattern.startsWith("/") && !this.#directories.has(place)) this.#absolute.add(place);
+    for (const file of files.filter((each) => !chain.includes(each))) {
+      this.#inclusions++;
+      if (this.#inclusions > MAX_INCLUSIONS) refuse(place, "too many files are included");
+      this.add([...chain, file]);
+    }
+  }
+
+  /** The line after substitution. It is empty for a definition, and for a line of another node. */
+  #preprocess(line: string, file: SourceFile, place: Place): string {
+    const isLiteral = /^\$\w+=/.test(line) || CONDITION.test(line);
+    const own = isLiteral ? line : this.#filled(line, file, place);
+    const [prefix = "", not, wanted] = CONDITION.exec(own) ?? [];
+    if (wanted !== undefined) this.ids.add(wanted);
+    if (wanted !== undefined && (wanted === this.id) === (not === "^")) return "";
+    const rest = own.slice(prefix.length);
+    const [, name, value = ""] = /^\$(\w+)=(.*)$/.exec(rest) ?? [];
+    if (name === undefined) return this.#filled(rest, file, place);
+    if (value.endsWith("\\")) refuse(place, "multi-line definitions are not supported");
+    this.#definitions.set(name, value.trim().slice(0, MAX_LENGTH));
+    return "";
+  }
+
+  #filled(text: string, { directory }: SourceFile, place: Place): string {
+    const valueOf = (name: string): string | undefined => {
+      const defined = this.#definitions.get(name);
+      if (defined !== undefined || name !== "_PWD" || directory === undefined) return defined;
+      this.#directories.set(place, directory);
+      return directory;
+    };
     for (let round = 0; round < MAX_ROUNDS && text.length < MAX_LENGTH; round++) {
       const before = text;
       text = text.replace(
         /\$(?:\{(\w+)\}|(\w+)(?=\s|$))/g,
-        (whole, inBraces, bare) => definitions.get(inBraces ?? bare) ?? whole,
+        (whole, inBraces, bare) => valueOf(inBraces ?? bare) ?? whole,
       );
       if (text === before) break;
     }
     return text;
-  };
-  const condition = /^@(\^?)([\w.-]+)\s+/;
-  const own = /^\$\w+=/.test(line) || condition.test(line) ? line : filled(line);
-  const [prefix = "", not, wanted] = condition.exec(own) ?? [];
-  if (wanted !== undefined && (wanted === id) === (not === "^")) return "";
-  const rest = own.slice(prefix.length);
-  const [, name, value = ""] = /^\$(\w+)=(.*)$/.exec(rest) ?? [];
-  if (name === undefined) return filled(rest);
-  definitions.set(name, value.trim().slice(0, MAX_LENGTH));
-  return value.endsWith("\\") ? undefined : "";
+  }
 }

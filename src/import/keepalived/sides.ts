@@ -5,7 +5,7 @@ import { isHostName } from "../../config/values/names.ts";
 import type { Draft, NodeDraft } from "../result/draft.ts";
 import { contentsOf, effective, type Item, type SourceFile } from "../tree/item.ts";
 import { refuseValue } from "../tree/values.ts";
-import { configIds, readKeepalived } from "./lines.ts";
+import { readKeepalived } from "./lines.ts";
 
 /** The sections that define something that an instance can track. */
 export const DEFINITIONS = ["vrrp_script", "vrrp_track_process"];
@@ -22,21 +22,16 @@ export interface Side {
 
 /** Parses the files, once for each node that reads them. */
 export function sidesOf(files: readonly SourceFile[], draft: Draft): readonly Side[] {
-  const parsed = files.flatMap((file) => {
-    const ids = configIds(file);
-    // If the `@ID` conditions name only one node, also read the file as a second, unnamed node.
-    const readers = ids.length > 1 ? ids : [...ids, undefined];
-    return readers.slice(0, 65).map((id) => {
-      const root = readKeepalived(file, id);
-      const globals = contentsOf(root, "global_defs");
-      const routerId = effective(globals, "router_id");
-      return {
-        root,
-        routerId,
-        name: id ?? routerId?.value,
-        user: effective(globals, "script_user"),
-      };
-    });
+  const parsed = files.flatMap(readKeepalived).map(({ id, root, absoluteIncludes }) => {
+    for (const item of files.length > 1 ? absoluteIncludes : []) {
+      item.requires(
+        "this was read from the machine that runs the import, for every node. If the nodes have " +
+          "different files there, copy each node's directory, make the path relative, and import again",
+      );
+    }
+    const globals = contentsOf(root, "global_defs");
+    const routerId = effective(globals, "router_id");
+    return { root, routerId, name: id ?? routerId?.value, user: effective(globals, "script_user") };
   });
   return parsed.map(({ root, routerId, name = "", user }) => {
     const isName = isHostName(name) && !/^[\d.]+$|^localhost/.test(name) &&

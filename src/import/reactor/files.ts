@@ -4,20 +4,13 @@ import { Problems } from "../../config/syntax/problem.ts";
 import { readToml, type TomlTable, type TomlValue } from "../../config/syntax/toml.ts";
 import { Item, refuse, rootOf, type SourceFile } from "../tree/item.ts";
 
-/** The pattern of the files that `snippets` adds. drbd-reactor ignores a relative directory. */
-export function reactorIncludes(file: SourceFile): string[] {
-  return parse(file).all("snippets").filter(({ value }) => value.startsWith("/")).map(patternOf);
-}
-
-function patternOf({ value }: Item): string {
-  return `${value}/*.toml`;
-}
-
 /** The trees of a file and of its snippets. */
 export function readReactor(file: SourceFile): Item[] {
   const root = parse(file);
   const snippets = root.all("snippets").flatMap((item) => {
-    const found = file.includes?.get(patternOf(item.take(1))) ?? [];
+    const directory = item.takeValue();
+    // drbd-reactor ignores a relative directory.
+    const found = directory.startsWith("/") ? file.includes?.get(`${directory}/*.toml`) ?? [] : [];
     if (found.length === 0) {
       item.lose(
         "this machine has no snippets in that directory; specify the files of the promoters",

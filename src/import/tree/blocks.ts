@@ -1,6 +1,14 @@
 /** Parses the nested block syntax, `word word { … }`, of DRBD, keepalived and corosync files. */
 
-import { Item, MAX_DEPTH, refuse, refuseDepth, rootOf, type SourceFile } from "./item.ts";
+import {
+  Item,
+  MAX_DEPTH,
+  type Place,
+  refuse,
+  refuseDepth,
+  rootOf,
+  type SourceFile,
+} from "./item.ts";
 
 /** The lexical rules of one format. */
 export interface Dialect {
@@ -14,13 +22,20 @@ export interface Dialect {
   readonly beginsStatement?: (word: string, words: readonly string[]) => boolean;
 }
 
-/** Parses one file. Text in quotes is one word, without the quotes. */
-export function readBlocks(file: SourceFile, dialect: Dialect): Item {
+/**
+ * Parses one file. Text in quotes is one word, without the quotes.
+ *
+ * @param at the origin of each line, if the text was assembled from several files
+ */
+export function readBlocks(
+  file: SourceFile,
+  dialect: Dialect,
+  at = (line: number): Place => ({ file: file.name, line }),
+): Item {
   const root = rootOf(file);
   const open = [root];
   let words: string[] = [];
   let [line, began, last] = [1, 1, 1];
-  const at = (line: number) => ({ file: file.name, line });
   const finish = () => {
     const [name, ...args] = words;
     if (name !== undefined) open.at(-1)!.add(new Item(name, args, at(began)));
@@ -84,13 +99,12 @@ export function isInclude({ name, isSection }: Item): boolean {
   return /^include[abmrw]?$/.test(name) && !isSection;
 }
 
-/** The patterns of the include statements at any depth. */
-export function includePatterns(parent: Item): string[] {
-  return parent.children.flatMap((item) => isInclude(item) ? [item.value] : includePatterns(item));
-}
-
 /** More inclusions than this mean that files include each other over and over. */
-const MAX_INCLUSIONS = 2000;
+export const MAX_INCLUSIONS = 2000;
+
+/** The reason for an include statement that matches no file. */
+export const NO_SUCH_FILE =
+  "no such file exists, so the settings in it are missing from the result";
 
 /** Parses a file with `read`, and inserts each included file after its `include`. */
 export function readWithIncludes(main: SourceFile, read: (file: SourceFile) => Item): Item {
@@ -101,9 +115,7 @@ export function readWithIncludes(main: SourceFile, read: (file: SourceFile) => I
       parent.add(expand(item, chain, depth + 1));
       if (!isInclude(item)) continue;
       const files = chain.at(-1)!.includes?.get(item.takeValue()) ?? [];
-      if (files.length === 0) {
-        item.lose("no such file exists, so the settings in it are missing from the result");
-      }
+      if (files.length === 0) item.lose(NO_SUCH_FILE);
       for (const file of files.filter((each) => !chain.includes(each))) {
         if (++inclusions > MAX_INCLUSIONS) item.refuse("too many files are included");
         for (const each of expand(read(file), [...chain, file], depth + 1).children) {

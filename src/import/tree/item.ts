@@ -12,8 +12,17 @@
 export interface SourceFile {
   readonly name: string;
   readonly text: string;
-  /** The files that each of its include patterns matches. */
-  readonly includes?: ReadonlyMap<string, readonly SourceFile[]>;
+  /** The absolute path of the directory that contains it. */
+  readonly directory?: string;
+  readonly includes?: Includes;
+}
+
+/** Finds the files that a file includes. Only its reader can know the patterns. */
+export interface Includes {
+  /** The files that a pattern matches. The same file is always the same object. */
+  get(pattern: string): readonly SourceFile[] | undefined;
+  /** The results of all patterns so far. */
+  values(): Iterable<readonly SourceFile[]>;
 }
 
 /** Input that cannot be read. The message begins with the file and, if there is one, the line. */
@@ -114,6 +123,11 @@ export class Item {
   /** The child statements with any of these names. */
   all(...names: readonly string[]): Item[] {
     return this.children.filter(({ name, form }) => form === "statement" && names.includes(name));
+  }
+
+  /** Everything in the item, at any depth, in the order of the file. */
+  descendants(): Item[] {
+    return this.children.flatMap((child) => [child, ...child.descendants()]);
   }
 
   /** The XML attribute with this name. */
