@@ -29,7 +29,7 @@ import { reportOf } from "./result/report.ts";
 import { writeConfiguration } from "./result/write.ts";
 import { type Account, accountOf } from "./tree/account.ts";
 import { readWithIncludes } from "./tree/blocks.ts";
-import { ImportError, type Item, type SourceFile } from "./tree/item.ts";
+import { byName, ImportError, type Item, type SourceFile } from "./tree/item.ts";
 
 /** The result of an import. */
 export interface Imported {
@@ -97,7 +97,7 @@ function mainFilesOf(files: readonly SourceFile[]): readonly SourceFile[] {
   const included = new Set(files.flatMap((file) => withIncluded([file]).slice(1)));
   const mains = files.filter((file) => !included.has(file));
   // If all files include each other, the first one counts as the main file.
-  return mains.length > 0 ? mains : files.slice(0, 1);
+  return mains.length > 0 ? mains : files.toSorted(byName).slice(0, 1);
 }
 
 /**
@@ -116,13 +116,14 @@ export function importConfiguration(
   let { draft, roots } = translate(mains, new Draft(surroundings));
   const realNames = realNamesOf(draft, answers);
   // Translate again with the real host names, which is simpler than replacing every placeholder.
-  if (realNames.size > 0) {
-    ({ draft, roots } = translate(mains, new Draft(surroundings, realNames)));
+  if (realNames.names.size > 0) {
+    ({ draft, roots } = translate(mains, new Draft(surroundings, realNames.names)));
   }
+  for (const guess of realNames.guesses) draft.notes.step.add(guess);
   applyAnswers(draft, answers);
   const gaps = finish(draft);
   const account = accountOf(roots);
-  const names = withIncluded(files).map(({ name }) => name);
+  const names = withIncluded(mains.toSorted(byName)).map(({ name }) => name);
   const preliminary = writeConfiguration(draft, reportOf(draft, account, isVerbose), names);
   const hasPassword = draft.hasPassword || PASSWORD.test(preliminary);
   if (hasPassword) {
@@ -148,7 +149,7 @@ function translate(mains: readonly SourceFile[], draft: Draft): { draft: Draft; 
   if (full.length === 0) {
     throw new ImportError(`${mains[0]?.name}: the file is empty or contains only comments`);
   }
-  for (const { name } of mains.filter(isEmpty)) {
+  for (const { name } of mains.filter(isEmpty).sort(byName)) {
     draft.notes.step.add(`${name} contains no settings; check that it is the right file`);
   }
   const hasHaCf = full.some((file) => signedFormat(file) === "heartbeat");
@@ -165,7 +166,9 @@ function translate(mains: readonly SourceFile[], draft: Draft): { draft: Draft; 
     if (its === undefined) return [];
     // Pacemaker can also run on top of Heartbeat.
     if (units !== PACEMAKER || !hasHaCf) { for (const unit of units) draft.oldUnits.add(unit); }
-    return read(its, draft);
+    // The order of the arguments must not change the result. Only keepalived's reader needs it,
+    // because --server names the nodes of files without addresses in that order.
+    return read(format === "keepalived" ? its : its.toSorted(byName), draft);
   });
   return { draft, roots };
 }

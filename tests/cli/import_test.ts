@@ -27,6 +27,12 @@ Deno.test("import follows includes, and never overwrites its output file", async
     const [, , warning] = await bascule("import", `${folder}/drbd.conf`);
     assert.match(warning, /"include none\/\*\.res": no such file exists/);
 
+    await Deno.writeTextFile(`${folder}/empty`, "vrrp_instance A {\n}\n");
+    const [failure, , verdict] = await bascule("import", `${folder}/empty`, "-o", `${folder}/none`);
+    assert.equal(failure, 1);
+    assert.match(verdict, /^NOT REPLACEABLE: .*No configuration was written/s);
+    await assert.rejects(Deno.stat(`${folder}/none`), Deno.errors.NotFound);
+
     // This imitates the lock file that an editor creates next to an open file.
     await Deno.mkdir(`${folder}/parts`);
     await Deno.symlink("nobody@nowhere", `${folder}/parts/.#a.conf`);
@@ -34,8 +40,12 @@ Deno.test("import follows includes, and never overwrites its output file", async
       `${folder}/parts/a.conf`,
       "vrrp_instance A {\r  virtual_ipaddress {\r    192.0.2.3/24\r  }\r}\r",
     );
-    await Deno.writeTextFile(`${folder}/keepalived`, "global_defs {\n}\ninclude parts/*\n");
-    const [, parts, none] = await bascule("import", `${folder}/keepalived`);
+    await Deno.writeTextFile(
+      `${folder}/keepalived`,
+      "global_defs {\nlvs_id x\n}\ninclude parts/*\n",
+    );
+    const [, parts, none] = await bascule("import", `${folder}/keepalived`, "--verbose");
+    assert.match(parts, /NOT NEEDED/);
     assert.doesNotMatch(none, REPORTED_STATEMENT);
     assert.match(parts, /^\[groups\.A\]$/m);
     assert.doesNotMatch(parts, /node3/);

@@ -37,7 +37,8 @@ Deno.test("import: each node keeps the command of its check", () => {
     assert.deepEqual(checks.map(({ command }) => command.at(-1)), ["b", "a"]);
     assert.doesNotMatch(notes, /all nodes|no translation/);
   }
-  assert.match(tracked("script", ["script /opt/c", ""]).notes, /node2 has no command of its own/);
+  const { checks } = tracked("script", ["script /opt/c", ""]);
+  assert.deepEqual(checks.map(({ command }) => command), [["/opt/c"], ["/bin/true"]]);
 });
 
 Deno.test("import: a script that depends on keepalived is reported", () => {

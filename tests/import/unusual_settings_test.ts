@@ -232,7 +232,7 @@ vrrp_instance W {\nvirtual_ipaddress {\n10.0.0.7/24\n}\n  track_script {\n    c\
   const top = topOf(text);
   assert.match(
     top,
-    /- 1:\d+, "10\.0\.0\.6\/24": this differs between the nodes, and 0 was imported/,
+    /- 1:\d+, "10\.0\.0\.6\/24": this is missing from the group, because not every node's file/,
   );
   assert.match(text, /interface = \{ a = "eth0", b = "ens33" \}/);
   assert.doesNotMatch(top, /"priority/);

@@ -76,7 +76,14 @@ export function importHaCf(roots: readonly Item[], draft: Draft): void {
     const item = setting(key);
     if (item !== undefined) cluster[key] = takeDuration(item);
   }
-  for (const item of items) readDirective(item, draft);
+  for (const item of items) {
+    const isOnAll = roots.every((root) =>
+      root.all(item.name).some(({ text }) => text === item.text)
+    );
+    // Unlike the other lists, these do not name the node to which they apply.
+    if (/^(serial|ping|ping_group)$/.test(item.name) && !isOnAll) item.lose(NOT_ON_ALL);
+    else readDirective(item, draft);
+  }
   const watchdog = setting("watchdog");
   if (watchdog !== undefined) cluster.watchdog = watchdog.takeValue();
   const manager = setting("crm", "pacemaker");
@@ -99,9 +106,20 @@ export function importHaCf(roots: readonly Item[], draft: Draft): void {
 export const NEEDS_PACEMAKER = "ha.cf leaves the resources to Pacemaker and ignores haresources: " +
   'import the output of "cibadmin --query" as well';
 
-/** The setting of the first file that has one. A different value on another node is reported. */
+const NOT_ON_ALL = "this is left out, because not every node's file has it; add it manually if " +
+  "it should apply to all nodes";
+
+/**
+ * The setting that all nodes share. It is left out if a node's file lacks it. If the values differ,
+ * that of the first file applies. Both cases are reported.
+ */
 function agreed(roots: readonly Item[], names: readonly string[]): Item | undefined {
-  const [first, ...others] = roots.flatMap(({ children }) => effective(children, ...names) ?? []);
+  const found = roots.flatMap(({ children }) => effective(children, ...names) ?? []);
+  if (found.length < roots.length) {
+    for (const item of found) item.lose(NOT_ON_ALL);
+    return undefined;
+  }
+  const [first, ...others] = found;
   for (const other of others) {
     if (other.text === first!.text) other.take(1);
     else other.lose(`all nodes share one configuration, which follows ${first!.place.file}`);

@@ -1,18 +1,20 @@
 /** Translates the addresses of a VRRP instance, with their announcements, MAC address and routes. */
 
+import { listed } from "../../base/format.ts";
+import { parseIp } from "../../config/values/address.ts";
 import type { Draft, GroupDraft } from "../result/draft.ts";
 import { addRoute, type RouteWords } from "../result/routes.ts";
-import { addAddress, announceCount, interfaceOf, isUsualBroadcast } from "../result/services.ts";
+import {
+  addAddress,
+  type Address,
+  announceCount,
+  interfaceOf,
+  isUsualBroadcast,
+} from "../result/services.ts";
 import { optionalText, type Settings, tomlDuration, tomlTable } from "../result/toml.ts";
 import { contentsOf, effective, type Item, OVERRIDDEN } from "../tree/item.ts";
 import { takeDuration, takeInteger } from "../tree/values.ts";
-import type { Side } from "./sides.ts";
-
-/** One node's version of an instance. */
-interface Version {
-  readonly side: Side;
-  readonly section: Item;
-}
+import { commonEntries, type Version } from "./sides.ts";
 
 const ROUTE_KEYS = new Map<string, keyof RouteWords>([
   ["to", "destination"],
@@ -25,22 +27,68 @@ const ROUTE_KEYS = new Map<string, keyof RouteWords>([
   ["table", "table"],
 ]);
 
+/** An address as one node's file specifies it. */
+interface Listed extends Address {
+  readonly source: Item;
+  readonly node: string;
+  readonly settings: Settings;
+}
+
 /**
- * Adds the virtual addresses from the first node's file, on the interface that each node specifies.
+ * Adds the virtual addresses, each on the interface that each node specifies.
+ *
+ * @param versions has an entry for each node of the group, which is undefined if it lacks the instance
  */
-export function addAddresses(versions: readonly Version[], group: GroupDraft, draft: Draft): void {
-  const cards = versions.flatMap(({ side, section }) => {
-    const item = effective(section.children, "interface");
-    return item ? [[side.node.name, interfaceOf(item.takeValue()).device] as const] : [];
-  });
-  const isSame = cards.every(([, card]) => card === cards[0]![1]);
-  const common = isSame ? cards[0]?.[1] : tomlTable(cards);
-  const { section } = versions[0]!;
+export function addAddresses(
+  versions: readonly (Version | undefined)[],
+  group: GroupDraft,
+  draft: Draft,
+): void {
+  const lists = versions.map((version) => version ? addressesOf(version) : []);
+  for (const row of commonEntries(lists, ({ ip }) => parseIp(ip)?.text ?? ip)) {
+    const { source, ip, prefix, label, settings: own } = row[0]!;
+    const settings = own.filter(([key, value]) =>
+      row.every((other) => new Map(other.settings).get(key) === value)
+    );
+    const hasOneLabel = row.every((other) => other.label === label);
+    const address = { ip, prefix, device: deviceOf(row), label: hasOneLabel ? label : undefined };
+    addAddress({ draft, group, source, settings }, address);
+    const differing = new Set([
+      ...hasOneLabel ? [] : ["label"],
+      ...row.flatMap((other) => other.settings.map(([key]) => key)),
+    ]).difference(new Set(settings.map(([key]) => key)));
+    for (const other of row) {
+      for (const [why, severity] of source.losses) other.source.lose(why, severity);
+      if (other.prefix !== prefix) {
+        other.source.requires(
+          `the nodes disagree about the prefix length; check that /${prefix} is right`,
+        );
+      }
+      if (differing.size === 0) continue;
+      other.source.requires(
+        `the nodes disagree about ${listed([...differing])} of this address, so the default ` +
+          "applies; set one value for all nodes if you need it",
+      );
+    }
+  }
+}
+
+/** One interface in TOML, or a table if the nodes have different ones. */
+function deviceOf(row: readonly Listed[]): string | undefined {
+  const devices = new Set(row.map(({ device }) => device));
+  if (devices.size === 1) return row[0]!.device;
+  // The table lacks a node whose file names no interface, which "bascule check" reports.
+  return tomlTable(row.flatMap(({ node, device }) => device ? [[node, device] as const] : []));
+}
+
+function addressesOf({ side, section }: Version): Listed[] {
+  const card = effective(section.children, "interface")?.takeValue();
+  const primary = card === undefined ? undefined : interfaceOf(card).device;
   const sources = contentsOf(section, "virtual_ipaddress", "virtual_ipaddress_excluded");
-  if (sources.length === 0) return;
-  const announcements = announcementsOf(versions);
+  if (sources.length === 0) return [];
+  const announcements = announcementsOf({ side, section });
   const vmac = virtualMacOf(section);
-  for (const source of sources) {
+  return sources.map((source) => {
     const [ip = "", ...rest] = source.take().name.split("/");
     // keepalived adds an address without a prefix length as a single host.
     const prefix = rest.length > 0 ? rest.join("/") : ip.includes(":") ? "128" : "32";
@@ -48,12 +96,11 @@ export function addAddresses(versions: readonly Version[], group: GroupDraft, dr
     const label = option(source, "label", (value) => value.includes(":"));
     option(source, "brd", (value) => isUsualBroadcast(value, ip, prefix));
     option(source, "scope", (value) => value === "global");
-    const isDefault = dev === undefined || dev === vmac?.name;
-    const device = isDefault ? common : interfaceOf(dev).device;
-    const hasMac = (isDefault || device === cards[0]?.[1]) && ip.includes(":") === vmac?.isIpv6;
+    const device = dev === undefined || dev === vmac?.name ? primary : interfaceOf(dev).device;
+    const hasMac = device === primary && ip.includes(":") === vmac?.isIpv6;
     const settings = [...optionalText("mac", hasMac ? vmac.mac : undefined), ...announcements];
-    addAddress({ draft, group, source, settings }, { ip, prefix, device, label });
-  }
+    return { source, node: side.node.name, ip, prefix, device, label, settings };
+  });
 }
 
 /** Translates a keyword and the value after it, if the value can be expressed. */
@@ -66,17 +113,12 @@ function option(item: Item, word: string, fits = (_value: string) => true): stri
 }
 
 /** A setting of the instance overrides the one in `global_defs`. */
-function announcementsOf(versions: readonly Version[]): Settings {
+function announcementsOf({ side, section }: Version): Settings {
   const setting = (name: string) => {
-    const own = effective(versions[0]!.section.children, name);
-    const globals = versions.map(({ side }) =>
-      effective(contentsOf(side.root, "global_defs"), `vrrp_${name}`)
-    );
-    for (const each of globals) {
-      if (own !== undefined) each?.dismiss(OVERRIDDEN);
-      else if (each?.text === globals[0]?.text) each?.take(1);
-    }
-    return own ?? globals[0];
+    const own = effective(section.children, name);
+    const global = effective(contentsOf(side.root, "global_defs"), `vrrp_${name}`);
+    if (own !== undefined) global?.dismiss(OVERRIDDEN);
+    return own ?? global;
   };
   const refresh = setting("garp_master_refresh");
   const interval = refresh === undefined ? 0 : takeDuration(refresh);
@@ -110,22 +152,37 @@ export function virtualMacOf(
 }
 
 /** Adds the `virtual_routes`. A route with an unknown word is left out, because it may mean anything. */
-export function addRoutes(section: Item, group: GroupDraft, draft: Draft): void {
-  for (const source of contentsOf(section, "virtual_routes")) {
+export function addRoutes(
+  versions: readonly (Version | undefined)[],
+  group: GroupDraft,
+  draft: Draft,
+): void {
+  const lists = versions.map((version) => version ? routesOf(version.section) : []);
+  for (const row of commonEntries(lists, ({ source }) => source.text)) {
+    const { source: first, route } = row[0]!;
+    const isAdded = route !== undefined && addRoute({ draft, group, source: first }, route);
+    for (const { source } of row) {
+      if (isAdded) {
+        source.take(Infinity).differs(
+          "the group fails if the route cannot be added, whereas keepalived kept the addresses",
+        );
+      } else {
+        source.lose(
+          "the route is not added, because a route resource has only a destination, one gateway, an " +
+            "interface, a source, a metric and a table number; write a resource of kind command",
+        );
+      }
+    }
+  }
+}
+
+function routesOf(section: Item): { source: Item; route: RouteWords | undefined }[] {
+  return contentsOf(section, "virtual_routes").map((source) => {
     const route = routeOf([source.name, ...source.args]);
     // Omit the virtual MAC interface, whose name changes. The kernel finds it from the gateway.
     if (route && route.interface === virtualMacOf(section)?.name) route.interface = undefined;
-    if (route && addRoute({ draft, group, source }, route)) {
-      source.take(Infinity).differs(
-        "the group fails if the route cannot be added, whereas keepalived kept the addresses",
-      );
-    } else {
-      source.lose(
-        "the route is not added, because a route resource has only a destination, one gateway, an " +
-          "interface, a source, a metric and a table number; write a resource of kind command",
-      );
-    }
-  }
+    return { source, route };
+  });
 }
 
 function routeOf(words: readonly string[]): RouteWords | undefined {

@@ -1,6 +1,7 @@
 /**
  * Imports `keepalived.conf`. Each VRRP instance, or each sync group of instances, becomes a group.
- * Every node has a different file, so the files of all nodes are needed to compare priorities.
+ * Every node has a different file, and each file is read on its own. What it does not specify does
+ * not apply to its node.
  *
  * @module
  */
@@ -11,21 +12,24 @@ import { contentsOf, effective, type Item, type SourceFile } from "../tree/item.
 import { explain } from "../tree/reasons.ts";
 import { takeDuration, takeInteger } from "../tree/values.ts";
 import { REASONS } from "./reasons.ts";
-import { keepLoadBalancer, requireChecker } from "./load_balancer.ts";
+import { keepLoadBalancer, reportHandover, reportMissingFiles } from "./load_balancer.ts";
 import { addHooks } from "./notify.ts";
-import { addChecks } from "./tracking.ts";
+import { readOwnServices } from "./own_service.ts";
+import { addChecks, distinctProbes, type Probe } from "./probes.ts";
+import { reviewPrograms } from "./script_review.ts";
+import { trackedProbes } from "./tracking.ts";
 import type { Rank } from "./weights.ts";
-import { DEFINITIONS, mirror, readLinks, type Side, sidesOf } from "./sides.ts";
+import { readLinks, type Side, sidesOf, type Version } from "./sides.ts";
 import { addAddresses, addRoutes } from "./addresses.ts";
 
-/** One node's version of an instance or a sync group. */
-interface Version {
-  readonly side: Side;
-  readonly section: Item;
-}
-
-/** All versions of one instance or sync group. The first one is translated. */
+/** The versions of one instance or sync group in the files that have it. */
 type Versions = readonly [Version, ...Version[]];
+
+/** The sections that become one group. */
+interface Sections {
+  readonly instances: readonly Versions[];
+  readonly sync?: Versions;
+}
 
 const DEFAULT_PRIORITY = 100;
 
@@ -34,51 +38,67 @@ export function importKeepalived(files: readonly SourceFile[], draft: Draft): re
   const sides = sidesOf(files, draft);
   draft.withoutQuorum = "keepalived";
   readLinks(sides, draft);
-  const [isBalancing, firstGroup] = [keepLoadBalancer(sides, draft), draft.groups.length];
+  const services = readOwnServices(sides, draft);
+  const balancers = services.isBalancing ? keepLoadBalancer(sides, draft) : [];
+  if (!services.isBalancing) reportMissingFiles(sides, draft);
+  draft.hasLeftOutService ||= services.isBalancing;
   const instances = versionsOf(sides, "vrrp_instance");
-  const groups = versionsOf(sides, "vrrp_sync_group");
-  const byName = new Map(
-    instances.flatMap((all) => all.map(({ section }) => [section.value, all] as const)),
-  );
-  const free = new Set(instances);
-  for (const versions of groups) {
-    const [version] = versions;
-    const members = contentsOf(version.section, "group").flatMap((line) =>
-      [line.name, ...line.take(Infinity).args].flatMap((name) => {
-        const found = byName.get(name);
-        if (found !== undefined && free.delete(found)) return [found];
-        line.requires(`${name} is not an instance, or it is already in a sync group`);
-        return [];
-      })
+  const groups = sectionsOfGroups(instances, versionsOf(sides, "vrrp_sync_group"))
+    .map((sections) => addGroup(sections, sides, [...services.probes, ...balancers], draft))
+    .filter(({ resources }) => resources.length > 0);
+  if (services.isBalancing) reportHandover(groups, sides, draft);
+  for (const { name, failback } of services.probes.length > 0 ? groups : []) {
+    if (failback === "never") continue;
+    draft.notes.failover.add(
+      `consider failback = "never" for group ${name}. The group returns to its preferred node when ` +
+        "the service answers again, whereas a stopped keepalived waited for an administrator",
     );
-    if (members.length > 0) addGroup(members, versions, sides.length, draft);
-    else version.section.lose("the sync group has no instances");
-  }
-  for (const instance of free) addGroup([instance], undefined, sides.length, draft);
-  if (isBalancing) {
-    draft.hasLeftOutService = true;
-    const own = draft.groups.slice(firstGroup).filter(({ resources }) => resources.length > 0);
-    requireChecker(own, sides, draft);
   }
   readIntervals(instances, draft);
-  const explainAll = ({ children }: Item): void => {
-    explain(children, REASONS);
-    children.forEach(explainAll);
-  };
-  for (const { root } of sides) explainAll(root);
-  // If the first node's definition of a script was translated, so were the other nodes' copies.
-  const scripts = DEFINITIONS.flatMap((kind) => versionsOf(sides, kind)).filter(([{ section }]) =>
-    section.used
-  );
-  for (const [first, ...others] of [...instances, ...groups, ...scripts]) {
-    for (const { section } of others) mirror(first.section, section.take(1));
-  }
-  const model = sides.find(({ user }) => user?.used)?.user;
-  for (const { user } of model === undefined ? [] : sides) {
-    if (user?.text === model!.text) user.take(2);
-    else if (!user?.used) user?.lose(`the scripts run as ${model!.value} on all nodes`);
+  const replacedScripts = new Set(services.probes.map(({ source }) => source));
+  for (const { root } of sides) {
+    reviewPrograms(root, replacedScripts, draft);
+    explain(root.descendants(), REASONS);
   }
   return sides.map(({ root }) => root);
+}
+
+/** An instance belongs to a sync group if the file of any node puts it there. */
+function sectionsOfGroups(instances: readonly Versions[], syncs: readonly Versions[]): Sections[] {
+  const free = new Set(instances);
+  const synced = syncs.flatMap((sync) => {
+    const lists = sync.map((version) => membersOf(version, instances, free));
+    const members = [...new Set(lists.flat())];
+    for (const member of members) free.delete(member);
+    for (const [index, { section }] of sync.entries()) {
+      if (members.length === 0) section.lose("the sync group has no instances");
+      else if (lists[index]!.length < members.length) section.requires(UNEQUAL_SYNC);
+    }
+    return members.length === 0 ? [] : [{ instances: members, sync }];
+  });
+  return [...synced, ...[...free].map((instance) => ({ instances: [instance] }))];
+}
+
+const UNEQUAL_SYNC = "the nodes disagree about the instances of this sync group, but they now " +
+  "move together on all nodes. If they must not, split the group";
+
+function membersOf(
+  { side, section }: Version,
+  instances: readonly Versions[],
+  free: ReadonlySet<Versions>,
+): Versions[] {
+  return contentsOf(section, "group").flatMap((line) =>
+    [line.name, ...line.take(Infinity).args].flatMap((name) => {
+      const found = instances.find((versions) => versionOn(side, versions)?.section.value === name);
+      if (found !== undefined && free.has(found)) return [found];
+      line.requires(`${name} is not an instance, or it is already in a sync group`);
+      return [];
+    })
+  );
+}
+
+function versionOn(side: Side, versions: Versions | undefined): Version | undefined {
+  return versions?.find((version) => version.side === side);
 }
 
 /** Sections correspond if they share a router ID, and otherwise if they have the same name. */
@@ -90,7 +110,7 @@ function versionsOf(sides: readonly Side[], kind: string): readonly Versions[] {
       if (section.args.length === 0 || !section.isSection) {
         section.refuse(`${kind} needs a name and a section in braces`);
       }
-      if (!DEFINITIONS.includes(kind)) section.take(1);
+      section.take(1);
       const id = section.all("virtual_router_id").at(-1)?.value;
       // Match by router ID and name first, because instances on different networks can share an ID.
       const name = `name ${section.value}`;
@@ -120,32 +140,43 @@ function readIntervals(instances: readonly Versions[], { cluster }: Draft): void
   }
 }
 
+/** @param shared the tests that apply to all groups of their node */
 function addGroup(
-  instances: readonly Versions[],
-  syncs: Versions | undefined,
-  fileCount: number,
+  { instances, sync }: Sections,
+  all: readonly Side[],
+  shared: readonly Probe[],
   draft: Draft,
-): void {
-  const sync = syncs?.[0];
-  const firsts = instances.map(([first]) => first);
-  const group = draft.group((sync ?? firsts[0]!).section.value);
-  const ranks = readPreference(instances, group, draft);
-  for (const versions of instances) {
-    addAddresses(versions, group, draft);
-    if (versions.length === fileCount) continue;
-    versions[0].section.differs("not every node has this instance, but any node can run its group");
+): GroupDraft {
+  const { section: first } = (sync ?? instances[0]!)[0];
+  const group = draft.group(first.value);
+  const instancesOn = (side: Side) => instances.flatMap((each) => versionOn(side, each) ?? []);
+  const sides = all.filter((side) => instancesOn(side).length > 0);
+  for (const { node } of all.filter((side) => !sides.includes(side))) {
+    group.banned.add(node);
+    first.requires(
+      `${node.name} does not have this, so group ${group.name} never fails over to it. If it ` +
+        "should, remove nodes from the group",
+    );
   }
-  for (const [{ section }] of instances) addRoutes(section, group, draft);
-  const parts = sync === undefined ? firsts : [...firsts, sync];
-  for (const each of syncs ? [...instances, syncs] : instances) addHooks(each, group, draft);
-  addChecks(instances, syncs, ranks, group, draft);
-  if (group.resources.length === 0) {
-    for (const { section } of parts) section.differs("it has no addresses, so it is not a group");
+  if (sync !== undefined && sync.length < sides.length) first.requires(UNEQUAL_SYNC);
+  const bySide = instances.map((versions) => sides.map((side) => versionOn(side, versions)));
+  for (const versions of bySide) addAddresses(versions, group, draft);
+  for (const versions of bySide) addRoutes(versions, group, draft);
+  const parts = sync === undefined ? instances : [...instances, sync];
+  for (const versions of parts) addHooks(versions, sides, group, draft);
+  const probes = distinctProbes([
+    ...sides.flatMap((side) => trackedProbes(instancesOn(side), versionOn(side, sync), group)),
+    ...shared.filter(({ side }) => sides.includes(side)),
+  ]);
+  addChecks(probes, sides, readPreference(instances, probes, group, draft), group, draft);
+  for (const { section } of group.resources.length === 0 ? parts.flat() : []) {
+    section.requires("no address of it was imported, so it is not a group");
   }
+  return group;
 }
 
 /** The settings of one node that determine where an instance runs. */
-function rankOf({ side, section: { children } }: Version) {
+function rankOf({ side, section: { children } }: Version, probes: readonly Probe[]) {
   const [state, priority, nopreempt, preempt, delay] = [
     "state",
     "priority",
@@ -169,10 +200,15 @@ function rankOf({ side, section: { children } }: Version) {
     }
   }
   const backup = nopreempt !== undefined ? "never" : wait > 0 ? formatDuration(wait) : "now";
+  const configured = priority === undefined ? DEFAULT_PRIORITY : takeInteger(priority);
+  const weights = probes.filter((probe) => probe.side === side).map(({ weight }) => weight)
+    .filter((weight) => typeof weight === "number");
   return {
     node: side.node,
     isMaster,
-    priority: priority === undefined ? DEFAULT_PRIORITY : takeInteger(priority),
+    configured,
+    priority: weights.reduce((sum, weight) => sum + Math.max(0, weight), configured),
+    atStake: weights.reduce((sum, weight) => sum + Math.abs(weight), 0),
     failback: isMaster ? "now" : backup,
   };
 }
@@ -180,11 +216,14 @@ function rankOf({ side, section: { children } }: Version) {
 /** Sets `prefer` and `failback`, and returns the ranks of the nodes, the highest first. */
 function readPreference(
   instances: readonly Versions[],
+  probes: readonly Probe[],
   group: GroupDraft,
   draft: Draft,
 ): readonly Rank[] {
   const [ranks = [], ...others] = instances.map((versions) =>
-    versions.map(rankOf).sort((a, b) => b.priority - a.priority || +b.isMaster - +a.isMaster)
+    versions.map((version) => rankOf(version, probes)).sort((a, b) =>
+      b.priority - a.priority || +b.isMaster - +a.isMaster
+    )
   );
   const [best, second] = [ranks[0]!, ranks[1]];
   for (const [index, [other]] of others.entries()) {
@@ -194,12 +233,14 @@ function readPreference(
     );
   }
   const known = ranks.map(({ node }) => node);
-  const unknown = draft.nodes.filter((node) => !known.includes(node) && !node.witness);
-  const isFirst = second !== undefined || best.isMaster || best.priority > DEFAULT_PRIORITY;
+  const unknown = draft.nodes.filter((node) =>
+    !known.includes(node) && !node.witness && !group.banned.has(node)
+  );
+  const isFirst = second !== undefined || best.isMaster || best.configured > DEFAULT_PRIORITY;
   group.prefer = isFirst ? [...known, ...unknown] : [...unknown, ...known];
   // A node never preempts another one with the same priority.
   group.failback = second?.priority === best.priority ? "never" : best.failback;
-  if (second === undefined) {
+  if (second === undefined && unknown.length > 0) {
     draft.notes.failover.add(
       `prefer and failback of group ${group.name} are a guess, because only the priority of ` +
         `${best.node.name} is known; import the keepalived.conf of every node`,

@@ -103,14 +103,16 @@ class Preprocessor {
     for (const item of root.descendants()) {
       const directory = this.#directories.get(item.place);
       if (isInclude(item)) {
-        item.takeValue();
+        // The statement must not be mistaken for an entry of the list in which it stands.
+        item.parent!.children.splice(item.parent!.children.indexOf(item), 1);
+        root.add(item).takeValue();
         if (this.#missing.has(item.place)) item.lose(NO_SUCH_FILE);
         else if (this.#absolute.has(item.place)) absoluteIncludes.push(item);
       } else if (directory !== undefined && !directory.startsWith("/etc/keepalived")) {
         const step =
           `\${_PWD} was replaced with ${directory}; correct the path if the nodes have ` +
           "the file in a different directory";
-        item.notes.set(step, "failover");
+        item.note(step);
       }
     }
     return { id: this.id, root, absoluteIncludes };

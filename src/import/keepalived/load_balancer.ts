@@ -5,11 +5,12 @@
  * failover without the results of its checks and without synchronized connections.
  */
 
-import { tomlArray } from "../../base/quote.ts";
 import type { Draft, GroupDraft } from "../result/draft.ts";
-import { tomlDuration } from "../result/toml.ts";
+import { type Settings, tomlDuration } from "../result/toml.ts";
 import { isInclude } from "../tree/blocks.ts";
 import { contentsOf, effective, type Item } from "../tree/item.ts";
+import { forwardingOf } from "./own_service.ts";
+import type { Probe } from "./probes.ts";
 import { PGREP } from "./processes.ts";
 import type { Side } from "./sides.ts";
 
@@ -28,12 +29,11 @@ const NO_FLUSH =
   "reset all connections. Remove this from keepalived.conf";
 const KEPT = "keepalived continues to use this, so leave it in keepalived.conf";
 
-/** Accounts for the settings of the load balancer, and returns whether there is one. */
-export function keepLoadBalancer(sides: readonly Side[], draft: Draft): boolean {
-  if (sides.every(({ root }) => root.all("virtual_server").length === 0)) {
-    reportMissingFiles(sides, draft);
-    return false;
-  }
+/**
+ * Accounts for the settings of the load balancer, and returns the tests that every group requires,
+ * because keepalived took all its addresses along when it stopped.
+ */
+export function keepLoadBalancer(sides: readonly Side[], draft: Draft): Probe[] {
   draft.oldUnits.delete("keepalived");
   for (const { root } of sides) {
     const globals = contentsOf(root, "global_defs").filter(({ name }) => GLOBAL.test(name));
@@ -43,11 +43,20 @@ export function keepLoadBalancer(sides: readonly Side[], draft: Draft): boolean 
   }
   compareDirectors(sides, draft);
   reportLoops(sides, draft);
-  return true;
+  // The kernel keeps balancing on a node that is too busy to run pgrep in time. The second attempt
+  // lets a restart of keepalived pass without a failover.
+  const settings: Settings = [["timeout", tomlDuration(60_000)], ["fall", "2"]];
+  const command = [PGREP, "-f", CHECKER];
+  return sides.flatMap((side): Probe[] => {
+    // Without a virtual server, keepalived has nothing to run with --check.
+    const [source] = side.root.all("virtual_server");
+    if (source === undefined) return [];
+    return [{ side, source, name: "keepalived", command, settings, weight: "required" }];
+  });
 }
 
 /** The virtual servers are often in files of their own, which exist only on the directors. */
-function reportMissingFiles(sides: readonly Side[], { notes }: Draft): void {
+export function reportMissingFiles(sides: readonly Side[], { notes }: Draft): void {
   const includes = sides.flatMap(({ root }) => root.children.filter(isInclude));
   for (const { value } of includes.filter(({ losses }) => losses.size > 0)) {
     notes.failover.add(
@@ -78,11 +87,11 @@ function compareDirectors(sides: readonly Side[], { notes }: Draft): void {
  * balances it again. A firewall mark is the usual way to exempt such packets.
  */
 function reportLoops(sides: readonly Side[], draft: Draft): void {
-  const methodOf = (section: Item) => section.all("lvs_method", "lb_kind").at(-1)?.value;
-  for (const service of sides.flatMap(({ root }) => root.all("virtual_server"))) {
-    for (const server of service.value === "fwmark" ? [] : service.all("real_server")) {
+  for (const { root, node: director } of sides) {
+    const services = root.all("virtual_server").filter(({ value }) => value !== "fwmark");
+    for (const server of services.flatMap((service) => service.all("real_server"))) {
       const node = draft.nodeAt(server.value);
-      if (!node || !/^(DR|TUN)$/.test(methodOf(server) ?? methodOf(service) ?? "")) continue;
+      if (node === undefined || node === director || forwardingOf(server) === "NAT") continue;
       draft.notes.failover.add(
         `${node.name} is both a director and a real server, so two directors can forward a ` +
           "connection to each other forever. Once keepalived runs with --check, the sysctl " +
@@ -93,8 +102,8 @@ function reportLoops(sides: readonly Side[], draft: Draft): void {
   }
 }
 
-/** keepalived took all its addresses along when it stopped, so every group requires it. */
-export function requireChecker(
+/** Lists the steps that hand the addresses of these groups over from a keepalived that remains. */
+export function reportHandover(
   groups: readonly GroupDraft[],
   sides: readonly Side[],
   draft: Draft,
@@ -107,19 +116,10 @@ export function requireChecker(
       '/etc/sysconfig/keepalived), and run "systemctl restart keepalived". A node gets no ' +
       "address until keepalived runs with --check",
   );
-  const command = tomlArray([PGREP, "-f", CHECKER]);
-  // The kernel keeps balancing on a node that is too busy to run pgrep in time. The second attempt
-  // lets a restart of keepalived pass without a failover.
-  const check = draft.check("keepalived", [
-    ["command", command],
-    ["timeout", tomlDuration(60_000)],
-    ["fall", "2"],
-  ]);
   const isSynchronized = sides.some(({ root }) =>
     daemonsOf(root, contentsOf(root, "global_defs")).length > 0
   );
   for (const group of groups) {
-    group.checks.set(check, "required");
     if (!isSynchronized || group.failback !== "now") continue;
     draft.notes.failover.add(
       `consider failback = "never" for group ${group.name}. A node that has just booted does not ` +

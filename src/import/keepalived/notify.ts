@@ -5,8 +5,7 @@ import type { Draft, GroupDraft } from "../result/draft.ts";
 import { optionalText, type Settings, tomlTable } from "../result/toml.ts";
 import { effective, type Item } from "../tree/item.ts";
 import { commandOf, userOf } from "./scripts.ts";
-import type { Side } from "./sides.ts";
-import { reviewScript } from "./script_review.ts";
+import type { Side, Version } from "./sides.ts";
 
 /** keepalived's states, and the corresponding events. */
 const EVENTS = { MASTER: "active", BACKUP: "passive", FAULT: "fault", STOP: "shutdown" } as const;
@@ -15,21 +14,20 @@ const HOOK = "the script becomes a hook. Unlike in keepalived, the hooks of a gr
   "time and are killed after 30 s (timeout), and an active node that shuts down runs the BACKUP " +
   "scripts before the STOP scripts";
 
-/** One node's version of an instance or a sync group. */
-interface Version {
-  readonly side: Side;
-  readonly section: Item;
-}
-
 /** Adds the scripts of an instance or a sync group. Each node keeps the scripts of its own file. */
-export function addHooks(versions: readonly Version[], group: GroupDraft, draft: Draft): void {
+export function addHooks(
+  versions: readonly Version[],
+  sides: readonly Side[],
+  group: GroupDraft,
+  draft: Draft,
+): void {
   // keepalived starts "notify" after the script for the specific state.
   const scripts = [false, true].flatMap((isGeneric) =>
-    versions.flatMap((version) => scriptsOf(version, isGeneric, draft))
+    versions.flatMap((version) => scriptsOf(version, isGeneric))
   );
   for (const same of Map.groupBy(scripts, ({ settings }) => tomlTable(settings)).values()) {
     const nodes = same.map(({ node }) => node);
-    const isEverywhere = versions.every(({ side }) => nodes.includes(side.node.name));
+    const isEverywhere = sides.every(({ node }) => nodes.includes(node.name));
     const { event, settings } = same[0]!;
     const name = draft.freeName("hook", `${group.name}-${event}`);
     const where: Settings = isEverywhere ? [] : [["nodes", tomlArray(nodes)]];
@@ -43,7 +41,7 @@ export function addHooks(versions: readonly Version[], group: GroupDraft, draft:
   });
 }
 
-function scriptsOf({ side, section }: Version, isGeneric: boolean, draft: Draft) {
+function scriptsOf({ side, section }: Version, isGeneric: boolean) {
   return Object.entries(EVENTS).flatMap(([state, event]) => {
     const item = effective(
       section.children,
@@ -51,7 +49,6 @@ function scriptsOf({ side, section }: Version, isGeneric: boolean, draft: Draft)
     );
     const command = item && commandOf(item);
     if (command === undefined) return [];
-    reviewScript(item!, "hook", draft);
     const settings: Settings = [
       ["on", tomlArray([event])],
       ["command", tomlArray(isGeneric ? withArguments(command, section, state) : command)],

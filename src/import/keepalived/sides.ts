@@ -1,14 +1,14 @@
-/** Determines which node each `keepalived.conf` belongs to, and compares the files of the nodes. */
+/** Determines which node each `keepalived.conf` belongs to, and pairs up the entries of the files. */
 
 import { parseIp } from "../../config/values/address.ts";
 import { isHostName } from "../../config/values/names.ts";
 import type { Draft, NodeDraft } from "../result/draft.ts";
-import { contentsOf, effective, type Item, type SourceFile } from "../tree/item.ts";
+import { byName, contentsOf, effective, type Item, type SourceFile } from "../tree/item.ts";
 import { refuseValue } from "../tree/values.ts";
 import { readKeepalived } from "./lines.ts";
 
 /** The sections that define something that an instance can track. */
-export const DEFINITIONS = ["vrrp_script", "vrrp_track_process"];
+const DEFINITIONS = ["vrrp_script", "vrrp_track_process"];
 
 /** The configuration of one node. */
 export interface Side {
@@ -20,7 +20,13 @@ export interface Side {
   readonly definitions: ReadonlyMap<string, Item>;
 }
 
-/** Parses the files, once for each node that reads them. */
+/** One node's version of an instance or a sync group. */
+export interface Version {
+  readonly side: Side;
+  readonly section: Item;
+}
+
+/** Parses the files, once for each node that reads them. The result is sorted by file name. */
 export function sidesOf(files: readonly SourceFile[], draft: Draft): readonly Side[] {
   const parsed = files.flatMap(readKeepalived).map(({ id, root, absoluteIncludes }) => {
     for (const item of files.length > 1 ? absoluteIncludes : []) {
@@ -33,7 +39,7 @@ export function sidesOf(files: readonly SourceFile[], draft: Draft): readonly Si
     const routerId = effective(globals, "router_id");
     return { root, routerId, name: id ?? routerId?.value, user: effective(globals, "script_user") };
   });
-  return parsed.map(({ root, routerId, name = "", user }) => {
+  const sides = parsed.map(({ root, routerId, name = "", user }) => {
     const isName = isHostName(name) && !/^[\d.]+$|^localhost/.test(name) &&
       parsed.filter((each) => each.name === name).length === 1;
     const node = isName
@@ -51,11 +57,18 @@ export function sidesOf(files: readonly SourceFile[], draft: Draft): readonly Si
     }
     const definitions = new Map<string, Item>();
     for (const section of root.all(...DEFINITIONS)) {
+      if (section.args.length === 0 || !section.isSection) {
+        section.refuse(`${section.name} needs a name and a section in braces`);
+      }
       definitions.set(`${section.name} ${section.value}`, section);
-      section.dismissAll(`no imported instance tracks this ${section.name.split("_").at(-1)}`);
+      section.dismissAll("no instance tracks it, so it had no effect");
     }
     return { root, node, user, definitions };
   });
+  sides.sort((a, b) => byName({ name: a.root.place.file }, { name: b.root.place.file }));
+  const positionOf = (node: NodeDraft) => sides.findIndex((side) => side.node === node);
+  draft.nodes.sort((a, b) => positionOf(a) - positionOf(b));
+  return sides;
 }
 
 function hasScriptWithoutUser(root: Item): boolean {
@@ -102,39 +115,22 @@ function takeAddress(item: Item, text: string): string {
 }
 
 /**
- * Accounts for another node's version of a section that has been translated. Its statements get
- * the outcomes of the identical statements in `model`, and the differences are reported.
+ * Pairs up the entries of the nodes' lists, for resources that a group has on all nodes or on none.
+ * An entry that some node lacks is left out and reported.
  */
-export function mirror(model: Item, copy: Item): void {
-  const byText = new Map(model.children.map((item) => [item.text, item]));
-  const texts = new Set(copy.children.map(({ text }) => text));
-  for (const item of copy.children) {
-    const same = byText.get(item.text);
-    // The same setting was translated in `model`, so undo any loss that the table of reasons
-    // recorded.
-    if (same?.used !== undefined && item.used === undefined) item.losses.clear();
-    if (item.isClaimed) continue;
-    if (same === undefined) {
-      item.lose(
-        `this differs between the nodes, and ${model.place.file} was imported; add it manually ` +
-          "if it should apply to all nodes",
-      );
-      continue;
-    }
-    if (same.used !== undefined) item.takeAt(...same.used);
-    if (same.unneeded !== undefined) item.dismiss(same.unneeded);
-    for (const [why, severity] of same.losses) item.lose(why, severity);
-    mirror(same, item);
+export function commonEntries<T extends { readonly source: Item }>(
+  lists: readonly (readonly T[])[],
+  keyOf: (entry: T) => string,
+): T[][] {
+  const byKey = lists.map((list) => Map.groupBy(list, keyOf));
+  const rows = (lists[0] ?? []).map((entry) => byKey.map((own) => own.get(keyOf(entry))?.shift()));
+  const common = rows.filter((row): row is T[] => !row.includes(undefined));
+  const kept = new Set(common.flat());
+  for (const { source } of lists.flat().filter((entry) => !kept.has(entry))) {
+    source.lose(
+      "this is missing from the group, because not every node's file has it, and a group has the " +
+        "same resources on all nodes. Add it to the group if it should move with the group",
+    );
   }
-  for (const item of model.children) {
-    if (texts.has(item.text) || item.used === undefined || PER_NODE.test(item.name)) continue;
-    if (COMMAND.test(item.name) && DEFINITIONS.includes(model.name)) continue;
-    item.differs(`this now applies to all nodes, although ${copy.place.file} does not have it`);
-  }
+  return common;
 }
-
-/** The settings that are expected to differ between nodes, and that are read for each node. */
-const PER_NODE =
-  /^(state|priority|(no)?preempt(_delay)?|interface|\w+_src_ip|unicast_peer|notify\w*)$/;
-/** The settings from which each node's command for a check is made. */
-const COMMAND = /^(script|process|param_match|full_command|quorum(_max)?)$/;

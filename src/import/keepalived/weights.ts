@@ -6,7 +6,10 @@
 
 /** The settings of one node for an instance. */
 export interface Rank {
+  /** The priority while all tests of the node pass. */
   readonly priority: number;
+  /** The sum of what the tests of the node can take from that priority. */
+  readonly atStake: number;
   /** `never` for nopreempt, a duration for preempt_delay, otherwise `now`. */
   readonly failback: string;
 }
@@ -14,7 +17,7 @@ export interface Rank {
 /** Whether the weights could move the addresses, and how the translation differs. */
 export interface Effect {
   readonly moves: boolean;
-  readonly differences: readonly string[];
+  readonly notes: readonly string[];
 }
 
 /** keepalived limits weights and effective priorities to this value. */
@@ -29,35 +32,35 @@ export function effectOf(ranks: readonly Rank[], weights: readonly number[]): Ef
   if (ranks.length < 2) {
     return {
       moves: true,
-      differences: [
+      notes: [
         "a failing check moves the group. keepalived did so only if the weight exceeded the difference between the priorities; import the keepalived.conf of every node",
       ],
     };
   }
   const idle = (why: string) => ({
     moves: false,
-    differences: [`the weight never moved the addresses, because ${why}. ${ONLY_REPORTED}`],
+    notes: [`the weight never moved the addresses, because ${why}. ${ONLY_REPORTED}`],
   });
   if (ranks.slice(1).every(({ failback }) => failback === "never")) return idle("of nopreempt");
-  const sum = (sign: number) =>
-    weights.reduce((total, each) => total + Math.max(0, sign * each), 0);
-  const gaps = ranks.slice(1).map(({ priority }, index) => ranks[index]!.priority - priority);
-  if (sum(1) + sum(-1) <= Math.min(...gaps)) {
+  const canFall = ({ priority, atStake }: Rank, index: number) =>
+    priority - atStake < ranks[index + 1]!.priority;
+  if (!ranks.slice(0, -1).some(canFall)) {
     return idle("it does not exceed the difference between the priorities");
   }
-  const [highest, lowest] = [ranks[0]!.priority, ranks.at(-1)!.priority];
+  const highest = ranks[0]!.priority;
+  const lowest = ranks.at(-1)!.priority;
   const exceptions = [
     smallestDifference(weights) <= highest - lowest &&
     `ignored differences that did not exceed those between the priorities (up to ${
       highest - lowest
     })`,
     ranks.some(({ failback }) => failback !== "now") && "also observed nopreempt and preempt_delay",
-    (highest + sum(1) > MAX_PRIORITY || lowest - sum(-1) < 1) &&
+    (highest > MAX_PRIORITY || ranks.some(({ priority, atStake }) => priority - atStake < 1)) &&
     `limited priorities to the range from 1 to ${MAX_PRIORITY}`,
   ].filter(Boolean);
   return {
     moves: true,
-    differences: exceptions.map((how) =>
+    notes: exceptions.map((how) =>
       `the group moves as soon as another node has better check results, whereas keepalived ${how}`
     ),
   };

@@ -1,5 +1,6 @@
 /** Applies the values that the old files lack and that the user gave as options or as answers. */
 
+import { listed } from "../../base/format.ts";
 import { parseSize } from "../../config/syntax/units.ts";
 import { isQualifiedName } from "../../config/sections/udp_link.ts";
 import { parseIp, whyNoHost } from "../../config/values/address.ts";
@@ -36,16 +37,25 @@ export function volumeSize(bytes: number): number {
   return bytes - bytes % BLOCK;
 }
 
+/** The host names of the nodes that the old files do not name. */
+export interface RealNames {
+  /** By the alias of a placeholder, or by a label. */
+  readonly names: ReadonlyMap<string, string>;
+  /** The steps that ask to confirm the names that only the order of the arguments has assigned. */
+  readonly guesses: readonly string[];
+}
+
 /** Determines which placeholder each new name replaces: the one with its address, or the next. */
-export function realNamesOf(draft: Draft, { servers = [], witness }: Answers): Map<string, string> {
+export function realNamesOf(draft: Draft, { servers = [], witness }: Answers): RealNames {
   const names = new Map<string, string>();
+  const keyOf = (node: NodeDraft) => node.alias ?? node.name;
   const free = (isWitness: boolean) =>
     draft.nodes.filter((node) =>
       (node.isPlaceholder || node.isLabel && !servers.some((it) => it.name === node.name)) &&
-      node.witness === isWitness && !names.has(node.name)
-    );
+      node.witness === isWitness && !names.has(keyOf(node))
+    ).sort((a, b) => a.serial - b.serial);
   const replace = (node: NodeDraft | undefined, { name }: Machine) =>
-    node !== undefined && names.set(node.name, name);
+    node !== undefined && names.set(keyOf(node), name);
   const unmatched = servers.filter((server) => {
     const { name, addresses, replaces } = server;
     const owners = addresses.map((address) => draft.nodeAt(address));
@@ -58,9 +68,15 @@ export function realNamesOf(draft: Draft, { servers = [], witness }: Answers): M
   // placeholders do not suffice.
   const placeholders = free(false).filter((node) => node.isPlaceholder);
   const rest = unmatched.length > placeholders.length ? free(false) : placeholders;
-  for (const [index, server] of unmatched.entries()) replace(rest[index], server);
+  const pairs = unmatched.slice(0, rest.length).map((server, index) => {
+    const node = rest[index]!;
+    replace(node, server);
+    return `${server.name} is ${node.origin ?? `the node with the ID ${node.name}`}`;
+  });
   if (witness !== undefined) replace(free(true)[0], witness);
-  return names;
+  const guess = `check that ${listed(pairs)}. The old files lack the addresses of the nodes, so ` +
+    "the names were assigned in the order of the arguments";
+  return { names, guesses: pairs.length > 0 && rest.length > 1 ? [guess] : [] };
 }
 
 /**

@@ -39,6 +39,10 @@ export interface ClusterDraft {
 
 export interface NodeDraft {
   readonly name: string;
+  /** Its position in the order in which the nodes were found. */
+  readonly serial: number;
+  /** The key of `realNames` that gives a placeholder its name. */
+  alias?: string;
   witness: boolean;
   /** Whether the importer made up the name. */
   isPlaceholder: boolean;
@@ -173,8 +177,9 @@ export class Draft {
   hasPassword = false;
 
   readonly #counts = new Map<string, number>();
+  #placeholders = 0;
 
-  /** `realNames` maps the names of placeholders to the host names that the user gave. */
+  /** `realNames` maps the aliases of placeholders, and labels, to the host names that the user gave. */
   constructor(
     readonly surroundings: HostFacts,
     readonly realNames: ReadonlyMap<string, string> = new Map(),
@@ -203,7 +208,16 @@ export class Draft {
     if (known !== undefined) return known;
     if (this.nodes.length >= MAX_NODES) source?.refuse("there are too many nodes for one cluster");
     const flags = { witness: false, isPlaceholder: false, isMember: false };
-    this.nodes.push({ name, ...flags, links: [], addresses: new Set(), lines: [], fence: [] });
+    const serial = this.nodes.length;
+    this.nodes.push({
+      name,
+      serial,
+      ...flags,
+      links: [],
+      addresses: new Set(),
+      lines: [],
+      fence: [],
+    });
     return this.nodes.at(-1)!;
   }
 
@@ -219,9 +233,15 @@ export class Draft {
   placeholder(source: Item, stem: "node" | "witness" = "node"): NodeDraft {
     const numbered = (number: number) => stem === "node" || number > 1 ? stem + number : stem;
     let number = stem === "node" ? this.nodes.length + 1 : 1;
-    while (this.findNode(numbered(number)) !== undefined) number++;
-    const real = this.realNames.get(numbered(number));
+    const isTaken = (name: string) =>
+      this.findNode(name) !== undefined || [...this.realNames.values()].includes(name);
+    while (isTaken(numbered(number))) number++;
+    // The name of a placeholder is no key, because a real node can also be called node1.
+    this.#placeholders++;
+    const alias = `#${this.#placeholders}`;
+    const real = this.realNames.get(alias);
     const node = this.node(real ?? numbered(number), source);
+    node.alias = alias;
     node.isPlaceholder = real === undefined;
     node.origin = source.parent === undefined
       ? `the node of ${source.place.file}`

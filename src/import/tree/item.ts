@@ -25,6 +25,11 @@ export interface Includes {
   values(): Iterable<readonly SourceFile[]>;
 }
 
+/** Orders files independently of the command line and of the locale. */
+export function byName(a: { readonly name: string }, b: { readonly name: string }): number {
+  return Number(a.name > b.name) - Number(a.name < b.name);
+}
+
 /** Input that cannot be read. The message begins with the file and, if there is one, the line. */
 export class ImportError extends Error {
   override readonly name = "ImportError";
@@ -160,8 +165,13 @@ export class Item {
 
   /** Marks the item as translated, but only complete after a step of the user. */
   requires(step: string, severity: Severity = "failover"): this {
-    this.notes.set(step, severity);
+    this.note(step, severity);
     return this.take();
+  }
+
+  /** Adds a report without changing the outcome of the item. */
+  note(text: string, severity: Severity = "failover"): void {
+    this.notes.set(text, severity);
   }
 
   /** Marks the item, but not its children, as not needed. */
