@@ -116,8 +116,11 @@ export function importConfiguration(
   let { draft, roots } = translate(mains, new Draft(surroundings));
   const realNames = realNamesOf(draft, answers);
   // Translate again with the real host names, which is simpler than replacing every placeholder.
-  if (realNames.names.size > 0) {
-    ({ draft, roots } = translate(mains, new Draft(surroundings, realNames.names)));
+  const given = new Map(
+    answers.servers?.flatMap(({ name, addresses }) => addresses.map((ip) => [ip, name] as const)),
+  );
+  if (realNames.names.size > 0 || given.size > 0) {
+    ({ draft, roots } = translate(mains, new Draft(surroundings, realNames.names, given)));
   }
   for (const guess of realNames.guesses) draft.notes.step.add(guess);
   applyAnswers(draft, answers);

@@ -119,3 +119,9 @@ Deno.test("import: a directive in only one node's ha.cf is left out and reported
     assert.match(text, /"watchdog \/dev\/watchdog"; .*"ping 10\.0\.0\.9": this is left out/);
   }
 });
+
+Deno.test("import: a line in only one node's haresources is reported", () => {
+  const line = "a 10.0.0.5/24\n";
+  assert.match(imported(line, `${line}b 10.0.0.6/24\n`), /- 1:2, "b": not every node's file/);
+  assert.doesNotMatch(imported(line, line), /not every node's file/);
+});

@@ -57,6 +57,9 @@ Deno.test("import: failback follows the node with the highest priority", () => {
   assert.equal(failback("", "nopreempt"), "never");
   assert.equal(failback("", "state PEER; nopreempt"), "never");
   assert.equal(failback("", "state MASTER; nopreempt"), "now");
+  assert.equal(failback("", "state MASTER; nopreempt; strict_mode"), "never");
+  assert.equal(failback("", "preempt_delay 300; strict_mode"), "now");
+  assert.equal(failback("", "priority 255; nopreempt"), "now");
   assert.equal(failback("", "preempt_delay 300"), "5m");
   assert.equal(failback("priority 150", ""), "never");
 });

@@ -81,3 +81,13 @@ Deno.test("import: a rule about a node that the files do not define is reported"
   assert.match(topOf(imported(old)), /the files define no node a/);
   assert.doesNotMatch(imported(crm(old)), /define no node/);
 });
+
+Deno.test("import: the file system type none means that mount detects the type", () => {
+  const text = imported(DRBD, "a drbddisk::r0 Filesystem::/dev/drbd0::/srv::none\n");
+  assert.match(text, /"mount:\/srv"/);
+});
+
+Deno.test("import: Heartbeat is the unit to disable if Pacemaker runs on top of it", () => {
+  const text = imported(crm("primitive x Dummy", "property cluster-infrastructure=Heartbeat"));
+  assert.match(text, /systemctl disable --now heartbeat$/m);
+});

@@ -34,6 +34,7 @@ Deno.test("import: a weight is kept only if it could outweigh the priorities", (
     [keepalived(101, TRACK, "weight 2"), 2, null],
     [keepalived(110, "track_script {; c weight -20; }", "weight 2"), 20, null],
     [keepalived(110, TRACK, "weight -10"), 0, /does not exceed the difference/],
+    [keepalived(255, TRACK, "weight -200"), 0, /does not exceed the difference/],
     [keepalived(101, `${TRACK}; nopreempt`, "weight 2"), 0, /because of nopreempt/],
     [keepalived(101, `${TRACK}; preempt_delay 9`, "weight 2"), 2, /also observed/],
     [keepalived(103, `${TRACK}; track_interface {; eth1 weight 2; }`, "weight 2"), 2, /up to 3/],

@@ -107,3 +107,23 @@ Deno.test("import: a program is read in whichever statement it stands", () => {
   }
   assert.match(ofBoth({}, balancer("quorum_up up.sh")), /up\.sh, which the import could not read/);
 });
+
+Deno.test("import: the addresses of --server show which real server is the node itself", () => {
+  const multicast = (INSTANCE.replace("unicast_src_ip OWN", "") + service()).replaceAll(";", "\n");
+  const files = [2, 1].map((n) => ({
+    name: `${n}`,
+    text: multicast.replace("OWN", `10.0.0.${n}`),
+  }));
+  const servers = ["a", "b"].map((name, index) => ({ name, addresses: [`10.0.0.${index + 1}`] }));
+  const { text } = importConfiguration(files, NOWHERE, { servers });
+  assert.match(text, /url = \{ a = "tcp:\/\/10\.0\.0\.1:3306", b = "tcp:\/\/10\.0\.0\.2:3306" \}/);
+  assert.doesNotMatch(text, /check that/);
+});
+
+Deno.test("import: a vendor's resource agent that needs Pacemaker is reported", () => {
+  const path = "/usr/lib/ocf/resource.d/acme/db";
+  const old = "primitive db ocf:acme:db";
+  assert.match(importedOn({ [path]: "crm_attribute -q" }, old), /line 1 of \S+ runs a command of/);
+  assert.match(importedOn({}, old), /acme\/db, which the import could not read/);
+  assert.doesNotMatch(importedOn({ [path]: "# no crm_attribute" }, old), /without Pacemaker/);
+});

@@ -59,7 +59,8 @@ Deno.test("import: a script that depends on keepalived is reported", () => {
       assert.match(notes(call, `#!/bin/sh\n${line}\n`), /line 2 of \/opt\/c operates/);
     }
   }
-  const harmless = "# stop keepalived\nps >/etc/keepalived/x\nlogger -t keepalived stop\n";
+  const harmless =
+    "# stop keepalived\nps >/etc/keepalived/x\nlogger -t keepalived stop\nD=/var/log/keepalived";
   assert.doesNotMatch(notes("/opt/c /var/x", harmless), /Stopping keepalived/);
   assert.doesNotMatch(notes("/usr/bin/killall -0 nginx"), /Stopping keepalived/);
   assert.match(notes("/opt/c"), /\/opt\/c, which the import could not read/);

@@ -18,7 +18,7 @@ import {
 } from "../result/services.ts";
 import { type Settings, tomlTable } from "../result/toml.ts";
 import { Item, rootOf, type SourceFile } from "../tree/item.ts";
-import { wordLines } from "../tree/lines.ts";
+import { type Word, wordLines } from "../tree/lines.ts";
 
 /** The scripts that Heartbeat installs in resource.d, which it searches before /etc/init.d. */
 const OWN_SCRIPTS = new Set(
@@ -34,6 +34,8 @@ export function importHaresources(files: readonly SourceFile[], draft: Draft): r
   const members = draft.nodes.filter(({ isMember }) => isMember).map(({ name }) => name);
   draft.withoutQuorum = "Heartbeat";
   const seen = new Set<string>();
+  const textOf = (words: readonly Word[]) => words.map((word) => word.text).join(" ");
+  const copies = files.map((file) => new Set(wordLines(file).map(textOf)));
   if (draft.cluster.failback === undefined) {
     draft.notes.failover.add(
       "import ha.cf as well: without it, no group fails back, although Heartbeat did by default",
@@ -45,7 +47,12 @@ export function importHaresources(files: readonly SourceFile[], draft: Draft): r
       const line = root.add(new Item(first.text, [], first.place).take());
       for (const { text, place } of words) line.add(new Item(text, [], place).take());
       // Every node has a copy of the same file.
-      const text = [first, ...words].map((word) => word.text).join(" ");
+      const text = textOf([first, ...words]);
+      if (copies.some((copy) => !copy.has(text))) {
+        line.requires(
+          "not every node's file has this line, but any node can run its group; check that it may",
+        );
+      }
       if (!seen.has(text)) readLine(line, members, draft);
       seen.add(text);
     }

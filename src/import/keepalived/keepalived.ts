@@ -10,7 +10,7 @@ import { formatDuration } from "../../config/syntax/units.ts";
 import type { Draft, GroupDraft } from "../result/draft.ts";
 import { contentsOf, effective, type Item, type SourceFile } from "../tree/item.ts";
 import { explain } from "../tree/reasons.ts";
-import { takeDuration, takeInteger } from "../tree/values.ts";
+import { takeDuration, takeInteger, truthOf } from "../tree/values.ts";
 import { REASONS } from "./reasons.ts";
 import { keepLoadBalancer, reportHandover, reportMissingFiles } from "./load_balancer.ts";
 import { addHooks } from "./notify.ts";
@@ -18,7 +18,7 @@ import { readOwnServices } from "./own_service.ts";
 import { addChecks, distinctProbes, type Probe } from "./probes.ts";
 import { reviewPrograms } from "./script_review.ts";
 import { trackedProbes } from "./tracking.ts";
-import type { Rank } from "./weights.ts";
+import { OWNER_PRIORITY, rangeOf, type Rank } from "./weights.ts";
 import { readLinks, type Side, sidesOf, type Version } from "./sides.ts";
 import { addAddresses, addRoutes } from "./addresses.ts";
 
@@ -176,41 +176,46 @@ function addGroup(
 }
 
 /** The settings of one node that determine where an instance runs. */
-function rankOf({ side, section: { children } }: Version, probes: readonly Probe[]) {
-  const [state, priority, nopreempt, preempt, delay] = [
-    "state",
-    "priority",
-    "nopreempt",
-    "preempt",
-    "preempt_delay",
-  ]
-    .map((name) => effective(children, name));
+function rankOf(version: Version, probes: readonly Probe[]) {
+  const { side, section: { children } } = version;
+  const state = effective(children, "state");
   if (state !== undefined && !/^(MASTER|BACKUP)$/.test(state.takeValue())) {
     state.differs("keepalived treats this as BACKUP, and so does the import");
   }
   const isMaster = state?.value === "MASTER";
-  preempt?.take();
-  const wait = delay === undefined ? 0 : takeDuration(delay);
-  if (!isMaster) nopreempt?.take();
-  else {
-    // See the notes on nopreempt and preempt_delay in keepalived.conf(5).
-    nopreempt?.differs("keepalived ignores this with state MASTER, and so does the import");
-    if (wait > 0) {
-      delay!.differs("keepalived ignores this with state MASTER, and so does the import");
-    }
-  }
-  const backup = nopreempt !== undefined ? "never" : wait > 0 ? formatDuration(wait) : "now";
+  const priority = effective(children, "priority");
   const configured = priority === undefined ? DEFAULT_PRIORITY : takeInteger(priority);
   const weights = probes.filter((probe) => probe.side === side).map(({ weight }) => weight)
     .filter((weight) => typeof weight === "number");
-  return {
-    node: side.node,
-    isMaster,
-    configured,
-    priority: weights.reduce((sum, weight) => sum + Math.max(0, weight), configured),
-    atStake: weights.reduce((sum, weight) => sum + Math.abs(weight), 0),
-    failback: isMaster ? "now" : backup,
-  };
+  const failback = failbackOf(version, isMaster, configured);
+  return { node: side.node, isMaster, configured, failback, ...rangeOf(configured, weights) };
+}
+
+/** Follows `vrrp_complete_instance` in keepalived's `vrrp.c`, which clears contradictory settings. */
+function failbackOf({ side, section }: Version, isMaster: boolean, priority: number): string {
+  effective(section.children, "preempt")?.take();
+  const nopreempt = effective(section.children, "nopreempt")?.take();
+  const delay = effective(section.children, "preempt_delay");
+  const wait = delay === undefined ? 0 : takeDuration(delay);
+  const strict = isStrict(side, section);
+  // In strict mode, only the owner of the addresses starts as MASTER.
+  const startsAsMaster = priority === OWNER_PRIORITY || isMaster && !strict;
+  if (nopreempt !== undefined && !startsAsMaster) return "never";
+  nopreempt?.differs(
+    "keepalived ignores this on a node that starts as MASTER, and so does the import",
+  );
+  if (wait === 0) return "now";
+  if (!startsAsMaster && !strict) return formatDuration(wait);
+  delay!.differs(
+    "keepalived ignores this in strict mode or with state MASTER, and so does the import",
+  );
+  return "now";
+}
+
+function isStrict({ root }: Side, instance: Item): boolean {
+  const own = instance.all("strict_mode").at(-1);
+  if (own !== undefined) return truthOf(own.value) !== false;
+  return root.all("global_defs").some((globals) => globals.all("vrrp_strict").length > 0);
 }
 
 /** Sets `prefer` and `failback`, and returns the ranks of the nodes, the highest first. */
@@ -222,7 +227,7 @@ function readPreference(
 ): readonly Rank[] {
   const [ranks = [], ...others] = instances.map((versions) =>
     versions.map((version) => rankOf(version, probes)).sort((a, b) =>
-      b.priority - a.priority || +b.isMaster - +a.isMaster
+      b.priority - a.priority || b.configured - a.configured || +b.isMaster - +a.isMaster
     )
   );
   const [best, second] = [ranks[0]!, ranks[1]];

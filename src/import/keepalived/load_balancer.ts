@@ -90,7 +90,7 @@ function reportLoops(sides: readonly Side[], draft: Draft): void {
   for (const { root, node: director } of sides) {
     const services = root.all("virtual_server").filter(({ value }) => value !== "fwmark");
     for (const server of services.flatMap((service) => service.all("real_server"))) {
-      const node = draft.nodeAt(server.value);
+      const node = draft.hostAt(server.value);
       if (node === undefined || node === director || forwardingOf(server) === "NAT") continue;
       draft.notes.failover.add(
         `${node.name} is both a director and a real server, so two directors can forward a ` +

@@ -91,7 +91,7 @@ function isOwn(server: Item, side: Side, sides: readonly Side[], draft: Draft): 
   const ip = parseIp(server.value);
   if (ip === undefined || server.value === server.parent!.value) return false;
   if (isLoopback(ip)) return true;
-  const node = draft.nodeAt(ip.text);
+  const node = draft.hostAt(ip.text);
   if (node !== undefined) return node === side.node;
   const listsIt = ({ root }: Side) =>
     root.all("virtual_server").some((service) =>

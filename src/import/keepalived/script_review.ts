@@ -15,7 +15,9 @@ const NAMES_PROGRAM =
 /** The daemon, its unit or its PID file, but not a directory or a log file of that name. */
 const DAEMON = /(?<![\w-])(keepalived(\.service|\.pid)?|vrrp\.pid)(?![\w/.-])/;
 const OPERATES =
-  /\b(stop|(re)?start|reload|status|is-active|p?kill(all)?|pgrep|pidof|ps)\b|\.pid\b|^\s*\w+=\S+$/;
+  /\b(stop|(re)?start|reload|status|is-active|p?kill(all)?|pgrep|pidof|ps)\b|\.pid\b/;
+/** A variable with the name of the daemon or the path of its program, for use in a later command. */
+const ASSIGNS = /^\s*\w+=["']?(\S*\/(s?bin|init\.d)\/)?keepalived(\.service)?["']?\s*$/;
 /** The signal 0 only tests a process, and SIGHUP makes keepalived reload its file. */
 const ENDS = /\b(stop|restart|p?kill(all)?(?! +-(s +)?(0|1|(SIG)?HUP)\b))\b/;
 /** The commands that take an address away without keepalived's help. */
@@ -77,5 +79,5 @@ function review(item: Item, draft: Draft): void {
 }
 
 function usesKeepalived({ code }: CodeLine): boolean {
-  return DAEMON.test(code) && OPERATES.test(code);
+  return ASSIGNS.test(code) || DAEMON.test(code) && OPERATES.test(code);
 }

@@ -8,8 +8,10 @@
 export interface Rank {
   /** The priority while all tests of the node pass. */
   readonly priority: number;
-  /** The sum of what the tests of the node can take from that priority. */
-  readonly atStake: number;
+  /** The priority while all its weighted tests fail. */
+  readonly lowest: number;
+  /** Whether the weights alone would take the priority out of its range. */
+  readonly isLimited: boolean;
   /** `never` for nopreempt, a duration for preempt_delay, otherwise `now`. */
   readonly failback: string;
 }
@@ -22,6 +24,20 @@ export interface Effect {
 
 /** keepalived limits weights and effective priorities to this value. */
 export const MAX_PRIORITY = 254;
+
+/** The priority of the node that owns the addresses (RFC 5798, section 5.2.4). */
+export const OWNER_PRIORITY = 255;
+
+/** Applies the weights of a node's tests to its configured priority. */
+export function rangeOf(configured: number, weights: readonly number[]): Omit<Rank, "failback"> {
+  if (configured === OWNER_PRIORITY) {
+    return { priority: configured, lowest: configured, isLimited: false };
+  }
+  const best = weights.reduce((sum, weight) => sum + Math.max(0, weight), configured);
+  const worst = weights.reduce((sum, weight) => sum + Math.min(0, weight), configured);
+  const isLimited = best > MAX_PRIORITY || worst < 1;
+  return { priority: Math.min(best, MAX_PRIORITY), lowest: Math.max(worst, 1), isLimited };
+}
 
 /** The advice that is appended to the report about a weight that had no effect in keepalived. */
 export const ONLY_REPORTED =
@@ -42,8 +58,7 @@ export function effectOf(ranks: readonly Rank[], weights: readonly number[]): Ef
     notes: [`the weight never moved the addresses, because ${why}. ${ONLY_REPORTED}`],
   });
   if (ranks.slice(1).every(({ failback }) => failback === "never")) return idle("of nopreempt");
-  const canFall = ({ priority, atStake }: Rank, index: number) =>
-    priority - atStake < ranks[index + 1]!.priority;
+  const canFall = ({ lowest }: Rank, index: number) => lowest < ranks[index + 1]!.priority;
   if (!ranks.slice(0, -1).some(canFall)) {
     return idle("it does not exceed the difference between the priorities");
   }
@@ -55,7 +70,7 @@ export function effectOf(ranks: readonly Rank[], weights: readonly number[]): Ef
       highest - lowest
     })`,
     ranks.some(({ failback }) => failback !== "now") && "also observed nopreempt and preempt_delay",
-    (highest > MAX_PRIORITY || ranks.some(({ priority, atStake }) => priority - atStake < 1)) &&
+    ranks.some(({ isLimited }) => isLimited) &&
     `limited priorities to the range from 1 to ${MAX_PRIORITY}`,
   ].filter(Boolean);
   return {

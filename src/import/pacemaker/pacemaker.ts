@@ -80,7 +80,12 @@ function readNode(element: Item, draft: Draft): void {
   for (const set of enter(element, "instance_attributes")) set.subject = name;
 }
 
-function readProperties(properties: Pairs, { cluster }: Draft): void {
+function readProperties(properties: Pairs, { cluster, oldUnits }: Draft): void {
+  if (/^heartbeat$/i.test(properties.get("cluster-infrastructure")?.value ?? "")) {
+    // Heartbeat starts Pacemaker itself.
+    for (const unit of ["pacemaker", "corosync"]) oldUnits.delete(unit);
+    oldUnits.add("heartbeat");
+  }
   const name = plainName(properties.get("cluster-name")?.takeValue() ?? "");
   if (name !== "") cluster.name = name;
   const watchdog = properties.get("have-watchdog");

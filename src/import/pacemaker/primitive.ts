@@ -25,6 +25,7 @@ import { type Pairs, takeAttribute } from "./cib.ts";
 import { type Timing, timingOf } from "./operations.ts";
 import { dismissOperation, operationsOf, type Primitive } from "./resources.ts";
 import { healthOfAgent } from "../result/health.ts";
+import { readProgram } from "../result/programs.ts";
 import { addRoute } from "../result/routes.ts";
 import { addCloudAgent, routingOf } from "./cloud_addresses.ts";
 
@@ -33,6 +34,9 @@ const BUILT_IN = new Map([["Filesystem", addFilesystem], ["Route", addRouteAgent
 
 /** The monitor actions of these resource agents always need an answer from the service. */
 const ASKING_AGENTS = /^(apache|tomcat|slapd|named|pgsql|redis)$/;
+
+const OCF_AGENTS = "/usr/lib/ocf/resource.d";
+const PACEMAKER_TOOLS = /\b(crm_(attribute|master|mon|node|resource)|attrd_updater|cibadmin)\b/;
 
 /** Whether the primitive is imported as a volume. */
 export function isVolume({ agent: { type } }: Primitive): boolean {
@@ -159,6 +163,8 @@ function addAgent(
   sameGroup: readonly Primitive[],
 ): string {
   const { id, agent: { provider, type }, parameters } = primitive;
+  // "bascule check" knows which of the standard resource agents need Pacemaker.
+  if (provider !== "heartbeat") reviewAgent(`${OCF_AGENTS}/${provider}/${type}`, draft);
   const instance = draft.freeName("resource", id);
   const files = [...parameters].filter(([, pair]) => pair.takeValue() === IN_FILE)
     .map(([name, pair]) => [name, tomlString(secretFile(id, name, pair))] as const);
@@ -190,6 +196,18 @@ function addAgent(
     ]),
   });
   return instance;
+}
+
+function reviewAgent(path: string, { surroundings, notes }: Draft): void {
+  const { lines, unread } = readProgram(path, surroundings);
+  const use = lines.find(({ code }) => PACEMAKER_TOOLS.test(code));
+  const advice = "A resource agent that needs crm_attribute or Pacemaker's other commands fails " +
+    "without Pacemaker";
+  if (unread.length > 0) {
+    notes.failover.add(`check ${path}, which the import could not read. ${advice}`);
+  } else if (use?.where !== undefined) {
+    notes.failover.add(`${use.where} runs a command of Pacemaker. ${advice}`);
+  }
 }
 
 /** A bundle with one replica and no resource inside is a container. */

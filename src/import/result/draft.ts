@@ -179,10 +179,14 @@ export class Draft {
   readonly #counts = new Map<string, number>();
   #placeholders = 0;
 
-  /** `realNames` maps the aliases of placeholders, and labels, to the host names that the user gave. */
+  /**
+   * `realNames` maps the aliases of placeholders, and labels, to the host names that the user
+   * gave. `givenAddresses` maps the addresses that the user gave to those host names.
+   */
   constructor(
     readonly surroundings: HostFacts,
     readonly realNames: ReadonlyMap<string, string> = new Map(),
+    readonly givenAddresses: ReadonlyMap<string, string> = new Map(),
   ) {}
 
   /** Whether the old cluster has resources, of which none has become part of a group. */
@@ -227,6 +231,12 @@ export class Draft {
       links.includes(address) || addresses.has(address) ||
       this.surroundings.addressesOf(name).includes(address)
     );
+  }
+
+  /** Like {@link nodeAt}, but also with the addresses that will become links after the translation. */
+  hostAt(address: string): NodeDraft | undefined {
+    const given = this.givenAddresses.get(address);
+    return given === undefined ? this.nodeAt(address) : this.findNode(given);
   }
 
   /** Adds a node whose host name is not in the files. */

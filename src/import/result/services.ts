@@ -137,8 +137,10 @@ export function noteNetworkMount(
 }
 
 /** Adds a mount. A mount of the closest preceding volume needs no device. */
-export function addMount(target: Target, { device, path, type, options }: Mount): void {
+export function addMount(target: Target, { device, path, type: written, options }: Mount): void {
   const { draft, group, source, settings = [] } = target;
+  // With "none", the resource agent passes no type to mount.
+  const type = written === "none" ? undefined : written;
   const words = options?.replace(/^-o\s*/, "").split(",").filter((word) => word !== "defaults");
   if (type === "bind" || words?.includes("bind") || words?.includes("rbind")) {
     const others = words?.filter((word) => word !== "bind").join(",");
