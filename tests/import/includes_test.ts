@@ -80,3 +80,9 @@ Deno.test("import: paths that may differ on the nodes are reported", () => {
   assert.match(importedFrom(files, "a", "b"), /read from the machine that runs the import/);
   assert.doesNotMatch(importedFrom(files, "a"), /read from the machine/);
 });
+
+Deno.test("import: reports tell the included files of two nodes apart", () => {
+  const main = instance(`${ADDRESS}\ninclude part`);
+  const files = { "a/main": main, "a/part": "smtp_alert", "b/main": main, "b/part": "smtp_alert" };
+  assert.match(importedFrom(files, "b/main", "a/main"), /DIR\/a\/part:1, .*DIR\/b\/part:1, /);
+});

@@ -42,6 +42,13 @@ Deno.test("import: the steps that decide about a failover come first", () => {
   );
 });
 
+Deno.test("import: a check that moves nothing, and the time limit of a hook, are steps", () => {
+  const script = "vrrp_script c {\nscript /bin/true\nweight 2\n}\n";
+  const files = keepalived("nopreempt\ntrack_script {\nc\n}\nnotify_master /bin/true");
+  const { text } = run(files.map((file) => script + file));
+  assert.match(text, /CAN GO WRONG[^]*never moved[^]*killed after[^]*STILL TO DO\n/);
+});
+
 const GFS2 = `<clone id="c">${
   ocf("fs", "Filesystem", pair("device", "/dev/sdb") + pair("fstype", "gfs2"))
 }</clone>`;

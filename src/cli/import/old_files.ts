@@ -16,18 +16,24 @@ const SECTOR = 512;
  */
 export function readFiles(paths: readonly string[]): SourceFile[] {
   const opened = new Map<string, SourceFile>();
-  const open = (path: string): SourceFile => {
+  const open = (path: string, needsPath = false): SourceFile => {
     const absolute = resolve(path);
     const known = opened.get(absolute);
     if (known !== undefined) return known;
-    // Reports use the base name of a file, unless another file has it.
-    const isAmbiguous = [...paths, ...opened.keys()].some((other) =>
-      basename(other) === basename(path) && resolve(other) !== absolute
-    );
+    // Reports use the base name of a file, unless it is ambiguous, or that of its includer is.
+    const isAmbiguous = needsPath ||
+      [...paths, ...opened.keys()].some((other) =>
+        basename(other) === basename(path) && resolve(other) !== absolute
+      );
     const matches = new Map<string, SourceFile[]>();
     const get = (pattern: string): SourceFile[] => {
       const whole = isAbsolute(pattern) ? pattern : join(dirname(path), pattern);
-      if (!matches.has(pattern)) matches.set(pattern, expand(whole).filter(isFile).map(open));
+      if (!matches.has(pattern)) {
+        matches.set(
+          pattern,
+          expand(whole).filter(isFile).map((match) => open(match, isAmbiguous)),
+        );
+      }
       return matches.get(pattern)!;
     };
     const file = {
@@ -39,7 +45,7 @@ export function readFiles(paths: readonly string[]): SourceFile[] {
     opened.set(absolute, file);
     return file;
   };
-  return [...new Set(paths.map(open))];
+  return [...new Set(paths.map((path) => open(path)))];
 }
 
 function readText(name: string): string {

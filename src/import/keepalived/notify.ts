@@ -14,6 +14,9 @@ const HOOK = "the script becomes a hook. Unlike in keepalived, the hooks of a gr
   "time and are killed after 30 s (timeout), and an active node that shuts down runs the BACKUP " +
   "scripts before the STOP scripts";
 
+const TIME_LIMIT = "the script is killed after 30 s; if it can need longer, raise the " +
+  "timeout of its hook";
+
 /** Adds the scripts of an instance or a sync group. Each node keeps the scripts of its own file. */
 export function addHooks(
   versions: readonly Version[],
@@ -27,7 +30,8 @@ export function addHooks(
   );
   for (const same of Map.groupBy(scripts, ({ settings }) => tomlTable(settings)).values()) {
     const nodes = same.map(({ node }) => node);
-    const isEverywhere = sides.every(({ node }) => nodes.includes(node.name));
+    const isEverywhere = group.banned.size === 0 &&
+      sides.every(({ node }) => nodes.includes(node.name));
     const { event, settings } = same[0]!;
     const name = draft.freeName("hook", `${group.name}-${event}`);
     const where: Settings = isEverywhere ? [] : [["nodes", tomlArray(nodes)]];
@@ -49,6 +53,7 @@ function scriptsOf({ side, section }: Version, isGeneric: boolean) {
     );
     const command = item && commandOf(item);
     if (command === undefined) return [];
+    if (state === "MASTER") item!.requires(TIME_LIMIT);
     const settings: Settings = [
       ["on", tomlArray([event])],
       ["command", tomlArray(isGeneric ? withArguments(command, section, state) : command)],

@@ -59,9 +59,7 @@ export function addChecks(
     const check = draft.check(name, settingsOf(row, sides, group, draft));
     if (typeof weight === "number") {
       group.checks.set(check, moves ? Math.abs(weight) : 0);
-      for (const { source } of row) {
-        for (const note of notes) source.requires(note, moves ? "failover" : "difference");
-      }
+      for (const { source } of row) for (const note of notes) source.requires(note);
     } else group.checks.set(check, weight === "required" ? weight : 0);
   }
 }

@@ -43,7 +43,7 @@ export function trackedProbes(
     }
     for (const probe of trackedCommands("track_script", version)) {
       if (inSyncGroup(probe)) {
-        probe.source.differs(
+        probe.source.requires(
           `keepalived ignores a weighted script of an instance in a sync group. ${ONLY_REPORTED}`,
         );
         probes.push({ ...probe, weight: "ignored" });
