@@ -161,7 +161,8 @@ long(test)(
     await startServer(admin, SIZE_MIB);
     await admin.apply("applied");
     await append(admin, tables(SIZE_MIB));
-    await admin.killAt("first resync");
+    // The later steps can end before the kill arrives, and a finished copy is not undone.
+    await admin.killAt("verify");
     await admin.sh("node1", "until bascule move app node2; do sleep 0.5; done");
     await assertNothingLost(admin, "node2");
     await admin.killAt("push", "node1", "--revision 1");

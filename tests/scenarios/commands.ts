@@ -131,7 +131,8 @@ const COMMANDS: Readonly<Record<string, Command>> = {
   /**
    * The administrator's commands run on the first running node, unless `at=NODE` selects another.
    */
-  standby: (stage, words) => ask(stage, words, ([node]) => standby(node, true)),
+  standby: (stage, words) =>
+    ask(stage, words, ([node, how]) => ({ ...standby(node, true), ...(how && { force: true }) })),
   unstandby: (stage, words) => ask(stage, words, ([node]) => standby(node, false)),
   move: (stage, words) =>
     ask(stage, words, ([group = "", to]) => ({ type: "move", group, ...(to && { to }) })),

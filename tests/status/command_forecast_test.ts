@@ -38,7 +38,7 @@ for (const [index, world] of WORLDS.entries()) {
     assertComesTrue(
       world,
       nodes.flatMap((node) => [
-        [`standby ${node}`, { type: "standby", node }] as const,
+        [`standby ${node} force`, { type: "standby", node }] as const,
         [`stop ${node}`, { type: "shutdown", node }] as const,
       ]),
     );
