@@ -134,7 +134,7 @@ e2eTest(
 );
 
 e2eTest(
-  "a drill finds the node on which the service does not start",
+  "a drill and a standby find the node on which the service does not start, and return",
   [],
   () =>
     withCluster({
@@ -150,7 +150,7 @@ e2eTest(
       assert.equal(code, 1);
       assert.match(
         stderr,
-        /the move to beta failed: group web was moved to beta and failed on that node: .*app/,
+        /the move to beta failed: group web could not start on beta: .*app.*running on alpha again/,
       );
       assert.match(
         stderr,
@@ -158,6 +158,15 @@ e2eTest(
       );
       assert.doesNotMatch(stdout, /The drill succeeded/);
       await cluster.waitForOwner(alpha);
+      await asBefore(cluster);
+
+      // Breaks when one node is banned and the other stays in standby mode, so that neither serves.
+      assert.equal((await alpha.bascule("cleanup", "web")).code, 0);
+      await cluster.waitUntilDrillable(alpha);
+      const standby = await alpha.bascule("standby");
+      assert.equal(standby.code, 1);
+      assert.match(standby.stderr, /could not start on beta: .*alpha has therefore left standby/);
+      assert.equal((await alpha.status())!.nodes[0]!.state, "online");
       await asBefore(cluster);
     }),
 );
