@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { drillBlockers, pendingAfterMove, routeOf } from "../../src/admin/drill/checks.ts";
+import { drillBlockers, pendingAfterMove, routeOf } from "../../src/status/health/drill_checks.ts";
 import { AgentWatch, ClientWatch, probeOf } from "../../src/admin/drill/watch.ts";
 import { sleep } from "../../src/os/process/timers.ts";
 import type { GroupStatus, StatusDocument, VolumeStatus } from "../../src/status/types.ts";

@@ -19,7 +19,7 @@
  * @module
  */
 import assert from "node:assert/strict";
-import { drillBlockers } from "../../src/admin/drill/checks.ts";
+import { drillBlockers } from "../../src/status/health/drill_checks.ts";
 import { errorMessage } from "../../src/base/errors.ts";
 import { createKeyFile } from "../../src/config/secrets/key_file.ts";
 import { sleep } from "../../src/os/process/timers.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import type { HostFacts } from "../../src/admin/apply/facts.ts";
 import { makePlan } from "../../src/admin/apply/plan/plan.ts";
-import { drillBlockers } from "../../src/admin/drill/checks.ts";
+import { drillBlockers } from "../../src/status/health/drill_checks.ts";
 import { obstacles } from "../../src/admin/update/plan.ts";
 import { refusalOf } from "../../src/agent/outage_guard.ts";
 import { parseConfig } from "../../src/config/parse.ts";

@@ -1,7 +1,11 @@
 /** The health, the dashboard, the metrics and the drill of a shared volume. */
 import assert from "node:assert/strict";
 import type { AttachmentStatus } from "../../src/attachment/types.ts";
-import { drillBlockers, pendingAfterMove, restartedUsers } from "../../src/admin/drill/checks.ts";
+import {
+  drillBlockers,
+  pendingAfterMove,
+  restartedUsers,
+} from "../../src/status/health/drill_checks.ts";
 import { whyNoUnmount } from "../../src/status/health/command_forecast.ts";
 import { healthOf } from "../../src/status/health/health.ts";
 import { metricsText } from "../../src/status/metrics/text.ts";

@@ -10,7 +10,13 @@ import type { OperatorCommand } from "../../protocol/operator_command.ts";
 import { primaryGroups } from "../../status/health/survey.ts";
 import type { Outage } from "../../status/phases/types.ts";
 import type { GroupStatus, StatusDocument } from "../../status/types.ts";
-import { drillBlockers, pendingAfterMove, restartedUsers, type Route, routeOf } from "./checks.ts";
+import {
+  drillBlockers,
+  pendingAfterMove,
+  restartedUsers,
+  type Route,
+  routeOf,
+} from "../../status/health/drill_checks.ts";
 import { awaitOutage, certainDowntime } from "./phases.ts";
 import { AgentWatch, ClientWatch, type Probe } from "./watch.ts";
 import { cutsOffClients, WaitingClient } from "./waiting_client.ts";

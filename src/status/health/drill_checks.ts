@@ -5,14 +5,10 @@
  * @module
  */
 
-import { outagesOf } from "../../status/health/command_forecast.ts";
-import { excusing } from "../../status/health/objections.ts";
-import {
-  attachingGroups,
-  isStoppedByOperator,
-  whyDisconnected,
-} from "../../status/health/survey.ts";
-import type { GroupStatus, StatusDocument, VolumeStatus } from "../../status/types.ts";
+import { outagesOf } from "./command_forecast.ts";
+import { excusing } from "./objections.ts";
+import { attachingGroups, isStoppedByOperator, whyDisconnected } from "./survey.ts";
+import type { GroupStatus, StatusDocument, VolumeStatus } from "../types.ts";
 
 /** These objections have lines of their own, which name their remedies. */
 const LISTED_SEPARATELY = excusing("banned", "quorum", "replica", "standby", "unreachable");
