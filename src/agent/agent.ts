@@ -211,8 +211,8 @@ export class Agent {
     return agent;
   }
 
-  #watchHealth({ config, node, secrets, alerts, crashes, host }: AgentInit): HealthWatch {
-    const own = () => host.described(this.#document(), this.#keys.fault);
+  #watchHealth({ config, node, secrets, alerts, crashes, host, evidence }: AgentInit): HealthWatch {
+    const own = () => host.described(evidence.described(this.#document()), this.#keys.fault);
     return new HealthWatch(config, node.name, {
       document: () => secrets.hide({ ...own(), ...alerts.status, ...crashes.status }),
       opening: (volume) => this.#volumes.engine(volume),
@@ -220,10 +220,10 @@ export class Agent {
     });
   }
 
-  #receptionPorts({ note, alerts, acknowledgements, configs }: AgentInit): ReceptionPorts {
+  #receptionPorts(init: AgentInit): ReceptionPorts {
     return {
-      note,
-      notices: [configs, acknowledgements, alerts],
+      note: init.note,
+      notices: [init.evidence, init.configs, init.acknowledgements, init.alerts],
       frame: (link, frame) => this.#dispatch({ type: "frame", link, frame }),
       exchangeReceived: (datagram) => this.#exchange.receive(datagram),
     };

@@ -1,6 +1,7 @@
 /** The parameters that the daemon passes to an agent at startup. */
 import type { Config, NodeConfig } from "../config/types.ts";
 import type { Acknowledgements } from "./health/acknowledgements.ts";
+import type { EvidenceKeeper } from "./health/evidence_keeper.ts";
 import type { HostWatch } from "./host/host_watch.ts";
 import type { ClusterKeys } from "../config/secrets/key_file.ts";
 import type { VoterStoreOpening } from "./state/voter_store.ts";
@@ -27,6 +28,7 @@ export interface AgentInit {
   readonly alerts: NoticeCarrier & Pick<Notifications, "follow" | "status">;
   readonly host: HostWatch;
   readonly acknowledgements: Acknowledgements;
+  readonly evidence: EvidenceKeeper;
   readonly crashes: CrashRecord;
   readonly configs: ConfigRecorder;
   /** The scheduling policy of this process, which the status reports. */

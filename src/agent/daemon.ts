@@ -5,6 +5,7 @@
  */
 import { errorMessage } from "../base/errors.ts";
 import { Acknowledgements } from "./health/acknowledgements.ts";
+import { EvidenceKeeper } from "./health/evidence_keeper.ts";
 import { HostWatch } from "./host/host_watch.ts";
 import { pause } from "../os/process/timers.ts";
 import type { LogEvent } from "../protocol/messages.ts";
@@ -103,7 +104,7 @@ export async function runAgent(options: DaemonOptions): Promise<void> {
     if (!await awaitPowerAtBoot(config.power, outage)) return await state.configs.release();
     hurryWorkers();
     agent = Agent.start({ config, node, keys, ...state, scheduling, program });
-    for (const part of [state.alerts, state.host, state.acknowledgements]) {
+    for (const part of [state.alerts, state.host, state.acknowledgements, state.evidence]) {
       agent.health.subscribe((_health, document) => part.observe(document));
     }
     agent.health.subscribe((health) => report.observe(health));
@@ -231,7 +232,12 @@ function openState(options: DaemonOptions, program: Program) {
   };
   const alerts = new Notifications(config, node.name, note);
   const close = async (end: End) => {
-    await Promise.all([alerts.close(end), host.close(), acknowledgements.close()]);
+    await Promise.all([
+      alerts.close(end),
+      host.close(),
+      acknowledgements.close(),
+      evidence.close(),
+    ]);
     await Promise.all([journal.close(), logs.flush()]);
     endLogging();
   };
@@ -239,7 +245,9 @@ function openState(options: DaemonOptions, program: Program) {
   const configs = new ConfigRecorder(options, node.name, note);
   const host = new HostWatch({ node: node.name, byHostName, program: program.path, configs });
   const acknowledgements = new Acknowledgements(() => configs.running.config, node.name, note);
-  return { voter, journal, host, acknowledgements, alerts, crashes, configs, note, secrets, close };
+  const evidence = new EvidenceKeeper(() => configs.running.config, node.name);
+  const reporters = { host, acknowledgements, evidence, alerts };
+  return { voter, journal, ...reporters, crashes, configs, note, secrets, close };
 }
 
 /**

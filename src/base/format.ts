@@ -57,3 +57,8 @@ export function formatMilliseconds(milliseconds: number): string {
 export function listed(names: readonly string[]): string {
   return names.length < 2 ? names.join("") : `${names.slice(0, -1).join(", ")} and ${names.at(-1)}`;
 }
+
+/** Shortens a time in ISO 8601 format to minutes, as in `2027-01-04 09:30 UTC`. */
+export function minuteText(at: string): string {
+  return `${at.slice(0, 16).replace("T", " ")} UTC`;
+}

@@ -13,6 +13,8 @@ export interface Dialog {
   readonly busy: RegExp;
   /** Any other answer. A refusal to let this node log in counts too. */
   readonly served: RegExp;
+  /** The answers among these that are such a refusal. */
+  readonly refused?: RegExp;
   /**
    * What ends the session. A function is called with each message of the server, and returns the reply,
    * undefined to wait, or null to close the connection.
@@ -40,6 +42,7 @@ export const LOGGED_INTERVAL = 30_000;
 const NUMBERED_GREETING: Dialog = {
   busy: /^([14]\d\d|554)[ -]/,
   served: /^(220|521|530|550)[ -]/,
+  refused: /^5/,
   farewell: (message) => /^(220|5\d\d) /m.test(message) ? "QUIT\r\n" : undefined,
 };
 
@@ -48,6 +51,7 @@ const LDAP: Dialog = {
   request: () => "\x30\x0c\x02\x01\x01\x60\x07\x02\x01\x03\x04\x00\x80\x00",
   busy: /^\x30[^]{1,5}\x02\x01\x01\x61[^]{1,5}\x0a\x01[\x33\x34]/,
   served: /^\x30[^]{1,5}\x02\x01\x01\x61[^]{1,5}\x0a\x01[^]/,
+  refused: /^\x30[^]{1,5}\x02\x01\x01\x61[^]{1,5}\x0a\x01[^\0]/,
   farewell: "\x30\x05\x02\x01\x02\x42\x00",
 };
 
@@ -65,6 +69,7 @@ const POSTGRESQL: Dialog = {
   },
   busy: /^E[^]*\0C(57P03|53300)\0/,
   served: /^([GN]$|R\0\0|E[^]*(\0C\w{5}\0|\n\0$))/,
+  refused: /^E/,
   // A client may leave when it is asked for a password. After AuthenticationOk it sends Terminate.
   farewell: (message) => {
     if (/Z\0\0\0\x05I$/.test(message)) return "X\0\0\0\x04";
@@ -79,6 +84,7 @@ const POSTGRESQL: Dialog = {
 const MYSQL: Dialog = {
   busy: /^[^]{3}\0\xff[\x10\x1d]\x04/,
   served: /^[^]{3}\0(\x0a|\xff[^]{2})/,
+  refused: /^[^]{3}\0\xff/,
   farewell: (message) => {
     const packet = (body: string) =>
       String.fromCharCode(body.length, 0, 0, message.charCodeAt(3) + 1) + body;
@@ -126,6 +132,7 @@ const PROTOCOLS: Readonly<Record<string, ServiceProtocol>> = {
       request: () => "PING\r\n",
       busy: /^-(LOADING|BUSY|MASTERDOWN|MISCONF|ERR max)/,
       served: /^[+-].*\r\n/,
+      refused: /^-/,
       farewell: "QUIT\r\n",
     },
   },

@@ -160,6 +160,7 @@ export const STATE_SECTIONS = {
     "gates": ofNode("agent and commands", "record", "The units that have had a start gate."),
     "guests": ofNode("agent and commands", "safeguard", "The guests' TPM and UEFI state."),
     "self-fences": ofNode("agent", "record", "The node's resets after a failed stop."),
+    "evidence.json": ofCluster("agent", "record", "When each group last served from each node."),
     "profiles.json": ofNode("agent", "cache", "The newest profile of each group."),
     "mounted.PATH": ofNode("agent", "record", "The time of the last mount on a mount point."),
     "sizes.PATH": ofNode("agent", "record", "The sizes of the files that this mount has hidden."),

@@ -188,6 +188,10 @@ const TABLE = {
     LIMITS.outage,
     "No node other than the active node has a result for a group's `endpoint`.",
   ),
+  "endpoint-differs": warning(
+    "A group's `endpoint` did not answer on a node as it did on the previous one. The problem ends " +
+      "when the group has served from that node, and prevents neither a drill nor a failover.",
+  ),
   "group-stopped": planned(LIMITS.work, "An administrator has stopped a group."),
   "instance-down": warning(
     "A group with `everywhere = true` is down on one node, but runs on another.",

@@ -1,6 +1,7 @@
 /** The heartbeat fields that report a node's running configuration and its configuration file. */
 import type { Cause } from "../base/causes.ts";
 import type { FenceMethod, QuorumMode } from "../config/types.ts";
+import type { ServiceRecord } from "./service_record.ts";
 
 /** A summary of the pushed configuration, for nodes that do not have the file. */
 export interface PushedGroups {
@@ -129,6 +130,8 @@ export interface ConfigHints {
   readonly files?: Readonly<Record<string, string>>;
   /** See `status/health/findings.ts`. It is sent even if empty, because earlier releases send none. */
   readonly findings?: readonly Finding[];
+  /** Some of the sender's records, which take turns. Versions up to 0.5.0 send none. */
+  readonly evidence?: readonly ServiceRecord[];
   /** Sent by the nodes that can run a virtual machine. Earlier releases send none. */
   readonly memory?: GuestMemory;
   /** The version of the event exchange that the sender supports: see `agent/exchange/exchange.ts`. */

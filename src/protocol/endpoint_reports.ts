@@ -23,6 +23,18 @@ export interface Anchor extends Pick<StatedSpan, "id" | "age"> {
 /** `blind`: the node's requests fail, but the fault may be its own. */
 export const ENDPOINT_RESULTS = ["up", "down", "blind"] as const;
 
+/** The answer to a request that began while another node was running the group. */
+export interface EndpointAnswer {
+  /** The epoch in which that node was running the group. */
+  readonly epoch: number;
+  /** The kind of answer, such as `HTTP status 200`. Nodes compare these texts, so they must not change. */
+  readonly text: string;
+  /** Whether the endpoint counts as up with this answer. */
+  readonly served: boolean;
+  /** Set if the server has turned the client away, as with HTTP status 403. */
+  readonly refused?: boolean;
+}
+
 /** What one node reports about one endpoint. */
 export interface EndpointReport {
   /** Absent while the node makes no requests, or has no result yet. */
@@ -34,6 +46,8 @@ export interface EndpointReport {
   /** The newest spans, and a rotating selection of the older ones. */
   readonly spans: readonly StatedSpan[];
   readonly anchor?: Anchor;
+  /** Absent if the last request got no answer, or only one that means "try again later". */
+  readonly answer?: EndpointAnswer;
 }
 
 /** A node's reports, by group name. */

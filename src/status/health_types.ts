@@ -111,6 +111,15 @@ export interface Readiness {
   readonly without?: string;
   /** Why a ready group might not work after all, such as a difference between the nodes or unknown memory. */
   readonly doubt?: string;
+  /** The nodes that could take over a ready group, but from which it has not served. */
+  readonly untested?: readonly string[];
+  /** The nodes that could take it over, and from which it has served. `at` is in ISO 8601 format. */
+  readonly served?: readonly {
+    readonly node: string;
+    readonly at: string;
+    /** The group has no endpoint, so no request has confirmed that it works. */
+    readonly onlyStarted?: true;
+  }[];
   /** The last successful rehearsal of each reachable node. `at` is in ISO 8601 format. */
   readonly rehearsed?: readonly {
     readonly node: string;

@@ -1,4 +1,5 @@
 /** The rehearsals of one node, in its state directory, its API and its status document. */
+import { minuteText } from "../base/format.ts";
 import { count, flag, list, name, object, oneOf, optional, text } from "../wire/shape.ts";
 import type { Readiness } from "./health_types.ts";
 
@@ -77,7 +78,7 @@ export function resultText(
 /** Returns one sentence for the last success of each node. */
 export function rehearsedLines({ group, rehearsed = [] }: Readiness): string[] {
   return rehearsed.map(({ node, at, omitted }) => {
-    const when = `on ${node} at ${at.slice(0, 16).replace("T", " ")} UTC`;
+    const when = `on ${node} at ${minuteText(at)}`;
     return omitted === undefined
       ? `${group} last passed a rehearsal ${when}`
       : `${group} was partly rehearsed ${when} (not rehearsed: ${omitted})`;

@@ -35,6 +35,7 @@ import type { SharedStatus } from "../attachment/types.ts";
 import type { InterfaceFault } from "../protocol/client_network.ts";
 import type { IoKind, IoStatus } from "./io_status.ts";
 import type { EndpointStatus } from "./endpoints/types.ts";
+import type { NodeEvidence } from "./evidence_status.ts";
 import type { IntegrityReport } from "../volume/integrity_types.ts";
 import type { RehearsalStatus } from "./rehearsal_status.ts";
 
@@ -265,6 +266,8 @@ export interface GroupStatus {
   readonly name: string;
   /** Absent if the group has no `endpoint`. */
   readonly endpoint?: EndpointStatus;
+  /** One entry for each candidate that has sent its record. Absent for an instance. */
+  readonly evidence?: readonly NodeEvidence[];
   /** Set if no health check or endpoint would notice that a service of the group hangs. */
   readonly missesHangs?: true;
   /** The active node, or null if the group is released or its active node is unknown. */

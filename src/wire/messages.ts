@@ -44,7 +44,7 @@ import {
   text,
   TEXT_MAX,
 } from "./shape.ts";
-import { endpoints, network } from "./network_shapes.ts";
+import { endpoints, network, serviceRecord } from "./network_shapes.ts";
 
 /**
  * Checks at compile time that a shape covers every field of T, including optional ones. A missing
@@ -202,6 +202,7 @@ const heartbeat = shapeOf<Heartbeat>()(object({
   unreadyCauses: optional(map(name, cause)),
   files: optional(map(name, id)),
   findings: optional(list(finding)),
+  evidence: optional(list(serviceRecord)),
   memory: optional(object({ total: count, guests: map(name, count) }, "drop")),
   exchange: optional(count),
   acknowledged: optional(text(0, 64)),

@@ -1,4 +1,4 @@
-/** Validates the parts of a heartbeat about client networks and endpoints. */
+/** Validates the parts of a heartbeat about client networks, endpoints and their evidence. */
 import { INTERFACE_FAULTS } from "../protocol/client_network.ts";
 import { ENDPOINT_RESULTS } from "../protocol/endpoint_reports.ts";
 import {
@@ -44,6 +44,28 @@ const report = object({
   local: optional(flag),
   spans: list(statedSpan),
   anchor: optional(object({ node: name, id: count, age: count }, "drop")),
+  answer: optional(
+    object({ epoch: count, text: phrase, served: flag, refused: optional(flag) }, "drop"),
+  ),
+}, "drop");
+
+const mismatch = object({
+  epoch: count,
+  found: phrase,
+  unanswered: optional(flag),
+  reference: name,
+  expected: phrase,
+  output: optional(list(phrase)),
+}, "drop");
+
+/** An element of the key `evidence`, which the state directory stores in the same form. */
+export const serviceRecord = object({
+  group: name,
+  digest: name,
+  at: optional(count),
+  epoch: optional(count),
+  answers: optional(list(phrase)),
+  mismatch: optional(mismatch),
 }, "drop");
 
 /** The key `endpoints`. */

@@ -10,7 +10,7 @@ e2eTest(
   () =>
     withSite(async ({ node1, witness, open, url }) => {
       const page = await open(url(witness));
-      await shown(page, "#verdict.good", "Every group can fail over");
+      await shown(page, "#verdict.good", "Failover is untested for web");
       await shown(page, ".node.active", /node1.*ACTIVE.*web/);
       await shown(page, ".replication.good", "data: in sync");
       // Only node1 knows the states of its resources and its I/O.

@@ -18,7 +18,7 @@ import { Survey } from "../../status/health/survey.ts";
 import type { GroupStatus, StatusDocument } from "../../status/types.ts";
 import { HistoryFile } from "./history_file.ts";
 import { PACE, Prober } from "./prober.ts";
-import { evidenceOf, isOnClientNetwork, isSteady, vantageOf } from "./vantage.ts";
+import { evidenceOf, isOnClientNetwork, isSteady, remoteEpoch, vantageOf } from "./vantage.ts";
 
 /** The milliseconds between two writes of the history: at rest, and while there are outages. */
 const STORE_EVERY = { usual: 600_000, changed: 15_000 } as const;
@@ -139,6 +139,7 @@ export class EndpointWatch {
       }
       prober.settle(now, evidenceOf(state, group));
       const vantage = vantageOf(state, group, observer.isObservedByPeer);
+      prober.follow(remoteEpoch(state, group));
       prober.tick(now, vantage, isSteady(state, group));
       if (!hasTurn) continue;
       watched.judgement = observer.judge(now, Date.now());

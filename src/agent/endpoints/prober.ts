@@ -8,10 +8,12 @@ import {
 } from "../../base/service_protocols.ts";
 import { type EndpointConfig, endpointsOf } from "../../config/endpoint_types.ts";
 import type { GroupConfig } from "../../config/types.ts";
+import type { EndpointAnswer } from "../../protocol/endpoint_reports.ts";
 import type { EndpointObserver } from "../../status/endpoints/observer.ts";
 import { type Evidence, ResultQueue, type Vantage } from "../../status/endpoints/result_queue.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import { requestEndpoint } from "../../resource/health/request.ts";
+import type { RequestOptions } from "../../resource/health/request_types.ts";
 
 /** The milliseconds between two results, and for how long they are frequent after a disturbance. */
 export const PACE = { usual: 1000, hurried: 250, hurryFor: 20_000 } as const;
@@ -21,6 +23,16 @@ interface Result {
   readonly failure: string | null;
   readonly label?: string;
 }
+
+/** The result of one endpoint. `kind` is absent if there was no answer that can be compared. */
+interface Reply {
+  readonly failure: string | null;
+  readonly kind?: string;
+  readonly isRefusal?: boolean;
+}
+
+/** The kind of a successful answer that its protocol does not distinguish further. */
+const NORMAL = "a normal answer";
 
 interface Request {
   readonly at: number;
@@ -35,8 +47,11 @@ export class Prober {
   readonly #results: ResultQueue;
   readonly #endpoints: readonly EndpointConfig[];
   readonly #interval: number;
-  /** When the server last rejected the login of each endpoint, which counts as an answer. */
-  readonly #rejectedAt = new Map<EndpointConfig, number>();
+  /** When and how the server last rejected the login of each endpoint, which counts as an answer. */
+  readonly #rejections = new Map<EndpointConfig, Reply & { readonly at: number }>();
+  #epoch: number | null = null;
+  /** When the request began whose answer the observer has. */
+  #answeredAt = -Infinity;
   #pending = new AbortController();
   #recordedAt = -Infinity;
   #latest: Request | undefined;
@@ -47,10 +62,21 @@ export class Prober {
     { endpoint, endpointInterval }: Pick<GroupConfig, "endpoint" | "endpointInterval">,
   ) {
     this.#observer = observer;
+    observer.answer = undefined;
     this.#results = new ResultQueue(observer);
     this.#endpoints = endpointsOf(endpoint);
     const isLogged = this.#endpoints.some(({ url }) => protocolOf(url)!.isLogged);
     this.#interval = endpointInterval ?? (isLogged ? LOGGED_INTERVAL : PACE.usual);
+  }
+
+  /** Takes the epoch in which another node is running the group. An earlier answer proves nothing about it. */
+  follow(epoch: number | null): void {
+    if (epoch === this.#epoch) return;
+    this.#epoch = epoch;
+    this.#observer.answer = undefined;
+    if (epoch === null) return;
+    this.#latest = undefined;
+    this.#rejections.clear();
   }
 
   /** Passes the results that have arrived to the observer. */
@@ -87,6 +113,7 @@ export class Prober {
     this.#pending.abort();
     this.#pending = new AbortController();
     this.#results.rest();
+    this.#observer.answer = undefined;
   }
 
   #begin(at: number, vantage: Vantage): Request {
@@ -99,10 +126,16 @@ export class Prober {
   }
 
   async #request(now: number): Promise<Result> {
+    const epoch = this.#epoch;
     const results = await Promise.all(this.#endpoints.map(async (endpoint) => ({
-      failure: await this.#ask(endpoint, now).catch(() => UNANSWERED.other),
+      ...await this.#ask(endpoint, now).catch((): Reply => ({ failure: UNANSWERED.other })),
       ...(this.#endpoints.length > 1 && { label: `port ${endpoint.port}` }),
     })));
+    // A request that has timed out may end after a later one.
+    if (epoch !== null && epoch === this.#epoch && now > this.#answeredAt) {
+      this.#answeredAt = now;
+      this.#observer.answer = answerOf(epoch, results);
+    }
     // A failure that the service has caused is conclusive, whereas silence may be this node's fault.
     const silences: readonly (string | null)[] = [null, ...Object.values(UNANSWERED)];
     return results.find(({ failure }) => !silences.includes(failure)) ??
@@ -110,21 +143,34 @@ export class Prober {
   }
 
   /** PostgreSQL logs each login that it rejects, so the requests that follow one begin no login. */
-  async #ask(endpoint: EndpointConfig, now: number): Promise<string | null> {
-    const [{ signal }, quiet] = [this.#pending, withoutLogin(endpoint.url)];
-    if (quiet === endpoint.url) return await requestEndpoint(endpoint, signal);
-    const isQuiet = now - (this.#rejectedAt.get(endpoint) ?? -Infinity) < LOGGED_INTERVAL;
+  async #ask(endpoint: EndpointConfig, now: number): Promise<Reply> {
+    const quiet = withoutLogin(endpoint.url);
+    if (quiet === endpoint.url) return await this.#send(endpoint);
+    const rejection = this.#rejections.get(endpoint);
+    const isQuiet = rejection !== undefined && now - rejection.at < LOGGED_INTERVAL;
     let text = "";
-    const failure = await requestEndpoint(
-      isQuiet ? { ...endpoint, url: quiet } : endpoint,
-      signal,
-      {
-        received: (more) => text += more,
-      },
-    );
+    const asked = isQuiet ? { ...endpoint, url: quiet } : endpoint;
+    const reply = await this.#send(asked, { received: (more) => text += more });
     // A recovery may follow an outage, and only a login shows it.
-    if (failure !== null) this.#rejectedAt.delete(endpoint);
-    else if (!isQuiet && isRejectedLogin(text)) this.#rejectedAt.set(endpoint, now);
-    return failure;
+    if (reply.failure !== null) this.#rejections.delete(endpoint);
+    else if (isQuiet) return rejection;
+    else if (isRejectedLogin(text)) this.#rejections.set(endpoint, { ...reply, at: now });
+    return reply;
   }
+
+  async #send(endpoint: EndpointConfig, options: RequestOptions = {}): Promise<Reply> {
+    let answer: Omit<Reply, "failure"> | undefined;
+    const answered = (kind: string, isRefusal: boolean) => answer = { kind, isRefusal };
+    const failure = await requestEndpoint(endpoint, this.#pending.signal, { ...options, answered });
+    return { failure, ...(failure === null && { kind: NORMAL }), ...answer };
+  }
+}
+
+/** Combines the replies of all endpoints of a group, unless one of them has not answered. */
+function answerOf(epoch: number, replies: readonly (Reply & Result)[]): EndpointAnswer | undefined {
+  if (replies.some(({ kind }) => kind === undefined)) return undefined;
+  const text = replies.map(({ kind, label }) => label ? `${kind} on ${label}` : kind).join(", ");
+  const served = replies.every(({ failure }) => failure === null);
+  const refused = replies.some(({ isRefusal }) => isRefusal);
+  return { epoch, text, served, ...(refused && { refused }) };
 }

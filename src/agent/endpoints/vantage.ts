@@ -44,6 +44,12 @@ export function isSteady(state: ReadonlyState, group: ReadonlyGroup): boolean {
   return node === state.self.node || state.membership.peers.get(node ?? "")?.liveness === "alive";
 }
 
+/** The epoch in which another node is running the group, or null if none is. */
+export function remoteEpoch(state: ReadonlyState, group: ReadonlyGroup): number | null {
+  const node = runsAt(state, group);
+  return node === null || node === state.self.node ? null : knownGroup(state, group)!.epoch;
+}
+
 /** Returns what is known about the cause if a request gets no answer now. */
 export function evidenceOf(state: ReadonlyState, group: ReadonlyGroup): Evidence {
   const { now, timing: { keepalive, deadtime } } = state;

@@ -49,10 +49,11 @@ type Options = GlobalOptions & { readonly json: boolean; readonly nagios: boolea
 /** Resolves to the exit code of the verdict. */
 export async function runHealth(options: Options): Promise<number> {
   if (options.nagios) return await runPlugin(options);
-  const health = await findHealth(await askStatus(await findRuntimeDirectory(options)));
+  const document = await askStatus(await findRuntimeDirectory(options));
+  const health = await findHealth(document);
   if (options.json) printLine(JSON.stringify(health, null, 2));
   else {
-    const forecast = health.failover.flatMap(forecastLines);
+    const forecast = health.failover.flatMap((each) => forecastLines(document, each));
     printLine([
       verdictLine(health),
       ...health.problems.flatMap(problemLines),

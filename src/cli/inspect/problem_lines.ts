@@ -10,6 +10,8 @@ import type {
   SingleFailure,
   Step,
 } from "../../status/health_types.ts";
+import { evidenceLines } from "../../status/health/evidence_lines.ts";
+import type { StatusDocument } from "../../status/types.ts";
 import { rehearsedLines } from "../../status/rehearsal_status.ts";
 
 /** The width that `status` and `health` do not exceed, except with a very long path in a command. */
@@ -87,8 +89,9 @@ function stepLines({ node, text, command }: Step, number: string): string[] {
 }
 
 /** Returns lines that explain why a group cannot fail over, and which failures would stop it. */
-export function forecastLines(readiness: Readiness): string[] {
-  return [...riskLines(readiness), ...rehearsedLines(readiness).flatMap((line) => wrapped(line))];
+export function forecastLines(document: StatusDocument, readiness: Readiness): string[] {
+  const tests = [...evidenceLines(document, readiness), ...rehearsedLines(readiness)];
+  return [...riskLines(readiness), ...tests.flatMap((line) => wrapped(line))];
 }
 
 function riskLines({ group, reason, stoppedBy, without, doubt }: Readiness): string[] {

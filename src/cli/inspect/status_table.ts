@@ -90,7 +90,7 @@ export function statusLines(document: StatusDocument, health: ClusterHealth): st
     ),
     ...paragraph([
       ...groups.flatMap((group) => groupLines(group, node)),
-      ...health.failover.flatMap(forecastLines),
+      ...health.failover.flatMap((each) => forecastLines(document, each)),
     ]),
     ...section(
       ["VOLUME", "ROLE", "DISK", "CONNECTION", "PEER", "PEER DISK", "OUT OF SYNC"],
@@ -181,9 +181,14 @@ function groupRow(
   { name, owner, state, instanceOf }: GroupStatus,
   failover: readonly Readiness[],
 ): string[] {
-  const forecast = failover.find(({ group }) => group === name);
-  const ready = forecast?.doubt ? "uncertain" : forecast?.ready ? "yes" : "no";
+  const ready = forecastWord(failover.find(({ group }) => group === name));
   return [name, owner ?? "-", state, state === "running" && instanceOf === undefined ? ready : "-"];
+}
+
+function forecastWord(forecast: Readiness | undefined): string {
+  if (!forecast?.ready) return "no";
+  if (forecast.doubt) return "uncertain";
+  return forecast.untested ? "untested" : "yes";
 }
 
 /** Returns the latest decision about a group, and its resources if any is active on `node`. */

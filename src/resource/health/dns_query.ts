@@ -21,7 +21,7 @@ const EDNS_1 = [0, 0, 41, 2, 0, 0, 1, 0, 0, 0, 0];
 export async function queryDns(
   { url, address, port }: EndpointConfig,
   signal: AbortSignal | undefined,
-  { timeout = RESPONSE_TIMEOUT, declined, alive }: RequestOptions,
+  { timeout = RESPONSE_TIMEOUT, declined, alive, answered }: RequestOptions,
 ): Promise<string | null> {
   const { createSocket } = await import("node:dgram");
   if (signal?.aborted) return CANCELLED;
@@ -44,6 +44,7 @@ export async function queryDns(
       return finish("the answer came from another address, so clients discard it");
     }
     const code = answer[3]! & 15;
+    answered?.(`the DNS result code ${RESULT_CODES[code] ?? code}`, code !== 0);
     if (code === 0 || name === "") return finish(null);
     declined?.();
     // A resolver also reports the failures of other servers in this way.

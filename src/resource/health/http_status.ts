@@ -5,6 +5,8 @@ const INTERIM = /^HTTP\/[\d.]+[ \t]+(?!101)1\d\d[^]*?\n\r?\n\s*/i;
 
 /** Reads one response. The caller limits its size. */
 export class StatusReader {
+  /** The final status, once it has arrived. */
+  status: number | undefined;
   /** Whether the response has a status that is a failure. */
   hasBadStatus = false;
   /** Whether that status is one for an overload, maintenance, or the failure of another server. */
@@ -23,6 +25,7 @@ export class StatusReader {
     while (INTERIM.test(text)) text = text.replace(INTERIM, "");
     this.#text = text;
     const status = Number(/^HTTP\/[\d.]+[ \t]+([1-9]\d\d)\s/i.exec(text)?.[1]);
+    if (status >= 200 || status === 101) this.status = status;
     this.hasBadStatus = status >= this.#failsFrom;
     this.isBusy = status >= 502 && status <= 504;
     if (this.hasBadStatus) return `the response has HTTP status ${status}`;

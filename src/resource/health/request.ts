@@ -135,13 +135,15 @@ async function converse(
   if (talk.request !== "") stream.write(talk.request, "latin1");
 }
 
-function httpOf(url: URL, { isStrict, declined, alive }: RequestOptions): Conversation {
+function httpOf(url: URL, { isStrict, declined, alive, answered }: RequestOptions): Conversation {
   const reader = new StatusReader(isStrict ? 300 : 500);
   return {
     request: `GET ${url.pathname}${url.search} HTTP/1.1\r\nHost: ${url.host}\r\n` +
       "User-Agent: bascule\r\nAccept: */*\r\nConnection: close\r\n\r\n",
     judge(more) {
       const result = reader.take(more);
+      const { status } = reader;
+      if (status && !reader.isBusy) answered?.(`HTTP status ${status}`, status >= 400);
       if (reader.hasBadStatus) declined?.();
       // The error of a start page is that of an application, which a restart of its server does not cure.
       const counts = reader.hasBadStatus && !reader.isBusy && url.pathname + url.search !== "/";
@@ -151,14 +153,22 @@ function httpOf(url: URL, { isStrict, declined, alive }: RequestOptions): Conver
   };
 }
 
-function dialogOf(url: URL, dialog: Dialog, { declined, alive }: RequestOptions): Conversation {
+function dialogOf(
+  url: URL,
+  dialog: Dialog,
+  { declined, alive, answered }: RequestOptions,
+): Conversation {
   const { farewell } = dialog;
   let [text, isOver] = ["", false];
   return {
     request: dialog.request?.(url) ?? "",
     judge(more) {
       text += more;
-      if (!dialog.busy.test(text)) return dialog.served.test(text) ? null : undefined;
+      if (!dialog.busy.test(text)) {
+        if (!dialog.served.test(text)) return undefined;
+        if (dialog.refused?.test(text)) answered?.("a refusal", true);
+        return null;
+      }
       declined?.();
       alive?.();
       return "the server answers that it cannot accept clients now";

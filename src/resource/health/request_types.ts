@@ -15,6 +15,11 @@ export interface RequestOptions {
   alive?(): void;
   /** Awaited if the time limit expires, while the connection from this port is still open. Not for UDP. */
   silent?(localPort: number | undefined): Promise<void>;
+  /**
+   * Receives the kind of answer, which is the same on all nodes that serve alike. It is not called for
+   * an answer that means "try again later", or if the protocol has only one kind.
+   */
+  answered?(kind: string, isRefusal: boolean): void;
   /** Receives the response piece by piece, including the headers of HTTP. */
   received?(text: string): void;
 }

@@ -5,7 +5,7 @@
  *
  * @module
  */
-import type { EndpointReport } from "../../protocol/endpoint_reports.ts";
+import type { EndpointAnswer, EndpointReport } from "../../protocol/endpoint_reports.ts";
 import { History, MAX_GAP_MS, type Span, stated } from "./history.ts";
 import type { EndpointStatus } from "./types.ts";
 
@@ -32,6 +32,8 @@ export class EndpointObserver {
    * request clears it.
    */
   isBlind = true;
+  /** The answer to this node's last request, from which the active node derives its evidence. */
+  answer: EndpointAnswer | undefined;
   readonly #node: string;
   /** The newest report of each reachable peer. */
   readonly #peers = new Map<string, EndpointReport>();
@@ -123,7 +125,8 @@ export class EndpointObserver {
     const older = withPage ? all.slice(Math.max(0, this.#page - PAGE), this.#page) : [];
     const spans = [...new Set([...older, ...recent])].map((span) => stated(span, now));
     const anchor = withPage && this.history.anchor(this.#anchors++, now);
-    return { ...this.#own, spans, ...(anchor && { anchor }) };
+    const { answer } = this;
+    return { ...this.#own, spans, ...(anchor && { anchor }), ...(answer && { answer }) };
   }
 
   /** Combines the results of all nodes. `wallTime` is the time of day at `now`. */

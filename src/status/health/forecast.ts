@@ -8,6 +8,7 @@
 import type { GroupStatus } from "../types.ts";
 import { Aftermath } from "./aftermath.ts";
 import { doubtAbout } from "./comparison_problems.ts";
+import { failoverEvidence, mismatchDoubt } from "./evidence_problems.ts";
 import { memoryLack } from "./guest_memory.ts";
 import { leftBehind } from "./guest_problems.ts";
 import { primaryGroups, type Survey } from "./survey.ts";
@@ -37,7 +38,8 @@ export function forecastOf(survey: Survey): Readiness[] {
     const lack = memoryLack(survey, failover, group);
     const reason = ready ? null : failover.reason(group);
     const doubt = ready &&
-      (rehearsalDoubt(survey, name) ?? doubtAbout(survey.document, group) ?? lack?.text);
+      (mismatchDoubt(group) ?? rehearsalDoubt(survey, name) ?? doubtAbout(survey.document, group) ??
+        lack?.text);
     const without = leftBehind(survey, group)?.detail;
     return {
       group: name,
@@ -46,6 +48,7 @@ export function forecastOf(survey: Survey): Readiness[] {
       stoppedBy,
       ...(without && { without }),
       ...(doubt && { doubt }),
+      ...(ready && failoverEvidence(group)),
       ...lastRehearsals(survey, name),
     };
   });

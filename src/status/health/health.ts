@@ -12,6 +12,7 @@ import { hostProblems } from "./host_problems.ts";
 import { CODES } from "../../explanations/problem_codes.ts";
 import { comparisonProblems } from "./comparison_problems.ts";
 import { configProblems, updateRemedies } from "./config_problems.ts";
+import { evidenceProblems } from "./evidence_problems.ts";
 import { fenceProblems } from "./fence_problems.ts";
 import { forecastOf } from "./forecast.ts";
 import { groupProblems } from "./group_problems.ts";
@@ -56,6 +57,7 @@ export function healthOf(document: StatusDocument): ClusterHealth {
     ...hostProblems(survey),
     ...recurringProblems(survey),
     ...rehearsalProblems(survey),
+    ...evidenceProblems(survey),
     ...memoryProblems(survey),
     ...configProblems(survey),
     ...comparisonProblems(document),

@@ -58,6 +58,11 @@ export const HEALTH_METRICS: Metrics = {
     "1 if the group would fail over, but might not work on the other node, otherwise 0.",
     ({ doubt }) => doubt !== undefined,
   ),
+  failover_untested: gauge(
+    FORECASTS,
+    "1 if the group could fail over to a node from which it has not served, otherwise 0.",
+    ({ untested }) => untested !== undefined,
+  ),
   single_points_of_failure: gauge(
     FORECASTS,
     "Number of nodes, disks and links whose failure alone would stop the group.",

@@ -30,7 +30,8 @@ export const PUBLIC_FIELDS: Readonly<Record<string, string>> = {
   "health.problems.remedies": "text destroys",
   "health.problems.remedies.steps": "node text command confirms",
   "health.problems.acknowledged": ACKNOWLEDGEMENT,
-  "health.failover": "group ready reason without doubt",
+  "health.failover": "group ready reason without doubt untested",
+  "health.failover.served": "node at onlyStarted",
   "health.failover.stoppedBy": "kind node name",
   "health.failover.rehearsed": "node at omitted",
   "paths": "config key",
@@ -61,6 +62,8 @@ export const PUBLIC_FIELDS: Readonly<Record<string, string>> = {
     "availability outageCount",
   "groups.endpoint.more": "url address port",
   "groups.endpoint.outages": "at downMs ongoing",
+  "groups.evidence": "node at epoch",
+  "groups.evidence.mismatch": "epoch found unanswered reference expected output",
   "groups.resources": "id kind state restarts recentRestarts output failure transition doubt " +
     "misdirected unconfirmed blocked risk riskCause unreplicated",
   "groups.failed": "*",

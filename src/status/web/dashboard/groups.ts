@@ -1,13 +1,14 @@
 /** Each node with the groups that it runs, and the state of each resource. */
 import { showsDetails } from "./problems.ts";
 import { count } from "../../../base/format.ts";
-import type { ClusterHealth } from "../../health_types.ts";
+import type { ClusterHealth, Readiness } from "../../health_types.ts";
 import { sharedLinks } from "../../shared_links.ts";
 import type { GroupStatus, NodeStatus } from "../../types.ts";
 import { type Child, type Element, element } from "../tree.ts";
 import { type Dashboard, resourcesOn, toneOf } from "./model.ts";
 import { ago, badge, momentText, quiet, section, spanText } from "./parts.ts";
 import { endpointPhrases } from "../../endpoints/wording.ts";
+import { evidenceLines } from "../../health/evidence_lines.ts";
 import { rehearsedLines } from "../../rehearsal_status.ts";
 
 /** The section. Groups that have no active node come first. */
@@ -89,7 +90,6 @@ function groupItem(
     ? "frozen"
     : group.state;
   const readiness = health.failover.find((each) => each.group === name);
-  const spare = group.instanceOf === undefined ? "Can fail over now" : "Also runs on another node";
   const move = document.failovers?.recent.find((each) => each.group === name);
   const tone = owner === null && state === "stopped" ? "error" : toneOf(state);
   // A group is running only while all its resources have been started.
@@ -103,22 +103,25 @@ function groupItem(
     state !== "running" && !showsDetails(health, name) && reason !== undefined &&
       element("p", {}, reason),
     resourceList(group, (states ?? group.resources.map(() => assumed)).map(shown)),
-    state === "running" && readiness !== undefined && element(
-      "p",
-      { class: `readiness ${readiness.ready && !readiness.doubt ? "good" : "warning"}` },
-      readiness.doubt
-        ? `Might not work after a failover: ${readiness.doubt}`
-        : readiness.ready
-        ? spare
-        : `Cannot fail over: ${readiness.reason}`,
-    ),
+    state === "running" && readiness !== undefined && readinessLine(group, readiness),
     readiness?.without !== undefined && quiet(`Would fail over without ${readiness.without}`),
-    ...(readiness ? rehearsedLines(readiness) : []).map((line) => quiet(line)),
+    ...(readiness ? [...evidenceLines(document, readiness), ...rehearsedLines(readiness)] : []).map(
+      (line) => quiet(line),
+    ),
     move && quiet(`Last ${move.kind} ${ago(move.at, now)}, from ${move.from} to ${move.to}`),
     ...(group.endpoint
       ? endpointPhrases(group.endpoint, 5, (at) => momentText(new Date(at), now))
       : []).map((phrase) => quiet(phrase[0]!.toUpperCase() + phrase.slice(1))),
   );
+}
+
+function readinessLine({ instanceOf }: GroupStatus, readiness: Readiness): Element {
+  const { ready, reason, doubt, untested } = readiness;
+  const line = (tone: string, text: string) => element("p", { class: `readiness ${tone}` }, text);
+  if (!ready) return line("warning", `Cannot fail over: ${reason}`);
+  if (doubt) return line("warning", `Might not work after a failover: ${doubt}`);
+  if (untested) return line("warning", "Failover is untested");
+  return line("good", instanceOf === undefined ? "Can fail over now" : "Also runs on another node");
 }
 
 /** Resources that are not stopped on a node that is not the group's active node. */

@@ -75,9 +75,14 @@ function summaryOf(health: ClusterHealth): string {
   if (stuck.length === 0 && health.failover.some(({ doubt }) => doubt)) {
     return `${problems} A group might not work after a failover.`;
   }
-  if (stuck.length === 0) return `${problems} Every group can fail over.`;
-  const which = stuck.length > 3 ? count(stuck.length, "group") : stuck.join(", ");
-  return `${problems} Failover is not possible for ${which}.`;
+  if (stuck.length > 0) return `${problems} Failover is not possible for ${groupsText(stuck)}.`;
+  const untested = health.failover.filter((each) => each.untested).map(({ group }) => group);
+  if (untested.length > 0) return `${problems} Failover is untested for ${groupsText(untested)}.`;
+  return `${problems} Every group can fail over.`;
+}
+
+function groupsText(names: readonly string[]): string {
+  return names.length > 3 ? count(names.length, "group") : names.join(", ");
 }
 
 function problemCard(problem: Problem, now: number): Element {

@@ -1,0 +1,30 @@
+/** What a node has learned by running a group. It is for display, and affects no decision of the cluster. */
+
+/** The endpoint of a group has not answered on a node as it did on the previous node. */
+export interface EndpointMismatch {
+  /** The epoch in which the node ran the group. */
+  readonly epoch: number;
+  /** The different answer, or the reason why the requests have failed. */
+  readonly found: string;
+  /** Set if there was no answer. The service may merely need longer to start. */
+  readonly unanswered?: boolean;
+  /** The node that had served the group last, and its answer. */
+  readonly reference: string;
+  readonly expected: string;
+  /** The last failure of a resource in that epoch, with some of its output. */
+  readonly output?: readonly string[];
+}
+
+/** The record of one node about one group. */
+export interface ServiceRecord {
+  readonly group: string;
+  /** A digest of the group's resources and endpoints. The record is void for any other digest. */
+  readonly digest: string;
+  /** When the node last served the group, in milliseconds since 1970. A ban removes it. */
+  readonly at?: number;
+  /** The last epoch in which the node served the group. */
+  readonly epoch?: number;
+  /** The answers that the other nodes got then. A server may answer each client differently. */
+  readonly answers?: readonly string[];
+  readonly mismatch?: EndpointMismatch;
+}

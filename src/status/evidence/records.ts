@@ -1,0 +1,197 @@
+/**
+ * The service records of all nodes. Each node writes only its own, so a reinstalled machine is untested
+ * again. It keeps copies of the others, because a failover needs the answer of the node that has failed.
+ */
+import { createHash } from "node:crypto";
+import { isInstance } from "../../config/constraints/instances.ts";
+import { canonical } from "../../config/syntax/canonical.ts";
+import type { Config, GroupConfig } from "../../config/types.ts";
+import type { EndpointAnswer, EndpointReports } from "../../protocol/endpoint_reports.ts";
+import type { ServiceRecord } from "../../protocol/service_record.ts";
+import type { NodeEvidence } from "../evidence_status.ts";
+import type { GroupStatus, StatusDocument } from "../types.ts";
+import { type Reference, Trial } from "./trial.ts";
+
+/** The most records in one heartbeat, which must not become too long for a serial link. */
+const PAGE = 4;
+
+/** The records of each node. */
+export type StoredRecords = Readonly<Record<string, readonly ServiceRecord[]>>;
+
+interface Subject {
+  readonly settings: GroupConfig;
+  readonly digest: string;
+  trial?: Trial | undefined;
+}
+
+/** One node's view of the records. */
+export class ServiceRecords {
+  /** Increases with every change, except for the time of a group that keeps serving. */
+  version = 0;
+  readonly #node: string;
+  /** By node, and then by group. */
+  readonly #records = new Map<string, Map<string, ServiceRecord>>();
+  readonly #reports = new Map<string, EndpointReports>();
+  #subjects = new Map<string, Subject>();
+  /** The groups of the own records, in the order in which they will be sent. */
+  #queue: string[] = [];
+
+  constructor(node: string, stored: StoredRecords) {
+    this.#node = node;
+    for (const [each, records] of Object.entries(stored)) {
+      this.#records.set(each, new Map(records.map((record) => [record.group, record])));
+    }
+  }
+
+  /** What the next agent needs. */
+  get stored(): StoredRecords {
+    return Object.fromEntries([...this.#records].map(([node, all]) => [node, [...all.values()]]));
+  }
+
+  /** Applies a configuration. It must be called before any other method. */
+  follow({ groups }: Config): void {
+    // An instance never changes its node.
+    const movable = groups.filter(({ name }) => !isInstance(name));
+    this.#subjects = new Map(movable.map((settings) => {
+      const digest = evidenceDigest(settings);
+      const old = this.#subjects.get(settings.name);
+      return [settings.name, {
+        settings,
+        digest,
+        trial: old?.digest === digest ? old.trial : undefined,
+      }];
+    }));
+    for (const [node, records] of this.#records) {
+      for (const group of records.keys()) {
+        if (!this.#isCandidate(node, group) && records.delete(group)) this.version++;
+      }
+    }
+    this.#queue = [...this.#subjects.keys()].filter((group) =>
+      this.#isCandidate(this.#node, group)
+    );
+    for (const group of this.#queue) {
+      const { digest } = this.#subjects.get(group)!;
+      // An empty record replaces the copies that other nodes have of an earlier one.
+      this.#put(this.#node, this.#valid(this.#node, group) ?? { group, digest });
+    }
+  }
+
+  /** Takes the parts of a peer's heartbeat. An older version sends no records. */
+  hear(
+    node: string,
+    records: readonly ServiceRecord[] | undefined,
+    reports: EndpointReports = {},
+  ): void {
+    this.#reports.set(node, reports);
+    if (records === undefined && this.#records.delete(node)) this.version++;
+    for (const record of records ?? []) {
+      if (this.#isCandidate(node, record.group)) this.#put(node, record);
+    }
+  }
+
+  /** Returns the own records for the next heartbeat. They take turns, and a changed one comes first. */
+  page(): ServiceRecord[] {
+    const groups = this.#queue.splice(0, PAGE);
+    this.#queue.push(...groups);
+    return groups.map((group) => this.#valid(this.#node, group)!);
+  }
+
+  /** Updates the own records. `now` is monotonic, and `wall` is for display. Both are milliseconds. */
+  observe(document: StatusDocument, now: number, wall: number): void {
+    for (const group of document.groups) {
+      const record = this.#valid(this.#node, group.name);
+      if (record === undefined) continue;
+      if (!this.#put(this.#node, this.#judged(record, group, document, { now, wall }))) continue;
+      this.#queue = [group.name, ...this.#queue.filter((name) => name !== group.name)];
+    }
+  }
+
+  /** Adds the evidence to the groups of a status document. */
+  described(document: StatusDocument): StatusDocument {
+    const groups = document.groups.map((group) => {
+      const candidates = this.#subjects.get(group.name)?.settings.candidates;
+      const evidence = candidates?.flatMap((node) => this.#evidenceOf(node, group.name) ?? []);
+      return evidence ? { ...group, evidence } : group;
+    });
+    return { ...document, groups };
+  }
+
+  #judged(
+    record: ServiceRecord,
+    group: GroupStatus,
+    document: StatusDocument,
+    { now, wall }: { readonly now: number; readonly wall: number },
+  ): ServiceRecord {
+    const { name, owner, state, epoch = 0, failed = {} } = group;
+    const subject = this.#subjects.get(name)!;
+    if (owner !== this.#node || state !== "running") {
+      // The time at which the group has left this node must be stored.
+      if (subject.trial !== undefined) this.version++;
+      subject.trial = undefined;
+      // The answers remain, because the node that takes over is compared with them.
+      const { at: _at, ...withoutTime } = record;
+      return Object.hasOwn(failed, this.#node) ? withoutTime : record;
+    }
+    if (subject.trial?.epoch !== epoch) subject.trial = new Trial(subject.settings, epoch, now);
+    const answers = this.#answersIn(document, name, epoch);
+    const reference = this.#referenceOf(name);
+    return subject.trial.judge(record, { group, answers, reference, now, wall });
+  }
+
+  #answersIn({ nodes }: StatusDocument, group: string, epoch: number): EndpointAnswer[] {
+    return nodes.filter(({ state }) => state !== "offline").flatMap(({ name }) => {
+      const reports = this.#reports.get(name) ?? {};
+      const answer = Object.hasOwn(reports, group) ? reports[group]!.answer : undefined;
+      return answer?.epoch === epoch ? [answer] : [];
+    });
+  }
+
+  #referenceOf(group: string): Reference | undefined {
+    const [newest] = [...this.#records.keys()].flatMap((node) => {
+      const { epoch, answers } = this.#valid(node, group) ?? {};
+      return epoch === undefined || answers === undefined ? [] : [{ node, epoch, answers }];
+    }).sort((one, other) => other.epoch - one.epoch);
+    return newest?.node === this.#node ? undefined : newest;
+  }
+
+  #evidenceOf(node: string, group: string): NodeEvidence | undefined {
+    if (!this.#records.get(node)?.has(group)) return undefined;
+    const { at, epoch, mismatch } = this.#valid(node, group) ?? {};
+    // The time is null if a peer has sent one that is out of range.
+    const time = at === undefined ? null : new Date(at).toJSON();
+    return {
+      node,
+      ...(time && { at: time }),
+      ...(epoch !== undefined && { epoch }),
+      ...(mismatch && { mismatch }),
+    };
+  }
+
+  #isCandidate(node: string, group: string): boolean {
+    return this.#subjects.get(group)?.settings.candidates.includes(node) ?? false;
+  }
+
+  #valid(node: string, group: string): ServiceRecord | undefined {
+    const record = this.#records.get(node)?.get(group);
+    return record?.digest === this.#subjects.get(group)?.digest ? record : undefined;
+  }
+
+  /** Returns whether more than the time has changed. */
+  #put(node: string, record: ServiceRecord): boolean {
+    const records = this.#records.get(node) ?? new Map<string, ServiceRecord>();
+    const old = records.get(record.group);
+    this.#records.set(node, records.set(record.group, record));
+    if (old === record || old !== undefined && essenceOf(old) === essenceOf(record)) return false;
+    this.version++;
+    return true;
+  }
+}
+
+function essenceOf({ digest, at, epoch, answers, mismatch }: ServiceRecord): string {
+  return JSON.stringify([digest, at === undefined, epoch, answers, mismatch]);
+}
+
+/** Identifies the settings of a group whose change ends its evidence. */
+export function evidenceDigest({ resources, endpoint }: GroupConfig): string {
+  return createHash("sha256").update(canonical({ resources, endpoint })).digest("hex").slice(0, 8);
+}
