@@ -12,7 +12,7 @@ export function isStillRunning({ cause }: Error): boolean {
 export async function awaitMove(
   runtime: string,
   command: Extract<OperatorCommand, { type: "move" | "standby" }>,
-  terminal: Terminal,
+  terminal: Pick<Terminal, "printLine">,
 ): Promise<void> {
   try {
     await askAgent(runtime, "POST", "/v1/command", command);

@@ -7,7 +7,7 @@ import { RUNNING, withDirectory } from "../status/fixtures.ts";
 import type { OperatorCommand } from "../../src/protocol/operator_command.ts";
 import { serveApi, type StatusApi } from "../../src/api/api.ts";
 import { Journal } from "../../src/status/journal.ts";
-import type { StatusDocument } from "../../src/status/types.ts";
+import type { GroupStatus, StatusDocument } from "../../src/status/types.ts";
 import { unexplainedDowntime } from "../../src/admin/drill/phases.ts";
 import type { Outage } from "../../src/status/phases/types.ts";
 import { bascule, command } from "./program.ts";
@@ -21,6 +21,8 @@ class Agent {
   movedTo: string | null = null;
   /** The phases that the agent reports for each move. An older version reports none. */
   spans: Span[] | undefined;
+  /** Further keys of the group's status. */
+  more = (): Partial<GroupStatus> => ({});
   #api: StatusApi | undefined;
 
   constructor(readonly dir: string, readonly journal: Journal) {}
@@ -73,6 +75,7 @@ class Agent {
         resources: [],
         movedTo: this.movedTo,
         candidates: ["a", "b"].map((node) => ({ node, against: null, reaches: 0, of: 0 })),
+        ...this.more(),
       }],
       volumes: [],
     };
@@ -131,6 +134,31 @@ drills(
       /the move to b failed: the agent ends\nweb is running on b\. To move it back, run /,
     );
     assert.equal(agent.movedTo, null);
+  },
+);
+
+// Breaks when a group stays on a node that does not serve its clients.
+drills(
+  "a drill brings the group back from a node that answers differently",
+  async (agent, drill) => {
+    const mismatch = {
+      epoch: 1,
+      found: "HTTP status 403",
+      reference: "a",
+      expected: "HTTP status 200",
+    };
+    agent.more = () => ({
+      epoch: agent.commands.length,
+      evidence: [{ node: "a" }, { node: "b", mismatch }],
+    });
+    agent.spans = [];
+    const [code, , err] = await drill();
+    assert.equal(code, 1);
+    assert.match(
+      err,
+      /did not answer on b as it did on a\.\n {2}On b, the result was HTTP status 403/,
+    );
+    assert.deepEqual([agent.owner, agent.movedTo], ["a", null]);
   },
 );
 

@@ -8,6 +8,7 @@ import { groupsNamed } from "../../config/constraints/instances.ts";
 import { isPrimaryGroup } from "../../config/constraints/shared.ts";
 import type { OperatorCommand } from "../../protocol/operator_command.ts";
 import { primaryGroups } from "../../status/health/survey.ts";
+import { sanitizeLogLine } from "../../base/log_line.ts";
 import type { Outage } from "../../status/phases/types.ts";
 import type { GroupStatus, StatusDocument } from "../../status/types.ts";
 import {
@@ -17,6 +18,7 @@ import {
   type Route,
   routeOf,
 } from "../../status/health/drill_checks.ts";
+import { awaitsReference, canConfirm, failureOn, hasServed } from "./confirmation.ts";
 import { awaitOutage, certainDowntime } from "./phases.ts";
 import { AgentWatch, ClientWatch, type Probe } from "./watch.ts";
 import { cutsOffClients, WaitingClient } from "./waiting_client.ts";
@@ -27,6 +29,8 @@ const SETTLE_TIMEOUT_MS = 120_000;
 const AGENT_RESTART_TIMEOUT_MS = 15_000;
 /** How long the report of a failed move is held back, so that it can include the phases. */
 const RETURN_TIMEOUT_MS = 10_000;
+/** How long the drill waits before its first move for the answer of the original node. */
+const REFERENCE_TIMEOUT_MS = 10_000;
 const POLL_INTERVAL_MS = 100;
 /** A probe that never fails and measures less downtime than this has not noticed the move. */
 const MIN_DOWNTIME_MS = 50;
@@ -45,12 +49,19 @@ export interface Move {
 
 /** The drill of one group. It can be interrupted at any time. */
 export class Drill {
+  /**
+   * Whether the group leaves a node as soon as the agents report that its endpoint does not answer.
+   * Otherwise a service that starts slowly gets as long as the group has to become healthy.
+   */
+  isImpatient = false;
   readonly #directory: string;
   readonly #name: string;
   readonly #probe: Probe | undefined;
-  readonly #terminal: Terminal;
+  readonly #terminal: Omit<Terminal, "confirm">;
   readonly #moves: Move[] = [];
   #interrupted = false;
+  /** Set if the group has reached a node and does not work there, so that it must return. */
+  #mustReturn = false;
   /**
    * The target of the drill's last move. Any other target in the cluster state was set by another
    * administrator.
@@ -61,7 +72,12 @@ export class Drill {
    */
   #probesWrongService = false;
 
-  constructor(directory: string, name: string, probe: Probe | undefined, terminal: Terminal) {
+  constructor(
+    directory: string,
+    name: string,
+    probe: Probe | undefined,
+    terminal: Omit<Terminal, "confirm">,
+  ) {
     this.#directory = directory;
     this.#name = name;
     this.#probe = probe;
@@ -117,12 +133,7 @@ export class Drill {
     for (const signal of signals) Deno.addSignalListener(signal, interrupt);
     let problem: string | null = null;
     try {
-      let from = home;
-      for (const to of stops) {
-        problem = await this.#move(from, to).catch(textOf);
-        if (problem !== null || this.#interrupted) break;
-        from = to;
-      }
+      problem = await this.#travel({ home, stops });
       report(this.#moves);
       if (problem !== null) this.#terminal.printError(problem);
       if (this.#probesWrongService) {
@@ -141,6 +152,36 @@ export class Drill {
     } finally {
       for (const signal of signals) Deno.removeSignalListener(signal, interrupt);
     }
+  }
+
+  /** Returns a description of the first failure, or null. */
+  async #travel({ home, stops }: Route): Promise<string | null> {
+    const before = await waitFor(POLL_INTERVAL_MS, async (waitedMs) => {
+      const group = await this.group();
+      const isOver = waitedMs > REFERENCE_TIMEOUT_MS || this.#interrupted;
+      return awaitsReference(group) && !isOver ? undefined : group;
+    });
+    let from = home;
+    for (const to of stops) {
+      if (this.#interrupted) break;
+      let problem = await this.#move(from, to).catch(textOf);
+      // This wait is separate from the move, whose measurements poll too often for it.
+      if (to !== home && canConfirm(before, to)) problem ??= await this.#settle(to, true);
+      if (problem !== null && to !== home && this.#mustReturn) {
+        const further = await this.#return(to, home).catch(textOf);
+        return further === null ? problem : `${problem}\n${further}`;
+      }
+      if (problem !== null) return problem;
+      from = to;
+    }
+    return null;
+  }
+
+  /** The cluster moves no group because of its endpoint, so its clients would remain without service. */
+  async #return(from: string, home: string): Promise<string | null> {
+    const { owner, movedTo = null } = await this.group();
+    if (owner === home || movedTo !== null && movedTo !== this.#lastTarget) return null;
+    return await this.#move(owner ?? from, home);
   }
 
   /** Performs and measures one move. Returns a description of the failure, or null. */
@@ -210,16 +251,25 @@ export class Drill {
     });
   }
 
-  /** Waits until all resources of the group run on the node, and its replicas are up to date. */
-  async #settle(node: string): Promise<string | null> {
+  /**
+   * Waits until all resources of the group run on the node, and its replicas are up to date.
+   *
+   * @param awaitsEvidence also waits until the agents have recorded that the group serves from the node
+   */
+  async #settle(node: string, awaitsEvidence = false): Promise<string | null> {
     let isMarked = false;
     return await waitFor(POLL_INTERVAL_MS, async (waitedMs) => {
       let left: string[];
       try {
         const document = await this.#status();
         left = pendingAfterMove(document, this.#name, node);
-        const { owner = null, movedTo } = document.groups.find(({ name }) => name === this.#name) ??
-          {};
+        const group = document.groups.find(({ name }) => name === this.#name);
+        const { owner = null, movedTo } = group ?? {};
+        const failure = group && failureOn(group, node, this.isImpatient);
+        if (failure) return this.#giveUp(failure);
+        if (awaitsEvidence && group && !hasServed(group, node)) {
+          left.push(group.endpoint?.failure ?? "the agents have not confirmed that it serves");
+        }
         if (isMarked && movedTo !== node && owner !== null && owner !== node) {
           return `${this.#name} moved to ${owner} unexpectedly. Run "bascule explain ${this.#name}"`;
         }
@@ -234,10 +284,17 @@ export class Drill {
       if (left.length === 0 || this.#interrupted) return null;
       if (waitedMs > SETTLE_TIMEOUT_MS) {
         const waited = `${SETTLE_TIMEOUT_MS / 1000} s after the move`;
-        return `${this.#name} is still not healthy on ${node} ${waited}: ${left.join("; ")}`;
+        return this.#giveUp(
+          `${this.#name} is still not healthy on ${node} ${waited}: ${left.join("; ")}`,
+        );
       }
       return undefined;
     });
+  }
+
+  #giveUp(problem: string): string {
+    this.#mustReturn = true;
+    return problem;
   }
 
   /** Returns the phases of the move that followed the status `before`, if the group has moved. */
@@ -281,7 +338,8 @@ export class Drill {
             `"${movedBefore === home ? back : `${back} && ${unmove}`}"`,
         );
       }
-      for (const node of Object.keys(failures)) {
+      for (const [node, { output = [] }] of Object.entries(failures)) {
+        for (const line of output) this.#terminal.printError(`  ${sanitizeLogLine(line)}`);
         this.#terminal.printError(
           `${this.#name} failed on ${node}. Fix the cause, then run "bascule cleanup ${this.#name}"`,
         );

@@ -30,7 +30,7 @@ export const drillCommand = defineCommand(
     brief: message`Test switchovers of a group, and measure the downtime.`,
     description:
       `The command moves the group to each of its other candidate nodes, and then back to the
-      node where it started. Clients cannot reach the group during each move. The drill does not start
+      node where it started. Clients cannot reach the group during each move. The group returns from a node on which its endpoint answers differently. The drill does not start
       if a node, a link or a volume is degraded.`,
   },
   object({

@@ -1,0 +1,46 @@
+/** Reads from the status of a group whether it serves from a node to which a drill has moved it. */
+import { failureText } from "../../protocol/wording.ts";
+import { mismatchProblem } from "../../status/health/evidence_problems.ts";
+import type { GroupStatus } from "../../status/types.ts";
+import { sanitizeLogLine } from "../../base/log_line.ts";
+
+/** Whether the group has served from the node in its present epoch. */
+export function hasServed({ evidence = [], epoch }: GroupStatus, node: string | null): boolean {
+  return evidence.some((each) =>
+    each.node === node && each.at !== undefined && each.epoch === epoch
+  );
+}
+
+/** Whether the answer of the active node, with which the others will be compared, is about to be recorded. */
+export function awaitsReference(group: GroupStatus): boolean {
+  const { owner, endpoint } = group;
+  return endpoint !== undefined && keepsRecord(group, owner) && !hasServed(group, owner);
+}
+
+/**
+ * Whether the agents will record that the group serves from a node. They cannot if that node has an
+ * older version, or if no other node reaches the endpoint.
+ *
+ * @param before the status of the group before the drill
+ */
+export function canConfirm(before: GroupStatus, node: string): boolean {
+  return keepsRecord(before, node) &&
+    (before.endpoint === undefined || hasServed(before, before.owner));
+}
+
+/** Describes why the group does not work on the node, or returns null while it still may. */
+export function failureOn(group: GroupStatus, node: string, isImpatient: boolean): string | null {
+  const ban = group.failures?.[node];
+  if (ban !== undefined) return `${group.name} failed on ${node}: ${failureText(ban)}`;
+  const mismatch = group.evidence?.find((each) => each.node === node)?.mismatch;
+  // The mismatch of an earlier drill remains until this one has succeeded.
+  if (mismatch === undefined || mismatch.epoch !== group.epoch) return null;
+  if (mismatch.unanswered && !isImpatient) return null;
+  const { summary, details = [], remedies } = mismatchProblem(group, node, mismatch);
+  const lines = details.map((line) => `  ${sanitizeLogLine(line)}`);
+  return [summary, ...lines, remedies[0]!.steps[0]!.text].join("\n");
+}
+
+function keepsRecord({ evidence = [] }: GroupStatus, node: string | null): boolean {
+  return evidence.some((each) => each.node === node);
+}
