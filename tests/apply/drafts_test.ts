@@ -25,6 +25,7 @@ siteTest(
       node: "node1",
       failsOverTo: "node2",
       reason: null,
+      untested: true,
     }]);
     const pids = await admin.pids();
 

@@ -166,6 +166,8 @@ siteTest("one command upgrades a cluster that the last release has set up", asyn
     await releasedExecutable(),
     `${admin.site.rootOf!("node1")}/usr/local/bin/bascule`,
   );
+  // The last release lacks that option, and an upgrade must interrupt nothing without it.
+  admin.declinesDrill = false;
   await admin.init();
   // A longer lease gives the new executable the time to start on a busy machine.
   await admin.edit('s/"5s"/"20s"/');
@@ -177,6 +179,13 @@ siteTest("one command upgrades a cluster that the last release has set up", asyn
   assert.deepEqual(
     interruptedBy(await admin.apply("applied", "--yes --upgrade /var/draft", "client")),
     [],
+  );
+  assert.match(
+    await admin.sh(
+      "node1",
+      "until bascule health >&2; do sleep 0.1; done; bascule status",
+    ),
+    /^OK: no problems$[^]*^web +node1 +running +untested$/m,
   );
   const expected = await admin.sh("client", "cksum </usr/local/bin/bascule");
   for (const host of hosts) {

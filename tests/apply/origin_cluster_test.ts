@@ -34,12 +34,15 @@ test("every acknowledged item survives the copy and a power cut of the origin", 
   await admin.sh("node1", `mkdir -p /var/lib/nfs; printf '${DATA}\\t*(rw)\\n' >/var/lib/nfs/etab`);
   await admin.refuses(/the NFS server exports \/var\/lib\/app,/);
   await admin.sh("node1", "rm /var/lib/nfs/etab");
-  const output = await admin.sh("node1", "bascule apply --yes --overwrite --timeout 90s");
+  const output = await admin.sh(
+    "node1",
+    "bascule apply --yes --no-drill --overwrite --timeout 90s",
+  );
   const linked = await admin.sh("node2", "readlink /var/app; cat /var/app.before-bascule/word");
   assert.equal(linked, `${DATA}/files\nown\n`);
   assert.match(output, /INTERRUPTS app \(systemd:app\)/);
   assert.match(output, /stays in \S+log.before-bascule and \S+files.before-bascule on node1/);
-  assert.match(output, /Group app runs on node1, and can fail over to node2/);
+  assert.match(output, /Group app runs on node1, and is untested on node2/);
   assert.equal(await admin.sh("node2", `stat -c '%u %g %a' ${DATA}/files`), "1234 567 2750\n");
   await awaitWrites(admin);
   await admin.site.power("node1", false);
@@ -47,6 +50,22 @@ test("every acknowledged item survives the copy and a power cut of the origin", 
   assert.equal(await admin.sh("node2", `stat -c '%u %g %a' ${DATA}/files`), "1234 567 2750\n");
   await admin.site.power("node1", true);
   await admin.sh("node1", `touch ${DATA}/log/writable; rm ${DATA}/log/writable`);
+});
+
+// Breaks when the drill begins before the resync, or the end of the command strands the group.
+long(test)("the drill after a copy loses no item, and outlives the command", async (admin) => {
+  await startServer(admin, SIZE_MIB);
+  await append(admin, tables(SIZE_MIB));
+  await admin.sh(
+    "node1",
+    `: >/run/log; bascule apply --yes >/run/log 2>&1 &
+    isMoving() { grep -q 'node1 → node2' /run/log; }
+    until isMoving; do kill -0 $! || isMoving || { cat /run/log; false; }; sleep 0.01; done
+    kill -9 $! || :; flock /etc/bascule true`,
+  );
+  const status = await admin.sh("node1", "bascule status || :");
+  assert.match(status, /^app +node1 +running +yes$[^]*^app last ran on node2/m);
+  await assertNothingLost(admin, "node1");
 });
 
 // Breaks when a repeated run copies the originals over a volume that has served.

@@ -56,7 +56,7 @@ compare = ["user:post"]
 resources = ["systemd:post"]
 END`;
 
-const KILL_DURING_INSTALLATION = `bascule apply --yes >/run/log 2>&1 &
+const KILL_DURING_INSTALLATION = `bascule apply --yes --no-drill >/run/log 2>&1 &
 until ssh 10.88.0.2 test -e /etc/post/generated.conf; do
   kill -0 $! || { cat /run/log; false; }; sleep 0.3
 done

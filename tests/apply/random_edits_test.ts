@@ -71,7 +71,7 @@ long(siteTest)(
       const own = plan.steps.filter(({ stage }) => stage === step.stage);
       await admin.killAt(`${own.indexOf(step) + 1}/${own.length}]`, host);
       await write(admin, next, counts);
-      await admin.sh(next, "bascule apply --yes --timeout 45s");
+      await admin.sh(next, "bascule apply --yes --no-drill --timeout 45s");
       const announced = new Set(interruptedBy(plan).filter((id) => id.startsWith("process:")));
       assert.deepEqual(await takeStarts(admin), [...announced].sort(), `${edit} ${counts[edit]}`);
       await admin.apply("unchanged", "--dry-run", host);

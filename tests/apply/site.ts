@@ -58,12 +58,15 @@ export const interruptedBy = ({ steps }: Result): string[] =>
 /** A script for `sh -e` that kills the command `seconds` into the step that mentions `word`. */
 export function killScript(word: string, log: string, seconds = 0, options = ""): string {
   const isReached = `grep -q '^\\[.*${word}' ${log}`;
-  return `: >${log}; bascule apply --yes ${options} >${log} 2>&1 &
+  return `: >${log}; bascule apply --yes --no-drill ${options} >${log} 2>&1 &
     until ${isReached}; do kill -0 $! || ${isReached} || { cat ${log}; false; }; sleep 0.01; done
     sleep ${seconds}; kill -9 $! || :`;
 }
 
 export class Administrator {
+  /** Most tests are not about the drill of a new group, which takes several seconds. */
+  declinesDrill = true;
+
   constructor(readonly site: Site) {}
 
   sh(host: string, script: string): Promise<string> {
@@ -98,7 +101,8 @@ export class Administrator {
 
   /** Runs the command, and checks its outcome. */
   async apply(outcome: string, options = "--yes", host = "node1"): Promise<Result> {
-    const command = `bascule apply --json --timeout 45s ${options}`;
+    const drill = this.declinesDrill ? "--no-drill" : "";
+    const command = `bascule apply --json --timeout 45s ${drill} ${options}`;
     const { code, stdout, stderr } = await this.site.run(host, command);
     const result: Result = { ...JSON.parse(stdout || "{}"), code };
     assert.equal(result.outcome, outcome, stderr);

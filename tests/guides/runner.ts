@@ -26,8 +26,8 @@ export interface Site {
 /** Every occurrence of a text or a global pattern, and its replacement. */
 export type Change = readonly [from: string | RegExp, to: string];
 
-/** The steps run without a terminal. */
-const CONFIRMED: Change = ["bascule apply", "bascule apply --yes"];
+/** The steps run without a terminal. Each guide moves its group itself, so it needs no drill. */
+const CONFIRMED: Change = ["bascule apply", "bascule apply --yes --no-drill"];
 
 /** Runs a script that must succeed, and returns its standard output. */
 export async function mustRun(site: Site, host: string, script: string): Promise<string> {

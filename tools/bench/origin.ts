@@ -43,7 +43,10 @@ await withMachines(["node1", "node2", "witness"], async (site) => {
   await append(admin, tables(SIZE_MIB));
   const whole = await timed(async () => {
     // A script of the test machines has a time limit, which the whole run may exceed.
-    await admin.sh("node1", "(bascule apply --yes; echo $? >/run/code) >/run/log 2>&1 &");
+    await admin.sh(
+      "node1",
+      "(bascule apply --yes --no-drill; echo $? >/run/code) >/run/log 2>&1 &",
+    );
     const wait = "for _ in $(seq 600); do [ -s /run/code ] && break; sleep 0.1; done";
     while (await admin.sh("node1", `${wait}; cat /run/code 2>/dev/null || :`) === "");
   });

@@ -12,6 +12,7 @@ import {
   runToUndo,
   type UnfinishedCopy,
 } from "./plan/copy_return.ts";
+import { withDrills } from "./plan/drills.ts";
 import { interruptedByMove, withDependentUnits } from "./plan/interruptions.ts";
 import { differencesOf, makePlan } from "./plan/plan.ts";
 import { afterFormats, afterMoves, afterStage } from "./plan/prediction.ts";
@@ -104,7 +105,8 @@ async function prepareChange(ports: Ports, direct: Job): Promise<Course> {
   const shown = tested.obstacles.length > 0 && trial.checks.some(({ failure }) => failure)
     ? "obstacles"
     : "notes";
-  return { ...direct, stages, plan: { ...tested, [shown]: [...tested[shown], ...trial.notes] } };
+  const complete = { ...tested, [shown]: [...tested[shown], ...trial.notes] };
+  return { ...direct, stages, plan: withDrills(situation, complete) };
 }
 
 /** Conflicts are judged once for the whole run, because each stage replaces the files. */

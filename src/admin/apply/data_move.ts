@@ -28,7 +28,7 @@ export async function copyData(
   }
 }
 
-/** Waits for the first resync, rehearses the group, and reports whether it can fail over. */
+/** Waits for the first resync, rehearses the group, and reports what would prevent a failover. */
 export async function confirmFailover(
   ports: Ports,
   job: Job,
@@ -48,18 +48,21 @@ export async function confirmFailover(
     );
   }
   if (reason !== null) return ports.say(`Group ${group} CANNOT fail over: ${reason}. ${kept}.`);
-  let proof =
-    `It was not rehearsed, because a rehearsal needs snapshots. Test it with "bascule drill ${group}".`;
+  const proofs: string[] = [];
   for (const each of volumes.every(({ snapshots }) => snapshots) ? passive : []) {
     const result = await rehearse(ports, watch, each, group);
-    proof = resultText({ group, source: "snapshot" }, each, result).replace(/\.?$/, ".");
+    const proof = resultText({ group, source: "snapshot" }, each, result).replace(/\.?$/, ".");
+    proofs.push(proof);
     if (result.outcome !== "failed") continue;
     const verdict = `group ${group} runs on ${owner}, but would NOT start on ${each}`;
     throw new CommandError([verdict, proof, ...result.output ?? []].join("\n"));
   }
   const caveat = doubt === undefined ? "" : ` It might not work there: ${doubt}.`;
-  ports.say(`Group ${group} runs on ${owner}, and can fail over to ${listed(passive)}.${caveat}`);
-  ports.say(proof);
+  const advice = job.choices.drills ? "" : ` To test it, run "bascule drill ${group}".`;
+  ports.say(
+    `Group ${group} runs on ${owner}, and is untested on ${listed(passive)}.${caveat}${advice}`,
+  );
+  for (const proof of proofs) ports.say(proof);
   ports.say(`${kept}. No service uses it. Delete it when you no longer need it.`);
 }
 

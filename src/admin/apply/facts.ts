@@ -177,6 +177,8 @@ export interface Pending {
   /** The groups that must be seen running. */
   readonly groups: readonly string[];
   readonly guarded: readonly string[];
+  /** The groups that the run creates. Absent up to version 0.5.0. */
+  readonly created?: readonly string[];
   /** The volumes whose file systems must grow. */
   readonly grows: readonly string[];
   readonly leaving: readonly Login[];

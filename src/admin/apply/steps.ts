@@ -29,6 +29,7 @@ export type HostWork =
   | { readonly action: "create-store" | "grow"; readonly volume: string }
   | { readonly action: "copy-data"; readonly volume: string; readonly paths: readonly string[] }
   | { readonly action: "finish-copy"; readonly volume: string }
+  | { readonly action: "drill"; readonly group: string }
   | { readonly action: "erase"; readonly volume: string; readonly disk: string }
   | {
     readonly action: DiskAction | "dissolve";
@@ -91,6 +92,7 @@ export const STEP_KINDS: Record<Work["action"], "preparation" | "transition" | "
   "check-data": "other",
   "await-resync": "other",
   "confirm-failover": "other",
+  "drill": "other",
   "dissolve": "other",
   "erase": "other",
   "give-back": "other",
@@ -118,6 +120,9 @@ export type Step = Work & {
   readonly stage?: string;
 };
 
+/** The test of a new group on its other nodes. */
+export type DrillStep = Extract<Step, { action: "drill" }>;
+
 /** The state of a group after a run. `--json` prints these keys. */
 export interface Outlook {
   readonly group: string;
@@ -125,12 +130,20 @@ export interface Outlook {
   readonly failsOverTo: string | null;
   /** Why the group does not run, or cannot fail over. */
   readonly reason: string | null;
+  /** The group has not served from `failsOverTo` with the resources that it will have. */
+  readonly untested?: true;
+  /** When it last served from that node, in ISO 8601 format. */
+  readonly servedAt?: string;
+  /** With `servedAt`: the group has no endpoint, so only its start was tested. */
+  readonly onlyStarted?: true;
 }
 
 /** The result of the planner. It must not be carried out if it has obstacles. */
 export interface Plan {
   readonly differences: readonly string[];
   readonly steps: readonly Step[];
+  /** They follow the steps, when the run is complete and can no longer be undone. */
+  readonly drills?: readonly DrillStep[];
   readonly notes: readonly string[];
   readonly obstacles: readonly string[];
   readonly outlook: readonly Outlook[];
@@ -157,7 +170,7 @@ function describeCopyStep(step: CopyWork): string {
     case "finish-copy":
       return `set the originals aside, and copy their last changes to volume ${step.volume}`;
     case "confirm-failover":
-      return `wait for the first resync, and test that group ${step.group} can fail over`;
+      return `wait for the first resync, and check the other nodes of group ${step.group}`;
     case "erase":
       return `erase the copy of volume ${step.volume} on ${step.disk}`;
   }
@@ -172,6 +185,13 @@ function describeGates(volume: string | undefined): string {
 export function describeStep(step: Work): string {
   if (isPreparationWork(step)) return describePreparation(step);
   if (isAboutCopy(step)) return describeCopyStep(step);
+  if (step.action !== "drill") return describeChange(step);
+  return `move group ${step.group} to each of its other nodes and back, to test them`;
+}
+
+function describeChange(
+  step: Exclude<Work, PreparationWork | CopyWork | { action: "drill" }>,
+): string {
   switch (step.action) {
     case "install-program":
       return "install the bascule executable";

@@ -267,6 +267,8 @@ export class Watch {
       /^host-|^file-system-|^agent-cannot-start/.test(code) ||
       // Waiting cannot make the nodes equal. The verdict still lists these problems.
       [...WHILE_UPDATING, "account-differs"].includes(code) ||
+      // Only another move to that node can end this problem.
+      code === "endpoint-differs" ||
       old.some((each) => each.id === id);
     const statuses = await this.until(
       (statuses) => problemsOf(statuses).filter((each) => !isExcused(each)).map(problemText)[0],

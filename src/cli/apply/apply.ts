@@ -25,6 +25,7 @@ import { recordRevision, requireApproved } from "../../admin/apply/job.ts";
 import { canUndo, execute, Restored } from "../../admin/apply/run.ts";
 import { type Subject, subjectOf, type SubjectOptions } from "../../admin/apply/subject.ts";
 import { shareHistory } from "../../admin/apply/shared_history.ts";
+import { drillNewGroups } from "../../admin/apply/first_drill.ts";
 import { Fleet } from "../../admin/apply/fleet.ts";
 import type { Choices } from "../../admin/apply/plan/situation.ts";
 import { planLines } from "./plan_text.ts";
@@ -46,6 +47,7 @@ interface ApplyOptions extends SubjectOptions {
   readonly adopt: readonly string[];
   readonly empty: readonly string[];
   readonly ignoreChecks: boolean;
+  readonly noDrill: boolean;
   readonly timeout: string | undefined;
   readonly wait: string | undefined;
 }
@@ -64,7 +66,8 @@ export const applyCommand = defineCommand(
     description:
       `The command inspects all nodes over ssh, prints a plan with the services that each step
       interrupts, and carries it out after confirmation. It never overwrites data. If a changed
-      group does not start, it returns to the previous revision. It continues after a hangup, and
+      group does not start, it returns to the previous revision. It ends with a drill of each new
+      group. It continues after a hangup, and
       Ctrl-C offers the undo. If it is killed, run it again.`,
   },
   object({
@@ -127,6 +130,10 @@ export const applyCommand = defineCommand(
       description:
         message`Continue despite the problems that "bascule check --host" and the tests of ports, addresses and free space report. Disks are still checked for data.`,
     }),
+    noDrill: option("--no-drill", {
+      description:
+        message`Do not test a new group by moving it to its other nodes and back. These nodes remain untested.`,
+    }),
     timeout: optional(option("--timeout", string({ metavar: "DURATION" }), {
       description:
         message`How long to wait for agents and groups. A running resync is not limited. The default is 5m.`,
@@ -168,7 +175,8 @@ function fileOf({ file, config, release }: ApplyOptions): string | undefined {
 
 function jsonOf({ outcome, plan, error }: Report): object {
   // The rest of the plan includes the text of a configuration, which may contain secrets.
-  const { differences = [], steps = [], notes = [], obstacles = [], outlook = [] } = plan ?? {};
+  const { differences = [], notes = [], obstacles = [], outlook = [] } = plan ?? {};
+  const steps = [...plan?.steps ?? [], ...plan?.drills ?? []];
   return {
     outcome,
     changed: ["failed", "restored", "applied"].includes(outcome),
@@ -238,6 +246,7 @@ async function carryOut(
   attendance: Attendance,
 ): Promise<number> {
   const { choices: { release }, plan: { revision } } = job;
+  const confirmedAt = ports.now();
   report.outcome = "failed";
   await attendance.during(
     execute({ ...ports, wantsUndo: attendance.wantsUndo }, job).catch((error) => {
@@ -254,6 +263,8 @@ async function carryOut(
   }
   await shareHistory(ports.nodes, job.target, ports.say);
   ports.say(`The configuration is applied as revision ${revision}.`);
+  const whileAttended = attendance.whileAttended.bind(attendance);
+  await drillNewGroups(ports, job, { confirmedAt, whileAttended });
   // A resync can take hours, and the nodes stay locked while it is awaited.
   return await attendance.whileAttended(() => awaitHealth(ports, job)) ?? EXIT.done;
 }
@@ -297,7 +308,7 @@ function choicesOf(
     adopt.set(volume, node);
   }
   const { empty, ignoreChecks, overwrite, renumber, restore, release } = options;
-  const permits = { ignoreChecks, overwrite, renumber };
+  const permits = { ignoreChecks, overwrite, renumber, drills: !options.noDrill };
   return { self, draft, provenance, adopt, empty, restore, release, ...permits };
 }
 

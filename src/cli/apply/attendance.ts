@@ -54,10 +54,12 @@ export class Attendance {
   #interrupts = 0;
   #answered: Promise<unknown> = Promise.resolve();
   #wantsUndo = false;
+  #hasLeft = false;
 
   constructor(output: Output, canUndo: boolean) {
     this.#output = output;
     this.#canUndo = canUndo;
+    void this.#left.promise.then(() => this.#hasLeft = true);
     Deno.addSignalListener("SIGINT", () => this.#interrupt());
     Deno.addSignalListener("SIGHUP", () => {
       this.isAlone = true;
@@ -82,7 +84,7 @@ export class Attendance {
   /** Returns the result of a mere wait, or undefined after Ctrl-C or a hangup. */
   async whileAttended<T>(wait: () => Promise<T>): Promise<T | undefined> {
     this.#interrupts = 1;
-    if (this.isAlone) return undefined;
+    if (this.isAlone || this.#hasLeft) return undefined;
     this.#closed.signal.addEventListener("abort", () => this.#left.resolve());
     return await Promise.race([wait(), this.#left.promise.then(() => undefined)]);
   }

@@ -2,23 +2,26 @@
 import {
   describeInterruptions,
   describeStep,
+  type DrillStep,
   isIrreversible,
   type Outlook,
   type Plan,
   type Step,
 } from "../../admin/apply/steps.ts";
+import { minuteText } from "../../base/format.ts";
 
 /** The differences, the steps with their interruptions, the expected result and the notes. */
-export function planLines({ differences, steps, notes, outlook }: Plan): string[] {
+export function planLines({ differences, steps, drills = [], notes, outlook }: Plan): string[] {
   const section = (title: string, lines: readonly string[]) =>
     lines.length === 0 ? [] : [title, ...lines.map((line) => `  ${line}`)];
-  const isHarmless = steps.every(({ interrupts }) => interrupts.length === 0);
+  const isHarmless = [...steps, ...drills].every(({ interrupts }) => interrupts.length === 0);
   return [
     ...section("Changes:", differences),
     ...steps.length === 0 ? ["Nothing to do: the nodes match the configuration."] : [
       ...stepLines(steps),
+      ...section("Drill (to decline it, add --no-drill):", drills.flatMap(drillLines)),
       ...isHarmless ? ["No service is interrupted."] : [],
-      ...section("Afterwards:", outlook.map(outlookLine)),
+      ...section("Afterwards:", outlook.map((each) => outlookLine(each, drills))),
     ],
     ...notes.map((text) => `Note: ${text}.`),
   ];
@@ -43,10 +46,20 @@ function stepLines(steps: readonly Step[]): string[] {
   ]);
 }
 
-function outlookLine({ group, node, failsOverTo, reason }: Outlook): string {
+function drillLines(step: DrillStep): string[] {
+  return [describeStep(step), `INTERRUPTS ${describeInterruptions(step)} at each move`];
+}
+
+function outlookLine(outlook: Outlook, drills: readonly DrillStep[]): string {
+  const { group, node, failsOverTo, reason, servedAt, onlyStarted } = outlook;
   if (node === null) return `${group} does NOT run, because ${reason}.`;
-  if (reason !== null) return `${group} runs on ${node}. It CANNOT fail over, because ${reason}.`;
-  return `${group} runs on ${node}${
-    failsOverTo === null ? "" : `, and can fail over to ${failsOverTo}`
-  }.`;
+  const runs = `${group} runs on ${node}`;
+  if (reason !== null) return `${runs}. It CANNOT fail over, because ${reason}.`;
+  if (failsOverTo === null) return `${runs}.`;
+  if (servedAt === undefined) {
+    const until = drills.some((each) => each.group === group) ? " until the drill" : "";
+    return `${runs}. Its failover to ${failsOverTo} is untested${until}.`;
+  }
+  const proof = onlyStarted ? "only its start was tested" : "it last served";
+  return `${runs}, and can fail over to ${failsOverTo}, where ${proof} at ${minuteText(servedAt)}.`;
 }

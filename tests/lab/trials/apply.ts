@@ -21,7 +21,9 @@ type Jobs = Readonly<Record<string, (lab: Lab, version: number) => Promise<void>
 
 async function apply(lab: Lab, sed: string, outcome = "applied"): Promise<Result> {
   await lab.a.must(`sed -i ${shellQuote(sed)} ${FILE}`);
-  const { code, stdout, stderr } = await lab.a.run("bascule apply --yes --json --timeout 3m");
+  const { code, stdout, stderr } = await lab.a.run(
+    "bascule apply --yes --no-drill --json --timeout 3m",
+  );
   const result: Result = JSON.parse(stdout);
   assert.deepEqual([result.outcome, code], [outcome, outcome === "restored" ? 1 : 0], stderr);
   return result;
@@ -129,7 +131,7 @@ async function install(lab: Lab, version: number, quorum: string): Promise<void>
       --service postgresql@${version}-main --address ${VIRTUAL_ADDRESS}/24
     ${RELAX_TIMEOUTS}
     mkfs.ext4 -q -d /var/lib/postgresql/${version} /dev/vg0/data ${SIZE_MIB}M
-    bascule apply --yes --adopt data=node1`);
+    bascule apply --yes --no-drill --adopt data=node1`);
   await startClients(lab, lab.a);
 }
 

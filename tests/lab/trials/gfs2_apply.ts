@@ -20,7 +20,7 @@ function example(): string {
 }
 
 async function apply(lab: Lab, outcome: string): Promise<void> {
-  const { stdout, stderr } = await lab.a.run("bascule apply --yes --json --timeout 5m");
+  const { stdout, stderr } = await lab.a.run("bascule apply --yes --no-drill --json --timeout 5m");
   assert.equal(JSON.parse(stdout).outcome, outcome, stdout + stderr);
 }
 

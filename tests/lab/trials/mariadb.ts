@@ -48,7 +48,10 @@ async function install(lab: Lab): Promise<void> {
       /^size/a timeout = "30s"' /etc/bascule/bascule.toml
     mkfs.ext4 -q -E root_owner=$(stat -c %u:%g ${DATA}) -d ${DATA} /dev/vdc ${SIZE_MIB}M`);
   // Emulated guests on a busy host exceed the usual time limit of a command.
-  const applied = await lab.a.run("bascule apply --yes --timeout 8m --adopt data=node1", 1_800_000);
+  const applied = await lab.a.run(
+    "bascule apply --yes --no-drill --timeout 8m --adopt data=node1",
+    1_800_000,
+  );
   assert.equal(applied.code, 0, applied.stdout + applied.stderr);
   await lab.witness.write("/etc/db-client", CLIENT);
   await lab.witness.must(`: >${ROWS}; systemd-run -p StandardError=null bash /etc/db-client`);

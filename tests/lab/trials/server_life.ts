@@ -27,7 +27,7 @@ async function apply(lab: Lab, sed: string, options = "", outcome = "applied"): 
   const { code, stdout, stderr } = await lab.witness.run(
     `sed -i ${
       shellQuote(sed)
-    } ${DRAFT}; bascule apply ${DRAFT} --yes --json --timeout 3m ${options}`,
+    } ${DRAFT}; bascule apply ${DRAFT} --yes --no-drill --json --timeout 3m ${options}`,
   );
   const result: Result = JSON.parse(stdout);
   assert.deepEqual([result.outcome, code], [outcome, Number(outcome !== "applied")], stderr);

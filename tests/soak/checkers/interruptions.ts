@@ -16,7 +16,7 @@ import { isHealthy } from "./remedies.ts";
 
 async function apply(site: Site, machine: Machine, option: string): Promise<Result> {
   const { repair, failover } = site.limits;
-  const line = `bascule apply --json --timeout ${failover}ms ${option}`;
+  const line = `bascule apply --json --no-drill --timeout ${failover}ms ${option}`;
   const { code, stdout, stderr } = await site.run(machine, line, repair);
   assert.equal(code, option === "--dry-run" ? 5 : 0, `${machine.name}$ ${line}: ${stderr}`);
   return { ...JSON.parse(stdout), code };

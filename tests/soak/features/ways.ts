@@ -35,7 +35,15 @@ function without({ machines }: Site): string[] {
 async function apply(job: Job, ...words: string[]): Promise<boolean> {
   const { site, random } = job;
   const timeout = ["--timeout", `${site.limits.failover}ms`];
-  const line = shellLine("bascule", "apply", "--yes", ...timeout, ...without(site), ...words);
+  const line = shellLine(
+    "bascule",
+    "apply",
+    "--yes",
+    "--no-drill",
+    ...timeout,
+    ...without(site),
+    ...words,
+  );
   if (!job.hangsUp) return await succeeds(job, line);
   // The pattern matches a random one of the first steps, or the last step of a shorter plan.
   const step = shellLine(`\\[${1 + random.below(6)}/\\d+]|\\[(\\d+)/\\1]`);

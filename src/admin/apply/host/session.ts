@@ -27,6 +27,7 @@ import {
 } from "../requests.ts";
 import { controlAgent } from "./agent_service.ts";
 import { findCopies } from "./copies.ts";
+import { drillGroup } from "./drill.ts";
 import { installProgram, installUnit } from "./installation.ts";
 import { agentStatus, surveyHost } from "./survey.ts";
 import { removeGates } from "../../../resource/systemd/start_gate.ts";
@@ -209,6 +210,8 @@ class Session {
         return this.#files.replace();
       case "copy-data":
         return void (this.#copy = new EarlyCopy({ config, node, volume: order.volume }));
+      case "drill":
+        return drillGroup(config.paths.runtime, order.group, printError);
       case "keep-files":
         return this.#files.commit();
     }

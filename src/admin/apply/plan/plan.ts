@@ -12,6 +12,7 @@ import { isStoppedByOperator } from "../../../status/health/survey.ts";
 import type { Pending, Survey, Target } from "../facts.ts";
 import type { Plan, Step } from "../steps.ts";
 import { restartSteps, retireSteps, startSteps, upgradeNotes } from "./agents.ts";
+import { createdGroups } from "./drills.ts";
 import { fallbackFor } from "./fallback.ts";
 import {
   changedFiles,
@@ -190,6 +191,7 @@ function pendingOf(situation: Situation): Pending {
     ...wayBackOf(situation, guarded.length > 0),
     groups,
     guarded,
+    created: createdGroups(situation, isSetUp),
     grows,
     leaving,
     problems,

@@ -32,6 +32,8 @@ export interface Choices {
   /** The node that keeps the data and the services when the cluster ends. */
   readonly release?: string | undefined;
   readonly ignoreChecks: boolean;
+  /** Whether the run ends with a drill of each group that it creates. */
+  readonly drills?: boolean;
 }
 
 const SAME = formatDifferences({ live: [], restart: [], refused: [] });
