@@ -91,6 +91,15 @@ function stateProblems(survey: Survey, group: GroupStatus): Problem[] {
   ];
 }
 
+/** A move between banned nodes belongs to the retries, so it must not end the alarm and raise others. */
+function hasOnlyLastResorts(
+  survey: Survey,
+  { candidates = [], failed = {} }: GroupStatus,
+): boolean {
+  const online = candidates.filter(({ node }) => survey.isOnline(node));
+  return online.length > 0 && online.every(({ node }) => Object.hasOwn(failed, node));
+}
+
 function stateProblem(survey: Survey, group: GroupStatus): Problem {
   const { name, owner, state, reason, why, failed = {} } = group;
   const { node, starting, maintenance = false } = survey.document;
@@ -116,14 +125,15 @@ function stateProblem(survey: Survey, group: GroupStatus): Problem {
     });
   }
   const isMoving = ["taking", "starting", "stopping"].includes(state);
-  if (isMoving || ABOUT_TO_START.includes(why?.rule ?? "")) {
+  const isChanging = isMoving || ABOUT_TO_START.includes(why?.rule ?? "");
+  if (isChanging && !hasOnlyLastResorts(survey, group)) {
     const summary = isMoving
       ? `Group ${name} is ${state === "taking" ? `being taken over by ${node}` : state + where}`
       : `Group ${name} is about to start`;
     const details = isMoving ? [] : [reason];
     return problem("group-in-transition", "group", name, { ...down, summary, details });
   }
-  if (state === "failed" && Object.keys(failed).length > 0) {
+  if ((isChanging || state === "failed") && Object.keys(failed).length > 0) {
     const nodes = Object.keys(failed);
     return problem("group-failed", "group", name, {
       ...down,

@@ -1,0 +1,18 @@
+/** The problems of a group that has failed on all of its nodes. */
+import assert from "node:assert/strict";
+import { healthOf } from "../../src/status/health/health.ts";
+import { group } from "./changes.ts";
+import { HEALTHY } from "./fixtures.ts";
+
+Deno.test("a failed group keeps its one problem while it moves between banned nodes", () => {
+  // Breaks when that move counts as planned, and each ban is reported beside it.
+  const failed = { node1: "it exited", node2: "it exited" };
+  for (const state of ["stopping", "taking", "failed"] as const) {
+    const { problems } = healthOf({ ...HEALTHY, ...group({ state, failed }) });
+    assert.deepEqual(problems.map(({ code }) => code), ["group-failed"]);
+  }
+  const leaving = group({ state: "stopping", failed: { node1: "it exited" } });
+  assert.ok(
+    healthOf({ ...HEALTHY, ...leaving }).problems.every((it) => it.code !== "group-failed"),
+  );
+});
