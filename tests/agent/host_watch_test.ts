@@ -1,5 +1,6 @@
 /** The parts of the inspection that need no cluster. */
 import assert from "node:assert/strict";
+import { sh, testWhere } from "../shell.ts";
 import { inspect } from "../../src/admin/host_checks/inspection.ts";
 import { ConflictWatch } from "../../src/agent/host/conflict_watch.ts";
 import { condensed } from "../../src/agent/host/host_watch.ts";
@@ -117,4 +118,12 @@ withDirectory("a finding omits the arguments of a script, as its digest is publi
   const found = JSON.stringify(await inspect({ file: `${dir}/file`, text, paths, node: "n1" }));
   assert.match(found, /heartbeat:No#1/);
   assert.doesNotMatch(found, /hunter2/);
+});
+
+// Breaks when a full file system counts as repaired from a restart or a move until the next round.
+testWhere("unshare -m true", "a file system is measured as soon as it is running", async (path) => {
+  const fill = `mount -t tmpfs -o size=4k none ${path}; echo >${path}/file`;
+  const run = `${Deno.execPath()} run -A ${import.meta.dirname}/full_mount.ts ${path}`;
+  const command = `BASCULE_INSPECTION_INTERVAL=24h unshare -m sh -ec '${fill}; ${run}'`;
+  assert.equal((await sh(import.meta.dirname!, command)).trim(), "file-system-full");
 });

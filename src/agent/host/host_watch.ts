@@ -12,6 +12,7 @@ import { errorMessage } from "../../base/errors.ts";
 import { isBind } from "../../config/groups/bind_mounts.ts";
 import { nodeOfHost } from "../../config/selection.ts";
 import { parseDuration } from "../../config/syntax/units.ts";
+import type { ResourceConfig } from "../../config/types.ts";
 import { LazyFile } from "../../os/disk/lazy_file.ts";
 import { mountTable } from "../../os/disk/mount_table.ts";
 import { cgroupNameOf } from "../../os/process/cgroup.ts";
@@ -25,7 +26,7 @@ import { AgentError } from "../agent_error.ts";
 import { ownOpenRcService } from "../openrc.ts";
 import { ConflictWatch, otherHolders } from "./conflict_watch.ts";
 import { findingsShape, InspectionRecord, Inspector } from "./inspector.ts";
-import { SpaceWatch } from "./space_watch.ts";
+import { type Mounted, SpaceWatch } from "./space_watch.ts";
 import { UnverifiedWatch } from "./unverified_watch.ts";
 
 const INTERVAL = { variable: "BASCULE_INSPECTION_INTERVAL", usual: "5m" } as const;
@@ -56,6 +57,7 @@ export class HostWatch {
   readonly #file: LazyFile;
   #roundAt = runningMs() + this.#interval / ROUNDS_PER_INTERVAL;
   #ofRound: Finding[] = [];
+  #mounted: readonly string[] = [];
   #keyFaultSince: number | undefined;
   #inspected: StartConfig;
   #isInspecting = false;
@@ -106,6 +108,9 @@ export class HostWatch {
     const now = runningMs();
     void this.#unverified.observe(this.#parts.configs.running.config);
     if (now >= this.#roundAt) void this.#round(document);
+    else if (this.#roundAt !== Infinity && this.#hasNewMount(document)) {
+      void this.#round(document, false);
+    }
     if (this.#inspected !== this.#parts.configs.running) this.recheck();
     if (!this.#isInspecting && (this.#isWanted || now >= this.#record.dueAt)) void this.#inspect();
   }
@@ -136,21 +141,30 @@ export class HostWatch {
     if (after !== before) this.#file.keep(after);
   }
 
-  async #round(document: StatusDocument): Promise<void> {
+  /** Until its first measurement after an adoption or a move, a full file system counts as repaired. */
+  #hasNewMount(document: StatusDocument): boolean {
+    const before = this.#mounted;
+    this.#mounted = mountsOf(this.#runningResources(document)).map(({ path }) => path);
+    return this.#mounted.some((path) => !before.includes(path));
+  }
+
+  /** A round that is not `isDue` only measures the file systems, and postpones no other check. */
+  async #round(document: StatusDocument, isDue = true): Promise<void> {
+    const dueAt = this.#roundAt;
     this.#roundAt = Infinity;
     try {
       const running = this.#runningResources(document);
-      const mounts = running.flatMap(({ group, resource }) =>
-        resource.kind === "mount" && !isBind(resource) ? { group, path: resource.path } : []
-      );
+      const mounts = mountsOf(running);
       const table = mounts.length === 0 ? [] : await mountTable();
-      await this.#conflicts.look(
-        running.flatMap(({ group, resource }) =>
-          resource.kind === "ip" && resource.probe !== false && !resource.provider
-            ? { group, resource }
-            : []
-        ),
-      );
+      if (isDue) {
+        await this.#conflicts.look(
+          running.flatMap(({ group, resource }) =>
+            resource.kind === "ip" && resource.probe !== false && !resource.provider
+              ? { group, resource }
+              : []
+          ),
+        );
+      }
       await this.#space.look(
         mounts.filter(({ path }) =>
           table.findLast((each) => each.path === path)?.options.includes("ro") === false
@@ -160,7 +174,7 @@ export class HostWatch {
     } catch (error) {
       this.#ofRound = [{ code: "host-unchecked", name: "round", detail: errorMessage(error) }];
     }
-    this.#roundAt = runningMs() + this.#interval / ROUNDS_PER_INTERVAL;
+    this.#roundAt = isDue ? runningMs() + this.#interval / ROUNDS_PER_INTERVAL : dueAt;
   }
 
   /** A group that is still starting counts, because a full file system may be what holds it up. */
@@ -184,6 +198,12 @@ export class HostWatch {
       `with "--node ${node}"`;
     return [{ code: "agent-cannot-start", name: "host-name", detail }];
   }
+}
+
+function mountsOf(running: readonly { group: string; resource: ResourceConfig }[]): Mounted[] {
+  return running.flatMap(({ group, resource }) =>
+    resource.kind === "mount" && !isBind(resource) ? { group, path: resource.path } : []
+  );
 }
 
 /** Names each finding by its whole text, so that an acknowledgement covers nothing else. */
