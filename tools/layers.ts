@@ -28,7 +28,8 @@ const IMPORTS = {
   backup: "os config protocol wire nbd nbd_client volume snapshot disk resource status api",
   agent: "explanations os config protocol cluster wire nbd volume snapshot attachment disk " +
     "resource revisions dataplane status api backup",
-  admin: "os config protocol wire volume disk resource revisions status api backup agent",
+  admin:
+    "explanations os config protocol wire volume disk resource revisions status api backup agent",
   sim: "explanations config protocol cluster wire volume snapshot attachment resource",
   demo: "os config nbd_client resource status api",
   cli: "explanations os config protocol wire volume disk resource revisions status api import " +

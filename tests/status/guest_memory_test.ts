@@ -51,13 +51,14 @@ Deno.test("guests that fit one by one, but not together, are not promised a fail
   assert.deepEqual(refused({ type: "move", group: "a" }), []);
 });
 
-Deno.test("an acknowledged overcommitment permits an update, but is still no promise", () => {
+Deno.test("an acknowledged overcommitment is no promise, and permits no update", () => {
+  // Breaks when an update moves the guests to a host that cannot hold them.
   const small = cluster([A, B], host(16384), host(6144));
   const problem = obstacles(small, null)[0]!;
   const entry = { problem: problem.id, reason: "", by: "", node: "node1", at: "", until: null };
   const accepted = { ...small, acknowledgements: [{ ...entry, cause: causeOf(problem) }] };
   assert.equal(forecast(accepted), "OK no no");
-  assert.deepEqual(obstacles(accepted, null), []);
+  assert.deepEqual(obstacles(accepted, null).map(({ id }) => id), [problem.id]);
 });
 
 Deno.test("the guests that a host already runs count, and those that would not arrive do not", () => {

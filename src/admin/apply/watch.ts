@@ -1,7 +1,7 @@
 /** Waits for the cluster to reach the states that the steps of a plan require. */
 import { problemText } from "../../status/health/problem.ts";
 import { runsPrograms } from "../../config/constraints/kind_traits.ts";
-import { WHILE_UPDATING } from "../../status/health/comparison_problems.ts";
+import { meaningOf } from "../../explanations/problem_codes.ts";
 import { reportedHealth } from "../../status/health/health.ts";
 import { isStoppedByOperator } from "../../status/health/survey.ts";
 import type { Problem } from "../../status/health_types.ts";
@@ -17,7 +17,6 @@ const REPORT_INTERVAL = 5_000;
 const STEADY_MS = 3_000;
 /** Replicas with different settings may be unable to connect until both agents have restarted. */
 const RECONNECT_MS = 30_000;
-const LOST_REPLICA = ["disk-failed", "disk-changed", "replica-unavailable"];
 const IN_TRANSITION = ["taking", "starting", "stopping"];
 const LASTING = ["banned", "standby", "unfit", "constraint", "unreachable", "unconfigured"];
 
@@ -114,7 +113,8 @@ export class Watch {
       if (busy !== undefined) return `group ${busy.name} is ${busy.state}`;
       // A change that has cost one node its replica would do the same to the next node.
       const harm = problemsOf(statuses).find(({ id, code }) =>
-        LOST_REPLICA.includes(code) && !problemsOf(this.#before).some((each) => each.id === id)
+        meaningOf(code).apply === "halts" &&
+        !problemsOf(this.#before).some((each) => each.id === id)
       );
       harmedAt = harm === undefined || problemsOf(statuses).some(isResync)
         ? Infinity
@@ -260,15 +260,9 @@ export class Watch {
     const old = problemsOf(this.#before.filter(({ quorum }) => quorum.have))
       .filter(({ id }) => earlier.includes(id))
       .filter((each) => !isResync(each) && !repaired.includes(each.subject.name))
-      .filter(({ code }) => !/^config-|^restart-required|^group-in-transition/.test(code));
+      .filter(({ code }) => meaningOf(code).apply !== "repairs");
     const isExcused = ({ id, code }: Problem) =>
-      ["node-standby", "group-stopped", "backup-foreign"].includes(code) ||
-      // The inspection of a machine reports at its own pace, regardless of this run.
-      /^host-|^file-system-|^agent-cannot-start/.test(code) ||
-      // Waiting cannot make the nodes equal. The verdict still lists these problems.
-      [...WHILE_UPDATING, "account-differs"].includes(code) ||
-      // Only another move to that node can end this problem.
-      code === "endpoint-differs" ||
+      meaningOf(code).apply === "ignores" ||
       old.some((each) => each.id === id);
     const statuses = await this.until(
       (statuses) => problemsOf(statuses).filter((each) => !isExcused(each)).map(problemText)[0],

@@ -4,8 +4,8 @@
  *
  * @module
  */
-import { WHILE_UPDATING } from "../../status/health/comparison_problems.ts";
 import { groupsThatNeed } from "../../status/health/command_forecast.ts";
+import { meaningOf } from "../../explanations/problem_codes.ts";
 import { reportedHealth } from "../../status/health/health.ts";
 import type { Problem } from "../../status/health_types.ts";
 import type { GroupStatus, StatusDocument } from "../../status/types.ts";
@@ -19,16 +19,6 @@ export interface Remaining {
   readonly node: string;
   readonly role: (typeof ROLES)[number];
 }
-
-/** Problems that end without an administrator, however long that takes. */
-const TRANSIENT_PROBLEMS = ["resync-running", "group-in-transition"];
-
-/** An updated node may begin to report these, which must not leave the update half done. */
-const OF_INSPECTION = ["host-check-failed", "host-unchecked", "file-system-filling"];
-
-/** The warnings that an acknowledgement excuses. With any other, a restart could stop a group. */
-const ACCEPTABLE =
-  /^(backup|offsite|restore|snapshot|scrub|clock|channel|hook|hidden|gate|link|ups|file|comparison|rehearsal)-|-(differs|short|slow|unstable)$/;
 
 /** The nodes that are not `done`, in the order in which they are to be updated. */
 export function remainingNodes(status: StatusDocument, done: readonly string[]): Remaining[] {
@@ -47,12 +37,9 @@ export function remainingNodes(status: StatusDocument, done: readonly string[]):
 export function obstacles(status: StatusDocument, excused: string | null): Problem[] {
   return reportedHealth(status).problems.filter(
     ({ code, severity, subject, stops, acknowledged }) => {
-      if (acknowledged ? ACCEPTABLE.test(code) : severity === "info") return false;
-      if (code === "group-stopped" || OF_INSPECTION.includes(code)) return false;
-      // The update itself causes these differences, or is meant to remove them.
-      if (WHILE_UPDATING.includes(code)) return false;
-      // This problem appears during an upgrade, and its fix requires the new version on all nodes.
-      if (code === "guest-state-local") return false;
+      const { update } = meaningOf(code);
+      if (update === "ignores") return false;
+      if (acknowledged ? update === "acknowledgeable" : severity === "info") return false;
       return stops !== undefined || subject.kind !== "node" || subject.name !== excused;
     },
   );
@@ -68,5 +55,5 @@ export function strandedGroup(status: StatusDocument, node: string): GroupStatus
 
 /** Whether it is worth waiting for all of these problems without a time limit. */
 export function areTransient(problems: readonly Problem[]): boolean {
-  return problems.every(({ code }) => TRANSIENT_PROBLEMS.includes(code));
+  return problems.every(({ code }) => meaningOf(code).update === "waits");
 }

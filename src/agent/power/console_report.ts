@@ -7,12 +7,11 @@
 import { closeSync, constants, openSync, writeSync } from "node:fs";
 import { isDemoMachine } from "../../os/demo_machine.ts";
 import { problemText } from "../../status/health/problem.ts";
+import { hasTrait } from "../../explanations/problem_codes.ts";
 import type { ClusterHealth, Problem } from "../../status/health_types.ts";
 
 /** Milliseconds until the first message, until a different message, and until a repetition. */
 const PAUSES = { first: 5000, changed: 30_000, repeated: 300_000 } as const;
-/** The problems of a node that waits for other nodes. */
-const WAITS = ["waiting-for-peer", "no-quorum", "group-down", "group-unknown"];
 
 /** Where the report goes. */
 export interface ConsolePorts {
@@ -38,7 +37,7 @@ export class ConsoleReport {
 
   /** Takes each evaluation of the health. The console is used only until the services have started. */
   observe({ verdict, problems }: ClusterHealth): void {
-    const wait = problems.find(({ code }) => WAITS.includes(code));
+    const wait = problems.find(({ code }) => hasTrait(code, "boot-wait"));
     const first = wait ?? problems.find(({ severity }) => severity !== "info");
     this.#setStatus(
       `${verdict}${first === undefined ? "" : `: ${explained(first, wait).join(" ")}`}`,

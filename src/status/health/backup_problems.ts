@@ -10,8 +10,8 @@ export function backupProblems(survey: Survey, volume: VolumeStatus): Problem[] 
   const { name } = volume;
   const backUp = (node: string) =>
     run(node, "Make a backup", copyCommand(survey, volume, "backup"));
-  const unless = (code: Code) =>
-    code.endsWith("-failed") && survey.reports(code, name).length === 1
+  const unless = (code: Code, failure: Code) =>
+    code === failure && survey.reports(code, name).length === 1
       ? ", unless the other data node can copy them"
       : "";
   // A refused destination explains the failures of its node.
@@ -24,7 +24,7 @@ export function backupProblems(survey: Survey, volume: VolumeStatus): Problem[] 
       problem(code, "volume", name, {
         at: node,
         summary: code === "backup-failed" ? `${summary} on ${node}` : summary,
-        consequence: `Recent changes are not backed up${unless(code)}`,
+        consequence: `Recent changes are not backed up${unless(code, "backup-failed")}`,
         remedies: [remedy("Run the backup manually, which shows the cause", backUp(node))],
       })
     );
@@ -33,7 +33,9 @@ export function backupProblems(survey: Survey, volume: VolumeStatus): Problem[] 
       problem(code, "volume", name, {
         at: node,
         summary: code === "offsite-failed" ? `${summary} on ${node}` : summary,
-        consequence: `If this site is lost, recent changes are lost with it${unless(code)}`,
+        consequence: `If this site is lost, recent changes are lost with it${
+          unless(code, "offsite-failed")
+        }`,
         remedies: [remedy(
           "Update the copy manually, which shows the cause",
           run(node, "Show the age of the copy", `bascule offsite status ${name}`),

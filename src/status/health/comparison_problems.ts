@@ -9,8 +9,6 @@ import type { Problem, Remedy } from "../health_types.ts";
 import type { GroupStatus, StatusDocument } from "../types.ts";
 import { confirmed, manual, problem, remedy, run } from "./problem.ts";
 
-/** The problems that a change of one node after the other causes on its way. */
-export const WHILE_UPDATING = ["version-differs", "service-file-differs", "comparison-incomplete"];
 /** Further files share a problem, so that a missing directory does not cause a message for each. */
 const SINGLE_FILES = 5;
 /** More owners of files than this share a problem. */

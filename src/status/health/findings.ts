@@ -11,7 +11,7 @@ import type { Finding } from "../../protocol/config_hints.ts";
 import { degradedPathText, slowDiskText } from "../../protocol/slow_parts.ts";
 import { count, formatBytes } from "../../base/format.ts";
 import type { GroupStatus, LinkStatus, StatusDocument, VolumeStatus } from "../types.ts";
-import type { Code } from "../../explanations/problem_codes.ts";
+import { type Code, hasTrait } from "../../explanations/problem_codes.ts";
 import { REPEATED } from "./crashes.ts";
 import { restartKind } from "../../config/changes/restart_kind.ts";
 import { rehearsalFindings } from "./rehearsal_findings.ts";
@@ -19,20 +19,6 @@ import { rehearsalFindings } from "./rehearsal_findings.ts";
 /** The most findings in one heartbeat, which must not become too long for a serial link. */
 export const MAX_SENT = 12;
 const DETAIL_CHARACTERS = { each: 240, all: 720 } as const;
-/** The findings that mean that clients are not served. Other findings must not displace them. */
-const OUTAGES: ReadonlySet<string> = new Set<Code>([
-  "group-frozen",
-  "group-interrupted",
-  "address-misdirected",
-  "group-in-transition",
-  "disk-full",
-  "file-system-full",
-  "disk-unresponsive",
-  "volume-frozen",
-  "primary-blocked",
-  "attachment-unresponsive",
-  "attachment-disconnected",
-]);
 
 function found(code: Code, name: string, detail = ""): Finding {
   return { code, name, detail };
@@ -105,7 +91,7 @@ export function findingsOf(document: StatusDocument): Finding[] {
 export function forHeartbeat(findings: readonly Finding[]): Finding[] {
   // Outages get priority for only half of the slots, to leave room for causes such as a failed
   // disk.
-  const outages = findings.filter(({ code }) => OUTAGES.has(code)).slice(0, MAX_SENT / 2);
+  const outages = findings.filter(({ code }) => hasTrait(code, "outage")).slice(0, MAX_SENT / 2);
   const sent = [...new Set([...outages, ...findings])].slice(0, MAX_SENT);
   const texts = sent.filter(({ detail }) => detail.length > 40).length;
   const room = Math.min(DETAIL_CHARACTERS.each, Math.floor(DETAIL_CHARACTERS.all / texts));

@@ -9,7 +9,7 @@ import type { GroupStatus, StatusDocument } from "../types.ts";
 import { isResyncGroup } from "../../config/constraints/resync_group.ts";
 import { withAcknowledgements } from "./acknowledged.ts";
 import { hostProblems } from "./host_problems.ts";
-import { CODES } from "../../explanations/problem_codes.ts";
+import { CODES, hasTrait } from "../../explanations/problem_codes.ts";
 import { comparisonProblems } from "./comparison_problems.ts";
 import { configProblems, updateRemedies } from "./config_problems.ts";
 import { evidenceProblems } from "./evidence_problems.ts";
@@ -36,8 +36,6 @@ import { pathProblems } from "./path_problems.ts";
 import { missingRole } from "./check_problems.ts";
 
 const SEVERITIES = ["critical", "warning", "info"];
-/** The problems that a replica causes merely by not being open yet. */
-const WHILE_OPENING = ["group-down", "failover-blocked", "replication-down", "replica-out-of-sync"];
 const ORDER = Object.keys(CODES);
 
 /** Computes the health from the rest of the document. Every `since` is null. */
@@ -80,7 +78,7 @@ export function healthOf(document: StatusDocument): ClusterHealth {
   }
   const isOpening = survey.online.some(({ opening }) => opening);
   const problems = found.map((each): Problem =>
-    isOpening && WHILE_OPENING.includes(each.code) ? { ...each, planned: true } : each
+    isOpening && hasTrait(each.code, "opening") ? { ...each, planned: true } : each
   );
   return { ...judged(withAcknowledgements(problems, document.acknowledgements)), failover };
 }

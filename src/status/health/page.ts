@@ -13,15 +13,23 @@ A *planned* problem counts for the verdict, but is not an alarm until it exceeds
 [time limit](../operate/monitoring.md#time-limits). Other problems are also marked as planned while an agent
 is starting or shutting down.
 
-| Code | Severity | Meaning |
-| --- | --- | --- |
+| Code | Severity | Stops \`bascule update\` | Meaning |
+| --- | --- | --- | --- |
 `;
+
+const STOPS_UPDATE = {
+  stops: "yes",
+  acknowledgeable: "unless acknowledged",
+  waits: "until it ends",
+  ignores: "no",
+} as const;
 
 /** Returns the whole page. */
 export function problemsPage(): string {
   return OPENING +
-    Object.entries(CODES).map(([code, { severity, planned, limit, explanation }]) =>
+    Object.entries(CODES).map(([code, { severity, planned, limit, update, explanation }]) =>
       `| \`${code}\` | ${severity}${planned ? ", planned" : ""}` +
-      `${limit === undefined ? "" : ` for ${limitText(limit)}`} | ${explanation} |\n`
+      `${limit === undefined ? "" : ` for ${limitText(limit)}`} | ${STOPS_UPDATE[update]} | ` +
+      `${explanation} |\n`
     ).join("");
 }

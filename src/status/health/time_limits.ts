@@ -2,7 +2,8 @@
  * Records when each problem began, and turns a planned problem into an alarm if it lasts too long.
  * Advice that can lose data is withheld until its reason has lasted.
  */
-import { type Code, CODES, LIMITS } from "../../explanations/problem_codes.ts";
+import { LIMITS } from "../../explanations/code_info.ts";
+import { type Code, CODES, hasTrait } from "../../explanations/problem_codes.ts";
 import { count } from "../../base/format.ts";
 import type { ClusterHealth, Problem, Remedy } from "../health_types.ts";
 import type { StatusDocument } from "../types.ts";
@@ -11,30 +12,30 @@ import { healthOf, judged } from "./health.ts";
 import { manual, remedy } from "./problem.ts";
 import { Survey } from "./survey.ts";
 
-/**
- * The problems that a node infers from what it does not hear, which a busy node or an ordinary failover
- * can cause for a moment. Other advice that destroys data rests on what a disk has stored or reported.
- */
-const INFERRED: readonly string[] = [
-  "no-quorum",
-  "waiting-for-peer",
-  "voters-blocked",
-  "group-down",
-] satisfies Code[];
-/** The milliseconds for which the reason for the last resort of such a problem must have lasted. */
+/** The milliseconds for which the reason for the last resort of an inferred problem must have lasted. */
 export const LAST_RESORT_DELAY = 10_000;
+/** A node that has returned needs up to this many milliseconds to find its problems again. */
+const REDISCOVERY = 30_000;
 
 interface Age {
+  readonly problem: Problem;
   readonly since: string;
   /** A value that changes while the work behind the problem advances. It is empty if unknown. */
   readonly progress: string;
-  /** When the problem began or last made progress, in monotonic milliseconds. */
+  /**
+   * When the problem began or last made progress, in monotonic milliseconds. It is moved forward by
+   * the time for which the problem was hidden, so that no limit expires unobserved.
+   */
   readonly from: number;
   /** Since when the problem has had a last resort, or null. */
   readonly lastResortFrom: number | null;
+  /** The ids of the latest list that contained the problem. None of them can be hiding it. */
+  readonly beside: ReadonlySet<string>;
+  /** Present while the problem is not listed. It is forgotten after `until`. */
+  readonly hidden?: { readonly from: number; readonly until: number };
 }
 
-/** The ages of the current problems. */
+/** The ages of the current problems, including those that another problem hides. */
 export class ProblemAges {
   #ages = new Map<string, Age>();
 
@@ -42,28 +43,62 @@ export class ProblemAges {
   health(document: StatusDocument, now: number, wall: number): ClusterHealth {
     const found = healthOf(document);
     const ages = new Map<string, Age>();
+    const beside = new Set(found.problems.map(({ id }) => id));
     let survey: Survey | undefined;
     const problems = found.problems.map((each) => {
       const before = this.#ages.get(each.id);
       const progress = each.code !== "resync-running" ? "" : (survey ??= new Survey(document))
         .reports(each.code, each.subject.name).flatMap(({ values = [] }) => values).join("");
       const since = before?.since ?? new Date(wall).toISOString();
-      const from = before?.progress === progress ? before.from : now;
+      const unobserved = now - (before?.hidden?.from ?? now);
+      const from = before?.progress === progress ? before.from + unobserved : now;
       const safe = withoutLastResort(each);
       const lastResortFrom = safe === each ? null : before?.lastResortFrom ?? now;
-      ages.set(each.id, { since, progress, from, lastResortFrom });
+      ages.set(each.id, { problem: each, since, progress, from, lastResortFrom, beside });
       const shown = now - (lastResortFrom ?? now) < LAST_RESORT_DELAY ? safe : each;
       const limit = limitOf(each, progress, document);
       return { ...(now - from < limit * 60_000 ? shown : overdue(shown, limit, document)), since };
     });
+    for (const [id, age] of this.#ages) {
+      if (ages.has(id)) continue;
+      const hidden = concealment(age, found.problems, document.quorum.have, now);
+      if (hidden !== null) ages.set(id, { ...age, lastResortFrom: null, hidden });
+    }
     this.#ages = ages;
     return { ...found, ...judged(problems) };
   }
 }
 
+/** For a problem that is no longer listed, returns how long it may be hidden, or null if it ended. */
+function concealment(
+  { problem, beside, hidden }: Age,
+  listed: readonly Problem[],
+  hasQuorum: boolean,
+  now: number,
+): Required<Age>["hidden"] | null {
+  const { planned, limit = Infinity } = CODES[problem.code as Code];
+  // An automatic step that appears again is a new attempt.
+  if (planned && limit <= LIMITS.step) return null;
+  const causes = listed.filter((each) => !beside.has(each.id) && hides(each, problem, hasQuorum));
+  if (causes.length === 0) return hidden !== undefined && now < hidden.until ? hidden : null;
+  const awaitsNode = causes.some(({ subject }) => subject.kind === "node");
+  const until = Math.max(awaitsNode ? now + REDISCOVERY : now, hidden?.until ?? now);
+  return { from: hidden?.from ?? now, until };
+}
+
+function hides({ code, severity, subject }: Problem, other: Problem, hasQuorum: boolean): boolean {
+  if (hasTrait(other.code, "residual")) return severity !== "info";
+  if (!hasTrait(code, "hides")) return false;
+  if (!hasQuorum) return true;
+  if (subject.kind === other.subject.kind) return subject.name === other.subject.name;
+  // A problem that must be repaired on a node is usually reported only by that node.
+  return subject.kind === "node" &&
+    other.remedies.some(({ steps }) => steps.some(({ node }) => node === subject.name));
+}
+
 /** Returns the problem itself unless it has a remedy that overrules the cluster. */
 function withoutLastResort(found: Problem): Problem {
-  if (!INFERRED.includes(found.code)) return found;
+  if (!hasTrait(found.code, "inferred")) return found;
   const remedies = found.remedies.filter(({ steps }) => !steps.some(({ confirms }) => confirms));
   return remedies.length === found.remedies.length ? found : { ...found, remedies };
 }

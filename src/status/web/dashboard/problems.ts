@@ -1,4 +1,5 @@
 /** The verdict, and each problem with the commands that resolve it. */
+import { hasTrait } from "../../../explanations/problem_codes.ts";
 import { count } from "../../../base/format.ts";
 import { acknowledgementText } from "../../health/acknowledged.ts";
 import type { ClusterHealth, Problem, Remedy, Step, Verdict } from "../../health_types.ts";
@@ -13,13 +14,6 @@ export const VERDICT_TONES: Readonly<Record<Verdict, Tone>> = {
   DOWN: "error",
 };
 const SEVERITY_TONES = { critical: "error", warning: "warning", info: "plain" } as const;
-const GROUP_STATES = [
-  "group-failed",
-  "group-banned",
-  "group-interrupted",
-  "group-down",
-  "instance-down",
-];
 
 /** The band at the top of the page, which can be read from across a room. */
 export function verdictBand({ document, now }: Dashboard, health: ClusterHealth): Element {
@@ -58,7 +52,7 @@ export function problemList({ problems }: ClusterHealth, now: number): Element |
 /** Whether the list of problems explains a group's state, so that no other section has to. */
 export function showsDetails({ problems }: ClusterHealth, group: string | undefined): boolean {
   return problems.some(({ code, subject, details }) =>
-    GROUP_STATES.includes(code) && subject.name === group && details !== undefined
+    hasTrait(code, "group-state") && subject.name === group && details !== undefined
   );
 }
 
