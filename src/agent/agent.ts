@@ -38,7 +38,7 @@ import { KnownFiles } from "./state/known_files.ts";
 import { PushWatch } from "./push_watch.ts";
 import { effectiveSettings } from "../cluster/queries.ts";
 import { withRefusals } from "./push_refusals.ts";
-import { Readiness } from "./groups/readiness.ts";
+import { ReadinessWatch } from "./groups/readiness.ts";
 import { Reception, type ReceptionPorts } from "./links/reception.ts";
 import { pastFailures, startGroup } from "./group_start.ts";
 import { recoverState } from "./state/recovery.ts";
@@ -108,7 +108,7 @@ export class Agent {
   readonly #pushes: PushWatch;
   readonly #files: KnownFiles;
   readonly #hooks: Hooks;
-  #readiness: Readiness | undefined;
+  #readiness: ReadinessWatch | undefined;
   #failed = false;
 
   private constructor(given: AgentInit, api: (agent: Agent) => StatusApi) {
@@ -199,7 +199,7 @@ export class Agent {
       agent.#volumes.snapshots.observe(document, agent.#shell.state.config);
     });
     void agent.#groups.sweep(agent.#recordKnown.promise);
-    agent.#readiness = new Readiness(config, node.name, {
+    agent.#readiness = new ReadinessWatch(config, node.name, {
       unready: (groups, causes) => agent.#dispatch({ type: "unready", groups, causes }),
       ...agent.#groupsPorts(),
     });
@@ -212,7 +212,8 @@ export class Agent {
   }
 
   #watchHealth({ config, node, secrets, alerts, crashes, host, evidence }: AgentInit): HealthWatch {
-    const own = () => host.described(evidence.described(this.#document()), this.#keys.fault);
+    const own = () =>
+      host.described(evidence.described(this.#document()), this.#keys.fault, this.#readiness);
     return new HealthWatch(config, node.name, {
       document: () => secrets.hide({ ...own(), ...alerts.status, ...crashes.status }),
       opening: (volume) => this.#volumes.engine(volume),
@@ -237,7 +238,7 @@ export class Agent {
         const { refused } = this.readFile().differences;
         return { ...this.status().config!, refused: refused.map(formatChange) };
       },
-      command: (command) => this.#requests.command(command),
+      command: (command, warnings) => this.#requests.command(command, warnings),
       journal: this.#init.journal,
       allEvents: (cursor) => this.#exchange.merged(cursor),
       profiles: () => this.#groups.profiles.store.current,

@@ -13,7 +13,7 @@ import { restartGroup } from "./restart/group_restart.ts";
 import { restartInPlace, type RestartParts } from "./restart/restart.ts";
 import { rollbackObstacle, startObstacle } from "./volumes/rollback_guard.ts";
 import { changesProviders, firstChanged } from "../config/changes/resource_changes.ts";
-import { missingPrerequisite } from "../resource/host/prerequisites.ts";
+import { testPrerequisites } from "../resource/host/prerequisites.ts";
 import { askForInstances } from "./groups/instance_commands.ts";
 import { groupNamedOn } from "../config/constraints/instances.ts";
 import { checksOn } from "../config/constraints/check_results.ts";
@@ -68,11 +68,11 @@ export class Requests {
   }
 
   /** Carries out a command. Resolves to an error message, or to null on success. */
-  command(command: AgentCommand): Promise<string | null> {
-    return unlessOutage(this.#parts, command, (each) => this.#carryOut(each));
+  command(command: AgentCommand, warnings: string[] = []): Promise<string | null> {
+    return unlessOutage(this.#parts, command, (each) => this.#carryOut(each, warnings));
   }
 
-  async #carryOut(command: AgentCommand): Promise<string | null> {
+  async #carryOut(command: AgentCommand, warnings: string[]): Promise<string | null> {
     const { state, groups, volumes, file, note } = this.#parts;
     if (command.type === "volume") {
       const { type: _, force: _force, volume, what, ...order } = command;
@@ -118,7 +118,7 @@ export class Requests {
       const broken = found?.hash === command.hash ? await this.#brokenCheck(found) : null;
       if (broken !== null) return `the configuration was not pushed, because ${broken}`;
       const lack = found?.hash === command.hash && restart.length === 0
-        ? await this.#newMissingPrerequisite(found)
+        ? await this.#newMissingPrerequisite(found, warnings)
         : null;
       if (lack !== null) {
         return "the configuration was not pushed, because a changed resource could not start on " +
@@ -148,9 +148,9 @@ export class Requests {
 
   /**
    * Returns a prerequisite that a changed group would be missing on this node, unless the group is
-   * already missing one.
+   * already missing one. A test without an answer is only added to `warnings`.
    */
-  async #newMissingPrerequisite(next: Config): Promise<string | null> {
+  async #newMissingPrerequisite(next: Config, warnings: string[]): Promise<string | null> {
     const { config, self: { node } } = this.#parts.state;
     for (const { name, resources, candidates } of next.groups) {
       const before = config.groups.find((each) => each.name === name)?.resources ?? resources;
@@ -158,8 +158,10 @@ export class Requests {
         !changesProviders(before, resources);
       if (!candidates.includes(node) || isSame) continue;
       const known = { providers: providersOf(next.groups, name, node) };
-      const lack = await missingPrerequisite(resources, node, known);
-      if (lack !== null && await missingPrerequisite(before, node, known) === null) return lack;
+      const lack = await testPrerequisites(resources, node, known);
+      if (lack === null) continue;
+      if (lack.outcome === "unknown") warnings.push(`${node}: groups.${name}: ${lack.text}`);
+      else if (await testPrerequisites(before, node, known) === null) return lack.text;
     }
     return null;
   }

@@ -35,8 +35,11 @@ export interface StatusProvider {
   status(): StatusDocument;
   /** Rereads the configuration file and compares it with the running configuration. */
   config(): ConfigStatus;
-  /** Resolves to null when the command has finished, or to the reason why it was refused. */
-  command(command: AgentCommand): Promise<string | null>;
+  /**
+   * Resolves to null when the command has finished, or to the reason why it was refused. It may add to
+   * `warnings`.
+   */
+  command(command: AgentCommand, warnings: string[]): Promise<string | null>;
   readonly journal: Pick<Journal, "page" | "last">;
   readonly secrets?: Pick<ScriptArguments, "restoreIds">;
   /** The newest events of all nodes, or those that have arrived since the cursor was returned. */
@@ -269,7 +272,8 @@ async function answerCommand(
   const late = Promise.withResolvers<undefined>();
   const cancel = afterRunning(commandTimeout, () => late.resolve(undefined));
   try {
-    const error = await Promise.race([provider.command(command), late.promise]);
+    const warnings: string[] = [];
+    const error = await Promise.race([provider.command(command, warnings), late.promise]);
     if (error === undefined) {
       const seconds = commandTimeout / 1000;
       return errorResponse(
@@ -278,7 +282,8 @@ async function answerCommand(
           'it, run "bascule status"',
       );
     }
-    return error === null ? Response.json({}) : errorResponse(409, error);
+    if (error !== null) return errorResponse(409, error);
+    return Response.json(warnings.length === 0 ? {} : { warnings });
   } finally {
     cancel();
   }

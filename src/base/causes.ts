@@ -43,6 +43,8 @@ const CAUSES = [
   "guest-disks-differ",
   "firmware-blank",
   "firmware-unsaved",
+  // The prerequisites of a group have never been tested to the end.
+  "unanswered",
 ] as const;
 
 /** Why something has failed. */

@@ -318,9 +318,11 @@ function groupView(state: ReadonlyState, group: ReadonlyGroup, now: number): Gro
       ? statedUnready(state)
       : state.membership.peers.get(node)?.heartbeat;
     const lacks = said?.unready?.[name];
-    if (alive && typeof lacks === "string") {
+    const cause = knownCause(said?.unreadyCauses?.[name]);
+    // A test without an answer predicts no failure. Its node reports it as a problem of its own.
+    if (alive && typeof lacks === "string" && cause !== "unanswered") {
       unready[node] = lacks;
-      unreadyCauses[node] = knownCause(said?.unreadyCauses?.[name]);
+      unreadyCauses[node] = cause;
     }
     if (alive && failed !== null) failures[node] = failed;
   }

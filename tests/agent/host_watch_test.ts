@@ -127,3 +127,15 @@ testWhere("unshare -m true", "a file system is measured as soon as it is running
   const command = `BASCULE_INSPECTION_INTERVAL=24h unshare -m sh -ec '${fill}; ${run}'`;
   assert.equal((await sh(import.meta.dirname!, command)).trim(), "file-system-full");
 });
+
+Deno.test("a check without an answer ends no finding, and an upgrade ends none either", () => {
+  const record = new InspectionRecord(1000, 0);
+  const fault = { code: "host-check-failed", name: "new name", detail: "" };
+  const unknown = { ...fault, code: "host-unchecked" };
+  record.restore([{ ...fault, name: "old name" }], 0);
+  const course = [[fault], [unknown], [unknown], []].map((result) => {
+    record.take(result, 0);
+    return codes(record.findings);
+  });
+  assert.deepEqual(course, [fault.code, fault.code, `${unknown.code} ${fault.code}`, ""]);
+});

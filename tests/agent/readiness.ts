@@ -1,5 +1,5 @@
 /** Runs the agent's check of its groups once. As a program, it tries stand-ins for modprobe. */
-import { Readiness, type ReadinessPorts } from "../../src/agent/groups/readiness.ts";
+import { type ReadinessPorts, ReadinessWatch } from "../../src/agent/groups/readiness.ts";
 import { printLine } from "../../src/cli/base/output.ts";
 import { configOf, edited } from "../config/sample.ts";
 
@@ -16,7 +16,7 @@ export async function lacksOf(groups: string, volume = ""): Promise<Record<strin
     ['size = "20GiB"', `size = "20GiB"\n${volume}`],
   );
   const { promise, resolve } = Promise.withResolvers<Record<string, string>>();
-  const readiness = new Readiness(configOf(`${sample}\n${groups}\n${LAST}`), "a", {
+  const readiness = new ReadinessWatch(configOf(`${sample}\n${groups}\n${LAST}`), "a", {
     health: () => ({ state: "running" }) as ReturnType<ReadinessPorts["health"]>,
     note() {},
     event() {},

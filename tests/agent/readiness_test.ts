@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { sh, testWhere } from "../shell.ts";
 import { lacksOf } from "./readiness.ts";
-import { Readiness } from "../../src/agent/groups/readiness.ts";
+import { ReadinessWatch } from "../../src/agent/groups/readiness.ts";
 import { sleep } from "../../src/os/process/timers.ts";
 import { configOf, edited, SAMPLE } from "../config/sample.ts";
 import { until } from "../wait.ts";
@@ -40,7 +40,7 @@ Deno.test("a failed group is checked again without waiting for the next round", 
   await Deno.writeTextFile(program, "#!/bin/sh\n", { mode: 0o755 });
   const resource = `{ kind = "process", name = "p", command = ["${program}"] }`;
   const reports: unknown[] = [];
-  const readiness = new Readiness(configOf(edited(['"ip:192.0.2.3/24"', resource])), "a", {
+  const readiness = new ReadinessWatch(configOf(edited(['"ip:192.0.2.3/24"', resource])), "a", {
     health: () => ({ state: "running" }),
     note() {},
     event() {},
@@ -82,7 +82,7 @@ Deno.test("a check that times out neither passes nor clears a missing prerequisi
   Object.assign(globalThis, { setTimeout: controlled });
   let lack: string | undefined;
   const events: object[] = [];
-  const readiness = new Readiness({ ...config, groups: config.groups.slice(-1) }, "a", {
+  const readiness = new ReadinessWatch({ ...config, groups: config.groups.slice(-1) }, "a", {
     health: () => ({ state: "running" }),
     note() {},
     event: (event) => events.push(event),
@@ -92,9 +92,11 @@ Deno.test("a check that times out neither passes nor clears a missing prerequisi
     await hangs();
     expire();
     await until("the timeout is reported", () => lack?.includes("did not finish within 40 s"));
+    assert.deepEqual(readiness.unanswered.map(({ code }) => code), ["host-unchecked"]);
     Deno.removeSync(`${folder}/hangs`);
     answer("sleep 0.2; echo 'No such container: web' >&2; exit 1");
     await readiness.test("zz", "0");
+    assert.deepEqual(readiness.unanswered, []);
     const before = lack;
     assert.match(before!, /container web|web.*container/);
     events.length = 0;

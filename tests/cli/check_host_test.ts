@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import dgram from "node:dgram";
 import { edited, SAMPLE } from "../config/sample.ts";
+import { long } from "../long.ts";
 import { withDirectory } from "../status/fixtures.ts";
 import { ran, testWhere } from "../shell.ts";
 import { bascule } from "./program.ts";
@@ -87,4 +88,13 @@ testWhere(
 withDirectory("check reports a hook whose user does not exist", async (dir) => {
   const hook = '[hooks.dns]\non = ["active"]\ncommand = ["/bin/true"]\nuser = "no-such-user"\n';
   assert.match((await check(dir, SAMPLE + hook))[2], /hooks\.dns: on a, .*no-such-user/);
+});
+
+// Breaks when a test that times out counts as a pass.
+long(withDirectory)("check reports a test of prerequisites that does not finish", async (dir) => {
+  Deno.writeTextFileSync(`${dir}/docker`, "#!/bin/sh\nexec sleep 600\n", { mode: 0o755 });
+  const container = `{ kind = "container", name = "web", engine = "${dir}/docker" }`;
+  const [code, , err] = await check(dir, edited(['"ip:192.0.2.3/24"', container]));
+  assert.equal(code, 0, err);
+  assert.match(err, /warning: .*container:web: on a, the test of its prerequisites did not finish/);
 });

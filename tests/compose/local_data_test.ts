@@ -4,7 +4,7 @@ import type { ComposeResource, ResourceConfig } from "../../src/config/types.ts"
 import { localDataOfProject } from "../../src/resource/compose/local_data.ts";
 import { projectOf } from "../../src/resource/compose/project.ts";
 import { parseYaml } from "../../src/resource/compose/yaml.ts";
-import { findingsOf } from "../../src/resource/host/findings.ts";
+import { findingsOf } from "../resource/checks.ts";
 import { textOf } from "../../tools/source_tree.ts";
 import { never, TIMES, withDirectory } from "../resource/fixtures.ts";
 

@@ -1,6 +1,6 @@
 /** The time limits of the test that precedes a planned move. */
 import assert from "node:assert/strict";
-import { missingPrerequisite } from "../../src/resource/host/prerequisites.ts";
+import { missingPrerequisite } from "./checks.ts";
 import { configOf, SAMPLE } from "../config/sample.ts";
 
 Deno.test("a move accepts a provider that is slower than the periodic test allows", async () => {

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import type { MountResource } from "../../src/config/types.ts";
 import { isClaimed } from "../../src/os/disk/claimed.ts";
-import { findingsOf } from "../../src/resource/host/findings.ts";
+import { findingsOf } from "./checks.ts";
 import type { ResourceKind } from "../../src/resource/kind.ts";
 import { mountTable } from "../../src/os/disk/mount_table.ts";
 import { createResource } from "../../src/resource/runner/resource.ts";

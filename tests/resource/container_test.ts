@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import type { ContainerResource, GroupConfig } from "../../src/config/types.ts";
 import { ContainerKind } from "../../src/resource/kinds/container.ts";
-import { findingsOf } from "../../src/resource/host/findings.ts";
+import { findingsOf } from "./checks.ts";
 import { healthCheckTime } from "../../src/resource/kinds/container_engine.ts";
 import { forRunner } from "../../src/resource/runner/resource.ts";
 import { Child } from "../../src/resource/process/child.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import type { HeartbeatResource } from "../../src/config/types.ts";
-import { findingsOf } from "../../src/resource/host/findings.ts";
+import { findingsOf } from "./checks.ts";
 import { HeartbeatKind, saysRunning } from "../../src/resource/kinds/heartbeat.ts";
 import { namespaceTest } from "./agent_namespace.ts";
 import { never, testContext, TIMES, withDirectory } from "./fixtures.ts";

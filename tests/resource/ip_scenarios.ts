@@ -14,7 +14,7 @@ import {
   listAddresses,
 } from "../../src/os/net/netlink.ts";
 import { sleep } from "../../src/os/process/timers.ts";
-import { findingsOf } from "../../src/resource/host/findings.ts";
+import { findingsOf } from "./checks.ts";
 import { formatIp, formatMac } from "../../src/base/ip.ts";
 import { PacketSocket } from "../../src/os/net/packet.ts";
 import { IpKind } from "../../src/resource/kinds/ip.ts";

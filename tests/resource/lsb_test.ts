@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import type { LsbResource } from "../../src/config/types.ts";
-import { findingsOf } from "../../src/resource/host/findings.ts";
+import { findingsOf } from "./checks.ts";
 import { LsbKind } from "../../src/resource/kinds/lsb.ts";
 import { stopStrays } from "../../src/resource/sweep.ts";
 import { until } from "../wait.ts";

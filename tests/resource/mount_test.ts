@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import type { MountResource } from "../../src/config/types.ts";
 import { isClaimed } from "../../src/os/disk/claimed.ts";
-import { findingsOf } from "../../src/resource/host/findings.ts";
+import { findingsOf } from "./checks.ts";
 import { MountKind } from "../../src/resource/mount/mount.ts";
 import { foreignMounts, mountTable, parseMountTable } from "../../src/os/disk/mount_table.ts";
 import { stopStrays } from "../../src/resource/sweep.ts";

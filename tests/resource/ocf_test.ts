@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import type { OcfResource } from "../../src/config/types.ts";
-import { findingsOf } from "../../src/resource/host/findings.ts";
+import { findingsOf } from "./checks.ts";
 import { OcfKind } from "../../src/resource/kinds/ocf.ts";
 import { parseMetadata, readMetadata } from "../../src/resource/kinds/ocf_metadata.ts";
 import { namespaceTest } from "./agent_namespace.ts";

@@ -1,8 +1,7 @@
 /** Tests which missing prerequisites a passive node reports. */
 import assert from "node:assert/strict";
-import { missingPrerequisite } from "../../src/resource/host/prerequisites.ts";
+import { findingsOf, missingPrerequisite } from "./checks.ts";
 import { configOf, edited } from "../config/sample.ts";
-import { findingsOf } from "../../src/resource/host/findings.ts";
 
 function resourcesOf(...resources: string[]) {
   const { groups } = configOf(edited(

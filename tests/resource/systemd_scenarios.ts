@@ -6,7 +6,7 @@
 
 import assert from "node:assert/strict";
 import { sleep } from "../../src/os/process/timers.ts";
-import { findingsOf } from "../../src/resource/host/findings.ts";
+import { findingsOf } from "./checks.ts";
 import { stopStrays } from "../../src/resource/sweep.ts";
 import { showUnit } from "../../src/resource/systemd/systemctl.ts";
 import { SystemdKind } from "../../src/resource/kinds/systemd.ts";

@@ -4,7 +4,7 @@ import { resourceLogs } from "../../src/agent/groups/resource_logs.ts";
 import type { CommandResource, OcfResource, ProcessResource } from "../../src/config/types.ts";
 import { askService } from "../../src/resource/health/ask.ts";
 import type { ResourceKind } from "../../src/resource/kind.ts";
-import { findingsOf } from "../../src/resource/host/findings.ts";
+import { findingsOf } from "./checks.ts";
 import { referencedFiles } from "../../src/resource/host/named_files.ts";
 import { CommandKind } from "../../src/resource/kinds/command.ts";
 import { OcfKind } from "../../src/resource/kinds/ocf.ts";

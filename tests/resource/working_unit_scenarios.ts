@@ -7,7 +7,7 @@
 import assert from "node:assert/strict";
 import { statOf } from "../../src/os/process/process.ts";
 import { showSettings, unitLeads } from "../../src/resource/comparison/units.ts";
-import { findingsOf } from "../../src/resource/host/findings.ts";
+import { findingsOf } from "./checks.ts";
 import type { ResourceKind } from "../../src/resource/kind.ts";
 import { LsbKind } from "../../src/resource/kinds/lsb.ts";
 import { SystemdKind } from "../../src/resource/kinds/systemd.ts";

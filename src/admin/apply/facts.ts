@@ -244,6 +244,8 @@ export interface HostFacts {
   readonly preparation?: PreparationFacts | undefined;
   /** The problems that `check --host` reports and that no step removes. */
   readonly findings: readonly string[];
+  /** The checks without an answer. They are reported, but must not prevent a repair. */
+  readonly unanswered?: readonly string[];
 }
 
 /** The files and revisions that one node can contribute to a draft. */

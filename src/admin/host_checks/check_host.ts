@@ -1,37 +1,40 @@
-/** Finds the prerequisites of a configuration that are missing on the local machine. */
-import { isDemoMachine } from "../../os/demo_machine.ts";
-import { serialDeviceProblem } from "../../agent/links/serial_link.ts";
-import { blockedPorts, peerConnections } from "./platform/firewalld.ts";
-import { targetOf } from "../../agent/notify/http.ts";
-import { takenExport, takenPorts } from "../../agent/network/taken_ports.ts";
-import { unknownOwners } from "../../agent/volumes/export_access.ts";
-import { whyNoNbdModule } from "../../resource/host/nbd_module.ts";
+/** The table of the checks of a machine. `src/resource/host/host_check.ts` defines its rows. */
 import { NO_DEVICE } from "../../agent/fencing/watchdog.ts";
+import { moduleCheck, ownerCheck } from "../../agent/groups/start_checks.ts";
+import { serialDeviceProblem } from "../../agent/links/serial_link.ts";
+import { takenExport, takenPorts } from "../../agent/network/taken_ports.ts";
+import { targetOf } from "../../agent/notify/http.ts";
+import { hasSocket, statusIfRunning } from "../../api/client.ts";
+import { secretFindings } from "../../backup/secrets.ts";
 import { errorMessage } from "../../base/errors.ts";
+import { checksOn } from "../../config/constraints/check_results.ts";
+import { boundAddressOf } from "../../config/constraints/link_addresses.ts";
+import { volumesServedOn } from "../../config/constraints/shared.ts";
+import { runsHook } from "../../config/hook_types.ts";
+import { type Config, devicesOf, type NodeConfig } from "../../config/types.ts";
+import { isDemoMachine } from "../../os/demo_machine.ts";
+import { isTcpPortTaken } from "../../os/net/sockets.ts";
+import { missingCheckPrerequisite } from "../../resource/host/check_needs.ts";
+import { missingAddresses } from "../../resource/host/findings.ts";
 import {
-  type Config,
-  devicesOf,
-  type NodeConfig,
-  type ResourceConfig,
-} from "../../config/types.ts";
-import { findingsOf, missingAddresses, unitFindings } from "../../resource/host/findings.ts";
-import { scriptsIn, scriptsOf } from "../../resource/host/named_files.ts";
+  type CheckResult,
+  type HostCheck,
+  type Needs,
+  ON_REQUEST,
+  orRejection,
+  REPEATED,
+  runChecks,
+} from "../../resource/host/host_check.ts";
+import { scriptsIn } from "../../resource/host/named_files.ts";
+import { resourceChecks } from "../../resource/host/resource_checks.ts";
+import { providersOf } from "../../resource/preflight.ts";
+import { findAccount } from "../../resource/process/account.ts";
+import { missingPrivileges } from "../witness_account/privileges.ts";
 import { exposureOf } from "./disk_exposure.ts";
 import { agentProblems, exposedFiles, methodProblems } from "./fence_agents.ts";
-import { runsHook } from "../../config/hook_types.ts";
-import { checksOn } from "../../config/constraints/check_results.ts";
-import { findAccount } from "../../resource/process/account.ts";
-import { missingCheckPrerequisite } from "../../resource/host/check_needs.ts";
-import { volumesServedOn } from "../../config/constraints/shared.ts";
-import { hasSocket, statusIfRunning } from "../../api/client.ts";
+import { blockedPorts, peerConnections } from "./platform/firewalld.ts";
+import { ownInstances, platformWarnings } from "./platform/platform.ts";
 import { systemProgramFindings } from "./system_programs.ts";
-import { secretFindings } from "../../backup/secrets.ts";
-import { platformFindings } from "./platform/platform.ts";
-import { missingPrivileges } from "../witness_account/privileges.ts";
-import { providersOf } from "../../resource/preflight.ts";
-import { runsPrograms } from "../../config/constraints/kind_traits.ts";
-import { boundAddressOf } from "../../config/constraints/link_addresses.ts";
-import { isTcpPortTaken } from "../../os/net/sockets.ts";
 
 /** The changes that `bascule apply` is about to make. Checks that depend on them are left out. */
 export interface Planned {
@@ -46,82 +49,120 @@ export interface Planned {
 
 const NO_PLAN: Planned = { paths: [], disables: [] };
 
-function awaits({ paths }: Planned, ...needed: (string | undefined)[]): boolean {
-  return needed.some((path) => path !== undefined && paths.includes(path));
-}
-
-/** One message for each problem. `node` is the local node; undefined if this host is not a node. */
-export async function hostFindings(
-  config: Config,
-  node: NodeConfig | undefined,
-  planned: Planned = NO_PLAN,
-): Promise<string[]> {
-  const anywhere = await programs(config, node?.name ?? Deno.hostname(), planned);
-  // The addresses and ports of such a node belong to the relays of the demo.
-  if (isDemoMachine()) return anywhere;
-  if (node === undefined) {
-    const text =
-      `this host, ${Deno.hostname()}, is not a node in the configuration file, so disks, ` +
-      "addresses and services were not checked. If it is a node, specify its name with --node";
-    return [...anywhere, text];
-  }
+/** The rows for `node`, this machine. With `isInBackground`, a busy machine is given more time. */
+export function hostChecks(config: Config, node: NodeConfig, isInBackground = false): HostCheck[] {
+  const { name } = node;
+  const served = volumesServedOn(config, name);
+  const ports = () =>
+    hasSocket(config.paths.runtime) ? takenBesideAgent(config, name) : takenPorts(config, node);
+  const advice = { command: "advice", inspection: "advice" } as const;
   return [
-    ...anywhere,
-    ...addresses(config, node),
-    ...(hasSocket(config.paths.runtime)
-      ? await takenBesideAgent(config, node.name)
-      : await takenPorts(config, node)),
-    ...await platformFindings(config, node),
-    ...await equipment(config, node, planned),
-    ...await services(config, node.name, planned),
+    {
+      ...row("the privileges", () => missingPrivileges(config, node)),
+      places: { inspection: "fault" },
+    },
+    ...programChecks(config, name),
+    row("the addresses", () => addresses(config, node)),
+    // The agent reports its ports itself, and a test could take one away from it.
+    { ...row("the ports", ports), places: ON_REQUEST },
+    { ...row("the witness instances", () => ownInstances(config, name)), places: ON_REQUEST },
+    row("the firewall", () => blockedPorts(peerConnections(config, name), name)),
+    ownerCheck(served),
+    ...replicaChecks(config, name),
+    moduleCheck(served),
+    row("the system's programs", () => systemProgramFindings(config, name)),
+    row("the serial links", () => serialLines(node)),
+    row("the watchdog", () => watchdogDevice(config, name)),
+    // New packages and accounts may include sendmail, or the program or the user of a check.
+    row("the notification channels", () => channels(config, name), { software: true }),
+    ...accountChecks(config, name),
+    ...config.groups.filter(({ candidates }) => candidates.includes(name)).flatMap((group) => {
+      const about = (id: string) => `groups.${group.name}: ${id}: on ${name}, `;
+      const providers = providersOf(config.groups, group.name, name);
+      const known = { config, group: group.name, providers, about, isInBackground };
+      return group.resources.flatMap((resource, index, all) =>
+        resourceChecks(resource, all.slice(0, index), name, known)
+      );
+    }),
+    { ...row("the platform", () => platformWarnings(config, node)), places: advice },
   ];
 }
 
 /**
- * The findings that concern neither a resource nor a port. The agent reports its ports itself, and a
- * test could take one away from it.
+ * Runs the checks of a command. `node` is undefined if this host is not a node. The rows that only give
+ * advice are slow, so they run only `withAdvice`.
  */
-export async function machineFindings(config: Config, node: NodeConfig): Promise<string[]> {
-  return [
-    ...missingPrivileges(config, node),
-    ...await programs(config, node.name, NO_PLAN),
-    ...addresses(config, node),
-    ...await blockedPorts(peerConnections(config, node.name), node.name),
-    ...await equipment(config, node, NO_PLAN),
-  ];
-}
-
-async function programs(config: Config, host: string, planned: Planned): Promise<string[]> {
-  return [
-    ...await fencePrograms(config, host, planned),
-    ...alertProgram(config, host, planned),
-    ...hookPrograms(config, host, planned),
-  ];
-}
-
-async function equipment(config: Config, node: NodeConfig, planned: Planned): Promise<string[]> {
-  const own = config.volumes.filter(({ replicas }) =>
-    replicas.some((one) => one.node === node.name)
+export async function checkHost(
+  config: Config,
+  node: NodeConfig | undefined,
+  { planned = NO_PLAN, withAdvice = false }: { planned?: Planned; withAdvice?: boolean } = {},
+): Promise<CheckResult[]> {
+  const checks = checksOfCommand(config, node).filter(({ places, needs = {} }) =>
+    (withAdvice || places.command !== "advice") && !isPostponed(needs, planned)
   );
-  // The new packages and accounts may include sendmail, or the program or the user of a check.
-  const isPrepared = !planned.prepares?.length;
+  const results = await Array.fromAsync(runChecks(checks, "command"));
+  return results.filter(({ enabledUnit = "" }) => !planned.disables.includes(enabledUnit));
+}
+
+function checksOfCommand(config: Config, node: NodeConfig | undefined): HostCheck[] {
+  const host = node?.name ?? Deno.hostname();
+  // The addresses and ports of such a node belong to the relays of the demo.
+  if (isDemoMachine()) return programChecks(config, host);
+  if (node !== undefined) return hostChecks(config, node);
+  const text = `this host, ${host}, is not a node in the configuration file, so disks, ` +
+    "addresses and services were not checked. If it is a node, specify its name with --node";
+  return [...programChecks(config, host), row("the host name", () => [text])];
+}
+
+function isPostponed({ paths = [], resource, software }: Needs, planned: Planned): boolean {
+  const { takes = [], prepares = [] } = planned;
+  // A program without a directory is searched for.
+  const isWritten = (needed: string | undefined) =>
+    planned.paths.some((path) => path === needed || path.endsWith(`/${needed}`));
+  return paths.some(isWritten) || takes.some((id) => id === resource) ||
+    prepares.some((group) => software === true || software === group);
+}
+
+function row(name: string, run: HostCheck["run"], needs: Needs = {}): HostCheck {
+  return { name, places: REPEATED, needs, run };
+}
+
+/** The rows for programs, which can also be checked on a host that is not a node. */
+function programChecks(config: Config, host: string): HostCheck[] {
+  const { cluster: { alert }, hooks = [], groups } = config;
+  const installed = (key: string, program: string, consequence = "") => {
+    const text = `${key}: ${program} is missing or not executable on ${host}${consequence}. ` +
+      "Install the program";
+    return row(key, () => isProgram(program) ? [] : [text], { paths: [program] });
+  };
+  const silence = `, so ${host} cannot send alerts`;
   return [
-    ...isPrepared ? await unknownOwners(volumesServedOn(config, node.name)) : [],
-    ...disks(config, node.name, planned),
-    ...(await Promise.all(
-      own.filter(({ name }) => !planned.takes?.includes(`volume:${name}`)).map((volume) =>
-        exposureOf(volume, node.name)
-      ),
-    )).flat(),
-    ...own.filter(({ backup }) => !awaits(planned, backup?.keyFile, backup?.credentialsFile))
-      .flatMap((volume) => secretFindings(volume, node.name)),
-    ...kernelDevices(config, node.name),
-    ...await systemProgramFindings(config, node.name),
-    ...serialLines(node),
-    ...watchdogDevice(config, node.name),
-    ...isPrepared ? await channels(config, node.name) : [],
-    ...isPrepared ? await checksAndHooks(config, node.name, planned) : [],
+    ...fenceChecks(config, host),
+    ...alert ? [installed("cluster.alert", alert.command[0]!, silence)] : [],
+    ...hooks.filter((hook) => runsHook(hook, host, groups))
+      .map(({ name, command }) => installed(`hooks.${name}`, command[0]!)),
   ];
+}
+
+function replicaChecks({ volumes }: Config, node: string): HostCheck[] {
+  return volumes.flatMap((volume) => {
+    const { name, replicas, backup } = volume;
+    const replica = replicas.find((one) => one.node === node);
+    if (replica === undefined) return [];
+    const { disk, metaDisk } = replica;
+    const disks = [disk, ...(metaDisk === "internal" ? [] : [metaDisk])].map((path) => {
+      // "volume create" creates a backing file, so only its directory has to exist.
+      const needed = path.startsWith("/dev/") ? path : path.slice(0, path.lastIndexOf("/")) || "/";
+      const text = `volumes.${name}.replicas.${node}: ${needed} does not exist on ${node}`;
+      return row(path, () => isMissing(needed) ? [text] : [], { paths: [needed] });
+    });
+    const secrets = { paths: [backup?.keyFile, backup?.credentialsFile] };
+    return [
+      ...disks,
+      row(`the disks of ${name}`, () => exposureOf(volume, node), { resource: `volume:${name}` }),
+      row(`the secrets of ${name}`, () => secretFindings(volume, node), secrets),
+    ];
+  });
 }
 
 /**
@@ -167,22 +208,6 @@ function addresses({ volumes }: Config, { name, links }: NodeConfig): string[] {
   );
 }
 
-/** Reports missing block devices, and backing files whose directory is missing. */
-function disks({ volumes }: Config, node: string, planned: Planned): string[] {
-  return volumes.flatMap(({ name, replicas }) => {
-    const replica = replicas.find((one) => one.node === node);
-    if (replica === undefined) return [];
-    const { disk, metaDisk } = replica;
-    return [disk, ...(metaDisk === "internal" ? [] : [metaDisk])].flatMap((path) => {
-      // "volume create" creates a backing file, so only its directory has to exist.
-      const needed = path.startsWith("/dev/") ? path : path.slice(0, path.lastIndexOf("/")) || "/";
-      return isMissing(needed) && !awaits(planned, needed)
-        ? [`volumes.${name}.replicas.${node}: ${needed} does not exist on ${node}`]
-        : [];
-    });
-  });
-}
-
 function isMissing(path: string): boolean {
   try {
     Deno.statSync(path);
@@ -192,59 +217,20 @@ function isMissing(path: string): boolean {
   }
 }
 
-/** Reports the prerequisites of checks and hooks that are missing on this node. */
-async function checksAndHooks(config: Config, node: string, planned: Planned): Promise<string[]> {
-  const found: string[] = [];
-  for (const check of checksOn(config, node)) {
-    if ("command" in check && awaits(planned, ...scriptsIn(check.command))) continue;
-    const lack = await missingCheckPrerequisite(check, node);
-    if (lack !== null) found.push(`checks.${check.name}: on ${node}, ${lack}`);
-  }
-  for (const hook of config.hooks ?? []) {
-    if (hook.user === undefined || !runsHook(hook, node, config.groups)) continue;
-    await findAccount(hook.user).catch(({ message }) =>
-      found.push(`hooks.${hook.name}: on ${node}, ${message}`)
-    );
-  }
-  return found;
-}
-
-/** Reports the prerequisites of resources that are missing on this node. */
-async function services(config: Config, node: string, planned: Planned): Promise<string[]> {
-  const found: string[] = [];
-  for (const { name, candidates, resources } of config.groups) {
-    if (!candidates.includes(node)) continue;
-    const providers = providersOf(config.groups, name, node);
-    for (const [index, resource] of resources.entries()) {
-      if (awaits(planned, ...pathsOf(resource, planned)) || planned.takes?.includes(resource.id)) {
-        continue;
-      }
-      if (planned.prepares?.includes(name) && runsPrograms(resource)) continue;
-      const texts = resource.kind === "systemd" && planned.disables.length > 0
-        ? await unitFindings(resource, planned.disables)
-        : await findingsOf(resource, resources.slice(0, index), node, config, providers);
-      for (const text of texts) {
-        found.push(`groups.${name}: ${resource.id}: on ${node}, ${text}`);
-      }
-    }
-  }
-  return found;
-}
-
-/** A Heartbeat script is searched for, so its path is unknown until it has been copied. */
-function pathsOf(resource: ResourceConfig, { paths }: Planned): string[] {
-  if (resource.kind === "mount") return [resource.path];
-  const searched = paths.filter((path) =>
-    resource.kind === "heartbeat" && path.endsWith(`/${resource.script}`)
-  );
-  return [...scriptsOf(resource), ...searched];
-}
-
-/** Reports a missing nbd kernel module if a volume on this node needs a block device. */
-function kernelDevices(config: Config, node: string): string[] {
-  const here = volumesServedOn(config, node).find(({ device }) => device !== undefined);
-  const missing = here === undefined ? null : whyNoNbdModule();
-  return missing === null ? [] : [`the device of volume ${here!.name}: ${missing}`];
+/** The rows for the programs and users of named checks, and for the users of hooks. */
+function accountChecks(config: Config, node: string): HostCheck[] {
+  const named = checksOn(config, node).map((check) => {
+    const needs = { software: true, paths: "command" in check ? scriptsIn(check.command) : [] };
+    const run = async () => [await missingCheckPrerequisite(check, node)];
+    return { ...row("its prerequisites", run, needs), about: `checks.${check.name}: on ${node}, ` };
+  });
+  const hooks = (config.hooks ?? []).flatMap((hook) => {
+    const { name, user } = hook;
+    if (user === undefined || !runsHook(hook, node, config.groups)) return [];
+    const run = orRejection(() => findAccount(user).then(() => []));
+    return { ...row("its user", run, { software: true }), about: `hooks.${name}: on ${node}, ` };
+  });
+  return [...named, ...hooks];
 }
 
 /** Reports the node's serial links whose devices cannot be used for heartbeats. */
@@ -266,47 +252,25 @@ function watchdogDevice({ cluster: { watchdog }, groups }: Config, node: string)
     : [];
 }
 
-/** Reports fence methods that `host` could not use. A witness never fences. */
-async function fencePrograms({ nodes }: Config, host: string, planned: Planned): Promise<string[]> {
+/** The rows for the fence methods that `host` would use. A witness never fences. */
+function fenceChecks({ nodes }: Config, host: string): HostCheck[] {
   if (nodes.some(({ name, witness }) => name === host && witness)) return [];
-  const findings = nodes.flatMap(({ name, fence }) =>
-    fence.flatMap(devicesOf).map(async (device) => {
+  return nodes.flatMap(({ name, fence }) => {
+    const devices = fence.flatMap(devicesOf).map((device) => {
       const program = "agent" in device ? device.agent : device.command[0]!;
-      if (awaits(planned, program)) return [];
       const install = "agent" in device ? "the package fence-agents" : "the program and test it";
-      const problems = !isProgram(program)
-        ? [
-          `${program} is missing or not executable on ${host}, so ${host} cannot use it to ` +
-          `fence ${name}. Install ${install}`,
-        ]
-        : "agent" in device
-        ? [...exposedFiles(device), ...await agentProblems(device, name)]
-        : [];
-      return problems.map((text) => `nodes.${name}.fence: ${text}`);
-    })
-  );
-  const ofMethods = nodes.flatMap(({ name, fence }) =>
-    methodProblems(fence).map((text) => `nodes.${name}.fence: ${text}`)
-  );
-  return [...ofMethods, ...(await Promise.all(findings)).flat()];
-}
-
-/** Reports an alert program that cannot be run on `host`. */
-function alertProgram({ cluster: { alert } }: Config, host: string, planned: Planned): string[] {
-  const program = alert?.command[0];
-  return program === undefined || isProgram(program) || awaits(planned, program) ? [] : [
-    `cluster.alert: ${program} is missing or not executable on ${host}, so ${host} cannot ` +
-    "send alerts. Install the program",
-  ];
-}
-
-/** Reports the hooks of `host` whose programs cannot be run. */
-function hookPrograms({ hooks = [], groups }: Config, host: string, planned: Planned): string[] {
-  return hooks.filter((hook) => runsHook(hook, host, groups) && !isProgram(hook.command[0]!))
-    .filter(({ command }) => !awaits(planned, command[0]))
-    .map(({ name, command }) =>
-      `hooks.${name}: ${command[0]} is missing or not executable on ${host}. Install the program`
-    );
+      const missing = `${program} is missing or not executable on ${host}, so ${host} cannot ` +
+        `use it to fence ${name}. Install ${install}`;
+      const run = async (signal: AbortSignal) => {
+        if (!isProgram(program)) return [missing];
+        if (!("agent" in device)) return [];
+        return [...exposedFiles(device), ...await agentProblems(device, name, signal)];
+      };
+      return { ...row(program, run, { paths: [program] }), timeout: device.timeout };
+    });
+    return [row("the methods", () => methodProblems(fence)), ...devices]
+      .map((check) => ({ ...check, about: `nodes.${name}.fence: ` }));
+  });
 }
 
 /** Reports the programs and files that the notification channels of `node` are missing. */

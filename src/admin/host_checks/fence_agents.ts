@@ -24,8 +24,11 @@ export function methodProblems(methods: readonly FenceMethod[]): string[] {
 }
 
 /** Returns what is wrong with the way in which an installed agent is configured for `node`. */
-export async function agentProblems(device: FenceAgent, node: string): Promise<string[]> {
-  const signal = new AbortController().signal;
+export async function agentProblems(
+  device: FenceAgent,
+  node: string,
+  signal = new AbortController().signal,
+): Promise<string[]> {
   let sections;
   try {
     sections = parseXml(await metadataOf(device, signal)).root?.children ?? [];

@@ -6,7 +6,7 @@ import { askAgent, hasSocket, statusIfRunning } from "../../api/client.ts";
 import { volumesServedOn } from "../../config/constraints/shared.ts";
 import { loadText } from "../../config/load.ts";
 import { checkTlsFiles } from "../../config/secrets/tls_files.ts";
-import { permissionProblems } from "../../config/secrets/trust.ts";
+import { type PermissionProblem, permissionProblems } from "../../config/secrets/trust.ts";
 import { isConfined } from "../../config/secrets/witness_account.ts";
 import { nodeNamed, refuseFile } from "../../config/selection.ts";
 import type { Config } from "../../config/types.ts";
@@ -14,15 +14,12 @@ import { namesIn } from "../../os/best_effort.ts";
 import { runToEnd } from "../../os/process/run_program.ts";
 import { withTimeout } from "../../os/process/timers.ts";
 import type { Finding } from "../../protocol/config_hints.ts";
-import { routineFindings } from "../../resource/host/findings.ts";
-import { providersOf } from "../../resource/preflight.ts";
+import { type HostCheck, REPEATED, runChecks, textsOf } from "../../resource/host/host_check.ts";
 import { lowerPriority, openChannel, sendLine } from "../../resource/process/job_channel.ts";
 import { hasSystemd, showUnit, whyNoUnit } from "../../resource/systemd/systemctl.ts";
+import { digestOf } from "../../status/notify/ledger.ts";
 import { ScriptArguments } from "../../status/script_arguments.ts";
-import { machineFindings } from "./check_host.ts";
-import { platformWarnings } from "./platform/platform.ts";
-
-type Code = "agent-cannot-start" | "host-check-failed" | "host-advice";
+import { hostChecks } from "./check_host.ts";
 
 const TIMEOUT_MS = 30_000;
 const LIMITS = { findings: 100, characters: 1000 } as const;
@@ -43,80 +40,80 @@ export async function answerOlderAgent(): Promise<never> {
 
 /** Returns the findings, with the advice last. The name of a finding identifies its check. */
 export async function inspect(order: InspectionOrder): Promise<Finding[]> {
-  const { file, text, paths, service, program } = order;
+  const { file, text, paths } = order;
   const loaded = loadText(text, file, paths);
   const config = loaded.config ?? refuseFile(file, loaded.problems);
   const node = nodeNamed(config.nodes, order.node);
   // A node that a push has removed runs until it is stopped.
   if (node === undefined) return [];
-  const trust = permissionProblems({
-    "the configuration": file,
-    "the agent's state": paths.state,
-    "the agent's sockets": paths.runtime,
-  });
-  const tls = volumesServedOn(config, node.name).flatMap((volume) => volume.export.tcp?.tls ?? [])
-    .flatMap((files) => checkTlsFiles(files, new Date()));
-  const texts = (all: typeof trust, wanted: string) =>
-    all.filter(({ severity }) => severity === wanted).map(({ text }) => text);
-  const found = [
-    ...named("agent-cannot-start", "files", [
-      ...texts(trust, "error"),
-      whyNoTls(config, node.name),
-      program === undefined ? null : whyNotExecutable(program),
-    ]),
-    ...named("agent-cannot-start", "service", [await whyNotAtBoot(service)]),
-    ...named("host-check-failed", "machine", await machineFindings(config, node)),
-    ...named("host-check-failed", "tls", texts(tls, "error")),
-    ...await groupFindings(config, node.name),
-    ...named("host-advice", "files", texts([...trust, ...tls], "warning")),
-    ...named("host-advice", "platform", await platformWarnings(config, node)),
+  // The agent hides the arguments too, but only after it has named each finding by a digest.
+  const secrets = new ScriptArguments().learn(config);
+  const tables = [
+    { checks: restartChecks(config, order), fault: "agent-cannot-start" },
+    { checks: hostChecks(config, node, true), fault: "host-check-failed" },
+    { checks: fileChecks(config, order), fault: "host-check-failed" },
   ];
+  const found: Finding[] = [];
+  for (const { checks, fault } of tables) {
+    const counts = new Map<HostCheck, number>();
+    for await (const { check, outcome, text } of runChecks(checks, "inspection")) {
+      if (outcome === "passed") continue;
+      counts.set(check, (counts.get(check) ?? 0) + 1);
+      const name = secrets.hide(`${check.about ?? ""}${check.name} ${counts.get(check)}`);
+      found.push({
+        code: { fault, advice: "host-advice", unknown: "host-unchecked" }[outcome],
+        name: digestOf(name),
+        detail: secrets.hide(text).slice(0, LIMITS.characters),
+        ...(outcome === "fault" && check.refuses !== undefined && { values: [check.refuses] }),
+      });
+    }
+  }
   const rank = ({ code }: Finding) => Number(code === "host-advice");
   return found.sort((a, b) => rank(a) - rank(b)).slice(0, LIMITS.findings);
 }
 
-function named(code: Code, check: string, texts: readonly (string | null)[]): Finding[] {
-  return [...new Set(texts)].filter((text) => text !== null)
-    .map((text, at) => ({
-      code,
-      name: `${check} ${at}`,
-      detail: text.slice(0, LIMITS.characters),
-    }));
+/** The rows for what the next start of the agent needs. */
+function restartChecks(config: Config, order: InspectionOrder): HostCheck[] {
+  const { node, program, service } = order;
+  const files = () => [
+    ...having("error", trustProblems(order)),
+    whyNoTls(config, node),
+    program === undefined ? null : whyNotExecutable(program),
+  ];
+  const places = { inspection: "fault" } as const;
+  return [
+    { name: "the agent's files", places, run: files },
+    serviceCheck(service),
+  ];
 }
 
-async function groupFindings(config: Config, node: string): Promise<Finding[]> {
-  const found: Finding[] = [];
-  // The agent hides the arguments too, but only after it has named each finding by a digest.
-  const secrets = new ScriptArguments().learn(config);
-  for (const { name, candidates, resources } of config.groups) {
-    if (!candidates.includes(node)) continue;
-    const providers = providersOf(config.groups, name, node);
-    for (const [index, resource] of resources.entries()) {
-      const before = resources.slice(0, index);
-      const { refusal, faults, advice } = await routineFindings(
-        resource,
-        before,
-        node,
-        config,
-        providers,
-      );
-      const of = (code: Code, check: string, texts: readonly string[]) =>
-        named(
-          code,
-          `${check} ${name} ${index}`,
-          texts.map((text) => secrets.hide(`groups.${name}: ${resource.id}: on ${node}, ${text}`)),
-        );
-      found.push(
-        ...of("host-check-failed", "start", refusal ? [refusal] : []).map((each) => ({
-          ...each,
-          values: [name],
-        })),
-        ...of("host-check-failed", "resource", faults),
-        ...of("host-advice", "resource", advice),
-      );
-    }
-  }
-  return found;
+function serviceCheck(service: string | undefined): HostCheck {
+  const run = async () => [await whyNotAtBoot(service)];
+  return { name: "the agent's service", places: REPEATED, run };
+}
+
+/** The rows for the files that `bascule check` examines together with the configuration. */
+function fileChecks(config: Config, order: InspectionOrder): HostCheck[] {
+  const used = volumesServedOn(config, order.node).flatMap(({ export: { tcp } }) => tcp?.tls ?? []);
+  const distinct = new Map(used.map((files) => [JSON.stringify(files), files]));
+  const tls = [...distinct.values()].flatMap((files) => checkTlsFiles(files, new Date()));
+  const warnings = () => having("warning", [...trustProblems(order), ...tls]);
+  return [
+    { name: "the TLS files", places: { inspection: "fault" }, run: () => having("error", tls) },
+    { name: "the files", places: { inspection: "advice" }, run: warnings },
+  ];
+}
+
+function trustProblems({ file, paths }: InspectionOrder): PermissionProblem[] {
+  return permissionProblems({
+    "the configuration": file,
+    "the agent's state": paths.state,
+    "the agent's sockets": paths.runtime,
+  });
+}
+
+function having(wanted: string, problems: readonly PermissionProblem[]): string[] {
+  return problems.filter(({ severity }) => severity === wanted).map(({ text }) => text);
 }
 
 function whyNotExecutable(program: string): string | null {
@@ -171,12 +168,12 @@ export async function agentFindings(
   const isRepeated = ({ code, name }: Finding) =>
     ["host-check-failed", "host-advice"].includes(code) ||
     code === "agent-cannot-start" && name !== "key" && name !== "host-name";
-  const atBoot = await whyNotAtBoot(service).catch(({ message }: Error) => message);
+  // These may have been corrected a moment ago.
+  const reported = findings.filter((each) => !isRepeated(each))
+    .map(({ detail }) => `the agent reports: ${detail}`);
+  const atBoot = await Array.fromAsync(runChecks([serviceCheck(service)], "command"));
   return {
-    errors: [...atBoot ? [atBoot] : [], ...gates],
-    // These may have been corrected a moment ago.
-    warnings: findings.filter((each) => !isRepeated(each)).map(({ detail }) =>
-      `the agent reports: ${detail}`
-    ),
+    errors: [...textsOf(atBoot, "fault"), ...gates],
+    warnings: [...textsOf(atBoot, "unknown"), ...reported],
   };
 }

@@ -9,9 +9,10 @@ import { parseConfig } from "../../config/parse.ts";
 import { formatProblem } from "../../config/syntax/problem.ts";
 import { checkTlsFiles } from "../../config/secrets/tls_files.ts";
 import type { Config, TlsConfig } from "../../config/types.ts";
-import { missingPrerequisite } from "../../resource/host/prerequisites.ts";
+import { textsOf } from "../../resource/host/host_check.ts";
+import { testPrerequisites } from "../../resource/host/prerequisites.ts";
 import { refuseOtherKey } from "../../backup/secrets.ts";
-import { hostFindings } from "../host_checks/check_host.ts";
+import { checkHost } from "../host_checks/check_host.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import type { Terminal } from "../../base/terminal.ts";
 import { reasonOf, statIfExists } from "../../os/disk/file_errors.ts";
@@ -98,8 +99,9 @@ class Receiver {
       case "lack": {
         const group = this.#config!.groups.find(({ name }) => name === request.group);
         const providers = providersOf(this.#config!.groups, request.group, this.#node);
-        const lack = await missingPrerequisite(group?.resources ?? [], this.#node, { providers });
-        return lack === null ? [] : [lack];
+        const lack = await testPrerequisites(group?.resources ?? [], this.#node, { providers });
+        // The reply to "inspect" has reported a test without an answer, which refuses nothing.
+        return lack?.outcome === "fault" ? [lack.text] : [];
       }
     }
   }
@@ -113,7 +115,8 @@ class Receiver {
   /** Unlike `apply`, a push does not give a confined witness the privileges that the file needs. */
   async #findings(config: Config): Promise<string[]> {
     const node = config.nodes.find(({ name }) => name === this.#node);
-    return [...await hostFindings(config, node), ...await lackOfRoot(config)];
+    const results = await checkHost(config, node);
+    return [...textsOf(results, "fault", "unknown"), ...await lackOfRoot(config)];
   }
 
   #stageKey(parcel: FileTransfer): void {

@@ -5,29 +5,19 @@
  */
 import type { Cause, Fault } from "../../base/causes.ts";
 import type { LogEvent } from "../../protocol/messages.ts";
-import { volumesOf } from "../../cluster/queries.ts";
-import type { Config, GroupConfig, ResourceConfig, VolumeConfig } from "../../config/types.ts";
-import {
-  backingDisksOf,
-  describeLack,
-  firstLack,
-  type Lack,
-} from "../../resource/host/prerequisites.ts";
-import { tlsProblem, unknownOwners } from "../volumes/export_access.ts";
+import type { Config, GroupConfig } from "../../config/types.ts";
+import type { Finding } from "../../protocol/config_hints.ts";
+import { runChecks } from "../../resource/host/host_check.ts";
 import type { VolumeStatus } from "../../status/types.ts";
-import { takenPort, type VolumePorts } from "./volume_control.ts";
 import type { GroupsPorts } from "./groups_ports.ts";
-import { whyNoNbdModuleAsync } from "../../resource/host/nbd_module.ts";
-import { providersOf } from "../../resource/preflight.ts";
+import { groupChecks } from "./start_checks.ts";
+import type { VolumePorts } from "./volume_control.ts";
 
 /**
  * Milliseconds between two checks. They are more frequent while a prerequisite is missing, so that
  * a fix is noticed quickly.
  */
 const PAUSES = { ready: 60_000, unready: 5000 } as const;
-
-/** The reason why a group would not start. It has a `lack` if a resource has reported it. */
-type Finding = Fault & { readonly lack?: Lack };
 
 /** The callbacks from the readiness checks to the agent. */
 export interface ReadinessPorts
@@ -39,37 +29,41 @@ export interface ReadinessPorts
 }
 
 /** Runs the readiness checks of one agent. The first check starts immediately. */
-export class Readiness {
-  #groups: readonly GroupConfig[];
-  #volumes: Config["volumes"];
-  readonly #paths: Config["paths"];
+export class ReadinessWatch {
+  #config: Config;
   readonly #node: string;
   readonly #ports: ReadinessPorts;
-  readonly #missing = new Map<string, Finding>();
-  readonly #passed = new WeakSet<ResourceConfig>();
+  readonly #missing = new Map<string, Fault>();
+  /** The last answer of each row, or null for a pass. It stands while the row does not answer. */
+  readonly #answers = new Map<string, Fault | null>();
+  /** For each group, the first row that did not answer in the last check. */
+  readonly #unanswered = new Map<string, string>();
   readonly #tlsProblems = new Map<string, string | null>();
   #timer: ReturnType<typeof setTimeout> | undefined;
   #closed = false;
 
-  constructor({ groups, volumes, paths }: Config, node: string, ports: ReadinessPorts) {
-    this.#groups = groups;
-    this.#volumes = volumes;
-    this.#paths = paths;
+  constructor(config: Config, node: string, ports: ReadinessPorts) {
+    this.#config = config;
     this.#node = node;
     this.#ports = ports;
     void this.#check();
   }
 
   /** Applies a new configuration. */
-  follow({ groups, volumes }: Config): void {
-    const gone = [...this.#missing.keys()].filter((group) =>
-      !groups.some(({ name, candidates }) => name === group && candidates.includes(this.#node))
-    );
+  follow(config: Config): void {
+    this.#config = config;
+    const gone = [...this.#missing.keys()].filter((group) => this.#groupNamed(group) === undefined);
     for (const group of gone) this.#missing.delete(group);
     if (gone.length > 0) this.#announce();
-    this.#volumes = volumes;
-    this.#groups = groups;
+    // A resource may have changed under the same id.
+    for (const [key, fault] of this.#answers) if (fault === null) this.#answers.delete(key);
     void this.#check();
+  }
+
+  /** The findings about the checks that have no result. */
+  get unanswered(): Finding[] {
+    return [...this.#unanswered].filter(([group]) => this.#groupNamed(group) !== undefined)
+      .map(([name, text]) => ({ code: "host-unchecked", name, detail: `groups.${name}: ${text}` }));
   }
 
   /** A failure is a reason to check now, or a cleanup would hide its cause until the next check. */
@@ -88,11 +82,11 @@ export class Readiness {
 
   /** Checks one group now, because it is about to move here; answered by a `targetTested` event. */
   async test(name: string, id: string): Promise<void> {
-    const groups = this.#groups;
-    const group = groups.find((each) => each.name === name && each.candidates.includes(this.#node));
+    const config = this.#config;
+    const group = this.#groupNamed(name);
     const fault = group && await this.#faultOf(group, true);
     if (this.#closed) return;
-    if (fault !== undefined && groups === this.#groups) this.#report(name, fault);
+    if (fault !== undefined && config === this.#config) this.#report(name, fault);
     if (fault) this.#schedule();
     const reason = group ? fault?.text ?? null : "its configuration does not make it a candidate";
     this.#ports.event({ type: "targetTested", id, reason });
@@ -105,56 +99,59 @@ export class Readiness {
   }
 
   async #check(): Promise<void> {
-    const groups = this.#groups;
-    for (const group of groups.filter(({ candidates }) => candidates.includes(this.#node))) {
+    const config = this.#config;
+    for (const group of this.#groups) {
       const fault = await this.#faultOf(group, false);
       // A slow check of the previous configuration must not replace the result of the present one.
-      if (this.#closed || groups !== this.#groups) return;
+      if (this.#closed || config !== this.#config) return;
       this.#report(group.name, fault);
     }
     this.#schedule();
   }
 
-  async #faultOf(group: GroupConfig, isBeforeMove: boolean): Promise<Finding | null> {
-    const { name, resources } = group;
-    const volumes = volumesOf(group, this.#volumes);
-    const [unknown] = await unknownOwners(volumes);
-    const taken = await Promise.all(
-      volumes.map(({ name }) => takenPort(this.#ports, this.#volumes, name)),
-    );
-    const needsDevice = this.#volumes.some(({ name, device }) =>
-      device && resources.some((each) => "volume" in each && each.volume === name)
-    );
-    const noDevice = needsDevice ? await whyNoNbdModuleAsync() : null;
-    for (const each of volumes) await this.#checkTls(each);
-    const tls = volumes.map(({ name }) => this.#tlsProblems.get(name)).find(Boolean);
-    const text = unknown ?? tls ?? noDevice ?? taken.find(Boolean);
-    if (text) return { text, cause: taken.includes(text) ? "port-taken" : "unknown" };
-    const lack = await firstLack(resources, this.#node, {
-      group: name,
+  get #groups(): GroupConfig[] {
+    return this.#config.groups.filter(({ candidates }) => candidates.includes(this.#node));
+  }
+
+  #groupNamed(name: string): GroupConfig | undefined {
+    return this.#groups.find((each) => each.name === name);
+  }
+
+  /** A row that has never answered holds up planned moves, because nothing is known about it. */
+  async #faultOf(group: GroupConfig, isBeforeMove: boolean): Promise<Fault | null> {
+    const config = this.#config;
+    const checks = groupChecks(group, {
+      config,
       isBeforeMove,
-      isInBackground: true,
-      previous: this.#missing.get(name)?.lack,
-      passed: this.#passed,
-      providers: providersOf(this.#groups, name, this.#node),
-      backingDisks: backingDisksOf(this.#volumes, this.#node),
-      storage: { volumes: this.#volumes, paths: this.#paths },
-      runsElsewhere: () => this.#ports.runsElsewhere?.(name) ?? false,
+      node: this.#node,
+      health: (volume) => this.#ports.health(volume),
+      runsElsewhere: (name) => this.#ports.runsElsewhere?.(name) ?? false,
+      tlsChecked: (volume, problem) => this.#tlsProblems.set(volume, problem),
     });
-    return lack && { text: describeLack(lack), cause: "unknown", lack };
+    let fault: Fault | null = null;
+    let untested: Fault | null = null;
+    let unanswered: string | undefined;
+    for await (const { check, outcome, text } of runChecks(checks, "agent")) {
+      const key = `${group.name} ${check.about ?? ""}${check.name}`;
+      if (outcome === "unknown") {
+        unanswered ??= text;
+        if (!this.#answers.has(key)) untested ??= { text, cause: "unanswered" };
+        fault = this.#answers.get(key) ?? null;
+      } else {
+        fault = outcome === "passed" ? null : { text, cause: check.cause ?? "unknown" };
+        if (config === this.#config) this.#answers.set(key, fault);
+      }
+      if (fault !== null) break;
+    }
+    if (unanswered === undefined) this.#unanswered.delete(group.name);
+    else this.#unanswered.set(group.name, unanswered);
+    return fault ?? untested;
   }
 
   #schedule(): void {
-    const pause = this.#missing.size === 0 ? PAUSES.ready : PAUSES.unready;
+    const pause = this.#missing.size + this.unanswered.length === 0 ? PAUSES.ready : PAUSES.unready;
     clearTimeout(this.#timer);
     this.#timer = setTimeout(() => void this.#check(), pause);
-  }
-
-  async #checkTls(volume: VolumeConfig): Promise<void> {
-    // If a file system hangs, this read waits for it without blocking the heartbeats.
-    const paths = Object.values<string>({ ...volume.export.tcp?.tls });
-    await Promise.allSettled(paths.map((path) => Deno.readFile(path)));
-    this.#tlsProblems.set(volume.name, tlsProblem(volume, this.#node));
   }
 
   #announce(): void {
@@ -166,7 +163,7 @@ export class Readiness {
     );
   }
 
-  #report(group: string, fault: Finding | null): void {
+  #report(group: string, fault: Fault | null): void {
     if (fault?.text === this.#missing.get(group)?.text) return;
     const about = { group, node: this.#node, known: {} };
     if (fault === null) {
@@ -179,7 +176,8 @@ export class Readiness {
       });
     } else {
       this.#missing.set(group, fault);
-      const text = `a start on ${this.#node} would fail: ${fault.text}`;
+      const verb = fault.cause === "unanswered" ? "might" : "would";
+      const text = `a start on ${this.#node} ${verb} fail: ${fault.text}`;
       this.#ports.note({ ...about, level: "warning", rule: "unready", text });
     }
     this.#announce();

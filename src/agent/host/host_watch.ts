@@ -23,6 +23,7 @@ import type { StartConfig } from "../../revisions/running_config.ts";
 import { digestOf } from "../../status/notify/ledger.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { AgentError } from "../agent_error.ts";
+import type { ReadinessWatch } from "../groups/readiness.ts";
 import { ownOpenRcService } from "../openrc.ts";
 import { ConflictWatch, otherHolders } from "./conflict_watch.ts";
 import { findingsShape, InspectionRecord, Inspector } from "./inspector.ts";
@@ -76,7 +77,11 @@ export class HostWatch {
   }
 
   /** Adds `host` to a status document. `keyFault` is the reason why the key file was refused. */
-  described(document: StatusDocument, keyFault: string | undefined): StatusDocument {
+  described(
+    document: StatusDocument,
+    keyFault: string | undefined,
+    readiness?: Pick<ReadinessWatch, "unanswered">,
+  ): StatusDocument {
     const { node, configs: { fault } } = this.#parts;
     const isOwn = (group: string) =>
       document.groups.some((it) => it.name === group && it.owner === node);
@@ -95,6 +100,7 @@ export class HostWatch {
         : [],
       // On a passive node, the forecast already reports a start that would be refused.
       ...condensed(this.#record.findings.filter(({ values = [] }) => values.every(isOwn))),
+      ...readiness?.unanswered ?? [],
     ];
     const service = this.#service;
     // The status would warn about the demo's long interval, and the demo states its limits itself.

@@ -34,6 +34,8 @@ export class InspectionRecord {
   findings: readonly Finding[] = [];
   dueAt: number;
   #last: readonly Finding[] = [];
+  /** The codes that a previous agent has found. Its version may have named the checks differently. */
+  #restored: readonly string[] = [];
   #pause: number;
 
   constructor(private readonly interval: number, now: number) {
@@ -44,24 +46,37 @@ export class InspectionRecord {
   /** Takes the findings of the previous agent process, so that a restart does not resolve them. */
   restore(findings: readonly Finding[], now: number): void {
     this.findings = this.#last = findings;
+    this.#restored = findings.map(({ code }) => code);
     if (findings.length > 0) this.dueAt = now;
   }
 
   /** Takes the findings of an inspection, or the reason for its failure. */
   take(result: readonly Finding[] | string, now: number): void {
-    const found = typeof result !== "string" ? result : [
-      { code: "host-unchecked", name: "", detail: result },
-      ...this.findings.filter(({ code }) => code !== "host-unchecked"),
-    ];
+    const latest = typeof result !== "string"
+      ? result
+      : [{ code: "host-unchecked", name: "", detail: result }];
     // The text is not compared, because an error may contain a time or a process id.
-    this.findings = found.filter(({ code, name }) =>
-      this.#last.some((each) => each.code === code && each.name === name)
+    const isAmong = (all: readonly Finding[], { code, name }: Finding) =>
+      all.some((each) => each.code === code && each.name === name);
+    // A check without an answer does not show that an earlier fault has been repaired.
+    const doubtful = latest.some(isUnchecked) ? this.findings : [];
+    const found = [
+      ...latest,
+      ...doubtful.filter((each) => !isUnchecked(each) && !isAmong(latest, each)),
+    ];
+    this.findings = found.filter((each) =>
+      isAmong(this.#last, each) || this.#restored.includes(each.code)
     );
+    this.#restored = [];
     const isNew = this.findings.length < found.length;
     this.#pause = isNew ? SOON * this.interval : Math.min(2 * this.#pause, this.interval);
     this.#last = found;
     this.dueAt = now + this.#pause;
   }
+}
+
+function isUnchecked({ code }: Finding): boolean {
+  return code === "host-unchecked";
 }
 
 /** Runs at most one child at a time, even if the kernel cannot kill it. */

@@ -26,7 +26,7 @@ import { askForced } from "../../api/forced_command.ts";
 import { outagesOf, refusalText } from "../../status/health/command_forecast.ts";
 import { openConfig } from "../../config/selection.ts";
 import { outageOption, sshOptions } from "../base/options.ts";
-import { printLine } from "../base/output.ts";
+import { printError, printLine } from "../base/output.ts";
 
 const CANNOT_RESTART =
   "the configuration was not applied, because a service would be stopped and could not start again";
@@ -118,11 +118,13 @@ export async function runConfigPush(
     printLine("Dry run: the configuration was not applied");
     return EXIT.done;
   }
-  await askForced(directory, { type: "push", hash }, options.force === true).catch((error) => {
+  const pushed = askForced(directory, { type: "push", hash }, options.force === true);
+  const warnings = await pushed.catch((error) => {
     throw copy && error instanceof CommandError
       ? new CommandError(`${error.message}\n${COPIED}`)
       : error;
   });
+  for (const text of warnings) printError(`warning: ${text}`);
   const after = await askStatus(directory);
   // An agent that needs a restart, for example because it is older, applies all changes only then.
   const changes = [...before.changes.restart, ...before.changes.live];

@@ -5,7 +5,8 @@ import { createKeyFile } from "../../config/secrets/key_file.ts";
 import { secretsOf } from "../../agent/fencing/fence_agent.ts";
 import { type Config, devicesOf, type NodeConfig } from "../../config/types.ts";
 import { createFolderOf, writeNewFile } from "../../os/disk/durable_file.ts";
-import { hostFindings, type Planned } from "../../admin/host_checks/check_host.ts";
+import { checkHost, type Planned } from "../../admin/host_checks/check_host.ts";
+import { textsOf } from "../../resource/host/host_check.ts";
 import { CommandError } from "../../base/exit.ts";
 import { reasonOf, statIfExists } from "../../os/disk/file_errors.ts";
 import { printError, printLine } from "../base/output.ts";
@@ -76,8 +77,8 @@ export async function reportMissingPrerequisites(
   config: Config,
   here: NodeConfig | undefined,
 ): Promise<void> {
-  const findings = await hostFindings(config, here, plannedFor(config));
-  const lacks = [...findings, ...unusableDisks(config, here)];
+  const results = await checkHost(config, here, { planned: plannedFor(config) });
+  const lacks = [...textsOf(results, "fault", "unknown"), ...unusableDisks(config, here)];
   for (const text of lacks) printError(`warning: ${text}`);
   if (lacks.length === 0) printLine(`This machine meets all prerequisites for ${here?.name}`);
 }

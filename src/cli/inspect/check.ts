@@ -19,12 +19,12 @@ import { accountNotes } from "../../admin/witness_account/units.ts";
 import type { Config } from "../../config/types.ts";
 import { whyNoNbdModule } from "../../resource/host/nbd_module.ts";
 import { count } from "../../base/format.ts";
-import { hostFindings } from "../../admin/host_checks/check_host.ts";
+import { checkHost } from "../../admin/host_checks/check_host.ts";
 import { agentFindings } from "../../admin/host_checks/inspection.ts";
 import { lockNotes } from "../../config/groups/cluster_mounts.ts";
 import { mailNotes } from "../../admin/host_checks/mail_notes.ts";
 import { restrictionsOf } from "../../admin/host_checks/system_programs.ts";
-import { platformWarnings } from "../../admin/host_checks/platform/platform.ts";
+import { textsOf } from "../../resource/host/host_check.ts";
 import { defineCommand } from "../base/command.ts";
 import { EXIT } from "../../base/exit.ts";
 import { isDemoMachine } from "../../os/demo_machine.ts";
@@ -82,7 +82,9 @@ export async function runCheck(
     reportTls(config, options);
   // A new node has no key yet, and --host still reports everything else that it is missing.
   if (!hasKeys && !options.host) return EXIT.usage;
-  const lacks = await hostFindings(config, findLocalNode(config, options));
+  const withAdvice = options.host === true;
+  const results = await checkHost(config, findLocalNode(config, options), { withAdvice });
+  const lacks = textsOf(results, "fault");
   if (options.host) {
     const { errors, warnings } = await agentFindings(config, localNode(config, options).name);
     lacks.push(...errors);
@@ -93,8 +95,7 @@ export async function runCheck(
   if (options.host) notes.push(...await mailNotes(config, localNode(config, options).name));
   notes.push(...lockNotes(config.groups));
   for (const text of notes) printError(`note: ${text}`);
-  const risks = options.host ? await platformWarnings(config, localNode(config, options)) : [];
-  for (const text of risks) printError(`warning: ${text}`);
+  for (const text of textsOf(results, "advice", "unknown")) printError(`warning: ${text}`);
   if (options.host) {
     (await accountNotes(config, localNode(config, options).name)).forEach((it) => printError(it));
   }

@@ -1,7 +1,6 @@
 /** Checks a resource against the metadata of its OCF resource agent. */
 import { formatDuration } from "../../config/syntax/units.ts";
 import type { OcfResource } from "../../config/types.ts";
-import { withTimeout } from "../../os/process/timers.ts";
 import { agentPath, OcfKind } from "../kinds/ocf.ts";
 import {
   needsPacemaker,
@@ -12,20 +11,18 @@ import {
 import { isProgram } from "../process/program.ts";
 import { idleContext } from "./prerequisites.ts";
 
-/** The timeout of the resource agent, in milliseconds. */
-const TIMEOUT_MS = 10_000;
-
 /** With `isFirst`, nothing starts before the resource, so its agent also validates the parameters. */
 export async function ocfFindings(
   resource: OcfResource,
   isFirst: boolean,
   node: string,
+  signal: AbortSignal,
 ): Promise<string[]> {
   const path = agentPath(resource);
   if (!isProgram(path)) {
     return [`cannot find the resource agent ${path}. Install the package that provides it`];
   }
-  const metadata = await withTimeout(TIMEOUT_MS, (signal) => readMetadata(resource, signal));
+  const metadata = await readMetadata(resource, signal);
   const promotable = whyPromotable(resource, metadata);
   if (promotable !== null) return [promotable];
   if (needsPacemaker(resource)) {
@@ -46,7 +43,10 @@ export async function ocfFindings(
       findings.push(`the resource agent requires the parameter ${name}`);
     }
   }
-  if (isFirst && findings.length === 0) findings.push(...await validate(resource, node));
+  if (isFirst && findings.length === 0) {
+    const why = await new OcfKind(resource, idleContext(node)).whyInvalid(signal);
+    if (why !== null) findings.push(why);
+  }
   for (const action of ["start", "stop", "monitor"] as const) {
     const advised = metadata.timeouts[action] ?? 0;
     if (advised <= resource[`${action}Timeout`]) continue;
@@ -54,10 +54,4 @@ export async function ocfFindings(
     findings.push(`the resource agent recommends ${key} = "${formatDuration(advised)}" or more`);
   }
   return findings;
-}
-
-async function validate(resource: OcfResource, node: string): Promise<string[]> {
-  const kind = new OcfKind(resource, idleContext(node));
-  const why = await withTimeout(TIMEOUT_MS, (signal) => kind.whyInvalid(signal));
-  return why === null ? [] : [why];
 }

@@ -1,24 +1,23 @@
 /** Checks the prerequisites of a group on this machine, as far as possible without starting it. */
-import { errorMessage } from "../../base/errors.ts";
 import { KIND_TRAITS, providesVolume } from "../../config/constraints/kind_traits.ts";
 import type { Config, ResourceConfig } from "../../config/types.ts";
-import { pause, withTimeout } from "../../os/process/timers.ts";
 import type { ResourceContext } from "../kind.ts";
 import type { Earlier } from "../preflight.ts";
 import { createResource } from "../runner/resource.ts";
 import { checkValueFiles, valueFilesOf } from "../value_files.ts";
+import {
+  type CheckResult,
+  EVERYWHERE,
+  type HostCheck,
+  orRejection,
+  runChecks,
+} from "./host_check.ts";
 
 /**
- * How long the checks of one resource may take, in milliseconds. After a timeout the earlier result
+ * How long a check of one resource may take, in milliseconds. After a timeout the earlier result
  * stands, so a move must give up first: it would take that result for a new one.
  */
-const TIMEOUT_MS = { usual: 10_000, patient: 40_000 } as const;
-
-/** A missing prerequisite of the resource with this id. */
-export interface Lack {
-  readonly id: string;
-  readonly why: string;
-}
+export const TIMEOUT_MS = { usual: 10_000, patient: 40_000 } as const;
 
 /** The parts of a resource's context that the caller knows, and that allow more checks. */
 export type Known =
@@ -29,72 +28,58 @@ export type Known =
     readonly providers?: Earlier;
     /** Whether no command is waiting for the result, so that a busy machine can be given time. */
     readonly isInBackground?: boolean;
-    /** The result of the previous check. It remains valid if its resource does not answer now. */
-    readonly previous?: Lack | undefined;
-    /** Collects the resources whose latest check has passed. If given, no other passes by a timeout. */
-    readonly passed?: WeakSet<ResourceConfig>;
+    /** Begins the messages about the resource with this id. By default, they begin with the id. */
+    readonly about?: (id: string) => string;
   };
 
-/** The first reason why `node`, this machine, would refuse to start these resources, or null. */
-export async function missingPrerequisite(
-  resources: readonly ResourceConfig[],
+/**
+ * Tests whether `node`, this machine, would refuse to start these resources. Returns the first fault,
+ * otherwise the first test without an answer, and null if all have passed.
+ */
+export async function testPrerequisites(
+  resources: Earlier,
   node: string,
   known: Known = {},
-): Promise<string | null> {
-  const lack = await firstLack(resources, node, known);
-  return lack && describeLack(lack);
-}
-
-/** The text of a lack in messages and in the status. */
-export function describeLack({ id, why }: Lack): string {
-  return `${id}: ${why}`;
-}
-
-/** The first of these resources that `node`, this machine, would refuse to start, or null. */
-export async function firstLack(
-  resources: readonly ResourceConfig[],
-  node: string,
-  known: Known,
-): Promise<Lack | null> {
-  for (const [index, resource] of resources.entries()) {
-    const why = await refusalOf(resource, resources.slice(0, index), node, known);
-    if (why !== null) return { id: resource.id, why };
-    // Heartbeats must continue while a hundred addresses are checked.
-    await pause(0);
+): Promise<CheckResult | null> {
+  let unknown: CheckResult | null = null;
+  for await (const result of runChecks(startChecks(resources, node, known), "agent")) {
+    if (result.outcome === "fault") return result;
+    if (result.outcome === "unknown") unknown ??= result;
   }
-  return null;
+  return unknown;
 }
 
-/** The result of one resource's preflight: the reason and the fix, or null. */
-export function refusalOf(
+/** The rows for the preflights of a group's resources. */
+export function startChecks(resources: Earlier, node: string, known: Known): HostCheck[] {
+  return resources.map((each, index) => startCheck(each, resources.slice(0, index), node, known));
+}
+
+/** The row for one resource's preflight. `own` are the resources that its group starts earlier. */
+export function startCheck(
   resource: ResourceConfig,
   own: Earlier,
   node: string,
-  { providers = [], isInBackground, previous, passed, ...known }: Known = {},
-): Promise<string | null> {
-  // Other groups provide storage and daemons. A missing interface is still worth a report.
-  const before = KIND_TRAITS[resource.kind].provides === "network" ? own : [...providers, ...own];
-  const mounts = [...before, resource].flatMap((one) => one.kind === "mount" ? [one.path] : []);
-  const context = { ...idleContext(node), ...known, mounts };
-  const timeout = isInBackground || known.isBeforeMove ? TIMEOUT_MS.patient : TIMEOUT_MS.usual;
-  return withTimeout(timeout, async (signal) => {
-    try {
-      if (providesVolume(resource.kind)) return null;
+  { providers = [], isInBackground, about = (id) => `${id}: `, ...known }: Known,
+): HostCheck & { readonly about: string } {
+  return {
+    name: "its prerequisites",
+    about: about(resource.id),
+    places: EVERYWHERE,
+    refuses: known.group,
+    timeout: isInBackground || known.isBeforeMove ? TIMEOUT_MS.patient : TIMEOUT_MS.usual,
+    run: orRejection(async (signal) => {
+      if (providesVolume(resource.kind)) return [];
+      // Other groups provide storage and daemons. A missing interface is still worth a report.
+      const before = KIND_TRAITS[resource.kind].provides === "network"
+        ? own
+        : [...providers, ...own];
+      const mounts = [...before, resource].flatMap((one) => one.kind === "mount" ? [one.path] : []);
+      const context = { ...idleContext(node), ...known, mounts };
       await checkValueFiles(valueFilesOf(resource), mounts);
       await createResource(resource, context).preflight(before, signal);
-      signal.throwIfAborted();
-      passed?.add(resource);
-      return null;
-    } catch (error) {
-      if (!signal.aborted) {
-        passed?.delete(resource);
-        return errorMessage(error);
-      }
-      if (previous?.id === resource.id) return previous.why;
-      if (passed?.has(resource) ?? true) return null;
-      return `the test of its prerequisites did not finish within ${timeout / 1000} s`;
-    }
-  });
+      return [];
+    }),
+  };
 }
 
 /** The context of a resource that is checked but never started. */

@@ -54,8 +54,8 @@ export async function checkPrograms(
       throw new Error(`the directory ${directory} does not exist. Create it or correct its path`);
     });
   }
-  const [first] = await missingPrograms(commands, before, setting);
-  if (first !== undefined) throw new Error(first);
+  const missing = await missingPrograms(commands, before, setting);
+  if (missing.length > 0) throw new Error(missing.join("; "));
 }
 
 /** Rejects if a script that a package provides is missing. `noun` names it in the message. */

@@ -5,7 +5,8 @@ import type { Config } from "../../../config/types.ts";
 import type { ConfigStatus, StatusDocument } from "../../../status/types.ts";
 import { CommandError } from "../../../base/exit.ts";
 import { statIfExists } from "../../../os/disk/file_errors.ts";
-import { hostFindings } from "../../host_checks/check_host.ts";
+import { textsOf } from "../../../resource/host/host_check.ts";
+import { checkHost } from "../../host_checks/check_host.ts";
 import { siblingPath } from "../../remote/replacement.ts";
 import type { HostFacts, Pending } from "../facts.ts";
 import { inspectAgentService } from "./agent_service.ts";
@@ -77,8 +78,9 @@ export async function surveyHost(
     ? await inspectPreparation(config, node, blueprints)
     : undefined;
   const prepares = preparation && preparationWork(preparation).length > 0 ? preparation.groups : [];
+  const checked = await checkHost(config, own, { planned: { paths, disables, takes, prepares } });
   const findings = [
-    ...await hostFindings(config, own, { paths, disables, takes, prepares }),
+    ...textsOf(checked, "fault"),
     ...taken.flatMap(bootFindings),
     ...spaceFindings(config, node),
   ];
@@ -104,6 +106,7 @@ export async function surveyHost(
     strays: await findStrays(config, node, status),
     preparation,
     findings,
+    unanswered: textsOf(checked, "unknown"),
   };
 }
 

@@ -84,6 +84,9 @@ export function makePlan(target: Target, survey: Survey, choices: Choices): Plan
   if (hasWork) obstacles.push(...refusals(situation));
   const findings = hosts.flatMap(({ node, findings }) => findings.map((it) => `${node}: ${it}`));
   (hasWork && !choices.ignoreChecks && !situation.isWayBack ? obstacles : notes).push(...findings);
+  notes.push(
+    ...hosts.flatMap(({ node, unanswered = [] }) => unanswered.map((it) => `${node}: ${it}`)),
+  );
   for (const node of situation.skipped) {
     notes.push(`${node} is skipped. Run this command again when it is back`);
   }

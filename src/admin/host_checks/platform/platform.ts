@@ -6,19 +6,11 @@ import { isInContainer } from "../../../os/process/container.ts";
 import { EXPIRY_DELAY_MS } from "../../../resource/service_address.ts";
 import { WITNESS_INSTANCES } from "../../witness_instances.ts";
 import { apparmorWarnings, type Machine, selinuxWarnings } from "./confinement.ts";
-import { blockedPorts, otherTraffic, peerConnections } from "./firewalld.ts";
+import { blockedPorts, otherTraffic } from "./firewalld.ts";
 import { query } from "./query.ts";
 
 /** The length of a lease, as a fraction of `deadtime`. */
 const LEASE = 0.8;
-
-/** The problems that keep the node from working. */
-export async function platformFindings(config: Config, { name }: NodeConfig): Promise<string[]> {
-  return [
-    ...ownInstances(config, name),
-    ...await blockedPorts(peerConnections(config, name), name),
-  ];
-}
 
 /** The problems with which the node may work nevertheless. */
 export async function platformWarnings(
@@ -38,7 +30,7 @@ export async function platformWarnings(
 }
 
 /** Keeps `bascule apply` from starting a second agent, without the votes of the first. */
-function ownInstances({ cluster }: Config, node: string): string[] {
+export function ownInstances({ cluster }: Config, node: string): string[] {
   return namesIn(WITNESS_INSTANCES).filter((name) =>
     loadConfig(`${WITNESS_INSTANCES}/${name}/bascule.toml`).config?.cluster.name === cluster.name
   ).map((name) =>

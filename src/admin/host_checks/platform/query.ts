@@ -3,11 +3,14 @@ import { runToEnd } from "../../../os/process/run_program.ts";
 
 const TIMEOUT_MS = 20_000;
 
-/** The output of a program, or "" if it is missing, fails or hangs. */
+/** The output of a program, or "" if it is missing or fails. Rejects if it hangs. */
 export type Query = (program: string, ...args: string[]) => Promise<string>;
 
 /** Runs a program on this machine. */
 export const query: Query = async (...command) => {
   const result = await runToEnd(command, TIMEOUT_MS, { LC_ALL: "C" }).catch(() => null);
+  if (result?.outcome === "timed-out") {
+    throw new Error(`${command[0]} did not finish within ${TIMEOUT_MS / 1000} s`);
+  }
   return result?.outcome === "succeeded" ? result.stdout : "";
 };
