@@ -199,10 +199,8 @@ export class Agent {
       agent.#volumes.snapshots.observe(document, agent.#shell.state.config);
     });
     void agent.#groups.sweep(agent.#recordKnown.promise);
-    agent.#readiness = new ReadinessWatch(config, node.name, {
-      unready: (groups, causes) => agent.#dispatch({ type: "unready", groups, causes }),
-      ...agent.#groupsPorts(),
-    });
+    const ports = { ...agent.#groupsPorts(), profiles: agent.#groups.profiles };
+    agent.#readiness = new ReadinessWatch(config, node.name, ports);
     const started = `Agent started on ${node.name} (cluster ${config.cluster.name})`;
     agent.#note("info", "agent-started", started);
     init.configs.begin();

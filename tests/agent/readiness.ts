@@ -19,8 +19,7 @@ export async function lacksOf(groups: string, volume = ""): Promise<Record<strin
   const readiness = new ReadinessWatch(configOf(`${sample}\n${groups}\n${LAST}`), "a", {
     health: () => ({ state: "running" }) as ReturnType<ReadinessPorts["health"]>,
     note() {},
-    event() {},
-    unready: (lacks) => lacks.zz && resolve(lacks),
+    event: (event) => event.type === "unready" && event.groups.zz && resolve(event.groups),
   });
   return await promise.finally(() => readiness.close());
 }

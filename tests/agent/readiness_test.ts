@@ -43,8 +43,7 @@ Deno.test("a failed group is checked again without waiting for the next round", 
   const readiness = new ReadinessWatch(configOf(edited(['"ip:192.0.2.3/24"', resource])), "a", {
     health: () => ({ state: "running" }),
     note() {},
-    event() {},
-    unready: (lacks) => reports.push(lacks),
+    event: (event) => reports.push(event),
   });
   try {
     await sleep(500);
@@ -85,8 +84,7 @@ Deno.test("a check that times out neither passes nor clears a missing prerequisi
   const readiness = new ReadinessWatch({ ...config, groups: config.groups.slice(-1) }, "a", {
     health: () => ({ state: "running" }),
     note() {},
-    event: (event) => events.push(event),
-    unready: (lacks) => lack = lacks.zz,
+    event: (event) => event.type === "unready" ? lack = event.groups.zz : events.push(event),
   });
   try {
     await hangs();

@@ -5,7 +5,9 @@ import {
   obstructs,
   overlaps,
   portable,
+  preventsBind,
   takesClients,
+  withJoinedFamilies,
 } from "../../src/resource/profile/conflicts.ts";
 import type { Listener } from "../../src/os/net/listeners.ts";
 
@@ -77,4 +79,43 @@ Deno.test("a node's own address is recorded as its subnet, and a link-local one 
     [...portable(listeners.entries(), { virtual, present }).values()].map((it) => it.address),
     ["2001:db8:0:10::/60", "192.0.2.128/25"],
   );
+});
+
+/** `0.0.0.0` and `::` cover one family, and `*` covers both. */
+function tcp(address: string): Listener {
+  const family = ({ "0.0.0.0": "ipv4", "::": "ipv6" } as const)[address];
+  return { protocol: "tcp", port: 80, ...family ? { address: "*", family } : { address } };
+}
+
+// Breaks when a harmless neighbour refuses moves, or a taken port is forecast to work.
+Deno.test("a socket prevents a bind only on the same address, or with a wildcard of its family", () => {
+  const cases = [
+    ["*", "127.0.0.1", true],
+    ["*", "::", true],
+    ["0.0.0.0", "*", true],
+    ["0.0.0.0", "::", false],
+    ["0.0.0.0", "::1", false],
+    ["::", "fe80::1", true],
+    ["192.0.2.50", "0.0.0.0", true],
+    ["192.0.2.50", "::", false],
+    ["192.0.2.50", "127.0.0.1", false],
+    ["192.0.2.50", "192.0.2.51", false],
+    ["127.0.0.1", "127.0.0.1", true],
+    ["192.168.122.0/24", "192.168.122.1", true],
+    ["192.0.2.0/25", "192.0.2.2", false],
+    ["192.0.2.0/25", "*", true],
+    ["198.51.100.0/24", "*", false],
+  ] as const;
+  const node = { virtual, present };
+  for (const [wanted, socket, expected] of cases) {
+    assert.equal(preventsBind(tcp(wanted), tcp(socket), node), expected, `${wanted} ${socket}`);
+  }
+  assert.ok(!preventsBind(tcp("*"), { ...tcp("*"), protocol: "udp" }, node));
+  assert.ok(!preventsBind(tcp("*"), { ...tcp("*"), port: 81 }, node));
+});
+
+Deno.test("a service with a wildcard for each family is recorded as listening on both", () => {
+  assert.deepEqual(withJoinedFamilies(["0.0.0.0", "::"].map(tcp)), ["*", "*"].map(tcp));
+  const single = ["0.0.0.0", "::1"].map(tcp);
+  assert.deepEqual(withJoinedFamilies(single), single);
 });

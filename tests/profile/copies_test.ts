@@ -12,6 +12,13 @@ systemdTest(
   { needs: ["python3"] },
 );
 
+systemdTest(
+  "another program on a service's port is reported, but not its own unit or socket unit",
+  ["../profile/holder_scenario.ts"],
+  60,
+  { needs: ["python3"] },
+);
+
 // Breaks when the mount point itself is skipped, or a file name is read as an option or as two names.
 testUnless(
   whyNot(["root"]),

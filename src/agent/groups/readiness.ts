@@ -3,27 +3,26 @@
  * passive node is reported before a failover. A failure holds up planned moves but no failover,
  * because only an actual start is conclusive.
  */
-import type { Cause, Fault } from "../../base/causes.ts";
+import type { Fault } from "../../base/causes.ts";
 import type { LogEvent } from "../../protocol/messages.ts";
 import type { Config, GroupConfig } from "../../config/types.ts";
 import type { Finding } from "../../protocol/config_hints.ts";
 import { runChecks } from "../../resource/host/host_check.ts";
 import type { VolumeStatus } from "../../status/types.ts";
 import type { GroupsPorts } from "./groups_ports.ts";
-import { groupChecks } from "./start_checks.ts";
+import { groupChecks, type Profiles, servicePortCheck } from "./start_checks.ts";
 import type { VolumePorts } from "./volume_control.ts";
 
 /**
  * Milliseconds between two checks. They are more frequent while a prerequisite is missing, so that
- * a fix is noticed quickly.
+ * a fix is noticed quickly. Ports are taken more often than programs vanish, and are cheap to check.
  */
-const PAUSES = { ready: 60_000, unready: 5000 } as const;
+const PAUSES = { ready: 60_000, unready: 5000, ports: 10_000 } as const;
 
 /** The callbacks from the readiness checks to the agent. */
 export interface ReadinessPorts
   extends Pick<VolumePorts, "health">, Pick<GroupsPorts, "runsElsewhere" | "event"> {
-  /** Reports the missing prerequisite of each group. Called only on changes. */
-  unready(groups: Readonly<Record<string, string>>, causes: Readonly<Record<string, Cause>>): void;
+  readonly profiles?: Profiles;
   /** Writes an event to the process log and the event log. */
   note(note: LogEvent): void;
 }
@@ -40,6 +39,7 @@ export class ReadinessWatch {
   readonly #unanswered = new Map<string, string>();
   readonly #tlsProblems = new Map<string, string | null>();
   #timer: ReturnType<typeof setTimeout> | undefined;
+  #portTimer: ReturnType<typeof setTimeout> | undefined;
   #closed = false;
 
   constructor(config: Config, node: string, ports: ReadinessPorts) {
@@ -47,6 +47,7 @@ export class ReadinessWatch {
     this.#node = node;
     this.#ports = ports;
     void this.#check();
+    this.#schedulePorts();
   }
 
   /** Applies a new configuration. */
@@ -96,6 +97,7 @@ export class ReadinessWatch {
   close(): void {
     this.#closed = true;
     clearTimeout(this.#timer);
+    clearTimeout(this.#portTimer);
   }
 
   async #check(): Promise<void> {
@@ -124,6 +126,7 @@ export class ReadinessWatch {
       config,
       isBeforeMove,
       node: this.#node,
+      profiles: this.#ports.profiles,
       health: (volume) => this.#ports.health(volume),
       runsElsewhere: (name) => this.#ports.runsElsewhere?.(name) ?? false,
       tlsChecked: (volume, problem) => this.#tlsProblems.set(volume, problem),
@@ -154,13 +157,28 @@ export class ReadinessWatch {
     this.#timer = setTimeout(() => void this.#check(), pause);
   }
 
+  #schedulePorts(): void {
+    if (!this.#closed) this.#portTimer = setTimeout(() => void this.#checkPorts(), PAUSES.ports);
+  }
+
+  /** Brings the next check forward if a port of a ready group has been taken. */
+  async #checkPorts(): Promise<void> {
+    const checks = this.#groups
+      .filter(({ name }) => !this.#missing.has(name) && this.#ports.profiles?.store.of(name))
+      .map((group) => servicePortCheck(group, this.#config, this.#ports.profiles));
+    const results = await Array.fromAsync(runChecks(checks, "agent"));
+    if (!this.#closed && results.some(({ outcome }) => outcome === "fault")) await this.#check();
+    this.#schedulePorts();
+  }
+
   #announce(): void {
     const all = [...this.#missing];
     const known = all.filter(([, { cause }]) => cause !== "unknown");
-    this.#ports.unready(
-      Object.fromEntries(all.map(([group, { text }]) => [group, text])),
-      Object.fromEntries(known.map(([group, { cause }]) => [group, cause])),
-    );
+    this.#ports.event({
+      type: "unready",
+      groups: Object.fromEntries(all.map(([group, { text }]) => [group, text])),
+      causes: Object.fromEntries(known.map(([group, { cause }]) => [group, cause])),
+    });
   }
 
   #report(group: string, fault: Fault | null): void {

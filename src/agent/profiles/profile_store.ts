@@ -22,7 +22,12 @@ const service = shape.object({
   programs: shape.list(shape.object({ path: text, script: shape.optional(text) }, "drop")),
   ...accounts,
   listeners: shape.list(shape.object(
-    { protocol: shape.oneOf("tcp", "udp", "unix"), address: text, port: shape.count },
+    {
+      protocol: shape.oneOf("tcp", "udp", "unix"),
+      address: text,
+      port: shape.count,
+      family: shape.optional(shape.oneOf("ipv4", "ipv6")),
+    },
     "drop",
   )),
 }, "drop");

@@ -2,7 +2,7 @@
 import { errorMessage } from "../../base/errors.ts";
 import { mountPointOf } from "../../config/constraints/kind_traits.ts";
 import type { Config, ResourceConfig } from "../../config/types.ts";
-import { type Listener, listeningSockets } from "../../os/net/listeners.ts";
+import { type Listener, listeningSockets, withFamilies } from "../../os/net/listeners.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import { waitAtMost, withTimeout } from "../../os/process/timers.ts";
 import { isObservable, madePortable, observeService } from "../../resource/profile/observation.ts";
@@ -89,6 +89,11 @@ export class ProfileWatch {
     this.#observeAfter(this.#pause = PAUSE.first);
   }
 
+  /** Whether all resources of a group with a profile are up on this node. */
+  isRunning(group: string): boolean {
+    return this.#running.has(group);
+  }
+
   /** Why the profile of a running group is outdated, so that copies on its ports may go unnoticed. */
   failure(group: string, now = runningMs()): string | undefined {
     const { triedSince = Infinity, error } = this.#running.get(group) ?? {};
@@ -119,7 +124,7 @@ export class ProfileWatch {
       !isBusy && (began - since < PAUSE.usual || began - observedAt > PAUSE.usual / 2)
     );
     const sockets = due.length > 0 ? listeningSockets() : Promise.resolve([]);
-    const listening = sockets.then((all) => madePortable(all, this.virtualAddresses));
+    const listening = sockets.then((all) => madePortable(withFamilies(all), this.virtualAddresses));
     // A process that hangs must not delay the observation of the other groups.
     await waitAtMost(
       PAUSE.usual,

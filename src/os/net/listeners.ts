@@ -3,6 +3,7 @@ import { formatIp } from "../../base/ip.ts";
 import { identityOf } from "../process/process.ts";
 import { socketInodesOf } from "../process/open_sockets.ts";
 import { inSlices } from "../process/turns.ts";
+import { decodeAttributes } from "./netlink_message.ts";
 import { dumpOf, NETLINK } from "./netlink_socket.ts";
 
 /** A socket that waits for clients. Profiles store it, so the property names are a format. */
@@ -12,13 +13,20 @@ export interface Listener {
   readonly address: string;
   /** 0 for a Unix socket. */
   readonly port: number;
+  /** Present if the address is `*`, and is known to cover only one family. */
+  readonly family?: "ipv4" | "ipv6";
 }
 
 type Entry = [inode: number, listener: Listener];
 
 const PROTOCOLS = ["tcp", "udp", "unix"] as const;
 const TCPDIAG_GETSOCK = 18;
+const SOCK_DIAG_BY_FAMILY = 20;
 const AF_INET = 2;
+const AF_INET6 = 10;
+const PROTOCOL_NUMBERS = { tcp: 6, udp: 17 } as const;
+const INET_DIAG_SKV6ONLY = 11;
+const DIAG_MESSAGE_LENGTH = 72;
 /** The state of a socket that has no peer. */
 const WAITING = { tcp: 10, udp: 7 } as const;
 /** Offsets in `struct inet_diag_req` and `struct inet_diag_msg`. */
@@ -40,6 +48,38 @@ export async function listeningSockets(
     else found.push(pid === "self" && askKernel() || await inTables("tcp", pid));
   }
   return new Map(found.flat());
+}
+
+/** Adds `family` to sockets of this network namespace, as far as the kernel reports it. */
+export function withFamilies(
+  sockets: Iterable<readonly [number, Listener]>,
+): Map<number, Listener> {
+  const found = new Map(sockets);
+  for (const protocol of ["tcp", "udp"] as const) {
+    if (!found.values().some((it) => it.protocol === protocol && it.address === "*")) continue;
+    for (const body of [AF_INET, AF_INET6].flatMap((family) => dumpFamily(family, protocol))) {
+      const inode = new DataView(body.buffer, body.byteOffset).getUint32(OFFSETS.inode, true);
+      const listener = found.get(inode);
+      if (listener?.address !== "*") continue;
+      // The only other wildcard of an IPv6 socket is ::ffff:0.0.0.0.
+      const isIpv4 = body[0] === AF_INET || body[OFFSETS.address + 10] !== 0;
+      const isIpv6 = decodeAttributes(body, DIAG_MESSAGE_LENGTH).get(INET_DIAG_SKV6ONLY)?.[0] === 1;
+      if (isIpv4 || isIpv6) found.set(inode, { ...listener, family: isIpv4 ? "ipv4" : "ipv6" });
+    }
+  }
+  return found;
+}
+
+function dumpFamily(family: number, protocol: "tcp" | "udp"): Uint8Array<ArrayBuffer>[] {
+  // struct inet_diag_req_v2: the family, the protocol, two further bytes, and the states.
+  const request = new Uint8Array(56);
+  request.set([family, PROTOCOL_NUMBERS[protocol]]);
+  new DataView(request.buffer).setUint32(4, 1 << WAITING[protocol], true);
+  try {
+    return dumpOf(NETLINK.SOCK_DIAG, SOCK_DIAG_BY_FAMILY, request, "listening sockets");
+  } catch {
+    return []; // The kernel lacks IPv6, tcp_diag or udp_diag.
+  }
 }
 
 /** The inodes of the sockets that a process has open. */

@@ -13,6 +13,7 @@ const AF_UNIX = 1;
 const AF_INET = 2;
 const AF_INET6 = 10;
 const SOCK_STREAM = 1;
+const SOCK_DGRAM = 2;
 const SOCK_CLOEXEC = 0o2000000;
 const SOL_SOCKET = 1;
 const SO_REUSEADDR = 2;
@@ -207,6 +208,22 @@ export function isTcpPortTaken(host: string, port: number): boolean {
     return false;
   } catch (error) {
     return error instanceof OsError && error.errno === ERRNO.EADDRINUSE;
+  }
+}
+
+/** Whether a UDP port is in use by a socket that does not permit others to share it. */
+export function isUdpPortExclusive(host: string, port: number): boolean {
+  const sockaddr = encodeInetSockaddr(host, port);
+  const fd = check(libc.socket(sockaddr[0]!, SOCK_DGRAM | SOCK_CLOEXEC, 0), "socket", host);
+  try {
+    setOption(fd, SOL_SOCKET, SO_REUSEADDR, 1, "SO_REUSEADDR");
+    if (sockaddr[0] === AF_INET6) setOption(fd, IPPROTO_IPV6, IPV6_V6ONLY, 1, "IPV6_V6ONLY");
+    check(libc.bind(fd, sockaddr, sockaddr.length), "bind", host);
+    return false;
+  } catch (error) {
+    return error instanceof OsError && error.errno === ERRNO.EADDRINUSE;
+  } finally {
+    closeQuietly(fd);
   }
 }
 

@@ -64,6 +64,34 @@ export function obstructs(service: readonly Listener[], other: Listener): boolea
   return !isLocal(other) && takesClients(service, other, []);
 }
 
+/**
+ * Whether bind(2) would refuse a listener of a profile because of a socket of this node, unless both
+ * agree to share the port. A subnet with several own addresses is free if any of them is.
+ */
+export function preventsBind(wanted: Listener, socket: Listener, node: Addresses): boolean {
+  if (!hasSamePort(wanted, socket)) return false;
+  const families = [wanted, socket].map(familyOf);
+  if (families.includes("ipv4") && families.includes("ipv6")) return false;
+  if (!wanted.address.includes("/")) {
+    return wanted.address === socket.address ||
+      [wanted.address, socket.address].includes(ANY_ADDRESS);
+  }
+  const own = node.present().filter((each) => subnetOf(each) === wanted.address)
+    .map((each) => each.replace(/\/.*/, "")).filter((each) => !node.virtual.includes(each));
+  return own.length > 0 && own.every((each) => [each, ANY_ADDRESS].includes(socket.address));
+}
+
+/** Replaces two wildcard listeners that differ only in their family with one for both families. */
+export function withJoinedFamilies(listeners: readonly Listener[]): Listener[] {
+  return listeners.map((listener) => {
+    const { family, ...both } = listener;
+    const hasOther = listeners.some((other) =>
+      other.address === ANY_ADDRESS && other.family !== family && hasSamePort(other, listener)
+    );
+    return hasOther ? both : listener;
+  });
+}
+
 /** Whether a socket receives the clients of a service that is listening beside it. */
 export function takesClients(
   service: readonly Listener[],
@@ -94,6 +122,12 @@ export function isLocal({ protocol, address }: Listener): boolean {
 export function listenerText({ protocol, address, port }: Listener): string {
   if (protocol === "unix") return address;
   return `${protocol} ${address.includes(":") ? `[${address}]` : address}:${port}`;
+}
+
+/** Undefined for both families. */
+function familyOf({ address, family }: Listener): Listener["family"] {
+  if (address === ANY_ADDRESS) return family;
+  return address.includes(":") ? "ipv6" : "ipv4";
 }
 
 function hasSamePort(one: Listener, other: Listener): boolean {

@@ -8,7 +8,7 @@ import { executableOf, parentOf, type ProcessIdentity } from "../../os/process/p
 import { inSlices } from "../../os/process/turns.ts";
 import { hasDropIn } from "../process/unit_mark.ts";
 import { namesOf } from "./account_names.ts";
-import { portable } from "./conflicts.ts";
+import { type Addresses, portable, withJoinedFamilies } from "./conflicts.ts";
 import type { Listener } from "../../os/net/listeners.ts";
 import type { Program, ServiceProfile } from "./profile_types.ts";
 import { programOf } from "./programs.ts";
@@ -38,8 +38,11 @@ export function madePortable(
   listening: Iterable<readonly [number, Listener]>,
   virtual: readonly string[],
 ): Map<number, Listener> {
-  const present = () => Deno.networkInterfaces().map(({ cidr }) => cidr);
-  return portable(listening, { virtual, present });
+  return portable(listening, addressesOfNode(virtual));
+}
+
+export function addressesOfNode(virtual: readonly string[]): Addresses {
+  return { virtual, present: () => Deno.networkInterfaces().map(({ cidr }) => cidr) };
 }
 
 /**
@@ -68,7 +71,7 @@ export async function observeService(
     programs: await programsOf(listeners, all),
     users: await namesOf("passwd", all.map(({ uid }) => uid)),
     groups: await namesOf("group", all.flatMap(({ gids }) => gids)),
-    listeners: [...listeners.values()].flat(),
+    listeners: withJoinedFamilies([...listeners.values()].flat()),
   };
 }
 

@@ -207,10 +207,10 @@ async function suspectsAmong(
 }
 
 /** An administrator has set up such a process, or it cannot give any client the wrong data. */
-async function excuseOf(
+export async function excuseOf(
   { listeners }: ServiceProfile,
   { pid }: FileUser,
-  sockets: Copy["sockets"],
+  sockets: ReadonlyMap<number, Listener>,
 ): Promise<string | null> {
   const keeper = await keeperOf(pid);
   if (keeper !== null) return `belongs to ${keeper}`;
@@ -218,7 +218,7 @@ async function excuseOf(
   return isApart ? "listens only on the loopback interface" : null;
 }
 
-async function runsProgramOf({ programs }: ServiceProfile, pid: number): Promise<boolean> {
+export async function runsProgramOf({ programs }: ServiceProfile, pid: number): Promise<boolean> {
   const program = await programOf(pid);
   return program !== null && programs.some((each) => programKey(each) === programKey(program));
 }
