@@ -17,6 +17,8 @@ export type Trait =
   | "group-state"
   /** While it lasts, other problems of its subject are not listed or cannot be observed. */
   | "hides"
+  /** A start on another node could change the data or serve the wrong data, so `apply` runs no drill. */
+  | "data-doubt"
   /** It is listed only if there is no other warning. */
   | "residual";
 

@@ -43,9 +43,9 @@ export const GROUP_CODES = {
     LIMITS.outage,
     "No node other than the active node has a result for a group's `endpoint`.",
   ),
-  // Only another move to that node can end it.
+  // Only another move to that node can end it, and an update may change the answer on purpose.
   "endpoint-differs": warning(
-    { update: "stops", apply: "ignores", traits: [] },
+    { update: "acknowledgeable", apply: "ignores", traits: [] },
     "A group's `endpoint` did not answer on a node as it did on the previous one. The problem ends " +
       "when the group has served from that node, and prevents neither a drill nor a failover.",
   ),
@@ -104,13 +104,13 @@ export const GROUP_CODES = {
     "A resource was restarted after a failure at least 3 times in 24 hours on one node.",
   ),
   "guest-data-at-risk": critical(
-    { update: "stops", apply: "waits", traits: [] },
+    { update: "stops", apply: "waits", traits: ["data-doubt"] },
     "A running virtual machine has other disks than its XML file specifies, or its TPM state or " +
       "UEFI variables cannot be saved or are blank substitutes for the originals.",
   ),
   // It appears during an upgrade, and its fix requires the new version on all nodes.
   "guest-state-local": warning(
-    { update: "ignores", apply: "waits", traits: [] },
+    { update: "ignores", apply: "waits", traits: ["data-doubt"] },
     "A disk, the TPM state or the UEFI variables of a virtual machine are not replicated.",
   ),
   "guest-memory-short": warning(
@@ -118,11 +118,11 @@ export const GROUP_CODES = {
     "The virtual machines that a node would run after a failover need more memory than it has.",
   ),
   "stray-copy": critical(
-    { update: "stops", apply: "waits", traits: [] },
+    { update: "stops", apply: "waits", traits: ["data-doubt"] },
     "A copy of a service runs on a node where the cluster has not started it.",
   ),
   "hidden-files": warning(
-    { update: "acknowledgeable", apply: "waits", traits: [] },
+    { update: "acknowledgeable", apply: "waits", traits: ["data-doubt"] },
     "Files were written to a mount point while it was not mounted, and the mount has hidden them.",
   ),
   "stray-search-failed": warning(

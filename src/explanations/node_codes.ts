@@ -243,7 +243,7 @@ export const NODE_CODES = {
     "A pushed configuration is waiting for a node, a replica, a group or the end of maintenance mode.",
   ),
   "account-differs": warning(
-    { update: "acknowledgeable", apply: "ignores", traits: [] },
+    { update: "acknowledgeable", apply: "ignores", traits: ["data-doubt"] },
     "The account of a service is missing on a node, or has different ids.",
   ),
   // A change of one node after the other causes this problem and the next two on its way.

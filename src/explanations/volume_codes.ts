@@ -28,7 +28,7 @@ export const VOLUME_CODES = {
     "The disk of a replica has completed no request for 10 s.",
   ),
   "disk-changed": warning(
-    { update: "stops", apply: "halts", traits: ["hides"] },
+    { update: "stops", apply: "halts", traits: ["data-doubt", "hides"] },
     "The disk of a replica was used outside bascule. The problem is critical if no unchanged " +
       "replica is up to date.",
   ),
@@ -65,11 +65,11 @@ export const VOLUME_CODES = {
     "A replica makes no attempt to connect, usually after `bascule volume disconnect`.",
   ),
   "data-lost": critical(
-    { update: "stops", apply: "waits", traits: [] },
+    { update: "stops", apply: "waits", traits: ["data-doubt"] },
     "No up-to-date replica can read some blocks of a volume.",
   ),
   "checksum-mismatch": critical(
-    { update: "stops", apply: "waits", traits: [] },
+    { update: "stops", apply: "waits", traits: ["data-doubt"] },
     "Some blocks of a volume contradict their checksum, and were not repaired automatically.",
   ),
   "disk-errors": warning(
@@ -81,7 +81,7 @@ export const VOLUME_CODES = {
     "The scheduled scrub of a volume has been due for a whole interval.",
   ),
   "replicas-differ": warning(
-    { update: "stops", apply: "waits", traits: [] },
+    { update: "stops", apply: "waits", traits: ["data-doubt"] },
     "A verification has found blocks that differ between the replicas.",
   ),
   "disk-slow": warning(

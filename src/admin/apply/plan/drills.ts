@@ -4,6 +4,7 @@ import { constraintsOf } from "../../../config/constraints/constraints.ts";
 import { isInstance } from "../../../config/constraints/instances.ts";
 import { isPrimaryGroup } from "../../../config/constraints/shared.ts";
 import type { Config, GroupConfig } from "../../../config/types.ts";
+import { hasTrait } from "../../../explanations/problem_codes.ts";
 import { MISSING } from "../../../resource/comparison/inventory.ts";
 import { subjectsOf } from "../../../resource/comparison/subjects.ts";
 import { evidenceDigest } from "../../../status/evidence/records.ts";
@@ -14,19 +15,6 @@ import { awaitsReference } from "../../drill/confirmation.ts";
 import type { DrillStep, Outlook, Plan } from "../steps.ts";
 import { withDependentUnits } from "./interruptions.ts";
 import { type Situation, step } from "./situation.ts";
-
-/** With these problems, a start on another node could change the data, or serve the wrong data. */
-const DOUBTS_ABOUT_DATA = [
-  "account-differs",
-  "hidden-files",
-  "stray-copy",
-  "guest-state-local",
-  "guest-data-at-risk",
-  "disk-changed",
-  "replicas-differ",
-  "checksum-mismatch",
-  "data-lost",
-];
 
 /** Why a drill cannot begin now. */
 export interface Hindrance {
@@ -134,7 +122,7 @@ function differentVersion({ comparison = [] }: StatusDocument, name: string): st
 
 function doubtAboutData(status: StatusDocument, group: GroupStatus): string | undefined {
   const found = reportedHealth(status).problems.find(({ code, subject: { kind, name } }) =>
-    DOUBTS_ABOUT_DATA.includes(code) &&
+    hasTrait(code, "data-doubt") &&
     (kind === "volume"
       ? group.resources.some(({ id }) => id === `volume:${name}` || id === `attachment:${name}`)
       : name === group.name)
