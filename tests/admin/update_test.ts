@@ -1,7 +1,8 @@
 /** The steps of `bascule update` on a model of a cluster, interrupted at every point. */
 import assert from "node:assert/strict";
 import type { Progress } from "../../src/admin/update/progress_file.ts";
-import { Rollout } from "../../src/admin/update/rollout.ts";
+import { NodeNeeded, Rollout } from "../../src/admin/update/rollout.ts";
+import { CommandError } from "../../src/base/exit.ts";
 import { howToContinue } from "../../src/cli/operate/update.ts";
 
 const NODES = ["node1", "node2", "witness"];
@@ -23,6 +24,8 @@ class Model {
   downFor = 3;
   /** The node on which the group cannot start. */
   broken = "";
+  /** Whether the agent is newer than 0.5.0, and so ends a standby whose group cannot start. */
+  takesStandbyBack = false;
   /** The number of polls after which the group fails on node2. */
   lifetime = Infinity;
   /**
@@ -73,22 +76,34 @@ class Model {
     });
     const state = (node: string) =>
       this.down.has(node) ? "offline" : this.standby.has(node) ? "standby" : "online";
+    const isPassing = !(this.failsCheck && this.owner === "");
+    const objectionTo = (node: string) => {
+      if (state(node) !== "online") return state(node) === "standby" ? "standby" : "unreachable";
+      if (this.failed[node] !== undefined) return "banned";
+      return isPassing ? null : "check-failed";
+    };
     return {
-      quorum: { have: true },
+      node: this.self,
+      quorum: { have: true, mode: "majority", votes: 3 - this.down.size, expected: 3 },
+      volumes: [],
       nodes: NODES.map((name) => ({
         name,
         role: name === "witness" ? name : "data",
         state: state(name),
-        checks: { proxy: !(this.failsCheck && this.owner === "") },
+        links: [{ address: name, up: true }],
+        checks: { proxy: isPassing },
       })),
       groups: [{
         name: "web",
         owner: this.owner,
+        state: this.owner === "" ? "stopped" : "running",
+        resources: [],
         failed: this.failed,
         checks: [{ name: "proxy" }],
         candidates: ["node1", "node2"].map((node) => ({
           node,
-          against: this.failed[node] ?? null,
+          against: objectionTo(node),
+          objection: { code: objectionTo(node), check: "proxy" },
         })),
       }],
       health: {
@@ -130,6 +145,10 @@ class Model {
         this.log.push(`switchover ${node}`);
         if (this.owner === this.broken) {
           [this.owner, this.failed] = ["", { [this.broken]: "exit 1" }];
+          if (!this.takesStandbyBack) return;
+          this.owner = node;
+          this.standby.delete(node);
+          throw new CommandError("group web could not start");
         }
       },
       run: (node: string) => (this.#disturb("run", node), this.exitCode(node)),
@@ -196,6 +215,15 @@ Deno.test("a group that fails on the updated node returns to the node that is no
     await model.finish();
     assert.deepEqual([model.owner, model.log.slice(-2)], ["node2", ORDER.slice(-2)]);
   }
+});
+
+Deno.test("an update whose standby was taken back does not claim that the node is in standby mode", async () => {
+  const model = new Model("witness");
+  model.progress = { ...model.progress, done: ["witness"] };
+  model.broken = "node2";
+  model.takesStandbyBack = true;
+  await assert.rejects(model.run(), NodeNeeded);
+  assert.deepEqual([model.owner, model.log.at(-1)], ["node1", "switchover node1"]);
 });
 
 Deno.test("the advice for continuing an update says to omit --start-over", () => {
