@@ -9,6 +9,7 @@ import type { Config, GroupConfig, NodeConfig, VolumeConfig } from "../../../con
 import { findingsOf } from "../../../status/health/findings.ts";
 import type { Excuse, ObjectionCode } from "../../../status/health/objections.ts";
 import { pushedGroups } from "../../../status/health/pushed_groups.ts";
+import { Survey } from "../../../status/health/survey.ts";
 import { afterResyncs } from "../../../status/lagging_replicas.ts";
 import type { NodeStatus, StatusDocument, VolumeStatus } from "../../../status/types.ts";
 import { type Step, STEP_KINDS } from "../steps.ts";
@@ -132,6 +133,14 @@ function plannedNode(situation: Situation, { name, links, witness }: NodeConfig)
   };
 }
 
+/** The replicas that no resync will bring up to date, although the volume has data on a reachable node. */
+function stuckReplicas(status: StatusDocument, name: string): string[] {
+  const survey = new Survey(afterResyncs(status));
+  const volume = survey.document.volumes.find((each) => each.name === name);
+  if (!volume?.upToDate.some((node) => survey.isOnline(node))) return [];
+  return survey.replicasOf(volume).filter((node) => !volume.upToDate.includes(node));
+}
+
 function plannedVolume(
   { status, running, skipped }: Situation,
   steps: readonly Step[],
@@ -139,9 +148,8 @@ function plannedVolume(
 ): VolumeStatus {
   const { name, replicas } = volume;
   const before = running?.volumes.find((each) => each.name === name);
-  const present = status?.quorum.have && before && canonical(before) === canonical(volume)
-    ? afterResyncs(status).volumes.find((each) => each.name === name)
-    : undefined;
+  const isUnchanged = before !== undefined && canonical(before) === canonical(volume);
+  const stuck = status?.quorum.have && isUnchanged ? stuckReplicas(status, name) : [];
   // An agent opens its replicas again when it starts.
   const isOpenedAgain = (node: string) =>
     steps.some((step) =>
@@ -150,7 +158,7 @@ function plannedVolume(
         "disk" in step && step.volume === name)
     );
   const upToDate = replicas.map(({ node }) => node).filter((node) =>
-    !skipped.includes(node) && (!present || present.upToDate.includes(node) || isOpenedAgain(node))
+    !skipped.includes(node) && (!stuck.includes(node) || isOpenedAgain(node))
   );
   const link = { connection: "Connected", peers: [], generation: "" } as const;
   return { name, role: "Unknown", disk: "UpToDate", upToDate, ...link };
