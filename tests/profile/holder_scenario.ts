@@ -33,8 +33,8 @@ const anyIpv4 = (port: number, protocol: Listener["protocol"] = "tcp"): Listener
   { protocol, address: "*", port, family: "ipv4" }
 );
 
-async function taken(listener: Listener, staying: Listener[] = []): Promise<string> {
-  const service = { id: "app", units: [], programs: [], listeners: [listener] };
+async function taken(own: Listener | Listener[], staying: Listener[] = []): Promise<string> {
+  const service = { id: "app", units: [], programs: [], listeners: [own].flat() };
   const profile = { services: [service] } as unknown as Profile;
   const resources = [{ id: "app", kind: "systemd", unit: "app.service" } as ResourceConfig];
   const arrival = { profile, resources, virtual: [], staying: () => staying };
@@ -50,6 +50,10 @@ assert.equal(
   await taken(anyIpv4(701)),
   `app: tcp 127.0.0.1:701 is already in use by pid ${other} (python3)`,
 );
+// Breaks when a local resolver keeps BIND from a node, although BIND starts without that address.
+const local: Listener = { protocol: "tcp", address: "127.0.0.1", port: 701 };
+assert.match(await taken(local), /tcp 127.0.0.1:701/);
+assert.equal(await taken([local, { ...local, address: "192.0.2.3" }]), "");
 assert.match(await taken(anyIpv4(702)), /tcp \*:702/);
 assert.equal(await taken(anyIpv4(703)), "");
 assert.equal(await taken(anyIpv4(704)), "");

@@ -130,7 +130,8 @@ function familyOf({ address, family }: Listener): Listener["family"] {
   return address.includes(":") ? "ipv6" : "ipv4";
 }
 
-function hasSamePort(one: Listener, other: Listener): boolean {
+/** Whether two sockets have the same protocol and port. */
+export function hasSamePort(one: Listener, other: Listener): boolean {
   return one.protocol === other.protocol && one.port === other.port;
 }
 

@@ -10,7 +10,14 @@ import { socketInodesOf } from "../../os/process/open_sockets.ts";
 import { allPids, identityOf } from "../../os/process/process.ts";
 import { type FileUser, nameUsers, othersAmong } from "../mount/file_users.ts";
 import { isClusterCgroup } from "../process/unit_mark.ts";
-import { type Addresses, listenerText, obstructs, preventsBind } from "../profile/conflicts.ts";
+import {
+  type Addresses,
+  hasSamePort,
+  isLocal,
+  listenerText,
+  obstructs,
+  preventsBind,
+} from "../profile/conflicts.ts";
 import { addressesOfNode, madePortable } from "../profile/observation.ts";
 import type { Profile, ServiceProfile } from "../profile/profile_types.ts";
 import { hasSystemd, showProperty, unitsIn } from "../systemd/systemctl.ts";
@@ -47,7 +54,7 @@ export async function takenServicePorts(arrival: Arrival, signal: AbortSignal): 
   const { profile, resources, virtual } = arrival;
   const wanted = profile.services.filter(({ id }) => resources.some((each) => each.id === id))
     .flatMap((service) => service.listeners.map((listener) => ({ service, listener })))
-    .filter(({ listener }) => listener.protocol !== "unix");
+    .filter(({ service, listener }) => isNeeded(listener, service));
   const all = await listeningSockets(new Set(wanted.map(({ listener }) => listener.protocol)));
   const suspects = [...all]
     .filter(([, { port }]) => wanted.some(({ listener }) => listener.port === port));
@@ -66,6 +73,13 @@ export async function takenServicePorts(arrival: Arrival, signal: AbortSignal): 
   }
   holders.set(profile, current);
   return found;
+}
+
+/** Servers such as BIND and PostgreSQL start without their loopback address, and clients do not miss it. */
+function isNeeded(listener: Listener, { listeners }: ServiceProfile): boolean {
+  if (listener.protocol === "unix") return false;
+  return !isLocal(listener) ||
+    listeners.every((other) => !hasSamePort(listener, other) || isLocal(other));
 }
 
 function remains({ kind }: Holder, socket: Listener, arrival: Arrival, node: Addresses): boolean {
