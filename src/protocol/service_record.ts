@@ -26,5 +26,7 @@ export interface ServiceRecord {
   readonly epoch?: number;
   /** The answers that the other nodes got then. A server may answer each client differently. */
   readonly answers?: readonly string[];
+  /** Set if all of these answers were refusals, such as HTTP status 403. */
+  readonly refused?: boolean;
   readonly mismatch?: EndpointMismatch;
 }

@@ -65,6 +65,7 @@ export const serviceRecord = object({
   at: optional(count),
   epoch: optional(count),
   answers: optional(list(phrase)),
+  refused: optional(flag),
   mismatch: optional(mismatch),
 }, "drop");
 

@@ -136,6 +136,8 @@ export interface Outlook {
   readonly servedAt?: string;
   /** With `servedAt`: the group has no endpoint, so only its start was tested. */
   readonly onlyStarted?: true;
+  /** Why the failover might not work, as far as the run does not change the group. */
+  readonly doubt?: string;
 }
 
 /** The result of the planner. It must not be carried out if it has obstacles. */

@@ -24,8 +24,9 @@ export function awaitsReference(group: GroupStatus): boolean {
  * @param before the status of the group before the drill
  */
 export function canConfirm(before: GroupStatus, node: string): boolean {
-  return keepsRecord(before, node) &&
-    (before.endpoint === undefined || hasServed(before, before.owner));
+  const isJudged = hasServed(before, before.owner) ||
+    before.evidence?.some((each) => each.node === before.owner && each.mismatch !== undefined);
+  return keepsRecord(before, node) && (before.endpoint === undefined || isJudged === true);
 }
 
 /** Describes why the group does not work on the node, or returns null while it still may. */

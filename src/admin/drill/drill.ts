@@ -166,7 +166,7 @@ export class Drill {
       if (this.#interrupted) break;
       let problem = await this.#move(from, to).catch(textOf);
       // This wait is separate from the move, whose measurements poll too often for it.
-      if (to !== home && canConfirm(before, to)) problem ??= await this.#settle(to, true);
+      if (to !== home) problem ??= await this.#confirm(before, to);
       if (problem !== null && to !== home && this.#mustReturn) {
         const further = await this.#return(to, home).catch(textOf);
         return further === null ? problem : `${problem}\n${further}`;
@@ -174,6 +174,17 @@ export class Drill {
       if (problem !== null) return problem;
       from = to;
     }
+    return null;
+  }
+
+  /** Waits until the agents have recorded that the group serves from a node, if they can. */
+  async #confirm(before: GroupStatus, node: string): Promise<string | null> {
+    if (canConfirm(before, node)) return await this.#settle(node, true);
+    if (before.evidence === undefined) return null;
+    this.#terminal.printLine(
+      `The drill cannot confirm that ${this.#name} serves from ${node}, because a node has an ` +
+        "older version, or no other node has reached the endpoint.",
+    );
     return null;
   }
 
@@ -267,6 +278,9 @@ export class Drill {
         const { owner = null, movedTo } = group ?? {};
         const failure = group && failureOn(group, node, this.isImpatient);
         if (failure) return this.#giveUp(failure);
+        if (awaitsEvidence && this.#interrupted && group?.endpoint?.state === "down") {
+          return this.#giveUp(`${this.#name} does not answer on ${node}`);
+        }
         if (awaitsEvidence && group && !hasServed(group, node)) {
           left.push(group.endpoint?.failure ?? "the agents have not confirmed that it serves");
         }

@@ -51,7 +51,7 @@ function drillLines(step: DrillStep): string[] {
 }
 
 function outlookLine(outlook: Outlook, drills: readonly DrillStep[]): string {
-  const { group, node, failsOverTo, reason, servedAt, onlyStarted } = outlook;
+  const { group, node, failsOverTo, reason, servedAt, onlyStarted, doubt } = outlook;
   if (node === null) return `${group} does NOT run, because ${reason}.`;
   const runs = `${group} runs on ${node}`;
   if (reason !== null) return `${runs}. It CANNOT fail over, because ${reason}.`;
@@ -60,6 +60,7 @@ function outlookLine(outlook: Outlook, drills: readonly DrillStep[]): string {
     const until = drills.some((each) => each.group === group) ? " until the drill" : "";
     return `${runs}. Its failover to ${failsOverTo} is untested${until}.`;
   }
+  if (doubt !== undefined) return `${runs}. Its failover to ${failsOverTo} is uncertain: ${doubt}.`;
   const proof = onlyStarted ? "only its start was tested" : "it last served";
   return `${runs}, and can fail over to ${failsOverTo}, where ${proof} at ${minuteText(servedAt)}.`;
 }

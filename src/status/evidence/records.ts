@@ -134,7 +134,8 @@ export class ServiceRecords {
     }
     if (subject.trial?.epoch !== epoch) subject.trial = new Trial(subject.settings, epoch, now);
     const answers = this.#answersIn(document, name, epoch);
-    const reference = this.#referenceOf(name);
+    const newest = this.#newestAnswers(name);
+    const reference = newest?.node === this.#node ? undefined : newest;
     return subject.trial.judge(record, { group, answers, reference, now, wall });
   }
 
@@ -146,19 +147,22 @@ export class ServiceRecords {
     });
   }
 
-  #referenceOf(group: string): Reference | undefined {
+  #newestAnswers(group: string): Reference | undefined {
     const [newest] = [...this.#records.keys()].flatMap((node) => {
-      const { epoch, answers } = this.#valid(node, group) ?? {};
-      return epoch === undefined || answers === undefined ? [] : [{ node, epoch, answers }];
+      const { epoch, answers, refused = false } = this.#valid(node, group) ?? {};
+      if (epoch === undefined || answers === undefined) return [];
+      return [{ node, epoch, answers, refused }];
     }).sort((one, other) => other.epoch - one.epoch);
-    return newest?.node === this.#node ? undefined : newest;
+    return newest;
   }
 
   #evidenceOf(node: string, group: string): NodeEvidence | undefined {
     if (!this.#records.get(node)?.has(group)) return undefined;
-    const { at, epoch, mismatch } = this.#valid(node, group) ?? {};
+    const { at, epoch, refused, mismatch } = this.#valid(node, group) ?? {};
+    // A refusal proves nothing once another node has shown that the service can give a normal answer.
+    const isOutdone = refused && this.#newestAnswers(group)?.refused === false;
     // The time is null if a peer has sent one that is out of range.
-    const time = at === undefined ? null : new Date(at).toJSON();
+    const time = at === undefined || isOutdone ? null : new Date(at).toJSON();
     return {
       node,
       ...(time && { at: time }),

@@ -26,6 +26,7 @@ const OUTPUT_CHARACTERS = 300;
 export interface Reference {
   readonly node: string;
   readonly answers: readonly string[];
+  readonly refused: boolean;
 }
 
 /** What the active node knows at one moment. */
@@ -64,13 +65,15 @@ export class Trial {
     const passed = { group: record.group, digest: record.digest, at: wall, epoch: this.epoch };
     if (this.#settings.endpoint === undefined) {
       // A service that exits at once still counts as started until its first health check.
-      const isChecked = record.at !== undefined || now - this.#steadySince >= this.#firstChecksMs();
+      const hasPassed = record.at !== undefined && record.epoch === this.epoch;
+      const isChecked = hasPassed || now - this.#steadySince >= this.#firstChecksMs();
       return isComplete && isChecked ? passed : record;
     }
     const { reference } = sighting;
     const served = sighting.answers.filter(({ served }) => served);
     if (isComplete && served.some((each) => isExpected(each, reference, record))) {
-      return { ...passed, answers: [...new Set(served.map(({ text }) => text))].sort() };
+      const answers = [...new Set(served.map(({ text }) => text))].sort();
+      return { ...passed, answers, ...(served.every((each) => each.refused) && { refused: true }) };
     }
     if (reference === undefined) return record;
     const result = this.#lastingFailure(sighting, record);
@@ -124,11 +127,12 @@ export class Trial {
 }
 
 function isExpected(
-  { text, refused }: EndpointAnswer,
+  { text, served, refused }: EndpointAnswer,
   reference: Reference | undefined,
   { answers: own = [] }: ServiceRecord,
 ): boolean {
   if (reference === undefined || reference.answers.includes(text)) return true;
+  if (refused) return false;
   // The group may have left the other node because it had begun to refuse its clients there.
-  return !refused && own.includes(text);
+  return own.includes(text) || served && reference.refused;
 }

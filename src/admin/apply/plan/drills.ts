@@ -79,7 +79,13 @@ function withEvidence({ config, running, status }: Situation, outlook: Outlook):
   const { evidence = [] } = status?.groups.find(({ name }) => name === group) ?? {};
   const { at, mismatch } = evidence.find(({ node }) => node === failsOverTo) ?? {};
   if (!isKept || at === undefined || mismatch !== undefined) return { ...outlook, untested: true };
-  return { ...outlook, servedAt: at, ...(after.endpoint === undefined && { onlyStarted: true }) };
+  const { doubt } = reportedHealth(status!).failover.find((each) => each.group === group) ?? {};
+  return {
+    ...outlook,
+    ...(doubt && { doubt }),
+    servedAt: at,
+    ...(after.endpoint === undefined && { onlyStarted: true }),
+  };
 }
 
 /** Returns null if the drill of a new group may begin. */
