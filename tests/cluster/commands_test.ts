@@ -39,7 +39,7 @@ Deno.test("a move reports a failed start on the target, and is not retried autom
   world.node("b").ailment.fails = 1;
   assert.match(
     ask(world, 1, TO_B) ?? "",
-    /^group web could not start on b: .* refuses to start\./,
+    /^group web could not start on b \(.* refuses to start\)\./,
   );
   world.until("a serves", () => world.owner() === "a", 4 * DEADTIME);
   world.node("b").ailment.fails = 0;

@@ -35,15 +35,18 @@ for (const on of ["a", "b", "w"]) {
   Deno.test(`a standby on ${on} whose group cannot start ends when the group has returned`, () => {
     const world = brokenOnB();
     const error = interfere(world, on, STANDBY, () => {});
-    assert.match(error!, /^group web could not start on b: .*broken.*\. a has therefore left /);
-    assert.match(error!, /Group web is running on a again$/);
+    assert.match(error!, /^group web could not start on b \(.*broken.*\. a has therefore left /);
+    assert.match(error!, /Group web is running on a again\. Run /);
     assert.deepEqual([world.serving(), places(world), inStandby(world)], [["a"], "a", []]);
   });
 
   Deno.test(`a move on ${on} whose group cannot start ends when the group has returned`, () => {
     const world = brokenOnB();
     const error = interfere(world, on, MOVE, () => {});
-    assert.match(error!, /^group web could not start on b: .*Group web is running on a again$/);
+    assert.match(
+      error!,
+      /^group web could not start on b \(.*Group web is running on a again\. Run /,
+    );
     assert.deepEqual([world.serving(), places(world), pinOf(world)], [["a"], "a", null]);
   });
 }
@@ -53,7 +56,7 @@ Deno.test("a failed move returns to its origin instead of a preferred node, and 
     const world = brokenOnB({}, { ...THREE, prefer: ["c"] });
     assert.equal(ask(world, { ...MOVE, to: "a" }), null);
     if (!isPinned) assert.equal(ask(world, { type: "unmove", group: "web" }), null);
-    assert.match(ask(world, MOVE)!, /running on a again$/);
+    assert.match(ask(world, MOVE)!, /running on a again\. Run /);
     assert.deepEqual([places(world), pinOf(world)], ["a", isPinned ? "a" : null]);
   }
 });
@@ -77,7 +80,7 @@ Deno.test("an unrelated group that has started stays on the target of a failed s
   const world = brokenOnB({ app: {} });
   assert.match(
     ask(world, STANDBY)!,
-    /Group web is running on b\. Group app is running on a again$/,
+    /Group web is running on b\. Group app is running on a again\. Run /,
   );
   assert.equal(places(world), "b a");
 });
@@ -87,6 +90,15 @@ Deno.test("a standby whose target dies takes the group back", () => {
   const error = interfere(world, "w", STANDBY, () => world.crash("b"));
   assert.match(error!, /^group web could not start on b, which is unreachable\. a has therefore/);
   assert.deepEqual([places(world), inStandby(world)], ["a", []]);
+});
+
+Deno.test("a standby fails if maintenance mode interrupts its switchover", () => {
+  const world = brokenOnB();
+  const error = interfere(world, "w", STANDBY, () => {
+    world.pause("b", DEADTIME / 2);
+    submit(world, "w", { type: "maintenance", on: true });
+  });
+  assert.match(error!, /^maintenance mode has interrupted .* a stays in standby mode/);
 });
 
 Deno.test("nothing returns after a forced standby, or after one that has succeeded", () => {
@@ -117,6 +129,6 @@ Deno.test("a standby is not taken back for a node that is on battery", () => {
   const { world } = site;
   site.set("A", BATTERY, MOVE_AFTER / 2);
   world.node("b").broken.set("web", "start");
-  assert.match(interfere(world, "w", STANDBY, () => {})!, /broken\. a stays in standby mode/);
+  assert.match(interfere(world, "w", STANDBY, () => {})!, /broken\)\. a stays in standby mode/);
   assert.deepEqual(inStandby(world), ["a"]);
 });

@@ -3,6 +3,7 @@
  * state.
  */
 import assert from "node:assert/strict";
+import { long } from "../long.ts";
 import { type Cluster, VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";
 import { e2eTest, must } from "./network.ts";
 
@@ -150,7 +151,7 @@ e2eTest(
       assert.equal(code, 1);
       assert.match(
         stderr,
-        /the move to beta failed: group web could not start on beta: .*app.*running on alpha again/,
+        /the move to beta failed: group web could not start on beta \(.*app.*running on alpha again/,
       );
       assert.match(
         stderr,
@@ -165,8 +166,36 @@ e2eTest(
       await cluster.waitUntilDrillable(alpha);
       const standby = await alpha.bascule("standby");
       assert.equal(standby.code, 1);
-      assert.match(standby.stderr, /could not start on beta: .*alpha has therefore left standby/);
+      assert.match(standby.stderr, /could not start on beta \(.*alpha has therefore left standby/);
       assert.equal((await alpha.status())!.nodes[0]!.state, "online");
       await asBefore(cluster);
+    }),
+);
+
+long(e2eTest)(
+  "a standby and a repeated drill notice a service that exits a second after its start",
+  [],
+  () =>
+    withCluster({
+      resources: [
+        `{ kind = "process", name = "app", restarts = 1, command = ["/bin/sh", "-c", ` +
+        `'[ -e "$BASCULE_RUNTIME_DIR/broken" ] || exec sleep 900; sleep 1; exit 1'] }`,
+      ],
+    }, async (cluster) => {
+      // Breaks when a completed start, or the evidence of an earlier one, counts as a success.
+      const { alpha, beta } = cluster;
+      await cluster.start();
+      await cluster.waitUntilDrillable(alpha);
+      await must(alpha.command("drill", "web", "--yes"));
+      Deno.writeTextFileSync(`${beta.directory}/run/broken`, "");
+      for (const words of [["drill", "web", "--yes"], ["standby"]]) {
+        await must(alpha.command("cleanup", "web"));
+        await cluster.waitUntilDrillable(alpha);
+        const { code, stderr } = await alpha.bascule(...words);
+        assert.equal(code, 1, stderr);
+        assert.match(stderr, /failed on beta/);
+        await cluster.waitForOwner(alpha);
+      }
+      assert.equal((await alpha.status())!.nodes[0]!.state, "online");
     }),
 );

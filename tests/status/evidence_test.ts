@@ -1,12 +1,14 @@
 /** What the nodes record by running a group, and how the forecast, the status and the dashboard show it. */
 import assert from "node:assert/strict";
+import { canConfirm, hasServed } from "../../src/admin/drill/confirmation.ts";
+import { sightOf } from "../../src/cli/operate/standby_watch.ts";
 import { statusLines } from "../../src/cli/inspect/status_table.ts";
 import type { Config } from "../../src/config/types.ts";
 import { ServiceRecords } from "../../src/status/evidence/records.ts";
 import { MISMATCH_AFTER } from "../../src/status/evidence/trial.ts";
 import { drillBlockers } from "../../src/status/health/drill_checks.ts";
 import { healthOf } from "../../src/status/health/health.ts";
-import type { GroupStatus, StatusDocument } from "../../src/status/types.ts";
+import type { GroupStatus, NodeStatus, StatusDocument } from "../../src/status/types.ts";
 import { publicStatus } from "../../src/status/web/public_status.ts";
 import { serviceRecord } from "../../src/wire/network_shapes.ts";
 import { list } from "../../src/wire/shape.ts";
@@ -214,7 +216,7 @@ Deno.test("a node may repeat its own last answer, unless that was a refusal", ()
     cluster.run(MISMATCH_AFTER.different, before);
     return cluster.summary();
   };
-  assert.equal(afterChange(200, 403), "OK yes");
+  assert.equal(afterChange(200, 403), "OK untested");
   assert.equal(afterChange(403, 200), "DEGRADED yes endpoint-differs:web:node1");
 });
 
@@ -279,4 +281,54 @@ Deno.test("a heartbeat carries few records, and each record gets its turn", () =
   const pages = [records.page(), records.page(), records.page()];
   assert.deepEqual(pages.map(({ length }) => length), [4, 4, 4]);
   assert.deepEqual([...new Set(pages.flat().map(({ group }) => group))], names);
+});
+
+Deno.test("a refusal is no evidence beside a normal answer, and never makes that answer wrong", () => {
+  const cluster = new Cluster();
+  cluster.run(2000, 403);
+  cluster.move("node2");
+  cluster.run(2 * MISMATCH_AFTER.different, 200);
+  assert.equal(cluster.summary(), "OK untested");
+  cluster.move("node1");
+  cluster.run(2 * MISMATCH_AFTER.different, 403);
+  assert.equal(cluster.summary(), "DEGRADED yes endpoint-differs:web:node1");
+  // A drill is the way to end this problem, so it must wait for the other node's answer.
+  assert.ok(canConfirm(cluster.document().groups[0]!, "node2"));
+});
+
+Deno.test("an earlier start on a node does not shorten the test of the next one", () => {
+  const cluster = new Cluster(configWith(""));
+  cluster.run(40_000, null);
+  cluster.move("node2");
+  cluster.run(40_000, null);
+  cluster.move("node1");
+  cluster.run(1000, null);
+  assert.ok(!hasServed(cluster.document().groups[0]!, "node1"));
+  cluster.run(40_000, null);
+  assert.ok(hasServed(cluster.document().groups[0]!, "node1"));
+});
+
+Deno.test("standby waits until a moved group serves, and takes back one that fails after its start", () => {
+  const cluster = new Cluster();
+  cluster.run(2000, 200);
+  const before = cluster.document();
+  const look = (change: Partial<NodeStatus> = {}) => {
+    const now = cluster.document();
+    const nodes = now.nodes.with(0, { ...now.nodes[0]!, state: "standby", ...change });
+    const { stranded, isSettled, warnings } = sightOf(before, { ...now, nodes }, "node1");
+    return [stranded?.name, isSettled, warnings.length];
+  };
+  cluster.move("node2");
+  assert.deepEqual(look(), [undefined, false, 0]);
+  cluster.run(2 * MISMATCH_AFTER.unanswered, null);
+  assert.deepEqual(look(), [undefined, true, 1]);
+  cluster.run(2000, 200);
+  assert.deepEqual(look(), [undefined, true, 0]);
+  const candidates = cluster.group.candidates!.map((each) => {
+    const code = each.node === "node1" ? "standby" as const : "banned" as const;
+    return { ...each, against: code, objection: { code } };
+  });
+  cluster.group = { ...cluster.group, state: "failed", failed: { node2: "it exited" }, candidates };
+  assert.equal(look()[0], "web");
+  assert.equal(look({ stopping: true })[0], undefined);
 });

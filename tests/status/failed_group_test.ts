@@ -1,7 +1,7 @@
 /** The problems of a group that has failed on all of its nodes. */
 import assert from "node:assert/strict";
 import { healthOf } from "../../src/status/health/health.ts";
-import { group } from "./changes.ts";
+import { group, node } from "./changes.ts";
 import { HEALTHY } from "./fixtures.ts";
 
 Deno.test("a failed group keeps its one problem while it moves between banned nodes", () => {
@@ -15,4 +15,14 @@ Deno.test("a failed group keeps its one problem while it moves between banned no
   assert.ok(
     healthOf({ ...HEALTHY, ...leaving }).problems.every((it) => it.code !== "group-failed"),
   );
+});
+
+Deno.test("the first remedy for a failed group ends the standby mode of a node that could run it", () => {
+  const failed = group({ state: "failed", owner: "node2", failed: { node2: "it exited" } });
+  const { problems } = healthOf({
+    ...HEALTHY,
+    ...failed,
+    ...node({ node1: { state: "standby" } }),
+  });
+  assert.match(JSON.stringify(problems[0]!.remedies[0]), /bascule unstandby node1/);
 });

@@ -26,6 +26,7 @@ import { primaryGroupName } from "../../config/constraints/shared.ts";
 import { localNode, nodeNamed, openConfig } from "../../config/selection.ts";
 import { TERMINAL } from "../base/terminal.ts";
 import { awaitResync } from "./resync_wait.ts";
+import { watchMovedGroups } from "./standby_watch.ts";
 
 const nodeArgument = optional(argument(nodeName, {
   description: message`The node. Default: the local node.`,
@@ -131,13 +132,21 @@ export async function runStandby(
   if (on && !options.force) {
     await awaitResync(runtimeDirectory(options), (status) => awaitedLags(status, node), "--force");
   }
-  const before = on ? await groups(options) : [];
+  const earlier = on ? await askStatus(runtimeDirectory(options)) : undefined;
   const how = options.force && { force: true };
   await awaitMove(runtimeDirectory(options), { type: "standby", node, on, ...how }, TERMINAL);
+  if (earlier !== undefined && !options.force) {
+    for (const warning of await watchMovedGroups(runtimeDirectory(options), earlier, node)) {
+      printError(
+        `warning: ${warning}\nTo return the group, run "bascule unstandby ${node}" and move it`,
+      );
+    }
+  }
   printLine(
     on ? `${node} is in standby mode` : `${node} has left standby mode and can run groups again`,
   );
-  if (!on) return EXIT.done;
+  if (earlier === undefined) return EXIT.done;
+  const before = earlier.groups;
   const emptied = before.filter(({ owner }) => owner === node).map(({ name }) => name);
   const status = await askStatus(runtimeDirectory(options));
   let code: number = EXIT.done;

@@ -19,6 +19,7 @@ import {
 import {
   beginSwitchover,
   isExpectedToStart,
+  legUnderWay,
   mayReturnTo,
   outcomeText,
   unfinishedLegs,
@@ -74,6 +75,13 @@ function awaitEvacuation(
 ): Progress {
   const owner = (group: Group) => knownGroup(state, group)?.owner?.node;
   const peer = state.membership.peers.get(node);
+  const held = state.maintenance ? legUnderWay(state, pending) : undefined;
+  if (held !== undefined) {
+    return refuse(
+      `maintenance mode has interrupted the switchover of group ${held.name}. ${node} stays ` +
+        'in standby mode. Run "bascule maintenance off", and then "bascule health"',
+    );
+  }
   if (state.maintenance || peer !== undefined && !isAlive(peer)) return { done: true };
   if (watchOutage(state, pending) !== null) return takeBack(state, pending, record, node);
   pending.emptied ??= [...state.groups.values()].filter((group) => owner(group) === node);

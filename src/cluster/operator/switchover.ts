@@ -43,6 +43,14 @@ export function unfinishedLegs(state: ReadonlyState, { switchover }: PendingComm
   });
 }
 
+/** A moved group that is not running on another node yet. */
+export function legUnderWay(state: ReadonlyState, { switchover }: PendingCommand): Leg | undefined {
+  return switchover.legs.find(({ name, from }) => {
+    const group = state.groups.get(name);
+    return group !== undefined && (servingNode(state, group) ?? from) === from;
+  });
+}
+
 /** Returns the cause if a moved group has failed on its target. The first cause is kept. */
 export function watchTargets(state: ReadonlyState, pending: PendingCommand): string | null {
   for (const leg of pending.switchover.legs) pending.switchover.failure ??= banText(state, leg);
@@ -77,7 +85,7 @@ function servingNode(state: ReadonlyState, group: ReadonlyGroup): string | null 
 function banText(state: ReadonlyState, { name, to }: Leg): string | null {
   const group = state.groups.get(name);
   const failed = group && factsOf(gatherFacts(state, group), to)?.failed;
-  return failed ? `group ${name} could not start on ${to}: ${failureText(failed)}` : null;
+  return failed ? `group ${name} could not start on ${to} (${failureText(failed)})` : null;
 }
 
 /** A node that is about to go down would interrupt the group again. */
@@ -110,5 +118,5 @@ export function outcomeText(state: ReadonlyState, { switchover }: PendingCommand
     if (node === null) sentences.push(`Group ${name} is not running`);
     else sentences.push(`Group ${name} is running on ${node}${node === from ? " again" : ""}`);
   }
-  return sentences.join(". ");
+  return [...sentences, 'Run "bascule health" for the remedy'].join(". ");
 }

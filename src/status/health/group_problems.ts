@@ -139,7 +139,11 @@ function stateProblem(survey: Survey, group: GroupStatus): Problem {
       ...down,
       summary: `Group ${name} has failed on ${listed(nodes)}`,
       details: [...banDetails(group), ...retryDetails(group, maintenance)],
-      remedies: [...maintenance ? [] : repairInPlace(group), cleanup(group, nodes)],
+      remedies: [
+        ...endsOfStandby(survey, group),
+        ...maintenance ? [] : repairInPlace(group),
+        cleanup(group, nodes),
+      ],
     });
   }
   if (survey.isUnread(group)) {
@@ -179,18 +183,9 @@ function waysToStart(survey: Survey, group: GroupStatus): Remedy[] {
     group.candidates?.some(({ node }) => node === name)
   );
   const names = listed(lost.map(({ name }) => name));
-  const resting = survey.online.filter(({ name, state }) =>
-    state === "standby" && group.candidates?.some(({ node }) => node === name) &&
-    survey.volumesOf(group).every((volume) => survey.isInSync(volume, name))
-  );
   const restore = [
     ...updateRemedies(survey, group.oldFile),
-    ...resting.map(({ name }) =>
-      remedy(
-        `Let ${name} run the group`,
-        run(name, "End standby mode", `bascule unstandby ${name}`),
-      )
-    ),
+    ...endsOfStandby(survey, group),
     ...(names ? [remedy(`Bring back ${names}`, ...lost.flatMap(restoreSteps))] : []),
   ];
   const volume = survey.volumesOf(group).find(({ name }) => name === group.promotion?.volume);
@@ -230,6 +225,17 @@ function adopt(volume: string, node: string, replicas: readonly string[]): Remed
     run(node, "Stop the agent", "systemctl stop bascule"),
     confirmed(node, "Adopt the data", `bascule volume create ${volume} --keep-data --force`),
     run(node, "Start the agent", "systemctl start bascule"),
+  );
+}
+
+/** The remedies for the nodes that could run a group if they left standby mode. */
+function endsOfStandby(survey: Survey, group: GroupStatus): Remedy[] {
+  const resting = survey.online.filter(({ name, state }) =>
+    state === "standby" && group.candidates?.some(({ node }) => node === name) &&
+    survey.volumesOf(group).every((volume) => survey.isInSync(volume, name))
+  );
+  return resting.filter(({ name }) => group.failed?.[name] === undefined).map(({ name }) =>
+    remedy(`Let ${name} run the group`, run(name, "End standby mode", `bascule unstandby ${name}`))
   );
 }
 
