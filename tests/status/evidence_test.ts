@@ -311,6 +311,8 @@ Deno.test("an earlier start on a node does not shorten the test of the next one"
 Deno.test("standby waits until a moved group serves, and takes back one that fails after its start", () => {
   const cluster = new Cluster();
   cluster.run(2000, 200);
+  // The group has only just arrived, so its evidence is from an earlier epoch.
+  cluster.move("node1");
   const before = cluster.document();
   const look = (change: Partial<NodeStatus> = {}) => {
     const now = cluster.document();

@@ -235,6 +235,7 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/sim/themes_test.ts": 20,
   "tests/snapshot/chaos_test.ts": 5,
   "tests/snapshot/layer_test.ts": 8,
+  "tests/status/agreement_test.ts": 5,
   "tests/status/command_forecast_test.ts": 8,
   "tests/status/failovers_test.ts": 6,
   "tests/status/forecast_test.ts": 13,

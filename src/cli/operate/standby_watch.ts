@@ -3,7 +3,12 @@
  * although it exits a second later, as with a unit of `Type=simple` and a wrong settings file. The
  * agent has answered by then, so the command itself takes the standby mode back.
  */
-import { canConfirm, failureOn, hasServed } from "../../admin/drill/confirmation.ts";
+import {
+  awaitsReference,
+  canConfirm,
+  failureOn,
+  hasServed,
+} from "../../admin/drill/confirmation.ts";
 import { askAgent, askStatus } from "../../api/client.ts";
 import { waitFor } from "../../api/wait.ts";
 import { CommandError } from "../../base/exit.ts";
@@ -38,7 +43,9 @@ export function sightOf(before: StatusDocument, now: StatusDocument, node: strin
   const warningOf = (group: GroupStatus) => failureOn(group, group.owner ?? "", true);
   const isSettled = moved.every(({ group, old }) => {
     if (group.owner === null) return group.why?.action !== "take" && group.why?.to === undefined;
-    return !canConfirm(old, group.owner) || hasServed(group, group.owner) ||
+    // The evidence of the old node may be only a moment away, if the group has just arrived there.
+    const isObserved = awaitsReference(old) && old.endpoint?.state === "up";
+    return !(isObserved || canConfirm(old, group.owner)) || hasServed(group, group.owner) ||
       group.state === "failed" || group.state === "running" && warningOf(group) !== null;
   });
   return { stranded, isSettled, warnings: moved.flatMap(({ group }) => warningOf(group) ?? []) };
