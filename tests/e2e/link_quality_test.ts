@@ -8,7 +8,8 @@ import type { Node } from "./node.ts";
 const DELAY = 80;
 /**
  * Drops every fifth heartbeat of each sender and delays the rest. Not every kernel has netem. Frames are
- * encrypted, but heartbeats are longer than votes.
+ * encrypted, but heartbeats are longer than votes. Fragments are dropped too, because they would replace
+ * a long heartbeat.
  */
 const RELAY = `
 import dgram from "node:dgram";
@@ -16,6 +17,7 @@ const socket = dgram.createSocket("udp4");
 const counts = {};
 socket.on("message", (datagram, { address }) => {
   counts[address] ??= 0;
+  if (datagram.toString("latin1", 0, 4) === "BSCP") return;
   if (datagram.toString("latin1", 0, 4) === "BSCL" && datagram.length > 700 && ++counts[address] % 5 === 0) return;
   setTimeout(() => socket.send(datagram, 6940, Deno.args[0]), ${DELAY});
 });
