@@ -34,6 +34,8 @@ e2eTest(
       // Breaks when a stalled link keeps reconnecting over the same broken path.
       const { alpha } = cluster;
       cluster.replicateOverBoth();
+      // A fraction of this timeout remains for the new connection, and a busy machine needs a second.
+      cluster.reconfigure(["[volumes.data]", '[volumes.data]\ntimeout = "12s"']);
       await setFrames(cluster, 9000);
       await cluster.start();
       const ledger = new Ledger();
