@@ -38,6 +38,7 @@ import {
 import { resetRegister } from "../state/register_state.ts";
 import { isFilled } from "./blank_voters.ts";
 import { isEraSuperseded, ownEra } from "./era.ts";
+import { reserve } from "./reservations.ts";
 import { tallyAcceptance } from "./learner.ts";
 import { acceptedCluster, acceptedGroup, isListed } from "./own_voter.ts";
 import {
@@ -326,6 +327,10 @@ export function grantRequestedLeases(
   if (sent === null || state.now - sent > state.timing.warntime) return;
   for (const [group, epoch] of Object.entries(heartbeat.asks)) {
     grant(state, group, owner, epoch, seq, prepareWindow(state, heartbeat.hold));
+    // A voter that has missed a take grants nothing yet. It still learns which file the owner runs,
+    // or it would reserve the resources of an earlier file for as long as that node is unreachable.
+    const accepted = acceptedGroup(state.acceptor, groupRegister(group));
+    if (accepted && accepted.epoch < epoch) reserve(state, group, owner.node, 0);
     // Answer immediately, because a hold runs from the time of the request and the restart needs
     // nearly all of it.
     if (heartbeat.hold !== undefined && state.restart === null) requestHeartbeat(state);
