@@ -46,7 +46,7 @@ Deno.test("queued guests keep running if their target is lost", () => {
   world.run(DEADTIME);
   world.node("b").kill(true);
   world.run(5 * DEADTIME);
-  assert.match(world.node("w").commands.get(id)!, /^a is in standby mode, but/);
+  assert.match(world.node("w").commands.get(id)!, /^a has left standby mode, because the live/);
   assert.deepEqual(places(), ["a1", "a1", "a1"]);
 });
 

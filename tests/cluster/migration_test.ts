@@ -1,6 +1,7 @@
 /** Live migration in the simulator: the commands, and the cases in which a copy must not be resumed. */
 import assert from "node:assert/strict";
 import { RETRY_AFTER } from "../../src/cluster/groups/migration/migration_source.ts";
+import { knownCluster } from "../../src/cluster/state/cluster_state.ts";
 import { DEADTIME } from "./configs.ts";
 import type { Wire } from "./devices.ts";
 import { MOVE, settle, STANDBY, withGuest } from "./migrating.ts";
@@ -94,6 +95,17 @@ Deno.test("a guest that has lost its network is rebooted elsewhere if it cannot 
   assert.deepEqual([guest.boots, logged(world, "migration-failed")], [2, 1]);
 });
 
+Deno.test("a standby whose migration fails clears its flag, unless it was forced", () => {
+  for (const force of [false, true]) {
+    const { world, guest } = withGuest();
+    guest.failsAt = "copy";
+    assert.match(execute(world, "w", { ...STANDBY, force })!, /the copy failed/);
+    world.run(5 * DEADTIME);
+    assert.deepEqual(knownCluster(world.node("b").state!)!.standby, force ? ["a"] : []);
+    assert.deepEqual([guest.runsOn, guest.boots], [["a"], 1]);
+  }
+});
+
 Deno.test("a guest on a node in standby mode survives the loss of the target", () => {
   for (const lose of [stopAgent, (world: World, node: string) => world.node(node).kill(true)]) {
     const { world, guest } = withGuest();
@@ -107,7 +119,7 @@ Deno.test("a guest on a node in standby mode survives the loss of the target", (
     world.run(5 * DEADTIME);
     assert.match(
       world.node("w").commands.get(id)!,
-      /^a is in standby mode, but the live migration/,
+      /^a has left standby mode, because the live migration/,
     );
     assert.deepEqual([guest.runsOn, guest.boots], [["a"], 1]);
   }

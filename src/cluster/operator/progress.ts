@@ -28,6 +28,11 @@ export function clusterChange(
   return { register: "cluster", change: { purpose, baseVersion: record.version, draft } };
 }
 
+/** Whether the administrator has accepted an outage with `--force`. */
+export function isForced({ command }: PendingCommand): boolean {
+  return "force" in command && command.force === true;
+}
+
 /** Ends a command with an error. */
 export function refuse(error: string): Progress {
   return { done: true, error };
@@ -55,12 +60,12 @@ export function stillWaiting(waitsFor: string): string {
  */
 export function awaitTargetTests(
   state: ClusterState,
-  { command, at, proposed }: PendingCommand,
+  pending: PendingCommand,
   moves: readonly Move[],
   words: string,
 ): Progress | null {
-  if (proposed || "force" in command && command.force) return null;
-  const outcome = testTargets(state, moves, at);
+  if (pending.proposed || isForced(pending)) return null;
+  const outcome = testTargets(state, moves, pending.at);
   if (outcome === "passed") return null;
   return outcome === "testing" ? "waiting" : refuse(
     `${outcome.failure}. Nothing was moved. Fix the cause and repeat the command, or run ` +

@@ -13,11 +13,13 @@ import {
   clusterChange,
   ensureCurrent,
   explainWait,
+  isForced,
   markRecorded,
   refuse,
 } from "./progress.ts";
 import {
   beginSwitchover,
+  failInPlace,
   isExpectedToStart,
   legUnderWay,
   mayReturnTo,
@@ -90,7 +92,9 @@ function awaitEvacuation(
   );
   const errors = left.map((group) => migrationError(state, group, pending));
   if (left.length > 0 && !errors.includes(null)) {
-    return refuse(`${node} is in standby mode, but ${errors.join("; ")}`);
+    if (isForced(pending)) return refuse(`${node} is in standby mode, but ${errors.join("; ")}`);
+    failInPlace(pending, errors.join("; "));
+    return takeBack(state, pending, record, node);
   }
   const awaited = new Set([
     ...left.map(({ config }) => config.name),
@@ -101,18 +105,19 @@ function awaitEvacuation(
   return "waiting";
 }
 
-/** Ends the standby mode that has left a group without a node, and waits for the group's return. */
+/** Ends the standby mode that has failed to move a group, and waits for the group's return. */
 function takeBack(
   state: ClusterState,
   pending: PendingCommand,
   record: ClusterRecord,
   node: string,
 ): Progress {
-  const { failure } = pending.switchover;
+  const { failure, legs } = pending.switchover;
   if (record.standby.includes(node)) {
     const stays = `${node} stays in standby mode, because it is shutting down or on battery`;
     return mayReturnTo(state, node) ? leaveStandby(record, node) : refuse(`${failure}. ${stays}`);
   }
+  if (legs.length === 0) return refuse(`${node} has left standby mode, because ${failure}`);
   const outcome = outcomeText(state, pending);
   explainWait(pending, `the groups to return to ${node}, because ${failure}`);
   if (outcome === null) return "waiting";

@@ -15,6 +15,7 @@ import { factsOf, rankCandidates, type RankedCandidate } from "../ownership/cand
 import { knownGroup, type ReadonlyState } from "../state/cluster_state.ts";
 import type { Leg, PendingCommand } from "../state/command_state.ts";
 import type { ReadonlyGroup } from "../state/group_state.ts";
+import { isForced } from "./progress.ts";
 
 /** The deadtimes for which a group may be without a node, for example while a check recovers. */
 const PATIENCE = 3;
@@ -25,13 +26,18 @@ export function beginSwitchover(
   pending: PendingCommand,
   moves: readonly Move[],
 ): void {
-  if (pending.proposed || "force" in pending.command && pending.command.force) return;
+  if (pending.proposed || isForced(pending)) return;
   const legs = moves.flatMap(({ group, to }) => {
     const from = runsAt(state, group);
     const wanted = knownGroup(state, group)?.wanted;
     return from === null ? [] : [{ name: group.config.name, from, to, wanted }];
   });
   pending.switchover = { legs, hopeAt: state.now, failure: null };
+}
+
+/** Records a failure that has interrupted no group, so that no return is awaited. */
+export function failInPlace(pending: PendingCommand, failure: string): void {
+  pending.switchover = { ...pending.switchover, legs: [], failure };
 }
 
 /** The moved groups that are not running yet, and that no administrator has stopped or removed. */

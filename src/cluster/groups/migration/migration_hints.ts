@@ -102,7 +102,8 @@ function ownRequests(state: ReadonlyState): MoveRequest[] {
       if (pending.target === null) return [];
       return [{ id, group: command.group, ...(command.cold && { coldTo: pending.target }) }];
     }
-    const isStandby = command.type === "standby" && command.on;
+    // Until the flag is recorded, the owner may still be learning that an earlier standby has been taken back.
+    const isStandby = command.type === "standby" && command.on && pending.recorded;
     return isStandby && state.groups.values().some(migrates) ? [{ id, node: command.node }] : [];
   });
 }
