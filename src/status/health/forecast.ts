@@ -8,6 +8,7 @@
 import type { GroupStatus } from "../types.ts";
 import { Aftermath } from "./aftermath.ts";
 import { doubtAbout } from "./comparison_problems.ts";
+import { uncheckedDoubt } from "./host_problems.ts";
 import { failoverEvidence, mismatchDoubt } from "./evidence_problems.ts";
 import { memoryLack } from "./guest_memory.ts";
 import { leftBehind } from "./guest_problems.ts";
@@ -39,7 +40,7 @@ export function forecastOf(survey: Survey): Readiness[] {
     const reason = ready ? null : failover.reason(group);
     const doubt = ready &&
       (mismatchDoubt(group) ?? rehearsalDoubt(survey, name) ?? doubtAbout(survey.document, group) ??
-        lack?.text);
+        lack?.text ?? uncheckedDoubt(survey, group));
     const without = leftBehind(survey, group)?.detail;
     return {
       group: name,

@@ -1,5 +1,6 @@
 /** The problems that the agents find by inspecting their machines. See `src/agent/host`. */
 import type { Problem } from "../health_types.ts";
+import type { GroupStatus } from "../types.ts";
 import { apply, manual, problem, remedy, run } from "./problem.ts";
 import type { Report, Survey } from "./survey.ts";
 
@@ -34,6 +35,13 @@ export function hostProblems(survey: Survey): Problem[] {
   ];
   // During a move, two nodes may report on the same group.
   return found.filter(({ id }, at) => found.findIndex((each) => each.id === id) === at);
+}
+
+/** Why a failover might not work, if a passive node cannot test a prerequisite of the group. */
+export function uncheckedDoubt(survey: Survey, { name, owner }: GroupStatus): string | undefined {
+  const found = survey.reports("host-unchecked")
+    .find((each) => each.name === name && each.node !== owner);
+  return found && `a test of its prerequisites on ${found.node} has no result`;
 }
 
 function ofNode(code: keyof typeof OF_NODES, { node, name, detail }: Report): Problem {
