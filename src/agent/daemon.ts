@@ -104,7 +104,7 @@ export async function runAgent(options: DaemonOptions): Promise<void> {
     if (!await awaitPowerAtBoot(config.power, outage)) return await state.configs.release();
     hurryWorkers();
     agent = Agent.start({ config, node, keys, ...state, scheduling, program });
-    for (const part of [state.alerts, state.host, state.acknowledgements, state.evidence]) {
+    for (const part of [state.alerts, state.host, state.acknowledgements]) {
       agent.health.subscribe((_health, document) => part.observe(document));
     }
     agent.health.subscribe((health) => report.observe(health));

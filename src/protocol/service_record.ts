@@ -11,7 +11,7 @@ export interface EndpointMismatch {
   /** The node that had served the group last, and its answer. */
   readonly reference: string;
   readonly expected: string;
-  /** The last failure of a resource in that epoch, with some of its output. */
+  /** Some of the output of the services in that epoch, after the last failure if there was one. */
   readonly output?: readonly string[];
 }
 
@@ -28,5 +28,7 @@ export interface ServiceRecord {
   readonly answers?: readonly string[];
   /** Set if all of these answers were refusals, such as HTTP status 403. */
   readonly refused?: boolean;
+  /** The milliseconds from the start to the first answer, if the service was slow to give it. */
+  readonly warmUp?: number;
   readonly mismatch?: EndpointMismatch;
 }

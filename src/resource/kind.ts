@@ -191,6 +191,8 @@ export interface ResourceKind {
   stop(signal: AbortSignal, forced: boolean): Promise<StopResult>;
   /** Runs one health check of the resource. */
   monitor(signal: AbortSignal): Promise<Health>;
+  /** Passes on, as its output, what a running service has written to a log of another program. */
+  collectOutput?(): Promise<void>;
   /** The problems that a running resource has found outside its health checks. */
   caveat?(): Caveat;
   /** Changes when something other than the agent has restarted the service, if that can be known. */

@@ -66,6 +66,7 @@ export const serviceRecord = object({
   epoch: optional(count),
   answers: optional(list(phrase)),
   refused: optional(flag),
+  warmUp: optional(count),
   mismatch: optional(mismatch),
 }, "drop");
 

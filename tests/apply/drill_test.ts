@@ -29,7 +29,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def log_message(*_): pass
     def do_GET(self):
         try: status = eval(sys.argv[3])
-        except OSError: status = 500
+        except OSError as error: status = 500; print(error, flush=True)
         self.send_response(status)
         self.end_headers()
 socketserver.ThreadingTCPServer.allow_reuse_address = True
@@ -138,7 +138,7 @@ const DIFFERENCES: readonly (Service & { readonly error: RegExp })[] = [{
   node1: "mkdir /var/queue",
   node2: "mkdir /var/queue; mount -t tmpfs -o size=4k none /var/queue; echo x >/var/queue/old",
   status: "open('/var/queue/new', 'wb', 0).write(b'x') and 200",
-  error: /HTTP status 500/,
+  error: /HTTP status 500[^]*No space left on device/,
 }, {
   name: "policy-routing",
   node2: "ip rule add from ADDRESS ipproto 6 blackhole",

@@ -63,7 +63,7 @@ Deno.test("an error is kept although much output follows it", () => {
 });
 
 Deno.test("a failure is explained only by the output of its own resource and start", () => {
-  const evidence = new Evidence();
+  const evidence = new Evidence(() => []);
   evidence.printed("a", "bind() to 0.0.0.0:80 failed (98: Address already in use)");
   assert.equal(evidence.complete({ resource: "a" }).code, "port-taken");
   assert.deepEqual(evidence.complete({ resource: "b" }), { resource: "b", code: "unknown" });

@@ -337,6 +337,11 @@ export class Groups {
     return this.#cleanups.get(group) ?? 0;
   }
 
+  /** The lines that probably show why a running group does not serve. */
+  async output(group: string): Promise<string[]> {
+    return await this.#managed.get(group)?.runner.evidence.outputOfAll() ?? [];
+  }
+
   /**
    * The states of a group's resources on this node, or null if this node is not a candidate for it.
    */

@@ -6,6 +6,7 @@ import { readState } from "../../os/disk/read_state.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import type { Frame } from "../../protocol/messages.ts";
 import { ServiceRecords } from "../../status/evidence/records.ts";
+import type { OutputSource } from "../../status/evidence/trial.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { serviceRecord } from "../../wire/network_shapes.ts";
 import { list, map, name } from "../../wire/shape.ts";
@@ -37,10 +38,10 @@ export class EvidenceKeeper {
   }
 
   /** Takes each evaluation of the health. */
-  observe(document: StatusDocument): void {
+  observe(document: StatusDocument, outputOf: OutputSource): void {
     const now = runningMs();
     const records = this.#current();
-    records.observe(document, now, Date.now());
+    records.observe(document, { now, wall: Date.now(), outputOf });
     if (records.version !== this.#stored.version || now - this.#stored.at >= STORE_EVERY) {
       this.#store();
     }

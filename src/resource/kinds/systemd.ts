@@ -118,6 +118,10 @@ export class SystemdKind implements ResourceKind {
     );
   }
 
+  collectOutput(): Promise<void> {
+    return this.#units.health.collectOutput();
+  }
+
   invocation(): string {
     return this.#units.health.invocation;
   }

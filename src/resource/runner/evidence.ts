@@ -2,6 +2,7 @@
 import { causeLines } from "../../base/cause_lines.ts";
 import type { Cause } from "../../base/causes.ts";
 import type { FailureFacts } from "../../protocol/failure.ts";
+import type { Member } from "../kind.ts";
 
 const KEPT_LINES = 30;
 /** The words in which the C library and Node.js report EADDRINUSE. */
@@ -11,6 +12,11 @@ const PORT_TAKEN = /address (already )?in use|EADDRINUSE/i;
 export class Evidence {
   readonly #lines = new Map<string, string[]>();
   readonly #causes = new Map<string, Cause>();
+  readonly #members: () => readonly Member[];
+
+  constructor(members: () => readonly Member[]) {
+    this.#members = members;
+  }
 
   /** Called before a start, whose failure must not be explained by older output. */
   forget(id: string): void {
@@ -32,6 +38,13 @@ export class Evidence {
   output(id: string): Pick<FailureFacts, "output"> {
     const output = causeLines(this.#lines.get(id) ?? []);
     return output.length === 0 ? {} : { output };
+  }
+
+  /** The lines that probably show why the group does not serve, although it is running. */
+  async outputOfAll(): Promise<string[]> {
+    const members = this.#members();
+    await Promise.allSettled(members.map(({ kind }) => kind.collectOutput?.()));
+    return members.flatMap(({ config }) => this.output(config.id).output ?? []);
   }
 
   /** Adds the evidence to the facts that the runner knows. */

@@ -44,7 +44,7 @@ export class GroupRunner {
   readonly adoption: Adoption;
   readonly #runner: Runner;
   readonly #prerequisites = new PrerequisiteWatch();
-  readonly #evidence = new Evidence();
+  readonly evidence: Evidence = new Evidence(() => this.#members);
   readonly #queue: RunnerEvent[] = [];
   #handling = false;
   #closed = false;
@@ -73,7 +73,7 @@ export class GroupRunner {
   readonly strays: StraySearch;
   readonly #operations: Operations = new Operations({
     prerequisites: this.#prerequisites,
-    evidence: this.#evidence,
+    evidence: this.evidence,
     feed: (event) => this.#feed(event),
     members: () => this.#members,
     isSuspended: () => this.#runner.isSuspended,
@@ -278,7 +278,7 @@ export class GroupRunner {
 
   /** State of the resources, in order. */
   resources(): ResourceStatus[] {
-    return statusesOf(this.#members, this.#runner, this.#evidence);
+    return statusesOf(this.#members, this.#runner, this.evidence);
   }
 
   /** Whether the group has failed, and is being retried. */
@@ -414,7 +414,7 @@ export class GroupRunner {
     const mayCheck = () => this.isIdle || this.isRetrying;
     const isAwaited = this.#prerequisites.watch(mayCheck, () => this.#callbacks.failureResolved());
     const hint = `. ${this.#context.node} can run the group again as soon as this is fixed`;
-    return [isAwaited ? reason + hint : reason, this.#evidence.complete(facts)] as const;
+    return [isAwaited ? reason + hint : reason, this.evidence.complete(facts)] as const;
   }
 
   /**
@@ -444,7 +444,7 @@ export class GroupRunner {
   }
 
   #createFrom(config: GroupConfig, from: number): ResourceKind[] {
-    const printed = (id: string, line: string) => this.#evidence.printed(id, line);
+    const printed = (id: string, line: string) => this.evidence.printed(id, line);
     return config.resources.slice(from).map((resource, nth) =>
       tunable(resource, (own) =>
         this.#create(own, {

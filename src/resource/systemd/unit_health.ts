@@ -3,9 +3,9 @@
 import type { ResourceBase } from "../../config/types.ts";
 import { pause } from "../../os/process/timers.ts";
 import type { Caveat } from "../caveat.ts";
-import type { Health, ResourceContext } from "../kind.ts";
+import { type Health, type ResourceContext, serviceOutput } from "../kind.ts";
 import type { ExitWatch } from "../process/exit_watch.ts";
-import { isDown, isUp, showUnits, type UnitState } from "./systemctl.ts";
+import { isDown, isUp, lastJournalLines, showUnits, type UnitState } from "./systemctl.ts";
 import { type Observation, UnitMonitor } from "./unit_monitor.ts";
 import {
   isResting,
@@ -115,6 +115,12 @@ export class UnitHealth {
   /** Explains why a unit is not running. */
   describe(unit: string, state: UnitState): Promise<string> {
     return new UnitMonitor(unit, false, this.#config, this.#context).describe(state);
+  }
+
+  /** Passes on the journals of the running units. */
+  async collectOutput(): Promise<void> {
+    const output = serviceOutput(this.#context, this.#config.id);
+    for (const state of this.states) (await lastJournalLines(state)).forEach(output);
   }
 
   /** Runs the health check of a `systemd` resource. */

@@ -10,7 +10,7 @@ import type { EndpointAnswer, EndpointReports } from "../../protocol/endpoint_re
 import type { ServiceRecord } from "../../protocol/service_record.ts";
 import type { NodeEvidence } from "../evidence_status.ts";
 import type { GroupStatus, StatusDocument } from "../types.ts";
-import { type Reference, Trial } from "./trial.ts";
+import { type Reference, type Surroundings, Trial } from "./trial.ts";
 
 /** The most records in one heartbeat, which must not become too long for a serial link. */
 const PAGE = 4;
@@ -96,12 +96,12 @@ export class ServiceRecords {
     return groups.map((group) => this.#valid(this.#node, group)!);
   }
 
-  /** Updates the own records. `now` is monotonic, and `wall` is for display. Both are milliseconds. */
-  observe(document: StatusDocument, now: number, wall: number): void {
+  /** Updates the own records. */
+  observe(document: StatusDocument, surroundings: Surroundings): void {
     for (const group of document.groups) {
       const record = this.#valid(this.#node, group.name);
       if (record === undefined) continue;
-      if (!this.#put(this.#node, this.#judged(record, group, document, { now, wall }))) continue;
+      if (!this.#put(this.#node, this.#judged(record, group, document, surroundings))) continue;
       this.#queue = [group.name, ...this.#queue.filter((name) => name !== group.name)];
     }
   }
@@ -120,7 +120,7 @@ export class ServiceRecords {
     record: ServiceRecord,
     group: GroupStatus,
     document: StatusDocument,
-    { now, wall }: { readonly now: number; readonly wall: number },
+    surroundings: Surroundings,
   ): ServiceRecord {
     const { name, owner, state, epoch = 0, failed = {} } = group;
     const subject = this.#subjects.get(name)!;
@@ -132,11 +132,13 @@ export class ServiceRecords {
       const { at: _at, ...withoutTime } = record;
       return Object.hasOwn(failed, this.#node) ? withoutTime : record;
     }
-    if (subject.trial?.epoch !== epoch) subject.trial = new Trial(subject.settings, epoch, now);
+    if (subject.trial?.epoch !== epoch) {
+      subject.trial = new Trial(subject.settings, epoch, surroundings.now);
+    }
     const answers = this.#answersIn(document, name, epoch);
     const newest = this.#newestAnswers(name);
     const reference = newest?.node === this.#node ? undefined : newest;
-    return subject.trial.judge(record, { group, answers, reference, now, wall });
+    return subject.trial.judge(record, { group, answers, reference, ...surroundings });
   }
 
   #answersIn({ nodes }: StatusDocument, group: string, epoch: number): EndpointAnswer[] {
@@ -149,9 +151,9 @@ export class ServiceRecords {
 
   #newestAnswers(group: string): Reference | undefined {
     const [newest] = [...this.#records.keys()].flatMap((node) => {
-      const { epoch, answers, refused = false } = this.#valid(node, group) ?? {};
+      const { epoch, answers, refused = false, warmUp = 0 } = this.#valid(node, group) ?? {};
       if (epoch === undefined || answers === undefined) return [];
-      return [{ node, epoch, answers, refused }];
+      return [{ node, epoch, answers, refused, warmUp }];
     }).sort((one, other) => other.epoch - one.epoch);
     return newest;
   }

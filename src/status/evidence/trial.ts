@@ -17,29 +17,42 @@ import type { GroupStatus } from "../types.ts";
 
 /** The milliseconds for which a starting service may give a different answer, or none. */
 export const MISMATCH_AFTER = { different: 5000, unanswered: 20_000 } as const;
+/** A slow service gets twice the time that it needed on the previous node, up to this limit. */
+const MOST_WARM_UP = 100_000;
 /** The limits of the wait for a service's first health checks, and the time for a result, in milliseconds. */
 const FIRST_CHECKS = { least: 3000, most: 30_000, margin: 1000 } as const;
 /** A record travels in heartbeats, so it quotes at most this many characters. */
 const OUTPUT_CHARACTERS = 300;
+/** The output is read this many milliseconds before a mismatch, because a drill leaves at once. */
+const OUTPUT_LEAD = 3000;
 
 /** The last answers of the node that has served the group most recently. */
 export interface Reference {
   readonly node: string;
   readonly answers: readonly string[];
   readonly refused: boolean;
+  readonly warmUp: number;
+}
+
+/** Returns what the services of a local group have printed. It never rejects. */
+export type OutputSource = (group: string) => Promise<readonly string[]>;
+
+/** What the agent provides for a judgement. */
+export interface Surroundings {
+  /** Monotonic milliseconds. */
+  readonly now: number;
+  /** Milliseconds since 1970. */
+  readonly wall: number;
+  readonly outputOf: OutputSource;
 }
 
 /** What the active node knows at one moment. */
-export interface Sighting {
+export interface Sighting extends Surroundings {
   readonly group: GroupStatus;
   /** The answers that the other nodes have got in the present epoch. */
   readonly answers: readonly EndpointAnswer[];
   /** Absent if no node has served the group, or if the active node was the last to do so. */
   readonly reference: Reference | undefined;
-  /** Monotonic milliseconds. */
-  readonly now: number;
-  /** Milliseconds since 1970. */
-  readonly wall: number;
 }
 
 /** One epoch of a group on the local node. */
@@ -51,6 +64,7 @@ export class Trial {
   #restarts = 0;
   #differsSince: number | undefined;
   #output: readonly string[] | undefined;
+  #hasReadOutput = false;
 
   constructor(settings: GroupConfig, readonly epoch: number, now: number) {
     this.#settings = settings;
@@ -73,11 +87,22 @@ export class Trial {
     const served = sighting.answers.filter(({ served }) => served);
     if (isComplete && served.some((each) => isExpected(each, reference, record))) {
       const answers = [...new Set(served.map(({ text }) => text))].sort();
-      return { ...passed, answers, ...(served.every((each) => each.refused) && { refused: true }) };
+      const warmUp = record.epoch === this.epoch
+        ? record.warmUp ?? 0
+        : Math.round(now - this.#began);
+      return {
+        ...passed,
+        answers,
+        ...(served.every((each) => each.refused) && { refused: true }),
+        ...(2 * warmUp > MISMATCH_AFTER.unanswered && { warmUp }),
+      };
     }
     if (reference === undefined) return record;
-    const result = this.#lastingFailure(sighting, record);
-    if (result === undefined) return record;
+    const failure = this.#failure(sighting, record);
+    if (failure === undefined) return record;
+    const { due, ...result } = failure;
+    if (now >= due - OUTPUT_LEAD) void this.#readOutput(sighting.outputOf);
+    if (now < due) return record;
     const mismatch = {
       epoch: this.epoch,
       ...result,
@@ -109,20 +134,30 @@ export class Trial {
     return Math.min(Math.max(0, ...times), FIRST_CHECKS.most);
   }
 
-  #lastingFailure(
+  /** A service that keeps running may have logged why it does not serve, as a name server does. */
+  async #readOutput(outputOf: OutputSource): Promise<void> {
+    if (this.#hasReadOutput) return;
+    this.#hasReadOutput = true;
+    const lines = causeLines(await outputOf(this.#settings.name), OUTPUT_CHARACTERS);
+    if (lines.length > 0) this.#output ??= lines;
+  }
+
+  /** Returns what is wrong with the endpoint, and the time at which that becomes a mismatch. */
+  #failure(
     { group: { endpoint, owner }, answers, reference, now }: Sighting,
     record: ServiceRecord,
-  ): { found: string; unanswered?: true } | undefined {
+  ): { found: string; unanswered?: true; due: number } | undefined {
     const different = answers.find((each) => !isExpected(each, reference, record));
     this.#differsSince = different && (this.#differsSince ?? now);
     if (different !== undefined) {
-      const hasLasted = now - this.#differsSince! >= MISMATCH_AFTER.different;
-      return hasLasted ? { found: different.text } : undefined;
+      return { found: different.text, due: this.#differsSince! + MISMATCH_AFTER.different };
     }
     // The state disregards the nodes that may have no route to the endpoint.
     const isDown = endpoint?.state === "down" && endpoint.observers.some((node) => node !== owner);
-    if (!isDown || now - this.#began < MISMATCH_AFTER.unanswered) return undefined;
-    return { found: endpoint.failure ?? "", unanswered: true };
+    if (!isDown) return undefined;
+    const warmUp = Math.min(2 * (reference?.warmUp ?? 0), MOST_WARM_UP);
+    const due = this.#began + Math.max(MISMATCH_AFTER.unanswered, warmUp);
+    return { found: endpoint.failure ?? "", unanswered: true, due };
   }
 }
 
