@@ -125,6 +125,7 @@ export const SUBLAYERS: Readonly<Record<string, readonly string[]>> = {
     "restart",
     "volume",
     "drill",
+    "switchover.ts",
     "rehearsal",
     "update",
     "apply",

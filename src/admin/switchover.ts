@@ -1,81 +1,159 @@
 /**
- * Watches the groups that `standby` has moved until they serve. The start of a service can succeed
- * although it exits a second later, as with a unit of `Type=simple` and a wrong settings file. The
- * agent has answered by then, so the command itself takes the standby mode back.
+ * Carries out `move` and `standby`, and watches the moved groups until they serve. The start of a
+ * service can succeed although it exits a second later, as with a unit of `Type=simple` and a wrong
+ * settings file. The agent has answered by then, so the command itself brings the group back.
  */
-import {
-  awaitsReference,
-  canConfirm,
-  failureOn,
-  hasServed,
-} from "../../admin/drill/confirmation.ts";
-import { askAgent, askStatus } from "../../api/client.ts";
-import { waitFor } from "../../api/wait.ts";
-import { CommandError } from "../../base/exit.ts";
-import { groupsThatNeed } from "../../status/health/command_forecast.ts";
-import type { GroupStatus, StatusDocument } from "../../status/types.ts";
+import { askAgent, askStatus, statusIfRunning } from "../api/client.ts";
+import { awaitMove } from "../api/long_move.ts";
+import { waitFor } from "../api/wait.ts";
+import { CommandError } from "../base/exit.ts";
+import { sanitizeLogLine } from "../base/log_line.ts";
+import type { Terminal } from "../base/terminal.ts";
+import type { OperatorCommand } from "../protocol/operator_command.ts";
+import { groupsThatNeed } from "../status/health/command_forecast.ts";
+import type { GroupStatus, StatusDocument } from "../status/types.ts";
+import { expectsEvidence, failureOn, hasServed } from "./drill/confirmation.ts";
 
 const POLL_MS = 200;
 /** A service that needs longer than this is slow, but has not failed. In milliseconds. */
 const WATCH_MS = 45_000;
 const RETURN_MS = 120_000;
 
+type Switchover = Extract<OperatorCommand, { type: "move" | "standby" }>;
+type Printer = Pick<Terminal, "printLine">;
+
 /** The result of one look at the cluster. */
 export interface Sight {
-  /** A moved group that has failed, and that only the emptied node can run. */
-  readonly stranded: GroupStatus | undefined;
+  /** A moved group whose failure makes the command fail. */
+  readonly failed: GroupStatus | undefined;
   readonly isSettled: boolean;
   readonly warnings: readonly string[];
 }
 
-/** Judges the groups that were running on `node` in the status `before`. */
-export function sightOf(before: StatusDocument, now: StatusDocument, node: string): Sight {
-  const moved = now.groups.flatMap((group) => {
-    const old = before.groups.find(({ name }) => name === group.name);
-    const wasRunning = old?.owner === node && old.state === "running";
-    return wasRunning && group.instanceOf === undefined ? [{ group, old }] : [];
+/**
+ * Returns the warnings about groups that run on their new node, but do not answer as before.
+ *
+ * @throws {CommandError} with the service's own error, after the return of a group that has failed
+ */
+export async function switchOver(
+  runtime: string,
+  command: Switchover,
+  terminal: Printer,
+): Promise<readonly string[]> {
+  const before = await askStatus(runtime);
+  const from = originOf(before, command);
+  try {
+    await awaitMove(runtime, command, terminal);
+    return from === null ? [] : await watch(runtime, command, before, from, terminal);
+  } catch (error) {
+    const now = await statusIfRunning(runtime);
+    const output = (now?.groups ?? []).flatMap((group) => newFailures(before, group))
+      .flatMap(([, { output = [] }]) => output);
+    if (!(error instanceof CommandError) || output.length === 0) throw error;
+    const lines = [error.message, ...output.map((line) => `  ${sanitizeLogLine(line)}`)];
+    throw new CommandError(lines.join("\n"), error.exitCode, { cause: error.cause });
+  }
+}
+
+/** The node to which the groups return after a failure, or null if nothing returns. */
+function originOf({ groups }: StatusDocument, command: Switchover): string | null {
+  if (command.force) return null;
+  if (command.type === "standby") return command.on ? command.node : null;
+  return groups.find(({ name }) => name === command.group)?.owner ?? null;
+}
+
+async function watch(
+  runtime: string,
+  command: Switchover,
+  before: StatusDocument,
+  from: string,
+  terminal: Printer,
+): Promise<readonly string[]> {
+  const { failed, warnings } = await waitFor(POLL_MS, async (waited) => {
+    const now = await statusIfRunning(runtime);
+    // The move itself has succeeded, even if the local agent has stopped since.
+    if (now === null) return { failed: undefined, warnings: [] };
+    const sight = sightOf(before, now, from, command.type);
+    return sight.failed || sight.isSettled || waited >= WATCH_MS ? sight : undefined;
   });
-  const { stopping = false, power } = now.nodes.find(({ name }) => name === node) ?? {};
-  const mayReturn = !stopping && (power?.supply ?? "mains") === "mains" && !now.maintenance;
-  const stranded = (mayReturn ? groupsThatNeed(now, node) : []).find(({ name, state }) =>
-    state === "failed" && moved.some(({ group }) => group.name === name)
-  );
+  if (failed === undefined) return warnings;
+  const { name } = failed;
+  const causes = newFailures(before, failed).map(([on]) => `on ${on} (${failed.failed?.[on]})`);
+  const sentences = [`group ${name} has failed ${causes.join(" and ")}`];
+  if (command.type === "standby") {
+    await askAgent(runtime, "POST", "/v1/command", { type: "standby", node: from, on: false });
+    sentences.push(`${from} has therefore left standby mode`);
+  }
+  const node = await bringBack(runtime, name, from, terminal);
+  sentences.push(`Group ${name} is ${node === null ? "not running" : `running on ${node}`}`);
+  throw new CommandError([...sentences, 'Run "bascule health" for the remedy'].join(". "));
+}
+
+/** Awaits the failover of a failed group, which may choose a third node. Returns the group's node. */
+async function bringBack(
+  runtime: string,
+  group: string,
+  from: string,
+  terminal: Printer,
+): Promise<string | null> {
+  const { node, mayReturn } = await waitFor(POLL_MS, async (waited) => {
+    const status = await askStatus(runtime);
+    const { state, owner = null, failed = {} } = groupIn(status, group) ?? {};
+    const isServing = state === "running" && owner !== null && !Object.hasOwn(failed, owner);
+    if (isServing) return { node: owner, mayReturn: mayReturnTo(status, from) };
+    const isOver = waited >= RETURN_MS || Object.hasOwn(failed, from);
+    return isOver ? { node: null, mayReturn: false } : undefined;
+  });
+  if (node === from || !mayReturn) return node;
+  try {
+    await awaitMove(runtime, { type: "move", group, to: from }, terminal);
+    await askAgent(runtime, "POST", "/v1/command", { type: "unmove", group });
+  } catch (error) {
+    // The failure on the target remains the cause that the command reports.
+    if (!(error instanceof CommandError)) throw error;
+  }
+  return groupIn(await askStatus(runtime), group)?.owner ?? null;
+}
+
+/** Judges the groups that have left the node `from` since the status `before`. */
+export function sightOf(
+  before: StatusDocument,
+  now: StatusDocument,
+  from: string,
+  type: Switchover["type"],
+): Sight {
+  const moved = now.groups.flatMap((group) => {
+    const old = groupIn(before, group.name);
+    const wasRunning = old?.owner === from && old.state === "running";
+    const hasLeft = wasRunning && (group.owner !== from || group.epoch !== old.epoch);
+    return hasLeft && group.instanceOf === undefined ? [{ group, old }] : [];
+  });
+  const broken = moved.map(({ group }) => group)
+    .filter((group) => newFailures(before, group).some(([node]) => node !== from));
+  // A standby has done its job as long as any other node can run the group.
+  const needy = mayReturnTo(now, from) ? groupsThatNeed(now, from) : [];
+  const failed = type === "move" ? broken[0] : broken.find((group) => needy.includes(group));
   const warningOf = (group: GroupStatus) => failureOn(group, group.owner ?? "", true);
   const isSettled = moved.every(({ group, old }) => {
     if (group.owner === null) return group.why?.action !== "take" && group.why?.to === undefined;
-    // The evidence of the old node may be only a moment away, if the group has just arrived there.
-    const isObserved = awaitsReference(old) && old.endpoint?.state === "up";
-    return !(isObserved || canConfirm(old, group.owner)) || hasServed(group, group.owner) ||
+    return !expectsEvidence(old, group.owner) || hasServed(group, group.owner) ||
       group.state === "failed" || group.state === "running" && warningOf(group) !== null;
   });
-  return { stranded, isSettled, warnings: moved.flatMap(({ group }) => warningOf(group) ?? []) };
+  return { failed, isSettled, warnings: moved.flatMap(({ group }) => warningOf(group) ?? []) };
 }
 
-/**
- * Returns the warnings about groups that run, but do not answer as before.
- *
- * @throws {CommandError} after the return of a group that has failed on its new node
- */
-export async function watchMovedGroups(
-  runtime: string,
-  before: StatusDocument,
-  node: string,
-): Promise<readonly string[]> {
-  const { stranded, warnings } = await waitFor(POLL_MS, async (waited) => {
-    const sight = sightOf(before, await askStatus(runtime), node);
-    return sight.stranded || sight.isSettled || waited >= WATCH_MS ? sight : undefined;
-  });
-  if (stranded === undefined) return warnings;
-  await askAgent(runtime, "POST", "/v1/command", { type: "standby", node, on: false });
-  const { name, failed = {} } = stranded;
-  const outcome = await waitFor(POLL_MS, async (waited) => {
-    const group = (await askStatus(runtime)).groups.find((each) => each.name === name);
-    if (group?.state === "running") return `is running on ${group.owner}`;
-    return waited >= RETURN_MS || group?.failed?.[node] ? "is not running" : undefined;
-  });
-  const causes = Object.entries(failed).map(([on, reason]) => `on ${on} (${reason})`);
-  throw new CommandError(
-    `group ${name} has failed ${causes.join(" and ")}. ${node} has therefore left standby mode. ` +
-      `Group ${name} ${outcome}. Run "bascule health" for the remedy`,
-  );
+/** A node that is about to go down would interrupt the group again. */
+function mayReturnTo({ nodes, maintenance }: StatusDocument, node: string): boolean {
+  const { stopping = false, power } = nodes.find(({ name }) => name === node) ?? {};
+  return !stopping && (power?.supply ?? "mains") === "mains" && !maintenance;
+}
+
+/** The failures of a group since the status `before`, with their nodes. */
+function newFailures(before: StatusDocument, { name, failures = {} }: GroupStatus) {
+  const known = groupIn(before, name)?.failures ?? {};
+  return Object.entries(failures).filter(([node, { count }]) => count !== known[node]?.count);
+}
+
+function groupIn({ groups }: StatusDocument, name: string): GroupStatus | undefined {
+  return groups.find((each) => each.name === name);
 }

@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import { long } from "../long.ts";
 import { type Cluster, VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";
 import { e2eTest, must } from "./network.ts";
+import { withOwnFiles } from "./own_files.ts";
 
 const PORT = 10809;
 const PROBE = `tcp://${VIRTUAL_ADDRESS}:${PORT}`;
@@ -173,29 +174,31 @@ e2eTest(
 );
 
 long(e2eTest)(
-  "a standby and a repeated drill notice a service that exits a second after its start",
-  [],
+  "every planned move notices a service that exits a second after its start, and returns",
+  ["ssh", "sshd"],
   () =>
     withCluster({
       resources: [
         `{ kind = "process", name = "app", restarts = 1, command = ["/bin/sh", "-c", ` +
-        `'[ -e "$BASCULE_RUNTIME_DIR/broken" ] || exec sleep 900; sleep 1; exit 1'] }`,
+        `'[ -e "$BASCULE_RUNTIME_DIR/broken" ] || exec sleep 900; sleep 1; echo no licence; exit 1'] }`,
       ],
     }, async (cluster) => {
       // Breaks when a completed start, or the evidence of an earlier one, counts as a success.
       const { alpha, beta } = cluster;
+      const update = ["update", "--run", "true", "--yes", await withOwnFiles(cluster)];
       await cluster.start();
       await cluster.waitUntilDrillable(alpha);
       await must(alpha.command("drill", "web", "--yes"));
       Deno.writeTextFileSync(`${beta.directory}/run/broken`, "");
-      for (const words of [["drill", "web", "--yes"], ["standby"]]) {
+      for (const words of [["drill", "web", "--yes"], ["standby"], ["move", "web"], update]) {
         await must(alpha.command("cleanup", "web"));
         await cluster.waitUntilDrillable(alpha);
         const { code, stderr } = await alpha.bascule(...words);
         assert.equal(code, 1, stderr);
-        assert.match(stderr, /failed on beta/);
+        assert.match(stderr, /failed on beta[^]*no licence/);
         await cluster.waitForOwner(alpha);
+        assert.equal((await alpha.status())!.nodes[0]!.state, "online");
+        await asBefore(cluster);
       }
-      assert.equal((await alpha.status())!.nodes[0]!.state, "online");
     }),
 );

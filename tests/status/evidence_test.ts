@@ -1,7 +1,7 @@
 /** What the nodes record by running a group, and how the forecast, the status and the dashboard show it. */
 import assert from "node:assert/strict";
 import { canConfirm, hasServed } from "../../src/admin/drill/confirmation.ts";
-import { sightOf } from "../../src/cli/operate/standby_watch.ts";
+import { sightOf } from "../../src/admin/switchover.ts";
 import { statusLines } from "../../src/cli/inspect/status_table.ts";
 import type { Config } from "../../src/config/types.ts";
 import { ServiceRecords } from "../../src/status/evidence/records.ts";
@@ -35,6 +35,8 @@ class Cluster {
   offline = "";
   /** The agent that sends no records, like version 0.5.0. */
   older = "";
+  /** What the running service has logged. */
+  output: string[] = [];
   #now = 0;
 
   constructor(public config = configWith(URL_KEY)) {
@@ -72,7 +74,9 @@ class Cluster {
     const online = [...this.agents].filter(([node]) => node !== this.offline);
     for (const end = this.#now + ms; this.#now <= end; this.#now += 1000) {
       this.#exchange(online, observers, answer);
-      for (const [node, agent] of online) agent.observe(this.document(node), this.#now, this.#now);
+      const outputOf = () => Promise.resolve(this.output);
+      const surroundings = { now: this.#now, wall: this.#now, outputOf };
+      for (const [node, agent] of online) agent.observe(this.document(node), surroundings);
       this.#exchange(online, observers, answer);
     }
   }
@@ -183,6 +187,37 @@ Deno.test("a different answer or none is a problem until the group has served fr
     cluster.move("node2");
     cluster.run(1000, 200);
     assert.equal(cluster.summary(), "OK yes");
+  }
+});
+
+Deno.test("a service that was slow to answer on its first node gets more time on the next", () => {
+  const cluster = new Cluster();
+  cluster.run(30_000, null);
+  cluster.run(2000, 200);
+  cluster.restart("node1");
+  cluster.run(2000, 200);
+  cluster.move("node2");
+  const mismatch = () => cluster.document().groups[0]!.evidence![1]!.mismatch;
+  cluster.run(55_000, null);
+  assert.equal(mismatch(), undefined);
+  cluster.run(10_000, null);
+  assert.equal(mismatch()?.unanswered, true);
+});
+
+Deno.test("a mismatch quotes the log of a service that keeps running, from its first report on", async () => {
+  for (
+    const [status, limit] of [[500, MISMATCH_AFTER.different], [null, MISMATCH_AFTER.unanswered]]
+  ) {
+    const cluster = new Cluster();
+    cluster.run(2000, 200);
+    cluster.move("node2");
+    cluster.output = ["zone example/IN: loading failed: file not found", "running"];
+    const mismatch = () => cluster.document().groups[0]!.evidence![1]!.mismatch;
+    cluster.run(limit! - 2000, status!);
+    await Promise.resolve();
+    assert.equal(mismatch(), undefined);
+    cluster.run(2000, status!);
+    assert.deepEqual(mismatch()!.output, cluster.output);
   }
 });
 
@@ -308,17 +343,18 @@ Deno.test("an earlier start on a node does not shorten the test of the next one"
   assert.ok(hasServed(cluster.document().groups[0]!, "node1"));
 });
 
-Deno.test("standby waits until a moved group serves, and takes back one that fails after its start", () => {
+Deno.test("a planned move waits until the group serves, and fails if the group fails after its start", () => {
   const cluster = new Cluster();
   cluster.run(2000, 200);
   // The group has only just arrived, so its evidence is from an earlier epoch.
   cluster.move("node1");
+  cluster.run(0, null);
   const before = cluster.document();
-  const look = (change: Partial<NodeStatus> = {}) => {
+  const look = (change: Partial<NodeStatus> = {}, type: "move" | "standby" = "standby") => {
     const now = cluster.document();
     const nodes = now.nodes.with(0, { ...now.nodes[0]!, state: "standby", ...change });
-    const { stranded, isSettled, warnings } = sightOf(before, { ...now, nodes }, "node1");
-    return [stranded?.name, isSettled, warnings.length];
+    const { failed, isSettled, warnings } = sightOf(before, { ...now, nodes }, "node1", type);
+    return [failed?.name, isSettled, warnings.length];
   };
   cluster.move("node2");
   assert.deepEqual(look(), [undefined, false, 0]);
@@ -330,7 +366,13 @@ Deno.test("standby waits until a moved group serves, and takes back one that fai
     const code = each.node === "node1" ? "standby" as const : "banned" as const;
     return { ...each, against: code, objection: { code } };
   });
-  cluster.group = { ...cluster.group, state: "failed", failed: { node2: "it exited" }, candidates };
+  const failures = { node2: { reason: "it exited", count: 1 } };
+  const serving = cluster.group = { ...cluster.group, failed: { node2: "it exited" }, failures };
+  cluster.group = { ...serving, state: "failed", candidates };
   assert.equal(look()[0], "web");
   assert.equal(look({ stopping: true })[0], undefined);
+  // The group may have failed over again between two looks.
+  cluster.group = serving;
+  cluster.move("node1");
+  assert.equal(look({ state: "online" }, "move")[0], "web");
 });

@@ -1,4 +1,4 @@
-/** Reads from the status of a group whether it serves from a node to which a drill has moved it. */
+/** Reads from the status of a group whether it serves from a node to which it has been moved. */
 import { failureText } from "../../protocol/wording.ts";
 import { mismatchProblem } from "../../status/health/evidence_problems.ts";
 import type { GroupStatus } from "../../status/types.ts";
@@ -27,6 +27,14 @@ export function canConfirm(before: GroupStatus, node: string): boolean {
   const isJudged = hasServed(before, before.owner) ||
     before.evidence?.some((each) => each.node === before.owner && each.mismatch !== undefined);
   return keepsRecord(before, node) && (before.endpoint === undefined || isJudged === true);
+}
+
+/** Like `canConfirm`, for a move that begins without waiting for the answer of the original node. */
+export function expectsEvidence(before: GroupStatus, node: string): boolean {
+  const { endpoint, evidence = [] } = before;
+  const isObserved = endpoint?.state === "up" && awaitsReference(before) ||
+    evidence.some((each) => each.node === before.owner && each.at !== undefined);
+  return canConfirm(before, node) || isObserved && keepsRecord(before, node);
 }
 
 /** Describes why the group does not work on the node, or returns null while it still may. */

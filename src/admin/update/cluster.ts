@@ -1,11 +1,12 @@
 /** Connects a rolling update to the running cluster. */
 import { problemText } from "../../status/health/problem.ts";
 import { askStatus, statusIfRunning } from "../../api/client.ts";
-import { awaitMove, isStillRunning } from "../../api/long_move.ts";
+import { isStillRunning } from "../../api/long_move.ts";
 import { CommandError } from "../../base/exit.ts";
 import type { Interactive } from "../../base/terminal.ts";
 import { pause } from "../../os/process/timers.ts";
 import { reportedHealth } from "../../status/health/health.ts";
+import { switchOver } from "../switchover.ts";
 import type { Machines } from "./machines.ts";
 import { areTransient, obstacles } from "./plan.ts";
 import type { ProgressFile } from "./progress_file.ts";
@@ -43,7 +44,7 @@ export function portsOf(
   return {
     status: () => statusIfRunning(runtime),
     async standby(node, on) {
-      await awaitMove(runtime, { type: "standby", node, on }, terminal).catch(
+      await switchOver(runtime, { type: "standby", node, on }, terminal).catch(
         (error) => {
           // A long switchover continues after the answer, and the next step waits for it.
           if (!isStillRunning(error)) throw error;

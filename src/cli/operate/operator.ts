@@ -15,7 +15,7 @@ import { afterResyncs, type Lag, laggingReplicas } from "../../status/lagging_re
 import type { GroupStatus, StatusDocument } from "../../status/types.ts";
 import { askForced } from "../../api/forced_command.ts";
 import { hasAgentButInvalidConfig, runtimeDirectory } from "../../api/runtime_directory.ts";
-import { awaitMove } from "../../api/long_move.ts";
+import { switchOver } from "../../admin/switchover.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { groupName, nodeName } from "../base/names.ts";
@@ -26,7 +26,6 @@ import { primaryGroupName } from "../../config/constraints/shared.ts";
 import { localNode, nodeNamed, openConfig } from "../../config/selection.ts";
 import { TERMINAL } from "../base/terminal.ts";
 import { awaitResync } from "./resync_wait.ts";
-import { watchMovedGroups } from "./standby_watch.ts";
 
 const nodeArgument = optional(argument(nodeName, {
   description: message`The node. Default: the local node.`,
@@ -134,13 +133,11 @@ export async function runStandby(
   }
   const earlier = on ? await askStatus(runtimeDirectory(options)) : undefined;
   const how = options.force && { force: true };
-  await awaitMove(runtimeDirectory(options), { type: "standby", node, on, ...how }, TERMINAL);
-  if (earlier !== undefined && !options.force) {
-    for (const warning of await watchMovedGroups(runtimeDirectory(options), earlier, node)) {
-      printError(
-        `warning: ${warning}\nTo return the group, run "bascule unstandby ${node}" and move it`,
-      );
-    }
+  const command = { type: "standby", node, on, ...how } as const;
+  for (const warning of await switchOver(runtimeDirectory(options), command, TERMINAL)) {
+    printError(
+      `warning: ${warning}\nTo return the group, run "bascule unstandby ${node}" and move it`,
+    );
   }
   printLine(
     on ? `${node} is in standby mode` : `${node} has left standby mode and can run groups again`,
@@ -188,7 +185,10 @@ export async function runMove(
 ): Promise<number> {
   const { group, to, cold, force } = options;
   const how = { ...(to !== undefined && { to }), ...(cold && { cold }), ...(force && { force }) };
-  await awaitMove(runtimeDirectory(options), { type: "move", group, ...how }, TERMINAL);
+  const command = { type: "move", group, ...how } as const;
+  for (const warning of await switchOver(runtimeDirectory(options), command, TERMINAL)) {
+    printError(`warning: ${warning}\nTo return the group, move it to its previous node`);
+  }
   const owner = to ?? (await groups(options)).find(({ name }) => name === group)?.owner;
   printLine(owner ? `${group} has moved to ${owner}` : `${group} has moved`);
   return EXIT.done;
