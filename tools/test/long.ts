@@ -14,6 +14,8 @@ export const LONG_PREFIX = "[long] ";
 
 /** The files that start real agents only in the full set, each with the reason why CI can omit it. */
 export const ONLY_LONG: Readonly<Record<string, string>> = {
+  "tests/apply/hanging_check_test.ts":
+    "It waits for three timeouts. tests/agent/readiness_test.ts has a check without an answer.",
   "tests/apply/preparation_test.ts":
     "It installs packages. tests/apply/origin_cluster_test.ts applies a group with an origin.",
   "tests/apply/random_edits_test.ts":
