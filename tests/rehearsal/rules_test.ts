@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { overlaidPaths } from "../../src/admin/rehearsal/sandbox.ts";
 import { RehearsalHistory } from "../../src/agent/rehearsal/rehearsal_history.ts";
+import { underPolicy } from "../../src/agent/rehearsal/security_policy.ts";
 import { planRehearsal } from "../../src/config/constraints/rehearsal_plan.ts";
 import { parseMountTable } from "../../src/os/disk/mount_table.ts";
 import { healthOf } from "../../src/status/health/health.ts";
@@ -28,6 +29,12 @@ Deno.test("a rehearsal names what it cannot isolate, and what may depend on that
   assert.match(omitted('"mount:/srv", "systemd:nfs-server"'), /^systemd:nfs-server/);
   assert.match(omitted('"systemd:srv.mount", "systemd:a"'), /^volume:data .* systemd:a/);
   assert.equal(omitted('"systemd:srv.mount", "systemd:a"', 'mounts = { "/srv" = "data" }'), "");
+});
+
+Deno.test("a rehearsal is incomplete while SELinux is enforcing", () => {
+  const plan = planRehearsal(groupOf('"mount:/srv", "systemd:a"'));
+  assert.deepEqual(underPolicy(plan, "permissive").omitted, []);
+  assert.match(underPolicy(plan, "enforcing").omitted[0]!.id, /SELinux/);
 });
 
 Deno.test("the configuration check refuses rehearsals that could never run", () => {

@@ -2,7 +2,8 @@
 import assert from "node:assert/strict";
 import { sandboxCommand } from "../../src/admin/rehearsal/sandbox.ts";
 import { destroyCgroup, makeCgroup } from "../../src/os/process/cgroup.ts";
-import { skippedFor, whyNot } from "../needs.ts";
+import { skippedFor, testUnless, whyNot } from "../needs.ts";
+import { besideSystemd, outputOf, whyNotOn } from "../resource/with_systemd.ts";
 
 const PROBE = [
   'unshare --user true; grep -q " cgroup2 " /proc/mounts; test "$(findmnt -no FSTYPE /)" != overlay',
@@ -45,5 +46,21 @@ skippedFor(whyNot(["root", "ip", "nsenter"], PROBE))(
       await destroyCgroup(cgroup);
       await Deno.remove(set, { recursive: true });
     }
+  },
+);
+
+testUnless(
+  whyNotOn("Debian 13") ?? whyNot(["nsenter"], PROBE),
+  "the sandbox starts with the mount program of Debian 13",
+  async () => {
+    const machine = { paths: ["/"], interfaces: new Map(), settings: new Map(), systemd: null };
+    const command = sandboxCommand(machine, "/sys/fs/cgroup/sandbox", ["findmnt", "-n", "/sys"]);
+    const script = `mkdir /sys/fs/cgroup/sandbox /run/set
+      export BASCULE_SET=/run/set BASCULE_VOLUMES= BASCULE_ORDER=
+      exec timeout 60 unshare --mount --pid --kill-child --mount-proc "$@"`;
+    const { said } = await outputOf(
+      await besideSystemd("Debian 13", ["sh", "-ec", script, "sh", ...command]),
+    );
+    assert.match(said, /sysfs +ro,.*\n.*sysfs +ro,/);
   },
 );

@@ -99,8 +99,12 @@ for name in sys sysrq-trigger irq bus fs acpi scsi; do
   mount -n --rbind /proc/$name /proc/$name; mount -n -o remount,bind,ro /proc/$name
 done`;
 
-const OWN_MOUNTS = `mount -n -t sysfs -o ro sysfs /sys; mount -n -t cgroup2 cgroup2 /sys/fs/cgroup
-mount -n --make-rshared /`;
+/**
+ * Since util-linux 2.39, mount(8) creates a writable mount and restricts it afterwards. The kernel
+ * refuses that beside a locked read-only sysfs, so the older system call is requested.
+ */
+const OWN_MOUNTS = `LIBMOUNT_FORCE_MOUNT2=always mount -n -t sysfs -o ro sysfs /sys
+mount -n -t cgroup2 cgroup2 /sys/fs/cgroup; mount -n --make-rshared /`;
 
 /** No unit starts unless the group needs it. */
 const UNITS = `for directory in /etc/systemd /usr/lib/systemd /lib/systemd; do

@@ -31,6 +31,7 @@ import type { LayerCommand } from "../../volume/layer_types.ts";
 import type { VolumeReport } from "../../volume/types.ts";
 import { list, name, object } from "../../wire/shape.ts";
 import { RehearsalHistory, whyNotNow } from "./rehearsal_history.ts";
+import { underPolicy } from "./security_policy.ts";
 
 /** Milliseconds: the default time limit, and the pause between attempts to delete a snapshot. */
 const [TIMEOUT, DELETION] = [1_800_000, 5000];
@@ -182,11 +183,12 @@ export class Rehearsals {
   }
 
   async #run(entry: Entry, id: string): Promise<void> {
-    const { plan, history, history: { record } } = this.#running = entry;
+    const { history, history: { record } } = this.#running = entry;
+    const plan = underPolicy(entry.plan);
     const steps = plan.omitted.map(({ id, reason }) => `${id} is not rehearsed, because ${reason}`);
     entry.latest = { id, steps };
     const [abort, node, omitted] = [new AbortController(), this.#node, plan.omitted];
-    const work = this.#supervise(entry, abort.signal, (step) => steps.push(step))
+    const work = this.#supervise({ ...entry, plan }, abort.signal, (step) => steps.push(step))
       .catch((error): RehearsalResult => ({ outcome: "impossible", reason: errorMessage(error) }));
     registerRehearsal(abort, work);
     const result = await work;

@@ -1,6 +1,7 @@
 /** Finds what SELinux or AppArmor would deny to the agent or to the services of a group. */
 import { shellLine } from "../../../base/quote.ts";
 import type { GroupConfig, ResourceConfig } from "../../../config/types.ts";
+import { selinuxMode } from "../../../os/process/selinux.ts";
 import type { Query } from "./query.ts";
 
 /** The view of the machine. */
@@ -19,7 +20,7 @@ export async function selinuxWarnings(
   groups: readonly GroupConfig[],
   { read, query }: Machine,
 ): Promise<string[]> {
-  if (read("/sys/fs/selinux/enforce").trim() !== "1") return [];
+  if (selinuxMode(read) !== "enforcing") return [];
   const labelOf = (path: string) => query("stat", "-L", "-c", "%C", path);
   const found: string[] = [];
   for (const path of PROGRAMS) {
