@@ -222,6 +222,25 @@ static void leave_lost_directory(void) {
         syscall6(__NR_chdir, (long)"/", 0, 0, 0, 0, 0);
 }
 
+/* The runtime reserves this much address space at its start, although it uses little of it. */
+#define ADDRESS_SPACE (38ULL << 30)
+
+/* Names the setting that would make the runtime crash with a message about a bug of its own. */
+static void check_memory_rules(uintptr_t page_bytes) {
+    struct rlimit64 limit;
+    if (CALL(prlimit64, 0, RLIMIT_AS, 0, &limit) == 0 && limit.rlim_cur < ADDRESS_SPACE)
+        fail("the address space of this process is limited, and the program must reserve more than "
+             "38 GiB of it. Remove the limit with \"ulimit -v unlimited\", or with LimitAS=infinity in "
+             "a systemd unit. To limit the memory that is really used, set MemoryMax=", 0);
+    long page = syscall6(__NR_mmap, 0, (long)page_bytes, PROT_READ | PROT_WRITE | PROT_EXEC,
+                         MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    if (page == -EACCES || page == -EPERM)
+        fail("this system denies executable memory, which the program needs. Under SELinux, run "
+             "\"setsebool -P allow_execmem on\" on Debian, or \"setsebool -P deny_execmem off\" on RHEL. "
+             "In a systemd unit, set MemoryDenyWriteExecute=no", 0);
+    if (page > 0) CALL(munmap, page, page_bytes);
+}
+
 /* What the kernel has passed to this process. */
 static long argc;
 static char **argv, **environment;
@@ -343,6 +362,7 @@ __attribute__((noreturn, used)) void launch(uintptr_t *stack) {
     char **last = environment;
     while (*last != NULL) last++;
     auxiliary = (uintptr_t *)(last + 1);
+    check_memory_rules(page_size(auxiliary));
 
     long fd = must(CALL(openat, AT_FDCWD, "/proc/self/exe", O_RDONLY | O_CLOEXEC),
                    "cannot open /proc/self/exe; is /proc mounted?");

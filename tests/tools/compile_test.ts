@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { compile } from "../../tools/compile/compile.ts";
 import { type DenoInstallation, findDenort } from "../../tools/compile/denort.ts";
 import { testWith } from "../needs.ts";
+import { sh } from "../shell.ts";
 
 const ROOT = new URL("../../", import.meta.url).pathname.replace(/\/$/, "");
 const NOWHERE: DenoInstallation = {
@@ -133,6 +134,22 @@ testWith("cc")(
         assert.equal((await signalled(probe, "wait", "SIGKILL")).signal, "SIGKILL");
         const trapped = await signalled(probe, "trap", "SIGTERM");
         assert.deepEqual([trapped.code, trapped.signal], [5, null]);
+      });
+
+      await t.step("a rule that would crash the runtime is named", async () => {
+        const denial = `${cwd}/deny_write_execute`;
+        await sh(cwd, `cc -o ${denial} ${import.meta.dirname}/deny_write_execute.c`);
+        for (
+          const [[program, ...args], advice] of [
+            [["prlimit", `--as=${2 ** 33}`], /^bascule: the address space .*LimitAS=infinity/],
+            [[denial], /^bascule: .* denies executable memory.*allow_execmem/],
+          ] as const
+        ) {
+          const { code, stderr } = await new Deno.Command(program, { args: [...args, probe] })
+            .output();
+          assert.match(new TextDecoder().decode(stderr), advice);
+          assert.equal(code, 126);
+        }
       });
 
       await t.step("a truncated executable fails and advises reinstalling", async () => {
