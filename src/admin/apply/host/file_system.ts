@@ -7,6 +7,7 @@ import { mountOf } from "../../../config/groups/mounts.ts";
 import { layoutOf } from "../../../config/groups/origin.ts";
 import { isClusterFileSystem } from "../../../config/lock_types.ts";
 import type { Config, VolumeConfig } from "../../../config/types.ts";
+import { selinuxMode } from "../../../os/process/selinux.ts";
 import { FILE_SYSTEMS, journalOptions, toolsOf } from "../../../resource/mount/file_systems.ts";
 import { missingPrograms } from "../../../resource/process/program_needs.ts";
 import { mountPointsWithin } from "./mount_points.ts";
@@ -16,8 +17,12 @@ import { runProgram } from "./programs.ts";
 const BYTES_PER_INODE = 16_384;
 
 /** The type of a new volume's file system. */
-export function typeOf({ groups }: Config, volume: string): string {
-  return (mountOf(groups, volume) ?? layoutOf(groups, volume)?.mount)?.type ?? "ext4";
+export function typeOf(config: Config, volume: string): string {
+  return mountFor(config, volume)?.type ?? "ext4";
+}
+
+function mountFor({ groups }: Config, volume: string) {
+  return mountOf(groups, volume) ?? layoutOf(groups, volume)?.mount;
 }
 
 /** Why this node cannot create the volume's file system, or null if it can. */
@@ -47,12 +52,35 @@ export async function makeFileSystem(
   }[type];
   const journals = journalOptions(type, usersOf(config.groups, name).length);
   await runProgram(...toolsOf(type)!.make, ...journals, ...place);
-  const inner = isClusterFileSystem(type) ? [] : mountPointsWithin(config, name);
-  if (inner.length > 0) {
-    // The private namespace hides the mount, and removes it even if the script is killed.
-    const script = 'mount -t "$0" "$1" /tmp; shift; (cd /tmp; mkdir -p -- "$@"); umount /tmp';
-    await runProgram("unshare", "-m", "sh", "-ec", script, type, disk, ...inner);
-  }
+  if (!isClusterFileSystem(type)) await furnish(config, name, disk);
   using file = Deno.openSync(disk);
   file.syncSync();
+}
+
+/**
+ * Creates the inner mount points of an empty file system, and gives it the SELinux labels of its
+ * future path. Data arrive only afterwards, so their own labels are never replaced.
+ */
+async function furnish(config: Config, volume: string, disk: string): Promise<void> {
+  // The private namespace hides the mount, and removes it even if the script is killed.
+  const runMounted = (path: string, script: string, ...words: string[]) => {
+    const all = `mount -t "$0" "$1" "$2"; at=$2; shift 2; (cd "$at"; ${script}); umount "$at"`;
+    return runProgram(
+      "unshare",
+      "-m",
+      "sh",
+      "-ec",
+      all,
+      typeOf(config, volume),
+      disk,
+      path,
+      ...words,
+    );
+  };
+  const inner = mountPointsWithin(config, volume);
+  if (inner.length > 0) await runMounted("/tmp", 'mkdir -p -- "$@"', ...inner);
+  const path = mountFor(config, volume)?.path;
+  if (path === undefined || selinuxMode() === "disabled") return;
+  Deno.mkdirSync(path, { recursive: true });
+  await runMounted(path, 'restorecon -R "$at"');
 }
