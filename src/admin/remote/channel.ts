@@ -2,13 +2,16 @@
  * The transport of the sessions on other nodes: the login, the framing and the end. A message is one
  * line of JSON after a mark that names the protocol. Any other text is output of the login shell.
  */
-import { CommandError } from "../../base/exit.ts";
+import { CommandError, EXIT } from "../../base/exit.ts";
+import { sanitizeLogLine } from "../../base/log_line.ts";
 import { SSH_FAILED } from "../../os/process/ssh.ts";
 
 /** How long ssh may take to exit. */
 const END_TIMEOUT_MS = 15_000;
 /** The exit code of a shell that has not found the program. */
 export const NO_SUCH_COMMAND = 127;
+/** The exit codes of bascule, sudo, the shell and ssh, which explain themselves on standard error. */
+const KNOWN_CODES = [...Object.values(EXIT), NO_SUCH_COMMAND - 1, NO_SUCH_COMMAND, SSH_FAILED];
 
 /** The session has ended with this exit code. */
 export class Disconnected extends CommandError {
@@ -34,12 +37,16 @@ export class Channel<Request, Reply extends object> {
   readonly #requests: WritableStreamDefaultWriter<Uint8Array>;
   readonly #replies: AsyncGenerator<Reply | Refusal, undefined>;
   readonly #stderr: Promise<string>;
+  /** The last line that the login has printed, until the first reply. */
+  #banner: string | null = "";
 
   constructor(child: Deno.ChildProcess, protocol: Protocol) {
     this.#child = child;
     this.#protocol = protocol;
     this.#requests = child.stdin.getWriter();
-    this.#replies = messagesIn(child.stdout, protocol.mark);
+    this.#replies = messagesIn(child.stdout, protocol.mark, (line) => {
+      if (this.#banner !== null && line.trim() !== "") this.#banner = line.trim();
+    });
     this.#stderr = new Response(child.stderr).text();
   }
 
@@ -52,11 +59,22 @@ export class Channel<Request, Reply extends object> {
   /** Returns the next reply. Throws if the node refuses the request, or does not reply. */
   async receive(): Promise<Exclude<Reply, Refusal>> {
     const reply = await nextWithin(this.#protocol.replyTimeoutMs, this.#replies);
-    if (reply === undefined) {
-      throw await this.#protocol.explainEnd(await this.close(), this.#stderr);
-    }
+    if (reply === undefined) throw await this.#explainEnd(await this.close());
+    this.#banner = null;
     if ("refused" in reply) throw new CommandError(reply.refused);
     return reply as Exclude<Reply, Refusal>;
+  }
+
+  /** A cloud image replaces root's command with one that prints the name of the right account. */
+  async #explainEnd(status: Deno.CommandStatus): Promise<CommandError> {
+    const hasOwnMeaning = status.signal !== null || KNOWN_CODES.includes(status.code);
+    if (!this.#banner || hasOwnMeaning) {
+      return await this.#protocol.explainEnd(status, this.#stderr);
+    }
+    return new CommandError(
+      `the login ended without running bascule, and printed: ${sanitizeLogLine(this.#banner)}\n` +
+        "If the node does not let root log in, set another User for it in ~/.ssh/config, and add --sudo",
+    );
   }
 
   /** Ends the session, and kills a process that does not exit. */
@@ -104,6 +122,7 @@ export function encodeMessage(mark: string, message: unknown): string {
 export async function* messagesIn<Message>(
   stream: ReadableStream<Uint8Array>,
   mark: string,
+  onOtherLine: (line: string) => void = () => {},
 ): AsyncGenerator<Message, undefined> {
   const decoder = new TextDecoder();
   let rest = "";
@@ -112,6 +131,7 @@ export async function* messagesIn<Message>(
     rest = lines.pop()!;
     for (const line of lines) {
       if (line.includes(mark)) yield JSON.parse(line.slice(line.indexOf(mark) + mark.length));
+      else onOtherLine(line);
     }
   }
 }
