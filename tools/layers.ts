@@ -116,6 +116,7 @@ export const SUBLAYERS: Readonly<Record<string, readonly string[]>> = {
     "volumes",
   ],
   "src/admin": [
+    "installed_files.ts",
     "own_addresses.ts",
     "witness_instances.ts",
     "witness_account",

@@ -12,6 +12,10 @@ echo 'printf Welcome; umask 077' >/var/admin/.bashrc; chown -R admin /var/admin
 printf '%s required pam_permit.so\\n' auth account session >/etc/pam.d/sudo
 printf 'Defaults use_pty,!fqdn,secure_path=/usr/bin\\nadmin ALL=(ALL) ALL\\n' >/etc/sudoers
 mount -t tmpfs -o noexec empty /var/tmp`;
+/** The line that cloud-init puts before root's keys, without its pause. */
+const CLOUD_IMAGE = String
+  .raw`{ printf %s 'command="echo Please login as the user admin.;echo;exit 142" '
+cat /var/admin/.ssh/authorized_keys; } >/var/root/.ssh/authorized_keys`;
 /** systemd still runs sshd, but bascule no longer detects it. */
 const WITHOUT_SYSTEMD = `${UNINSTALL}; rm -r /run/systemd/system`;
 const REMOVE_CLIENT = "/^\\[nodes.client/,$d";
@@ -23,6 +27,8 @@ siteTest(
     await admin.init();
     for (const host of ["node2", "witness"]) await admin.sh(host, SUDOER);
     await admin.refuses(/cannot log in with ssh/, "--yes --sudo");
+    await admin.sh("node2", CLOUD_IMAGE);
+    await admin.refuses(/node2: .*Please login as the user admin.*\n.*add --sudo/);
     await admin.sh("node1", "echo User admin >~/.ssh/config");
     await admin.refuses(/node2: .*Add --sudo\nwitness: .*Add --sudo/);
     await admin.refuses(/node2: sudo: a password is required/, "--yes --sudo");
@@ -36,6 +42,11 @@ siteTest(
         "stat -c %U%a /etc/bascule/key /usr/local/bin/* /var/*/bascule.* || :",
       ),
       "bascule-witness600\nroot755\n",
+    );
+    // Breaks when a node that has no package is restarted by needrestart.
+    await admin.sh(
+      "witness",
+      "grep override_rc /etc/needrestart/conf.d/bascule.conf; systemctl cat bascule-witness@a",
     );
     await admin.edit(HARMLESS);
     await admin.apply("applied", "--yes --sudo");

@@ -90,7 +90,7 @@ testWhere("which dpkg", "sha256sum verifies the files of a release", async (dir)
   const release = { version: "1", date, architecture: NATIVE, executable: Uint8Array.of(1) };
   const path = await FORMATS.executable.write(release, dir);
   await writeChecksums([path, ...await writeServiceFiles(dir)], dir);
-  assert.equal((await sh(dir, "sha256sum --check SHA256SUMS")).match(/: OK$/gm)?.length, 5);
+  assert.equal((await sh(dir, "sha256sum --check SHA256SUMS")).match(/: OK$/gm)?.length, 6);
 });
 
 // Breaks when an upgrade moves groups, or a removal leaves an agent without its program.

@@ -1,4 +1,5 @@
 /** The files and texts that the packages have in common. */
+import { INSTALLED_FILES } from "../../src/admin/installed_files.ts";
 import { Buffer } from "node:buffer";
 import { dirname } from "node:path";
 import { gzipSync } from "node:zlib";
@@ -25,7 +26,8 @@ export type Files = Readonly<Record<string, string | Uint8Array>>;
 export const MAINTAINER = "Local build <bascule@example.org>";
 export const EXECUTABLE = "usr/bin/bascule";
 export const DOC = "usr/share/doc/bascule";
-export const UNITS = ["bascule.service", "bascule-witness@.service"] as const;
+/** The installed files that an administrator may edit, by their paths relative to the root. */
+export const SETTINGS = INSTALLED_FILES.flatMap(({ path }) => path?.slice(1) ?? []);
 export const DESCRIPTION = `\
 bascule keeps services available when a server fails. It provides automatic
 failover of services, virtual IP addresses and file systems, synchronously
@@ -41,11 +43,19 @@ export function commonFiles(
   folders: { readonly units: string; readonly zsh: string },
 ): Files {
   // Keep the repository's layout, so that relative links between the pages work.
-  const samples = filesUnder("config").filter((path) => !/\.(service|openrc)$/.test(path));
+  const samples = filesUnder("config").filter((path) =>
+    !/\.(service|openrc)$|needrestart/.test(path)
+  );
   const pages = ["README.md", "CHANGELOG.md", "SECURITY.md", ...samples, ...filesUnder("docs")];
   return {
     [EXECUTABLE]: executable,
-    ...Object.fromEntries(UNITS.map((unit) => [`${folders.units}/${unit}`, packagedUnit(unit)])),
+    ...Object.fromEntries(
+      INSTALLED_FILES.map(({ name, path }) =>
+        path === undefined
+          ? [`${folders.units}/${name}`, packagedUnit(name)]
+          : [path.slice(1), textOf(`config/${name}`)]
+      ),
+    ),
     "usr/share/bash-completion/completions/bascule": bash.generateScript("bascule", [
       "completions",
       "bash",

@@ -13,10 +13,10 @@ import {
   MAINTAINER,
   packed,
   type Release,
+  SETTINGS,
 } from "./content.ts";
 import { outputOf } from "../programs.ts";
 
-const NEEDRESTART = "etc/needrestart/conf.d/bascule.conf";
 const SCRIPTS = ["postinst", "prerm", "postrm"];
 
 /** Writes the package atomically into a folder, and returns its path. */
@@ -44,7 +44,6 @@ function contentOf(release: Release): Files {
       units: "lib/systemd/system",
       zsh: "usr/share/zsh/vendor-completions",
     }),
-    [NEEDRESTART]: textOf("tools/package/debian/needrestart.conf"),
     "usr/share/lintian/overrides/bascule": textOf("tools/package/debian/lintian-overrides"),
     [`${DOC}/copyright`]: copyright(),
     [`${DOC}/changelog.gz`]: packed(
@@ -74,8 +73,8 @@ Priority: optional
 Description: high availability for two or three Linux machines
 ${DESCRIPTION.replace(/^$/gm, ".").replace(/^/gm, " ")}
 `,
-    "DEBIAN/conffiles": `/${NEEDRESTART}\n`,
-    "DEBIAN/md5sums": files.filter(([path]) => path !== NEEDRESTART)
+    "DEBIAN/conffiles": SETTINGS.map((path) => `/${path}\n`).join(""),
+    "DEBIAN/md5sums": files.filter(([path]) => !SETTINGS.includes(path))
       .map(([path, data]) => `${createHash("md5").update(data).digest("hex")}  ${path}\n`).join(""),
     ...Object.fromEntries(
       SCRIPTS.map((name) => [`DEBIAN/${name}`, textOf(`tools/package/debian/${name}.sh`)]),

@@ -3,7 +3,8 @@ import { createHash } from "node:crypto";
 import { basename } from "node:path";
 import { writeExecutable } from "../compile/executable_file.ts";
 import { ROOT } from "../source_tree.ts";
-import { completeCopyright, type Release, UNITS } from "./content.ts";
+import { INSTALLED_FILES } from "../../src/admin/installed_files.ts";
+import { completeCopyright, type Release } from "./content.ts";
 import { writePackage } from "./debian.ts";
 import { writeImage } from "./image.ts";
 import { outputOf } from "../programs.ts";
@@ -42,7 +43,7 @@ export const FORMATS: Readonly<Record<typeof FORMAT_NAMES[number], Format>> = {
 
 /** Writes the service files and licences for the standalone executable, and returns their paths. */
 export async function writeServiceFiles(folder: string): Promise<string[]> {
-  const names = [...UNITS, "bascule.openrc"];
+  const names = [...INSTALLED_FILES.map(({ name }) => name), "bascule.openrc"];
   for (const name of names) await Deno.copyFile(`${ROOT}/config/${name}`, `${folder}/${name}`);
   await Deno.writeTextFile(`${folder}/COPYRIGHT`, completeCopyright());
   return [...names, "COPYRIGHT"].map((name) => `${folder}/${name}`);

@@ -79,6 +79,7 @@ fi
 
 %files
 %dir /etc/bascule
+%config(noreplace) /etc/needrestart/conf.d/bascule.conf
 /usr/bin/bascule
 /usr/lib/systemd/system/*
 /usr/share/bash-completion

@@ -29,6 +29,7 @@ import { handOver } from "./plain_system.ts";
 import { syncFileSystem } from "./programs.ts";
 import { resourcesOn } from "./services.ts";
 import { installCopyGates, installGates, removeCopyGates } from "./start_gates.ts";
+import { completeInstallation } from "./installation.ts";
 import { agentStatus } from "./survey.ts";
 import { forgetTaken, giveBack, takeOver } from "./take_over.ts";
 import { upgradeProgram } from "./upgrade.ts";
@@ -42,6 +43,7 @@ export async function obey(
   const { config, config: { paths }, node } = file;
   switch (order.action) {
     case "upgrade-program":
+      await completeInstallation();
       return upgradeProgram(config, await agentStatus(paths.runtime));
     case "create-mount-point":
       createMountPoint(order.path, order.like);
@@ -83,6 +85,7 @@ export async function obey(
     case "start-agent":
       // A sender of version 0.3.0 has not ordered this.
       await forgetRunningConfig(paths.state);
+      await completeInstallation();
       await followConfig(config, node, "start");
       return controlAgent("start");
     case "restart-agent":
