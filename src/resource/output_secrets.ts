@@ -25,6 +25,8 @@ export function maskSecrets(text: string, resource: Settings | undefined): strin
   return Object.entries({ ...resource?.environment, ...resource?.parameters })
     .flatMap(([key, value]) => SECRET_KEY.test(key) ? value.split("\n") : [])
     .concat(resource ? valuesSeenIn(valueFilesOf(resource)) : [])
+    // Output is trimmed, and a shell also joins the words of an unquoted variable with single blanks.
+    .flatMap((secret) => [secret, secret.trim(), secret.trim().replace(/\s+/g, " ")])
     .filter((secret) => secret.length >= MIN_LENGTH)
     .sort((one, other) => other.length - one.length)
     .reduce((rest, secret) => rest.replaceAll(secret, "…"), text)

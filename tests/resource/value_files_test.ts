@@ -16,7 +16,7 @@ import { configOf, edited, problemsOf } from "../config/sample.ts";
 import { until } from "../wait.ts";
 import { never, numberIn, sh, testContext, TIMES, withDirectory } from "./fixtures.ts";
 
-const PASSWORD = ' it\'s "$HOME" \\n ';
+const PASSWORD = ' it\'s  "$HOME"\t\\n ';
 const store = (path: string, text: string) => Deno.writeTextFileSync(path, text, { mode: 0o600 });
 const withResource = (table: string) => edited(["resources = [", `resources = [${table}, `]);
 const processWith = (keys: string) =>
@@ -50,6 +50,10 @@ withDirectory(
     assert.equal(Deno.readTextFileSync(`${dir}/got`), PASSWORD);
     await kind.stop(never(), false);
     assert.equal(maskSecrets(`login as <${PASSWORD}> failed`, config), "login as <…> failed");
+    // Breaks when a password shows because its line was trimmed, or a shell has split it into words.
+    for (const line of [` it's  "$HOME"\t\\n`, `it's "$HOME" \\n`]) {
+      assert.match(maskSecrets(`as ${line}`, config), /^as +…$/);
+    }
   },
 );
 
