@@ -180,10 +180,11 @@ async function lifeCycle(write: typeof writeRpm, install: string, remove: string
   await adaptUnit("bascule-witness@", 'Environment="OPTIONS=--node w"\nNice=-20');
   await shell(`
     rm -f /usr/local/bin/bascule /usr/sbin/policy-rc.d; ${install} ${await made("1")}`);
+  assert.match(await attempt("id bascule-witness"), /^exit 1/, "only a witness needs the account");
   configure("/etc/bascule/witness/mail", mail);
   await shell(`
     sed -i 's/0.1:/0.9:/; s/0.3:/0.1:/' /etc/bascule/witness/mail/bascule.toml
-    systemctl enable --now bascule bascule-witness@mail`);
+    systemctl enable --now bascule bascule-witness@mail; bascule confine`);
   for (const node of ["b", "w"]) await startAgent(network, node);
   const next = await made("2");
   await untilHealthy("bascule");
@@ -206,5 +207,8 @@ await play({
   template,
   openrc,
   rpm: () => lifeCycle(writeRpm, "rpm -U --nodeps", "rpm -e bascule"),
-  deb: () => lifeCycle(writePackage, `${DPKG} -i`, `${DPKG} -P bascule`),
+  deb: async () => {
+    await lifeCycle(writePackage, `${DPKG} -i`, `${DPKG} -P bascule`);
+    assert.match(await attempt("id bascule-witness"), /^exit 1/, "a purge removes the account");
+  },
 });

@@ -48,7 +48,8 @@ export async function whyNotNow({ runtime, config }: AgentUnit): Promise<string 
   if (status === null) return null;
   const need = peersOf(status) > 0 ? whyVoteIsNeeded(status) : null;
   if (need !== null) return `${need}, so the cluster depends on the witness's vote`;
-  const isEdited = status.config && config && status.config.running !== config.hash;
+  const { running, pushed } = status.config ?? {};
+  const isEdited = running && config && ![running, pushed].includes(config.hash);
   return isEdited ? "its configuration file has a change that has not been applied" : null;
 }
 
@@ -102,16 +103,18 @@ export async function giveBack(unit: AgentUnit): Promise<void> {
 }
 
 /**
- * Updates the installed drop-ins, and installs that of the template, which confines future instances.
+ * Updates the installed drop-ins, and installs that of the template on a machine that has instances.
  * Existing instances are masked first, because each must be tried before it depends on the account.
  */
 export async function installDropIns(): Promise<void> {
   const text = await dropInText();
   const isInstalled = (unit: string) => statIfExists(dropInOf(unit)) !== undefined;
   const units = ["bascule.service", TEMPLATE].filter(isInstalled);
-  if (!units.includes(TEMPLATE) && await propertiesOf(TEMPLATE.replace("@", "@any"))) {
+  const instances = instancePlaces();
+  const isNew = instances.length > 0 && !units.includes(TEMPLATE);
+  if (isNew && await propertiesOf(TEMPLATE.replace("@", "@any"))) {
     await createAccount();
-    for (const { unit } of instancePlaces()) write(dropInOf(unit), MASK);
+    for (const { unit } of instances) write(dropInOf(unit), MASK);
     units.push(TEMPLATE);
   }
   const outdated = units.filter((unit) => readTextOrEmpty(dropInOf(unit)) !== text);

@@ -26,6 +26,12 @@ if [ "$1" = purge ]; then
       echo "bascule: $folder was not removed. Delete it manually when no cluster needs it."
     fi
   done
+  # The account stays while a unit uses it, or while a later account could inherit its files.
+  if [ -z "$DPKG_ROOT" ] && id bascule-witness >/dev/null 2>&1 &&
+    ! grep -qs '^User=' /etc/systemd/system/*.d/witness-account.conf &&
+    [ -z "$(find /etc/bascule /var/lib/bascule* -user bascule-witness 2>/dev/null)" ]; then
+    userdel bascule-witness || true
+  fi
 fi
 if [ -z "$DPKG_ROOT" ] && [ -d /run/systemd/system ]; then
   systemctl --system daemon-reload || true
