@@ -155,11 +155,8 @@ export class Agent {
       this.#network.follow(config);
       this.#fences.follow(running);
       this.#endpoints = new EndpointWatch(state, ports);
-      this.#port = new StatusPort({
-        status: () => this.status(),
-        exchange: this.#exchange,
-        note: (level, rule, text) => this.#note(level, rule, text),
-      });
+      const status = () => this.status();
+      this.#port = new StatusPort({ status, exchange: this.#exchange, note: reporter.note });
       this.#port.follow(config);
       this.#file = new ConfigFile(running, node.name, (file) => this.#fileChanged(file));
       this.#requests = new Requests({
@@ -211,8 +208,9 @@ export class Agent {
   }
 
   #watchHealth({ config, node, secrets, alerts, crashes, host, evidence }: AgentInit): HealthWatch {
-    const own = () =>
-      host.described(evidence.described(this.#document()), this.#keys.fault, this.#readiness);
+    const more = () => [...this.#readiness?.unanswered ?? [], ...this.#port.findings];
+    const facts = () => ({ file: this.#file.state, keyFault: this.#keys.fault, findings: more() });
+    const own = () => host.described(evidence.described(this.#document()), facts());
     return new HealthWatch(config, node.name, {
       document: () => secrets.hide({ ...own(), ...alerts.status, ...crashes.status }),
       opening: (volume) => this.#volumes.engine(volume),

@@ -7,7 +7,9 @@
 import type { Differences } from "../config/changes/change.ts";
 import { diffConfigs } from "../config/changes/diff.ts";
 import { loadConfig } from "../config/load.ts";
-import { formatProblem } from "../config/syntax/problem.ts";
+import { confinedDenial } from "../config/secrets/witness_account.ts";
+import { isDeniedToWitness } from "../config/secrets/witness_privileges.ts";
+import { formatProblem, type Problem } from "../config/syntax/problem.ts";
 import type { Config } from "../config/types.ts";
 import { stampOf } from "../os/disk/file_stamp.ts";
 import { every } from "../os/process/periodic.ts";
@@ -74,7 +76,7 @@ export class ConfigFile {
       found,
       text,
       differences: found === null ? NONE : diffConfigs(this.#running, found, this.#node),
-      problem: worst === undefined ? null : formatProblem(file, worst),
+      problem: worst === undefined ? null : problemText(file, worst),
     };
     if (config?.hash === hash && schedulesOf(config) !== schedulesOf(this.#running)) {
       this.#running = { ...this.#running, volumes: config.volumes };
@@ -92,6 +94,11 @@ export class ConfigFile {
   #poll(): void {
     if (stampOf(this.#running.file) !== this.#stamp) this.read();
   }
+}
+
+function problemText(file: string, problem: Problem): string {
+  const denial = confinedDenial();
+  return denial && isDeniedToWitness(file) ? `${file}: ${denial}` : formatProblem(file, problem);
 }
 
 function schedulesOf({ volumes }: Config): string {

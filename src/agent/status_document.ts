@@ -156,7 +156,7 @@ function isOpening(state: ReadonlyState, node: string, reported: object): boolea
 function announced(
   state: ReadonlyState,
   node: string,
-): Pick<NodeStatus, "stopping" | "findings" | "memory" | "power" | "interfaceFaults"> {
+): Partial<NodeStatus> {
   const heartbeat = state.membership.peers.get(node)?.heartbeat;
   const phase = node === state.self.node ? state.phase : heartbeat?.phase;
   const power = powerOf(state, node);
@@ -168,6 +168,8 @@ function announced(
     ...(phase === "stopping" && { stopping: true }),
     ...(heartbeat?.findings && { findings: heartbeat.findings }),
     ...(heartbeat?.memory && { memory: heartbeat.memory }),
+    ...(heartbeat?.version && { version: heartbeat.version }),
+    ...(heartbeat?.confined && { confined: true }),
   };
 }
 

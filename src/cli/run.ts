@@ -14,7 +14,7 @@ import { whyNoTls } from "../agent/tls/tls_library.ts";
 import { checkKeyFile } from "../config/secrets/key_file.ts";
 import { formatProblem } from "../config/syntax/problem.ts";
 import { permissionProblems } from "../config/secrets/trust.ts";
-import { isConfined } from "../config/secrets/witness_account.ts";
+import { confinedDenial, isConfined } from "../config/secrets/witness_account.ts";
 import type { Config } from "../config/types.ts";
 import { defineCommand } from "./base/command.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
@@ -89,8 +89,9 @@ export async function runRun(options: RunOptions): Promise<number> {
       );
     case "unchecked":
       throw new CommandError(
-        `${keyFile}: ${key.why}. Run the agent as root, or give the file to the agent's user with ` +
-          `"chown ${Deno.uid()}"`,
+        `${keyFile}: ` + (confinedDenial() ??
+          `${key.why}. Run the agent as root, or give the file to the agent's user with ` +
+            `"chown ${Deno.uid()}"`),
         EXIT.usage,
       );
     case "bad":

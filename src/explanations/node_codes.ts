@@ -124,6 +124,25 @@ export const NODE_CODES = {
     { update: "stops", apply: "repairs", traits: [] },
     "An agent cannot store the configuration that it has applied.",
   ),
+  "status-port-failed": warning(
+    { update: "acknowledgeable", apply: "ignores", traits: [] },
+    "The status port of a node cannot be opened, or its process has failed or hangs.",
+  ),
+  "agent-outdated": planned(
+    { update: "ignores", apply: "ignores", traits: [] },
+    LIMITS.work,
+    "The executable of a node has been replaced, but its agent still runs the previous one.",
+  ),
+  "witness-lacks-access": warning(
+    { update: "stops", apply: "waits", traits: [] },
+    "A confined witness may not read a configuration file or key file that was copied to it.",
+  ),
+  // `bascule apply` changes the account only at the end of its run.
+  "witness-needs-root": planned(
+    { update: "ignores", apply: "ignores", traits: [] },
+    LIMITS.step,
+    "A confined witness cannot carry out its configuration, or the edit in its file.",
+  ),
   // An updated node may begin to report the results of its inspection, at its own pace.
   "host-check-failed": warning(
     { update: "ignores", apply: "ignores", traits: [] },

@@ -134,6 +134,10 @@ export interface ConfigHints {
   readonly evidence?: readonly ServiceRecord[];
   /** Sent by the nodes that can run a virtual machine. Earlier releases send none. */
   readonly memory?: GuestMemory;
+  /** The version of the sender's program, for display only. Versions up to 0.5.0 send none. */
+  readonly version?: string;
+  /** The sender is a witness that runs under its own account. Versions up to 0.5.0 do not tell. */
+  readonly confined?: boolean;
   /** The version of the event exchange that the sender supports: see `agent/exchange/exchange.ts`. */
   readonly exchange?: number;
   /** The digest of the sender's acknowledgements. See `agent/health/acknowledgements.ts`. */

@@ -207,6 +207,10 @@ export interface NodeStatus {
   readonly unanswered?: readonly string[];
   /** By check: the code of the reason why its service would not promote the node. */
   readonly unpromotable?: Readonly<Record<string, string>>;
+  /** The version of the node's agent. Absent if it is unknown, or is 0.5.0 or older. */
+  readonly version?: string;
+  /** Set if the node is a witness that runs under its own account. */
+  readonly confined?: boolean;
   /** The range of cluster protocol versions that the node supports, or null if unknown. */
   readonly speaks?: { readonly least: number; readonly newest: number } | null;
   /** The last reported reason why the node cannot run any group, or null if it can. */

@@ -204,6 +204,8 @@ const heartbeat = shapeOf<Heartbeat>()(object({
   findings: optional(list(finding)),
   evidence: optional(list(serviceRecord)),
   memory: optional(object({ total: count, guests: map(name, count) }, "drop")),
+  version: optional(name),
+  confined: optional(flag),
   exchange: optional(count),
   acknowledged: optional(text(0, 64)),
   acknowledgements: optional(text(0, 65_536)),

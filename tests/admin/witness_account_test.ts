@@ -1,14 +1,16 @@
 /** The rule by which a witness keeps root, and the restrictions under which it runs otherwise. */
 import assert from "node:assert/strict";
 import { whyVoteIsNeeded } from "../../src/admin/witness_account/change.ts";
-import { whyRoot } from "../../src/admin/witness_account/privileges.ts";
+import { rootWarnings } from "../../src/admin/witness_account/notes.ts";
+import { witnessFindings } from "../../src/agent/host/witness_findings.ts";
+import { whyRoot } from "../../src/config/secrets/witness_privileges.ts";
 import { parseConfig } from "../../src/config/parse.ts";
 import { ROOT } from "../../tools/source_tree.ts";
 import { testUnless, whyNot } from "../needs.ts";
 import { sh } from "../shell.ts";
 import { HEALTHY } from "../status/fixtures.ts";
 
-function reasonFor({ cluster = "", rest = "", port = 6940, mayPing = false }): string | null {
+function configWith({ cluster = "", rest = "", port = 6940 }) {
   const { config, problems } = parseConfig(
     `[cluster]\nname = "web"\n${cluster}\n[nodes]
     a = { links = ["udp://10.0.0.1:6940"] }
@@ -18,7 +20,12 @@ function reasonFor({ cluster = "", rest = "", port = 6940, mayPing = false }): s
     "bascule.toml",
   );
   assert.ok(config, JSON.stringify(problems));
-  return whyRoot(config, config.nodes[2]!, mayPing);
+  return config;
+}
+
+function reasonFor(parts: Parameters<typeof configWith>[0] & { mayPing?: boolean }): string | null {
+  const config = configWith(parts);
+  return whyRoot(config, config.nodes[2]!, parts.mayPing ?? false);
 }
 
 const hook = (keys: string) => `[hooks.page]\ncommand = ["/bin/true"]\n${keys}`;
@@ -54,6 +61,22 @@ Deno.test("what only the data nodes do is no reason for root", () => {
     { cluster: PING, mayPing: true },
   ];
   for (const parts of cases) assert.equal(reasonFor(parts), null);
+});
+
+// Breaks when nothing tells that an alert cannot be sent until both data nodes are down.
+Deno.test("a configuration that needs root is reported as an edit, and when it runs", () => {
+  const [plain, alert] = [{}, { cluster: 'alert = { command = ["/bin/true"] }' }].map(configWith);
+  const findings = (running = plain!, found = plain!) =>
+    witnessFindings(running, "w", { found, problem: null }, undefined)
+      .map(({ code, name, detail }) => `${code} ${name}: ${detail}`);
+  const reason = "w runs the command in cluster.alert";
+  assert.deepEqual(findings(), []);
+  assert.deepEqual(findings(plain, alert), [`witness-needs-root edit: ${reason}`]);
+  assert.deepEqual(findings(alert, alert), [`witness-needs-root running: ${reason}`]);
+  const warnings = (config = alert!, confined = true) =>
+    rootWarnings(config, { nodes: [{ ...HEALTHY.nodes[2]!, name: "w", confined }] });
+  assert.match(warnings().join(), /cluster\.alert.*"bascule confine" on w/);
+  assert.deepEqual([...warnings(plain), ...warnings(alert, false)], []);
 });
 
 // Breaks when an upgrade restarts the witness while the active node needs it for a majority.

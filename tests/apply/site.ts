@@ -133,6 +133,17 @@ export class Administrator {
     );
   }
 
+  /** Waits until a line of `bascule health` matches a pattern of grep, and returns the output. */
+  awaitHealth(host: string, pattern: string): Promise<string> {
+    return this.sh(
+      host,
+      `for _ in $(seq 200); do
+        bascule health >/run/health 2>&1 || :
+        ! grep -q ${shellQuote(pattern)} /run/health || exec cat /run/health; sleep 0.3
+      done; cat /run/health; false`,
+    );
+  }
+
   /** The account under which the agent of a host runs. */
   async agentUser(host: string): Promise<string> {
     return (await this.sh(host, "stat -c %U /proc/$(systemctl show -P MainPID bascule)")).trim();

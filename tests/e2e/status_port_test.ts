@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { readTextOrEmpty } from "../../src/os/best_effort.ts";
 import { identityOf, isRunning, parentOf } from "../../src/os/process/process.ts";
+import { long } from "../long.ts";
 import { type Cluster, withCluster } from "./cluster.ts";
 import { e2eTest, must, type Network } from "./network.ts";
 import type { Node } from "./node.ts";
@@ -125,3 +126,37 @@ e2eTest(
       assert.equal(await witness.stop(), 0, "an open port does not keep an agent from ending");
     }),
 );
+
+// Breaks when a load balancer drops the active node while the verdict is OK.
+long(e2eTest)("a status port that is taken is a problem, and one that hangs is replaced", [
+  "bash",
+  "ss",
+], () =>
+  withCluster({}, async (cluster) => {
+    const { alpha, witness, network } = cluster;
+    const url = `http://${network.address("alpha", 0)}:${PORT}/health/groups/web`;
+    const answers = async () => await ask(network, "client", url) === "200 web is running on alpha";
+    const isReported = async () =>
+      (await witness.status())?.health?.problems.some(({ id }) =>
+        id === "status-port-failed:alpha"
+      );
+    const listen = `await Deno.listen({ port: ${PORT} }).accept()`;
+    const [program, ...args] = network.on("alpha", [Deno.execPath(), "eval", listen]);
+    {
+      await using _other = new Deno.Command(program!, { args, stdin: "null" }).spawn();
+      const list = network.on("alpha", ["ss", "-Hltn", `sport = :${PORT}`]);
+      await cluster.until("the port is taken", async () => await must(list) !== "");
+      cluster.reconfigure(["[groups.web]\n", STATUS]);
+      await cluster.start();
+      await cluster.until("the witness reports the port", async () => await isReported() === true);
+    }
+    await cluster.until("alpha answers", answers);
+    await cluster.until("the problem has ended", async () => await isReported() === false);
+
+    const hung = identityOf(await acceptorOn(cluster, alpha))!;
+    Deno.kill(hung.pid, "SIGSTOP");
+    await cluster.until("the process has been killed", () => !isRunning(hung));
+    await cluster.until("alpha answers again", answers);
+    assert.equal(alpha.log.match(/has not responded for 10 s/g)?.length, 1);
+    assert.doesNotMatch(witness.log, /status port failed/, "an idle process is kept");
+  }));

@@ -1,6 +1,7 @@
 /** Tests how the agent treats a process of the status port that misbehaves. Scripts take its place. */
 import assert from "node:assert/strict";
 import type { StatusDocument } from "../../src/status/types.ts";
+import { PATIENCE } from "../../src/status/web/port_process.ts";
 import { StatusPort } from "../../src/status/web/port.ts";
 import { DOCUMENT, exchangeOf } from "./fixtures.ts";
 
@@ -11,19 +12,27 @@ const LISTENING = say({ type: "listening", isRoot: false });
 const ASK = say({ type: "ask" });
 
 /** Runs a script until the agent logs its failure. Returns the events and the number of snapshots. */
-async function untilFailure(script: string, document: StatusDocument = DOCUMENT) {
+async function untilFailure(
+  script: string,
+  document: StatusDocument = DOCUMENT,
+  patience = PATIENCE,
+) {
   const seen = { notes: [] as string[], snapshots: 0 };
   const failed = Promise.withResolvers<void>();
   const streams = { stdin: "piped", stdout: "piped", stderr: "piped" } as const;
   const command = new Deno.Command("sh", { args: ["-c", script], detached: true, ...streams });
-  const port = new StatusPort({
-    status: () => (seen.snapshots++, document),
-    exchange: exchangeOf([]),
-    note: (level, _rule, text) => {
-      seen.notes.push(text);
-      if (level === "error") failed.resolve();
+  const port = new StatusPort(
+    {
+      status: () => (seen.snapshots++, document),
+      exchange: exchangeOf([]),
+      note: (level, _rule, text) => {
+        seen.notes.push(text);
+        if (level === "error") failed.resolve();
+      },
     },
-  }, () => Promise.resolve(command.spawn()));
+    () => Promise.resolve(command.spawn()),
+    patience,
+  );
   port.follow({ status: STATUS, nodes: [], volumes: [] });
   await failed.promise;
   await port.close();
@@ -51,6 +60,17 @@ Deno.test("status port: a process that floods the agent is killed", async () => 
   for (const script of [`yes '{"type":"ask"}'`, "cat /dev/zero", "yes >&2"]) {
     const { notes } = await untilFailure(`exec ${script}`);
     assert.match(notes.join("\n"), /^[^\n]*its process wrote too much output$/);
+  }
+});
+
+Deno.test("status port: a process that hangs before or after it has loaded is killed", async () => {
+  const cases = [["", { loading: 50 }], [LOADED + LISTENING, { running: 50 }]] as const;
+  for (const [script, limit] of cases) {
+    const { notes } = await untilFailure(`${script}exec sleep 600`, DOCUMENT, {
+      ...PATIENCE,
+      ...limit,
+    });
+    assert.match(notes.at(-1)!, /restarted in 0\.25 s: its process has not responded for 0\.05 s$/);
   }
 });
 

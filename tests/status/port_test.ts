@@ -9,6 +9,7 @@ import { spawnConfinedJob } from "../../src/resource/process/job.ts";
 import { forEachLine } from "../../src/resource/process/output/lines.ts";
 import type { JournalEntry } from "../../src/status/journal_entries.ts";
 import type { StatusDocument } from "../../src/status/types.ts";
+import { parseFromPort } from "../../src/status/web/messages.ts";
 import { StatusPort } from "../../src/status/web/port.ts";
 import { exchange } from "./exchange.ts";
 import { freePort } from "../ports.ts";
@@ -32,6 +33,8 @@ interface Rig {
   listen(status: Partial<StatusConfig> | null): void;
   /** Resolves to the text of the next logged event. */
   noted(): Promise<string>;
+  /** The findings of the port, as lines. */
+  faults(): string;
 }
 
 function portTest(
@@ -73,6 +76,7 @@ function portTest(
         });
       },
       noted: () => next.promise,
+      faults: () => served.findings.map(({ code, detail }) => `${code}: ${detail}`).join("\n"),
     };
     try {
       const ready = rig.noted();
@@ -174,9 +178,11 @@ portTest("a port that is in use is reported, and is bound once it is free", asyn
   const refused = rig.noted();
   rig.listen({ port, listen: `127.0.0.1:${port}` });
   assert.match(await refused, /cannot listen on 127\.0\.0\.1:\d+: .*in use.*Retrying every 2 s$/);
+  assert.match(rig.faults(), /^status-port-failed: .*in use/);
   const served = rig.noted();
   other.close();
   assert.match(await served, /is listening on/);
+  assert.equal(rig.faults(), "");
 });
 
 portTest("the port is read-only, and rejects methods other than GET and HEAD", async ({ ask }) => {
@@ -295,6 +301,7 @@ portTest("a killed process is reported and restarted", async (rig) => {
   const failed = rig.noted();
   rig.children[0]!.kill("SIGKILL");
   assert.match(await failed, /will be restarted in 0\.25 s: its process received SIGKILL$/);
+  assert.match(rig.faults(), /^status-port-failed: .*SIGKILL$/);
   assert.match(await rig.noted(), /is listening on/);
   assert.match(await rig.get("/"), /^HTTP\/1\.1 200 /);
 });
@@ -350,4 +357,15 @@ Deno.test("status port: health checks fail if the agent's main thread does not r
   assert.match(answer, /^HTTP\/1\.1 503 [^]*the agent is running but has not responded for 1 s\n$/);
   await Promise.all([input.close(), read, child.stderr.cancel()]);
   assert.equal((await child.status).code, 0, "the process exits when its input ends");
+});
+
+// Breaks when the agent would take a process without clients for one that hangs.
+Deno.test("status port: an idle process shows that it is alive", async () => {
+  const child = await spawnConfinedJob("status", PROGRAM);
+  const alive = Promise.withResolvers<void>();
+  const read = forEachLine(child.stdout, (line) => {
+    if (parseFromPort(line).type === "alive") alive.resolve();
+  });
+  await alive.promise;
+  await Promise.all([child.stdin.close(), read, child.stderr.cancel(), child.status]);
 });

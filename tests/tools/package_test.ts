@@ -124,7 +124,10 @@ testWhere(
       "asked: stop bascule.service bascule-witness@*.service\nasked: confine --undo --quiet\n",
     );
     await sh(dir, "ln -sf /bin/false bascule");
-    assert.match(await underSystemd("postinst.sh configure 1"), /^ {2}systemctl restart bascule$/m);
+    assert.match(
+      await underSystemd("postinst.sh configure 1"),
+      /"bascule health" shows the command/,
+    );
   },
 );
 

@@ -272,6 +272,7 @@ export const LONG_SECONDS: Readonly<Record<string, number>> = {
   "tests/apply/proof_test.ts": 200,
   "tests/apply/random_edits_test.ts": 300,
   "tests/apply/stages_test.ts": 300,
+  "tests/apply/witness_test.ts": 60,
   "tests/cluster/chaos_test.ts": 150,
   "tests/cluster/live_volumes_test.ts": 250,
   "tests/cluster/migration_faults_test.ts": 120,

@@ -21,6 +21,8 @@ export const ONLY_LONG: Readonly<Record<string, string>> = {
   "tests/apply/random_edits_test.ts":
     "The fixed plan of the soak test kills and repeats one apply.",
   "tests/apply/reports_test.ts": "These are further variants of the edits in tests/apply.",
+  "tests/apply/witness_test.ts":
+    "tests/admin/witness_account_test.ts and tests/status/agent_problems_test.ts have the rules.",
   "tests/e2e/hung_store_test.ts":
     "It waits for the timeouts of systemd. tests/snapshot/layer_test.ts shows that no write is lost.",
   "tests/e2e/sentinel_test.ts": "tests/e2e/patroni_test.ts follows the primary of a database.",

@@ -29,7 +29,6 @@ import { scriptsIn } from "../../resource/host/named_files.ts";
 import { resourceChecks } from "../../resource/host/resource_checks.ts";
 import { providersOf } from "../../resource/preflight.ts";
 import { findAccount } from "../../resource/process/account.ts";
-import { missingPrivileges } from "../witness_account/privileges.ts";
 import { exposureOf } from "./disk_exposure.ts";
 import { agentProblems, exposedFiles, methodProblems } from "./fence_agents.ts";
 import { blockedPorts, peerConnections } from "./platform/firewalld.ts";
@@ -57,10 +56,6 @@ export function hostChecks(config: Config, node: NodeConfig, isInBackground = fa
     hasSocket(config.paths.runtime) ? takenBesideAgent(config, name) : takenPorts(config, node);
   const advice = { command: "advice", inspection: "advice" } as const;
   return [
-    {
-      ...row("the privileges", () => missingPrivileges(config, node)),
-      places: { inspection: "fault" },
-    },
     ...programChecks(config, name),
     row("the addresses", () => addresses(config, node)),
     // The agent reports its ports itself, and a test could take one away from it.

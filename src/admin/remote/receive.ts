@@ -20,7 +20,6 @@ import { hasOneOf } from "../own_addresses.ts";
 import { type CopyRequest, type FileTransfer, MARK, type Reply } from "./messages.ts";
 import { withOwnPaths } from "./own_paths.ts";
 import { lockFolderOf, Replacement } from "./replacement.ts";
-import { lackOfRoot } from "../witness_account/units.ts";
 import { WITNESS_INSTANCES } from "../witness_instances.ts";
 import { toInstance } from "./witness_instance.ts";
 import { providersOf } from "../../resource/preflight.ts";
@@ -112,11 +111,9 @@ class Receiver {
     this.#lock?.close();
   }
 
-  /** Unlike `apply`, a push does not give a confined witness the privileges that the file needs. */
   async #findings(config: Config): Promise<string[]> {
     const node = config.nodes.find(({ name }) => name === this.#node);
-    const results = await checkHost(config, node);
-    return [...textsOf(results, "fault", "unknown"), ...await lackOfRoot(config)];
+    return textsOf(await checkHost(config, node), "fault", "unknown");
   }
 
   #stageKey(parcel: FileTransfer): void {

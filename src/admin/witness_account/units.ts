@@ -3,6 +3,7 @@ import { basename } from "node:path";
 import { CommandError } from "../../base/exit.ts";
 import { loadConfig } from "../../config/load.ts";
 import { belongsToWitness } from "../../config/secrets/witness_account.ts";
+import { whyRoot } from "../../config/secrets/witness_privileges.ts";
 import { findLocalNode } from "../../config/selection.ts";
 import type { Config } from "../../config/types.ts";
 import { DEFAULT_PATHS } from "../../config/values/default_paths.ts";
@@ -11,7 +12,6 @@ import { statIfExists } from "../../os/disk/file_errors.ts";
 import { runToEnd } from "../../os/process/run_program.ts";
 import { hasSystemd } from "../../resource/systemd/systemctl.ts";
 import { WITNESS_INSTANCES } from "../witness_instances.ts";
-import { needsRoot, whyRoot } from "./privileges.ts";
 
 /** The name of the drop-in. An instance's own file of this name hides that of the template. */
 export const DROP_IN = "witness-account.conf";
@@ -123,30 +123,4 @@ function whyUnfit(place: Place, { file, paths }: Config, unitText: string): stri
   // The account would get the data that a former data node keeps there.
   const left = namesIn(place.state).find((name) => /\.(meta|store|img)$|^guests$/.test(name));
   return left === undefined ? null : `has ${left} from a data node in ${place.state}`;
-}
-
-/** Tells `check --host` about a witness that has root, or that lacks it and needs it. */
-export async function accountNotes(config: Config, node: string): Promise<string[]> {
-  const place = [ORDINARY, ...instancePlaces()]
-    .find(({ folder }) => config.file === `${folder}/bascule.toml`);
-  if (!place || !config.nodes.some(({ name, witness }) => name === node && witness)) return [];
-  // An unprivileged user may be unable to ask systemd.
-  const found = await inspectUnit(place).catch(() => undefined);
-  if (!found?.isWitness) return [];
-  if (found.isActive ? found.runsConfined : found.hasDropIn) {
-    return found.whyRoot === null ? [] : [`warning: ${needsRoot(node, found.whyRoot)}`];
-  }
-  return [
-    found.whyRoot === null
-      ? `warning: ${found.unit} runs the witness as root, which it does not need. While the unit ` +
-        `is running, run "bascule confine" on ${node}`
-      : `note: ${found.unit} does not confine the witness, because it ${found.whyRoot}`,
-  ];
-}
-
-/** The warning for a new file that the confined witness of `bascule.service` cannot carry out. */
-export async function lackOfRoot({ file }: Config): Promise<string[]> {
-  if (file !== `${ORDINARY.folder}/bascule.toml` || !belongsToWitness(ORDINARY.state)) return [];
-  const found = await inspectUnit(ORDINARY).catch(() => undefined);
-  return found?.hasDropIn && found.whyRoot ? [needsRoot(Deno.hostname(), found.whyRoot)] : [];
 }

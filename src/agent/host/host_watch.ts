@@ -10,6 +10,7 @@ import { readStateInBackground } from "../../os/disk/read_state.ts";
 import { isDemoMachine } from "../../os/demo_machine.ts";
 import { errorMessage } from "../../base/errors.ts";
 import { isBind } from "../../config/groups/bind_mounts.ts";
+import { isConfined } from "../../config/secrets/witness_account.ts";
 import { nodeOfHost } from "../../config/selection.ts";
 import { parseDuration } from "../../config/syntax/units.ts";
 import type { ResourceConfig } from "../../config/types.ts";
@@ -23,12 +24,14 @@ import type { StartConfig } from "../../revisions/running_config.ts";
 import { digestOf } from "../../status/notify/ledger.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { AgentError } from "../agent_error.ts";
-import type { ReadinessWatch } from "../groups/readiness.ts";
+import type { FileState } from "../config_file.ts";
 import { ownOpenRcService } from "../openrc.ts";
 import { ConflictWatch, otherHolders } from "./conflict_watch.ts";
 import { findingsShape, InspectionRecord, Inspector } from "./inspector.ts";
+import { ProgramWatch } from "./program_watch.ts";
 import { type Mounted, SpaceWatch } from "./space_watch.ts";
 import { UnverifiedWatch } from "./unverified_watch.ts";
+import { witnessFindings } from "./witness_findings.ts";
 
 const INTERVAL = { variable: "BASCULE_INSPECTION_INTERVAL", usual: "5m" } as const;
 const ROUNDS_PER_INTERVAL = 15;
@@ -45,15 +48,25 @@ export interface HostParts {
   readonly configs: { readonly running: StartConfig; readonly fault: string | undefined };
 }
 
+/** What the other parts of the agent know about the machine. */
+export interface HostFacts {
+  readonly file: FileState;
+  /** The reason why the key file was refused. */
+  readonly keyFault?: string | undefined;
+  readonly findings?: readonly Finding[];
+}
+
 /** The findings about one machine. */
 export class HostWatch {
   readonly #parts: HostParts;
   readonly #interval = readInterval();
   readonly #service = ownService();
+  readonly #isConfined = isConfined();
   readonly #record = new InspectionRecord(this.#interval, runningMs());
   readonly #space = new SpaceWatch();
   readonly #unverified = new UnverifiedWatch();
   readonly #conflicts: ConflictWatch;
+  readonly #program: ProgramWatch;
   readonly #inspector = new Inspector();
   readonly #file: LazyFile;
   #roundAt = runningMs() + this.#interval / ROUNDS_PER_INTERVAL;
@@ -69,6 +82,7 @@ export class HostWatch {
     this.#parts = parts;
     this.#inspected = parts.configs.running;
     this.#conflicts = new ConflictWatch((resource) => otherHolders(resource, parts.node));
+    this.#program = new ProgramWatch(parts.program);
     const path = statePath(this.#inspected.config.paths.state, "inspection.json");
     this.#file = new LazyFile(path);
     // Without the file, the next inspections find the same again.
@@ -76,13 +90,10 @@ export class HostWatch {
       .then((findings) => findings && this.#record.restore(findings, runningMs()));
   }
 
-  /** Adds `host` to a status document. `keyFault` is the reason why the key file was refused. */
-  described(
-    document: StatusDocument,
-    keyFault: string | undefined,
-    readiness?: Pick<ReadinessWatch, "unanswered">,
-  ): StatusDocument {
-    const { node, configs: { fault } } = this.#parts;
+  /** Adds `host` to a status document. */
+  described(document: StatusDocument, facts: HostFacts): StatusDocument {
+    const { node, configs: { running, fault } } = this.#parts;
+    const { file, keyFault } = facts;
     const isOwn = (group: string) =>
       document.groups.some((it) => it.name === group && it.owner === node);
     // The replacement of a key file takes several commands.
@@ -92,6 +103,7 @@ export class HostWatch {
     const findings = [
       ...[...this.#space.findings, ...this.#conflicts.findings]
         .filter(({ code, name }) => code === "host-unchecked" || isOwn(name)),
+      ...this.#isConfined ? witnessFindings(running.config, node, file, keyFault) : [],
       ...lasts ? [{ code: "agent-cannot-start", name: "key", detail: keyFault! }] : [],
       ...this.#ofRound,
       ...this.#unverified.findings,
@@ -100,7 +112,8 @@ export class HostWatch {
         : [],
       // On a passive node, the forecast already reports a start that would be refused.
       ...condensed(this.#record.findings.filter(({ values = [] }) => values.every(isOwn))),
-      ...readiness?.unanswered ?? [],
+      ...facts.findings ?? [],
+      ...this.#program.isReplaced ? [this.#outdated()] : [],
     ];
     const service = this.#service;
     // The status would warn about the demo's long interval, and the demo states its limits itself.
@@ -113,6 +126,7 @@ export class HostWatch {
     if (this.#isClosed) return;
     const now = runningMs();
     void this.#unverified.observe(this.#parts.configs.running.config);
+    void this.#program.observe();
     if (now >= this.#roundAt) void this.#round(document);
     else if (this.#roundAt !== Infinity && this.#hasNewMount(document)) {
       void this.#round(document, false);
@@ -131,6 +145,11 @@ export class HostWatch {
     this.#isClosed = true;
     this.#inspector.close();
     return this.#file.written();
+  }
+
+  #outdated(): Finding {
+    const detail = `${this.#parts.program} has changed since the agent started`;
+    return { code: "agent-outdated", name: "", detail, values: [this.#service ?? ""] };
   }
 
   async #inspect(): Promise<void> {

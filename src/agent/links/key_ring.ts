@@ -12,6 +12,7 @@
  */
 import type { Frame, LogEvent } from "../../protocol/messages.ts";
 import { checkKeyFile, type ClusterKeys } from "../../config/secrets/key_file.ts";
+import { confinedDenial } from "../../config/secrets/witness_account.ts";
 import { formatProblem } from "../../config/syntax/problem.ts";
 import type { ClusterConfig } from "../../config/types.ts";
 import { boottimeMs } from "../../os/clock.ts";
@@ -203,7 +204,9 @@ export class KeyRing {
     if (check.state !== "good") {
       const why = check.state === "bad"
         ? check.problems.map((problem) => formatProblem(this.#path, problem)).join("; ")
-        : `${this.#path}: ${check.state === "absent" ? "does not exist" : check.why}`;
+        : `${this.#path}: ${
+          check.state === "absent" ? "does not exist" : confinedDenial() ?? check.why
+        }`;
       return this.#refuse(why);
     }
     const other = [...this.#all.keys()].find((id) =>

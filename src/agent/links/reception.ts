@@ -1,5 +1,7 @@
 /** Connects the cluster core with the links: signs its frames, and filters incoming datagrams. */
+import meta from "../../../deno.json" with { type: "json" };
 import { isAlive, type ReadonlyState } from "../../cluster/queries.ts";
+import { isConfined } from "../../config/secrets/witness_account.ts";
 import type { Finding } from "../../protocol/config_hints.ts";
 import { claimedSender } from "../../wire/frame.ts";
 import type { Frame, LogEvent } from "../../protocol/messages.ts";
@@ -41,6 +43,7 @@ export class Reception {
   /** The findings that this node's heartbeats carry. There are none before the first evaluation. */
   findings: readonly Finding[] | undefined;
   readonly links: Links;
+  readonly #program = { version: meta.version, ...isConfined() && { confined: true } };
   readonly #memory: LinkMemory;
   readonly #dependencies = new LinkDependencies();
   readonly #state: ReadonlyState;
@@ -102,7 +105,7 @@ export class Reception {
     const whole = body.type === "HEARTBEAT"
       ? {
         ...frame,
-        body: { ...body, ...(findings && { findings }), ...this.#guests.latest, ...ABILITIES },
+        body: { ...body, ...(findings && { findings }), ...this.#ownFacts, ...ABILITIES },
       }
       : frame;
     const stamped = this.#meter.stamp(this.#files.withDigests(whole), boottimeMs());
@@ -111,6 +114,11 @@ export class Reception {
     for (const each of frames) {
       this.links.send(to, this.#keys.signer(each, inflates));
     }
+  }
+
+  /** The fields that a heartbeat and the status of the node have in common. */
+  get #ownFacts() {
+    return { ...this.#program, ...this.#guests.latest };
   }
 
   /** Returns the frame in a datagram, or null if it must not be passed to the core. */
@@ -153,7 +161,7 @@ export class Reception {
       ...document,
       nodes: document.nodes.map((node) => ({
         ...node,
-        ...(node.name === this.#node && this.#guests.latest),
+        ...(node.name === this.#node && this.#ownFacts),
         links: node.links.map((link, index) => this.#describedLink(node.name, index, link)),
       })),
       ...(removedKeys.length > 0 && { removedKeys }),

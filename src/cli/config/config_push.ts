@@ -10,6 +10,7 @@ import { multiple } from "@optique/core/modifiers";
 import { option } from "@optique/core/primitives";
 import { path } from "@optique/run/valueparser";
 import { differenceLines } from "../../admin/config_differences.ts";
+import { rootWarnings } from "../../admin/witness_account/notes.ts";
 import type { ChangeSubject, GroupChange } from "../../config/changes/change.ts";
 import { restartKind } from "../../config/changes/restart_kind.ts";
 import type { Config } from "../../config/types.ts";
@@ -103,6 +104,7 @@ export async function runConfigPush(
     for (const line of checkNewMounts(config, before, status)) printLine(line);
   }
   for (const line of creationLines(config, status)) printLine(line);
+  for (const line of rootWarnings(config, status)) printError(line);
   // The agent checks this too, but only after the files have been copied.
   if ((copy || dryRun) && !options.force) checkOutages(before, status, config);
   if (copy) {

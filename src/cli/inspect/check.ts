@@ -15,7 +15,7 @@ import { formatProblem } from "../../config/syntax/problem.ts";
 import { checkTlsFiles } from "../../config/secrets/tls_files.ts";
 import { type PermissionProblem, permissionProblems } from "../../config/secrets/trust.ts";
 import { belongsToWitness, witnessIds } from "../../config/secrets/witness_account.ts";
-import { accountNotes } from "../../admin/witness_account/units.ts";
+import { accountNotes } from "../../admin/witness_account/notes.ts";
 import type { Config } from "../../config/types.ts";
 import { whyNoNbdModule } from "../../resource/host/nbd_module.ts";
 import { count } from "../../base/format.ts";
@@ -96,9 +96,8 @@ export async function runCheck(
   notes.push(...lockNotes(config.groups));
   for (const text of notes) printError(`note: ${text}`);
   for (const text of textsOf(results, "advice", "unknown")) printError(`warning: ${text}`);
-  if (options.host) {
-    (await accountNotes(config, localNode(config, options).name)).forEach((it) => printError(it));
-  }
+  const node = findLocalNode(config, options);
+  for (const line of node ? await accountNotes(config, node, withAdvice) : []) printError(line);
   if (!hasKeys) return EXIT.usage;
   if (options.host && lacks.length > 0) {
     printError(`${options.config}: valid, but this machine has ${count(lacks.length, "problem")}`);

@@ -17,9 +17,11 @@ export async function findRuntimeDirectory(options: GlobalOptions): Promise<stri
   return (await import("../../api/runtime_directory.ts")).runtimeDirectory(options);
 }
 
-/** Like `reportedHealth`, but loads the model of health only for an agent that is too old to have it. */
+/** Like `reportedHealth`, but loads the model of health only for an agent of version 0.5.0 or older. */
 export async function findHealth(document: StatusDocument): Promise<ClusterHealth> {
-  return document.health ?? (await import("../../status/health/health.ts")).healthOf(document);
+  const isCurrent = document.nodes.some(({ version }) => version !== undefined);
+  if (isCurrent && document.health) return document.health;
+  return (await import("./older_agent.ts")).healthOfOlderAgent(document);
 }
 
 /** A pipe can be read only once, so it is left to the parser. */

@@ -68,7 +68,7 @@ function inspectionNote({ node, host }: StatusDocument): string[] {
 
 /** Returns the verdict, the problems and the tables. Explanations are below the tables. */
 export function statusLines(document: StatusDocument, health: ClusterHealth): string[] {
-  const { cluster, node, quorum, nodes, groups, volumes } = document;
+  const { cluster, node, quorum, groups, volumes } = document;
   const have = quorum.have ? "quorum" : isOutside(document) ? "NOT A MEMBER" : "NO QUORUM";
   return [
     verdictLine(health),
@@ -79,10 +79,7 @@ export function statusLines(document: StatusDocument, health: ClusterHealth): st
     ...watchdogLines(document).flatMap((line) => wrapped(line)),
     ...upsLines(document).flatMap((line) => wrapped(line)),
     ...health.problems.flatMap(problemLines),
-    ...section(
-      ["NODE", "STATE", "ROLE", "LINKS", ...pingHeader(document)],
-      nodes.map((each) => nodeRow({ ...each, links: sharedLinks(document, each) })),
-    ),
+    ...nodeSection(document),
     ...section(["CHECK", "PASSES ON", "FAILS ON"], checkRows(document)),
     ...section(
       ["GROUP", "OWNER", "STATE", "CAN FAIL OVER"],
@@ -151,20 +148,31 @@ function section(header: readonly string[], rows: readonly (readonly string[])[]
   );
 }
 
-/** Returns the header of the ping column, which exists only if a group has ping targets. */
-function pingHeader({ groups }: StatusDocument): string[] {
-  const asks = groups.some(({ candidates }) => candidates?.some(({ of }) => of > 0));
-  return asks ? ["PINGS"] : [];
+/** The pings are shown only if a group has targets, and the versions only if they differ. */
+function nodeSection(document: StatusDocument): string[] {
+  const { groups, nodes } = document;
+  const hasPings = groups.some(({ candidates }) => candidates?.some(({ of }) => of > 0));
+  const isMixed = new Set(nodes.flatMap((each) => versionOf(each) ?? [])).size > 1;
+  const rows = nodes.map((each) => {
+    const pings = Object.values(each.reach ?? {});
+    return [
+      ...[each.name, each.state, each.role],
+      `${share(sharedLinks(document, each).map(({ up }) => up))} up`,
+      ...hasPings ? [pings.length === 0 ? "-" : share(pings)] : [],
+      ...isMixed ? [versionOf(each) ?? "-"] : [],
+    ];
+  });
+  const optional = [...hasPings ? ["PINGS"] : [], ...isMixed ? ["VERSION"] : []];
+  return section(["NODE", "STATE", "ROLE", "LINKS", ...optional], rows);
+}
+
+/** An offline node may have been upgraded since its last heartbeat. */
+function versionOf({ state, config, version = "0.5.0 or older" }: NodeStatus): string | undefined {
+  return state === "offline" || config === null ? undefined : version;
 }
 
 function share(states: readonly boolean[]): string {
   return `${states.filter((state) => state).length} of ${states.length}`;
-}
-
-function nodeRow({ name, state, role, links, reach = {} }: NodeStatus): string[] {
-  const pings = Object.values(reach);
-  const up = `${share(links.map(({ up }) => up))} up`;
-  return [name, state, role, up, pings.length === 0 ? "-" : share(pings)];
 }
 
 function checkRows({ nodes }: StatusDocument): string[][] {

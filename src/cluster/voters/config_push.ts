@@ -6,6 +6,7 @@
  * applies none of it until the restart. The groups are prepared by
  * `groups/transition/transition.ts`, and the voters follow according to `voter_change.ts`.
  */
+import { shellLine } from "../../base/quote.ts";
 import { writtenName } from "../../config/constraints/instances.ts";
 import type { Config, NodeConfig } from "../../config/types.ts";
 import { identityOf } from "../../protocol/layout.ts";
@@ -135,8 +136,15 @@ export function lacksFile(state: ReadonlyState, config: Config): string | null {
   for (const peer of state.membership.peers.values()) {
     const stays = config.nodes.some(({ name }) => name === peer.node);
     if (stays && isAlive(peer) && peer.heartbeat !== null) {
-      const { configHash, fileHash } = peer.heartbeat;
+      const { configHash, fileHash, findings } = peer.heartbeat;
       if (configHash !== config.hash && fileHash !== config.hash) {
+        const [unit] = findings?.find(({ code, name }) =>
+          code === "witness-lacks-access" && name === "configuration"
+        )?.values ?? [];
+        if (unit !== undefined) {
+          return `the account of the witness ${peer.node} may not read its configuration file. ` +
+            `Run "${shellLine("systemctl", "reload", unit)}" on ${peer.node}, and push again`;
+        }
         return `${peer.node} does not have this configuration. Copy the configuration file to ` +
           `${peer.node}; its agent checks for changes every second. If the file is already ` +
           `there, run "bascule check" on ${peer.node}, because an older version may reject it`;

@@ -1,4 +1,5 @@
 /** The account under which systemd runs a witness that needs no privileges. */
+import { shellLine } from "../../base/quote.ts";
 import { readTextOrEmpty } from "../../os/best_effort.ts";
 
 /** The name of the account and of its group. */
@@ -23,4 +24,17 @@ export function belongsToWitness(path: string): boolean {
   } catch {
     return false;
   }
+}
+
+/** Explains why a file is denied to this process, if it runs under the account. */
+export function confinedDenial(): string | undefined {
+  if (!isConfined()) return undefined;
+  const command = shellLine("systemctl", "reload", confinedUnit());
+  return `the account ${WITNESS_ACCOUNT} may not read it. Run "${command}" on the witness`;
+}
+
+/** The unit of this confined process. Its reload gives the account access to replaced files. */
+export function confinedUnit(): string {
+  const cgroup = readTextOrEmpty("/proc/self/cgroup");
+  return /\/(bascule-witness@[^/\n]+)\.service/.exec(cgroup)?.[1] ?? "bascule";
 }

@@ -3,6 +3,7 @@ import { restartKind } from "../../config/changes/restart_kind.ts";
 import { listed } from "../../base/format.ts";
 import { shellLine } from "../../base/quote.ts";
 import type { StatusDocument } from "../types.ts";
+import { lacksAccess } from "./agent_problems.ts";
 import { apply, copy, manual, problem, remedy, restart, run } from "./problem.ts";
 import { isActiveNode, type Report, type Survey } from "./survey.ts";
 import type { Problem, Remedy } from "../health_types.ts";
@@ -13,7 +14,9 @@ const DEFAULT_FILE = "/etc/bascule/bascule.toml";
 export function configProblems(survey: Survey): Problem[] {
   const { config, cluster, node } = survey.document;
   const found = [
-    ...survey.reports("config-invalid").map((each) => invalid(survey, each)),
+    ...survey.reports("config-invalid").filter(({ node }) =>
+      !lacksAccess(survey, node, "configuration")
+    ).map((each) => invalid(survey, each)),
     ...survey.reports("config-not-applied").map((each) => notApplied(survey, each)),
     ...restartRequired(survey),
     ...mismatches(survey),

@@ -8,6 +8,7 @@
 import type { GroupStatus, StatusDocument } from "../types.ts";
 import { isResyncGroup } from "../../config/constraints/resync_group.ts";
 import { withAcknowledgements } from "./acknowledged.ts";
+import { agentProblems } from "./agent_problems.ts";
 import { hostProblems } from "./host_problems.ts";
 import { CODES, hasTrait } from "../../explanations/problem_codes.ts";
 import { comparisonProblems } from "./comparison_problems.ts";
@@ -53,6 +54,7 @@ export function healthOf(document: StatusDocument): ClusterHealth {
     ...fenceProblems(survey),
     ...powerProblems(survey),
     ...hostProblems(survey),
+    ...agentProblems(survey),
     ...recurringProblems(survey),
     ...rehearsalProblems(survey),
     ...evidenceProblems(survey),

@@ -1,6 +1,7 @@
 /** The problems that the agents find by inspecting their machines. See `src/agent/host`. */
 import type { Problem } from "../health_types.ts";
 import type { GroupStatus } from "../types.ts";
+import { lacksAccess } from "./agent_problems.ts";
 import { apply, manual, problem, remedy, run } from "./problem.ts";
 import type { Report, Survey } from "./survey.ts";
 
@@ -26,8 +27,10 @@ const OF_NODES = {
 /** Returns the problems of machines, file systems and duplicate addresses. */
 export function hostProblems(survey: Survey): Problem[] {
   const codes = Object.keys(OF_NODES) as (keyof typeof OF_NODES)[];
+  // A start gives the account of a witness its key file.
+  const isReal = ({ node, name }: Report) => name !== "key" || !lacksAccess(survey, node, name);
   const found = [
-    ...codes.flatMap((code) => survey.reports(code).map((each) => ofNode(code, each))),
+    ...codes.flatMap((code) => survey.reports(code).filter(isReal).map((it) => ofNode(code, it))),
     ...survey.reports("config-unrecorded").map(unrecorded),
     ...survey.reports("config-unverified").map((each) => unverified(survey, each)),
     ...[...survey.reports("file-system-full"), ...survey.reports("file-system-filling")].map(space),

@@ -7,12 +7,14 @@
 
 import { errorMessage } from "../../base/errors.ts";
 import { trimHeaps } from "../../os/process/heap.ts";
+import { every } from "../../os/process/periodic.ts";
 import { dropPrivileges } from "../../os/process/privileges.ts";
 import { sendLine } from "../../resource/process/job_channel.ts";
 import type { Dashboard } from "./dashboard/model.ts";
 import { SAMPLE_INTERVAL } from "./dashboard/history.ts";
 import { Recorder } from "./dashboard/recorder.ts";
 import {
+  ALIVE_INTERVAL_MS,
   BIND_RETRY_MS,
   type FromStatusPort,
   MAX_SNAPSHOT_AGE_MS,
@@ -43,6 +45,7 @@ export async function serveStatusPort(): Promise<never> {
   const port = new Port();
   trimHeaps();
   post({ type: "loaded" });
+  every(ALIVE_INTERVAL_MS, () => post({ type: "alive" }));
   const decoder = new TextDecoder();
   const bytes = new Uint8Array(64 * 1024);
   let rest = "";

@@ -9,6 +9,8 @@ import type { NodeReport } from "./node_report.ts";
 export const MAX_SNAPSHOT_AGE_MS = 100;
 /** The longest delay before another attempt to bind the port, in milliseconds. */
 export const BIND_RETRY_MS = 2000;
+/** The interval at which the process shows that it does not hang, in milliseconds. */
+export const ALIVE_INTERVAL_MS = 2000;
 
 /** All data from which the responses are built. It contains only what any client may read. */
 export interface Snapshot {
@@ -39,6 +41,7 @@ export interface PortSettings {
 export type FromStatusPort =
   /** The process is ready for its first settings. */
   | { readonly type: "loaded" }
+  | { readonly type: "alive" }
   /** Requests a new snapshot. */
   | { readonly type: "ask" }
   /** The port is served with the newest settings. */
@@ -47,7 +50,10 @@ export type FromStatusPort =
   /** A client outside the allowed networks has connected. */
   | { readonly type: "refused"; readonly from: string };
 
-const typed = object({ type: oneOf("loaded", "ask", "listening", "unbound", "refused") }, "drop");
+const typed = object(
+  { type: oneOf("loaded", "alive", "ask", "listening", "unbound", "refused") },
+  "drop",
+);
 const listening = object({ isRoot: flag }, "drop");
 const unbound = object({ reason: text(0, 200) }, "drop");
 const refused = object({ from: text(1, 64) }, "drop");

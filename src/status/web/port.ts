@@ -13,6 +13,7 @@ import { demoProperty } from "../../os/demo_machine.ts";
 import { spawnConfinedJob } from "../../resource/process/job.ts";
 import type { MergedLog } from "../timeline/types.ts";
 import type { StatusDocument } from "../types.ts";
+import type { Finding } from "../../protocol/config_hints.ts";
 import type { LogEvent } from "../../protocol/messages.ts";
 import type { Config } from "../../config/types.ts";
 import {
@@ -22,7 +23,7 @@ import {
   type Snapshot,
 } from "./messages.ts";
 import type { Rule } from "../../explanations/rules.ts";
-import { PortProcess } from "./port_process.ts";
+import { PATIENCE, PortProcess } from "./port_process.ts";
 import { publicLog, publicStatus } from "./public_status.ts";
 
 /**
@@ -59,7 +60,10 @@ interface Running {
 export class StatusPort {
   readonly #provider: PortProvider;
   readonly #spawn: () => Promise<Deno.ChildProcess>;
+  readonly #patience: typeof PATIENCE;
   #settings: PortSettings | null = null;
+  /** Why the port has failed, until it is served again. */
+  #fault: string | null = null;
   #running: Running | null = null;
   /** The process for the previous address, which serves until its successor has loaded. */
   #previous: PortProcess | null = null;
@@ -70,9 +74,20 @@ export class StatusPort {
   #refusedAt = -LOG_INTERVAL_MS;
   #hasWarnedOfRoot = false;
 
-  constructor(provider: PortProvider, spawn = () => spawnConfinedJob("status")) {
+  constructor(
+    provider: PortProvider,
+    spawn = () => spawnConfinedJob("status"),
+    patience = PATIENCE,
+  ) {
     this.#provider = provider;
     this.#spawn = spawn;
+    this.#patience = patience;
+  }
+
+  /** The finding for a port that has failed. */
+  get findings(): Finding[] {
+    const detail = this.#fault;
+    return detail === null ? [] : [{ code: "status-port-failed", name: "", detail }];
   }
 
   /** Opens, reconfigures or closes the port to match a configuration. */
@@ -100,7 +115,7 @@ export class StatusPort {
   /** Closes the port and ends its process. */
   async close(): Promise<void> {
     clearTimeout(this.#restart);
-    this.#settings = null;
+    this.#settings = this.#fault = null;
     this.#closeAll();
     await this.#closed;
   }
@@ -117,7 +132,7 @@ export class StatusPort {
       snapshot: (cursor) => this.#snapshot(cursor),
       handle: (message) => this.#running === running && this.#handleMessage(running, message),
       failed: (reason) => this.#running === running && this.#handleFailure(running, reason),
-    });
+    }, this.#patience);
     const awaited = new Set(["loaded", "unbound"] as const);
     const running: Running = { process, since: performance.now(), awaited };
     this.#running = running;
@@ -157,12 +172,14 @@ export class StatusPort {
       this.#closePrevious();
       this.#configure(running);
     } else if (message.type === "unbound") {
+      this.#fault = `The status port cannot be opened: ${message.reason}`;
       const text = `The status port cannot listen on ${listen}: ${message.reason}. Retrying ` +
         `every ${BIND_RETRY_MS / 1000} s`;
       this.#provider.note("warning", "status-port", text);
     } else if (message.type === "listening") {
       // From now on, a client may control the process.
       running.awaited.delete("unbound");
+      this.#fault = null;
       void this.#noteListening(running, listen, message.isRoot);
     }
   }
@@ -189,6 +206,7 @@ export class StatusPort {
 
   #handleFailure({ since }: Running, reason: string): void {
     this.#closeAll();
+    this.#fault = `The status port has failed: ${reason}`;
     const pause = performance.now() - since < RESTART.stable ? this.#pause : RESTART.first;
     this.#pause = Math.min(2 * pause, RESTART.most);
     this.#restart = setTimeout(() => this.#start(), pause);

@@ -6,6 +6,7 @@
  */
 import { errorMessage } from "../../base/errors.ts";
 import { killGroup } from "../../os/process/process.ts";
+import { afterRunning } from "../../os/process/running_time.ts";
 import { waitAtMost } from "../../os/process/timers.ts";
 import { Lines } from "../../resource/process/output/lines.ts";
 import {
@@ -26,11 +27,17 @@ const OUTPUT_PER_SECOND = 16 * 1024;
 /** The longest line of its output, in characters. */
 const LINE_LENGTH = 500;
 
+/**
+ * The milliseconds of silence after which a process is killed. It gets more time to load, because a
+ * successor would load no faster on a busy machine.
+ */
+export const PATIENCE = { loading: 60_000, running: 10_000 };
+
 /** What a process needs from its owner. */
 export interface PortOwner {
   /** Builds a snapshot with the events after `cursor`. */
   snapshot(cursor: string | null): Snapshot;
-  handle(message: Exclude<FromStatusPort, { type: "ask" }>): void;
+  handle(message: Exclude<FromStatusPort, { type: "ask" | "alive" }>): void;
   /** The process has exited or has been killed, although nobody has closed it. */
   failed(reason: string): void;
 }
@@ -38,6 +45,7 @@ export interface PortOwner {
 /** One process of the status port. */
 export class PortProcess {
   readonly #owner: PortOwner;
+  readonly #patience: typeof PATIENCE;
   readonly #gone: Promise<void>;
   #input: WritableStreamDefaultWriter<Uint8Array> | null = null;
   /** Null before the start, and as soon as the number may belong to another process. */
@@ -51,9 +59,12 @@ export class PortProcess {
   #isWriting = false;
   /** Runs while the previous snapshot is too recent for another one. */
   #rest: ReturnType<typeof setTimeout> | undefined;
+  #endWait = () => {};
 
-  constructor(child: Promise<Deno.ChildProcess>, owner: PortOwner) {
+  constructor(child: Promise<Deno.ChildProcess>, owner: PortOwner, patience: typeof PATIENCE) {
     this.#owner = owner;
+    this.#patience = patience;
+    this.#awaitMessage(patience.loading);
     this.#gone = child.then((started) => this.#watch(started))
       .catch((error) => this.#fail(errorMessage(error)));
   }
@@ -85,6 +96,7 @@ export class PortProcess {
   #stopWriting(): void {
     this.#isEnding = true;
     clearTimeout(this.#rest);
+    this.#endWait();
     void this.#input?.close().catch(() => {});
     this.#input = null;
   }
@@ -136,7 +148,15 @@ export class PortProcess {
     return (this.#output.bytes += bytes) <= OUTPUT_PER_SECOND;
   }
 
+  #awaitMessage(limit: number): void {
+    this.#endWait();
+    const reason = `its process has not responded for ${limit / 1000} s`;
+    this.#endWait = afterRunning(limit, () => this.#fail(reason));
+  }
+
   #handle(message: FromStatusPort): void {
+    this.#awaitMessage(this.#patience.running);
+    if (message.type === "alive") return;
     if (message.type !== "ask") return this.#owner.handle(message);
     this.#isAsked = true;
     void this.#write();

@@ -39,7 +39,7 @@ export const PUBLIC_FIELDS: Readonly<Record<string, string>> = {
   "quorum.missing": "node why",
   "quorum.fence": "node state attempts detail",
   "nodes": "name state role voter heardAgo sameConfig config unanswered unfit " +
-    "voteTime clockOffsetMs stopping opening",
+    "voteTime clockOffsetMs stopping opening version confined",
   "nodes.links": "address up narrow received lost loss frequentLoss roundTripMs " +
     "needsDeadtimeMs encrypted source lookupError",
   "nodes.links.through": "group node address",

@@ -35,10 +35,7 @@ if [ $runs = yes ] && bascule restart; then
   :
 elif [ $runs = yes ]; then
   echo "bascule: the agent could not be restarted in place and is still running the previous version."
-  echo "To finish the upgrade, run the following command on one node at a time, the passive node first."
-  echo "It moves the node's groups to another node, so wait until \"bascule status\" shows all disks"
-  echo "as UpToDate before each restart."
-  echo "  systemctl restart bascule"
+  echo "Remove the cause above. \"bascule health\" shows the command that completes the upgrade."
 elif [ -n "$2" ] || [ -e "$DPKG_ROOT/etc/bascule/bascule.toml" ]; then
   echo "bascule: no agent was started or stopped. A running agent uses the previous version until it"
   echo "is restarted. To start the agent, run \"systemctl enable --now bascule\"."

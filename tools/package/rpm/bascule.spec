@@ -51,8 +51,8 @@ if [ -d /run/systemd/system ]; then
   /usr/bin/bascule confine --quiet || :
   systemctl reload --state=active 'bascule-witness@*.service' || :
   if systemctl --quiet is-active bascule.service && ! /usr/bin/bascule restart; then
-    echo "bascule: the agent is still running the previous version. To finish the upgrade, run"
-    echo '"systemctl restart bascule" on one node at a time, while all disks are UpToDate.'
+    echo "bascule: the agent is still running the previous version. Remove the cause above."
+    echo '"bascule health" shows the command that completes the upgrade.'
   fi
 fi
 

@@ -1,8 +1,9 @@
-/** Decides from its configuration whether a witness can do its work without root. */
-import { runsHook } from "../../config/hook_types.ts";
-import { isConfined, WITNESS_ACCOUNT, witnessIds } from "../../config/secrets/witness_account.ts";
-import type { Config, NodeConfig } from "../../config/types.ts";
-import { DEFAULT_KEY_FILE } from "../../config/values/default_paths.ts";
+/** Decides from its configuration and its files whether a witness can do its work without root. */
+import { dirname } from "node:path";
+import { runsHook } from "../hook_types.ts";
+import { WITNESS_ACCOUNT, witnessIds } from "./witness_account.ts";
+import type { Config, NodeConfig } from "../types.ts";
+import { DEFAULT_KEY_FILE } from "../values/default_paths.ts";
 import { readTextOrEmpty } from "../../os/best_effort.ts";
 
 const FIRST_UNPRIVILEGED_PORT = 1024;
@@ -15,13 +16,14 @@ const LIKELY_GID = 999;
  */
 export function whyRoot(
   config: Config,
-  { name, links }: NodeConfig,
+  { name, links, witness }: NodeConfig,
   mayPing = accountMayPing(),
 ): string | null {
   const { cluster, groups, hooks = [], notify, power, status } = config;
   const channels = (notify?.channels ?? []).filter(({ nodes }) => nodes?.includes(name) !== false);
   const ports = [...links, ...status ? [status] : []].flatMap((it) => "port" in it ? it.port : []);
   const reasons = [
+    !witness && "is a data node",
     ...hooks.filter((hook) => runsHook(hook, name, groups)).map((it) => `runs the hook ${it.name}`),
     cluster.alert !== undefined && "runs the command in cluster.alert",
     ...channels.map((it) =>
@@ -40,16 +42,25 @@ export function whyRoot(
   return reasons.find((each) => each !== false) ?? null;
 }
 
-/** Lets an agent without privileges report a configuration that it cannot carry out. */
-export function missingPrivileges(config: Config, node: NodeConfig): string[] {
-  const reason = isConfined() ? whyRoot(config, node) : null;
-  return reason === null ? [] : [needsRoot(node.name, reason)];
+/** The message for a confined witness that would need root. */
+export function needsRoot(node: string, reason: string): string {
+  return `${node} runs without privileges, but needs root because it ${reason}. When this ` +
+    `configuration is in effect, run "bascule confine" on ${node}. "bascule apply" does that itself`;
 }
 
-/** The message for a confined witness that needs root. */
-export function needsRoot(node: string, reason: string): string {
-  return `${node} runs without privileges, but needs root because it ${reason}. ` +
-    `Run "bascule confine" on ${node}`;
+/** Whether the owner or the mode of a file, or of its directory, keeps the account from reading it. */
+export function isDeniedToWitness(path: string): boolean {
+  const ids = witnessIds();
+  const denies = (place: string, permission: number) => {
+    const { uid, gid, mode } = Deno.statSync(place);
+    const shift = uid === ids?.uid ? 6 : gid === ids?.gid ? 3 : 0;
+    return (mode! >> shift & permission) === 0;
+  };
+  try {
+    return denies(dirname(path), 0o1) || denies(path, 0o4);
+  } catch {
+    return false;
+  }
 }
 
 function accountMayPing(): boolean {
