@@ -268,6 +268,7 @@ export const LONG_SECONDS: Readonly<Record<string, number>> = {
   "tests/apply/hosts_test.ts": 40,
   "tests/apply/life_test.ts": 250,
   "tests/apply/origin_cluster_test.ts": 240,
+  "tests/apply/package_upgrade_test.ts": 120,
   "tests/apply/preparation_test.ts": 60,
   "tests/apply/proof_test.ts": 200,
   "tests/apply/random_edits_test.ts": 300,

@@ -16,6 +16,8 @@ export const LONG_PREFIX = "[long] ";
 export const ONLY_LONG: Readonly<Record<string, string>> = {
   "tests/apply/hanging_check_test.ts":
     "It waits for three timeouts. tests/agent/readiness_test.ts has a check without an answer.",
+  "tests/apply/package_upgrade_test.ts":
+    "tests/e2e/upgrade_test.ts upgrades a cluster, and tests/platform runs the package's scripts.",
   "tests/apply/preparation_test.ts":
     "It installs packages. tests/apply/origin_cluster_test.ts applies a group with an origin.",
   "tests/apply/random_edits_test.ts":
