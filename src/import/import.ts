@@ -9,6 +9,7 @@
  */
 
 import { parseConfig } from "../config/parse.ts";
+import { type Problem, withoutLineReference } from "../config/syntax/problem.ts";
 import { importCorosync, readCorosync } from "./corosync.ts";
 import { importDrbd, readDrbd } from "./drbd/drbd.ts";
 import { type Format, formatOf, FORMATS, isEmpty, signedFormat } from "./format.ts";
@@ -184,17 +185,18 @@ function withIncluded(files: readonly SourceFile[]): SourceFile[] {
   return [...all];
 }
 
+/** The keys that stay absent or incomplete until the user has filled the gaps. */
+const KEYS_OF_GAPS = /^nodes$|\.(links|size|address)$/;
+
 /**
  * The errors that `bascule check` will report, other than those that follow from the gaps, and its
  * warnings about resources.
  */
 function mistakesIn(text: string, gaps: readonly Gap[]): string[] {
-  const isGap = (key: string, message: string) =>
-    gaps.length > 0 && /^nodes$|\.(links|size|address)$/.test(key) &&
-    /at least|empty|missing/.test(message);
-  return parseConfig(text, "").problems
-    .filter(({ severity, key, message }) =>
-      severity === "error" ? !isGap(key, message) : key.includes(".resources[")
-    )
-    .map(({ key, message }) => `${key}: ${message.replace(/ \(line \d+\)/g, "")}`);
+  const followsFromGap = ({ key, isOmission }: Problem) =>
+    gaps.length > 0 && isOmission && KEYS_OF_GAPS.test(key);
+  const matters = (problem: Problem) =>
+    problem.severity === "error" ? !followsFromGap(problem) : problem.key.includes(".resources[");
+  return parseConfig(text, "").problems.filter(matters)
+    .map(({ key, message }) => `${key}: ${withoutLineReference(message)}`);
 }

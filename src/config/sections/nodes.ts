@@ -178,9 +178,12 @@ function checkCount(
     problems.error(at, `${count} nodes are too many; a cluster has at most ${MAX_NODES}`);
   }
   if (count < 2) {
-    problems.error(at, `a cluster needs at least 2 nodes and a witness; add [nodes.NAME] tables`);
+    problems.omission(
+      at,
+      `a cluster needs at least 2 nodes and a witness; add [nodes.NAME] tables`,
+    );
   } else if (count < MIN_VOTERS) {
-    problems.error(
+    problems.omission(
       at,
       `quorum = "majority" requires at least ${MIN_VOTERS} voters, but there are only ` +
         `${count} nodes; add a third node with witness = true`,

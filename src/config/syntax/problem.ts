@@ -22,6 +22,8 @@ export type Severity = "error" | "warning";
 export interface Problem extends Place {
   readonly severity: Severity;
   readonly message: string;
+  /** Set if the file lacks a key, or has too few entries for it. */
+  readonly isOmission?: true;
 }
 
 /** The position reported for problems that concern the whole file. */
@@ -32,11 +34,16 @@ export class Problems {
   readonly #list: Problem[] = [];
 
   error(at: Place, message: string): void {
-    this.#add("error", at, message);
+    this.#list.push(problemAt("error", at, message));
+  }
+
+  /** Records an error that is corrected by adding something. */
+  omission(at: Place, message: string): void {
+    this.#list.push({ ...problemAt("error", at, message), isOmission: true });
   }
 
   warning(at: Place, message: string): void {
-    this.#add("warning", at, message);
+    this.#list.push(problemAt("warning", at, message));
   }
 
   /** Whether an error, not merely a warning, was recorded. */
@@ -48,10 +55,10 @@ export class Problems {
   list(): Problem[] {
     return this.#list.toSorted((a, b) => a.line - b.line || a.column - b.column);
   }
+}
 
-  #add(severity: Severity, at: Place, message: string): void {
-    this.#list.push({ severity, line: at.line, column: at.column, key: at.key, message });
-  }
+function problemAt(severity: Severity, { line, column, key }: Place, message: string): Problem {
+  return { severity, line, column, key, message };
 }
 
 /**
@@ -72,5 +79,5 @@ export function lineReference({ line }: { readonly line: number }): string {
 
 /** Removes the text of {@link lineReference} from a message. */
 export function withoutLineReference(message: string): string {
-  return message.replace(/ \(line \d+\)/, "");
+  return message.replace(/ \(line \d+\)/g, "");
 }

@@ -35,7 +35,7 @@ export class TableReader {
   required<T>(key: string, reader: Reader<T>, example: string): Field<T> | undefined {
     if (!this.#table.entries.has(key)) {
       const at = { ...this.#table.at, key: pathTo(this.#table, key) };
-      this.#problems.error(at, `this key is missing; add ${key} = ${example}`);
+      this.#problems.omission(at, `this key is missing; add ${key} = ${example}`);
     }
     return this.optional(key, reader);
   }
@@ -58,7 +58,7 @@ export class TableReader {
   section(key: string): TomlTable | undefined {
     if (!this.#table.entries.has(key)) {
       const at = { ...this.#table.at, key: pathTo(this.#table, key) };
-      this.#problems.error(at, `this table is missing; add [${at.key}]`);
+      this.#problems.omission(at, `this table is missing; add [${at.key}]`);
     }
     return this.optional(key, table)?.value;
   }
@@ -192,7 +192,8 @@ export function array<T>(item: Reader<T>, minimum: number, what: string): Reader
   return (value, problems) => {
     if (value.kind !== "array") return wrongType(value, `an array of ${what}`, problems);
     if (value.items.length < minimum) {
-      return fail(value, `the array of ${what} is empty; list at least ${minimum}`, problems);
+      problems.omission(value.at, `the array of ${what} is empty; list at least ${minimum}`);
+      return undefined;
     }
     return value.items
       .map((element) => item(element, problems))
