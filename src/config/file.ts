@@ -52,7 +52,7 @@ export function readText(path: string, problems: Problems = new Problems()): str
     }
     return new TextDecoder("utf-8", { fatal: true }).decode(bytes);
   } catch (error) {
-    problems.error(WHOLE_FILE, whyUnreadable(error));
+    problems.error(WHOLE_FILE, whyUnreadable(path, error));
     return undefined;
   }
 }
@@ -77,9 +77,13 @@ function readAtMost(path: string, most: number): Uint8Array | undefined {
   }
 }
 
-function whyUnreadable(error: unknown): string {
+function whyUnreadable(path: string, error: unknown): string {
   if (error instanceof Deno.errors.NotFound) {
-    return "no such file; specify the configuration file with --config";
+    if (path !== DEFAULT_CONFIG_FILE) {
+      return "no such file; specify the configuration file with --config";
+    }
+    return 'no such file. To create a cluster, run "bascule init". To convert the configuration ' +
+      'of another cluster manager, run "bascule import". To use a different file, add --config FILE';
   }
   if (error instanceof Deno.errors.PermissionDenied) {
     return "permission denied; make the file readable or run the command as root";
