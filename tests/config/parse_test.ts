@@ -187,28 +187,16 @@ Deno.test("configuration: dotted keys and inline tables are equivalent", () => {
   assert.equal(configOf(inline).hash, config().hash);
 });
 
-Deno.test("configuration: the annotated sample file has no errors or warnings", () => {
+Deno.test("configuration: the sample file has no errors or warnings", () => {
   const file = new URL("../../config/bascule.toml", import.meta.url);
   const { config, problems } = parseConfig(Deno.readTextFileSync(file), "bascule.toml");
   assert.deepEqual(problems, []);
   assert.deepEqual(config?.groups[0]?.resources.map((resource) => resource.kind), [
     "volume",
     "mount",
-    "command",
-    "process",
-    "ip",
+    "systemd",
     "ip",
   ]);
-});
-
-Deno.test("configuration: the commented-out values in the sample file equal the defaults", () => {
-  const file = new URL("../../config/bascule.toml", import.meta.url);
-  const text = Deno.readTextFileSync(file);
-  const shown = text.replaceAll(/^# ([a-z_]+ = )/gm, "$1");
-  assert.notEqual(shown, text);
-  const [as, written] = [parseConfig(shown, "f"), parseConfig(text, "f")];
-  assert.deepEqual(as.problems, []);
-  assert.deepEqual(as.config, written.config);
 });
 
 Deno.test("configuration: an endless file is rejected at the size limit", () => {

@@ -9,7 +9,7 @@ import {
 } from "../../src/sim/faults/fault_options.ts";
 import { type EndState, type Entry, whatIf } from "../../src/sim/what_if.ts";
 
-const ANNOTATED = new URL("../../config/bascule.toml", import.meta.url).pathname;
+const SAMPLE_FILE = new URL("../../config/bascule.toml", import.meta.url).pathname;
 
 function configOf(text: string): Config {
   const { config, problems } = parseConfig(text, "bascule.toml");
@@ -17,7 +17,7 @@ function configOf(text: string): Config {
   return config;
 }
 
-const annotated = () => configOf(Deno.readTextFileSync(ANNOTATED));
+const sample = () => configOf(Deno.readTextFileSync(SAMPLE_FILE));
 
 /** A configuration with two links and three groups, which have two volumes, one volume and none. */
 const many = () =>
@@ -68,7 +68,7 @@ function play(
 }
 
 Deno.test("simulating a crash shows the new active node, the reason and the outage", () => {
-  const { lines, outages, groups, nodes } = play(annotated(), [
+  const { lines, outages, groups, nodes } = play(sample(), [
     ["crash", "node1@5s"],
     ["restart", "node1@30s"],
   ], 60_000);
@@ -86,20 +86,20 @@ Deno.test("simulating a crash shows the new active node, the reason and the outa
 
 Deno.test("the loss of the active node's client network is an outage until the group has moved", () => {
   for (const happening of [["cut", "node1-*/0@5s"], ["unplug", "node1@5s"]] as const) {
-    const { outages } = play(annotated(), [[...happening]], 15_000);
+    const { outages } = play(sample(), [[...happening]], 15_000);
     assert.deepEqual(outages.map(({ from, after }) => [from, after]), [[5000, "node2"]]);
     assert.ok(outages[0]!.to < 10_000, JSON.stringify(outages));
   }
 });
 
 Deno.test("healing all paths also reconnects the cables that were pulled", () => {
-  const { outages } = play(annotated(), [["unplug", "node1@5s"], ["heal", "all@5500ms"]], 12_000);
+  const { outages } = play(sample(), [["unplug", "node1@5s"], ["heal", "all@5500ms"]], 12_000);
   assert.deepEqual(outages.map(({ after }) => after), ["node1"]);
 });
 
 Deno.test("the loss of the witness, or of a link that no client needs, causes no outage", () => {
   for (const words of ["node2-*/0@5s", "witness-*@5s", "node1>node2/1@5s"]) {
-    const { outages, lines } = play(annotated(), [["cut", words]], 30_000);
+    const { outages, lines } = play(sample(), [["cut", words]], 30_000);
     assert.deepEqual(outages, [], words);
     assert.ok(lines.some(({ rule }) => rule === "link-down"), words);
   }
@@ -128,7 +128,7 @@ Deno.test("all groups and volumes of a crashed node fail over", () => {
 });
 
 Deno.test("the final state explains why no node can run a group", () => {
-  const { groups, outages } = play(annotated(), [
+  const { groups, outages } = play(sample(), [
     ["crash", "node1@5s"],
     ["crash", "witness@5s"],
   ], 30_000);
@@ -137,7 +137,7 @@ Deno.test("the final state explains why no node can run a group", () => {
 });
 
 Deno.test("every fault option accepts the syntax that its help text shows", () => {
-  const config = annotated();
+  const config = sample();
   for (const [kind, words] of Object.entries(FAULT_OPTIONS)) {
     const filled = words.replace(/^NODE-NODE/, "node1-witness").replace(/^NODE/, "node1")
       .replace("[/LINK]", "/1").replace("/VOLUME", "/data").replace("GROUP", "web")
@@ -148,7 +148,7 @@ Deno.test("every fault option accepts the syntax that its help text shows", () =
 
 Deno.test("invalid fault arguments are rejected with a hint", () => {
   const bad = (kind: FaultOption, words: string, message: RegExp) =>
-    assert.throws(() => parseFaultOption(kind, words, annotated()), (error) => {
+    assert.throws(() => parseFaultOption(kind, words, sample()), (error) => {
       assert.ok(error instanceof FaultOptionError);
       assert.match(error.message, message);
       return true;

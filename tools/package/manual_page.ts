@@ -47,7 +47,7 @@ const FILES: readonly Item[] = [
     "The runtime directory (paths.runtime). It contains the agent's control socket and the NBD " +
     "sockets of the volumes.",
   ],
-  ["/usr/share/doc/bascule/config/bascule.toml", "An annotated sample configuration."],
+  ["/usr/share/doc/bascule/config/bascule.toml", "A sample configuration."],
   ["/usr/share/doc/bascule/config/bascule.schema.json", "The JSON Schema of the configuration."],
   ["/usr/share/doc/bascule/config/prometheus-alerts.yml", "Alerting rules for Prometheus."],
   ["/usr/share/doc/bascule/config/grafana-dashboard.json", "A dashboard for Grafana."],
