@@ -37,7 +37,7 @@ export interface DemoOptions {
 export const demoCommand = defineCommand(
   "demo",
   {
-    brief: message`Demonstrate a failover on this machine, and verify that no write is lost.`,
+    brief: message`Show on this machine that a failover loses no write.`,
     description:
       `The demo runs two data nodes, a witness and a client in a temporary directory. It kills
       the active node under load, resyncs it, and switches back. It uses private network namespaces if

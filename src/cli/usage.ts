@@ -9,11 +9,12 @@ import { globalOptions } from "./base/options.ts";
 import { printError, printLine } from "./base/output.ts";
 import { loadCommands } from "./commands.ts";
 import { catalogOf, type CommandEntry, SHELLS } from "./help/catalog.ts";
-import { helpPage } from "./help/pages.ts";
+import { helpPage, overviewPage } from "./help/pages.ts";
 import { afterGlobals, findError, findNamed, type Named, usageError } from "./help/usage_errors.ts";
 import { VERSION } from "./inspect/version.ts";
 
 const HELP_OPTIONS = ["-h", "--help"];
+const ALL_OPTION = "--all";
 /** Longer lines are hard to read, and do not suit mail and pagers. */
 const MAX_WIDTH = 100;
 
@@ -51,7 +52,9 @@ export async function interpret(args: readonly string[], width: number): Promise
   const named = subject ?? findNamed(program, args);
   const { entry, rest } = named;
   if (entry.members.length > 0 ? rest.length === 0 : subject !== undefined) {
-    return { text: helpPage(entry, width), isError: subject === undefined };
+    const isOverview = entry === program && !options.includes(ALL_OPTION);
+    const page = isOverview ? overviewPage : helpPage;
+    return { text: page(entry, width), isError: subject === undefined };
   }
   const refusal = (error: string) => ({ text: usageError(entry, error, width), isError: true });
   if (subject !== undefined) return refusal(findError(subject)!);
@@ -63,7 +66,8 @@ export async function interpret(args: readonly string[], width: number): Promise
 
 /** Recognizes `backup list --help`, `help backup list` and `backup help list`. */
 function subjectOfHelp(program: CommandEntry, args: readonly string[]): Named | undefined {
-  const named = findNamed(program, args.filter((word) => !HELP_OPTIONS.includes(word)));
+  const words = args.filter((word) => !HELP_OPTIONS.includes(word) && word !== ALL_OPTION);
+  const named = findNamed(program, words);
   const { entry, rest } = named;
   if (entry.name === "help") return findNamed(program, rest);
   if (entry.members.length > 0 && rest[0] === "help") return findNamed(entry, rest.slice(1));
@@ -73,8 +77,8 @@ function subjectOfHelp(program: CommandEntry, args: readonly string[]): Named | 
 /** Prints the completion script of a shell, or the suggestions that this script asks for. */
 async function complete(args: readonly string[], file: string): Promise<number> {
   const { loadConfig } = await import("../config/load.ts");
-  const { RULES } = await import("../explanations/rules.ts");
-  suggestFrom({ config: () => loadConfig(file).config, rules: [...RULES.keys()] });
+  const { termNames } = await import("./inspect/explain_term.ts");
+  suggestFrom({ config: () => loadConfig(file).config, terms: termNames() });
   const grammar = grammarOf(await loadCommands(), globalOptions);
   const onShow = () => EXIT.done;
   const result = runParserSync<typeof grammar, number, number>(grammar, "bascule", args, {

@@ -13,7 +13,7 @@ const OPENING = `# Event reference
 
 Every entry in the event log (\`bascule events\`) and in the agent's log includes the name of a rule,
 such as \`peer-dead\`. This page explains each rule and the action to take.
-\`bascule explain --rule RULE\` prints the same explanation.
+\`bascule explain RULE\` prints the same explanation.
 
 An action marked **Immediately** means that a service is down or at risk. An action marked
 **Within a day** means that the cluster still works but may be degraded. An event without an action

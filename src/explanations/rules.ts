@@ -1,5 +1,5 @@
 /**
- * Every rule of the event log with its explanation, as `bascule explain --rule` and the manual show
+ * Every rule of the event log with its explanation, as `bascule explain` and the manual show
  * it. An event can be logged only under one of these rules.
  *
  * @module

@@ -338,7 +338,7 @@ test("check --node rejects a name that is not a node of the cluster", async (dir
   );
 });
 
-test("check accepts the annotated sample configuration", async () => {
+test("check accepts the sample configuration", async () => {
   const { code, err } = await bascule("check", "-c", EXAMPLE);
   assert.equal(code, 0, err);
 });
@@ -366,7 +366,7 @@ test("config key refuses an existing file or a missing directory, and suggests a
 
 test("a usage error goes to standard error and exits 2", async () => {
   const cases: [string[], RegExp][] = [
-    [[], /^Inspect the cluster:\n {2}status /m],
+    [[], /^Common commands:\n {2}demo /m],
     [["check", "--bogus"], /^bascule check: .*--bogus.*\nUsage: bascule check /],
   ];
   for (const [args, expected] of cases) {
@@ -379,7 +379,7 @@ test("a usage error goes to standard error and exits 2", async () => {
 test("help, version and completions go to standard output and exit 0", async () => {
   const help = await bascule("--help");
   assert.deepEqual([help.code, help.err], [0, ""]);
-  for (const word of ["check", "config", "version", "--config", "--node", "--state-dir"]) {
+  for (const word of ["init", "apply", "status", "help --all"]) {
     assert.ok(help.out.includes(word), word);
   }
   assert.ok(

@@ -41,6 +41,8 @@ testWith("cc")("bash completes commands, options, and names of the configuration
       [`bascule -c ${file} cleanup `, ["web"]],
       [`bascule -c ${file} status w`, ["web"]],
       ["bascule explain --rule resource-bac", ["resource-back"]],
+      ["bascule explain slow-vo", ["slow-votes"]],
+      [`bascule -c ${file} explain w`, ["web"]],
       [`bascule -c ${file} move web `, ["a", "b", "w"]],
       [`bascule --config ${file} volume verify `, ["data", "logs"]],
       [`bascule -c ${file} volume status l`, ["logs"]],

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { EXAMPLES } from "../../src/cli/help/examples.ts";
 import { helpPage, usageLine } from "../../src/cli/help/pages.ts";
-import { TASKS } from "../../src/cli/help/tasks.ts";
+import { COMMON_COMMANDS, TASKS } from "../../src/cli/help/tasks.ts";
 import { findError } from "../../src/cli/help/usage_errors.ts";
 import { interpret, type Reply } from "../../src/cli/usage.ts";
 import { commandEntries } from "../../tools/package/command_reference.ts";
@@ -24,6 +24,23 @@ Deno.test("the help lists every command under one task", () => {
     assert.ok(listed.includes(name), `add "${name}" to a task in src/cli/help/tasks.ts, ${THEN}`);
   }
   assert.deepEqual(listed.sort(), names.sort());
+});
+
+// Breaks when a further command, or a longer first sentence, pushes the start off the screen.
+Deno.test("the first help fits one screen, and help --all lists every command", async () => {
+  const listed = (text: string) => text.match(/(?<=^ {2})[a-z][a-z-]*(?= {2})/gm);
+  const { text } = await interpret(["--help"], 80) as Reply;
+  const lines = text.split("\n");
+  assert.ok(lines.length < 24, text);
+  assert.deepEqual(lines.filter(({ length }) => length > 80), []);
+  assert.deepEqual(listed(text), COMMON_COMMANDS);
+  assert.match(text, /"bascule help --all"/);
+  for (const line of ["help --all", "--help --all", "-c file help --all"]) {
+    const all = await replyTo(line);
+    assert.deepEqual(listed(all.text), Object.values(TASKS).flat(), line);
+    assert.match(all.text, /\nGlobal options:\n {2}-c, --config FILE/);
+    assert.equal(all.isError, false);
+  }
 });
 
 Deno.test("every command has an example, and every example is valid", async () => {
@@ -104,6 +121,7 @@ Deno.test("a usage error concerns only the command that was named", async () => 
     const { text, isError } = await replyTo(line);
     const [command] = expected.split(":");
     assert.deepEqual([text.split("\n")[0], isError], [expected, true]);
-    assert.match(text, new RegExp(`\nUsage: ${command} .*\nSee "${command} --help"\\.$`, "s"));
+    const help = command === "bascule" ? "help --all" : "--help";
+    assert.match(text, new RegExp(`\nUsage: ${command} .*\nSee "${command} ${help}"\\.$`, "s"));
   }
 });

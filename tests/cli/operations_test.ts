@@ -2,11 +2,12 @@ import assert from "node:assert/strict";
 import { releasedChange } from "../../src/base/released_text.ts";
 import { differenceLines } from "../../src/admin/config_differences.ts";
 import { changeLine, outcomeLines } from "../../src/cli/config/config_push.ts";
-import { explainGroup } from "../../src/cli/inspect/explain.ts";
+import { explainGroup } from "../../src/cli/inspect/explain_group.ts";
+import { healthOf } from "../../src/status/health/health.ts";
 import { statusLines } from "./status_output.ts";
-import type { GroupStatus } from "../../src/status/types.ts";
+import type { GroupStatus, StatusDocument } from "../../src/status/types.ts";
 import { configOf, SAMPLE } from "../config/sample.ts";
-import { DOCUMENT, note, RUNNING, withApi } from "../status/fixtures.ts";
+import { DOCUMENT, HEALTHY, note, RUNNING, withApi } from "../status/fixtures.ts";
 import { bascule } from "./program.ts";
 
 const CONFIG = RUNNING;
@@ -39,29 +40,81 @@ Deno.test("explain suggests cleanup for a ban that does not expire", () => {
     failures: { b: { reason: "it did not stop", count: 1 } },
   };
   const line = '  failed     on b once: banned until you run "bascule cleanup web"';
-  assert.equal(explainGroup(DOCUMENT, group, []).at(-1), line);
+  assert.equal(explainGroup(DOCUMENT, group, { events: [] }).at(-1), line);
 });
 
-Deno.test("explain shows the facts, the rule, every candidate and the recent events", () => {
+Deno.test("explain --verbose shows the facts, the rule, every candidate and the recent events", () => {
   const decision = {
     ...note("it is taken"),
     id: 3,
     node: "node1",
     time: "2026-11-25T10:00:00Z",
   };
-  assert.deepEqual(explainGroup(DOCUMENT, WEB, [decision]), [
-    "web: running on node1, epoch 7",
+  assert.deepEqual(explainGroup(DOCUMENT, WEB, { events: [decision] }, { verbose: true }), [
+    "web: running on node1",
     "  seen from  node1, with quorum (2 of 3 votes)",
-    "  decision   none node2 (rule connectivity-soon)",
     "  because    node2 reaches 1 of 1 ping targets, node1 0: the group goes there if that lasts",
+    "  epoch      7",
+    "  decision   none node2 (rule connectivity-soon)",
     "  known      own=0, reaches=1",
-    "  candidates  node2  can take over                 reaches 1 of 1 ping targets",
-    "              node1  is the active node            reaches 0 of 1 ping targets",
-    "              node3  failed the group (it exited)  pings not measured",
+    "  nodes      node2  can take over                 reaches 1 of 1 ping targets",
+    "             node1  is the active node            reaches 0 of 1 ping targets",
+    "             node3  failed the group (it exited)  pings not measured",
     '  failed     on node3 2 times: banned for another 90 s, or until you run "bascule cleanup web"',
     "  recent events on node1",
     "    2026-11-25T10:00:00Z take: it is taken [epoch=4, sole=true]",
   ]);
+});
+
+const SETTLED: GroupStatus = {
+  ...HEALTHY.groups[0]!,
+  epoch: 7,
+  why: { action: "none", rule: "serving", text: "node1 is the active node", known: { epoch: 7 } },
+};
+const FAILOVER = {
+  ...note("Failover: group web moved from node2 to node1 because node2 stopped responding"),
+  id: 3,
+  node: "node1",
+  time: "2026-11-25T10:00:00Z",
+  rule: "failover",
+  known: { epoch: 7 },
+};
+
+function explained(change: Partial<GroupStatus>, cluster: Partial<StatusDocument> = {}): string[] {
+  const group = { ...SETTLED, ...change };
+  const document = { ...HEALTHY, groups: [group], ...cluster };
+  return explainGroup({ ...document, health: healthOf(document) }, group, { events: [FAILOVER] });
+}
+
+Deno.test("explain describes a healthy group in a few lines without internal terms", () => {
+  const lines = [
+    "web: running on node1",
+    "  nodes      node1  is the active node",
+    "             node2  can take over",
+  ];
+  assert.deepEqual(explained({}), [...lines, `  cause      ${FAILOVER.text}`]);
+  // Breaks when an earlier move is given as the cause of a move that this node has missed.
+  assert.deepEqual(explained({ epoch: 9 }), lines);
+});
+
+// Breaks when the short text hides a reason for which the group could not fail over.
+Deno.test("explain adds the reasons and the events if anything is wrong with a group", () => {
+  const cases: [string[], RegExp][] = [
+    [explained({}, { maintenance: true }), /seen from .* in maintenance mode/],
+    [explained({}, { quorum: { ...HEALTHY.quorum, have: false } }), /WITHOUT QUORUM/],
+    [explained({ why: WEB.why! }), /because +node2 reaches/],
+    [
+      explained({ unready: { node2: "nginx is missing" } }),
+      /group-unready: .*nginx.*node2 +is a candidate/s,
+    ],
+    [explained({}, { volumes: DOCUMENT.volumes }), /failover +not possible: /],
+  ];
+  for (const [lines, expected] of cases) {
+    const text = lines.join("\n");
+    assert.match(text, expected);
+    assert.match(text, /recent events on node1\n.* failover: Failover/);
+    assert.doesNotMatch(text, /epoch|decision|known/);
+  }
 });
 
 withApi("explain combines the agent's status with its event log", async ({ dir, journal }) => {
@@ -77,8 +130,13 @@ withApi("explain combines the agent's status with its event log", async ({ dir, 
   assert.deepEqual(await bascule("explain", "wbe", "--runtime-dir", dir), [
     2,
     "",
-    "there is no group wbe. Configured groups: web, mail\n",
+    "there is no group wbe. Configured groups: web, mail\n" +
+    "wbe is not a problem code, an event rule or a configuration key\n",
   ]);
+  assert.match(
+    (await bascule("explain", "deadtime", "--runtime-dir", dir))[1],
+    /^Configuration key/,
+  );
 });
 
 withApi(
@@ -87,10 +145,8 @@ withApi(
     const config = `${dir}/bascule.toml`;
     await Deno.writeTextFile(config, SAMPLE);
     const tell = (...args: string[]) => bascule(...args, "-c", config, "--runtime-dir", dir);
-    assert.match(
-      (await tell("maintenance", "on"))[1],
-      /is on: no group will be started[^]*Fencing continues/,
-    );
+    // This cluster decides by majority, so a warning about fencing would not apply.
+    assert.match((await tell("maintenance", "on"))[1], /^maintenance is on: no group .*\n$/);
     assert.match((await tell("maintenance", "off"))[1], /maintenance is off/);
     assert.equal((await tell("maintenance", "off", "--force"))[0], 0);
     assert.equal((await tell("maintenance", "on", "--force"))[0], 2);

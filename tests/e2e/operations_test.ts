@@ -218,7 +218,8 @@ e2eTest(
       await cluster.until("beta is back", async () => (await beta.status()) !== null);
       await cluster.until(
         "beta still explains the failback",
-        async () => /failback: alpha is preferred/.test(await say(beta, "explain", "web")),
+        async () =>
+          /failback: alpha is preferred/.test(await say(beta, "explain", "web", "--verbose")),
       );
     }),
 );

@@ -31,7 +31,7 @@ e2eTest(
         await cluster.start();
         await showsLogs(cluster);
         assert.match(
-          await must(cluster.witness.command("status")),
+          (await cluster.witness.bascule("health")).stdout,
           /serve differs between nodes\s+\(alpha:\s+\w{12},\s+beta:\s+\w{12}\)/,
         );
         await sh(cluster.network.directory, "cp alpha/etc/serve beta/etc");

@@ -75,7 +75,7 @@ e2eTest(
         assert.ok(Number(/^beta +alpha +([\d.]+) s/m.exec(stdout)?.[1]) >= 2, stdout);
         assert.ok(Date.parse(beta.journal().at(-1)!.time) < Date.now() - 3_000_000);
         assert.match(
-          (await alpha.bascule("explain", "web")).stdout,
+          (await alpha.bascule("explain", "web", "--verbose")).stdout,
           /last move {2}beta → alpha at .*\d s {2}service {2}stop of command:app on beta/s,
         );
 

@@ -42,7 +42,7 @@ e2eTest(
       };
       const ask = `for i in {1..20}; do cat </dev/tcp/${VIRTUAL_ADDRESS}/53; echo; done | sort -u`;
       const answers = async () => (await run(network.on("client", ["bash", "-c", ask]))).stdout;
-      const explain = async () => (await beta.bascule("explain")).stdout;
+      const explain = async () => (await beta.bascule("explain", "--verbose")).stdout;
       await cluster.start();
       await cluster.until("beta has the profile", async () => /tcp \*:53/.test(await explain()));
       assert.match(await explain(), /observed on alpha[^]*users +daemon\n/);

@@ -70,7 +70,7 @@ const addOptions = object({
 export const addCommand = defineCommand(
   "add",
   {
-    brief: message`Add a group for services that run on this machine to the configuration.`,
+    brief: message`Add a group for running services to the configuration file.`,
     description:
       `The command observes the services, and appends a group with a volume for their data, health
       checks and a virtual IP address. It shows why it has chosen each directory, and what will not

@@ -62,7 +62,7 @@ interface Report {
 export const applyCommand = defineCommand(
   "apply",
   {
-    brief: message`Set up or change the cluster, so that it matches the configuration file.`,
+    brief: message`Set up or change the cluster to match the configuration file.`,
     description:
       `The command inspects all nodes over ssh, prints a plan with the services that each step
       interrupts, and carries it out after confirmation. It never overwrites data. If a changed

@@ -1,5 +1,5 @@
 /**
- * Arguments that name a group, a node, a volume or a rule, with shell completion. The names are
+ * Arguments that name a group, a node, a volume or a term, with shell completion. The names are
  * supplied only for a completion, because the configuration parser would slow down every `status`.
  *
  * @module
@@ -13,10 +13,11 @@ import { writtenName } from "../../config/constraints/instances.ts";
 /** The sources of the names that are suggested. */
 export interface KnownNames {
   config(): Config | undefined;
-  readonly rules: readonly string[];
+  /** The problem codes, event rules and configuration keys. */
+  readonly terms: readonly string[];
 }
 
-let known: KnownNames = { config: () => undefined, rules: [] };
+let known: KnownNames = { config: () => undefined, terms: [] };
 
 /** Must precede a completion. */
 export function suggestFrom(names: KnownNames): void {
@@ -31,11 +32,20 @@ export const groupName = nameOf(
 export const nodeName = nameOf("NODE", (config) => config.nodes);
 export const volumeName = nameOf("VOLUME", (config) => config.volumes);
 
-/** Parses the rule name of an event, and completes it from the list of known rules. */
+/** Parses the name of a term, such as an event rule. */
 export const ruleName: ValueParser<"sync", string> = {
   ...string({ metavar: "RULE" }),
   *suggest(prefix) {
-    for (const text of known.rules) if (text.startsWith(prefix)) yield { kind: "literal", text };
+    for (const text of known.terms) if (text.startsWith(prefix)) yield { kind: "literal", text };
+  },
+};
+
+/** Parses the name of a group or a term. The many terms are offered only if no group matches. */
+export const explainedName: ValueParser<"sync", string> = {
+  ...string({ metavar: "NAME" }),
+  suggest(prefix) {
+    const groups = [...groupName.suggest!(prefix)];
+    return groups.length > 0 ? groups : ruleName.suggest!(prefix);
   },
 };
 

@@ -54,8 +54,9 @@ export const SHELLS: readonly string[] = ["bash", "zsh", "fish", "nu", "pwsh"];
 const BUILT_IN: readonly CommandEntry[] = [{
   ...BLANK,
   name: "help",
-  brief: "Show the list of commands, or the help for one command.",
-  synopsis: "bascule help [COMMAND...]",
+  brief: "Show the common commands, or the help for one command.",
+  synopsis: "bascule help [--all] [COMMAND...]",
+  options: [["--all", "List every command, and the global options."]],
   examples: examplesOf("help"),
 }, {
   ...BLANK,

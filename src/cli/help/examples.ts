@@ -4,6 +4,8 @@ export const EXAMPLES: readonly string[] = [
   "status --watch",
   "health --nagios",
   "explain web",
+  "explain slow-votes",
+  "explain deadtime",
   "events --all --level warning",
   "events --follow web",
   "logs --last 20 web",
@@ -95,5 +97,6 @@ export const EXAMPLES: readonly string[] = [
   "report > report.txt",
   "version",
   "completions bash",
+  "help --all",
   "help backup restore",
 ];

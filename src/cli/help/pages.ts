@@ -8,19 +8,32 @@ import {
   lastWord,
   type Term,
 } from "./catalog.ts";
-import { TASKS } from "./tasks.ts";
+import { COMMON_COMMANDS, TASKS } from "./tasks.ts";
 
 const USAGE_WIDTH = 80;
 /** A longer term gets its own line, so that it does not narrow all descriptions. */
 const TERM_WIDTH = 24;
 
-/** The help for `entry`, for a screen of `width` columns. */
+/** The help that a new administrator sees first. It fits a screen of 80 columns and 24 lines. */
+export function overviewPage(program: CommandEntry, width: number): string {
+  return pageOf([
+    wrap(program.brief.split(" "), width),
+    [usageLine(program)],
+    ...lists([["Common commands", memberItems(program, COMMON_COMMANDS)]], width),
+    [
+      'Run "bascule COMMAND --help" for the options and an example.',
+      'Run "bascule help --all" for all commands and global options.',
+    ].flatMap((line) => wrap(line.split(" "), width)),
+  ]);
+}
+
+/** The complete help for `entry`, for a screen of `width` columns. */
 export function helpPage(entry: CommandEntry, width: number): string {
   const paragraph = (text: string) => text === "" ? [] : wrap(text.split(" "), width);
   const examples = exampleLines(entry, width - 2).map((line) => `  ${line}`);
   const isOption = ([term]: Item) => term.startsWith("-");
   const globals = GLOBAL_TERMS.map(({ names }) => names.at(-1)).join(", ");
-  return [
+  return pageOf([
     paragraph(entry.brief),
     [usageLine(entry)],
     paragraph(entry.description),
@@ -34,9 +47,13 @@ export function helpPage(entry: CommandEntry, width: number): string {
     paragraph(
       entry.members.length > 0
         ? `Run "${invocation(entry)} COMMAND --help" for the options and an example.`
-        : `Global options: ${globals}. See "bascule --help".`,
+        : `Global options: ${globals}. See "bascule help --all".`,
     ),
-  ].filter((lines) => lines.length > 0).map((lines) => lines.join("\n")).join("\n\n");
+  ]);
+}
+
+function pageOf(blocks: readonly (readonly string[])[]): string {
+  return blocks.filter((lines) => lines.length > 0).map((lines) => lines.join("\n")).join("\n\n");
 }
 
 /** The usage in one line. It names the optional options only if they fit. */
@@ -74,13 +91,15 @@ export function wrap(words: readonly string[], width: number, indent = ""): stri
 
 type List = readonly [heading: string, items: readonly Item[]];
 
-function membersByHeading({ name, members }: CommandEntry): List[] {
-  const items = members.map((each): Item => [lastWord(each), each.brief.split(/(?<=\.) /)[0]!]);
-  if (name !== "") return [["Commands", items]];
-  return Object.entries(TASKS).map(([task, names]) => [
-    task,
-    names.flatMap((wanted) => items.filter(([word]) => word === wanted)),
-  ]);
+function membersByHeading(entry: CommandEntry): List[] {
+  if (entry.name !== "") return [["Commands", memberItems(entry, entry.members.map(lastWord))]];
+  return Object.entries(TASKS).map(([task, names]) => [task, memberItems(entry, names)]);
+}
+
+/** The members with these names, each with the first sentence of its help. */
+function memberItems({ members }: CommandEntry, names: readonly string[]): Item[] {
+  const named = names.flatMap((name) => members.filter((each) => lastWord(each) === name));
+  return named.map((each) => [lastWord(each), each.brief.split(/(?<=\.) /)[0]!]);
 }
 
 /** Lays out lists whose descriptions all begin in the same column. */

@@ -1,5 +1,22 @@
-/** The headings of `bascule --help`, each with its commands. The everyday commands come first. */
+/** The order in which the help lists the commands. */
 
+/** The commands of `bascule --help`, in the order in which a new administrator needs them. */
+export const COMMON_COMMANDS: readonly string[] = [
+  "demo",
+  "init",
+  "import",
+  "add",
+  "apply",
+  "status",
+  "explain",
+  "events",
+  "move",
+  "standby",
+  "maintenance",
+  "backup",
+];
+
+/** The headings of `bascule help --all`, each with its commands. */
 export const TASKS: Readonly<Record<string, readonly string[]>> = {
   "Inspect the cluster": [
     "status",

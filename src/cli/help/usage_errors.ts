@@ -45,7 +45,7 @@ export function usageError(entry: CommandEntry, error: string, width: number): s
     `${invocation(entry)}: ${error}`,
     usageLine(entry),
     ...(names === "" ? [] : wrap(`Commands: ${names}`.split(" "), width, "  ")),
-    `See "${invocation(entry)} --help".`,
+    entry.name === "" ? 'See "bascule help --all".' : `See "${invocation(entry)} --help".`,
   ].join("\n");
 }
 

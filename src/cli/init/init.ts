@@ -157,7 +157,7 @@ const answerOptions = object({
 export const initCommand = defineCommand(
   "init",
   {
-    brief: message`Create the configuration file and the key file for a new cluster.`,
+    brief: message`Create the configuration file and the key file of a new cluster.`,
     description:
       `The command asks questions on the terminal, unless you give the answers as options. It
       then writes both files, checks the local machine, and prints the commands to run on each node.

@@ -21,6 +21,8 @@ import { whyNoNbdModule } from "../../resource/host/nbd_module.ts";
 import { count } from "../../base/format.ts";
 import { checkHost } from "../../admin/host_checks/check_host.ts";
 import { agentFindings } from "../../admin/host_checks/inspection.ts";
+import { writtenName } from "../../config/constraints/instances.ts";
+import { isPrimaryGroup } from "../../config/constraints/shared.ts";
 import { lockNotes } from "../../config/groups/cluster_mounts.ts";
 import { mailNotes } from "../../admin/host_checks/mail_notes.ts";
 import { restrictionsOf } from "../../admin/host_checks/system_programs.ts";
@@ -162,10 +164,12 @@ function reportTls(config: Config, options: GlobalOptions): boolean {
 }
 
 function summary(config: Config): string {
+  const generated = config.groups.map(({ name }) => name);
+  const written = new Set(generated.filter((name) => !isPrimaryGroup(name)).map(writtenName));
   const parts = [
     count(config.nodes.length, "node"),
     count(config.volumes.length, "volume"),
-    count(config.groups.length, "group"),
+    count(written.size, "group"),
   ];
   return `cluster ${config.cluster.name}, ${parts.join(", ")}, hash ${config.hash.slice(0, 12)}`;
 }

@@ -1,35 +1,33 @@
 /**
- * `bascule explain`: shows why each group runs on its active node, or why it is not running.
+ * `bascule explain`: shows why a group runs on its active node or is not running, or what a problem
+ * code, an event rule or a configuration key means.
  *
  * @module
  */
 import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
-import { optional, withDefault } from "@optique/core/modifiers";
+import { optional } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
 import { integer } from "@optique/core/valueparser";
-import { describeBar } from "../../config/constraints/check_results.ts";
 import { askStatus } from "../../api/client.ts";
 import { heldEvents } from "../../api/merged_events.ts";
-import { formatFacts } from "../../base/format.ts";
+import { runtimeDirectory } from "../../api/runtime_directory.ts";
+import { CommandError, EXIT } from "../../base/exit.ts";
+import { groupsNamed, writtenName } from "../../config/constraints/instances.ts";
+import { loadConfig } from "../../config/load.ts";
+import { didYouMean } from "../../config/syntax/suggest.ts";
 import { PAGE } from "../../status/journal.ts";
 import type { JournalEntry } from "../../status/journal_entries.ts";
 import { lastOutage } from "../../status/phases/outages.ts";
-import type { Outage } from "../../status/phases/types.ts";
-import { pathText, phaseLines, totalText } from "../../status/phases/wording.ts";
 import type { GroupStatus, StatusDocument } from "../../status/types.ts";
-import { runtimeDirectory } from "../../api/runtime_directory.ts";
 import { defineCommand } from "../base/command.ts";
-import { newestEntries } from "./events.ts";
-import { CommandError, EXIT } from "../../base/exit.ts";
-import { askProfiles, comparedLines, profileLines } from "./explain_profile.ts";
-import type { Profile } from "../../resource/profile/profile_types.ts";
-import { runExplainRule } from "./explain_rule.ts";
-import { groupName, ruleName } from "../base/names.ts";
+import { explainedName, ruleName } from "../base/names.ts";
 import type { GlobalOptions } from "../base/options.ts";
-import { formatTable, printLine } from "../base/output.ts";
-import { groupsNamed, writtenName } from "../../config/constraints/instances.ts";
-import { whyDisconnected } from "../../status/health/survey.ts";
+import { printLine } from "../base/output.ts";
+import { newestEntries } from "./events.ts";
+import { explainGroup, type GroupHistory, newest, USUAL_EVENTS } from "./explain_group.ts";
+import { askProfiles } from "./explain_profile.ts";
+import { findTerm, type Term, termDocument, termNames, termText } from "./explain_term.ts";
 
 /** The number of recent events that are searched, which is also the maximum for `--last`. */
 const MAX_EVENTS = PAGE;
@@ -37,160 +35,125 @@ const MAX_EVENTS = PAGE;
 export const explainCommand = defineCommand(
   "explain",
   {
-    brief: message`Show why a group runs on its active node, or why it is not running.`,
+    brief: message`Explain a group, a problem, an event or a configuration key.`,
     description:
-      `For each group, the command shows the current decision with its rule and facts, whether
-      each candidate node could run the group, any failures, the profile of its services, the phases of
-      the last switchover or failover, and the most recent events.`,
+      `For a group, the command shows where it runs, which nodes could take over, and its last move.
+      If something is wrong, it adds the reason, the failures and the recent events. A problem code,
+      an event rule or a configuration key is explained even without a cluster.`,
   },
   object({
-    group: optional(argument(groupName, {
-      description: message`The group to explain. Default: all groups.`,
+    name: optional(argument(explainedName, {
+      description:
+        message`A group, a problem code, an event rule or a configuration key. If a group has the same name as one of the others, the group is meant. Default: all groups.`,
     })),
-    last: withDefault(
-      option("--last", integer({ metavar: "N", min: 0, max: MAX_EVENTS }), {
-        description: message`The number of recent events to show for each group.`,
-      }),
-      10,
-    ),
+    verbose: option("--verbose", {
+      description:
+        message`Also show the facts behind each decision, the profile of the services, what the nodes compare, and the phases of the last move.`,
+    }),
+    last: optional(option("--last", integer({ metavar: "N", min: 0, max: MAX_EVENTS }), {
+      description:
+        message`The number of recent events to show for each group. Default: 10, or none in the short text for a healthy group.`,
+    })),
     rule: optional(option("--rule", ruleName, {
-      description: message`Explain a rule name from the event log, and the action to take.`,
+      description: message`Like NAME, but never means a group.`,
     })),
-    json: optional(option("--json", { description: message`Print one JSON document.` })),
+    json: option("--json", { description: message`Print one JSON document.` }),
   }),
   runExplain,
 );
 
-/** Throws a {@link CommandError} if the agent is unreachable or the group does not exist. */
-export async function runExplain(
-  options: GlobalOptions & {
-    readonly group: string | undefined;
-    readonly last: number;
-    readonly rule?: string | undefined;
-    readonly json: boolean | undefined;
-  },
-): Promise<number> {
-  if (options.rule !== undefined) return runExplainRule(options.rule, options.json === true);
-  const directory = runtimeDirectory(options);
-  const document = await askStatus(directory);
-  const groups = options.group === undefined
-    ? document.groups
-    : groupsNamed(document.groups, options.group);
-  if (options.group !== undefined && groups.length === 0) {
-    const names = document.groups.map(({ name }) => name).join(", ");
-    throw new CommandError(
-      `there is no group ${options.group}. Configured groups: ${names || "none"}`,
-      EXIT.usage,
-    );
-  }
-  const about = ({ group }: JournalEntry) => group !== undefined;
-  const { entries } = await newestEntries(directory, MAX_EVENTS, about, 1);
-  const decisions = (name: string) =>
-    options.last === 0 ? [] : entries.filter(({ group }) => group === name).slice(-options.last);
-  const events = await heldEvents(directory) ?? [];
-  const profiles = await askProfiles(directory);
-  if (options.json === true) {
-    const all = groups.map((group) => ({
-      ...group,
-      profile: profiles.get(group.name) ?? null,
-      compared: document.comparison?.find((it) => it.group === writtenName(group.name))?.compared ??
-        null,
-      lastMove: lastOutage(events, group.name),
-      decisions: decisions(group.name),
-    }));
-    const { cluster, node, quorum, maintenance } = document;
-    printLine(JSON.stringify({ cluster, node, quorum, maintenance, groups: all }, null, 2));
-    return EXIT.done;
-  }
-  groups.forEach((group, index) => {
-    if (index > 0) printLine("");
-    const move = lastOutage(events, group.name);
-    const profile = profiles.get(group.name);
-    explainGroup(document, group, decisions(group.name), move, profile).forEach((line) =>
-      printLine(line)
-    );
-  });
+interface Options extends GlobalOptions {
+  readonly name: string | undefined;
+  readonly verbose: boolean;
+  readonly last: number | undefined;
+  readonly rule: string | undefined;
+  readonly json: boolean;
+}
+
+/** Throws a {@link CommandError} if the name is unknown, or a group needs an unreachable agent. */
+async function runExplain(options: Options): Promise<number> {
+  const term = await termMeant(options);
+  if (term === undefined) printLine(await groupsText(options));
+  else printLine(options.json ? JSON.stringify(termDocument(term), null, 2) : termText(term));
   return EXIT.done;
 }
 
-/** Formats the explanation of one group. */
-export function explainGroup(
-  { node, nodes, quorum, maintenance, comparison = [] }: StatusDocument,
-  group: GroupStatus,
-  decisions: readonly JournalEntry[],
-  move: Outage | null = null,
-  profile?: Profile,
-): string[] {
-  const { name, owner, state, epoch, why, candidates = [], failures = {} } = group;
-  const votes = `${quorum.votes} of ${quorum.expected} votes`;
-  const lines = [
-    `${name}: ${state}${owner === null ? "" : ` on ${owner}`}` +
-    `${epoch === undefined ? "" : `, epoch ${epoch}`}`,
-    `  seen from  ${node}, ${quorum.have ? "with quorum" : "WITHOUT QUORUM"} (${votes})` +
-    (maintenance ? ", in maintenance mode" : ""),
-  ];
-  if (why !== undefined) {
-    const next = why.to === undefined ? "" : ` ${why.to}`;
-    lines.push(`  decision   ${why.action}${next} (rule ${why.rule})`);
-    lines.push(`  because    ${why.text}`);
-    if (Object.keys(why.known).length > 0) lines.push(`  known      ${formatFacts(why.known)}`);
+/** The term that the options name, or undefined if they refer to groups. */
+async function termMeant(options: Options): Promise<Term | undefined> {
+  const { name, rule } = options;
+  if (rule !== undefined) return findTerm(rule) ?? refuse(notATerm(rule));
+  if (name === undefined) return undefined;
+  const term = findTerm(name);
+  const configured = loadConfig(options.config, options.paths).config?.groups ?? [];
+  if (groupsNamed(configured, name).length > 0) return undefined;
+  let groups: readonly GroupStatus[];
+  try {
+    // The agent may have a group that the file no longer has.
+    ({ groups } = await askStatus(runtimeDirectory(options)));
+  } catch (error) {
+    if (!(error instanceof CommandError)) throw error;
+    if (term !== undefined) return term;
+    throw new CommandError(`${error.message}\n${notATerm(name)}`, error.exitCode);
   }
-  const able = quorum.have ? "can take over" : "cannot take over without quorum";
-  const rows = candidates.map(({ node: candidate, against, reaches, of }, index) => [
-    index === 0 ? "  candidates" : "",
-    candidate,
-    against ?? whyDisconnected(nodes, candidate, group.name) ??
-      (candidate === owner ? "is the active node" : able),
-    of === 0
-      ? ""
-      : reaches === null
-      ? "pings not measured"
-      : `reaches ${reaches} of ${of} ping targets`,
-  ]);
-  const [first, ...rest] = rows;
-  if (first !== undefined) lines.push(...formatTable(first, rest));
-  lines.push(...checkLines(group, nodes));
-  for (const [failed, { count, againIn, retryIn, latest }] of Object.entries(failures)) {
-    const cleanup = `"bascule cleanup ${name}"`;
-    const again = failed === owner && retryIn !== undefined && group.state === "failed"
-      ? retryIn > 0 ? `the next retry is in ${Math.ceil(retryIn / 1000)} s` : "it is being retried"
-      : againIn === undefined
-      ? `banned until you run ${cleanup}`
-      : `banned for another ${Math.ceil(againIn / 1000)} s, or until you run ${cleanup}`;
-    const times = count === 1 ? "once" : `${count} times`;
-    lines.push(`  failed     on ${failed} ${times}: ${again}`);
-    if (latest !== undefined) lines.push(`  last retry on ${failed}: ${latest}`);
-  }
-  if (profile !== undefined) lines.push(...profileLines(profile));
-  lines.push(...comparison.filter((it) => it.group === writtenName(name)).flatMap(comparedLines));
-  if (move !== null) {
-    lines.push(`  last move  ${pathText(move)} at ${move.at}: ${totalText(move)}`);
-    lines.push(...phaseLines(move).map((line) => `    ${line}`));
-  }
-  if (decisions.length > 0) lines.push(`  recent events on ${node}`);
-  for (const { time, rule, text, known } of decisions) {
-    const facts = Object.keys(known).length === 0 ? "" : ` [${formatFacts(known)}]`;
-    lines.push(`    ${time} ${rule}: ${text}${facts}`);
-  }
-  return lines;
+  if (groupsNamed(groups, name).length > 0) return undefined;
+  return term ?? refuse(`${noSuchGroup(name, groups)}\n${notATerm(name)}`);
 }
 
-function checkLines(group: GroupStatus, nodes: StatusDocument["nodes"]): string[] {
-  const [{ candidates = [] }, lines] = [group, [] as string[]];
-  for (const { name: check, weight, expect } of group.checks ?? []) {
-    const results = candidates.map(({ node: candidate }) => {
-      const { state, checks } = nodes.find((each) => each.name === candidate) ?? {};
-      const passes = state === "offline" ? undefined : checks?.[check];
-      const fails = expect === undefined ? "FAILS" : "fails";
-      return `${passes ? "passes" : passes === false ? fails : "no result"} on ${candidate}`;
-    });
-    const effect = weight === undefined ? "required" : `weight ${weight}`;
-    const role = expect === undefined ? "" : `, expect = "${expect}"`;
-    lines.push(`  check      ${check} (${effect}${role}): ${results.join(", ")}`);
-    for (const { name: each, state, checks, unpromotable } of nodes) {
-      const bar = state !== "offline" && !checks?.[check] && unpromotable?.[check];
-      if (bar) lines.push(`             ${each} ${describeBar(bar)}`);
-    }
+function notATerm(name: string): string {
+  const guess = didYouMean(name, termNames());
+  return `${name} is not a problem code, an event rule or a configuration key${guess}`;
+}
+
+function noSuchGroup(name: string, groups: readonly GroupStatus[]): string {
+  const names = groups.map((group) => group.name).join(", ");
+  return `there is no group ${name}. Configured groups: ${names || "none"}`;
+}
+
+function refuse(text: string): never {
+  throw new CommandError(text, EXIT.usage);
+}
+
+async function groupsText(options: Options): Promise<string> {
+  const directory = runtimeDirectory(options);
+  const document = await askStatus(directory);
+  const groups = selectedGroups(document, options.name);
+  const about = ({ group }: JournalEntry) => group !== undefined;
+  const { entries } = await newestEntries(directory, MAX_EVENTS, about, 1);
+  const merged = await heldEvents(directory) ?? [];
+  const profiles = await askProfiles(directory);
+  const historyOf = ({ name }: GroupStatus): GroupHistory => ({
+    events: entries.filter(({ group }) => group === name),
+    move: lastOutage(merged, name),
+    profile: profiles.get(name),
+  });
+  if (options.json) {
+    const { cluster, node, quorum, maintenance } = document;
+    const all = groups.map((group) => groupDocument(document, group, historyOf(group), options));
+    return JSON.stringify({ cluster, node, quorum, maintenance, groups: all }, null, 2);
   }
-  return lines;
+  if (groups.length === 0) return "The cluster has no groups.";
+  const texts = groups.map((group) => explainGroup(document, group, historyOf(group), options));
+  if (!options.verbose) texts.push(["For more details, add --verbose."]);
+  return texts.map((lines) => lines.join("\n")).join("\n\n");
+}
+
+function selectedGroups({ groups }: StatusDocument, name?: string): readonly GroupStatus[] {
+  if (name === undefined) return groups;
+  const named = groupsNamed(groups, name);
+  return named.length > 0 ? named : refuse(noSuchGroup(name, groups));
+}
+
+function groupDocument(
+  { comparison }: StatusDocument,
+  group: GroupStatus,
+  { events, move, profile }: GroupHistory,
+  { last = USUAL_EVENTS }: Options,
+): object {
+  return {
+    ...group,
+    profile: profile ?? null,
+    compared: comparison?.find((it) => it.group === writtenName(group.name))?.compared ?? null,
+    lastMove: move,
+    decisions: newest(events, last),
+  };
 }

@@ -11,6 +11,7 @@ import type {
   Step,
 } from "../../status/health_types.ts";
 import { evidenceLines } from "../../status/health/evidence_lines.ts";
+import { noticeKinds } from "../../status/health/notices.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { rehearsedLines } from "../../status/rehearsal_status.ts";
 
@@ -62,6 +63,14 @@ export function problemLines(problem: Problem): string[] {
       remedyLines(remedy, remedies.length === 1 ? "Action" : `Option ${index + 1}`)
     ),
   ];
+}
+
+/** Returns one line for each kind of notice. `bascule health` shows them in full. */
+export function noticeLines(problems: readonly Problem[]): string[] {
+  const lines = noticeKinds(problems).flatMap(({ label, code, text }) =>
+    wrapped(sanitizeLogLine(text), `${label.toUpperCase()} ${code}: `)
+  );
+  return lines.length === 0 ? [] : [...lines, 'For the details, run "bascule health".'];
 }
 
 function remedyLines({ text, destroys, steps }: Remedy, label: string): string[] {

@@ -26,7 +26,8 @@ const BASCULE_COMMANDS = [
   ["version"],
   ["check"],
   ["status"],
-  ["explain"],
+  ["health"],
+  ["explain", "--verbose"],
   ["volume", "status"],
   ["events", "--last", "1000"],
 ];

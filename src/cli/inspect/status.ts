@@ -25,7 +25,7 @@ const CLEAR = "\x1b[H\x1b[J";
 
 export const statusCommand = defineCommand(
   "status",
-  message`Show the state of nodes, groups and volumes, as seen by the local agent.`,
+  message`Show the state of nodes, groups and volumes. This is the view of the local agent.`,
   object({
     group: optional(argument(groupName, {
       description:

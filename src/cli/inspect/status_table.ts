@@ -16,10 +16,18 @@ import { formatTable } from "../base/output.ts";
 import { formatBytes, formatDuration, listed } from "../../base/format.ts";
 import { progressLines } from "../../status/progress.ts";
 import { sharedLinks } from "../../status/shared_links.ts";
+import { isNotice } from "../../status/health/notices.ts";
 import { batteryText } from "../../status/health/power_problems.ts";
 import { isOutside } from "../../status/health/quorum_problems.ts";
 import type { ClusterHealth, Readiness } from "../../status/health_types.ts";
-import { forecastLines, problemLines, verdictLine, WIDTH, wrapped } from "./problem_lines.ts";
+import {
+  forecastLines,
+  noticeLines,
+  problemLines,
+  verdictLine,
+  WIDTH,
+  wrapped,
+} from "./problem_lines.ts";
 import { endpointPhrases } from "../../status/endpoints/wording.ts";
 import { isInstance, writtenName } from "../../config/constraints/instances.ts";
 import { isPrimaryGroup } from "../../config/constraints/shared.ts";
@@ -66,7 +74,7 @@ function inspectionNote({ node, host }: StatusDocument): string[] {
   );
 }
 
-/** Returns the verdict, the problems and the tables. Explanations are below the tables. */
+/** Returns the verdict, the problems and the tables. Explanations and notices are below them. */
 export function statusLines(document: StatusDocument, health: ClusterHealth): string[] {
   const { cluster, node, quorum, groups, volumes } = document;
   const have = quorum.have ? "quorum" : isOutside(document) ? "NOT A MEMBER" : "NO QUORUM";
@@ -78,7 +86,7 @@ export function statusLines(document: StatusDocument, health: ClusterHealth): st
     ),
     ...watchdogLines(document).flatMap((line) => wrapped(line)),
     ...upsLines(document).flatMap((line) => wrapped(line)),
-    ...health.problems.flatMap(problemLines),
+    ...health.problems.filter((each) => !isNotice(each)).flatMap(problemLines),
     ...nodeSection(document),
     ...section(["CHECK", "PASSES ON", "FAILS ON"], checkRows(document)),
     ...section(
@@ -94,6 +102,7 @@ export function statusLines(document: StatusDocument, health: ClusterHealth): st
       volumes.flatMap(volumeRows),
     ),
     ...paragraph(volumes.flatMap(progressLines).flatMap((line) => wrapped(line))),
+    ...paragraph(noticeLines(health.problems)),
   ];
 }
 

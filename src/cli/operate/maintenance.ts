@@ -15,10 +15,9 @@ import { CommandError, EXIT } from "../../base/exit.ts";
 import type { GlobalOptions } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
 
-const BEGUN = [
-  'maintenance is on: no group will be started, stopped or moved until you run "bascule maintenance off"',
-  'Fencing continues: with quorum = "fencing", a node that stops responding may be powered off.',
-];
+const BEGUN =
+  'maintenance is on: no group will be started, stopped or moved until you run "bascule maintenance off"';
+const FENCING = "Fencing continues: a node that stops responding may be powered off.";
 const ENDED = [
   "maintenance is off: automatic failover and recovery are enabled again",
   'Each reachable node first stops stray copies of groups that it does not run, and reports them in "bascule events".',
@@ -65,8 +64,10 @@ export async function runMaintenance(
   // Older agents refuse a command with a key that they do not know.
   const command = { type: "maintenance", on, ...(force && { force }) } as const;
   await askAgent(directory, "POST", "/v1/command", command);
-  for (const line of on ? BEGUN : ENDED) printLine(line);
-  if (!on) warnOfUnsearched(await askStatus(directory));
+  printLine(on ? BEGUN : ENDED.join("\n"));
+  const document = await askStatus(directory);
+  if (!on) warnOfUnsearched(document);
+  else if (document.quorum.mode === "fencing") printLine(FENCING);
   return EXIT.done;
 }
 

@@ -37,7 +37,7 @@ const groupArgument = argument(groupName, {
 export const standbyCommand = defineCommand(
   "standby",
   {
-    brief: message`Put a node in standby mode: move its groups away and keep them away.`,
+    brief: message`Put a node in standby mode, which keeps all groups away from it.`,
     description:
       `If the other node needs a resync first, the command waits for it while the groups keep running.
       The command is refused if a group would be left without a node.`,

@@ -24,7 +24,9 @@ export function outageList(outages: readonly Outage[]): Element {
     {},
     ...outages.filter((each) => longest.includes(each)).map(outageItem),
     omitted > 0 &&
-      quiet(`${count(omitted, "shorter outage")} omitted. Run "bascule explain" on any node.`),
+      quiet(
+        `${count(omitted, "shorter outage")} omitted. Run "bascule explain --verbose" on any node.`,
+      ),
   );
 }
 

@@ -2,10 +2,11 @@
 import { hasTrait } from "../../../explanations/problem_codes.ts";
 import { count } from "../../../base/format.ts";
 import { acknowledgementText } from "../../health/acknowledged.ts";
+import { isNotice, noticeKinds } from "../../health/notices.ts";
 import type { ClusterHealth, Problem, Remedy, Step, Verdict } from "../../health_types.ts";
 import { type Element, element } from "../tree.ts";
 import type { Dashboard, Tone } from "./model.ts";
-import { badge, clockText, quiet, spanText, time } from "./parts.ts";
+import { badge, clockText, quiet, section, spanText, time } from "./parts.ts";
 
 /** The colour of each verdict. */
 export const VERDICT_TONES: Readonly<Record<Verdict, Tone>> = {
@@ -34,31 +35,41 @@ export function verdictBand({ document, now }: Dashboard, health: ClusterHealth)
   );
 }
 
-/** The number of problems that affect the verdict. */
-export function alarmCount({ problems }: ClusterHealth): number {
-  return problems.filter(({ severity }) => severity !== "info").length;
+/** The problems that affect the verdict. */
+export function alarmsOf({ problems }: ClusterHealth): Problem[] {
+  return problems.filter((each) => !isNotice(each));
 }
 
-/** The list of problems, or null if there are none. */
-export function problemList({ problems }: ClusterHealth, now: number): Element | null {
-  if (problems.length === 0) return null;
-  return element(
-    "section",
-    { id: "problems", "aria-label": "Problems" },
-    ...problems.map((problem) => problemCard(problem, now)),
+/** The list of the problems that affect the verdict, or null if there are none. */
+export function problemList(health: ClusterHealth, now: number): Element | null {
+  const cards = alarmsOf(health).map((problem) => problemCard(problem, now));
+  if (cards.length === 0) return null;
+  return element("section", { id: "problems", "aria-label": "Problems" }, ...cards);
+}
+
+/** One line for each kind of notice, which unfolds to show them all. Null if there are none. */
+export function noticeList({ problems }: ClusterHealth, now: number): Element | null {
+  const lines = noticeKinds(problems).map(({ label, code, text, notices }) =>
+    element(
+      "details",
+      { "data-key": `${label} ${code}` },
+      element("summary", {}, badge(label, "plain"), ` ${code}: ${text}`),
+      ...notices.map((notice) => problemCard(notice, now)),
+    )
   );
+  return lines.length === 0 ? null : section("notices", "Notices", ...lines);
 }
 
 /** Whether the list of problems explains a group's state, so that no other section has to. */
-export function showsDetails({ problems }: ClusterHealth, group: string | undefined): boolean {
-  return problems.some(({ code, subject, details }) =>
+export function showsDetails(health: ClusterHealth, group: string | undefined): boolean {
+  return alarmsOf(health).some(({ code, subject, details }) =>
     hasTrait(code, "group-state") && subject.name === group && details !== undefined
   );
 }
 
 function summaryOf(health: ClusterHealth): string {
   const stuck = health.failover.filter(({ ready }) => !ready).map(({ group }) => group);
-  const alarms = alarmCount(health);
+  const alarms = alarmsOf(health).length;
   const problems = alarms === 0
     ? health.problems.some((each) => each.acknowledged)
       ? "All warnings are acknowledged."

@@ -16,7 +16,7 @@ import { groupsByNode } from "./groups.ts";
 import { type Dashboard, replicationOf } from "./model.ts";
 import { section } from "./parts.ts";
 import { picture } from "./picture.ts";
-import { alarmCount, problemList, verdictBand } from "./problems.ts";
+import { alarmsOf, noticeList, problemList, verdictBand } from "./problems.ts";
 import { timeline } from "./timeline.ts";
 import { volumeItem } from "./volumes.ts";
 
@@ -32,7 +32,7 @@ export function viewOf(dashboard: Dashboard): View {
   const { document, series, now } = dashboard;
   const health = reportedHealth(document);
   const replications = document.volumes.map((volume) => replicationOf(dashboard, volume));
-  const alarms = alarmCount(health);
+  const alarms = alarmsOf(health).length;
   const view = element(
     "main",
     {},
@@ -49,6 +49,7 @@ export function viewOf(dashboard: Dashboard): View {
       ),
       groupsByNode(dashboard, health),
       replications.length > 0 && graphs(series),
+      noticeList(health, now),
     ),
     timeline(dashboard, replications),
   );
