@@ -3,7 +3,7 @@ import { dirname } from "node:path";
 import { importGraph, levelsOf } from "../tools/graph.ts";
 import { checkPatches } from "../tools/mutate/mutation.ts";
 import { layerOf, LAYERS, PURE_FOLDERS, PURE_PATHS, SUBLAYERS } from "../tools/layers.ts";
-import { LONG_FILES } from "./long_files.ts";
+import { LONG_FILES, MAX_FILE_LINES } from "./long_files.ts";
 import { MUTATIONS } from "../tools/mutate/mutations.ts";
 import {
   codeOf,
@@ -258,13 +258,13 @@ Deno.test("files respect the length limits and have no vague names", () => {
     FILES.filter((path) => /\.(ts|js|c|h|sh|html|css|toml)$|\/run$/.test(path))
       .map((path) => [path, linesOfCode(textOf(path))]),
   );
-  const long = [...lengths].filter(([path, lines]) => lines > (LONG_FILES[path] ?? 400));
+  const long = [...lengths].filter(([path, lines]) => lines > (LONG_FILES[path] ?? MAX_FILE_LINES));
   assertNone(
     long.map(([path, lines]) => `${path} has ${lines} lines`),
-    "at most 400 lines, or what tests/long_files.ts grants",
+    `at most ${MAX_FILE_LINES} lines, or what tests/long_files.ts grants`,
   );
   const granted = Object.entries(LONG_FILES).filter(([path, most]) =>
-    (lengths.get(path) ?? 0) <= Math.max(400, most - 30)
+    (lengths.get(path) ?? 0) <= Math.max(MAX_FILE_LINES, most - 30)
   );
   assertNone(granted.map(([path]) => path), "shorter than tests/long_files.ts grants: lower it");
   const vague = FILES.filter((path) => /(^|[/_.-])(utils?|helpers?|misc)([/_.-]|$)/.test(path));

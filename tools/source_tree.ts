@@ -91,8 +91,25 @@ export function importsOf(path: string): Import[] {
   }));
 }
 
-/** Counts the lines of a source text, except those that contain only a comment. */
+/**
+ * The length of a source text for the limits on functions and files. Lines with only a comment are
+ * not counted. A line that packs several facts counts once for each, so that packing gains nothing.
+ */
 export function linesOfCode(source: string): number {
   const comments = /^[ \t]*(\/\/.*|\/\*(?:[^*]|\*(?!\/))*\*\/)\n/gm;
-  return source.replace(comments, "").trimEnd().split("\n").length;
+  const lines = source.replace(comments, "").trimEnd().split("\n").length;
+  const code = codeOf(source);
+  return lines + packedConditions(code) + packedAssignments(code);
+}
+
+/** The operators `&&`, `||` and `?` beyond the first of each line. */
+function packedConditions(code: string): number {
+  const counts = code.split("\n").map((line) => line.match(/ (&&|\|\||\?)(?= |$)/g)?.length ?? 0);
+  return counts.reduce((sum, count) => sum + Math.max(0, count - 1), 0);
+}
+
+/** The targets beyond the first of each paired assignment, such as `[a, b] = [1, 2]`. */
+function packedAssignments(code: string): number {
+  const targets = code.match(/\[[^\n=]*\](?= = \[)/g) ?? [];
+  return targets.join("").match(/,/g)?.length ?? 0;
 }

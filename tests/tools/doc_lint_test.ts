@@ -44,3 +44,16 @@ Deno.test("the length limits count code and blank lines, but not comments", () =
     3,
   );
 });
+
+// Breaks when a function that is too long can be made to fit by packing its lines.
+Deno.test("packed lines are as long as the same facts in separate statements", () => {
+  const forms: [packed: string, plain: string][] = [
+    ["const [a, b, c] = [1, 2, 3];", "const a = 1;\nconst b = 2;\nconst c = 3;"],
+    ["f(a && b || c && d);", "const x = a && b;\nconst y = c && d;\nf(x || y);"],
+    ["f(a ? b : c ? d : e);", "const x = c ? d : e;\nf(a ? b : x);"],
+  ];
+  for (const [packed, plain] of forms) {
+    assert.equal(linesOfCode(packed), linesOfCode(plain), packed);
+  }
+  assert.equal(linesOfCode('const [a, b] = f(c?.d ?? "x && y || z"); // a && b && c'), 1);
+});

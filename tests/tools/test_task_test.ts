@@ -167,7 +167,11 @@ Deno.test("the summary counts long tests apart from those that lack a program", 
 });
 
 Deno.test("the long set runs shortened files whole, and only the long tests of other files", () => {
-  const files = ["kill", "situations_1", "start"].map((name) => `tests/e2e/${name}_test.ts`);
+  const files = [
+    "tests/e2e/kill_test.ts",
+    "tests/e2e/situations_1_test.ts",
+    "tests/e2e/start_test.ts",
+  ];
   const jobs = jobsOf(select(files, "long"), "long");
   const found = jobs.map(({ files, onlyLong }) => [files[0], onlyLong]).sort();
   assert.deepEqual(found, [[files[0], false], [files[1], true]]);

@@ -1,14 +1,14 @@
 /**
- * The rule `bascule/length` limits functions of the program and its tools to 69 lines, so that a
+ * The rule `bascule/length` limits functions of the program and its tools to 75 lines, so that a
  * reader can see a whole function at once. Tests are exempt, because each describes a complete
- * scenario. Comments are not counted.
+ * scenario. Comments are not counted, and a line that packs several facts counts several times.
  *
  * @module
  */
 import { linesOfCode } from "../source_tree.ts";
 
 /** The maximum length of a function, including its first and last line. */
-export const MAX_LINES = 69;
+export const MAX_LINES = 75;
 
 const PROGRAM = /(^|\/)(src\/|tools\/|main\.ts$)/;
 const TESTS = /(^|\/)tests\//;
@@ -24,7 +24,7 @@ export const lengthRule: Deno.lint.Rule = {
         // Highlight only the first line, because the whole function would fill the screen.
         range: [start, start + text.indexOf("\n")],
         message: `function of ${lines} lines; the limit is ${MAX_LINES}`,
-        hint: "extract a self-contained part into a named function",
+        hint: "extract a self-contained part into a named function; packing lines does not help",
       });
     };
     return {
