@@ -14,7 +14,7 @@ import {
   tickPeriod,
   wakeAt,
 } from "../cluster/cluster.ts";
-import { isAlive, type ReadonlyState, runsAt } from "../cluster/queries.ts";
+import { brokenInvariant, isAlive, type ReadonlyState, runsAt } from "../cluster/queries.ts";
 import type { ClusterEffect, ClusterEvent, MovePreparation } from "../protocol/events.ts";
 import type { MigrationEffect } from "../protocol/migration.ts";
 import type {
@@ -33,6 +33,9 @@ import type { SharingEffect } from "../protocol/shared.ts";
 import type { ResourceWork } from "../resource/runner/group_ports.ts";
 import { runningMs } from "../os/process/running_time.ts";
 import { markUrgentStep } from "../os/process/urgency.ts";
+
+/** Begins the error with which an agent exits if the state of its core is inconsistent. */
+export const BROKEN_INVARIANT = "an invariant of the cluster core is broken";
 
 /** Carries out the core's effects. No call blocks; results return to the core as events. */
 export interface ClusterPorts {
@@ -126,6 +129,8 @@ export class ClusterShell {
   readonly #runningTime: () => number;
   readonly #events: EventQueue;
   readonly #effects: EffectQueue;
+  /** Only tests set this. The check visits every group, which a step otherwise avoids. */
+  readonly #checksInvariants = Deno.env.get("BASCULE_CHECK_INVARIANTS") === "1";
   #running = false;
   #wasStalled = false;
   /** The core's next deadline, or null if a step has run since it was computed. */
@@ -212,15 +217,20 @@ export class ClusterShell {
       this.#effects.drain();
       for (let batch; (batch = this.#events.take(this.#now())) !== null;) {
         this.#deadline = null;
-        for (const effect of step(this.#writableState, this.#readClocks(), ...batch)) {
-          this.#effects.add(effect);
-        }
+        const effects = step(this.#writableState, this.#readClocks(), ...batch);
+        if (this.#checksInvariants) this.#failIfInconsistent();
+        for (const effect of effects) this.#effects.add(effect);
         this.#effects.drain();
         for (const note of this.failovers.observe(this.state, Date.now())) this.#ports.note(note);
       }
     } finally {
       this.#running = false;
     }
+  }
+
+  #failIfInconsistent(): void {
+    const broken = brokenInvariant(this.state);
+    if (broken !== null) throw new AgentError(`${BROKEN_INVARIANT}: ${broken}`);
   }
 
   /**

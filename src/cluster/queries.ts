@@ -12,6 +12,7 @@ export { ownerLostSince } from "./groups/lease/owner_loss.ts";
 export { gatherFacts, isStartingOnPeer, lineageOf, runsAt } from "./groups/placement/facts.ts";
 export { hasBetterResort } from "./groups/retries.ts";
 export { holderOf, nodeReports } from "./groups/placement/group_location.ts";
+export { brokenInvariant } from "./invariants.ts";
 export { unsearchedGroups } from "./operator/maintenance.ts";
 export { factsOf, riskOf } from "./ownership/candidates.ts";
 export { whyLessConnected } from "./ownership/lost_network.ts";

@@ -51,7 +51,7 @@ class Census {
     const scans = new Map<string, number>();
     const count = () => {
       const line = new Error().stack!.split("\n").find((each) => each.includes("/src/"))!.trim();
-      if (line.includes("/sim/machine/core_invariants.ts")) return;
+      if (line.includes("/cluster/invariants.ts")) return;
       scans.set(line, (scans.get(line) ?? 0) + 1);
     };
     const watched = <T>(list: readonly T[]) =>

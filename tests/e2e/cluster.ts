@@ -24,6 +24,7 @@ import { errorMessage } from "../../src/base/errors.ts";
 import { createKeyFile } from "../../src/config/secrets/key_file.ts";
 import { sleep } from "../../src/os/process/timers.ts";
 import { basculeExecutable } from "../executable.ts";
+import { BROKEN_INVARIANT } from "../../src/agent/cluster_shell.ts";
 import { keepLogs } from "../failure_logs.ts";
 import { unlistedEntries } from "../state_entries.ts";
 import { type HostPlan, must, Network } from "./network.ts";
@@ -96,6 +97,9 @@ export async function withCluster(
     const states = options.stateOnDisk ? undefined : await network.inMemory("memory");
     cluster = new Cluster(network, executable, options, states);
     await test(cluster);
+    // A test that expects a failover could otherwise pass because an agent has exited.
+    const broken = cluster.nodes.filter(({ log }) => log.includes(BROKEN_INVARIANT));
+    assert.deepEqual(broken.map(({ name }) => name), [], BROKEN_INVARIANT);
     const unlisted = cluster.nodes.flatMap(({ state }) => unlistedEntries(state));
     assert.deepEqual(unlisted, [], "list these entries in src/base/state_entries.ts");
   } catch (error) {

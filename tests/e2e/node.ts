@@ -111,7 +111,7 @@ export class Node {
     const append = 'log=$1; shift; exec "$@" 2>>"$log"';
     this.#agent = new Deno.Command("sh", {
       args: ["-c", append, "sh", `${this.directory}/agent.log`, ...this.command("run")],
-      env: { BASCULE_INSPECTION_INTERVAL: this.inspectionInterval },
+      env: { BASCULE_INSPECTION_INTERVAL: this.inspectionInterval, BASCULE_CHECK_INVARIANTS: "1" },
       stdin: "null",
       stdout: "null",
       stderr: "null",

@@ -29,7 +29,7 @@ cp -a /etc/group /etc/ld.so.cache /etc/alternatives etc
 sed '/^root:/c root:*:0:0::/var/root:/bin/bash' /etc/passwd >etc/passwd
 touch etc/machine-id
 # Tests break their machines on purpose, and no verdict may depend on how long a test takes.
-printf '[Manager]\\nDefaultEnvironment=BASCULE_INSPECTION_INTERVAL=500h\\n' >etc/systemd/system.conf
+printf '[Manager]\\nDefaultEnvironment=BASCULE_INSPECTION_INTERVAL=500h BASCULE_CHECK_INVARIANTS=1\\n' >etc/systemd/system.conf
 echo 'hosts: files' >etc/nsswitch.conf
 cp ../id var/root/.ssh/id_ed25519
 cp ../id.pub var/root/.ssh/authorized_keys

@@ -25,7 +25,7 @@ const PATIENT = {
   files: {
     ...PLAIN.files,
     "/etc/systemd/system/bascule.service.d/emulated.conf":
-      "[Service]\nWatchdogSec=5min\nEnvironment=BASCULE_INSPECTION_INTERVAL=500h\n",
+      "[Service]\nWatchdogSec=5min\nEnvironment=BASCULE_INSPECTION_INTERVAL=500h BASCULE_CHECK_INVARIANTS=1\n",
   },
 };
 

@@ -24,7 +24,8 @@ import { RemnantReports } from "./remnant_reports.ts";
 import { VolumeShell } from "./volume_shell.ts";
 import { AttachmentShell } from "./attachment_shell.ts";
 import { attachedVolumes } from "../../config/constraints/shared.ts";
-import { assertInvariants } from "./core_invariants.ts";
+import { brokenInvariant } from "../../cluster/invariants.ts";
+import { Violation } from "../ground/violation.ts";
 import { groupWithVolume } from "../../config/constraints/group_transition.ts";
 
 /** The time for each step in the preparation of a switchover. */
@@ -165,7 +166,8 @@ export class Agent {
     for (let batch; (batch = this.#queue.take(this.machine.now)) !== null;) {
       if (this.#effects.isTooLate) this.machine.fail("the disk that stores the votes hangs");
       const effects = step(this.state, this.machine.now, ...batch);
-      assertInvariants(this.state);
+      const broken = brokenInvariant(this.state);
+      if (broken !== null) throw new Violation("state", `on ${this.state.self.node}, ${broken}`);
       for (const effect of effects) {
         this.#effects.add(effect);
         // On a disk with a latency, the votes of one step share a sync, as in the real agent.

@@ -22,7 +22,7 @@ export function installAgent({ host, node, directory }: Machine): void {
     ExecStart=
     ExecStart=/bin/sh /usr/local/lib/record-pid ${command}
     StandardOutput=append:${directory}/agent.log
-    Environment=BASCULE_INSPECTION_INTERVAL=500h
+    Environment=BASCULE_INSPECTION_INTERVAL=500h BASCULE_CHECK_INVARIANTS=1
     Restart=no
     WatchdogSec=0`,
   );

@@ -1,16 +1,13 @@
-/** Relations between fields of the cluster core's state that its types cannot express. */
-import type { ReadonlyState } from "../../cluster/state/cluster_state.ts";
-import { isAdoptable, isServing, type ReadonlyGroup } from "../../cluster/state/group_state.ts";
-import { isActive } from "../../cluster/state/migration_state.ts";
-import { Violation } from "../ground/violation.ts";
+/**
+ * Relations between fields of the core's state that its types cannot express. The simulator checks
+ * them after every step, and so do the agents of the tests.
+ */
+import type { ReadonlyState } from "./state/cluster_state.ts";
+import { isAdoptable, isServing, type ReadonlyGroup } from "./state/group_state.ts";
+import { isActive } from "./state/migration_state.ts";
 
-/** Throws if the state is inconsistent. The simulator calls this after every step of the core. */
-export function assertInvariants(state: ReadonlyState): void {
-  const broken = brokenInvariant(state);
-  if (broken !== null) throw new Violation("state", `on ${state.self.node}, ${broken}`);
-}
-
-function brokenInvariant(state: ReadonlyState): string | null {
+/** Describes the first inconsistency of the state between two steps, or returns null. */
+export function brokenInvariant(state: ReadonlyState): string | null {
   if (state.inbox.length > 0 || state.outcomes.length > 0) return "a step has left work undone";
   if ((state.shutdown !== null) !== (state.phase === "stopping")) {
     return "the agent's phase does not match its shutdown";
