@@ -1,11 +1,34 @@
 /**
- * The in-sync set. Only the owner adds and removes members, within its epoch and one change at a
- * time.
+ * The in-sync set (`upToDate` in a group's record): the replicas that may take over a volume.
  *
- * A member is removed when the volume reports that it missed a write, when its node announces a
- * shutdown, or when it has been unreachable for `shrinkAfter`. Without the last rule, an idle
- * cluster would freeze at the next reboot of the witness. A change is settled only by a record with
- * a higher version.
+ * **The problem.** If every write waited for both replicas, the loss of one would stop the service.
+ * If the Primary simply continued alone, the other replica could later take over without the newest
+ * writes. That replica cannot know what it has missed, so a quorum must know it instead.
+ *
+ * **The solution.** The record lists the replicas that have every acknowledged write. The Primary
+ * waits for all of them. To continue without one, it first has the voters remove it (SHRINK). To
+ * add one (GROW), it does the same in reverse order: it first waits for the replica, and then asks
+ * the voters.
+ *
+ * **An example** with the Primary a, the Secondary b, and the set {a, b}.
+ * 1. Node b is cut off. A client's write reaches only the disk of a, and is not acknowledged.
+ * 2. The volume requests a SHRINK. Node a and the witness choose a record with the set {a}.
+ * 3. Node a acknowledges the write. If it died now, b would read that record and not take over.
+ * 4. Node b returns and is resynchronized. From JOIN on, every write waits for b again
+ *    (`volume/join_state.ts`).
+ * 5. Node b flushes its disk and answers JOINED. A GROW restores the set {a, b}.
+ *
+ * **Invariants.**
+ * - The replicas for which a write waits include all members of any record that may be chosen.
+ *   Protocol A waits in this way only for FLUSH and FUA.
+ * - Within an epoch, only the owner changes the set, one change at a time.
+ * - The last member is never removed.
+ * - A proposal that seems to have failed may still be chosen. Only a record with a higher version
+ *   settles it, so the owner proposes an unchanged record (`confirm`) if it has no other change.
+ *
+ * A member is also removed if its node announces a shutdown, if its disk is an old copy, or if it
+ * has been unreachable for `shrinkAfter`. Without the last rule, an idle cluster would freeze at
+ * the next reboot of the witness.
  */
 import { formatSeconds } from "../../base/format.ts";
 import type { ClusterEvent } from "../../protocol/events.ts";

@@ -1,13 +1,36 @@
 /**
- * The proposer of a CASPaxos register, exactly as in the paper (Rystsov 2018). The code is pure.
+ * The proposer of a CASPaxos register, exactly as in the paper (Rystsov 2018).
  *
- * PREPARE asks the voters for promises. When enough have arrived, the value with the highest ballot
- * is the newest that may have been chosen. A change is built on that value if it is the value that
- * the change expects. Any other value is completed with its own ACCEPT, unless all promises already
- * agree on it. A value is chosen once enough voters have accepted it.
+ * **The problem.** The nodes must agree on one record for each group, although messages are lost
+ * and a proposer can die at any step. A value is *chosen* as soon as a quorum has accepted it, even
+ * if no node knows that yet. Asking a majority and writing a new value is therefore not enough,
+ * because the write could replace a chosen value on which another node has already acted.
+ *
+ * **The solution.** PREPARE asks the voters to promise that they accept no lower ballot, and to
+ * report what they have accepted. Among enough promises, the value with the highest ballot is the
+ * newest that may have been chosen. A change is proposed only if that value has the version on
+ * which the change is based. A newer value is first completed with an ACCEPT, unless the promises
+ * already prove that it is chosen.
+ *
+ * **An example** with the voters a, b and w. Version 7 names a as the owner, and both replicas as
+ * up to date.
+ * 1. Node a proposes version 8, which removes b's replica from the in-sync set. The voters a and w
+ *    accept it. Node a acknowledges a write that b lacks, and dies. Node b has received nothing.
+ * 2. Node b wants to take the group, based on version 7, and sends PREPARE with a higher ballot.
+ * 3. Its own voter reports version 7, and w reports version 8. Node b cannot tell whether a has
+ *    accepted version 8, so it assumes that the value may be chosen.
+ * 4. Node b sends ACCEPT for version 8 in place of its take. It now knows that its replica is out
+ *    of date, and does not take the group.
+ *
+ * **Invariants.**
+ * - Any two quorums share a voter that has kept its state. In step 3, this is w.
+ * - A voter makes a promise or an acceptance durable before it answers (`acceptor.ts`).
+ * - A change is built only on the version that it expects, so it works like a compare-and-swap.
+ * - A failed attempt proves nothing, because any later reader may complete its value.
  *
  * A {@linkcode Strategy} decides which voters to ask, which promises count, how many are enough and
- * which value wins. It covers two-node clusters, voter changes and eras.
+ * which value wins. It covers two-node clusters, voter changes and eras. The mode `survivor` gives
+ * up the first invariant during a partition.
  */
 import { sameBallot } from "../../protocol/ballot.ts";
 import type { Proposal, Refused } from "../../protocol/messages.ts";

@@ -1,9 +1,34 @@
 /**
  * Decides how much must be copied when a Primary connects to a replica, as a pure function.
  *
- * The direction is fixed: the Primary according to the cluster state is the source. Generations
- * only determine whether the target holds an older state of the source (the dirty bits then list
- * every difference), unrelated data, or newer data that must not be discarded without consent.
+ * **The problem.** The Primary's bitmap lists the blocks that have changed since the replicas
+ * parted. Copying only those is correct only if the other disk is still in the state in which it
+ * left. It may instead have been replaced, restored from an old copy, or promoted and written.
+ * Comparing the data would take hours, and would not show which side has writes that must be kept.
+ *
+ * **The solution.** A replica that continues without its peer begins a new *generation*, which is
+ * an ID in its superblock. It stores the `current` one, the one since which its `bitmap` has been
+ * kept, and a `history` of earlier ones (`generations.ts`).
+ *
+ * **An example.** Both replicas have generation G1, which followed G0. Node b fails, and a
+ * continues with `current` G2, `bitmap` G1, and the `history` G1, G0. Later, b returns:
+ *
+ * | Node b has | What happened | Outcome |
+ * | --- | --- | --- |
+ * | `current` G1 | It was only down. | `bitmap`, or `none` without dirty blocks |
+ * | `current` G0 | Its disk was restored from an old copy. | `full` |
+ * | a blank disk | Its disk was replaced. | `full` |
+ * | `current` G3, `bitmap` G1 | It was promoted by force. | `split-brain` |
+ * | only unknown generations | It belongs to another volume. | `unrelated` |
+ *
+ * **Invariants.**
+ * - The direction is fixed: the Primary according to the cluster state is the source. Generations
+ *   never choose it, and they are only compared for equality.
+ * - A target is overwritten without consent only if the source knows its generation, or if it is
+ *   blank or Inconsistent.
+ * - The bitmap is trusted only for the replica and the generation for which it was kept.
+ * - Equal generations do not prove equal data, because a crash leaves writes on one disk only. The
+ *   dirty blocks of both replicas are therefore copied.
  */
 import type { Generations } from "../../wire/link_frames.ts";
 

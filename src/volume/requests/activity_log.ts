@@ -1,13 +1,37 @@
 /**
  * The activity log in memory, which determines the extents that may currently be written.
  *
- * An extent is entered durably before its first write, local or replicated. It may leave the log
- * when a flush after its last write has succeeded locally and on the connected peer. If the peer is
- * not connected, the written blocks become dirty bits, which are durable before the extent leaves.
- * Frequently written extents stay, and so cost nothing. Idle ones are retired, because the resync
- * after a crash overwrites all logged extents without evidence of which side is right. One flush
- * makes all idle extents replaceable, so random writes beyond the log need one flush for many
- * extents.
+ * **The problem.** A write goes to two disks at once. After a crash of the Primary, it may be on
+ * either, both or neither, so the replicas differ in unknown places. Copying the whole volume would
+ * take hours. Recording each block durably before its write would double the cost of every write.
+ *
+ * **The solution.** The log on the disk lists a bounded number of *extents* of 4 MiB in which
+ * writes are allowed. Only the first write to an extent waits for the log, so frequently written
+ * extents cost nothing. After a crash, all blocks of the listed extents are marked dirty and
+ * copied.
+ *
+ * **An example** with a log of two slots.
+ * 1. A client writes to extent 5. The write waits until a transaction has made the entry durable.
+ *    The slot is `Entering` until then, and `Unstable` afterwards.
+ * 2. Further writes to extent 5 begin at once. A write to extent 9 takes the second slot.
+ * 3. A write to extent 2 finds no slot, and waits. Extent 5 has no write in progress, but its data
+ *    may still be in a volatile cache on either node.
+ * 4. Both disks are flushed, which makes the slot of extent 5 `Stable`. Extent 2 replaces it.
+ * 5. The Primary loses power. The extents 2 and 9 are copied, which is 8 MiB for a volume of any
+ *    size.
+ *
+ * **Invariants.**
+ * - An extent is entered durably before its first write, local or replicated.
+ * - An extent leaves only after a flush that began after its last write has succeeded.
+ * - If the peer has not taken part in that flush, the written blocks become dirty bits. All dirty
+ *   bits are durable before the extent leaves.
+ *
+ * A block that a client's write has made different on the two disks is therefore always in the log
+ * or in the durable bitmap.
+ *
+ * One flush makes all idle extents replaceable, so random writes beyond the log need one flush for
+ * many extents. Idle extents are also retired without need for their slots, because the resync
+ * after a crash overwrites all logged extents without evidence of which side is right.
  */
 
 import type { VolumeContext } from "../context.ts";

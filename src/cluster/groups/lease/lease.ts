@@ -2,13 +2,37 @@
  * The lease: the time until which this node may serve the addresses, processes and reads of a group
  * that it owns.
  *
- * The lease lasts 0.8 × deadtime from the **sending** of the newest heartbeat that a majority of
- * the voters granted, including the local voter. An accepted take counts as a grant, dated when the
- * ACCEPT was sent. A group needs no lease if all its volumes have the `sole` mark of the epoch,
- * because no other node could take over.
+ * **The problem.** The other nodes cannot tell a dead owner from one that is cut off or paused, and
+ * they cannot tell it to stop. The owner must therefore stop by itself before any other node can
+ * start. The clocks of the nodes are not synchronized, so only durations can be compared.
  *
- * A vote that states its window lasts 0.8 × that window. Only such votes **keep** resources running
- * after this agent process has exited.
+ * **The solution.** Each heartbeat of the owner asks for a grant. A voter that grants it opens a
+ * *window* of `deadtime`, in which it refuses to give the group to another node
+ * (`register/windows.ts`). The lease lasts 0.8 × `deadtime` from the **sending** of the newest
+ * heartbeat that a majority has granted. The local voter counts like any other. An accepted take
+ * counts as a grant, dated when the ACCEPT was sent.
+ *
+ * **An example** with the voters a, b and w, and a `deadtime` of 3 s.
+ * 1. At 10.0 s, the owner a sends a heartbeat. Its own voter grants it. The copy for b is lost.
+ * 2. At 10.1 s, w receives the heartbeat and grants it. Its window ends at 13.1 s.
+ * 3. The grant reaches a, whose lease now ends at 10.0 + 2.4 = 12.4 s. Then a is cut off.
+ * 4. At 12.4 s, a suspends the group: it removes the addresses and freezes the I/O.
+ * 5. Node b needs the vote of w for a take, and w refuses it until 13.1 s.
+ *
+ * **Invariants.**
+ * - A window opens after the heartbeat was sent, and is longer than the lease. It therefore ends
+ *   later, however long the messages take. The remaining fifth is the margin for the suspension and
+ *   for clocks that run at different rates.
+ * - Every majority for a take includes a voter of the majority that granted the lease.
+ * - A voter that has restarted has forgotten its windows, so it refuses takes by other nodes for
+ *   the length of the longest one.
+ * - A group needs no lease if all its volumes have the `sole` mark of the epoch, because no other
+ *   node could take over.
+ * - `keptUntil` never exceeds `until`. It is the part of the lease for which resources may keep
+ *   running after this agent process has exited. Only grants that state their window count for it,
+ *   unless the lease needs no other voter. Such a window is longer before a restart in place.
+ *
+ * A two-node cluster has further rules, in `register/pair_quorum.ts`.
  */
 import { sameIncarnation } from "../../../protocol/ballot.ts";
 import { WITHDRAWN } from "../../../protocol/events.ts";
