@@ -22,6 +22,7 @@ Deno.test("logs shows resources that have a log file but are not in the configur
   };
   Deno.writeTextFileSync(`${dir}/file`, TEXT);
   print("lsb:old", "first");
+  print("lsb:old", "lsb:old started in 1.6 s");
   Deno.writeTextFileSync(`${dir}/logs/web/100%.log`, "");
   const logs = ["logs", "web", `--config=${dir}/file`, `--state-dir=${dir}`];
   try {
@@ -37,6 +38,7 @@ Deno.test("logs shows resources that have a log file but are not in the configur
       print("lsb:old", all.includes("second") ? "last" : "second");
     }
     assert.match(all, /mount:\/srv new/);
+    assert.match(all, /\d\S* lsb:old started in/);
     assert.match((await bascule(...logs, "/srv")).join(), /^0,(.* mount:\/srv new\n)+,$/);
     assert.match((await bascule(...logs, "/no")).join(), /^2,,.*no resource \/no\. .* lsb:old/);
     // Breaks when a typo in the configuration file makes the logs of a running service unreadable.

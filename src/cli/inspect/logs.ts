@@ -169,9 +169,9 @@ function readable<T>(state: string, read: () => T): T {
 }
 
 function formatLogLine({ time, resource, text }: LogLine): string {
-  return `${formatTime(new Date(time))} ${resource} ${
-    text.split("\t").map(sanitizeLogLine).join("\t")
-  }`;
+  const clean = text.split("\t").map(sanitizeLogLine).join("\t");
+  const labelled = clean.startsWith(`${resource} `) ? clean : `${resource} ${clean}`;
+  return `${formatTime(new Date(time))} ${labelled}`;
 }
 
 function externalLogHints(resource: ResourceConfig): string[] {
