@@ -96,10 +96,14 @@ export function importsOf(path: string): Import[] {
  * not counted. A line that packs several facts counts once for each, so that packing gains nothing.
  */
 export function linesOfCode(source: string): number {
-  const comments = /^[ \t]*(\/\/.*|\/\*(?:[^*]|\*(?!\/))*\*\/)\n/gm;
-  const lines = source.replace(comments, "").trimEnd().split("\n").length;
   const code = codeOf(source);
-  return lines + packedConditions(code) + packedAssignments(code);
+  return plainLines(source) + packedConditions(code) + packedAssignments(code);
+}
+
+/** Counts the lines of a source text, except those that contain only a comment. */
+export function plainLines(source: string): number {
+  const comments = /^[ \t]*(\/\/.*|\/\*(?:[^*]|\*(?!\/))*\*\/)\n/gm;
+  return source.replace(comments, "").trimEnd().split("\n").length;
 }
 
 /** The operators `&&`, `||` and `?` beyond the first of each line. */

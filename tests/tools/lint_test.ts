@@ -121,19 +121,26 @@ const FUNCTIONS: readonly string[] = [
 ];
 
 for (const written of FUNCTIONS) {
-  Deno.test(`a function has at most 75 lines: ${written}`, () => {
+  Deno.test(`a function has at most 69 lines: ${written}`, () => {
     const ofLines = (lines: number) => written.replace("…", "\n".repeat(lines - 1));
     for (const file of ["/x/src/agent/a.ts", "/x/tools/bench/a.ts", "/x/main.ts"]) {
-      assert.deepEqual(complaints(ofLines(75), file), []);
-      const expected = "bascule/length: function of 76 lines; the limit is 75";
-      assert.deepEqual(complaints(ofLines(76), file), [expected]);
+      assert.deepEqual(complaints(ofLines(69), file), []);
+      const expected = "bascule/length: function of 70 lines; the limit is 69";
+      assert.deepEqual(complaints(ofLines(70), file), [expected]);
     }
-    assert.deepEqual(complaints(ofLines(76), "/x/tests/tools/a_test.ts"), []);
+    assert.deepEqual(complaints(ofLines(70), "/x/tests/tools/a_test.ts"), []);
   });
 }
 
+Deno.test("packed lines do not make a function short enough", () => {
+  const packed = `() => {${"\n[a, b] = [1, 2];".repeat(37)}\n};`;
+  assert.deepEqual(complaints(packed, "/x/src/agent/a.ts"), [
+    "bascule/length: function of 76 lines when unpacked; the limit is 75",
+  ]);
+});
+
 Deno.test("every diagnostic includes a hint on how to fix it", () => {
-  for (const source of [...IMPURE.map(([source]) => source), `() => {${"\n".repeat(76)}};`]) {
+  for (const source of [...IMPURE.map(([source]) => source), `() => {${"\n".repeat(70)}};`]) {
     for (const found of Deno.lint.runPlugin(plugin, PURE_FILE, source)) {
       assert.ok(found.hint !== undefined && found.hint.length > 5, found.message);
     }
