@@ -1,30 +1,89 @@
-/** What is known about packaged services, for the groups that `add`, `init` and `import` propose. */
+/** What is known about named products. Everything else follows from observing the machine. */
 
-/**
- * By the name of a unit, an init script or a resource agent. Proxies are left out, because the failure
- * of a server behind them would restart them.
- */
-const SCHEMES: readonly (readonly [RegExp, readonly string[]])[] = [
-  [/^(nginx|apache2?|httpd|lighttpd|caddy|tomcat\d*)$/, ["http", "https"]],
-  [/^(postfix|exim4?|sendmail|opensmtpd)$/, ["smtp", "smtps"]],
-  [/^(dovecot|cyrus(-imapd)?|courier-imap)$/, ["imap", "imaps", "pop3", "pop3s"]],
-  [/^(named(-chroot)?|bind9?|unbound|nsd|knot|pdns(-recursor)?|dnsmasq)$/, ["dns"]],
-  [/^(slapd|ldap|dirsrv)$/, ["ldap", "ldaps"]],
-  [/^(vsftpd|proftpd|pure-ftpd)$/, ["ftp"]],
-  [/^(mariadb|mysqld?)$/, ["mysql"]],
-  [/^(postgresql(-[\d.]+)?|pgsql)$/, ["postgresql"]],
-  [/^(redis|valkey)(-server)?$/, ["redis"]],
+interface Product {
+  /** The name of its unit, its init script or its resource agent. */
+  readonly name: RegExp;
+  /** The most common one comes first. A proxy has none, or a failure behind it would restart it. */
+  readonly schemes?: readonly string[];
+  /** It confirms an upload without flushing it to its disk. */
+  readonly isUnflushed?: true;
+  /** It has no test of its own and no data to save. */
+  readonly isStateless?: true;
+  /**
+   * The files in /etc that are generated on each machine or that name it. They are copied for a new
+   * group, but the nodes of any other group may each have their own.
+   */
+  readonly ownFiles?: readonly string[];
+  /** What neither the unit nor its package names. `$1` and `$2` are the parts that `unit` captures. */
+  readonly needs?: {
+    readonly unit: RegExp;
+    readonly paths: readonly string[];
+    readonly program?: string;
+    readonly user?: string;
+  };
+}
+
+const PRODUCTS: readonly Product[] = [
+  { name: /^(nginx|apache2?|httpd|lighttpd|caddy|tomcat\d*)$/, schemes: ["http", "https"] },
+  {
+    name: /^(postfix|exim4?|sendmail|opensmtpd)$/,
+    schemes: ["smtp", "smtps"],
+    ownFiles: ["mailname", "aliases.db", "postfix/*.db"],
+  },
+  { name: /^(dovecot|cyrus(-imapd)?|courier-imap)$/, schemes: ["imap", "imaps", "pop3", "pop3s"] },
+  {
+    name: /^(named(-chroot)?|bind9?|unbound|nsd|knot|pdns(-recursor)?|dnsmasq)$/,
+    schemes: ["dns"],
+    ownFiles: ["*rndc.key"],
+  },
+  { name: /^(slapd|ldap|dirsrv)$/, schemes: ["ldap", "ldaps"] },
+  { name: /^(vsftpd|proftpd|pure-ftpd)$/, schemes: ["ftp"], isUnflushed: true },
+  { name: /^smbd?$/, isUnflushed: true },
+  { name: /^php[\d.]*-fpm$/, isStateless: true },
+  {
+    name: /^(mariadb|mysqld?)$/,
+    schemes: ["mysql"],
+    ownFiles: ["mysql/debian.cnf"],
+    needs: {
+      unit: /^(mariadb|mysqld?)\.service$/,
+      paths: ["/etc/mysql", "/etc/my.cnf", "/etc/my.cnf.d"],
+    },
+  },
+  {
+    name: /^(postgresql(-[\d.]+)?|pgsql)$/,
+    schemes: ["postgresql"],
+    needs: {
+      unit: /^postgresql@([\d.]+)-(.+)\.service$/,
+      paths: ["/etc/postgresql/$1/$2"],
+      program: "/usr/lib/postgresql/$1/bin/postgres",
+      user: "postgres",
+    },
+  },
+  { name: /^(redis|valkey)(-server)?$/, schemes: ["redis"] },
+  { name: /^etcd$/, ownFiles: ["etcd", "default/etcd"] },
+  { name: /^patroni$/, ownFiles: ["patroni*"] },
+  {
+    name: /^nfs-server$/,
+    needs: {
+      unit: /^nfs-server\.service$/,
+      paths: ["/etc/exports", "/etc/exports.d", "/etc/nfs.conf", "/etc/nfs.conf.d"],
+    },
+  },
 ];
+
+function productOf(name: string): Product | undefined {
+  const plain = name.replace(/^.*\/|@.*|\.service$/g, "");
+  return PRODUCTS.find((each) => each.name.test(plain));
+}
 
 /** Returns the schemes in which a service usually answers, the most common one first. */
 export function schemesOfService(name: string): readonly string[] {
-  const plain = name.replace(/^.*\/|@.*|\.service$/g, "");
-  return SCHEMES.find(([pattern]) => pattern.test(plain))?.[1] ?? [];
+  return productOf(name)?.schemes ?? [];
 }
 
 /** Whether a file server confirms an upload without flushing it to its disk. */
 export function acknowledgesUnflushed(name: string): boolean {
-  return /^(smbd?|vsftpd|proftpd|pure-ftpd)$/.test(name);
+  return productOf(name)?.isUnflushed === true;
 }
 
 /**
@@ -32,7 +91,24 @@ export function acknowledgesUnflushed(name: string): boolean {
  * ends its stop, and a failover waits for that.
  */
 export function isStatelessBackend(name: string): boolean {
-  return /^php[\d.]*-fpm$/.test(name);
+  return productOf(name)?.isStateless === true;
+}
+
+/** The patterns of the files that are generated on each machine or that name it, relative to /etc. */
+export function ownFilesOfServices(): string[] {
+  return PRODUCTS.flatMap(({ ownFiles = [] }) => ownFiles);
+}
+
+/** What a unit needs, although neither it nor its package names it. An unknown name is empty. */
+export function unnamedNeeds(unit: string): { paths: string[]; program: string; user: string } {
+  const { needs } = productOf(unit) ?? {};
+  if (!needs?.unit.test(unit)) return { paths: [], program: "", user: "" };
+  const filled = (text = "") => unit.replace(needs.unit, text);
+  return {
+    paths: needs.paths.map(filled),
+    program: filled(needs.program),
+    user: filled(needs.user),
+  };
 }
 
 /** Whether a service usually keeps the data of other services. */

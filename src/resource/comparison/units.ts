@@ -1,11 +1,12 @@
 /** Finds what a systemd unit depends on. */
+import { unnamedNeeds } from "../../base/known_services.ts";
 import { showUnit, systemctl, unitsIn } from "../systemd/systemctl.ts";
 import { isUmbrella, showWorkingUnits } from "../systemd/working_units.ts";
 import { accountLeads, type Lead, pathLeads, programLeads, scriptLeads } from "./subjects.ts";
 
 const PROPERTIES = "Id,Type,FragmentPath,SourcePath,DropInPaths,User,Group,DynamicUser," +
   "SupplementaryGroups,ExecStart,ExecStartPre,Environment,EnvironmentFiles,ConsistsOf,Triggers," +
-  "NeedDaemonReload";
+  "NeedDaemonReload,WorkingDirectory";
 
 const leads = (kind: Lead["kind"], ...names: string[]): Lead[] =>
   names.filter((name) => name !== "").map((name) => ({ kind, name }));
@@ -38,6 +39,7 @@ export function unitLeads(lines: readonly string[]): Lead[] {
       return path === undefined ? [] : [[path, ...args!.trim().split(" ")]];
     });
   const [id, starts] = [one("Id"), commands("ExecStart")];
+  const unnamed = unnamedNeeds(id);
   // These are searched even if they do not exist, so that an override on one node is noticed.
   const fragment = one("FragmentPath") || `/lib/systemd/system/${id}`;
   const overrides = [id, id.replace(/@.*\./, "@.")]
@@ -55,19 +57,14 @@ export function unitLeads(lines: readonly string[]): Lead[] {
       ? []
       : [...accountLeads("user", one("User")), ...accountLeads("group", one("Group"))],
     ...leads("unit", ...unitsIn(`${one("ConsistsOf")} ${one("Triggers")}`), ...all("WorkingUnit")),
-    ...unnamedLeads(id),
+    ...leads("path", ...unnamed.paths),
+    ...leads("program", unnamed.program),
+    ...leads("user", unnamed.user),
   ];
 }
 
-/** The dependencies of common services that neither their units nor their packages name. */
-function unnamedLeads(id: string): Lead[] {
-  const inEtc = (...names: string[]) => leads("path", ...names.map((name) => `/etc/${name}`));
-  if (/^(mariadb|mysqld?)\.service$/.test(id)) return inEtc("mysql", "my.cnf", "my.cnf.d");
-  if (id === "nfs-server.service") return inEtc("exports", "exports.d", "nfs.conf", "nfs.conf.d");
-  const [, version, cluster] = /^postgresql@([\d.]+)-(.+)\.service$/.exec(id) ?? [];
-  return version === undefined ? [] : [
-    ...inEtc(`postgresql/${version}/${cluster}`),
-    ...leads("program", `/usr/lib/postgresql/${version}/bin/postgres`),
-    ...leads("user", "postgres"),
-  ];
+/** The paths that a unit starts or works in, among which is its program. */
+export function startedPaths(lines: readonly string[]): string[] {
+  return ["ExecStart", "WorkingDirectory"].flatMap((key) => valuesOf(lines, key))
+    .flatMap((value) => value.split(/[\s=:;!"']+/)).filter((word) => word.startsWith("/"));
 }
