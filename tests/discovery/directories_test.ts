@@ -1,7 +1,8 @@
 /** The choice of the directories that move to a volume, and the reading of a service's settings. */
 import assert from "node:assert/strict";
 import { type Clue, directoriesOf, whyUnmovable } from "../../src/admin/discovery/directories.ts";
-import { pathsIn, refersTo, settingsIn, usesHomes } from "../../src/admin/discovery/settings.ts";
+import { refersTo, usesHomes } from "../../src/admin/discovery/settings.ts";
+import { pathsIn, settingsIn } from "../../src/base/settings_file.ts";
 
 /** Each clue has the form `KIND PATH`. */
 function places(clues: string[], { data = [] as string[], local = [] as string[] } = {}) {

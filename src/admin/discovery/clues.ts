@@ -1,13 +1,14 @@
 /** Collects the signs of where a service keeps its files. It changes nothing. */
 import { dirname, join } from "node:path";
 import { schemesOfService } from "../../base/known_services.ts";
+import { pathsIn } from "../../base/settings_file.ts";
 import { namesIn, readTextOrEmpty } from "../../os/best_effort.ts";
 import { descriptorInfo } from "../../os/process/held_file.ts";
 import type { FileView } from "../../resource/comparison/file_view.ts";
 import { showProperty, unitsIn } from "../../resource/systemd/systemctl.ts";
 import type { Clue } from "./directories.ts";
 import type { Service } from "./service.ts";
-import { documentRootsIn, pathsIn, usesHomes } from "./settings.ts";
+import { documentRootsIn, usesHomes } from "./settings.ts";
 
 /** The accounts that many services share. Their files say nothing about one of them. */
 const SHARED_ACCOUNTS = ["root", "daemon", "nobody", "bin", "sys"];

@@ -1,5 +1,6 @@
 /** Examines one systemd service of this machine: its processes, accounts, packages and settings. */
 import { CommandError, EXIT } from "../../base/exit.ts";
+import { type SettingsFile, settingsIn } from "../../base/settings_file.ts";
 import { readTextOrEmpty } from "../../os/best_effort.ts";
 import { statIfExists } from "../../os/disk/file_errors.ts";
 import { listeningSockets } from "../../os/net/listeners.ts";
@@ -20,7 +21,6 @@ import {
   whyNoUnit,
 } from "../../resource/systemd/systemctl.ts";
 import { unitProcesses } from "../../resource/systemd/unit_processes.ts";
-import { type SettingsFile, settingsIn } from "./settings.ts";
 
 /** A larger file is a table or a database, and not a list of settings. */
 const MAX_SETTINGS_BYTES = 1 << 20;
