@@ -93,7 +93,12 @@ export const STATE_SECTIONS = {
     "apply-installed.json": ofNode(
       "`apply`",
       "record",
-      "When packages were installed for a new group, and which preparations have not ended.",
+      "What was installed for a new group and when, and which preparations have not ended.",
+    ),
+    "apply-copied.json": ofNode(
+      "`apply`",
+      "record",
+      "The files and packages that were copied for a new group, which the nodes then compare.",
     ),
     "apply-copies": ofNode(
       "`apply`",

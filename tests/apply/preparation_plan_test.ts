@@ -45,6 +45,7 @@ const TARGET = { config: configOf(EDIT), text: EDIT };
 const NOTHING: PreparationFacts = {
   ...{ groups: ["mail"], origins: ["a"], collisions: [], renumberings: [], restarts: [] },
   claimants: [],
+  copied: [],
   additions: { users: [], groups: [], memberships: [], passwords: [] },
   ...{ packages: null, differing: [], surplus: [], changedLocally: [], obstacles: [], notes: [] },
 };

@@ -1,12 +1,13 @@
 /** Tests what a node finds for a group. */
 import assert from "node:assert/strict";
-import { isLocalFile } from "../../src/resource/comparison/exclusions.ts";
+import { isLocalFile, isMachineFile } from "../../src/resource/comparison/exclusions.ts";
 import { FileView } from "../../src/resource/comparison/file_view.ts";
 import { referencesIn } from "../../src/resource/comparison/files.ts";
 import { packageRoots } from "../../src/resource/comparison/package_files.ts";
 import { queryWith, rpm, withParts } from "../../src/resource/comparison/packages.ts";
 import { Scan } from "../../src/resource/comparison/scan.ts";
 import { subjectsOf } from "../../src/resource/comparison/subjects.ts";
+import { treeOf } from "../../src/resource/comparison/trees.ts";
 import { unitLeads } from "../../src/resource/comparison/units.ts";
 import { testWith } from "../needs.ts";
 import { sh } from "../shell.ts";
@@ -62,6 +63,60 @@ Deno.test("the files of one machine are left out, unless they are listed themsel
     assert.deepEqual([isLocalFile(path, ["/etc"]), isLocalFile(path, [path])], [true, false], path);
   }
   assert.ok(!isLocalFile("/etc/ssh/sshd_config", []) && !isLocalFile("/etc/hosts.allow", []));
+});
+
+Deno.test("a service that is being added keeps its own files, but never gets a machine's", () => {
+  // Breaks when etcd listens only on the loopback interface of the other node.
+  const verdicts = (path: string) => [isLocalFile(path, []), isMachineFile(path, [])];
+  assert.deepEqual(verdicts("/etc/default/etcd"), [true, false]);
+  assert.deepEqual(verdicts("/etc/default/etcd.dpkg-old"), [true, true]);
+  assert.deepEqual(verdicts("/etc/ssh/ssh_host_rsa_key"), [true, true]);
+});
+
+Deno.test("a program has its own directory in /opt or /usr/local, but not in a common one", () => {
+  const trees = ["/opt/app", "/usr/local/app", "/usr/local/lib/app", "/usr/local/libexec/app"];
+  for (const tree of trees) assert.equal(treeOf(`${tree}/bin/run`), tree);
+  for (const path of ["/usr/local/bin/run", "/usr/local/etc/app/run", "/usr/local/lib", "/opt"]) {
+    assert.equal(treeOf(path), undefined, path);
+  }
+});
+
+Deno.test("what apply has copied is compared, but only where it is recorded", async () => {
+  // Breaks when a copied file drifts unnoticed, or a cluster without a record gets new warnings.
+  using folder = await folderWith(
+    "mkdir -p etc app/lib app/logs; touch etc/conf etc/key app/lib/code",
+  );
+  const { path } = folder;
+  const config = { ...configWith("", '"systemd:web"'), paths: { state: path, runtime: path } };
+  const run = async () => {
+    const ports = {
+      query,
+      covered: [],
+      unitSettings: () => Promise.resolve(["Id=no-such.service"]),
+    };
+    const scan = new Scan(subjectsOf(config)[0]!, ports);
+    const { items } = await scan.run();
+    return {
+      view: scan.view,
+      items: items.map((it) => `${it.name.slice(path.length)} ${it.value}`),
+    };
+  };
+  const before = await run();
+  assert.deepEqual(before.items, []);
+  const copied = { paths: [`${path}/etc`], except: [`${path}/etc/key`], trees: [`${path}/app`] };
+  Deno.writeTextFileSync(`${path}/apply-copied.json`, JSON.stringify({ "systemd:web": copied }));
+  assert.ok(await before.view.hasChanged());
+  const { items } = await run();
+  assert.deepEqual(items.map((it) => it.split(" ")[0]), ["/app", "/etc/conf"]);
+  await sh(
+    path,
+    "touch app/logs/today app/app.log; touch app/data.before-bascule",
+  );
+  const quiet = await run();
+  assert.deepEqual(quiet.items, items);
+  await sh(path, "echo 2 >app/lib/code");
+  assert.ok(await quiet.view.hasChanged());
+  assert.notEqual((await run()).items[0], items[0]);
 });
 
 Deno.test("references are not taken from comments, URLs or patterns", () => {

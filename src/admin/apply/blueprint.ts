@@ -1,4 +1,5 @@
 /** What a new group's services need on a node, and the work that makes a node like their origin. */
+import type { Copied } from "../../resource/comparison/copied.ts";
 import type { ServiceFile } from "../remote/messages.ts";
 
 /** The two tables of accounts. */
@@ -44,6 +45,54 @@ export interface WantedPackage {
   readonly depends: readonly string[];
   /** The version that the agents compare, if they compare this package. */
   readonly compared?: string;
+  /** The package is only wanted by a node that lacks this path, which the settings of a service name. */
+  readonly neededFor?: string;
+}
+
+/** A directory with a program that no package owns. */
+export interface ProgramTree {
+  readonly path: string;
+  readonly bytes: number;
+  readonly digest: string;
+}
+
+/** A file of the origin, or the directory of a program. */
+export interface ListedFile {
+  readonly path: string;
+  readonly digest: string;
+  /** The package that alone owns the file, or else its nearest directory. */
+  readonly owner?: string;
+  readonly isPackaged?: true;
+}
+
+/** What the origin has beyond the findings of its scan. */
+export interface OriginMachine {
+  readonly trees: readonly ProgramTree[];
+  /** The units of the services, each with the unit of its resource. */
+  readonly units: readonly { readonly main: string; readonly unit: string }[];
+  /** The directories in /etc in which only some files belong to the group's instance of a service. */
+  readonly instanceFolders: readonly string[];
+  /** How many further files the agents can compare one by one. */
+  readonly room: number;
+  /** All packages, and all files in /etc, /opt and /usr/local. */
+  readonly packages: readonly WantedPackage[];
+  readonly files: readonly ListedFile[];
+}
+
+/** Asks the origin for its version of the paths that an installation has `created` on another node. */
+export interface AdditionRequest {
+  readonly group: string;
+  readonly created: readonly string[];
+  readonly room: number;
+}
+
+/** The answer of the origin. It contains secrets, as a blueprint does. */
+export interface Addition extends Pick<Blueprint, "files" | "roots" | "present"> {
+  /** The created paths that the origin does not have. */
+  readonly absent: readonly string[];
+  readonly compared: Copied;
+  /** Why some files are left out. */
+  readonly problems: readonly string[];
 }
 
 /** The services of one group on its origin. It contains secrets, so it is never stored or printed. */
@@ -60,6 +109,10 @@ export interface Blueprint extends WantedAccounts {
   readonly programs: readonly string[];
   readonly architecture: string;
   readonly obstacles: readonly string[];
+  /** Absent up to version 0.5.0. */
+  readonly machine?: OriginMachine;
+  /** Present after an installation on the node that receives this blueprint. */
+  readonly addition?: Addition;
 }
 
 /** An existing account that gets another id. */
@@ -104,6 +157,12 @@ export interface PreparationFacts {
   readonly surplus: readonly string[];
   /** Those of both lists that are neither as packaged nor the result of an installation by `apply`. */
   readonly changedLocally: readonly string[];
+  /** The files that will differ once the packages have been installed. */
+  readonly expected?: readonly string[];
+  /** The directories of programs that are missing or differ. */
+  readonly trees?: readonly (ProgramTree & Pick<Blueprint, "group" | "origin">)[];
+  /** What the node and each origin are to compare afterwards. Absent up to version 0.5.0. */
+  readonly copied?: readonly ({ readonly copied: Copied } & Pick<Blueprint, "group" | "origin">)[];
   readonly obstacles: readonly string[];
   readonly notes: readonly string[];
 }
@@ -122,6 +181,8 @@ export type PreparationWork =
     readonly origins: readonly string[];
     /** The directories and single files that are known to change. */
     readonly places: readonly string[];
+    /** The directories of programs, which are copied as a whole. */
+    readonly trees?: readonly Pick<ProgramTree, "path" | "bytes">[];
     /** The locally changed files that may be replaced or set aside. */
     readonly overwrites: readonly string[];
   };

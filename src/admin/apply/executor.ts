@@ -13,6 +13,7 @@ import { type Job, recheck, recordRevision } from "./job.ts";
 import { isCutOff, isUsed } from "./plan/agents.ts";
 import type { Ports } from "./ports.ts";
 import { checkKeeper, checkStopped } from "./release_checks.ts";
+import { copyServiceFiles } from "./service_transfer.ts";
 import { describeStep, type Step, STEP_KINDS } from "./steps.ts";
 import { asHarm, GroupFailed, Harmed, Watch } from "./watch.ts";
 import { writtenName } from "../../config/constraints/instances.ts";
@@ -92,6 +93,8 @@ export class Execution {
         return await nodes.order(step.node, { action: "replace-files" });
       case "push":
         return await this.#push(step.node);
+      case "copy-service-files":
+        return await copyServiceFiles(this.#ports, this.job, step);
       case "copy-data":
         return await copyData(this.#ports, step);
       case "confirm-failover":

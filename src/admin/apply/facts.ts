@@ -242,6 +242,8 @@ export interface HostFacts {
   readonly strays: readonly string[];
   /** Present if the node is a candidate of a new group whose origin is another node. */
   readonly preparation?: PreparationFacts | undefined;
+  /** The paths in /etc that installations have created, by the group for which they were made. */
+  readonly created?: Readonly<Record<string, readonly string[]>> | undefined;
   /** The problems that `check --host` reports and that no step removes. */
   readonly findings: readonly string[];
   /** The checks without an answer. They are reported, but must not prevent a repair. */

@@ -17,7 +17,7 @@ import type { NamedFile } from "../../resource/host/named_files.ts";
 import { digestOf, type Revision, type RevisionFile } from "../../revisions/revision.ts";
 import { draftFiles, type Shipment } from "./draft_files.ts";
 import type { Draft } from "../../revisions/drafts.ts";
-import type { Blueprint } from "./blueprint.ts";
+import type { Addition, Blueprint } from "./blueprint.ts";
 import { arrivingGroups } from "./plan/preparation.ts";
 
 /** The options that determine how the nodes are reached, and which files they receive. */
@@ -54,8 +54,8 @@ export class Fleet implements Nodes, AsyncDisposable {
   /** Null for a removed node that cannot be reached. */
   readonly #connections = new Map<string, Connection | null>();
   readonly #shipments = new Map<Target, Shipment[]>();
-  /** Each is made once, because the services are stopped later in the run. */
-  readonly #blueprints = new Map<string, Blueprint | null>();
+  /** The answers of the origins. Each is made once, because the services are stopped later in the run. */
+  readonly #descriptions = new Map<string, unknown>();
 
   constructor(origin: Origin, options: FleetOptions) {
     const config = this.#config = origin.target.config;
@@ -108,7 +108,7 @@ export class Fleet implements Nodes, AsyncDisposable {
     const first = await onAll(this.#members, ({ name }) => ask(name), failure);
     const blueprintsFor = await this.#describeServices(target.config, first);
     const hosts = await onAll(this.#members, async ({ name }) => {
-      const blueprints = blueprintsFor(name);
+      const blueprints = blueprintsFor.get(name) ?? [];
       return blueprints.length > 0
         ? await ask(name, blueprints)
         : first.find(({ node }) => node === name)!;
@@ -195,17 +195,35 @@ export class Fleet implements Nodes, AsyncDisposable {
   async #describeServices(
     config: Config,
     hosts: readonly HostFacts[],
-  ): Promise<(node: string) => Blueprint[]> {
-    if (this.#origin.revision !== undefined) return () => [];
-    const groups = arrivingGroups(config, hosts)
-      .filter(({ origin }) => hosts.some(({ node }) => node === origin));
-    for (const { name: group, origin } of groups.filter((it) => !this.#blueprints.has(it.name))) {
-      const answer = await this.#ask(origin!, { action: "describe-services", group });
-      this.#blueprints.set(group, answer as Blueprint | null);
+  ): Promise<Map<string, Blueprint[]>> {
+    const found = new Map(hosts.map(({ node }) => [node, [] as Blueprint[]]));
+    if (this.#origin.revision !== undefined) return found;
+    for (const { name: group, origin, candidates } of arrivingGroups(config, hosts)) {
+      if (!found.has(origin!)) continue;
+      const blueprint = await this.#describe<Blueprint | null>(origin!, {
+        action: "describe-services",
+        group,
+      });
+      if (blueprint === null) continue;
+      for (const host of hosts.filter(({ node }) => node !== origin && candidates.includes(node))) {
+        const [created = [], room] = [host.created?.[group], blueprint.machine?.room];
+        const addition = created.length > 0 && room !== undefined &&
+          await this.#describe<Addition>(origin!, {
+            action: "describe-addition",
+            group,
+            created,
+            room,
+          });
+        found.get(host.node)!.push({ ...blueprint, ...addition && { addition } });
+      }
     }
-    return (node) =>
-      groups.filter(({ origin, candidates }) => origin !== node && candidates.includes(node))
-        .flatMap(({ name }) => this.#blueprints.get(name) ?? []);
+    return found;
+  }
+
+  async #describe<T>(origin: string, request: Request): Promise<T> {
+    const key = JSON.stringify(request);
+    if (!this.#descriptions.has(key)) this.#descriptions.set(key, await this.#ask(origin, request));
+    return this.#descriptions.get(key) as T;
   }
 
   /** The files are read once, so that an edit during the run cannot become a part of it. */

@@ -1,14 +1,20 @@
 /** Describes the steps that prepare a node for the services of a new group. */
-import { listed } from "../../base/format.ts";
+import { formatBytes, listed } from "../../base/format.ts";
 import type { AccountAdditions, NewAccount, PreparationWork, Renumbering } from "./blueprint.ts";
 
 /** A mail server may have thousands of users. `--json` prints all of them. */
 const MAX_NAMED = 12;
 
 /** Joins names, and counts those beyond a limit. */
-export function abridged(names: readonly string[]): string {
-  if (names.length <= MAX_NAMED + 1) return listed(names);
-  return listed([...names.slice(0, MAX_NAMED), `${names.length - MAX_NAMED} more`]);
+export function abridged(names: readonly string[], limit = MAX_NAMED): string {
+  if (names.length <= limit + 1) return listed(names);
+  return listed([...names.slice(0, limit), `${names.length - limit} more`]);
+}
+
+/** A directory such as /etc/postfix stands for its files, unless many services share it. */
+export function placeOf(path: string): string {
+  return /^\/etc\/(?!(systemd|default|sysconfig|pam\.d|ssl|pki|security|apparmor\.d|init\.d|cron\.\w+)\/)[^/]+/
+    .exec(path)?.[0] ?? path;
 }
 
 /** Lists changes of ids, as in `user ntp from 104 to 999`. */
@@ -42,6 +48,8 @@ export function describePreparation(step: PreparationWork): string {
     case "copy-service-files":
       return `copy the services' configuration from ${listed(step.origins)}` +
         (step.places.length > 0 ? ` (${abridged(step.places)})` : "") +
+        (step.trees ?? []).map(({ path, bytes }) => `, and all of ${path} (${formatBytes(bytes)})`)
+          .join("") +
         (step.overwrites.length > 0
           ? `, and set aside the locally changed ${listed(step.overwrites)}`
           : "");

@@ -2,11 +2,12 @@
 import type { AgentCommand } from "../../api/commands.ts";
 import type { PathsConfig } from "../../config/types.ts";
 import type { FileTransfer } from "../remote/messages.ts";
-import type { Blueprint } from "./blueprint.ts";
+import type { AdditionRequest, Blueprint } from "./blueprint.ts";
 import type { Login, Pending, Socket } from "./facts.ts";
 import type { HostWork } from "./steps.ts";
 import type { NamedFile } from "../../resource/host/named_files.ts";
 import type { Provenance, Revision, RevisionFile } from "../../revisions/revision.ts";
+import type { Copied } from "../../resource/comparison/copied.ts";
 import type { HostPort } from "../../base/ip.ts";
 
 /** The prefix of every message, which includes the version of this protocol. */
@@ -28,6 +29,9 @@ export type Order =
   | { readonly action: "record"; readonly number: number; readonly provenance: Provenance }
   /** An earlier revision of another node, with the contents of its scripts in Base64. */
   | { readonly action: "import"; readonly revision: Revision; readonly scripts: readonly string[] }
+  /** The next piece of `read-tree`. The step `copy-service-files` puts the directory in place. */
+  | { readonly action: "write-tree"; readonly path: string; readonly base64: string | null }
+  | { readonly action: "record-copied"; readonly group: string; readonly copied: Copied }
   | { readonly action: "name-keeper"; readonly keeper: string }
   | { readonly action: "save-rejected"; readonly text: string }
   | { readonly action: "command"; readonly command: AgentCommand };
@@ -42,6 +46,8 @@ export type Probe =
   }
   /** The only element is the progress of `copy-data`, or null after its end. */
   | { readonly action: "copy-progress" }
+  /** The only element is the next piece of a directory's archive in Base64, or null after its end. */
+  | { readonly action: "read-tree"; readonly group: string; readonly path: string }
   | { readonly action: "find-holders"; readonly ids: readonly string[] }
   | { readonly action: "test-scripts"; readonly paths: readonly string[] }
   | { readonly action: "run-checks"; readonly names: readonly string[] };
@@ -69,6 +75,7 @@ export type Request =
     readonly stored?: RevisionFile | undefined;
   }
   | { readonly action: "describe-services"; readonly group: string }
+  | { readonly action: "describe-addition" } & AdditionRequest
   | {
     readonly action: "survey";
     readonly hash: string;

@@ -8,6 +8,7 @@ import { reasonOf } from "../../os/disk/file_errors.ts";
 import { isWithin } from "../../os/disk/mount_table.ts";
 import { runToEnd } from "../../os/process/run_program.ts";
 import type { SshOptions } from "../../os/process/ssh.ts";
+import { copiedPaths } from "../../resource/comparison/copied.ts";
 import { isLocalFile, matcherOf } from "../../resource/comparison/exclusions.ts";
 import { FileView } from "../../resource/comparison/file_view.ts";
 import { mountsOf } from "../../resource/comparison/subjects.ts";
@@ -71,30 +72,37 @@ export async function runCopyFiles(options: Options): Promise<number> {
   }
 }
 
-/**
- * Reads files for a copy. Each follows its directories, and a link follows its target.
- *
- * @param refused receives the reason why a file is left out. By default, that reason is thrown.
- */
+interface PackOptions {
+  /** Receives the reason why a file is left out. By default, that reason is thrown. */
+  readonly refused?: (error: CommandError, path: string) => void;
+  /** Files that count as listed in the key `compare`. */
+  readonly listed?: readonly string[];
+  /** Directories that are copied even if they are empty. */
+  readonly folders?: readonly string[];
+}
+
+/** Reads files for a copy. Each follows its directories, and a link follows its target. */
 export async function packServiceFiles(
   config: Config,
   paths: readonly string[],
-  refused?: (error: CommandError) => void,
+  { refused, listed = copiedPaths(config), folders = [] }: PackOptions = {},
 ): Promise<ServiceFile[]> {
+  const owners = new Map<string, Owners>();
   const view = new FileView(mountsOf(config));
   const files = new Map<string, ServiceFile>();
   const seen = new Set<string>();
   const addFolder = async (path: string) => {
     if (path === "/" || files.has(path)) return;
     await addFolder(dirname(path));
-    files.set(path, await attributesOf(path));
+    files.set(path, await attributesOf(path, owners));
   };
   const add = async (named: string, isTarget: boolean) => {
     const path = join((await view.resolve(dirname(named))).path, basename(named));
     if (seen.has(path) || isTarget && !view.isMounted(path) && !exists(path)) return;
     const refusal = view.isMounted(path)
       ? "it is on the mount of a group"
-      : whyKept(config, named) ?? whyKept(config, path) ?? whyUnfit(Deno.lstatSync(path));
+      : whyKept(config, named, listed) ?? whyKept(config, path, listed) ??
+        whyUnfit(Deno.lstatSync(path));
     // The link is still copied, and leads to the other node's own version.
     if (refusal !== null && isTarget) return;
     if (refusal !== null) throw new CommandError(`${named} is not copied: ${refusal}`, EXIT.usage);
@@ -104,7 +112,7 @@ export async function packServiceFiles(
     else await add(resolve(dirname(path), link), true);
     await addFolder(dirname(path));
     const content = link === undefined ? { base64: Deno.readFileSync(path).toBase64() } : { link };
-    files.set(path, { ...await attributesOf(path), ...content });
+    files.set(path, { ...await attributesOf(path, owners), ...content });
   };
   for (const path of paths) {
     await add(resolve(path), false).catch((error) => {
@@ -112,9 +120,10 @@ export async function packServiceFiles(
         ? error
         : new CommandError(`${path} cannot be read: ${reasonOf(error)}`, EXIT.usage);
       if (refused === undefined) throw reason;
-      refused(reason);
+      refused(reason, path);
     });
   }
+  for (const path of folders) await addFolder(path);
   return [...files.values()];
 }
 
@@ -124,7 +133,11 @@ async function isDangling(link: string, mounts: readonly string[]): Promise<bool
   return info === null && !view.isMounted(path);
 }
 
-function whyKept({ file, cluster, groups, volumes, paths }: Config, path: string): string | null {
+function whyKept(
+  { file, cluster, groups, volumes, paths }: Config,
+  path: string,
+  further: readonly string[],
+): string | null {
   if (path === resolve(file) || path === resolve(cluster.keyFile)) {
     return 'it belongs to the cluster. Run "bascule apply" instead';
   }
@@ -134,7 +147,7 @@ function whyKept({ file, cluster, groups, volumes, paths }: Config, path: string
     return "it is part of the state or of a replica of one node, and would damage another node";
   }
   const listed = groups.flatMap(({ compare = [] }) => compare);
-  if (isLocalFile(path, listed)) {
+  if (isLocalFile(path, [...listed, ...further])) {
     return "each machine has its own. If it must be equal, list it in the key compare of its group";
   }
   const excepted = groups.flatMap(({ compareExcept = [] }) => compareExcept);
@@ -148,15 +161,24 @@ function whyUnfit({ isFile, isSymlink, size }: Deno.FileInfo): string | null {
   return size > MAX_BYTES ? `it is larger than ${MAX_BYTES >> 20} MiB. Use "scp -p"` : null;
 }
 
-async function attributesOf(path: string): Promise<ServiceFile> {
-  const { mode, mtime, uid, gid, isDirectory, isSymlink } = Deno.lstatSync(path);
+type Owners = Pick<ServiceFile, "user" | "group">;
+
+async function ownersOf(path: string, { uid, gid }: Deno.FileInfo): Promise<Owners> {
   const { outcome, stdout } = await runToEnd(["stat", "-c", "%U:%G", path], STAT_TIMEOUT_MS);
   if (outcome !== "succeeded") throw new Error("stat did not report the owner");
   const [user, group] = stdout.trim().split(":").map((it) => it === "UNKNOWN" ? undefined : it);
+  return { user: user ?? uid!, group: group ?? gid! };
+}
+
+/** `known` saves a child process for each file. */
+async function attributesOf(path: string, known: Map<string, Owners>): Promise<ServiceFile> {
+  const info = Deno.lstatSync(path);
+  const { mode, mtime, uid, gid, isDirectory, isSymlink } = info;
+  const owners = known.get(`${uid}:${gid}`) ?? await ownersOf(path, info);
+  known.set(`${uid}:${gid}`, owners);
   return {
     path,
-    user: user ?? uid!,
-    group: group ?? gid!,
+    ...owners,
     mode: mode! & (isDirectory ? 0o3777 : 0o777),
     modified: Number(mtime),
     ...(!isSymlink && await packAttributes(path)),

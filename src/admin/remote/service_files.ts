@@ -16,6 +16,7 @@ import { findAccount, findGroup } from "../../resource/process/account.ts";
 import { hasSystemd } from "../../resource/systemd/systemctl.ts";
 import type { ServiceFile, ServiceParcel } from "./messages.ts";
 import { siblingPath } from "./replacement.ts";
+import { loadProfiles } from "./security_profiles.ts";
 import {
   type Attributes,
   readAttributes,
@@ -35,6 +36,8 @@ interface Local extends Pick<ServiceFile, "base64" | "link" | "mode" | "modified
 
 /** The files of one copy. */
 export class ServiceFiles {
+  /** Those of the lines of {@link replace} that concern security profiles. */
+  loaded: readonly string[] = [];
   readonly #staged: string[] = [];
   readonly #newFolders: string[] = [];
   readonly #unchanged: string[] = [];
@@ -78,6 +81,7 @@ export class ServiceFiles {
       const { outcome } = await runToEnd(["systemctl", "daemon-reload"], RELOAD_TIMEOUT_MS);
       if (outcome !== "succeeded") lines.push('"systemctl daemon-reload" failed. Run it again');
     }
+    lines.push(...this.loaded = await loadProfiles(this.#staged));
     return [...lines, ...this.#unchanged.map((path) => `${path} is already the same`)];
   }
 
@@ -157,7 +161,7 @@ export async function compareWithLocal(
 }
 
 /** Owners are copied by name, because the ids of system accounts often differ between machines. */
-async function idsOf({ user, group }: ServiceFile): Promise<Record<"uid" | "gid", number>> {
+export async function idsOf({ user, group }: ServiceFile): Promise<Record<"uid" | "gid", number>> {
   try {
     return {
       uid: typeof user === "number" ? user : (await findAccount(user)).uid,

@@ -35,6 +35,10 @@ export class FileCollection {
   readonly places = new Map<string, Resolved>();
   /** The entries that cannot be opened, because the runtime replaces the bytes that are not UTF-8. */
   readonly misnamed: string[] = [];
+  /** The directories that were read. */
+  readonly folders: string[] = [];
+  /** Whether the content behind a link counts even if the link leaves its root. */
+  readsBeyondRoots = true;
   readonly #view: FileView;
   readonly #query: Query;
   readonly #isExcluded: (path: string) => boolean;
@@ -70,14 +74,16 @@ export class FileCollection {
     const place = await this.#view.resolve(name);
     const { path, info } = place;
     if (info === null && basename(name).includes("\uFFFD")) this.misnamed.push(name);
+    const isBeyond = parents.length > 0 && !path.startsWith(`${parents[0]}/`);
     // A link such as /etc/httpd/modules leads to a directory that holds no configuration.
-    const leaves = info?.isDirectory && parents.length > 0 && !path.startsWith(`${parents[0]}/`) &&
+    const leaves = info?.isDirectory && isBeyond &&
       (isCommonFolder(path) || !path.startsWith("/etc/"));
     if (leaves || this.#isExcluded(path)) {
       this.items.push({ kind: "file", name, value: "not followed" });
     } else if (info?.isFile) {
       this.places.set(name, place);
-      const mayRead = this.#readsPrivate || this.#view.isPublic(place);
+      const mayRead = (this.#readsPrivate || this.#view.isPublic(place)) &&
+        (this.readsBeyondRoots || !isBeyond);
       this.items.push({
         kind: "file",
         name,
@@ -87,6 +93,7 @@ export class FileCollection {
         changed: Math.max(0, Number(info.ctime)),
       });
     } else if (info?.isDirectory && !parents.includes(path)) {
+      this.folders.push(path);
       const entries: string[] = [];
       for await (const entry of Deno.readDir(path)) {
         if (!this.#isExcluded(join(name, entry.name))) entries.push(join(name, entry.name));

@@ -4,7 +4,8 @@ import { findAccount, findGroup } from "../process/account.ts";
 import { systemPath } from "../process/busybox.ts";
 import { MissingPrerequisite } from "../process/prerequisite_watch.ts";
 import { observedAccounts } from "./accounts.ts";
-import { isLocalFile, matcherOf } from "./exclusions.ts";
+import { type Copied, copiedIn, unionOf } from "./copied.ts";
+import { isLocalFile, isMachineFile, matcherOf } from "./exclusions.ts";
 import { FileView, type Resolved } from "./file_view.ts";
 import { digestOfFile, FileCollection } from "./files.ts";
 import { type Inventory, type Item, MAX_ITEMS, MISSING, UNREAD } from "./inventory.ts";
@@ -12,6 +13,7 @@ import { packageRoots } from "./package_files.ts";
 import { findManager, type PackageManager, type Query, withParts } from "./packages.ts";
 import { blockedFiles, type Reader, readerOfUnit } from "./readers.ts";
 import type { Lead, Subject } from "./subjects.ts";
+import { digestOfTree } from "./trees.ts";
 import { unitLeads } from "./units.ts";
 
 /** Each reader costs a child process in every scan. */
@@ -23,6 +25,8 @@ export interface ScanPorts {
   unitSettings(unit: string): Promise<string[]>;
   /** The files that the agents compare in other ways, such as the scripts of resources. */
   readonly covered: readonly string[];
+  /** Present on the origin of a new group. The `trees` are copied as a whole, and are not read. */
+  readonly arrival?: { readonly trees: readonly string[] };
 }
 
 /** One scan. Afterwards, its view tells whether the result is still current. */
@@ -42,6 +46,7 @@ export class Scan {
   readonly #followed = new Set<string>();
   /** A profile comes from the network, so it must not cause the digest of a private file. */
   #followsProfile = false;
+  #copied: Copied = unionOf();
   #manager: Promise<PackageManager | null> | undefined;
 
   constructor(subject: Subject, ports: ScanPorts) {
@@ -50,8 +55,10 @@ export class Scan {
     this.view = new FileView(subject.mounts);
     this.#isExcepted = matcherOf(subject.except);
     const listed = subject.leads.filter(({ kind }) => kind === "listed").map(({ name }) => name);
+    const isLocal = ports.arrival ? isMachineFile : isLocalFile;
     const isExcluded = (path: string) =>
-      this.#isExcepted(path) || isLocalFile(path, listed) ||
+      this.#isExcepted(path) || this.#copied.except.includes(path) ||
+      isLocal(path, listed) && isLocal(path, this.#copied.paths) ||
       ports.covered.includes(path) && !listed.includes(path);
     this.#files = new FileCollection(this.view, ports.query, isExcluded);
   }
@@ -60,8 +67,10 @@ export class Scan {
   async run(): Promise<Inventory> {
     const items = () => [...this.#items.values(), ...this.#files.items];
     try {
+      this.#copied = await this.#recallCopied();
       for (const lead of this.#subject.leads) await this.#service(lead);
       await this.#files.read(true);
+      await this.#followCopied();
       const accounts = await this.#profile();
       if (items().length > MAX_ITEMS) throw new Error(`there are more than ${MAX_ITEMS} files`);
       const roots = [...this.#files.roots].slice(0, MAX_ITEMS);
@@ -73,6 +82,28 @@ export class Scan {
       const failure = errorMessage(error).slice(0, 500);
       return { roots: [], items: items().slice(0, MAX_ITEMS), failure };
     }
+  }
+
+  async #recallCopied(): Promise<Copied> {
+    const [{ copied }, { arrival }] = [this.#subject, this.#ports];
+    if (arrival !== undefined || copied === undefined) return unionOf(arrival);
+    const { path, info } = await this.view.resolve(copied.file);
+    return copiedIn(info ? await Deno.readTextFile(path) : "", copied);
+  }
+
+  /** The directory of a library may have links to its programs, whose versions need not be equal. */
+  async #followCopied(): Promise<void> {
+    const { paths, trees, packages } = this.#copied;
+    for (const name of packages) await this.#package(name);
+    for (const name of this.#ports.arrival ? [] : trees) {
+      const tree = await digestOfTree(name, this.view, this.#isExcepted);
+      const found = tree && { value: `${Deno.build.arch} ${tree.digest}`, modified: tree.modified };
+      this.#add({ kind: "program", name, value: MISSING, ...found });
+    }
+    for (const path of paths) this.#files.add(path);
+    this.#files.readsBeyondRoots = false;
+    await this.#files.read(true);
+    this.#files.readsBeyondRoots = true;
   }
 
   /**
@@ -168,6 +199,7 @@ export class Scan {
   }
 
   async #listed(name: string): Promise<void> {
+    if (this.#copied.trees.includes(name)) return;
     const { path, info } = await this.view.resolve(name);
     this.#files.roots.add(name);
     if (info === null && !this.view.isMounted(path)) {

@@ -3,6 +3,7 @@ import { basename, resolve } from "node:path";
 import { writtenName } from "../../config/constraints/instances.ts";
 import type { Config, GroupConfig, ResourceConfig } from "../../config/types.ts";
 import { isGenericProgram, isInterpreter } from "../process/generic_programs.ts";
+import { type CopiedPlace, copiedPlace } from "./copied.ts";
 import { type Observed, observedOf, type ProfileOf } from "./observed.ts";
 
 /** Something that a service depends on, or that leads to such things. */
@@ -25,6 +26,7 @@ export interface Subject {
   readonly hasStorage: boolean;
   /** The mounts of all groups. They are never accessed, because they may be frozen. */
   readonly mounts: readonly string[];
+  readonly copied?: CopiedPlace;
 }
 
 const INSTALLED = /^\/(usr|s?bin|lib|opt|etc)\//;
@@ -49,7 +51,8 @@ export function subjectsOf(config: Config, profileOf: ProfileOf = () => undefine
     if ([leads, ...Object.values(observed)].every(({ length }) => length === 0)) return [];
     const hasStorage = [instances[0]!, ...partners].some(hasMount) ||
       compare.some((entry) => /^(user|group):/.test(entry));
-    return [{ group, nodes, leads, observed, except, hasStorage, mounts }];
+    const copied = copiedPlace(config, instances[0]!);
+    return [{ group, nodes, leads, observed, except, hasStorage, mounts, copied }];
   });
 }
 

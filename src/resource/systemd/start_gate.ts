@@ -29,9 +29,9 @@ export interface Gate {
   /** The state directory of the agent, which may not be the only one on the machine. */
   readonly owner: string;
   /** The executable of bascule. The gate is open if it does not exist. */
-  readonly program: string;
-  /** The text of the unit's other files. */
-  readonly definition: string;
+  readonly program?: string;
+  /** The text of the unit's other files, unless the unit has not been installed yet. */
+  readonly definition?: string;
 }
 
 /** The file of a unit's gate. It applies late, because a drop-in can reset all earlier conditions. */
@@ -56,10 +56,10 @@ export function gatedUnitOf(resource: ResourceConfig): string | undefined {
 }
 
 /** The content of a gate. */
-export function gateText({ main, owner, program, definition }: Gate): string {
+export function gateText({ main, owner, program, definition = "" }: Gate): string {
   const title = [...definition.matchAll(/^Description=(.*[^\\\s])\s*$/gm)].at(-1)?.[1] ?? "%n";
   const permits = literal(permitPath(main.replaceAll("\\", "\\\\"), "*"));
-  const conditions = ALTERNATIVE.test(definition)
+  const conditions = program === undefined || ALTERNATIVE.test(definition)
     ? [`ConditionPathExistsGlob=${permits}`]
     : [`ConditionPathExistsGlob=|${permits}`, `ConditionPathExists=|!${literal(program)}`];
   return [

@@ -15,7 +15,7 @@ import { type NodeFile, RevisionStore } from "../../../revisions/store.ts";
  * `pending` is the remaining work of a run, and `format-VOLUME` the progress of a new
  * file system. `taken` is the former state of the resources that a run has taken over, `restore-VOLUME`
  * the set of a restored backup, and `upgraded` the incarnation of an agent whose executable was replaced.
- * `installed` is the progress of the preparation for new groups.
+ * `installed` is the progress of the preparation for new groups, and `copied` its result.
  * `HostFacts` describes `undone` and `keeper`.
  */
 type Name =
@@ -27,6 +27,7 @@ type Name =
   | "taken"
   | "upgraded"
   | "installed"
+  | "copied"
   | `${"format" | "restore"}-${string}`;
 
 const pathOf = ({ paths }: Config, name: Name) => statePath(paths.state, `apply-${name}.json`);

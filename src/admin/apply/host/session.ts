@@ -40,7 +40,9 @@ import { EarlyCopy } from "./origin/transfer.ts";
 import { PortProbes } from "./port_probes.ts";
 import { type FileProbe, tryStaged } from "./trial.ts";
 import { describeServices } from "./preparation/origin.ts";
-import { prepareNode } from "./preparation/preparation.ts";
+import { describeAddition } from "./preparation/origin_files.ts";
+import { prepareNode, query, recordCopied } from "./preparation/preparation.ts";
+import { TreeStream } from "./preparation/program_trees.ts";
 import { inspectUpgrade } from "./upgrade.ts";
 
 /** A sender that has not even sent a ping for this long is considered dead. */
@@ -76,6 +78,7 @@ class Session {
   readonly #terminal: Terminal;
   readonly #files = new Replacement();
   readonly #probes = new PortProbes();
+  readonly #trees = new TreeStream();
   #copy: EarlyCopy | undefined;
   #hasProgram: boolean;
   #lock: Deno.FsFile | undefined;
@@ -116,6 +119,10 @@ class Session {
         return this.#survey(request);
       case "describe-services":
         return describeServices(this.#target!.config, request.group);
+      case "describe-addition":
+        return describeAddition(this.#target!.config, request, query);
+      case "read-tree":
+        return this.#trees.read(this.#target!.config, request.group, request.path).then(Array.of);
       case "listen":
         return this.#probes.listen(request.sockets, request.token);
       case "reach":
@@ -138,6 +145,7 @@ class Session {
 
   async close(): Promise<void> {
     await this.#copy?.end();
+    await this.#trees.close();
     await this.#probes.close();
     this.#files.undo();
     this.#lock?.close();
@@ -208,6 +216,10 @@ class Session {
         stageFiles(this.#files, node, this.#target!);
         this.#lock ??= lockFolderOf(file);
         return this.#files.replace();
+      case "write-tree":
+        return this.#trees.write(order.path, order.base64);
+      case "record-copied":
+        return recordCopied(config, order.group, order.copied);
       case "copy-data":
         return void (this.#copy = new EarlyCopy({ config, node, volume: order.volume }));
       case "drill":

@@ -26,6 +26,7 @@ import { bootFindings, systemAddresses } from "./addresses.ts";
 import type { Blueprint } from "../blueprint.ts";
 import { preparationWork } from "../plan/preparation.ts";
 import { inspectPreparation } from "./preparation/preparation.ts";
+import { recallProgress } from "./preparation/progress.ts";
 import { spaceFindings } from "./free_space.ts";
 
 /** The agent's status, or null if no agent is running. Throws if the agent does not answer. */
@@ -105,6 +106,7 @@ export async function surveyHost(
     needsGates: await needsGates(config, node, prepares),
     strays: await findStrays(config, node, status),
     preparation,
+    created: recallProgress(config).created,
     findings,
     unanswered: textsOf(checked, "unknown"),
   };

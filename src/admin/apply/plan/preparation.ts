@@ -5,7 +5,7 @@ import { parseConfig } from "../../../config/parse.ts";
 import type { Config, GroupConfig } from "../../../config/types.ts";
 import type { PreparationFacts, PreparationWork } from "../blueprint.ts";
 import type { HostFacts } from "../facts.ts";
-import { abridged, describeRenumberings, exceptionAdvice } from "../preparation_text.ts";
+import { abridged, describeRenumberings, exceptionAdvice, placeOf } from "../preparation_text.ts";
 import type { Step } from "../steps.ts";
 import { type Situation, step } from "./situation.ts";
 
@@ -91,6 +91,14 @@ export function preparationSteps(situation: Situation): Step[] {
     if (facts === undefined) return [];
     obstacles.push(...facts.obstacles, ...renumberingObstacles(situation, node, facts));
     notes.push(...facts.notes);
+    if (facts.copied === undefined) {
+      notes.push(
+        `${node} or ${
+          listed(facts.origins)
+        } has an older bascule, which may miss settings of the ` +
+          "services and directories of their programs. To upgrade the nodes, add --upgrade",
+      );
+    }
     const work = preparationWork(facts);
     if (work.length > 0) {
       notes.push(
@@ -107,22 +115,23 @@ export function preparationSteps(situation: Situation): Step[] {
 export function preparationWork(facts: PreparationFacts): PreparationWork[] {
   const { renumberings, restarts, additions, packages, origins, changedLocally } = facts;
   const paths = [...facts.differing, ...facts.surplus];
-  const places = [...new Set(paths.map(placeOf))].sort();
+  const places = [...new Set([...paths, ...facts.expected ?? []].map(placeOf))].sort();
+  const trees = (facts.trees ?? []).map(({ path, bytes }) => ({ path, bytes }));
   const work: (PreparationWork | false)[] = [
     renumberings.length + restarts.length > 0 &&
     { action: "renumber-accounts", renumberings, restarts },
     Object.values(additions).flat().length > 0 && { action: "create-accounts", ...additions },
     packages !== null && { action: "install-packages", packages },
-    (packages !== null || paths.length > 0) &&
-    { action: "copy-service-files", origins, places, overwrites: changedLocally },
+    (packages !== null || paths.length + trees.length > 0) &&
+    {
+      action: "copy-service-files",
+      origins,
+      places,
+      overwrites: changedLocally,
+      ...trees.length > 0 && { trees },
+    },
   ];
   return work.filter((each) => each !== false);
-}
-
-/** A directory such as /etc/postfix stands for its files, unless many services share it. */
-function placeOf(path: string): string {
-  return /^\/etc\/(?!(systemd|default|sysconfig|pam\.d|ssl|pki|security)\/)[^/]+/.exec(path)?.[0] ??
-    path;
 }
 
 /** The files that only `--overwrite` may replace. */

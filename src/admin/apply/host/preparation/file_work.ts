@@ -16,29 +16,36 @@ import { replacedFolder } from "../../plan/preparation.ts";
 import { abridged } from "../../preparation_text.ts";
 import { shelterOf } from "../origin/aside.ts";
 import { runProgram } from "../programs.ts";
+import { alignFolders, deletedOnOrigin, wantedFiles } from "./addition.ts";
 import { openDatabase } from "./package_database.ts";
 import { installedFileTest, type Site } from "./package_work.ts";
+import { type DifferingTree, differingTrees, installTree } from "./program_trees.ts";
 
-type FileFacts = Pick<PreparationFacts, "differing" | "surplus" | "changedLocally">;
+/** How the files of this node differ from the blueprints. */
+export interface FileFacts
+  extends Pick<PreparationFacts, "differing" | "surplus" | "changedLocally"> {
+  readonly files: readonly ServiceFile[];
+  readonly trees: readonly DifferingTree[];
+  /** The files that differ, and that the node keeps because it has generated its own. */
+  readonly kept: readonly string[];
+}
 
 const isFolder = ({ base64, link }: ServiceFile) => base64 === undefined && link === undefined;
 
-function filesOf({ blueprints }: Site): ServiceFile[] {
-  return [...new Map(blueprints.flatMap(({ files }) => files).map((it) => [it.path, it])).values()];
-}
-
 /** The local directories in whose place the origin has a symbolic link. */
-function displacedFolders(site: Site): string[] {
-  return filesOf(site).filter(({ path, link }) =>
+function displacedFolders(files: readonly ServiceFile[]): string[] {
+  return files.filter(({ path, link }) =>
     link !== undefined && exists(path) && Deno.lstatSync(path).isDirectory
   ).map(({ path }) => path);
 }
 
-/** Why such directories cannot make way for their links. */
-export async function displacementObstacles(site: Site): Promise<string[]> {
+/** Why such directories, and those of programs, cannot make way for the origin's. */
+export async function displacementObstacles({ files, trees }: FileFacts): Promise<string[]> {
   const mounts = (await mountTable()).map(({ path }) => path);
-  return displacedFolders(site).flatMap((path) => {
-    const problem = `${path} must become a symbolic link, but`;
+  const replaced = trees.map(({ path }) => path).filter(exists);
+  return [...displacedFolders(files), ...replaced].flatMap((path) => {
+    const change = replaced.includes(path) ? "be replaced" : "become a symbolic link";
+    const problem = `${path} must ${change}, but`;
     if (mounts.some((it) => isWithin(it, path))) {
       return `${problem} a file system is mounted there. Unmount it`;
     }
@@ -49,30 +56,39 @@ export async function displacementObstacles(site: Site): Promise<string[]> {
 /** Changes nothing. */
 export async function inspectFiles(site: Site): Promise<FileFacts> {
   const { config, blueprints, query } = site;
+  const wanted = (await Promise.all(blueprints.map(wantedFiles))).flat();
+  const files = [...new Map(wanted.map((it) => [it.path, it])).values()];
   const [differing, atRisk, widened]: [string[], string[], string[]] = [[], [], []];
-  for (const file of filesOf(site).filter((each) => !isFolder(each))) {
+  for (const file of files.filter((each) => !isFolder(each))) {
     const result = await compareWithLocal(file);
     if (result !== "same") differing.push(file.path);
     if (result !== "same" && await mayWidenAccess(file)) widened.push(file.path);
     else if (result === "other-content") atRisk.push(file.path);
   }
+  const database = await openDatabase(query);
   const surplus = [];
-  for (const blueprint of blueprints) surplus.push(...await surplusFiles(site, blueprint));
+  for (const blueprint of blueprints) {
+    surplus.push(...await surplusFiles(site, blueprint, files));
+    surplus.push(...await deletedOnOrigin(blueprint, database));
+  }
   const isInstalled = installedFileTest(config);
   const doubtful = [...atRisk, ...surplus].filter((path) => !isInstalled(path));
   const regular = doubtful.filter((path) => Deno.lstatSync(path).isFile);
-  const packaged = await (await openDatabase(query))?.unchanged(regular) ?? [];
+  const packaged = await database?.unchanged(regular) ?? [];
   const changed = [
     ...doubtful.filter((path) => !packaged.includes(path)),
     ...widened.filter((path) => !isInstalled(path)),
   ];
   // A machine keeps a file such as /etc/mailname, but a compiled table must follow its source.
   const compared = config.groups.flatMap(({ compare = [] }) => compare);
-  const own = changed.filter((path) => isLocalFile(path, compared));
+  const kept = changed.filter((path) => isLocalFile(path, compared));
+  const trees = await differingTrees(config, blueprints);
+  const own = trees.filter(({ isOwn }) => isOwn).map(({ path }) => path);
   return {
-    differing: differing.filter((path) => !own.includes(path) || path.endsWith(".db")),
+    ...{ files, trees, kept },
+    differing: differing.filter((path) => !kept.includes(path) || path.endsWith(".db")),
     surplus: [...new Set(surplus)],
-    changedLocally: [...new Set(changed.filter((path) => !own.includes(path)))],
+    changedLocally: [...new Set([...changed.filter((path) => !kept.includes(path)), ...own])],
   };
 }
 
@@ -86,23 +102,33 @@ export async function mayWidenAccess(file: ServiceFile): Promise<boolean> {
 }
 
 /** A default site or module that was disabled on the origin would change the service, or break it. */
-async function surplusFiles(site: Site, { group, roots, present }: Blueprint): Promise<string[]> {
-  const { config, query } = site;
+async function surplusFiles(
+  { config, query }: Site,
+  { group, addition, machine, ...blueprint }: Blueprint,
+  files: readonly ServiceFile[],
+): Promise<string[]> {
   const { compare = [], compareExcept = [] } = config.groups.find(({ name }) => name === group)!;
   const [view, isExcepted] = [new FileView(mountsOf(config)), matcherOf(compareExcept)];
-  const displaced = displacedFolders(site);
+  const replaced = [...displacedFolders(files), ...machine?.trees.map(({ path }) => path) ?? []];
   const isSkipped = (path: string) =>
-    isExcepted(path) || isLocalFile(path, compare) || displaced.some((it) => isWithin(path, it));
-  const found = new FileCollection(view, query, isSkipped);
-  for (const root of roots) found.add(root);
-  await found.read(false);
+    isExcepted(path) || isLocalFile(path, compare) || replaced.some((it) => isWithin(path, it));
+  const names = [];
+  // A collection has a limited number of files.
+  for (const some of [blueprint.roots, ...addition?.roots.map((root) => [root]) ?? []]) {
+    const found = new FileCollection(view, query, isSkipped);
+    for (const root of some) found.add(root);
+    await found.read(false);
+    names.push(...found.items.map(({ name }) => name));
+  }
+  const roots = [...blueprint.roots, ...addition?.roots ?? []];
   const kept = new Set([
-    ...present,
-    ...[...filesOf(site), ...referencedFiles(config)].map(({ path }) => path),
+    ...blueprint.present,
+    ...addition?.present ?? [],
+    ...[...files, ...referencedFiles(config)].map(({ path }) => path),
     resolve(config.cluster.keyFile),
   ]);
   const surplus = [];
-  for (const { name } of found.items.filter(({ name }) => !kept.has(name))) {
+  for (const name of names.filter((each) => !kept.has(each))) {
     const path = join((await view.resolve(dirname(name))).path, basename(name));
     const isSettings = /^(\/usr\/local)?\/etc\//.test(path) ||
       compare.some((it) => isWithin(path, it));
@@ -119,7 +145,7 @@ export async function copyFiles(
   say: (line: string) => void,
 ): Promise<void> {
   const { config } = site;
-  const { differing, surplus, changedLocally } = await inspectFiles(site);
+  const { files, trees, differing, surplus, changedLocally } = await inspectFiles(site);
   const unasked = changedLocally.filter((path) => !overwrites.includes(path));
   if (unasked.length > 0) {
     throw new CommandError(`${abridged(unasked)} changed after the plan was made`);
@@ -127,11 +153,15 @@ export async function copyFiles(
   // The folder for the previous files is private, and its parent must not inherit that.
   Deno.mkdirSync(dirname(config.file), { recursive: true });
   const replaced = differing.filter(exists).length;
-  const displaced = displacedFolders(site);
+  const displaced = displacedFolders(files);
+  for (const tree of trees) {
+    const aside = await installTree(config, tree);
+    say(`copied ${tree.path}${aside ? `, and moved the previous directory to ${aside}` : ""}`);
+  }
   const copy = new ServiceFiles(shelterOf);
   try {
     await copy.stage({
-      files: filesOf(site).filter((file) => isFolder(file) || differing.includes(file.path))
+      files: files.filter((file) => isFolder(file) || differing.includes(file.path))
         // Postfix warns about a table that is older than its source, which may just have been installed.
         .map((file) => file.path.endsWith(".db") ? { ...file, modified: Date.now() } : file),
       mounts: mountsOf(config),
@@ -142,9 +172,13 @@ export async function copyFiles(
   } finally {
     copy.close();
   }
+  for (const blueprint of site.blueprints) await alignFolders(blueprint);
   // A generator may read the configuration, as that of Postfix does.
   if (hasSystemd()) await runProgram("systemctl", "daemon-reload");
   say(`created ${count(differing.length - replaced, "file")}, and replaced ${replaced}`);
-  for (const path of displaced) say(`moved the directory ${path} to ${shelterOf(path)}`);
+  for (const line of copy.loaded) say(line);
+  for (const path of displaced) {
+    say(`moved the directory ${path} to ${shelterOf(path)}`);
+  }
   if (surplus.length > 0) say(`moved ${listed(surplus)} to ${replacedFolder(config)}`);
 }

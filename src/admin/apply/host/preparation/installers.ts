@@ -10,8 +10,9 @@ const QUERY_TIMEOUT_MS = 300_000;
  * With SYSTEMD_OFFLINE, systemctl ignores the starts and restarts that the scripts of packages request
  * (https://systemd.io/ENVIRONMENT). Unlike a policy-rc.d or a masked unit, it ends with the process.
  */
+export const OFFLINE = "SYSTEMD_OFFLINE=1";
+/** No script asks a question, or restarts the services that use an old library. */
 export const QUIET_ENVIRONMENT = [
-  "SYSTEMD_OFFLINE=1",
   "DEBIAN_FRONTEND=noninteractive",
   "NEEDRESTART_SUSPEND=1",
   "UCF_FORCE_CONFFOLD=1",
@@ -37,6 +38,31 @@ export function replacedByZypper(output: string): string[] {
     .flatMap(([, names]) => names!.trim().split(/\s+/));
 }
 
+/**
+ * The beginning that the corrections of a version share with it: `15.` for 15.6, and `1:10.11.` for
+ * 1:10.11.6. A version that is a date has none.
+ */
+export function seriesOf(version: string): string | undefined {
+  return /^(\d+:)?(\d{1,3}\.\d+\.(?=\d)|\d{1,3}\.|\d{1,3}(?!\d))/.exec(version)?.[0];
+}
+
+/** The repositories often offer only the newest correction. Another series could convert the data. */
+export function requestsOf(
+  { exactly, ofSeries }: Installer,
+  packages: readonly WantedPackage[],
+): string[][] {
+  const similar = packages.flatMap(({ name, version }) => {
+    const series = seriesOf(version);
+    return series === undefined ? name : ofSeries(name, series);
+  });
+  // zypper accepts its options only once, and before the packages.
+  const isOption = (word: string) => word.startsWith("--");
+  return [
+    packages.map((each) => each.version ? exactly(each) : each.name),
+    [...new Set(similar.filter(isOption)), ...similar.filter((word) => !isOption(word))],
+  ];
+}
+
 /** A program that installs packages from repositories. */
 export interface Installer {
   /** The command as an administrator would type it, without the packages. */
@@ -52,11 +78,14 @@ export interface Installer {
   replaced(output: string): string[];
   /** The argument that requests the origin's version. */
   exactly(wanted: WantedPackage): string;
+  /** The arguments that request any version with this beginning, such as `1:10.11.`. */
+  ofSeries(name: string, series: string): string[];
   /** The installed packages that are in the way, as far as that is known without the network. */
   conflicts?(names: readonly string[]): Promise<string[]>;
 }
 
-const INSTALLERS: Record<string, Installer & { readonly format: string }> = {
+/** By the name of the program. */
+export const INSTALLERS: Record<string, Installer & { readonly format: string }> = {
   "apt-get": {
     format: "deb",
     manual: "apt-get install",
@@ -69,6 +98,7 @@ const INSTALLERS: Record<string, Installer & { readonly format: string }> = {
     simulate: ["--simulate"],
     replaced: replacedByApt,
     exactly: ({ name, version }) => `${name}=${version}`,
+    ofSeries: (name, series) => [`${name}=${series}*`],
     async conflicts(names) {
       const command = ["apt-get", "install", "--simulate", "--no-install-recommends", ...names];
       const { stdout } = await runToEnd(command, QUERY_TIMEOUT_MS, { LC_ALL: "C" });
@@ -83,6 +113,7 @@ const INSTALLERS: Record<string, Installer & { readonly format: string }> = {
     simulate: ["--assumeno"],
     replaced: replacedByDnf,
     exactly: ({ name, version }) => `${name}-${version}`,
+    ofSeries: (name, series) => [`${name}-${series}*`],
   },
   zypper: {
     format: "rpm",
@@ -91,6 +122,10 @@ const INSTALLERS: Record<string, Installer & { readonly format: string }> = {
     simulate: ["--dry-run"],
     replaced: replacedByZypper,
     exactly: ({ name, version }) => `${name}=${version}`,
+    ofSeries(name, series) {
+      const [, start, last] = /^(.*?)(\d+)\.?$/.exec(series)!;
+      return ["--capability", `${name}>=${start}${last}`, `${name}<${start}${Number(last) + 1}`];
+    },
   },
 };
 

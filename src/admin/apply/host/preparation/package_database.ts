@@ -12,12 +12,14 @@ import {
 /** The algorithms by the length of their digests. rpm records the one that built the package. */
 const ALGORITHMS = new Map([[32, "md5"], [40, "sha1"], [64, "sha256"], [128, "sha512"]]);
 
+const BATCH = 2000;
+
 /** The package manager of this machine, with further questions. */
 export interface PackageDatabase extends PackageManager {
   readonly format: "deb" | "rpm";
   /** The completely installed packages, with the versions by which they are requested. */
   installed(): Promise<Package[]>;
-  /** The package of each of these files that has one. */
+  /** The package of each of these paths that belongs to exactly one. */
   ownersOf(paths: readonly string[]): Promise<Map<string, string>>;
   /** Those of these regular files that have the content that their package has delivered. */
   unchanged(paths: readonly string[]): Promise<string[]>;
@@ -52,11 +54,12 @@ function dpkgDatabase(manager: PackageManager, query: Query): PackageDatabase {
     async ownersOf(paths) {
       const names = new Set(paths.map(short).flatMap((path) => [path, `/usr${path}`]));
       const patterns = [...names].map((path) => path.replace(/[*?[\\]/g, "\\$&"));
-      const owners = new Map<string, string>();
-      for (const line of paths.length > 0 ? await query("dpkg-query", "-S", ...patterns) : []) {
-        const [, name, path] = /^([\w.+-]+)(?::\w+)?(?:, .*)?: (\/.*)/.exec(line) ?? [];
-        if (name !== undefined) owners.set(short(path!), name);
+      const pairs: [string, string][] = [];
+      for (const line of await inBatches(patterns, (some) => query("dpkg-query", "-S", ...some))) {
+        const [, all = "", path = ""] = /^((?:[\w.+:-]+, )*[\w.+:-]+): (\/.*)/.exec(line) ?? [];
+        for (const name of all.split(", ")) pairs.push([short(path), name.split(":")[0]!]);
       }
+      const owners = soleOwners(pairs);
       const owned = paths.filter((path) => owners.has(short(path)));
       return new Map(owned.map((path) => [path, owners.get(short(path))!]));
     },
@@ -74,22 +77,51 @@ function dpkgDatabase(manager: PackageManager, query: Query): PackageDatabase {
 
 function rpmDatabase(manager: PackageManager, query: Query): PackageDatabase {
   const files = async (tag: string, paths: readonly string[]) =>
-    paths.length > 0
-      ? await query("rpm", "-q", "--qf", `[%{${tag}} %{FILENAMES}\\n]`, "-f", ...paths)
-      : [];
+    await inBatches(
+      paths,
+      (some) => query("rpm", "-q", "--qf", `[%{${tag}} %{FILENAMES}\\n]`, "-f", ...some),
+    );
   return {
     ...manager,
     format: "rpm",
     installed: () => manager.describe(["-a"]),
     async ownersOf(paths) {
       const wanted = new Set(paths);
-      const pairs = (await files("=NAME", paths)).map((line) => line.split(/ (.*)/));
-      return new Map(
+      // With the list of its files for each path, the output would have millions of lines.
+      const names = await inBatches(
+        paths,
+        (some) => query("rpm", "-q", "--qf", "%{NAME}\\n", "-f", ...some),
+      );
+      const packages = [...new Set(names.filter((name) => !name.includes(" ")))];
+      const lines = await inBatches(
+        packages,
+        (some) => query("rpm", "-q", "--qf", "[%{=NAME} %{FILENAMES}\\n]", ...some),
+      );
+      const pairs = lines.map((line) => line.split(/ (.*)/));
+      return soleOwners(
         pairs.filter(([, path]) => wanted.has(path!)).map(([name, path]) => [path!, name!]),
       );
     },
     unchanged: async (paths) => matching(paths, await files("FILEDIGESTS", paths)),
   };
+}
+
+/** A command line has a limited length. */
+async function inBatches(
+  all: readonly string[],
+  ask: (some: readonly string[]) => Promise<string[]>,
+): Promise<string[]> {
+  const answers: string[][] = [];
+  for (let at = 0; at < all.length; at += BATCH) answers.push(await ask(all.slice(at, at + BATCH)));
+  return answers.flat();
+}
+
+/** Each pair has a path and one of its packages. */
+function soleOwners(pairs: readonly (readonly [string, string])[]): Map<string, string> {
+  return new Map(
+    Map.groupBy(pairs, ([path]) => path).values()
+      .filter((all) => all.every(([, name]) => name === all[0]![1])).map(([first]) => first!),
+  );
 }
 
 /** Each of the `lines` has a digest and a path. */

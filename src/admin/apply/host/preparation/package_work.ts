@@ -7,12 +7,20 @@ import { namesIn } from "../../../../os/best_effort.ts";
 import { statIfExists } from "../../../../os/disk/file_errors.ts";
 import { runToEnd } from "../../../../os/process/run_program.ts";
 import type { Query } from "../../../../resource/comparison/packages.ts";
+import { mountsOf } from "../../../../resource/comparison/subjects.ts";
 import { hasSystemd } from "../../../../resource/systemd/systemctl.ts";
 import { exists } from "../../../remote/service_files.ts";
 import type { Blueprint, PreparationFacts, WantedPackage } from "../../blueprint.ts";
 import { runProgram, syncFileSystem } from "../programs.ts";
 import { inspectServices } from "../services.ts";
-import { findInstaller, type Installer, QUIET_ENVIRONMENT } from "./installers.ts";
+import { createdRoots, entriesBelow } from "./created.ts";
+import {
+  findInstaller,
+  type Installer,
+  OFFLINE,
+  QUIET_ENVIRONMENT,
+  requestsOf,
+} from "./installers.ts";
 import { openDatabase, type PackageDatabase } from "./package_database.ts";
 import {
   endedPeriods,
@@ -21,6 +29,8 @@ import {
   recallProgress,
   recordProgress,
 } from "./progress.ts";
+import { leading } from "./remainder.ts";
+import { activeUnits, closeGates, INSTALLATION_MARK, openGates, startWarning } from "./starts.ts";
 
 const TIMEOUT_MS = 3_600_000;
 const SHOWN_LINES = 8;
@@ -58,25 +68,22 @@ export function installedFileTest(config: Config): (path: string) => boolean {
   };
 }
 
-async function missingPackages(
-  { blueprints }: Site,
+/** The packages of the blueprints, and the `further` ones, that this node lacks. */
+export async function missingPackages(
+  { config, blueprints }: Site,
   database: PackageDatabase | null,
   further: readonly string[] = [],
 ): Promise<WantedPackage[]> {
   const installed = new Set((await database?.installed())?.map(({ name }) => name));
+  // Another package may provide the path, as every mail server provides /usr/sbin/sendmail.
+  const { namedPackages = [] } = recallProgress(config);
+  const isNeeded = ({ name, neededFor }: WantedPackage) =>
+    neededFor === undefined || namedPackages.includes(name) || !exists(neededFor);
   const wanted = new Map([
     ...further.map((name) => ({ name, version: "", depends: [] })),
-    ...blueprints.flatMap(({ packages }) => packages),
+    ...blueprints.flatMap(({ packages }) => packages).filter(isNeeded),
   ].map((each): [string, WantedPackage] => [each.name, each]));
   return [...wanted.values()].filter(({ name }) => !installed.has(name));
-}
-
-/** Leaves out the packages that others of the list bring along. */
-function leading(packages: readonly WantedPackage[]): string[] {
-  const top = packages.filter(({ name }) =>
-    !packages.some(({ depends }) => depends.includes(name))
-  );
-  return (top.length > 0 ? top : packages).map(({ name }) => name).sort();
 }
 
 /** Changes nothing, not even the package lists. */
@@ -89,8 +96,9 @@ export async function inspectPackages(
     it.packages.length > 0 && it.packageFormat !== database?.format
   );
   if (foreign !== undefined) {
+    const names = listed(leading(await missingPackages(site, null)));
     const note = `${node} does not have the package manager of ${foreign.origin}, so you must ` +
-      `install the equivalents of ${listed(leading(foreign.packages))} on ${node} yourself`;
+      `install the equivalents of ${names} on ${node} yourself`;
     return { packages: null, obstacles: [], notes: [note] };
   }
   const missing = await missingPackages(site, database);
@@ -151,20 +159,25 @@ export async function installPackages(
       `${listed(names)} cannot be installed automatically. Install it on ${node}`,
     );
   }
-  const [periods, interrupted] = [
-    installationPeriods(config),
-    recallProgress(config).enabledBefore,
-  ];
+  const progress = recallProgress(config);
+  const [periods, interrupted] = [installationPeriods(config), progress.enabledBefore];
   const enabledBefore = interrupted ?? await enabledUnits(query);
+  const entriesBefore = interrupted && progress.entriesBefore || [...entriesOfEtc(config).keys()];
+  const activeBefore = await activeUnits(query);
+  const missing = await missingPackages(site, database, names);
+  const named = missing.filter(({ neededFor }) => neededFor).map(({ name }) => name);
   // The clock of the file system lags by up to one tick.
   const from = Date.now() - 20;
-  recordProgress(config, { periods: [...periods, [from, from + TIMEOUT_MS]], enabledBefore });
+  recordProgress(config, {
+    ...{ periods: [...periods, [from, from + TIMEOUT_MS]], enabledBefore, entriesBefore },
+    namedPackages: [...new Set([...progress.namedPackages ?? [], ...named])],
+  });
   try {
     Deno.mkdirSync(dirname(PRESET), { recursive: true });
     Deno.writeTextFileSync(PRESET, "disable *.service\ndisable *.socket\ndisable *.path\n");
-    if (interrupted && installer.repair) await attempt(installer.repair);
-    const present = (await database.installed()).map(({ name }) => name);
-    await install(installer, await missingPackages(site, database, names), present, node);
+    await closeGates(config, site.blueprints);
+    if (interrupted && installer.repair) await attempt([OFFLINE, ...installer.repair]);
+    await install(installer, missing, database, site);
   } finally {
     if (exists(PRESET)) Deno.removeSync(PRESET);
     await runProgram("systemctl", "daemon-reload");
@@ -178,26 +191,62 @@ export async function installPackages(
       await runProgram("systemctl", "disable", "--", ...units);
       say(`disabled ${listed(units)}`);
     }
+    await openGates(config);
     await syncFileSystem("/etc");
-    recordProgress(config, { periods: [...periods, [from, Date.now()]], enabledBefore: undefined });
+    recordProgress(config, {
+      periods: [...periods, [from, Date.now()]],
+      enabledBefore: undefined,
+      entriesBefore: undefined,
+      created: await createdPaths(site, database, entriesBefore),
+    });
+    const started = (await activeUnits(query))
+      .filter((unit) => !activeBefore.includes(unit) && isNewUnit(config, unit));
+    const warning = startWarning(node, started);
+    if (warning !== undefined) say(warning);
   }
   for (const note of await versionNotes(site, database)) say(note);
 }
 
-/** The repositories often offer only the newest version of a package. */
+function entriesOfEtc(config: Config): Map<string, boolean> {
+  return entriesBelow("/etc", (path) => !mountsOf(config).includes(path));
+}
+
+/** Adds to the record. The administrator may have created other paths after an interruption. */
+async function createdPaths(
+  { config, blueprints }: Site,
+  database: PackageDatabase,
+  entriesBefore: readonly string[],
+): Promise<Record<string, readonly string[]>> {
+  const [before, after] = [new Set(entriesBefore), entriesOfEtc(config)];
+  const installed = new Set((await database.installed()).map(({ name }) => name));
+  const isInstalled = installedFileTest(config);
+  const created = { ...recallProgress(config).created };
+  for (const { group, machine } of blueprints) {
+    const roots = machine ? createdRoots(before, after, machine, installed) : [];
+    const own = roots.filter((path) => after.get(path) || isInstalled(path));
+    created[group] = [...new Set([...created[group] ?? [], ...own])];
+  }
+  return created;
+}
+
+/** The package database decides, because zypper also fails if one repository is unreachable. */
 async function install(
-  { refresh, install, simulate, replaced, exactly, manual }: Installer,
-  missing: readonly WantedPackage[],
-  present: readonly string[],
-  node: string,
+  installer: Installer,
+  wanted: readonly WantedPackage[],
+  database: PackageDatabase,
+  { node, blueprints }: Site,
 ): Promise<void> {
+  const { refresh, repair, install, simulate, replaced } = installer;
+  const namesOf = async () => (await database.installed()).map(({ name }) => name);
+  const present = await namesOf();
+  const missing = wanted.filter(({ name }) => !present.includes(name));
   if (missing.length === 0) return;
+  const isComplete = async () =>
+    new Set(await namesOf()).isSupersetOf(new Set(missing.map(({ name }) => name)));
   // One unreachable repository fails the refresh, although the others may have the packages.
   if (refresh) await attempt(refresh);
-  const command = `"SYSTEMD_OFFLINE=1 ${manual} ${leading(missing).join(" ")}"`;
-  const exact = missing.map((it) => it.version ? exactly(it) : it.name);
   let failure: string | null = null;
-  for (const request of [exact, missing.map(({ name }) => name)]) {
+  for (const request of requestsOf(installer, missing)) {
     const trial = await runToEnd([...install, ...simulate, ...request], TIMEOUT_MS, {
       LC_ALL: "C",
     });
@@ -205,21 +254,29 @@ async function install(
     if (changed.length > 0) {
       throw new CommandError(
         `the installation would upgrade or replace ${listed(changed)}, which running services ` +
-          `may use. Upgrade the packages of ${node} first, or run ${command} on ${node}`,
+          `may use. Upgrade or remove these packages on ${node} first`,
       );
     }
-    failure = await attempt([...install, ...request]);
-    if (failure === null) return;
+    failure = await attempt([OFFLINE, ...install, ...request]);
+    // An offline systemctl 257 fails at "enable --now". The gates still stop the units of the groups.
+    if (failure !== null && repair && trial.outcome === "succeeded") await attempt(repair);
+    if (await isComplete()) return;
   }
+  const origins = listed([...new Set(blueprints.map(({ origin }) => origin))]);
+  const versions = missing.filter(({ name }) => leading(missing).includes(name))
+    .map(({ name, version }) => `${name} ${version}`.trim());
+  const cause = failure === null ? "." : `:\n${failure}`;
+  const needed = `${listed(versions)}, or other versions of the same release series`;
   throw new CommandError(
-    `the packages could not be installed:\n${failure}\nGive ${node} the repositories of the ` +
-      `origin, or run ${command} on ${node}`,
+    `the packages could not be installed${cause}\n${node} needs ${needed}. Give ${node} the ` +
+      `repositories and module streams of ${origins}, or upgrade ${origins}, and run this command again`,
   );
 }
 
 /** Returns the end of the messages if the command fails, and otherwise null. */
 async function attempt(command: readonly string[]): Promise<string | null> {
-  const result = await runToEnd(["env", ...QUIET_ENVIRONMENT, ...command], TIMEOUT_MS);
+  const environment = [...QUIET_ENVIRONMENT, INSTALLATION_MARK];
+  const result = await runToEnd(["env", ...environment, ...command], TIMEOUT_MS);
   if (result.outcome === "succeeded") return null;
   return (result.stderr.trim() || result.stdout.trim() || result.outcome).split("\n")
     .slice(-SHOWN_LINES).map((line) => `  ${line}`).join("\n");

@@ -8,6 +8,14 @@ export interface Progress {
   readonly periods: readonly (readonly [number, number])[];
   /** The units that were enabled before an installation that has not ended. */
   readonly enabledBefore?: readonly string[] | undefined;
+  /** The entries of /etc before that installation. */
+  readonly entriesBefore?: readonly string[] | undefined;
+  /** By group: the paths in /etc that installations have created. */
+  readonly created?: Readonly<Record<string, readonly string[]>>;
+  /** The packages that were installed because a service names one of their paths. */
+  readonly namedPackages?: readonly string[];
+  /** By path: the digest that a program's directory had in the plan, and the one of its copy. */
+  readonly received?: Readonly<Record<string, { readonly planned: string; readonly own: string }>>;
   /** The users that are being created, and may still lack their passwords and groups. */
   readonly newUsers?: readonly string[] | undefined;
   /** The units that were stopped for a renumbering. */
