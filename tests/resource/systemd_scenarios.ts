@@ -5,6 +5,7 @@
  */
 
 import assert from "node:assert/strict";
+import { enabledUnits, stateOfUnit } from "../../src/admin/apply/host/services.ts";
 import { sleep } from "../../src/os/process/timers.ts";
 import { findingsOf } from "./checks.ts";
 import { stopStrays } from "../../src/resource/sweep.ts";
@@ -282,7 +283,10 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     const args = ["-t", "tmpfs", "tmpfs", "/etc/rc2.d"];
     assert.ok((await new Deno.Command("mount", { args }).output()).success);
     assert.deepEqual(await findingsOf(config("old.service")), []);
+    const disabledByApply = async () => await enabledUnits(await stateOfUnit("old.service"));
+    assert.deepEqual(await disabledByApply(), []);
     await Deno.symlink("../init.d/old", "/etc/rc2.d/S01old");
+    assert.deepEqual(await disabledByApply(), ["old.service"]);
     const [finding] = await findingsOf(config("old.service"));
     assert.match(
       finding ?? "",

@@ -25,7 +25,7 @@ import { ocfs2Findings } from "../mount/ocfs2_mount.ts";
 import { mayBringAnything } from "../preflight.ts";
 import { isProgram } from "../process/program.ts";
 import { interfacesConfiguredWith } from "../service_address.ts";
-import { bootStarters, partsEnabledAlone } from "../systemd/boot_starters.ts";
+import { bootStarters, partsEnabledAlone, runlevelLinkOf } from "../systemd/boot_starters.ts";
 import { unitOfScript } from "../systemd/start_gate.ts";
 import { hasSystemd, showUnit, unitsIn, type UnitState } from "../systemd/systemctl.ts";
 import { isUmbrella, showLastingParts } from "../systemd/working_units.ts";
@@ -172,26 +172,10 @@ export async function initScriptFindings(
 }
 
 /** Reports an init script that is started at boot. */
-export function runlevelFindings(name: string): string[] {
-  const link = findLink(name);
+export function runlevelFindings(name: string): Found[] {
+  const link = runlevelLinkOf(name);
   if (link === undefined) return [];
-  return [
-    `${link} starts it at boot, even while the group runs on another node. Run ` +
-    `"update-rc.d ${name} disable" or "chkconfig ${name} off"`,
-  ];
-}
-
-/** Finds the link that starts an init script in a multi-user runlevel. */
-function findLink(name: string): string | undefined {
-  for (const level of [2, 3, 4, 5]) {
-    const directory = `/etc/rc${level}.d`;
-    try {
-      const found = [...Deno.readDirSync(directory)]
-        .find((entry) => /^S\d\d/.test(entry.name) && entry.name.slice(3) === name);
-      if (found !== undefined) return `${directory}/${found.name}`;
-    } catch {
-      // This system has no such runlevel directory.
-    }
-  }
-  return undefined;
+  const text = `${link} starts it at boot, even while the group runs on another node. Run ` +
+    `"update-rc.d ${name} disable" or "chkconfig ${name} off"`;
+  return [{ text, enabledUnit: `${name}.service` }];
 }

@@ -1,5 +1,19 @@
 /** Finds out why a boot would start a unit. */
+import { namesIn } from "../../os/best_effort.ts";
 import { showProperty, showUnit, unitsIn, type UnitState } from "./systemctl.ts";
+
+/** The link that starts an init script in a multi-user runlevel. */
+export function runlevelLinkOf(script: string): string | undefined {
+  const links = [2, 3, 4, 5].map((level) => `/etc/rc${level}.d`)
+    .flatMap((folder) => namesIn(folder).map((name) => `${folder}/${name}`));
+  return links.find((path) => /\/S\d\d(.*)/.exec(path)?.[1] === script);
+}
+
+/** Whether a unit is enabled, or was generated from an init script that is. systemctl disables both. */
+export function isEnabled({ Id, UnitFileState }: UnitState): boolean {
+  if (UnitFileState !== "generated") return UnitFileState === "enabled";
+  return runlevelLinkOf(Id.replace(/\.service$/, "")) !== undefined;
+}
 
 /**
  * The enabled units through which a boot reaches this one, which may be the unit itself.

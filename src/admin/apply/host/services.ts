@@ -4,6 +4,8 @@ import type { Config, ResourceConfig } from "../../../config/types.ts";
 import { withTimeout } from "../../../os/process/timers.ts";
 import { idleContext } from "../../../resource/host/prerequisites.ts";
 import { createResource } from "../../../resource/runner/resource.ts";
+import { isEnabled } from "../../../resource/systemd/boot_starters.ts";
+import { gatedUnitOf } from "../../../resource/systemd/start_gate.ts";
 import {
   hasSystemd,
   isDown,
@@ -27,18 +29,10 @@ export function resourcesOn({ groups }: Config, node: string): ResourceConfig[] 
     .flatMap(({ resources }) => resources);
 }
 
-function unitsOn(config: Config, node: string): Map<string, string> {
-  return new Map(
-    resourcesOn(config, node)
-      .flatMap((each) => each.kind === "systemd" ? [[each.id, each.unit] as const] : []),
-  );
-}
-
 /** The enabled ones among a unit and its sockets and timers. */
 export async function enabledUnits(state: UnitState): Promise<string[]> {
   const triggers = await Promise.all(unitsIn(state.TriggeredBy).map(stateOfUnit));
-  return [...triggers, state].filter(({ UnitFileState }) => UnitFileState === "enabled")
-    .map(({ Id }) => Id);
+  return [...triggers, state].filter(isEnabled).map(({ Id }) => Id);
 }
 
 /** The running services that stop together with a unit, as resource ids. */
@@ -82,11 +76,15 @@ export async function inspectServices(
   node: string,
 ): Promise<{ services: ServiceFacts[]; disables: string[] }> {
   const [services, disables]: [ServiceFacts[], string[]] = [[], []];
-  for (const [id, unit] of hasSystemd() ? unitsOn(config, node) : []) {
+  for (const resource of hasSystemd() ? resourcesOn(config, node) : []) {
+    const [id, unit] = [resource.id, gatedUnitOf(resource)];
+    if (unit === undefined || services.some((each) => each.id === id)) continue;
     const state = await stateOfUnit(unit);
     const enabled = await enabledUnits(state);
     const dependents = await dependentsOf(state);
-    services.push({ id, enabled: enabled.length > 0, active: !isDown(state), dependents });
+    // Only its script can tell whether an `lsb` resource runs, so `findStrays` examines it.
+    const active = resource.kind === "systemd" && !isDown(state);
+    services.push({ id, enabled: enabled.length > 0, active, dependents });
     disables.push(...enabled);
   }
   return { services, disables };

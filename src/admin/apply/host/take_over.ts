@@ -7,6 +7,7 @@ import { addAddress, listAddresses } from "../../../os/net/netlink.ts";
 import { announceAddress } from "../../../os/net/packet.ts";
 import { interfaceOf } from "../../../resource/kinds/ip.ts";
 import { hasDropIn } from "../../../resource/systemd/drop_in.ts";
+import { gatedUnitOf } from "../../../resource/systemd/start_gate.ts";
 import { hasSystemd, isDown } from "../../../resource/systemd/systemctl.ts";
 import { fstabLinesOf } from "../../host_checks/disk_exposure.ts";
 import { recall, remember } from "./memory.ts";
@@ -61,17 +62,18 @@ export async function takeOver(
     note(config, id, { address: resource });
     return await disableAddressUnit(addressUnit(resource));
   }
-  if (resource.kind !== "systemd") return;
-  const state = await stateOfUnit(resource.unit);
+  const own = gatedUnitOf(resource);
+  if (own === undefined) return;
+  const state = await stateOfUnit(own);
   const enabled = await enabledUnits(state);
   const dependents = (await dependentsOf(state)).map((each) => each.replace(/^systemd:/, ""));
   const stopped = stops
-    ? [...enabled, resource.unit]
+    ? [...enabled, own]
     : await waitingTriggers(enabled.filter((unit) => unit !== state.Id));
   note(config, id, { enabled, started: stops ? [...stopped, ...dependents] : stopped });
   if (stopped.length > 0) await runProgram("systemctl", "stop", "--", ...stopped);
   if (enabled.length > 0) await runProgram("systemctl", "disable", "--", ...enabled);
-  await syncFileSystem("/etc/systemd");
+  await syncFileSystem("/etc");
 }
 
 /**
@@ -119,7 +121,7 @@ export async function giveBack(config: Config, node: string, id: string): Promis
     announceAddress(on, address);
   } else if (hasSystemd()) {
     if (former.enabled.length > 0) await runProgram("systemctl", "enable", "--", ...former.enabled);
-    await syncFileSystem("/etc/systemd");
+    await syncFileSystem("/etc");
     for (const unit of new Set(former.started)) await startUnit(unit);
   }
   forgetTaken(config, [id]);
