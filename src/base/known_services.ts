@@ -81,6 +81,11 @@ export function schemesOfService(name: string): readonly string[] {
   return productOf(name)?.schemes ?? [];
 }
 
+/** Whether the configuration files of a service show that people log in with their local accounts. */
+export function letsUsersLogIn(files: readonly string[]): boolean {
+  return files.some((path) => path === "/etc/postfix/main.cf" || path.startsWith("/etc/pam.d/"));
+}
+
 /** Whether a file server confirms an upload without flushing it to its disk. */
 export function acknowledgesUnflushed(name: string): boolean {
   return productOf(name)?.isUnflushed === true;

@@ -67,7 +67,7 @@ Deno.chmodSync(FILE, 0o640);
 // Breaks when data are left out, or taken from another service, without a decision.
 for (
   const [more, reason] of [
-    [[], /\/opt\/shop may hold data: shop writes to it.*--local \/opt\/shop/],
+    [[], /\/opt\/shop may hold data, in \/opt\/shop\/cart: shop writes to it.*--local \/opt\/shop/],
     [
       ["--local", "/opt/shop", "--data", "/srv/mounted"],
       /\/var\/lib\/shop is also used by indexer.*\n\/srv\/mounted cannot move/,
@@ -82,7 +82,11 @@ for (
 
 const [code, shown, warned] = await bascule("add", "shop", "indexer", ...GROUP, ...CHOICES);
 assert.equal(code, 0, warned);
-assert.match(shown, /\/srv\/uploads +\/etc\/shop.conf names it\n[^]*\/var\/log\/shop +logs\n/);
+assert.match(
+  shown,
+  /\/srv\/uploads +\/etc\/shop.conf names it\n[^]*\/var\/log\/shop +logs; the services write log\n/,
+);
+assert.match(shown, /^A power cut can lose files .* not flushed.* options = "sync"/m);
 assert.match(warned, /The job in \/etc\/cron.d\/shop/);
 assert.match(warned, /\/etc\/shop.conf refers to cache, which is not in the group/);
 assert.ok(Deno.readTextFileSync(FILE).startsWith(original));
@@ -112,3 +116,57 @@ const first = ["-c", "/etc/first/bascule.toml", "--service", "shop", "--service"
 const initialized = await bascule("init", ...NODES, ...GROUP, ...CHOICES, ...first);
 assert.equal(initialized[0], 0, initialized[2]);
 assert.deepEqual(idsOf(groupIn(first[1]!)), idsOf(group));
+
+const PORTAL = ["add", "portal", "--disk", "/var/portal.img", "--size", "64MiB", "--dry-run"];
+async function addPortal(expected: number, ...options: string[]): Promise<string> {
+  const [code, , said] = await bascule(...PORTAL, ...options);
+  assert.equal(code, expected, said);
+  return said;
+}
+
+// Breaks when an empty standard directory causes a question, or the advice ignores the existing groups.
+await must(["mount", "--mkdir", "-t", "tmpfs", "empty", "/var/lib/misc"]);
+write("/etc/portal.conf", "other = /var/lib/misc\nshop = 127.0.0.1:4001\n");
+write("/var/lib/portal/rows", "");
+const portal = "0.0.0.0 4004 /var/lib/portal/rows";
+await start("portal", portal, "Environment=SETTINGS=/etc/portal.conf");
+assert.match(await addPortal(0), /refers to shop, which belongs to the group shop.*together_with/);
+
+// Breaks when a service would start empty on a host with another name.
+const OWN = `/var/lib/portal/db/portal@${Deno.hostname()}`;
+Deno.mkdirSync(OWN, { recursive: true });
+assert.ok((await addPortal(2)).includes(`is part of ${OWN}.`));
+await addPortal(0, "--ignore-host-name");
+Deno.removeSync(OWN);
+
+// Breaks when records are dismissed as logs because no process has them open.
+write("/etc/portal.conf", "log = /var/log/portal/portal.log\n");
+for (const name of ["portal.log", "billing/detail"]) write(`/var/log/portal/${name}`, "");
+assert.match(await addPortal(2), /may hold data, in \/var\/log\/portal\/billing\/detail: /);
+Deno.removeSync("/var/log/portal/billing/detail");
+
+// Breaks when the uploads of users stay behind, or an administrator's keys move with them.
+write("/etc/pam.d/portal", "auth required pam_unix.so\n");
+write("/etc/sudoers", "@includedir sudoers.d\n");
+write("/etc/sudoers.d/local", "%operators ALL=(ALL) ALL\n");
+write("/etc/ssh/ssh_config", "Host 192.0.2.2\nUser deploy\n");
+const users = ["ann", "bob", "eve", "deploy"];
+for (const name of users) write(`/home/${name}/.ssh/authorized_keys`, "");
+const rows = users.map((name, n) => `${name}:x:${5000 + n}:100::/home/${name}:/bin/sh\n`);
+write("/etc/passwd", `root:x:0:0::/root:/bin/sh\n${rows.join("")}`);
+Deno.writeTextFileSync("/etc/group", "operators:x:5000:eve\n", { append: true });
+await systemctl("stop", "portal");
+Deno.removeSync("/run/portal.pid");
+await start("portal", portal, "Environment=LOGIN=/etc/pam.d/portal");
+const question = await addPortal(2);
+assert.match(question, /may hold data: portal lets local users log in/);
+assert.deepEqual(users.filter((name) => question.includes(`--data /home/${name}`)), ["ann", "bob"]);
+assert.match(
+  await addPortal(2, "--data", "/home"),
+  /\/home cannot move, because \w+ could not log/,
+);
+const withHomes = await addPortal(0, "--data", "/home/bob", "--local", "/home");
+assert.match(
+  withHomes,
+  /\/home\/bob +portal[^]*stay on each node[^]*\/home +each node needs the SSH/,
+);

@@ -5,5 +5,5 @@ systemdTest(
   "add and init find the data of running services, and change only the configuration",
   ["../discovery/add_scenario.ts"],
   600,
-  { needs: ["python3"] },
+  { needs: ["python3", "ssh"] },
 );

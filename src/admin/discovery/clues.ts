@@ -2,24 +2,34 @@
 import { dirname, join } from "node:path";
 import { schemesOfService } from "../../base/known_services.ts";
 import { pathsIn } from "../../base/settings_file.ts";
-import { namesIn, readTextOrEmpty } from "../../os/best_effort.ts";
+import { namesIn } from "../../os/best_effort.ts";
 import { descriptorInfo } from "../../os/process/held_file.ts";
 import type { FileView } from "../../resource/comparison/file_view.ts";
 import { showProperty, unitsIn } from "../../resource/systemd/systemctl.ts";
+import { filesBelow, writtenFile } from "./contents.ts";
 import type { Clue } from "./directories.ts";
+import { type Account, accounts, homeClues } from "./homes.ts";
 import type { Service } from "./service.ts";
-import { documentRootsIn, usesHomes } from "./settings.ts";
+import { documentRootsIn } from "./settings.ts";
 
 /** The accounts that many services share. Their files say nothing about one of them. */
 const SHARED_ACCOUNTS = ["root", "daemon", "nobody", "bin", "sys"];
-/** The ids of people. Debian gives higher ones to some daemons. */
-const PEOPLE = { first: 1000, last: 59_999 } as const;
 /** The directories whose entries are searched for the files of an account, besides unusual ones. */
-const AREAS = ["/var", "/var/lib", "/var/spool", "/var/cache", "/var/www", "/srv", "/opt", "/mnt"];
+const AREAS = [
+  "/var",
+  "/var/lib",
+  "/var/spool",
+  "/var/cache",
+  "/var/log",
+  "/var/www",
+  "/srv",
+  "/opt",
+  "/mnt",
+];
 const USUAL =
   /^\/(s?bin|boot|dev|etc|home|lib(x?32|64)?|lost\+found|media|mnt|opt|proc|root|run|srv|sys|tmp|usr|var)$/;
-/** Limits the search for symbolic links in a data directory. */
-const WALK = { levels: 4, entries: 20_000 } as const;
+/** Their existence does not show that anybody has prepared them for a service. */
+const ON_EVERY_SYSTEM = ["/home", "/srv", "/var/lib/misc"];
 
 const MAILBOXES = uses("/var/mail", "it holds the mailboxes of local users");
 /** The directories that the servers of a protocol use without a setting. */
@@ -29,13 +39,6 @@ const BUILT_IN: Readonly<Record<string, readonly Clue[]>> = {
   ftp: [uses("/srv/ftp", "it holds the files of anonymous users")],
 };
 
-interface Account {
-  readonly name: string;
-  readonly uid: number;
-  readonly gid: number;
-  readonly home: string;
-}
-
 /** The view keeps the search out of the file systems that may not respond. */
 export async function cluesOf(
   service: Service,
@@ -43,10 +46,11 @@ export async function cluesOf(
   signal: AbortSignal,
 ): Promise<Clue[]> {
   const { name, packaged, settings } = service;
+  const own = ownAccounts(service);
   const all: Clue[] = [
     ...await ofProcesses(service),
     ...await ofUnits(service, signal),
-    ...await ofAccounts(service, view),
+    ...await ofAccounts(own, view),
     ...builtInClues(name),
     ...settings.flatMap((file) => [
       ...documentRootsIn(file).map((path) => uses(path, `${file.path} serves files from it`)),
@@ -54,17 +58,16 @@ export async function cluesOf(
         path,
       ) => ({ path, kind: "named", why: `${file.path} names it` } as const)),
     ]),
-    ...ofHomes(service, view),
+    ...await homeClues(service, view),
     ...packaged.filter((path) => /^\/(var|srv)\//.test(path))
       .map((
         path,
       ) => ({ path, kind: "packaged", why: `a package of ${name} contains it` } as const)),
   ];
+  const found = await located(all, own, view);
+  found.push(...await located(await ofLogs(name, found, view), own, view));
   // The instance `-` of Postfix is its default one.
-  return await located(
-    /@[^-]/.test(name) ? all.map((it) => ({ ...it, isOfInstance: true })) : all,
-    view,
-  );
+  return /@[^-]/.test(name) ? found.map((it) => ({ ...it, isOfInstance: true })) : found;
 }
 
 /** The clues that follow from the name of a service alone. */
@@ -72,27 +75,12 @@ export function builtInClues(service: string): readonly Clue[] {
   return BUILT_IN[schemesOfService(service)[0] ?? ""] ?? [];
 }
 
-/** The directories to which the symbolic links in the upper levels of a directory lead. */
-export async function cluesBehindLinks(root: string, view: FileView): Promise<Clue[]> {
-  const [found, waiting]: [Clue[], [string, number][]] = [[], [[root, 1]]];
-  let left: number = WALK.entries;
-  // The loop also visits the entries that it adds.
-  for (const [folder, level] of waiting) {
-    if (view.isMounted(folder)) continue;
-    try {
-      for await (const { name, isDirectory, isSymlink } of Deno.readDir(folder)) {
-        if (--left < 0) return found;
-        const path = join(folder, name);
-        if (isDirectory && level < WALK.levels) waiting.push([path, level + 1]);
-        const target = isSymlink ? await view.resolve(path) : undefined;
-        if (!target?.info?.isDirectory) continue;
-        found.push({ path: target.path, kind: "named", why: `${path} is a link to it` });
-      }
-    } catch (error) {
-      if (!(error instanceof Deno.errors.NotFound)) throw error;
-    }
-  }
-  return found;
+/** A service may keep records among its logs, in files that it opens only for a moment. */
+async function ofLogs(name: string, clues: readonly Clue[], view: FileView): Promise<Clue[]> {
+  const folders = new Set(clues.flatMap(({ path }) => /^\/var\/log\/[^/]+/.exec(path)?.[0] ?? []));
+  const files = [];
+  for (const folder of folders) files.push(...await filesBelow(folder, view));
+  return files.map((path) => uses(path, `${name} keeps files in it`));
 }
 
 function uses(path: string, why: string): Clue {
@@ -100,14 +88,26 @@ function uses(path: string, why: string): Clue {
 }
 
 /** Replaces each path by its real directory, and drops those that do not exist. */
-async function located(clues: readonly Clue[], view: FileView): Promise<Clue[]> {
+async function located(
+  clues: readonly Clue[],
+  own: readonly Account[],
+  view: FileView,
+): Promise<Clue[]> {
   const found: Clue[] = [];
   for (const clue of clues) {
     const { path, info } = await view.resolve(clue.path);
     if (!info?.isDirectory && !info?.isFile && !view.isMounted(path)) continue;
     const link = path === clue.path ? undefined : await firstLinkIn(clue.path, view);
     const folder = info?.isFile ? dirname(path) : path;
-    found.push({ ...clue, path: await withOwnParents(folder, view), ...(link && { link }) });
+    const isOwn = path.startsWith("/var/") && own.some(({ uid }) => uid === info?.uid);
+    found.push({
+      ...clue,
+      path: await withOwnParents(folder, view),
+      ...(link && { link }),
+      ...(info?.isFile && (clue.kind === "uses" || isOwn) && { file: writtenFile(path) }),
+      ...(info?.isDirectory && ON_EVERY_SYSTEM.includes(path) && namesIn(path).length === 0 &&
+        { isUnused: true }),
+    });
   }
   return found;
 }
@@ -166,23 +166,16 @@ async function ofUnits({ name, units }: Service, signal: AbortSignal): Promise<C
   return clues;
 }
 
-function accounts(): Account[] {
-  return readTextOrEmpty("/etc/passwd").split("\n").map((line) => line.split(":"))
-    .map(([name = "", , uid, gid, , home = ""]) => ({
-      name,
-      uid: Number(uid),
-      gid: Number(gid),
-      home,
-    }));
-}
-
 /** A daemon that runs as root, or is stopped, often has an account of its own name for its workers. */
-async function ofAccounts({ name, users }: Service, view: FileView): Promise<Clue[]> {
-  const all = accounts();
-  const own = all.filter((each) =>
+function ownAccounts({ name, users }: Service): Account[] {
+  return accounts().filter((each) =>
     [...users, name].includes(each.name) && !SHARED_ACCOUNTS.includes(each.name)
   );
+}
+
+async function ofAccounts(own: readonly Account[], view: FileView): Promise<Clue[]> {
   if (own.length === 0) return [];
+  const all = accounts();
   const isOwnGroup = (gid: number) => all.filter((each) => each.gid === gid).length === 1;
   const unusual = entriesOf("/").filter((path) => !USUAL.test(path));
   const paths = [...unusual, ...own.map(({ home }) => home).filter((it) => it.startsWith("/"))];
@@ -192,22 +185,11 @@ async function ofAccounts({ name, users }: Service, view: FileView): Promise<Clu
   const clues: Clue[] = [];
   for (const path of paths) {
     const { info } = await view.resolve(path);
-    const owner = info?.isDirectory &&
+    const owner = info && (info.isDirectory || path.startsWith("/var/")) &&
       own.find(({ uid, gid }) =>
         uid === info.uid || gid === info.gid && isOwnGroup(gid) && (info.mode! & 0o020) !== 0
       );
     if (owner) clues.push(uses(path, `it belongs to the account ${owner.name}`));
   }
   return clues;
-}
-
-/** All of /home is proposed, so that the homes of later users and of a directory service are included. */
-function ofHomes({ settings }: Service, view: FileView): Clue[] {
-  const file = settings.find(usesHomes);
-  if (file === undefined) return [];
-  const elsewhere = accounts().filter(({ uid }) => uid >= PEOPLE.first && uid <= PEOPLE.last)
-    .map(({ home }) => home).filter((home) => /^\/(?!home\/)[^/]+\/./.test(home));
-  const isUsed = view.isMounted("/home") || namesIn("/home").length > 0;
-  const why = `${file.path} refers to the home directories of users`;
-  return [...isUsed ? ["/home"] : [], ...elsewhere].map((path) => ({ path, kind: "home", why }));
 }

@@ -1,9 +1,22 @@
 /**
  * Decides from the clues of some services which directories belong on a volume. A directory that is
  * replicated needlessly costs space, and one that is omitted loses data, so only a known kind of
- * local file stays behind without a question. It performs no I/O.
+ * local file stays behind without a question, and even that file is named. It performs no I/O.
  */
 import { isWithin } from "../../os/disk/mount_table.ts";
+
+/** A regular file that a service writes. */
+export interface WrittenFile {
+  readonly path: string;
+  /** False only if the file itself shows that it is not worth keeping. */
+  readonly mayBeData: boolean;
+}
+
+/** An account whose SSH keys each node needs, even a passive one. */
+export interface Administrator {
+  readonly name: string;
+  readonly home: string;
+}
 
 /** A reason to believe that a service keeps files in a directory. */
 export interface Clue {
@@ -15,6 +28,10 @@ export interface Clue {
    * keeps files in the home directories there.
    */
   readonly kind: "uses" | "named" | "packaged" | "home";
+  /** The file that has revealed the directory. */
+  readonly file?: WrittenFile;
+  /** Every system has the directory, and it is empty. */
+  readonly isUnused?: boolean;
   /** The symbolic link through which the service reaches the directory. */
   readonly link?: string;
   /** The service is one instance of a template, whose siblings may use the directories around it. */
@@ -30,8 +47,14 @@ export interface Directory {
   readonly reasons: readonly string[];
   /** Why it is local, or why the clues do not decide. */
   readonly remark?: string;
-  /** The directories in it that the services use. */
-  readonly used?: readonly string[];
+  /** The files and directories in it that the services use, and that may hold data. */
+  readonly used: readonly string[];
+  /** All files in it that the services are known to write. */
+  readonly written: readonly string[];
+  /** It is open, but cannot move as a whole. */
+  readonly isFixed?: boolean;
+  /** It is open only because it holds the homes of users. */
+  readonly isHome?: boolean;
 }
 
 /** The directories that the administrator has added or dropped. */
@@ -43,7 +66,7 @@ export interface Choices {
 /** Says why a path is on a file system that must not be moved, such as a network file system. */
 export type ForeignTest = (path: string) => string | undefined;
 
-const MACHINE_STATE = "apt|dpkg|rpm|dnf|ucf|systemd|dbus|misc|sudo|pam|sss|logrotate|insserv|" +
+const MACHINE_STATE = "apt|dpkg|rpm|dnf|ucf|systemd|dbus|sudo|pam|sss|logrotate|insserv|" +
   "docker|containers|containerd|bascule|cron|anacron|debconf";
 /** The first group of each pattern is the directory that is reported. */
 const LOCAL: readonly (readonly [RegExp, string])[] = [
@@ -68,17 +91,37 @@ export function directoriesOf(
   clues: readonly Clue[],
   choices: Choices,
   whyForeign: ForeignTest = () => undefined,
+  administrators: readonly Administrator[] = [],
 ): Directory[] {
-  const found = [...Map.groupBy(clues, ({ path }) => rootOf(path))]
-    .flatMap(([path, all]) => judge(path, all, whyForeign(path)) ?? [])
-    .map((each) => obey(each, choices));
+  const judged = [...Map.groupBy(clues, ({ path }) => rootOf(path, administrators))]
+    .flatMap(([path, all]) =>
+      judge(path, all, whyForeign(path), administratorsIn(path, administrators)[0]) ?? []
+    );
+  // The answer to one question must not drop the directories below it.
+  const asked = judged.filter(({ place }) => place === "open").map(({ path }) => path);
+  const found = judged.map((each) => {
+    const local = choices.local.filter((path) => path === each.path || !asked.includes(path));
+    return obey(each, { ...choices, local });
+  });
   const added = choices.data.filter((path) => !found.some((each) => each.path === path))
-    .map((path): Directory => ({ path, place: "volume", reasons: ["you have added it"] }));
+    .map((path): Directory => ({
+      path,
+      place: "volume",
+      reasons: ["you have added it"],
+      used: [],
+      written: [],
+    }));
   const all = [...found, ...added].sort((a, b) => a.path < b.path ? -1 : 1);
   const absorbs = (outer: Directory, inner: Directory) =>
     outer !== inner && isWithin(inner.path, outer.path) &&
-    (outer.place === "volume" || outer.place === "local" && inner.place === "local");
+    (outer.place === "volume" ||
+      outer.place === "local" && inner.place === "local" && inner.written.length === 0);
   return all.filter((each) => !all.some((outer) => absorbs(outer, each)));
+}
+
+/** The administrators whose SSH keys would move with a directory. */
+export function administratorsIn(path: string, all: readonly Administrator[]): Administrator[] {
+  return all.filter(({ home }) => isWithin(`${home}/.ssh`, path));
 }
 
 /** The symbolic links that lead to the data, and that neither the volume nor every system has. */
@@ -107,29 +150,65 @@ function localKind(path: string): readonly [RegExp, string] | undefined {
   return LOCAL.find(([pattern]) => pattern.test(path));
 }
 
-function rootOf(path: string): string {
-  return (localKind(path)?.[0] ?? WHOLE).exec(path)?.[1] ?? path;
+/** The largest directory around a path that is about one service, and spares the administrators. */
+function rootOf(path: string, administrators: readonly Administrator[]): string {
+  let root = (localKind(path)?.[0] ?? WHOLE).exec(path)?.[1] ?? path;
+  while (root !== path && administratorsIn(root, administrators).length > 0) {
+    root += /^\/[^/]+/.exec(path.slice(root.length))![0];
+  }
+  return root;
 }
 
-function judge(path: string, clues: readonly Clue[], foreign?: string): Directory | undefined {
+function judge(
+  path: string,
+  clues: readonly Clue[],
+  foreign: string | undefined,
+  administrator: Administrator | undefined,
+): Directory | undefined {
   const has = (kind: Clue["kind"]) => clues.some((each) => each.kind === kind);
-  const reasons = [...new Set(clues.map(({ why }) => why))];
-  const what = localKind(path)?.[1] ?? (COMMON.test(path) && "it also belongs to other programs");
-  const mayBeData = what === "programs" && whyUnmovable(path) === undefined;
-  if (what && (!has("uses") || path === "/")) return undefined;
-  const isCache = path.startsWith("/var/cache/") && !has("named") && "a cache";
-  const whyLocal = !mayBeData && what || foreign || isCache;
-  if (whyLocal) return { path, place: "local", reasons, remark: whyLocal };
-  const remark = doubtAbout(path, clues);
-  if (remark === undefined) return { path, place: "volume", reasons };
-  const used = [...new Set(clues.flatMap((each) => each.kind === "uses" ? each.path : []))];
-  return { path, place: "open", reasons, remark, used };
+  const files = clues.flatMap(({ file }) => file ?? []);
+  const inUse = clues.filter(({ kind, file }) => file?.mayBeData ?? kind === "uses");
+  const known = {
+    path,
+    reasons: [...new Set(clues.map(({ why }) => why))],
+    used: [...new Set(inUse.map((each) => each.file?.path ?? each.path))],
+    written: [...new Set(files.map((each) => each.path))],
+  };
+  const local = (remark: string) => ({ ...known, place: "local", remark } as const);
+  const open = (
+    remark: string,
+    isFixed = false,
+  ) => ({
+    ...known,
+    place: "open",
+    remark,
+    isFixed,
+    isHome: clues.every(({ kind }) => kind === "home"),
+  } as const);
+  const what = localKind(path)?.[1] ?? (COMMON.test(path) && "the files of other programs");
+  if (what && files.length === 0 && (!has("uses") || path === "/")) return undefined;
+  const isMovable = whyUnmovable(path) === undefined;
+  if (what && !(what === "programs" && isMovable)) {
+    const hasData = files.some(({ mayBeData }) => mayBeData);
+    return hasData ? open(`it also holds ${what}`, !isMovable) : local(what);
+  }
+  if (foreign !== undefined) return local(foreign);
+  if (administrator !== undefined) {
+    const remark = `each node needs the SSH keys of ${administrator.name} in it`;
+    if (has("uses") || has("named")) return open(remark, true);
+    return local(path === "/home" ? `${remark}, so the homes of later users stay local` : remark);
+  }
+  if (path.startsWith("/var/cache/") && !has("named")) return local("a cache");
+  if (!has("uses") && clues.every(({ isUnused }) => isUnused)) return local("it is empty");
+  const doubt = doubtAbout(path, clues);
+  return doubt === undefined ? { ...known, place: "volume" } : open(doubt);
 }
 
 function doubtAbout(path: string, clues: readonly Clue[]): string | undefined {
   if (/^\/(home|root)(\/|$)/.test(path) || clues.some(({ kind }) => kind === "home")) {
     return "on a passive node, users would lack these files, including their SSH keys";
   }
+  if (path === "/var/lib/misc") return "other programs may keep their files there too";
   if (path.startsWith("/opt/") || localKind(path)) return "it may also hold the program itself";
   if (clues.some((each) => each.isOfInstance && each.kind === "uses" && each.path !== path)) {
     return "other instances of the service may use it too";
@@ -140,12 +219,15 @@ function doubtAbout(path: string, clues: readonly Clue[]): string | undefined {
 
 /** A choice of parts answers the question about the whole, unless it leaves out a part in use. */
 function obey(directory: Directory, { data, local }: Choices): Directory {
-  const { path, place, reasons, used = [] } = directory;
-  if (data.includes(path)) return { path, place: "volume", reasons };
+  const { path, place, reasons, used, written } = directory;
+  if (data.includes(path)) return { path, place: "volume", reasons, used, written };
   if (place === "local") return directory;
   const isIn = (chosen: readonly string[], part: string) => chosen.some((it) => isWithin(part, it));
   const isNarrowed = place === "open" && data.some((each) => isWithin(each, path)) &&
     used.every((part) => part === path || isIn([...data, ...local], part));
   const isDropped = isNarrowed || isIn(local, path);
-  return isDropped ? { path, place: "local", reasons, remark: "your choice" } : directory;
+  const left = written.filter((file) => !isIn(data, file));
+  return isDropped
+    ? { path, place: "local", reasons, remark: "your choice", used, written: left }
+    : directory;
 }

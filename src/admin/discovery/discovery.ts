@@ -4,6 +4,7 @@
  *
  * - `service.ts` examines each service with the parts of the profile and of the comparison.
  * - `clues.ts` collects the places of its files, and `directories.ts` decides about them.
+ * - `contents.ts` looks into those places, and `homes.ts` finds the homes of users and administrators.
  * - `probe.ts` finds the URLs at which it answers.
  * - `obstacles.ts` reports what would not work on another node.
  *
@@ -16,9 +17,19 @@ import type { GroupConfig } from "../../config/types.ts";
 import { isWithin, type Mount, mountTable } from "../../os/disk/mount_table.ts";
 import { withTimeout } from "../../os/process/timers.ts";
 import { FileView } from "../../resource/comparison/file_view.ts";
+import { queryWith } from "../../resource/comparison/packages.ts";
 import { isUp, unitsIn } from "../../resource/systemd/systemctl.ts";
-import { cluesBehindLinks, cluesOf } from "./clues.ts";
-import { type Choices, type Clue, directoriesOf, type Directory, linksTo } from "./directories.ts";
+import { cluesOf } from "./clues.ts";
+import { cluesBehindLinks, namedAfterHost } from "./contents.ts";
+import {
+  type Administrator,
+  type Choices,
+  type Clue,
+  directoriesOf,
+  type Directory,
+  linksTo,
+} from "./directories.ts";
+import { findAdministrators, withSingleHomes } from "./homes.ts";
 import {
   addressObstacles,
   dependencyObstacles,
@@ -43,6 +54,8 @@ export interface Inquiry {
   readonly addresses: readonly string[];
   /** The groups that the cluster already has. */
   readonly groups: readonly GroupConfig[];
+  /** The names and addresses of the nodes, to which `apply` will log in. */
+  readonly hosts: readonly string[];
   readonly choices: Choices;
   /** Returns the final choices, and may ask about the open ones among the directories. */
   decide(directoriesWith: (choices: Choices) => Directory[]): Choices;
@@ -61,6 +74,9 @@ export interface Discovery {
   readonly unflushed: readonly string[];
   /** The other services that use a directory of the volume, by directory. */
   readonly sharers: ReadonlyMap<string, readonly string[]>;
+  readonly administrators: readonly Administrator[];
+  /** The directories in the data that a service may not find on a host with another name. */
+  readonly namedAfterHost: readonly string[];
   /** The mount points that prevent the move of a chosen directory. */
   readonly mounts: readonly string[];
   /** The symbolic links that lead to the data. The group compares them, so that `apply` copies them. */
@@ -85,7 +101,17 @@ export async function discover(inquiry: Inquiry): Promise<Discovery> {
     for (const each of all) clues.push(...await cluesOf(each, view, signal));
     return all;
   });
-  const directoriesWith = (choices: Choices) => directoriesOf(clues, choices, whyForeign);
+  const administrators = await withTimeout(
+    TIMEOUT_MS,
+    (signal) => findAdministrators(inquiry.hosts, view, queryWith(signal)),
+  );
+  const directoriesWith = (choices: Choices) =>
+    directoriesOf(
+      withSingleHomes(clues, administrators, view),
+      choices,
+      whyForeign,
+      administrators,
+    );
   const dataIn = (all: Directory[]) => all.flatMap((it) => it.place === "volume" ? it.path : []);
   for (const path of dataIn(directoriesWith(inquiry.choices))) {
     clues.push(...await cluesBehindLinks(path, view));
@@ -105,7 +131,8 @@ export async function discover(inquiry: Inquiry): Promise<Discovery> {
   const virtual = virtualAddresses(inquiry.addresses);
   const names = services.map(({ name }) => name);
   return {
-    ...{ services: names, directories, sharers },
+    ...{ services: names, directories, sharers, administrators },
+    namedAfterHost: await namedAfterHost(data, view),
     mounts: [...new Set(mounts)],
     ...await sortedLinks(linksTo(data, clues), data, view),
     usesDevice: services.some(({ settings }) => settings.some(({ text }) => DEVICE.test(text))),
@@ -119,7 +146,10 @@ export async function discover(inquiry: Inquiry): Promise<Discovery> {
       ...addressObstacles(services, virtual),
       ...await withTimeout(TIMEOUT_MS, (signal) => jobObstacles(services, data, signal)),
       ...mailboxObstacles(data),
-      ...await dependencyObstacles(services),
+      ...await withTimeout(
+        TIMEOUT_MS,
+        (signal) => dependencyObstacles(services, inquiry.groups, signal),
+      ),
     ],
   };
 }

@@ -3,7 +3,8 @@ import { basename } from "node:path";
 import { listed } from "../../base/format.ts";
 import { formatEndpoint } from "../../base/ip.ts";
 import { isDatabase, schemesOfService } from "../../base/known_services.ts";
-import { shellLine } from "../../base/quote.ts";
+import { shellLine, tomlArray } from "../../base/quote.ts";
+import type { GroupConfig } from "../../config/types.ts";
 import { isLoopback, parseIp } from "../../config/values/address.ts";
 import { namesIn, readTextOrEmpty } from "../../os/best_effort.ts";
 import { statIfExists } from "../../os/disk/file_errors.ts";
@@ -12,7 +13,8 @@ import { cgroupNameOf } from "../../os/process/cgroup.ts";
 import { descriptorInfo } from "../../os/process/held_file.ts";
 import { allPids } from "../../os/process/process.ts";
 import { openLinks } from "../../resource/mount/file_users.ts";
-import { isUp, showUnits } from "../../resource/systemd/systemctl.ts";
+import { gatedUnitOf } from "../../resource/systemd/start_gate.ts";
+import { isUp, showParts, showUnit, showUnits } from "../../resource/systemd/systemctl.ts";
 import { builtInClues } from "./clues.ts";
 import { followsInterfaces } from "./probe.ts";
 import { nameOf, type Service } from "./service.ts";
@@ -125,7 +127,11 @@ function filesIn(folder: string): string[] {
  * Reports the services of this machine that these ones refer to. A database is reported in any case,
  * because an application keeps its address in files that no package names.
  */
-export async function dependencyObstacles(services: readonly Service[]): Promise<string[]> {
+export async function dependencyObstacles(
+  services: readonly Service[],
+  groups: readonly GroupConfig[],
+  signal: AbortSignal,
+): Promise<string[]> {
   const listening = await listeningSockets();
   const found = new Map<string, string>();
   for (const pid of allPids()) {
@@ -139,7 +145,27 @@ export async function dependencyObstacles(services: readonly Service[]): Promise
       found.set(other, `The database ${other} runs on this machine, and`);
     }
   }
-  return [...found].map(([other, subject]) =>
-    `${subject} is not in the group. If the group needs it or its data, add ${other} as a service`
-  );
+  const groupOf = await groupsByService(groups, signal);
+  return [...found].map(([other, subject]) => {
+    const group = groupOf.get(other);
+    return group === undefined
+      ? `${subject} is not in the group. If the group needs it or its data, add ${other} as a service`
+      : `${subject} belongs to the group ${group}. If the new group needs it on the same node, ` +
+        `give the new group the key together_with = ${tomlArray([group])}`;
+  });
+}
+
+/** The name of the group that runs each service, including the parts of an umbrella unit. */
+async function groupsByService(
+  groups: readonly GroupConfig[],
+  signal: AbortSignal,
+): Promise<Map<string, string>> {
+  const found = new Map<string, string>();
+  for (const { name, resources } of groups) {
+    for (const id of resources.flatMap((each) => gatedUnitOf(each) ?? [])) {
+      const unit = await showUnit(id, signal);
+      for (const each of [unit, ...await showParts(unit, signal)]) found.set(nameOf(each), name);
+    }
+  }
+  return found;
 }

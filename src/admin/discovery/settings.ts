@@ -1,9 +1,9 @@
 /** Reads what the configuration files of a service say about its data. It performs no I/O. */
 import type { SettingsFile } from "../../base/settings_file.ts";
 
-/** The notations of Dovecot, Postfix, Samba, Apache and the FTP servers. */
+/** The notations of Dovecot, Samba, Apache and Exim. */
 const IN_HOMES =
-  /(?<![\w/])~\/\w|%h\/|%\{home\}|^[ \t]*(home_mailbox[ \t]*=[ \t]*\S|\[homes\]|UserDir[ \t]+(?!disabled)\w|local_enable=YES|dc_localdelivery='maildir_home'|DefaultRoot[ \t]+~)/im;
+  /(?<![\w/])~\/\w|%h\/|%\{home\}|^[ \t]*(\[homes\]|UserDir[ \t]+(?!disabled)\w|dc_localdelivery='maildir_home')/im;
 
 /** The directories from which nginx or Apache serves files. */
 export function documentRootsIn({ text }: SettingsFile): string[] {
@@ -14,6 +14,19 @@ export function documentRootsIn({ text }: SettingsFile): string[] {
 /** Whether a file makes its service keep data in the users' home directories. */
 export function usesHomes({ text }: SettingsFile): boolean {
   return IN_HOMES.test(text);
+}
+
+/**
+ * Reads a file in the format of sudoers(5). The subjects are the names or ids of users, and those of
+ * groups after a `%`. They also include the names of aliases and hosts, which match no account.
+ */
+export function sudoersIn(text: string): { subjects: string[]; includes: string[] } {
+  const includes = [...text.matchAll(/^\s*[@#]include(?:dir)?\s+"?([^"\n]*[^"\s])/gm)];
+  const subjects = text.replaceAll("\\\n", " ").replace(/#(?!\d).*/g, "").split("\n")
+    .filter((line) => !/^\s*(Defaults|@include|(Host|Runas|Cmn?d)_Alias)/.test(line))
+    .map((line) => /^\s*User_Alias/.test(line) ? line : line.split("=")[0]!)
+    .flatMap((line) => line.replace(/["#]/g, "").match(/[^\s,:=]+/g) ?? []);
+  return { subjects, includes: includes.map((match) => match[1]!) };
 }
 
 /** Whether a file mentions a Unix socket, or a port of the loopback interface. */

@@ -5,7 +5,7 @@ import { multiple, optional } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
 import { type NonEmptyString, string } from "@optique/core/valueparser";
 import { resolve } from "node:path";
-import { identifyLocalNode } from "../../admin/own_addresses.ts";
+import { boundAddressesOf, identifyLocalNode } from "../../admin/own_addresses.ts";
 import { lockFolderOf, Replacement } from "../../admin/remote/replacement.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { shellLine } from "../../base/quote.ts";
@@ -21,7 +21,14 @@ import { printError, printLine } from "../base/output.ts";
 import { type GroupDraft, groupTables } from "./group_tables.ts";
 import { inspectLocalDisk, largestVolumeOn } from "./local_disk.ts";
 import { replicasFor } from "./placement.ts";
-import { dataOf, directoryOptions, propose, requireOutside, showProposal } from "./proposal.ts";
+import {
+  dataOf,
+  type DirectoryOptions,
+  directoryOptions,
+  propose,
+  requireOutside,
+  showProposal,
+} from "./proposal.ts";
 
 const text = (name: `--${NonEmptyString}`, metavar: NonEmptyString, description: Message) =>
   option(name, string({ metavar }), { description });
@@ -81,14 +88,12 @@ export const addCommand = defineCommand(
   runAdd,
 );
 
-interface AddOptions extends GlobalOptions {
+interface AddOptions extends GlobalOptions, DirectoryOptions {
   readonly services: readonly string[];
   readonly addresses: readonly string[];
   readonly disks: readonly string[];
   readonly size: string | undefined;
   readonly store: string | undefined;
-  readonly data: readonly string[];
-  readonly local: readonly string[];
   readonly name: string | undefined;
   readonly peer: string | undefined;
   readonly draft: string | undefined;
@@ -103,7 +108,8 @@ async function runAdd(options: AddOptions): Promise<number> {
   const plain = plainDraft(config ?? refuseFile(file, problems), options);
   // A mistake in the options is reported before any question is asked.
   withGroup(before, plain, options);
-  const inquiry = { services: plain.services, addresses, groups: config!.groups };
+  const hosts = config!.nodes.flatMap((node) => [node.name, ...boundAddressesOf(node)]);
+  const inquiry = { services: plain.services, addresses, hosts, groups: config!.groups };
   const found = await propose(inquiry, options, true);
   showProposal(found, dryRun ? printError : printLine);
   if (dataOf(found).length > 0 && plain.volume === undefined) {

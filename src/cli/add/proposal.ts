@@ -1,10 +1,15 @@
 /** Shows what was found out about some services, and obtains the decisions that the clues leave open. */
-import { resolve } from "node:path";
+import { relative, resolve } from "node:path";
 import { message } from "@optique/core/message";
 import { multiple } from "@optique/core/modifiers";
 import { option } from "@optique/core/primitives";
 import { string } from "@optique/core/valueparser";
-import { type Choices, type Directory, whyUnmovable } from "../../admin/discovery/directories.ts";
+import {
+  administratorsIn,
+  type Choices,
+  type Directory,
+  whyUnmovable,
+} from "../../admin/discovery/directories.ts";
 import { discover, type Discovery, type Inquiry } from "../../admin/discovery/discovery.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { listed } from "../../base/format.ts";
@@ -15,9 +20,15 @@ import { askLine, printError, printLine } from "../base/output.ts";
 
 /** The reasons that are shown for one directory. */
 const SHOWN_REASONS = 3;
+const SHOWN_PATHS = 8;
 const ATTEMPTS = 5;
 
-/** The options that add and drop directories. */
+/** The values of {@linkcode directoryOptions}. */
+export interface DirectoryOptions extends Choices {
+  readonly ignoreHostName: boolean;
+}
+
+/** The options that answer the questions about directories. */
 export const directoryOptions = {
   data: multiple(option("--data", string({ metavar: "DIR" }), {
     description: message`A further directory to keep on the volume. May be repeated.`,
@@ -26,6 +37,9 @@ export const directoryOptions = {
     description:
       message`A directory that stays on each node, although a service uses it. May be repeated.`,
   })),
+  ignoreHostName: option("--ignore-host-name", {
+    description: message`Continue although a directory in the data is named after this host.`,
+  }),
 };
 
 /**
@@ -34,7 +48,7 @@ export const directoryOptions = {
  */
 export async function propose(
   inquiry: Omit<Inquiry, "choices" | "decide">,
-  given: Choices,
+  given: DirectoryOptions,
   moves: boolean,
 ): Promise<Discovery> {
   const choices = { data: given.data.map(movable), local: given.local.map(realPath) };
@@ -43,8 +57,23 @@ export async function propose(
     choices,
     decide: (directoriesWith) => moves ? decide(choices, directoriesWith) : choices,
   });
-  if (moves) refuse(conflictsOf(found, choices, given.data.map((path) => resolve(path))));
+  if (!moves) return found;
+  refuse(conflictsOf(found, choices, given.data.map((path) => resolve(path))));
+  if (!given.ignoreHostName) confirmHostName(found);
   return found;
+}
+
+function confirmHostName({ namedAfterHost: paths }: Discovery): void {
+  if (paths.length === 0) return;
+  const problem =
+    `The host name ${Deno.hostname()} is part of ${some(paths)}. On another node, the ` +
+    "service may look for its data under that node's host name, and start empty. Configure a " +
+    "fixed name in the service, and move its data to that name";
+  if (!Deno.stdin.isTerminal()) {
+    refuse([`${problem}. If the service does not depend on the host name, add --ignore-host-name`]);
+  }
+  printError(`${problem}.`);
+  if (!askYesOrNo("Does the service find its data under any host name?")) stop();
 }
 
 /** `typed` are the values of `--data`, before their symbolic links were followed. */
@@ -61,6 +90,14 @@ function conflictsOf(found: Discovery, { local }: Choices, typed: readonly strin
     ...[...found.sharers].map(([path, others]) =>
       `${path} is also used by ${listed(others)}, which would lose its data. Add ` +
       `${listed(others)} to the services. Or add ${narrow(path)}`
+    ),
+    ...data.flatMap((path) =>
+      administratorsIn(path, found.administrators)
+        .filter(({ home }) => statIfExists(`${home}/.ssh/authorized_keys`)).slice(0, 1)
+        .map(({ name, home }) =>
+          `${path} cannot move, because ${name} could not log in to a passive node without the SSH ` +
+          `keys in ${home}/.ssh. Use --data only for the parts that belong on the volume`
+        )
     ),
     ...found.mounts.map((mount) => {
       const path = data.find((each) => isWithin(mount, each) || isWithin(each, mount))!;
@@ -91,13 +128,16 @@ export function dataOf({ directories }: Discovery): string[] {
 }
 
 /** Prints why each directory was chosen or left out, and what will not work on another node. */
-export function showProposal({ directories, warnings }: Discovery, print = printLine): void {
+export function showProposal(found: Discovery, print = printLine): void {
+  const { directories, warnings, unflushed } = found;
   const width = Math.max(0, ...directories.map(({ path }) => path.length));
   const section = (title: string, place: Directory["place"]) => {
     const shown = directories.filter((each) => each.place === place);
     if (shown.length > 0) print(title);
     for (const each of shown) {
-      print(`  ${each.path.padEnd(width)}  ${each.remark ?? reasonsOf(each)}`);
+      const files = place === "local" ? each.written.map((it) => relative(each.path, it)) : [];
+      const written = files.length === 0 ? "" : `; the services write ${some(files)}`;
+      print(`  ${each.path.padEnd(width)}  ${each.remark ?? reasonsOf(each)}${written}`);
     }
   };
   section("These directories belong on the volume (to drop one, add --local DIR):", "volume");
@@ -107,6 +147,12 @@ export function showProposal({ directories, warnings }: Discovery, print = print
       "Add any directory with --data that only the application knows, such as one for uploads.",
     );
   }
+  if (dataOf(found).length > 0) {
+    const remedy = unflushed.length > 0
+      ? 'the mount of the volume has options = "sync"'
+      : 'add options = "sync" to the mount of the volume';
+    print(`A power cut can lose files that a service has not flushed. To prevent that, ${remedy}.`);
+  }
   for (const warning of warnings) printError(`warning: ${warning}`);
 }
 
@@ -115,26 +161,54 @@ export function reasonsOf({ reasons }: Directory): string {
   return reasons.slice(0, SHOWN_REASONS).join("; ");
 }
 
+/** Lists the first paths, and counts the others. */
+function some(paths: readonly string[]): string {
+  const more = paths.length - SHOWN_PATHS;
+  return listed(more > 1 ? [...paths.slice(0, SHOWN_PATHS), `${more} more`] : paths);
+}
+
+/** One question is about one directory, or about all homes. */
+interface Question {
+  readonly paths: readonly string[];
+  readonly doubt: string;
+  readonly isFixed: boolean;
+}
+
+function questionsAbout(directories: readonly Directory[]): Question[] {
+  const open = directories.filter(({ place }) => place === "open");
+  return [...Map.groupBy(open, (it) => it.isHome || it.path).values()].map((all) => {
+    const [first, paths] = [all[0]!, all.map(({ path }) => path)];
+    const parts = first.used.filter((part) => part !== first.path);
+    const where = parts.length === 0 ? "" : `, in ${some(parts)}`;
+    const doubt = `${some(paths)} may hold data${where}: ${
+      reasonsOf(first)
+    }. However, ${first.remark}`;
+    return { paths, doubt, isFixed: first.isFixed ?? false };
+  });
+}
+
+/** The question for a command without a terminal. */
+function withOptions({ paths, doubt, isFixed }: Question): string {
+  const each = (option: string) => shellLine(...paths.flatMap((path) => [option, path]));
+  const replicate = isFixed
+    ? "keep them in a directory of their own, and add --data for that directory"
+    : `add ${each("--data")}, or --data for a part`;
+  return `${doubt}. To replicate the data, ${replicate}. To leave them on this node, add ${
+    each("--local")
+  }`;
+}
+
 function decide(given: Choices, directoriesWith: (choices: Choices) => Directory[]): Choices {
-  const open = directoriesWith(given).filter(({ place }) => place === "open");
-  const doubt = (each: Directory) => {
-    const parts = (each.used ?? []).filter((part) => part !== each.path).slice(0, SHOWN_REASONS);
-    const where = parts.length === 0 ? "" : `, in ${listed(parts)}`;
-    return `${each.path} may hold data${where}: ${reasonsOf(each)}. However, ${each.remark}`;
-  };
-  if (!Deno.stdin.isTerminal()) {
-    refuse(
-      open.map((each) =>
-        `${doubt(each)}. To replicate it or a part of it, add ${shellLine("--data", each.path)} ` +
-        `or that part. To leave it on this node, add ${shellLine("--local", each.path)}`
-      ),
-    );
-  }
+  const questions = questionsAbout(directoriesWith(given));
+  if (!Deno.stdin.isTerminal()) refuse(questions.map(withOptions));
   const [data, local] = [[...given.data], [...given.local]];
-  for (const each of open) {
-    if (data.some((outer) => isWithin(each.path, outer))) continue;
-    printError(`${doubt(each)}.`);
-    (askYesOrNo(`Keep ${each.path} on the volume?`) ? data : local).push(each.path);
+  for (const question of questions) {
+    const paths = question.paths.filter((path) => !data.some((outer) => isWithin(path, outer)));
+    if (paths.length === 0) continue;
+    printError(`${question.isFixed ? withOptions(question) : question.doubt}.`);
+    const moves = !question.isFixed && askYesOrNo(`Keep ${some(paths)} on the volume?`);
+    if (question.isFixed && !askYesOrNo("Leave these data on this node?")) stop();
+    (moves ? data : local).push(...paths);
   }
   return { data, local };
 }
@@ -161,6 +235,9 @@ function movable(typed: string): string {
 }
 
 function refuse(reasons: readonly string[]): void {
-  if (reasons.length === 0) return;
+  if (reasons.length > 0) stop(reasons);
+}
+
+function stop(reasons: readonly string[] = []): never {
   throw new CommandError([...reasons, "Nothing was written"].join("\n"), EXIT.usage);
 }

@@ -33,8 +33,7 @@ import { nextSteps } from "./next_steps.ts";
 import { neededMetaDisk, sizeThatFits } from "./own_disk.ts";
 import { checkCanCreate, reportMissingPrerequisites, writeFiles } from "./this_machine.ts";
 import { withServices } from "./services.ts";
-import { directoryOptions } from "../add/proposal.ts";
-import type { Choices } from "../../admin/discovery/directories.ts";
+import { type DirectoryOptions, directoryOptions } from "../add/proposal.ts";
 import { becomeWitness } from "./witness.ts";
 import { gatewayOf } from "../../admin/host_checks/gateway.ts";
 import { identifyLocalNode } from "../../admin/own_addresses.ts";
@@ -182,7 +181,7 @@ export const initCommand = defineCommand(
   (options) => runInit({ ...options, config: resolve(options.config) }),
 );
 
-interface InitOptions extends GlobalOptions, SshOptions, Choices {
+interface InitOptions extends GlobalOptions, SshOptions, DirectoryOptions {
   readonly given: Omit<Answers, "file" | "paths" | "health" | "origin" | "found">;
   readonly witness: boolean;
   readonly from: string | undefined;

@@ -1,5 +1,4 @@
 /** Lets `init` examine the services of this machine in the same way as `add`. */
-import type { Choices } from "../../admin/discovery/directories.ts";
 import type { Discovery } from "../../admin/discovery/discovery.ts";
 import { errorMessage } from "../../base/errors.ts";
 import { unitOf } from "../../admin/discovery/probe.ts";
@@ -9,7 +8,13 @@ import { listed } from "../../base/format.ts";
 import { isWithin } from "../../os/disk/mount_table.ts";
 import { withTimeout } from "../../os/process/timers.ts";
 import { hasSystemd } from "../../resource/systemd/systemctl.ts";
-import { dataOf, propose, requireOutside, showProposal } from "../add/proposal.ts";
+import {
+  dataOf,
+  type DirectoryOptions,
+  propose,
+  requireOutside,
+  showProposal,
+} from "../add/proposal.ts";
 import { printError } from "../base/output.ts";
 import { type Answers, machineOf } from "./answers.ts";
 import { ownDisk, ownPosition } from "./own_disk.ts";
@@ -20,12 +25,13 @@ const TIMEOUT_MS = 60_000;
  * Adds what the services need. If the answers already say where the data are, with a mount point or a
  * disk in use, they stay as they are, and only the data that they leave out are reported.
  */
-export async function withServices(answers: Answers, choices: Choices): Promise<Answers> {
+export async function withServices(answers: Answers, choices: DirectoryOptions): Promise<Answers> {
   const { servers, addresses, disks, mount } = answers;
   const services = await localUnits(answers);
   const isManual = mount !== undefined || Boolean(ownDisk(answers)?.content) ||
     answers.services.some((each) => /\.mount$|^mount:|Filesystem/.test(each));
-  const inquiry = { services, addresses, groups: [] };
+  const hosts = servers.map(machineOf).flatMap((each) => [each.name, ...each.hosts]);
+  const inquiry = { services, addresses, hosts, groups: [] };
   if (disks.length === 0 || isManual || services.length === 0) {
     if (choices.data.length > 0) {
       const why =

@@ -41,6 +41,9 @@ export interface AccountPlan {
   readonly obstacles: readonly string[];
 }
 
+/** These groups make a user an administrator of the machine, which no service needs. */
+export const ADMINISTRATIVE_GROUPS: readonly string[] = ["root", "sudo", "wheel", "admin"];
+
 /** The ids of people, according to the defaults of login.defs(5). */
 export const isPerson = (id: number): boolean => id >= 1000 && id <= 60_000;
 

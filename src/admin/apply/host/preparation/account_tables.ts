@@ -5,10 +5,7 @@ import type { Query } from "../../../../resource/comparison/packages.ts";
 import { statIfExists } from "../../../../os/disk/file_errors.ts";
 import { dirname } from "node:path";
 import type { AccountKind, WantedAccounts, WantedGroup, WantedUser } from "../../blueprint.ts";
-import { isPerson, type PresentAccounts } from "../../plan/accounts.ts";
-
-/** These groups make a user an administrator of the machine, which no service needs. */
-const ADMINISTRATIVE = ["root", "sudo", "wheel", "admin"];
+import { ADMINISTRATIVE_GROUPS, isPerson, type PresentAccounts } from "../../plan/accounts.ts";
 
 /** An account that a service is known to use. */
 export interface Need {
@@ -60,7 +57,9 @@ export async function wantedAccounts(
         isFixed: logsIn || own.some(({ isFixed }) => isFixed),
         group: groupRows.find((row) => row[2] === gid)?.[0] ?? gid,
         furtherGroups: groupRows.filter((row) => membersOf(row).includes(name)).map(([it]) => it!)
-          .filter((group) => !ADMINISTRATIVE.includes(group) && !isExcepted(`group:${group}`)),
+          .filter((group) =>
+            !ADMINISTRATIVE_GROUPS.includes(group) && !isExcepted(`group:${group}`)
+          ),
         ...info?.isDirectory && info.uid === id && { homeMode: info.mode! & 0o7777 },
         ...hasLogins && password.includes("$") && { password },
         ...expires && { expires },

@@ -4,6 +4,7 @@
  */
 import { Buffer } from "node:buffer";
 import { resolve } from "node:path";
+import { letsUsersLogIn } from "../../../../base/known_services.ts";
 import { pathsIn, settingsIn } from "../../../../base/settings_file.ts";
 import { mountPointOf } from "../../../../config/constraints/kind_traits.ts";
 import type { Config, GroupConfig } from "../../../../config/types.ts";
@@ -79,8 +80,7 @@ export function describeServices(config: Config, name: string): Promise<Blueprin
     const paths = [...whole.links, ...present.filter(isOwn), ...programs];
     const place = { config, view: scan.view, database };
     const { files, targets, problems } = await packFiles(place, paths, { links, trees });
-    const hasLogins = subject.hasStorage && (present.includes("/etc/postfix/main.cf") ||
-      present.some((path) => path.startsWith("/etc/pam.d/")));
+    const hasLogins = subject.hasStorage && letsUsersLogIn(present);
     const owning = [...profile.owners.groups, ...files.map((it) => `${it.group}`)];
     const options = { hasLogins, except: subject.except, owning };
     const needs = [...needsOf(inventory, files), ...await ownersOfTrees(whole.trees, signal)];

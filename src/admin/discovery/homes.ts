@@ -1,0 +1,124 @@
+/** Finds the home directories of users, and those of administrators, which every node must keep. */
+import { dirname, join, resolve } from "node:path";
+import { namesIn, readTextOrEmpty } from "../../os/best_effort.ts";
+import { isWithin } from "../../os/disk/mount_table.ts";
+import type { FileView } from "../../resource/comparison/file_view.ts";
+import type { Query } from "../../resource/comparison/packages.ts";
+import { ADMINISTRATIVE_GROUPS, isPerson } from "../apply/plan/accounts.ts";
+import type { Administrator, Clue } from "./directories.ts";
+import type { Service } from "./service.ts";
+import { sudoersIn, usesHomes } from "./settings.ts";
+
+/** A row of passwd(5). */
+export interface Account {
+  readonly name: string;
+  readonly uid: number;
+  readonly gid: number;
+  readonly home: string;
+}
+
+/** The local accounts. */
+export function accounts(): Account[] {
+  return readTextOrEmpty("/etc/passwd").split("\n").map(accountIn);
+}
+
+function accountIn(line: string): Account {
+  const [name = "", , uid, gid, , home = ""] = line.split(":");
+  return { name, uid: Number(uid), gid: Number(gid), home };
+}
+
+/**
+ * Root, the sudoers, and the accounts with which ssh logs in to `hosts`. A daemon that may use sudo is
+ * no administrator, because its home holds its data.
+ */
+export async function findAdministrators(
+  hosts: readonly string[],
+  view: FileView,
+  query: Query,
+): Promise<Administrator[]> {
+  const logins = ["root", Deno.env.get("SUDO_USER") ?? "root", ...await sshUsers(hosts, query)];
+  const rows = await query(
+    "getent",
+    "passwd",
+    "--",
+    ...new Set([...logins, ...await sudoers(query)]),
+  );
+  const known = rows.map(accountIn);
+  const all = [
+    ...known.filter(({ name, uid, home }) =>
+      logins.includes(name) || isPerson(uid) || isWithin(home, "/home")
+    ),
+    // A mount on /home would hide the home of an account that only the other node has.
+    ...logins.filter((name) => !known.some((each) => each.name === name))
+      .map((name) => ({ name, home: join("/home", name) })),
+  ];
+  const found = [];
+  for (const { name, home } of all) found.push({ name, home: (await view.resolve(home)).path });
+  return found;
+}
+
+/** With `-G`, ssh only prints its settings. A machine without ssh uses no account. */
+async function sshUsers(hosts: readonly string[], query: Query): Promise<string[]> {
+  const lines = [];
+  for (const host of hosts) lines.push(...await query("ssh", "-G", "--", host).catch(() => []));
+  return lines.flatMap((line) => /^user (.+)/.exec(line)?.[1] ?? []);
+}
+
+/** The names or ids of the users. The members of a group may come from a directory service. */
+async function sudoers(query: Query): Promise<string[]> {
+  const [files, named] = [new Set(["/etc/sudoers"]), [] as string[]];
+  // The loop also visits the entries that it adds.
+  for (const file of files) {
+    const { subjects, includes } = sudoersIn(readTextOrEmpty(file));
+    named.push(...subjects);
+    for (const path of includes.map((each) => resolve(dirname(file), each))) {
+      for (const name of ["", ...namesIn(path)]) files.add(join(path, name));
+    }
+  }
+  const wanted = named.flatMap((each) => each.startsWith("%") ? each.slice(1) : []);
+  const groups = (await query("getent", "group", "--", ...ADMINISTRATIVE_GROUPS, ...wanted))
+    .map((line) => line.split(":"));
+  return [
+    ...named.filter((each) => !each.startsWith("%")),
+    ...groups.flatMap(([, , , members]) => members ? members.split(",") : []),
+    ...accounts().filter(({ gid }) => groups.some(([, , id]) => Number(id) === gid))
+      .map(({ name }) => name),
+  ];
+}
+
+/** All of /home is proposed, so that the homes of later users and of a directory service are included. */
+export async function homeClues(
+  { name, hasLogins, settings }: Service,
+  view: FileView,
+): Promise<Clue[]> {
+  const file = settings.find(usesHomes);
+  if (file === undefined && !hasLogins) return [];
+  const passwords = readTextOrEmpty("/etc/shadow").match(/^[^:\n]+(?=:\$)/gm) ?? [] as string[];
+  const elsewhere = [];
+  for (const { name, uid, home } of accounts()) {
+    const mayLogIn = isPerson(uid) || uid !== 0 && passwords.includes(name);
+    if (mayLogIn && !isWithin((await view.resolve(home)).path, "/home")) elsewhere.push(home);
+  }
+  const isUsed = view.isMounted("/home") || namesIn("/home").length > 0;
+  const why = file === undefined
+    ? `${name} lets local users log in`
+    : `${file.path} refers to the home directories of users`;
+  return [...isUsed ? ["/home"] : [], ...elsewhere].map((path) => ({ path, kind: "home", why }));
+}
+
+/** If /home cannot move as a whole, a clue about it applies to each home in it. */
+export function withSingleHomes(
+  clues: readonly Clue[],
+  administrators: readonly Administrator[],
+  view: FileView,
+): Clue[] {
+  const isShared = !view.isMounted("/home") &&
+    administrators.some(({ home }) => isWithin(home, "/home"));
+  return clues.flatMap((clue) => {
+    if (!isShared || clue.path !== "/home" || clue.file) return clue;
+    const homes = [...Deno.readDirSync("/home")]
+      .filter(({ name, isDirectory }) => isDirectory && name !== "lost+found");
+    return ["", ...homes.map(({ name }) => name)]
+      .map((name) => ({ ...clue, path: join("/home", name), kind: "home" } as const));
+  });
+}
