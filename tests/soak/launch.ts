@@ -33,6 +33,19 @@ export function soakMissing(isRoutine = false): string | undefined {
 
 /** Tests one cluster. Throws if the test is aborted. */
 export async function launch(settings: Settings, signal?: AbortSignal): Promise<Result> {
+  const program = `${import.meta.dirname}/one_cluster.ts`;
+  return JSON.parse(await runApart(program, settings, signal));
+}
+
+/**
+ * Runs a program in namespaces of its own. Its arguments are `settings` as JSON, a directory and a
+ * cgroup. Returns the file `result` that it has written to that directory.
+ */
+export async function runApart(
+  program: string,
+  settings: unknown,
+  signal?: AbortSignal,
+): Promise<string> {
   await basculeExecutable();
   const cgroup = makeCgroup(`soak-${crypto.randomUUID().slice(0, 8)}`).directory;
   const scratch = await Deno.makeTempDir({ prefix: "soak-" });
@@ -40,7 +53,7 @@ export async function launch(settings: Settings, signal?: AbortSignal): Promise<
     const child = new Deno.Command("unshare", {
       args: [
         ...["--net", "--mount", "--propagation", "slave", Deno.execPath(), "run", "-A"],
-        ...[`${import.meta.dirname}/one_cluster.ts`, JSON.stringify(settings), scratch, cgroup],
+        ...[program, JSON.stringify(settings), scratch, cgroup],
       ],
       env: { TMPDIR: scratch, NO_PROXY: "*" },
       stdin: "piped",
@@ -48,8 +61,8 @@ export async function launch(settings: Settings, signal?: AbortSignal): Promise<
     }).spawn();
     const { code } = await child.status;
     await child.stdin.close();
-    if (code !== 0) throw new Error(`the soak test was aborted with exit code ${code}`);
-    return JSON.parse(await Deno.readTextFile(`${scratch}/result`));
+    if (code !== 0) throw new Error(`the test was aborted with exit code ${code}`);
+    return await Deno.readTextFile(`${scratch}/result`);
   } finally {
     await destroyCgroup(cgroup);
     // After an abort, the guardian of the network is removing the same files.

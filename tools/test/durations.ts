@@ -289,6 +289,7 @@ export const LONG_SECONDS: Readonly<Record<string, number>> = {
   "tests/lease/scenarios_test.ts": 80,
   "tests/platform/scenarios_test.ts": 400,
   "tests/resource/matrix_test.ts": 100,
+  "tests/services/packaged_test.ts": 3000,
   "tests/sim/first_seeds_test.ts": 350,
   "tests/sim/shared_failure_points_test.ts": 300,
   "tests/sim/themes_test.ts": 110,

@@ -30,6 +30,8 @@ export const ONLY_LONG: Readonly<Record<string, string>> = {
   "tests/e2e/sentinel_test.ts": "tests/e2e/patroni_test.ts follows the primary of a database.",
   "tests/e2e/slow_network_test.ts":
     "Each test waits for three trials. tests/dataplane/path_judge_test.ts simulates them.",
+  "tests/services/packaged_test.ts":
+    "It installs Debian's services. tests/discovery/add_test.ts adds services of its own.",
 };
 
 const LONG_MODULE = "tests/long.ts";

@@ -83,7 +83,10 @@ const WIDTHS: readonly (readonly [files: RegExp, width: number])[] = [
   [/^tests\/vm\/uefi_test/, 3],
   // Each of these keeps a core busy with emulated guests or with whole hosts. Four of them at once
   // would make each other's programs start too late.
-  [/^tests\/(lab\/cluster|platform\/scenarios|compose\/failover|e2e\/soak)_test/, 2],
+  [
+    /^tests\/(lab\/cluster|platform\/scenarios|compose\/failover|e2e\/soak|services\/packaged)_test/,
+    2,
+  ],
   [/^tests\/apply\/(cluster|disturbances|random_edits|recovery)_test/, 2],
 ];
 

@@ -1,6 +1,6 @@
 #!/bin/bash
-# debian.sh FOLDER: installs Debian 12 with the services of the routine mode, from the mirror that apt
-# uses. The packages stay in apt's cache, so that a machine can install them again without a network.
+# debian.sh FOLDER SCRIPT: installs a Debian 12 server from the mirror that apt uses, and runs a script
+# in it. The packages stay in apt's cache, so that a machine can install them again without a network.
 set -eu -o pipefail
 root=$1
 mirror=$(cd / && apt-get download --print-uris base-files | sed -E "s|^'(.*)/pool/.*|\1|")
@@ -15,8 +15,8 @@ unshare --mount --pid --fork --kill-child sh -ec \
   env -u TMPDIR DEBIAN_FRONTEND=noninteractive LC_ALL=C.UTF-8 eatmydata sh -ec '
     apt-get update
     apt-get install -y --no-install-recommends systemd systemd-sysv dbus procps iproute2 cron \
-      logrotate openssh-server e2fsprogs ufw python3 python3-psycopg2 \
-      postgresql apache2 php-fpm bind9'
+      logrotate openssh-server e2fsprogs python3
+    eval "$0"' "$2"
 
 rm -f usr/sbin/policy-rc.d etc/hostname var/lib/dbus/machine-id
 : >etc/machine-id

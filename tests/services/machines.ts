@@ -1,0 +1,105 @@
+/** Two Debian servers and a witness, which is also the client. */
+import assert from "node:assert/strict";
+import { dirname } from "node:path";
+import { Network, type Outcome, run } from "../e2e/network.ts";
+import { sh } from "../shell.ts";
+import { Host } from "../soak/host/host.ts";
+
+/** The name of the group and of its volume. */
+export const GROUP = "app";
+export const SIZE_MIB = 512;
+const NUMBERS = { node1: 1, node2: 2, witness: 9 } as const;
+const COMMAND_TIMEOUT_MS = 20 * 60_000;
+/** The stand-in for the NBD driver waits this long for a busy agent. */
+const DEVICE_DEADTIME_MS = 10_000;
+/** `apply` fills a volume through a loop device. */
+const LOOP_DEVICES =
+  "mknod /dev/loop-control c 10 237; for n in {0..255}; do mknod /dev/loop$n b 7 $n; done";
+
+export type Name = keyof typeof NUMBERS;
+
+/** The machines of one test. */
+export class Machines {
+  readonly #network: Network;
+  readonly #running = new Map<Name, Host>();
+
+  private constructor(network: Network) {
+    this.#network = network;
+  }
+
+  static async create(): Promise<Machines> {
+    const plan = Object.entries(NUMBERS)
+      .map(([name, number]) => ({ name, number, networks: [0, 1] as const }));
+    return new Machines(await Network.create(plan));
+  }
+
+  /** Installs a copy of a Debian root, and boots it. */
+  async boot(name: Name, debian: string, cgroup: string): Promise<void> {
+    const { directory } = this.#network;
+    const host = new Host(name, this.#network, `${cgroup}/${name}`);
+    await sh(directory, `mkdir -p etc ${name}/etc ${name}/run`);
+    await host.install(debian);
+    const names = Object.keys(NUMBERS)
+      .map((each) => `${this.#network.address(each, 0)} ${each}.example.org ${each}`);
+    host.write("/etc/hosts", ["127.0.0.1 localhost", ...names].join("\n"));
+    if (name !== "witness") {
+      host.device = { volume: GROUP, bytes: SIZE_MIB << 20, deadtime: DEVICE_DEADTIME_MS };
+    }
+    await host.boot();
+    this.#running.set(name, host);
+    // The stand-in runs outside the machine, whose agent has the default runtime directory.
+    const init = Deno.readTextFileSync(`${dirname(host.root)}/init`).trim();
+    const socket = `${GROUP}.sock`;
+    await Deno.symlink(
+      `/proc/${init}/root/run/bascule/${socket}`,
+      `${directory}/${name}/run/${socket}`,
+    );
+    await this.must(name, `${LOOP_DEVICES}; systemctl is-system-running --wait || :`);
+  }
+
+  /** The file for a node's replica. Its path differs from all others that loop devices may have. */
+  disk(name: Name): string {
+    return `${this.#network.directory}/${name}/replica`;
+  }
+
+  /** Runs a script for bash, without a terminal. */
+  run(name: Name, script: string, timeoutMs = COMMAND_TIMEOUT_MS): Promise<Outcome> {
+    const environment = [
+      ...["HOME=/root", "PATH=/usr/local/bin:/usr/sbin:/usr/bin"],
+      ...["LC_ALL=C.UTF-8", "DEBIAN_FRONTEND=noninteractive"],
+    ];
+    const shell = ["timeout", `${timeoutMs / 1000}`, "bash", "-ec", `cd /; ${script}`];
+    const { enter } = this.#running.get(name)!;
+    return run([...enter, "env", "-i", ...environment, ...shell], 2 * timeoutMs);
+  }
+
+  /** Runs a script that must succeed, and returns all of its output. */
+  async must(name: Name, script: string): Promise<string> {
+    const { code, stdout, stderr } = await this.run(name, script);
+    assert.equal(code, 0, `${name}$ ${script}\n${stdout}${stderr}`);
+    return stdout + stderr;
+  }
+
+  /** The state and the latest log entries of the machines that are running. */
+  async describe(): Promise<string> {
+    const parts = [];
+    for (const name of this.#running.keys()) {
+      const { stdout } = await this.run(name, "bascule status || :; journalctl -n 40 -o cat");
+      parts.push(`--- ${name}\n${stdout}`);
+    }
+    return parts.join("\n");
+  }
+
+  async cutPower(name: Name): Promise<void> {
+    const host = this.#running.get(name)!;
+    this.#running.delete(name);
+    host.freeze();
+    await this.#network.plug(name, false);
+    await host.cutPower();
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await Promise.all([...this.#running.keys()].map((name) => this.cutPower(name)));
+    await this.#network.remove();
+  }
+}
