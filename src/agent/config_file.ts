@@ -7,6 +7,7 @@
 import type { Differences } from "../config/changes/change.ts";
 import { diffConfigs } from "../config/changes/diff.ts";
 import { loadConfig } from "../config/load.ts";
+import { checkKeyFile } from "../config/secrets/key_file.ts";
 import { confinedDenial } from "../config/secrets/witness_account.ts";
 import { isDeniedToWitness } from "../config/secrets/witness_privileges.ts";
 import { formatProblem, type Problem } from "../config/syntax/problem.ts";
@@ -67,7 +68,7 @@ export class ConfigFile {
   /** Reads the file immediately, even if it has not changed. */
   read(): FileState {
     const { file, paths, hash } = this.#running;
-    this.#stamp = stampOf(file);
+    this.#stamp = this.#stamps();
     const { config, text, problems } = loadConfig(file, paths);
     const worst = problems.find(({ severity }) => severity === "error");
     const found = config === undefined || config.hash === hash ? null : config;
@@ -76,7 +77,7 @@ export class ConfigFile {
       found,
       text,
       differences: found === null ? NONE : diffConfigs(this.#running, found, this.#node),
-      problem: worst === undefined ? null : problemText(file, worst),
+      problem: worst ? problemText(file, worst) : found && keyProblem(this.#running, found),
     };
     if (config?.hash === hash && schedulesOf(config) !== schedulesOf(this.#running)) {
       this.#running = { ...this.#running, volumes: config.volumes };
@@ -92,8 +93,21 @@ export class ConfigFile {
   }
 
   #poll(): void {
-    if (stampOf(this.#running.file) !== this.#stamp) this.read();
+    if (this.#stamps() !== this.#stamp) this.read();
   }
+
+  /** A new key file may arrive after the configuration that names it. */
+  #stamps(): string {
+    const keyFile = this.#state.found?.cluster.keyFile;
+    return `${stampOf(this.#running.file)} ${keyFile && stampOf(keyFile)}`;
+  }
+}
+
+/** The agent could not start with a file that names another key file, unless that one is usable. */
+function keyProblem(running: Config, { file, cluster: { keyFile } }: Config): string | null {
+  return keyFile === running.cluster.keyFile || checkKeyFile(keyFile).state === "good"
+    ? null
+    : `${file}: cluster.key_file: ${keyFile} is missing or is not a usable key file`;
 }
 
 function problemText(file: string, problem: Problem): string {

@@ -31,6 +31,7 @@ import { Agent } from "./agent.ts";
 import { blockedExitNote, releaseUnit } from "./blocked_stop.ts";
 import { hasBlockedThread } from "../os/process/blocked_exit.ts";
 import { inDirectory } from "./agent_error.ts";
+import { logFile } from "./file_change.ts";
 import { type End, Notifications } from "./notify/notifications.ts";
 import { ConsoleReport, writeConsole } from "./power/console_report.ts";
 import { afterBattery, awaitPowerAtBoot } from "./power/outage.ts";
@@ -64,7 +65,7 @@ export interface DaemonOptions extends StartConfig {
 
 /**
  * Runs the agent until it receives SIGTERM or SIGINT, and hands its groups over before returning.
- * On SIGHUP, the agent rereads the configuration file.
+ * On SIGHUP, the agent rereads the configuration file, and warns if it is not in effect.
  *
  * @throws {AgentError} if the agent cannot start or continue until an administrator fixes a problem
  */
@@ -89,6 +90,7 @@ export async function runAgent(options: DaemonOptions): Promise<void> {
     notifySystemd(manager, "STOPPING=1");
     agent?.stop();
   };
+  const reread = () => agent && logFile({ config, node, note }, agent.readFile(), "warning");
   const service = keepAlive(manager, () => agent?.isMakingProgress ?? true);
   const report = consoleReport(manager);
   const waiting = (text: string) => {
@@ -100,7 +102,7 @@ export async function runAgent(options: DaemonOptions): Promise<void> {
   let end: End = "failed";
   let isBlocked = false;
   try {
-    using _signals = handleSignals(stop, () => void agent?.readFile());
+    using _signals = handleSignals(stop, reread);
     if (!await awaitPowerAtBoot(config.power, outage)) return await state.configs.release();
     hurryWorkers();
     agent = Agent.start({ config, node, keys, ...state, scheduling, program });

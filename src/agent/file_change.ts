@@ -1,38 +1,37 @@
 /** The reaction of the agent to a change of its configuration file. */
+import { APPLY_ADVICE } from "../config/changes/change_text.ts";
 import type { ClusterEvent } from "../protocol/events.ts";
 import type { AgentInit } from "./agent_init.ts";
 import type { FileState } from "./config_file.ts";
 
 /** Logs a change of the file, keeps its secrets and its text, and returns the event for the core. */
-export function acceptFile(
-  { config, node: { name: node }, secrets, configs, note }: AgentInit,
-  { found, text, problem, differences: { restart, refused } }: FileState,
-): ClusterEvent {
+export function acceptFile(init: AgentInit, file: FileState): ClusterEvent {
+  const { found, text, problem, differences: { restart, refused } } = file;
   if (found !== null) {
-    secrets.learn(found);
-    configs.offer(found, text!);
+    init.secrets.learn(found);
+    init.configs.offer(found, text!);
   }
-  const news = changeMessage(node, config.file, { found, problem });
-  const level = problem === null ? "info" : "warning";
-  if (news !== null) note({ level, rule: "config-file", node, text: news, known: {} });
+  logFile(init, file, problem === null ? "info" : "warning");
   const live = restart.length === 0 && refused.length === 0;
   return { type: "file", found: found && { config: found, live } };
 }
 
-/**
- * Returns the log message for a changed file, or null if the file matches the running
- * configuration.
- */
-function changeMessage(
-  node: string,
-  file: string,
-  { found, problem }: Omit<FileState, "differences">,
-): string | null {
+/** Logs why the file is not in effect, unless it matches the running configuration. */
+export function logFile(
+  { config, node: { name: node }, note }: Pick<AgentInit, "config" | "node" | "note">,
+  file: FileState,
+  level: "info" | "warning",
+): void {
+  const text = changeMessage(node, config.file, file);
+  if (text !== null) note({ level, rule: "config-file", node, text, known: {} });
+}
+
+function changeMessage(node: string, file: string, { found, problem }: FileState): string | null {
   if (problem !== null) {
     return `The configuration file on ${node} is invalid, and the running configuration remains in ` +
       `effect: ${problem}`;
   }
   return found &&
     `${file} on ${node} has changed (hash ${found.hash.slice(0, 12)}) and differs from the ` +
-      'running configuration. To apply it, run "bascule apply"';
+      `running configuration, which remains in effect. ${APPLY_ADVICE}`;
 }

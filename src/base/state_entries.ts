@@ -58,7 +58,7 @@ export const STATE_SECTIONS = {
     "running-config.json": ofCluster(
       "agent",
       "safeguard",
-      "The running configuration, which keeps a crash from activating an edited file.",
+      "The last configuration, with which the agent starts after a crash or if the file is invalid.",
     ),
     "known-files.json": ofCluster(
       "agent",

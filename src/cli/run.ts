@@ -118,12 +118,17 @@ export async function runRun(options: RunOptions): Promise<number> {
 /** A dry run tests the file, because a restart in place uses the file. */
 function startConfig(options: RunOptions): StartConfig {
   const { config, text = "", problems } = loadConfig(options.config, options.paths);
+  // A file with a mistyped `key_file` is as unusable as one that cannot be parsed.
+  const valid = config && hasKeys(config) ? config : undefined;
   const lastRun = (state: string) => new KnownFiles(state).read().ran.at(-1);
-  const kept = options.dryRun ? undefined : keptConfig(options, config, lastRun);
-  // The machine may have been renamed, or may have a new key file, since the crash.
-  const isUsable = kept && findLocalNode(kept.config, options) &&
-    checkKeyFile(kept.config.cluster.keyFile).state === "good";
+  const kept = options.dryRun ? undefined : keptConfig(options, valid, lastRun);
+  // The machine may have been renamed, or may have a new key file, since the last agent ran.
+  const isUsable = kept && findLocalNode(kept.config, options) && hasKeys(kept.config);
   return isUsable ? kept : { config: config ?? refuseFile(options.config, problems), text };
+}
+
+function hasKeys({ cluster }: Config): boolean {
+  return checkKeyFile(cluster.keyFile).state === "good";
 }
 
 /**

@@ -60,7 +60,7 @@ export const DECISION_RULES = {
   ),
   "booting": informational(
     "The agent has just started. It waits until all nodes have been reachable, or until " +
-      "`initdead` has passed.",
+      "`initdead` has passed. It does not wait for a node that has shut down cleanly.",
   ),
   "after-you": informational(
     "Another node has priority to start the group. The node takes over if the other node does not.",

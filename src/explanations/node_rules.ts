@@ -201,15 +201,15 @@ export const VOTER_RULES = {
     "All nodes have been upgraded, and the cluster now uses a newer version of the cluster " +
       "protocol.",
   ),
-  "config": informational("The node has applied a new configuration."),
+  "config": informational("The node has applied or automatically pushed a new configuration."),
   "config-file": actSoon(
     "The configuration file differs from the running configuration, or is no longer valid.",
     "Run `bascule check` to list any errors, and `bascule apply` to apply the file.",
   ),
   "config-kept": actSoon(
-    "The agent has started with the configuration that it last applied, because it had crashed " +
-      "or a push is still waiting. The configuration file is different.",
-    "Run `bascule config diff` to see the difference, and `bascule apply` to apply the file.",
+    "The agent has started with the configuration that it last applied, because it had crashed, " +
+      "a push is still waiting, or the configuration file is invalid.",
+    "Run `bascule config diff` to see the difference. Correct any error, and run `bascule apply`.",
   ),
   "config-unrecorded": actSoon(
     "The agent could not store its configuration, and tries again every 5 s. Until then, the " +

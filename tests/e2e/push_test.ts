@@ -3,6 +3,7 @@
  * a passive node.
  */
 import assert from "node:assert/strict";
+import { long } from "../long.ts";
 import { type Cluster, VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";
 import { e2eTest, must } from "./network.ts";
 import type { Node } from "./node.ts";
@@ -127,5 +128,33 @@ e2eTest(
       await must(alpha.command("move", "web", "beta"));
       await cluster.waitForOwner(beta);
       assert.match(await ip("address show dev ens3"), /fe80::1\/64/);
+    }),
+);
+
+long(e2eTest)(
+  "agents that are restarted with an invalid file use their last configuration, and report the file",
+  [],
+  () =>
+    withCluster({}, async (cluster) => {
+      const { alpha, nodes } = cluster;
+      const expectApplied = async (code: number, text: RegExp) => {
+        const outcome = await alpha.bascule("check", "--applied");
+        assert.match(outcome.stdout + outcome.stderr, text);
+        assert.equal(outcome.code, code);
+      };
+      await cluster.start();
+      await expectApplied(0, /is applied/);
+      for (const typo of [["keepalive", "keepalife"], [cluster.key, `${cluster.key}s`]] as const) {
+        cluster.reconfigure(typo);
+        await Promise.all(nodes.map((node) => node.stop()));
+        assert.equal((await alpha.bascule("run", "--dry-run")).code, 2);
+        for (const node of nodes) node.start();
+        await cluster.waitForAnyOwner();
+        await shows(cluster, alpha, /The configuration file on \w+ is invalid/);
+        await expectApplied(3, /invalid.*(keepalife|key_file)/);
+        cluster.reconfigure([typo[1], typo[0]]);
+      }
+      cluster.reconfigure([`ip:${VIRTUAL_ADDRESS}`, "ip:10.88.0.11"]);
+      await expectApplied(3, /not been pushed.*"bascule config push"/);
     }),
 );

@@ -151,13 +151,17 @@ async function openrc(): Promise<void> {
   await expectRestart("bascule", () => shell("rc-service bascule reload"));
   await shell("echo wrong >>/etc/bascule/bascule.toml");
   assert.match(await attempt("rc-service bascule restart"), /^exit 1: .*bascule\.toml:/s);
-  await shell("sed -i /wrong/d /etc/bascule/bascule.toml");
   assert.equal(pid(), first);
   await untilServes(network, "a");
   await shell("rc-service bascule stop");
   assert.equal(await statusOf("bascule"), undefined);
   await untilServes(network, "b");
   await shell("rc-service bascule start");
+  await eventually(
+    "the agent starts despite its file",
+    async () => Boolean((await statusOf("bascule"))?.config?.problem),
+  );
+  await shell("sed -i /wrong/d /etc/bascule/bascule.toml");
   await untilHealthy("bascule");
   await expectRestart("bascule", () => shell(`kill -KILL ${pid()}`));
   await untilHealthy("b");
@@ -196,6 +200,11 @@ async function lifeCycle(write: typeof writeRpm, install: string, remove: string
   await expectRestart("bascule-witness/mail", upgrade);
   assert.equal(await pids(), before);
   await untilServes(network, "a");
+  await shell(`echo 'prefer = ["b"]' >>/etc/bascule/bascule.toml`);
+  assert.match(await attempt("systemctl reload bascule"), /^exit 1/);
+  assert.match(await shell("cat /run/logs/bascule.service"), /is not applied.*config push/);
+  await shell("sed -i /prefer/d /etc/bascule/bascule.toml; systemctl reload bascule");
+  assert.equal(await pids(), before);
   await shell(remove);
   assert.match(await pids(), /^0\s+0\s$/);
   assert.equal(await shell("find /etc/systemd/system -type l -o -name '*account*'"), "");

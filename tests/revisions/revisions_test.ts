@@ -3,9 +3,14 @@ import assert from "node:assert/strict";
 import { ConfigRecorder } from "../../src/agent/state/config_recorder.ts";
 import { loadText } from "../../src/config/load.ts";
 import { undoneKeys } from "../../src/revisions/changes.ts";
-import { keptConfig, storeRunningConfig } from "../../src/revisions/running_config.ts";
+import {
+  keptConfig,
+  readRunningConfig,
+  storeRunningConfig,
+} from "../../src/revisions/running_config.ts";
 import { type NodeFile, REVISIONS_KEPT, RevisionStore } from "../../src/revisions/store.ts";
 import type { ReadonlyState } from "../../src/cluster/queries.ts";
+import { testWith } from "../needs.ts";
 
 function fileIn(state: string, seconds: number) {
   const text = `[cluster]\nname = "web"\nquorum = "survivor"\ndeadtime = "${seconds}s"
@@ -82,11 +87,24 @@ stateTest(
     assert.deepEqual(([1, 2, "invalid"] as const).map((it) => startWith(state, it)), [
       "file",
       "crash",
-      "crash",
+      "invalid-file",
     ]);
     assert.equal(startWith(state, 2, 3), "file", "an older version has run another file since");
   },
 );
+
+// Breaks when root runs the commands of a configuration that a confined witness has planted.
+testWith("root")("a configuration that another user has stored is never used", async () => {
+  const state = Deno.makeTempDirSync({ dir: "/dev/shm", prefix: "bascule-" });
+  try {
+    const { config: { file }, text } = fileIn(state, 1);
+    await storeRunningConfig(state, { file, text });
+    Deno.chownSync(`${state}/running-config.json`, 65534, 65534);
+    assert.deepEqual([startWith(state, 2), startWith(state, "invalid")], ["file", "file"]);
+  } finally {
+    Deno.removeSync(state, { recursive: true });
+  }
+});
 
 for (const waitsFor of [null, "b"]) {
   stateTest(
@@ -104,6 +122,10 @@ for (const waitsFor of [null, "b"]) {
         waitsFor ? "waiting-push" : "file",
         "file",
       ]);
+      assert.equal(startWith(state, "invalid"), "invalid-file");
+      assert.equal(startWith(state, "invalid", 3), "file", "an older version has run another file");
+      // Version 0.5.0 would take a stored configuration without this key for the trace of a crash.
+      assert.ok(readRunningConfig(state)!.awaits);
     },
   );
 }

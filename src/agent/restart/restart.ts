@@ -13,6 +13,7 @@ import { runningMs } from "../../os/process/running_time.ts";
 import { pause, sleep } from "../../os/process/timers.ts";
 import { protocolMismatch } from "../../protocol/versions.ts";
 import { adoptionWindow } from "../../resource/guard/group_guard.ts";
+import { APPLY_ADVICE } from "../../config/changes/change_text.ts";
 import { survivesRestart } from "../../config/changes/restart_kind.ts";
 import { type Outage, outageText } from "../../status/health/command_forecast.ts";
 import type { FileState } from "../config_file.ts";
@@ -95,7 +96,7 @@ function alternative(outages: readonly Outage[]): string {
 function configFileObstacle({ file, state }: RestartParts): string | null {
   const { found, problem } = file();
   if (found === null || found.hash === knownCluster(state)?.config) return problem;
-  return `the configuration in ${found.file} has not been pushed. Run "bascule apply" first`;
+  return `the configuration in ${found.file} has not been pushed. ${APPLY_ADVICE}`;
 }
 
 /** Resolves to the dry run, or to the reason for its failure. */

@@ -3,7 +3,7 @@ import { errorMessage } from "../../base/errors.ts";
 import type { Config } from "../../config/types.ts";
 import type { Frame, LogEvent } from "../../protocol/messages.ts";
 import {
-  forgetRunningConfig,
+  releaseRunningConfig,
   type StartConfig,
   storeRunningConfig,
 } from "../../revisions/running_config.ts";
@@ -20,6 +20,7 @@ const KEPT = {
   "crash": "the previous agent did not stop in order. To apply the file, run " +
     '"bascule apply", or stop and start the agent',
   "waiting-push": "the push of that file is still waiting",
+  "invalid-file": 'that file is invalid. Correct the errors that "bascule check" reports',
 };
 
 /** All writes happen in the background, and none of their failures stops the agent. */
@@ -117,19 +118,17 @@ export class ConfigRecorder {
   }
 
   /**
-   * An administrator stops or restarts the agent, so the next one uses the file. Only the first call
-   * has an effect.
+   * An administrator stops or restarts the agent, so the next one uses the file if it is valid. Only
+   * the first call has an effect.
    */
   async release(isDurable = true): Promise<void> {
     const awaits = this.#awaits;
     const { config: { file }, text } = this.#running;
     clearTimeout(this.#retry);
     if (!this.#isReleased) {
-      this.#marks = this.#marks.then(async () => {
-        // `bascule apply` removes the file first if the restart is meant to end the wait.
-        const existed = await forgetRunningConfig(this.#state, isDurable);
-        if (existed && awaits) await storeRunningConfig(this.#state, { file, text, awaits });
-      }).catch((error) => this.#report(error));
+      this.#marks = this.#marks
+        .then(() => releaseRunningConfig(this.#state, { file, text }, awaits, isDurable))
+        .catch((error) => this.#report(error));
     }
     this.#isReleased = true;
     await this.#marks;

@@ -33,6 +33,7 @@ import { isDemoMachine } from "../../os/demo_machine.ts";
 import { findLocalNode, localNode } from "../../config/selection.ts";
 import type { GlobalOptions } from "../base/options.ts";
 import { printError, printLine } from "../base/output.ts";
+import { checkApplied } from "./applied_file.ts";
 
 export const checkCommand = defineCommand(
   "check",
@@ -48,8 +49,12 @@ export const checkCommand = defineCommand(
       description:
         message`Treat missing prerequisites as errors. Use this on a node before you start its agent.`,
     })),
+    applied: option("--applied", {
+      description:
+        message`Only check that the local agent runs the configuration that is in the file. The exit code is 3 if it does not.`,
+    }),
   }),
-  runCheck,
+  (options) => options.applied ? checkApplied(options) : runCheck(options),
 );
 
 /**

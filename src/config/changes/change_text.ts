@@ -62,3 +62,7 @@ export function formatBrief(change: Change): string {
   if (change.kind === "changed") return `${pathOf(change)} changes`;
   return change.kind === "other" && change.brief || formatChange(change);
 }
+
+/** How an administrator makes an edited file take effect. */
+export const APPLY_ADVICE =
+  'Run "bascule apply", or copy the file to all nodes and run "bascule config push"';

@@ -134,7 +134,7 @@ function invalid(survey: Survey, { node, detail }: Report): Problem {
   return problem("config-invalid", "node", node, {
     summary: `The configuration file on ${node} is invalid`,
     details: [detail],
-    consequence: `The agent on ${node} keeps its running configuration, but could not restart`,
+    consequence: `The agent on ${node} keeps its previous configuration`,
     remedies: [
       remedy("Correct the file", manual(node, 'Fix the errors that "bascule check" reports')),
       ...restoreFile(survey, node, "To undo the change, restore"),
@@ -216,7 +216,8 @@ function mismatches(survey: Survey): Problem[] {
           ? `After a failover, ${node} would use its own version`
           : `${listed(barred.map(({ name }) => name))} cannot fail over to ${node}, whose ` +
             "outdated configuration has different addresses or volumes",
-        remedies: barred.length > 0
+        // Without a reachable source, the only file that can be applied is the outdated one.
+        remedies: barred.length > 0 && source(survey) !== undefined
           ? [...updateRemedies(survey, [node]), ...byHand]
           : [...fixes, applyFile(survey, node, "--overwrite")],
       });
