@@ -191,7 +191,6 @@ export class Agent {
     for (const event of pastFailures(init)) agent.#dispatch(event);
     agent.health.subscribe((_health, document) => {
       agent.#hooks.observe(document, agent.#groups);
-      agent.#requests.observe();
       init.evidence.observe(document, (group) => agent.#groups.output(group));
       init.configs.review();
       agent.#volumes.snapshots.observe(document, agent.#shell.state.config);

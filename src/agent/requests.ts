@@ -23,7 +23,6 @@ import { withSharedVolumes } from "./groups/shared_commands.ts";
 import { announceOutage, unlessOutage } from "./outage_guard.ts";
 import { outagesOf } from "../status/health/command_forecast.ts";
 import { sendTest } from "./notify/test_message.ts";
-import { UnanimousPush } from "./unanimous_push.ts";
 import { providersOf } from "../resource/preflight.ts";
 
 /** The parts of the agent that carry out commands. */
@@ -60,7 +59,6 @@ export function serveRequests(runtime: string, provider: StatusProvider): Status
 export class Requests {
   readonly #parts: RequestParts;
   readonly #answers = new Map<number, (error: string | null) => void>();
-  readonly #unanimous = new UnanimousPush((command) => this.#askCore(command));
   #next = 1;
 
   constructor(parts: RequestParts) {
@@ -133,11 +131,6 @@ export class Requests {
   shutDown(): void {
     announceOutage(this.#parts);
     this.#parts.event({ type: "shutdown" });
-  }
-
-  /** Gives the commands that the agent derives from the state of the cluster. */
-  observe(): void {
-    this.#unanimous.observe(this.#parts.state, performance.now());
   }
 
   /** Completes a pending command with the core's answer. */

@@ -206,8 +206,8 @@ export function createCluster(init: ClusterInit): ClusterState {
 }
 
 function recallFiles({ files }: ClusterInit) {
-  const { ran = [], remnants = [] } = files ?? {};
-  return { ran, remnants, oldFile: [], sharedNames: new Set<string>() };
+  const { ran = [], remnants = [], supersededBy = {}, stoppedNodes = [] } = files ?? {};
+  return { ran, remnants, supersededBy, stoppedNodes, oldFile: [], sharedNames: new Set<string>() };
 }
 
 function checkCanJoin(
@@ -258,6 +258,7 @@ function createVoters(): ClusterState["voters"] {
     alternate: false,
     aheadSince: null,
     repairedAt: -Infinity,
+    unpushedSince: null,
   };
 }
 

@@ -21,6 +21,7 @@ import {
   isRetired,
   requestHeartbeat,
 } from "./state/cluster_state.ts";
+import { driveAutomaticPush } from "./voters/automatic_push.ts";
 import { followPush } from "./voters/config_push.ts";
 import { driveFencing } from "./voters/fencing.ts";
 import { drivePair } from "./voters/joint.ts";
@@ -53,6 +54,7 @@ function driveNode(state: ClusterState): void {
   followPush(state);
   driveTiming(state);
   driveMissedPush(state);
+  driveAutomaticPush(state);
   followMaintenance(state);
   refreshPromises(state);
   drivePower(state);

@@ -7,6 +7,7 @@ import { batchTime } from "./event_queue.ts";
 import { hearNetwork, statedNetwork } from "./groups/conditions/interface_faults.ts";
 import { statedPush } from "./groups/conditions/missed_push.ts";
 import { powerOf } from "./groups/conditions/power_risk.ts";
+import { hearPhase, statedStops } from "./groups/conditions/stopped_nodes.ts";
 import { statedSearches } from "./groups/failures/search.ts";
 import { recordSeenReplicas } from "./groups/in_sync_set.ts";
 import { askedHold, handleGrants, leaseRequests, voteForOwn } from "./groups/lease/lease.ts";
@@ -97,6 +98,7 @@ export function sendHeartbeat(state: ClusterState): void {
     ...(ownEra(state) > 0 ? { era: ownEra(state) } : {}),
     phase: state.phase,
     ...(state.shutdown?.plan && { shutdown: state.shutdown.plan }),
+    ...statedStops(state),
     replicas: ownReplicas(state),
     ...statedGroups(state),
     ...statedHandovers(state),
@@ -163,6 +165,7 @@ export function handleHeartbeat(
   checkVoterProgress(state, peer, heartbeat);
   recordSeenReplicas(state, heartbeat);
   hearShutdown(state, heartbeat);
+  hearPhase(state, peer.node, heartbeat);
   hearNetwork(state, peer);
   hearRemnants(state, peer.node, heartbeat);
   if ((heartbeat.era ?? 0) !== ownEra(state)) return;

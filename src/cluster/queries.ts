@@ -36,5 +36,5 @@ export { isUnderWay } from "./state/migration_state.ts";
 export { isAlive, type ReadonlyPeer } from "./state/peer_state.ts";
 export { type ClusterView, type GroupView, view } from "./view.ts";
 export { copiedVoter, votedLog } from "./voters/copied_voter.ts";
-export { isUnpushedConsensus, renameRefusal, versionRefusal } from "./voters/config_push.ts";
+export { renameRefusal, versionRefusal } from "./voters/config_push.ts";
 export { effectiveSettings } from "./voters/pair_growth.ts";

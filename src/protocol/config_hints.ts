@@ -31,8 +31,10 @@ export type Remnants = Required<Pick<Reservation, "group" | "resources" | "remna
 
 /** What a node remembers about its configuration files across restarts of the agent. */
 export interface FileMemory {
-  /** Hashes of the files that it has run, the newest last. */
+  /** Hashes of the files that it has run, in that order. A file to which it has returned is repeated. */
   readonly ran: readonly string[];
+  /** By peer: the push that it has last reported, if that push supersedes the running file. */
+  readonly supersededBy?: Readonly<Record<string, PushedGroups>>;
   readonly reservations: readonly Reservation[];
   /** The remnants that other nodes have reported last. */
   readonly remnants?: readonly Reservation[];
@@ -40,6 +42,8 @@ export interface FileMemory {
   readonly quorum?: QuorumMode;
   /** Present only while a pair waits for its third voter. */
   readonly pair?: PairSettings;
+  /** The nodes whose last heartbeat announced a shutdown. */
+  readonly stoppedNodes?: readonly string[];
 }
 
 /** The settings of a two-node cluster that a file for mode `majority` need not have. */

@@ -300,6 +300,8 @@ export interface Heartbeat extends ConfigHints, GroupHints, MigrationHints {
   readonly phase: AgentPhase;
   /** See `groups/stopping/shutdown_plan.ts`. */
   readonly shutdown?: StatedShutdown;
+  /** The unreachable nodes that have shut down cleanly. See `groups/conditions/stopped_nodes.ts`. */
+  readonly stoppedNodes?: readonly string[];
   readonly replicas: Readonly<Record<string, ReplicaHealth>>;
   /** The groups that the sender is currently banned from running. */
   readonly failed: Readonly<Record<string, GroupFailure>>;

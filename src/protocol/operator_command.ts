@@ -31,9 +31,9 @@ export type OperatorCommand =
   | { readonly type: "maintenance"; readonly on: boolean; readonly force?: boolean }
   /**
    * Stores the hash of a configuration in the cluster record. Every reachable node must have that
-   * configuration. A `unanimous` push comes from the agent, and lapses unless all nodes run it.
+   * configuration.
    */
-  | { readonly type: "push"; readonly hash: string; readonly unanimous?: true }
+  | { readonly type: "push"; readonly hash: string }
   /**
    * Asks the voters to hold this node's groups for a restart in place. The agent process must end
    * once this succeeds.

@@ -174,6 +174,12 @@ const moveRequest = object(
   "drop",
 );
 
+/** The summary of a push. */
+export const pushedGroups = object(
+  { hash: id, groups: list(id), supersedes: optional(list(id)) },
+  "drop",
+);
+
 const heartbeat = shapeOf<Heartbeat>()(object({
   type: oneOf("HEARTBEAT"),
   heard: map(name, heard),
@@ -194,10 +200,11 @@ const heartbeat = shapeOf<Heartbeat>()(object({
     scripts: optional(list(id)),
   }, "drop")),
   applying: optional(flag),
-  pushed: optional(object({ hash: id, groups: list(id), supersedes: optional(list(id)) }, "drop")),
+  pushed: optional(pushedGroups),
   layout: optional(map(name, list(id))),
   reservations: optional(list(reservation)),
   oldFile: optional(list(name)),
+  stoppedNodes: optional(list(name)),
   unready: optional(map(name, text(0, TEXT_MAX))),
   unreadyCauses: optional(map(name, cause)),
   files: optional(map(name, id)),

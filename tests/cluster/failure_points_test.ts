@@ -14,6 +14,7 @@ import {
   execute,
   MODES,
   reason,
+  restartAgent,
   runsAndStays,
   started,
   stopAgent,
@@ -59,6 +60,13 @@ function missPush(world: World): void {
   world.run(DEADTIME);
 }
 
+/** An edit has reached all nodes, and every agent except that of a has been restarted. */
+function restartOthers(world: World): void {
+  const nodes = [...world.nodes.keys()];
+  world.copy(edited(world.config, "next", () => ({ failureTimeout: 2 * DEADTIME })), nodes);
+  for (const node of nodes.slice(1)) restartAgent(world, node);
+}
+
 const MOVE = { type: "move", group: "web", to: "b" } as const;
 const STANDBY = { type: "standby", node: "a", on: true } as const;
 const MAINTENANCE = { type: "maintenance", on: true } as const;
@@ -75,6 +83,7 @@ const OPERATIONS: Readonly<Record<string, Operation>> = {
   "start": { before: [STOP], begin: command("b", { type: "start", group: "web" }) },
   "cleanup": { begin: command("b", { type: "cleanup", group: "web" }) },
   "config push": { begin: push },
+  "automatic push": { prepare: restartOthers, begin: restart("a") },
   "volume promote --force": { begin: command("b", { type: "promote", group: "web" }) },
   "restart of the owner": { begin: restart("a") },
   "restart of the standby": { begin: restart("b") },

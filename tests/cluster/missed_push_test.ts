@@ -3,13 +3,14 @@ import assert from "node:assert/strict";
 import { knownCluster } from "../../src/cluster/state/cluster_state.ts";
 import type { Config } from "../../src/config/types.ts";
 import { checkMessage } from "../../src/wire/messages.ts";
-import { DEADTIME, makeConfig } from "./configs.ts";
+import { DEADTIME, makeConfig, type Shape } from "./configs.ts";
+import { MODES, started, stopAgent } from "./operator.ts";
 import { World } from "./world.ts";
 import type { ResourceBase } from "../../src/config/resource_types.ts";
 
 /** Returns a configuration in which group web has this address and group mail has none. */
-function at(address: string): Config {
-  const config = makeConfig({ hash: address, groups: ["mail"] });
+function at(address: string, shape: Shape = {}): Config {
+  const config = makeConfig({ ...shape, hash: address, groups: ["mail"] });
   const [web, mail] = config.groups;
   const ip = {
     ...web!.resources[0] as ResourceBase,
@@ -231,4 +232,28 @@ Deno.test("a push that both data nodes have rolled back prevents no failover, wh
   push(world, NEW, ["a", "b", "w"]);
   for (const node of ["b", "a"]) restart(world, node, OLD);
   assert.notEqual(world.owner(), null);
+});
+
+Deno.test("a node that has missed a push stays outdated when it fences the other node", () => {
+  // Breaks when that knowledge ends with the last heartbeat, which a fence discards.
+  const world = started(at("192.0.2.50", MODES.fencing));
+  stopAgent(world, "b");
+  world.run(2 * DEADTIME);
+  push(world, at("192.0.2.51", MODES.fencing), ["a"]);
+  world.start("b");
+  world.run(6 * DEADTIME);
+  takesOver(world, "mail");
+  world.run(5 * DEADTIME);
+  assert.equal(world.owner(), null);
+});
+
+Deno.test("a node may take a group again when the only reporter of the push has rolled back too", () => {
+  const world = settled();
+  push(world, NEW, ["a", "b", "w"]);
+  world.crash("b");
+  world.run(12 * DEADTIME);
+  restart(world, "a", OLD);
+  assert.deepEqual(world.view("a").groups[0]!.oldFile, ["a"]);
+  restart(world, "w", OLD);
+  world.until("a serves", () => world.owner() === "a", 20 * DEADTIME);
 });

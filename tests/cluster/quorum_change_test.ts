@@ -21,16 +21,18 @@ function restart(world: World, config: Config): void {
   world.run(4 * DEADTIME);
 }
 
-/**
- * Checks that status asks for a push, that the push updates the voters, and that a failover then
- * works.
- */
+/** Checks that status asks for a push, and that the push updates the voters. */
 function pushAndOutlive(world: World, config: Config, asksFor: string): void {
-  const view = () => world.view("a");
-  assert.equal(view().config.voters, asksFor);
+  assert.equal(world.view("a").config.voters, asksFor);
   world.event("a", { type: "command", id: 1, command: { type: "push", hash: config.hash } });
   world.until("the push is done", () => world.node("a").commands.has(1), 20 * DEADTIME);
   assert.equal(world.node("a").commands.get(1), null);
+  outlive(world, config);
+}
+
+/** Checks that the voters are the nodes of the configuration, and that a failover works. */
+function outlive(world: World, config: Config): void {
+  const view = () => world.view("a");
   assert.equal(view().config.voters, null);
   assert.deepEqual(
     view().records.cluster?.voters.map(({ node }) => node).toSorted(),
@@ -46,13 +48,12 @@ for (const quorum of ["survivor", "fencing"] as const) {
   const pair = makeConfig({ ...PAIR, quorum });
   const three = makeConfig({ hash: "three" });
 
-  Deno.test(`${quorum}: a witness that is added to a two-node cluster gets its vote after a push`, () => {
-    // Breaks when status does not report that the witness has no vote, although the loss of one
-    // node would stop the other.
+  Deno.test(`${quorum}: a witness that is added to a two-node cluster gets its vote automatically`, () => {
+    // Breaks when the witness has no vote, so that the loss of one node would stop the other.
     const world = new World({ config: pair });
     restart(world, pair);
     restart(world, three);
-    pushAndOutlive(world, three, "w has no vote yet");
+    outlive(world, three);
   });
 
   Deno.test(`${quorum}: a removed witness no longer counts as a voter after a push`, () => {

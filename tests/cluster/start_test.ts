@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { DEADTIME, KEEPALIVE, makeConfig, type Shape } from "./configs.ts";
+import { CHECKED, execute, restartAgent, started as operated, stopAgent } from "./operator.ts";
 import { World } from "./world.ts";
 import { checkMessage } from "../../src/wire/messages.ts";
 
@@ -154,6 +155,35 @@ Deno.test("after a cold start, a node waits for initdead before it takes another
   assert.equal(world.owner(), null);
   assert.equal(world.view("b").groups[0]?.why.why.rule, "booting");
   world.until("b serves after initdead", () => world.owner() === "b", 8 * DEADTIME);
+});
+
+/** A cluster whose group has no volume, and so no replica that would decide where it starts. */
+const withoutVolume = () => operated(makeConfig({ volume: false }), CHECKED);
+
+Deno.test("a restarted agent does not wait for a node that has shut down cleanly", () => {
+  // Breaks when the shutdown is forgotten with the agents that have seen it.
+  const world = withoutVolume();
+  for (const name of ["b", "a", "w"]) stopAgent(world, name);
+  for (const name of ["a", "w"]) world.start(name);
+  world.until("a serves", () => world.owner() === "a", DEADTIME);
+});
+
+Deno.test("an agent learns from another node of a shutdown that it has missed", () => {
+  const world = withoutVolume();
+  for (const name of ["a", "b"]) stopAgent(world, name);
+  world.run(2 * DEADTIME);
+  world.start("a");
+  world.until("a serves", () => world.owner() === "a", 2 * DEADTIME);
+});
+
+Deno.test("a node that has returned after a shutdown is awaited again after a power failure", () => {
+  const world = withoutVolume();
+  restartAgent(world, "a");
+  execute(world, "a", { type: "move", group: "web", to: "a" });
+  for (const name of ["a", "b", "w"]) world.crash(name);
+  for (const name of ["b", "w"]) world.start(name);
+  world.run(5 * DEADTIME);
+  assert.equal(world.view("b").groups[0]?.why.why.rule, "booting");
 });
 
 Deno.test("groups without a volume start and fail over too", () => {

@@ -1,5 +1,6 @@
 /** Directed worlds in which the nodes have different configurations. */
 import assert from "node:assert/strict";
+import { clusterOf } from "../../src/sim/checks/contact.ts";
 import { ownerOf } from "../../src/sim/checks/health.ts";
 import type { Fault, TimedFault } from "../../src/sim/faults/faults.ts";
 import { DEFAULT_OPTIONS, type Options } from "../../src/sim/ground/options.ts";
@@ -84,6 +85,45 @@ Deno.test("a renamed group starts although a data node has missed the push", () 
     standby(false),
   ];
   assert.equal(play({ layout: "web@n1=ip1" }, steps, runs("www", "n1")), null);
+});
+
+const [OLD, NEW] = ["web@n1=ip1", "web@n1=ip2"];
+/** The address is changed by copies and restarts, while n2 is stopped. */
+const changeWithoutN2 = (down: number): Fault[] => [
+  stop("n2", down),
+  edit(NEW, ["n1", "w1"]),
+  stop("w1"),
+  stop("n1"),
+];
+
+Deno.test("a node that has missed a change by restarts does not serve the retired address", () => {
+  const look = (world: World) => {
+    assert.equal(clusterOf(world)?.config, NEW);
+    assert.equal(ownerOf(world, "web")?.name, undefined);
+  };
+  const steps = [...changeWithoutN2(4.5 * STEP), crash("w1"), crash("w1"), crash("n1", null)];
+  assert.equal(play({ layout: OLD }, steps, look), null);
+});
+
+Deno.test("a reinstalled node and an outdated one cannot bring back an old file", () => {
+  // Breaks when their quorum is enough for a push, or when n2 forgets that it is outdated.
+  const look = (world: World) => {
+    const states = ["n2", "w1"].map((name) => world.machine(name).agent!.state);
+    for (const { pushed, quorumSince } of states) assert.ok(pushed.hash === OLD && quorumSince);
+    assert.equal(clusterOf(world)?.config, NEW);
+    assert.equal(ownerOf(world, "web")?.name, undefined);
+  };
+  const steps: Fault[] = [
+    ...changeWithoutN2(6 * STEP),
+    edit(OLD, ["w1"]),
+    { fault: "voterLoss", node: "w1", rot: null, down: 300 },
+    // These steps only give n1 and n2 the time to admit the new voter.
+    ...Array.from({ length: 6 }, () => edit(OLD, ["w1"])),
+    crash("n1", null),
+    crash("w1"),
+    crash("n2"),
+  ];
+  assert.equal(play({ layout: OLD }, steps, look), null);
 });
 
 Deno.test("P4 is violated by a group that stays down while the files differ", () => {

@@ -123,8 +123,8 @@ const ROWS: readonly Row[] = [
     "no-file-is-superseded",
     "tests/cluster/missed_push_test.ts",
     "src/cluster/groups/conditions/missed_push.ts",
-    "ran.filter((each) => each !== hash);\n  return",
-    "ran.filter(() => false);\n  return",
+    "(ran)].filter((each) => each !== hash);\n  return",
+    "(ran)].filter(() => false);\n  return",
   ],
   [
     "lease-requested-when-unobtainable",

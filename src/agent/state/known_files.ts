@@ -7,7 +7,7 @@ import { statePath } from "../../base/state_entries.ts";
 import { readStateStrictly } from "../../os/disk/read_state.ts";
 import { type FenceMethod, QUORUM_MODES } from "../../config/types.ts";
 import type { FileMemory } from "../../protocol/config_hints.ts";
-import { reservation } from "../../wire/messages.ts";
+import { pushedGroups, reservation } from "../../wire/messages.ts";
 import {
   count,
   flag,
@@ -50,10 +50,12 @@ const pair = object(
 );
 const shape = object({
   ran: list(name),
+  supersededBy: optional(map(name, pushedGroups)),
   reservations: list(reservation),
   remnants: optional(list(reservation)),
   quorum: optional(oneOf(...QUORUM_MODES)),
   pair: optional(pair),
+  stoppedNodes: optional(list(name)),
 }, "drop");
 
 /** The file `known-files.json` in the state directory. */

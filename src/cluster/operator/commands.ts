@@ -68,9 +68,7 @@ export function handleCommand(state: ClusterState, id: number, command: Operator
     state,
     command.type === "hold" ? "debug" : "info",
     "command",
-    command.type === "push" && command.unanimous
-      ? `All nodes run configuration ${command.hash.slice(0, 12)}, so ${state.self.node} pushes it`
-      : `An administrator requested ${requestText(command)}`,
+    `An administrator requested ${requestText(command)}`,
     known,
   );
   const deadline = state.now + timeout;

@@ -3,13 +3,7 @@ import type { OperatorCommand } from "../../protocol/operator_command.ts";
 import { awaitedStop, stoppingRemnants } from "../register/remnants.ts";
 import { type ClusterState, knownCluster } from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
-import {
-  isRunByAll,
-  isUnpushedConsensus,
-  lacksFile,
-  pushRefusal,
-  pushWaitsFor,
-} from "../voters/config_push.ts";
+import { isRunByAll, lacksFile, pushRefusal, pushWaitsFor } from "../voters/config_push.ts";
 import {
   clusterChange,
   ensureCurrent,
@@ -28,7 +22,7 @@ const OBSTACLE_TIMEOUT_MS = 10_000;
 export function push(
   state: ClusterState,
   pending: PendingCommand,
-  { hash, unanimous }: Extract<OperatorCommand, { type: "push" }>,
+  { hash }: Extract<OperatorCommand, { type: "push" }>,
 ): Progress {
   const config = [state.pushed, state.file?.config].find((each) => each?.hash === hash);
   if (config === undefined) {
@@ -41,8 +35,6 @@ export function push(
   }
   const record = knownCluster(state);
   if (!ensureCurrent(state, "cluster", pending) || record === null) return "waiting";
-  // The agent must never override a push that an administrator has made in the meantime.
-  if (unanimous && (config !== state.pushed || !isUnpushedConsensus(state))) return { done: true };
   if (record.config !== hash) {
     if (pending.recorded) {
       return {

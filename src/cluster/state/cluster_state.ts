@@ -156,6 +156,8 @@ export interface ClusterState {
   quorumSince: number | null;
   /** The time by which every configured node had been heard at least once, or null until then. */
   allHeardAt: number | null;
+  /** The nodes whose last heartbeat announced a shutdown, see `groups/conditions/stopped_nodes.ts`. */
+  stoppedNodes: readonly string[];
   shutdown: {
     readonly at: number;
     stoppedAt: number | null;
@@ -183,6 +185,8 @@ export interface ClusterState {
      */
     aheadSince: number | null;
     repairedAt: number;
+    /** The time since which this node could push its configuration (`voters/automatic_push.ts`). */
+    unpushedSince: number | null;
   };
   /** Whether maintenance mode is on, as the last `maintenance` effect reported it. */
   maintenance: boolean;
@@ -218,6 +222,7 @@ export interface ClusterState {
   readonly removed: Map<string, { readonly epoch: number; readonly maxN: number }>;
   /** Hashes of the files that this node has run, the newest last, see `groups/conditions/missed_push.ts`. */
   ran: readonly string[];
+  supersededBy: NonNullable<FileMemory["supersededBy"]>;
   /** Groups that this node does not take, because it has missed a push that changed them. */
   oldFile: readonly string[];
   /** The prerequisites that are missing on this machine, by group. */
@@ -287,11 +292,21 @@ export function rememberFiles(state: ClusterState): void {
   const reservations = state.acceptor.reservations.map(({ until: _until, ...reservation }) =>
     reservation
   );
-  const { ran, config: { nodes, cluster: { quorum, fenceDelay, bootAlone } } } = state;
+  const {
+    ran,
+    supersededBy,
+    stoppedNodes,
+    config: { nodes, cluster: { quorum, fenceDelay, bootAlone } },
+  } = state;
   const fences = Object.fromEntries(nodes.map(({ name, fence }) => [name, fence]));
   const pair = awaitsThirdVoter(state) && { pair: { fenceDelay, bootAlone, fences } };
   const remnants = state.remnants.filter(({ node }) => node !== state.self.node);
-  const memory = { ran, reservations, quorum, ...pair, ...(remnants.length > 0 && { remnants }) };
+  const memory = {
+    ...{ ran, reservations, quorum, ...pair },
+    ...(remnants.length > 0 && { remnants }),
+    ...(Object.keys(supersededBy).length > 0 && { supersededBy }),
+    ...(stoppedNodes.length > 0 && { stoppedNodes }),
+  };
   emit(state, { type: "rememberFiles", memory });
 }
 

@@ -162,26 +162,6 @@ export function isRunByAll({ membership, pushed }: ReadonlyState): boolean {
   );
 }
 
-/**
- * Whether every configured node runs this node's configuration, although the record has another one
- * or other voters. A node that has the pushed file on its disk is still going to apply it. Only an
- * administrator removes a voter, which may still run the pushed file, or adds one during maintenance.
- */
-export function isUnpushedConsensus(state: ReadonlyState): boolean {
-  const { pushed: { hash, nodes }, membership: { peers }, self, file } = state;
-  const record = knownCluster(state);
-  if (record === null || record.config === hash || state.shutdown) return false;
-  if (record.config === undefined && votersToPush(state) === null) return false;
-  if (record.voters.some(({ node }) => !nodes.some(sameName(node)))) return false;
-  if (record.maintenance && nodes.length > record.voters.length) return false;
-  const awaitsPush = (fileHash?: string) => fileHash !== undefined && fileHash === record.config;
-  return !awaitsPush(file?.config.hash) && nodes.every(({ name }) => {
-    const peer = peers.get(name);
-    return name === self.node || peer !== undefined && isAlive(peer) &&
-        peer.heartbeat?.configHash === hash && !awaitsPush(peer.heartbeat.fileHash);
-  });
-}
-
 /** Returns the reason why a configuration cannot be pushed, with the remedy, or null if it can. */
 export function pushRefusal(state: ReadonlyState, config: Config): string | null {
   for (const peer of state.membership.peers.values()) {

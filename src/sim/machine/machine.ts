@@ -210,6 +210,7 @@ export class Machine {
     if (rot !== null) return;
     this.incarnation = 0;
     this.keptConfig.forget();
+    this.knownFiles = { ...this.knownFiles, ran: [], supersededBy: {} };
   }
 
   /** Copies the voter state of another machine, as cloning that machine would. */

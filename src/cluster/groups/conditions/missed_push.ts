@@ -6,7 +6,8 @@
  *
  * Hashes have no order, so a file that differs from the pushed one could also be newer. The nodes
  * that have the pushed file therefore list the files that they used before it. The node that was
- * offline does not need to remember anything.
+ * offline remembers each such list until it hears its sender again, because it matters most when the
+ * sender has failed.
  */
 import { createHash } from "node:crypto";
 import { providesVolume } from "../../../config/constraints/kind_traits.ts";
@@ -38,11 +39,17 @@ export function pushedConfig(state: ReadonlyState): Config | null {
 export function missedPush(state: ReadonlyState): PushedGroups | null {
   const hash = knownCluster(state)?.config;
   if (hash === undefined || pushedConfig(state) !== null) return null;
-  for (const { heartbeat } of state.membership.peers.values()) {
-    const pushed = heartbeat?.pushed;
-    if (pushed?.hash === hash && pushed.supersedes?.includes(state.pushed.hash)) return pushed;
+  return Object.values(supersedingPushes(state)).find((each) => each.hash === hash) ?? null;
+}
+
+/** By peer: the push that it has last reported, if that push supersedes this node's file. */
+function supersedingPushes(state: ReadonlyState): Record<string, PushedGroups> {
+  const found: Record<string, PushedGroups> = {};
+  for (const { node, heartbeat } of state.membership.peers.values()) {
+    const pushed = heartbeat === null ? state.supersededBy[node] : heartbeat.pushed;
+    if (pushed?.supersedes?.includes(state.pushed.hash)) found[node] = pushed;
   }
-  return null;
+  return found;
 }
 
 /**
@@ -52,7 +59,12 @@ export function missedPush(state: ReadonlyState): PushedGroups | null {
 export function driveMissedPush(state: ClusterState): void {
   const { pushed: { hash, groups }, self: { node } } = state;
   if (state.ran.at(-1) !== hash) {
-    state.ran = [...state.ran.filter((each) => each !== hash), hash].slice(-FILES_KEPT);
+    state.ran = [...state.ran, hash].slice(-FILES_KEPT);
+    rememberFiles(state);
+  }
+  const supersededBy = supersedingPushes(state);
+  if (JSON.stringify(supersededBy) !== JSON.stringify(state.supersededBy)) {
+    state.supersededBy = supersededBy;
     rememberFiles(state);
   }
   const missed = missedPush(state);
@@ -94,7 +106,7 @@ export function statedPush(state: ReadonlyState): Pick<ConfigHints, "pushed" | "
     isAlive(peer) && peer.heartbeat?.configHash === hash
   );
   if (allRunIt) return {};
-  const supersedes = ran.filter((each) => each !== hash);
+  const supersedes = [...new Set(ran)].filter((each) => each !== hash);
   return { pushed: { hash, groups: groups.map(digestOf), supersedes } };
 }
 

@@ -29,6 +29,7 @@ import { conflictAt } from "../lease/conflicts.ts";
 import { isSole } from "../lease/lease.ts";
 import { ownerLostSince } from "../lease/owner_loss.ts";
 import { usesElsewhere } from "../record/volume_uses.ts";
+import { missesOnlyStoppedNodes } from "../conditions/stopped_nodes.ts";
 
 /** Whether the recorded owner is a peer that reports the group as still starting. */
 export function isStartingOnPeer(
@@ -188,10 +189,12 @@ function isReleased(state: ReadonlyState, group: ReadonlyGroup): boolean {
 }
 
 /**
- * Whether the agent is still within `initdead` of its start and has not yet heard from every node.
+ * Whether the agent is still within `initdead` of its start and has not yet heard from a node that
+ * may be booting too.
  */
 export function isBooting(state: ReadonlyState): boolean {
-  return state.allHeardAt === null && state.now - state.startedAt < state.timing.initdead;
+  return state.allHeardAt === null && state.now - state.startedAt < state.timing.initdead &&
+    !missesOnlyStoppedNodes(state);
 }
 
 /** The input of the decision about one group. */
