@@ -27,11 +27,16 @@ export interface Change {
   readonly seed: number;
 }
 
-/** A change of the configuration in one of the six ways. */
+const DELIVERY_FAULTS = ["failover", "absence", "typo"] as const;
+
+/** A change of the configuration in one of the ways. */
 export interface Delivery {
   readonly way: WayName;
-  /** An active node loses power right after the change, or is off during the whole change. */
-  readonly fault?: "failover" | "absence";
+  /**
+   * An active node loses power right after the change, or is off during the whole change. With `typo`,
+   * all agents are first restarted with an invalid file.
+   */
+  readonly fault?: typeof DELIVERY_FAULTS[number];
   /** Whether the terminal of `bascule apply` is closed. */
   readonly hangsUp?: boolean;
   /** Determines the edits and the nodes. */
@@ -119,11 +124,13 @@ function drawDeliveries(
   random: SeededRandom,
   { ways, keepAgents }: Pick<Settings, "ways" | "keepAgents">,
 ): Delivery[] {
-  const names = (Object.keys(WAYS) as WayName[]).filter((way) => !keepAgents || way !== "restart");
+  const names = (Object.keys(WAYS) as WayName[]).filter((way) =>
+    !keepAgents || !way.startsWith("restart")
+  );
   const order = Array.from({ length: ways }, () => shuffled(names, random)).flat();
   return order.slice(0, ways).map((way) => ({
     way,
-    ...(!keepAgents && random.is(0.4) && { fault: random.pick(["failover", "absence"] as const) }),
+    ...(!keepAgents && random.is(0.5) && { fault: random.pick(DELIVERY_FAULTS) }),
     hangsUp: way.startsWith("apply") && random.is(0.5),
     seed: random.below(2 ** 32),
   }));

@@ -19,7 +19,7 @@ export interface Settings {
   readonly only: readonly string[];
   /** How many changes are made with `bascule apply` after the repair of each round. */
   readonly changes: number;
-  /** How many further changes follow, each in one of the six ways. */
+  /** How many further changes follow, each in one of the ways of `features/ways.ts`. */
   readonly ways: number;
   /** Plays the fixed plan instead of random rounds, and then proves that each checker can fail. */
   readonly fixed: boolean;

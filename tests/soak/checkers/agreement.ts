@@ -3,7 +3,8 @@ import assert from "node:assert/strict";
 import { parseConfig } from "../../../src/config/parse.ts";
 import { SeededRandom } from "../../../src/sim/ground/seeded_random.ts";
 import { PUSHABLE } from "../features/edits.ts";
-import { WAYS } from "../features/ways.ts";
+import * as toml from "../features/toml.ts";
+import { restart, WAYS } from "../features/ways.ts";
 import { textOf } from "../files.ts";
 import type { Machine } from "../machine.ts";
 import type { Delivery } from "../plan.ts";
@@ -82,6 +83,38 @@ async function failOver(site: Site, server: Machine): Promise<void> {
   await becomes(site.limits.failover, () => site.clients.every((it) => it.servedAt > since));
 }
 
+/** Restarts all agents with a misspelled key, and then restores the file. */
+async function mistype(site: Site, title: string): Promise<void> {
+  const text = toml.configuration(site);
+  toml.distribute(site, text.replace("keepalive =", "keepalife ="));
+  await restart(site, site.machines);
+  const since = Date.now();
+  const isReported = async (machine: Machine) =>
+    (await machine.ask())?.health?.problems.some(({ code }) => code === "config-invalid");
+  const survives = await becomes(
+    site.limits.failover,
+    async () =>
+      site.clients.every(({ servedAt }) => servedAt > since) &&
+      (await Promise.all(site.machines.map(isReported))).every(Boolean),
+  );
+  if (survives) site.report.count("invalid files survived");
+  else site.find("agreement", `${title}: the invalid file is an outage, or is not reported`);
+  toml.distribute(site, text);
+  await followRemedies(site, (code) => code.startsWith("config-"));
+}
+
+/** The remaining nodes must accept their new file, unless they have no quorum without the absent one. */
+async function expectPush(site: Site, machine: Machine, title: string): Promise<void> {
+  const isSettled = await becomes(site.limits.delay, async () => {
+    const status = await machine.ask();
+    if (status === null) return false;
+    if (!status.quorum.have) return site.settings.mode === "survivor";
+    return status.config!.pushed === status.config!.running;
+  });
+  if (isSettled) site.report.count("restarts without a node");
+  else site.find("agreement", `${title}: the file was not pushed automatically`);
+}
+
 /** Makes one change in a healthy cluster, and returns whether the cluster is healthy again. */
 async function deliver(site: Site, delivery: Delivery, earlier: number[]): Promise<boolean> {
   const { way, fault, hangsUp = false, seed } = delivery;
@@ -89,15 +122,17 @@ async function deliver(site: Site, delivery: Delivery, earlier: number[]): Promi
   const server = site.active(random.pick(site.visitors).group);
   const machine = random.pick(site.machines.filter((it) => fault !== "absence" || it !== server));
   const title = `${way} on ${machine.name}${hangsUp ? " with a hangup" : ""}` +
-    (fault ? `, ${fault} of ${server.name}` : "");
+    (fault === "typo" ? ", after a typo" : fault ? `, ${fault} of ${server.name}` : "");
   site.report.print(title);
   site.report.count(`changes by ${way}`);
   const second = random.pick(Object.values(PUSHABLE));
   // The first edit makes every configuration a new one.
   const edit = (text: string) => second(PUSHABLE.revision(text, site, random), site, random);
   if (fault === "absence") await failOver(site, server);
+  if (fault === "typo") await mistype(site, title);
   const job = { site, random, machine, edit, earlier: random.pick(earlier), hangsUp };
   const isDone = await WAYS[way](job);
+  if (fault === "absence" && way.startsWith("restart")) await expectPush(site, machine, title);
   if (fault === "failover") await failOver(site, server);
   const after = commonHash(site);
   if (fault !== "absence") {

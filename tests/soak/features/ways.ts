@@ -1,4 +1,4 @@
-/** The six ways in which an administrator makes a configuration take effect. */
+/** The ways in which an administrator makes a configuration take effect. */
 import assert from "node:assert/strict";
 import { shellLine } from "../../../src/base/quote.ts";
 import type { SeededRandom } from "../../../src/sim/ground/seeded_random.ts";
@@ -67,6 +67,26 @@ function copyByHand({ site, edit }: Job): Machine[] {
   return reached;
 }
 
+/** Restarts agents at the same time, and returns whether the volumes and the clients have recovered. */
+export async function restart(site: Site, machines: readonly Machine[]): Promise<boolean> {
+  const { clients, limits, servers } = site;
+  await Promise.all(machines.map(async (machine) => {
+    await machine.end("stop");
+    await machine.start();
+  }));
+  const since = Date.now();
+  const isBack = async (machine: Machine) => {
+    const [volumes, isWitness] = [(await machine.ask())?.volumes, !servers.includes(machine)];
+    return volumes?.every(({ disk }) => isWitness || disk === "UpToDate");
+  };
+  return await becomes(
+    limits.delay,
+    async () =>
+      (await Promise.all(machines.map(isBack))).every(Boolean) &&
+      clients.every(({ servedAt }) => servedAt > since),
+  );
+}
+
 /** The ways by name. */
 export const WAYS = {
   "apply-file"(job) {
@@ -90,17 +110,11 @@ export const WAYS = {
     return succeeds(job, shellLine("bascule", "config", "push", "--copy", ...without(job.site)));
   },
   async "restart"(job) {
-    const { site: { clients, limits, servers }, random } = job;
-    for (const machine of shuffled(copyByHand(job), random)) {
-      await machine.end("stop");
-      await machine.start();
-      const since = Date.now();
-      await becomes(limits.delay, async () => {
-        const [volumes, isWitness] = [(await machine.ask())?.volumes, !servers.includes(machine)];
-        return volumes?.every(({ disk }) => isWitness || disk === "UpToDate") &&
-          clients.every(({ servedAt }) => servedAt > since);
-      });
-    }
+    for (const machine of shuffled(copyByHand(job), job.random)) await restart(job.site, [machine]);
+    return true;
+  },
+  async "restart-together"(job) {
+    await restart(job.site, copyByHand(job));
     return true;
   },
 } satisfies Record<string, Way>;
