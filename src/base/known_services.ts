@@ -5,6 +5,8 @@ interface Product {
   readonly name: RegExp;
   /** The most common one comes first. A proxy has none, or a failure behind it would restart it. */
   readonly schemes?: readonly string[];
+  /** The directory that it uses without a setting, and what it keeps there. */
+  readonly builtIn?: { readonly path: string; readonly content: string };
   /** It confirms an upload without flushing it to its disk. */
   readonly isUnflushed?: true;
   /** It has no test of its own and no data to save. */
@@ -23,21 +25,33 @@ interface Product {
   };
 }
 
+const MAILBOXES = { path: "/var/mail", content: "the mailboxes of local users" };
+
 const PRODUCTS: readonly Product[] = [
   { name: /^(nginx|apache2?|httpd|lighttpd|caddy|tomcat\d*)$/, schemes: ["http", "https"] },
   {
     name: /^(postfix|exim4?|sendmail|opensmtpd)$/,
     schemes: ["smtp", "smtps"],
+    builtIn: MAILBOXES,
     ownFiles: ["mailname", "aliases.db", "postfix/*.db"],
   },
-  { name: /^(dovecot|cyrus(-imapd)?|courier-imap)$/, schemes: ["imap", "imaps", "pop3", "pop3s"] },
+  {
+    name: /^(dovecot|cyrus(-imapd)?|courier-imap)$/,
+    schemes: ["imap", "imaps", "pop3", "pop3s"],
+    builtIn: MAILBOXES,
+  },
   {
     name: /^(named(-chroot)?|bind9?|unbound|nsd|knot|pdns(-recursor)?|dnsmasq)$/,
     schemes: ["dns"],
     ownFiles: ["*rndc.key"],
   },
   { name: /^(slapd|ldap|dirsrv)$/, schemes: ["ldap", "ldaps"] },
-  { name: /^(vsftpd|proftpd|pure-ftpd)$/, schemes: ["ftp"], isUnflushed: true },
+  {
+    name: /^(vsftpd|proftpd|pure-ftpd)$/,
+    schemes: ["ftp"],
+    builtIn: { path: "/srv/ftp", content: "the files of anonymous users" },
+    isUnflushed: true,
+  },
   { name: /^smbd?$/, isUnflushed: true },
   { name: /^php[\d.]*-fpm$/, isStateless: true },
   {
@@ -79,6 +93,11 @@ function productOf(name: string): Product | undefined {
 /** Returns the schemes in which a service usually answers, the most common one first. */
 export function schemesOfService(name: string): readonly string[] {
   return productOf(name)?.schemes ?? [];
+}
+
+/** The directory that a service uses without a setting. */
+export function builtInDirectory(name: string): Product["builtIn"] {
+  return productOf(name)?.builtIn;
 }
 
 /** Whether the configuration files of a service show that people log in with their local accounts. */

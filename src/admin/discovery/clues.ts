@@ -1,6 +1,6 @@
 /** Collects the signs of where a service keeps its files. It changes nothing. */
 import { dirname, join } from "node:path";
-import { schemesOfService } from "../../base/known_services.ts";
+import { builtInDirectory } from "../../base/known_services.ts";
 import { pathsIn } from "../../base/settings_file.ts";
 import { namesIn } from "../../os/best_effort.ts";
 import { descriptorInfo } from "../../os/process/held_file.ts";
@@ -31,14 +31,6 @@ const USUAL =
 /** Their existence does not show that anybody has prepared them for a service. */
 const ON_EVERY_SYSTEM = ["/home", "/srv", "/var/lib/misc"];
 
-const MAILBOXES = uses("/var/mail", "it holds the mailboxes of local users");
-/** The directories that the servers of a protocol use without a setting. */
-const BUILT_IN: Readonly<Record<string, readonly Clue[]>> = {
-  smtp: [MAILBOXES],
-  imap: [MAILBOXES],
-  ftp: [uses("/srv/ftp", "it holds the files of anonymous users")],
-};
-
 /** The view keeps the search out of the file systems that may not respond. */
 export async function cluesOf(
   service: Service,
@@ -47,11 +39,12 @@ export async function cluesOf(
 ): Promise<Clue[]> {
   const { name, packaged, settings } = service;
   const own = ownAccounts(service);
+  const builtIn = builtInDirectory(name);
   const all: Clue[] = [
     ...await ofProcesses(service),
     ...await ofUnits(service, signal),
     ...await ofAccounts(own, view),
-    ...builtInClues(name),
+    ...builtIn ? [uses(builtIn.path, `it holds ${builtIn.content}`)] : [],
     ...settings.flatMap((file) => [
       ...documentRootsIn(file).map((path) => uses(path, `${file.path} serves files from it`)),
       ...pathsIn(file).map((
@@ -68,11 +61,6 @@ export async function cluesOf(
   found.push(...await located(await ofLogs(name, found, view), own, view));
   // The instance `-` of Postfix is its default one.
   return /@[^-]/.test(name) ? found.map((it) => ({ ...it, isOfInstance: true })) : found;
-}
-
-/** The clues that follow from the name of a service alone. */
-export function builtInClues(service: string): readonly Clue[] {
-  return BUILT_IN[schemesOfService(service)[0] ?? ""] ?? [];
 }
 
 /** A service may keep records among its logs, in files that it opens only for a moment. */

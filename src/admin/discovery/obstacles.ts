@@ -2,7 +2,7 @@
 import { basename } from "node:path";
 import { listed } from "../../base/format.ts";
 import { formatEndpoint } from "../../base/ip.ts";
-import { isDatabase, schemesOfService } from "../../base/known_services.ts";
+import { builtInDirectory, isDatabase, schemesOfService } from "../../base/known_services.ts";
 import { shellLine, tomlArray } from "../../base/quote.ts";
 import type { GroupConfig } from "../../config/types.ts";
 import { isLoopback, parseIp } from "../../config/values/address.ts";
@@ -15,7 +15,6 @@ import { allPids } from "../../os/process/process.ts";
 import { openLinks } from "../../resource/mount/file_users.ts";
 import { gatedUnitOf } from "../../resource/systemd/start_gate.ts";
 import { isUp, showParts, showUnit, showUnits } from "../../resource/systemd/systemctl.ts";
-import { builtInClues } from "./clues.ts";
 import { followsInterfaces } from "./probe.ts";
 import { nameOf, type Service } from "./service.ts";
 import { refersTo } from "./settings.ts";
@@ -33,9 +32,7 @@ function otherServiceOf(pid: number, services: readonly Service[]): string | und
 /** The other services that write to a directory, work in it, or are known to use it. */
 export async function otherUsers(path: string, services: readonly Service[]): Promise<string[]> {
   const running = allPids().flatMap((pid) => otherServiceOf(pid, services) ?? []);
-  const others = new Set(
-    running.filter((name) => builtInClues(name).some((it) => it.path === path)),
-  );
+  const others = new Set(running.filter((name) => builtInDirectory(name)?.path === path));
   for (const { pid, link } of await openLinks([path])) {
     const other = otherServiceOf(pid, services);
     // A login shell belongs to one of these.
