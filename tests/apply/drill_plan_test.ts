@@ -153,12 +153,16 @@ Deno.test("the drill waits for the resync and for the comparison of the nodes", 
 Deno.test("a missing package or a different file is for the drill to judge", async () => {
   assert.match(await drill(() => differing("package", "1.0", "missing")), /ORDERED/);
   assert.match(await drill(() => differing("file", "content 1", "content 2")), /ORDERED/);
+  const sides = [{ node: "a", value: "content 1" }, { node: "b", value: "content 2" }];
+  const differences = [{ kind: "program", name: "/opt/app", directory: true, sides }] as const;
+  assert.match(await drill(() => ready({}, { ...COMPARED, differences })), /ORDERED/);
 });
 
 Deno.test("a drill that is unsafe or unexpected is skipped without an error", async () => {
   const cases: [StatusDocument, RegExp][] = [
     [{ ...ready(), maintenance: true }, /the cluster is in maintenance mode/],
     [differing("package", "2.0", "1.0"), /the nodes have different versions of app/],
+    [differing("program", "content 1", "content 2"), /the nodes have different versions of app/],
     [differing("user", "uid 1", "uid 2"), /its data are in doubt\. The user app/],
     [ready({ hiddenFiles: ["/srv/upload"] }), /its data are in doubt/],
     [ready({}, { ...COMPARED, gaps: [{ node: "b", reason: "timeout" }] }), /compared: timeout/],

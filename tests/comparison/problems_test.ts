@@ -71,6 +71,19 @@ Deno.test("a rolling update stays OK and never waits for the nodes to be equal",
   assert.equal(forecast(compared([old[0]!], [next[0]!])).doubt, undefined);
 });
 
+Deno.test("a change in the directory of a program may be data, and is not called a version", () => {
+  const tree = (value: string, modified = 0): Item => (
+    { kind: "program", name: "/opt/app", value: `x86_64 ${value}`, modified, isDirectory: true }
+  );
+  const written = compared([tree("a", 5000)], [tree("b")]);
+  assert.equal(first(written).code, "service-file-differs");
+  assert.equal(after(5, written).health.verdict, "DEGRADED");
+  assert.match(first(written).consequence, /including data/);
+  assert.equal(forecast(written).doubt, "/opt/app differs on node2");
+  const absent = compared([tree("a")], [{ kind: "program", name: "/opt/app", value: "missing" }]);
+  assert.equal(first(absent).summary, "Software of group web is missing on node2.");
+});
+
 Deno.test("versions are ordered as by dpkg", () => {
   const rising = [
     "1.0~rc1-1",

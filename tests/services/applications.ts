@@ -135,14 +135,16 @@ export const APPLICATIONS: Readonly<Record<string, Service>> = {
         "$upload&digest=${DIGEST}"`,
     has: `${CURL} ${REGISTRY}/${DIGEST} | grep $ITEM`,
   },
+  // It also keeps a state file beside its code, which therefore differs between the nodes.
   "program-in-opt": {
     ...localProgram(
       "notes",
-      `useradd -r notes; install -d -o notes /var/lib/notes; mkdir /opt/notes; cd /opt/notes
+      `useradd -r notes; install -d -o notes /var/lib/notes /opt/notes; cd /opt/notes
       cp ${PROGRAMS}/store.py .
       printf '%s\\n' '#!/usr/bin/python3' 'import store' 'store.serve("/var/lib/notes")' >server
       chmod +x server`,
       "User=notes",
+      "ExecStartPre=/bin/sh -c 'date >/opt/notes/started'",
       "ExecStart=/opt/notes/server",
     ),
     question: [/\/opt\/notes may hold data/, "--local /opt/notes"],

@@ -69,7 +69,8 @@ async function play(machines: Machines, service: Service, executable: string): P
 
   await machines.must("node1", `install ${executable} /usr/local/bin; ${INIT}`);
   if (!await add(machines, service)) return await has(ORIGIN, "first");
-  await machines.must("node1", "bascule apply --yes --timeout 4m");
+  const output = await machines.must("node1", "bascule apply --yes --timeout 4m");
+  assert.ok(output.includes("Drill: "), `the drill was omitted:\n${output}`);
   await has(VIRTUAL, "first");
   await put(VIRTUAL, "second");
 

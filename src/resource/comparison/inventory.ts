@@ -28,6 +28,8 @@ export interface Item {
   readonly denied?: readonly Denial[];
   /** The service may be able to start without this account or program. */
   readonly isMinor?: boolean;
+  /** The program is a whole directory, which may also hold what the service writes. */
+  readonly isDirectory?: boolean;
   /** The account owns no file that moves between the nodes, so only its existence matters. */
   readonly hasAnyId?: boolean;
   /** When the content last changed, in milliseconds since the epoch. */

@@ -98,7 +98,7 @@ export class Scan {
     for (const name of this.#ports.arrival ? [] : trees) {
       const tree = await digestOfTree(name, this.view, this.#isExcepted);
       const found = tree && { value: `${Deno.build.arch} ${tree.digest}`, modified: tree.modified };
-      this.#add({ kind: "program", name, value: MISSING, ...found });
+      this.#add({ kind: "program", name, value: MISSING, isDirectory: tree !== null, ...found });
     }
     for (const path of paths) this.#files.add(path);
     this.#files.readsBeyondRoots = false;

@@ -37,7 +37,9 @@ export function differencesOf(inventories: ReadonlyMap<string, Inventory>): Diff
     const denials = denialsOf(held.filter(({ access }) => access !== undefined));
     if (!held.some((one) => held.some((other) => differ(one, other)))) return denials;
     const minor = held.every(({ isMinor }) => isMinor);
-    return [{ kind, name, sides: sidesOf(held), ...(minor && { minor }) }, ...denials];
+    const directory = held.every(({ isDirectory }) => isDirectory);
+    const flags = { ...(minor && { minor }), ...(directory && { directory }) };
+    return [{ kind, name, sides: sidesOf(held), ...flags }, ...denials];
   });
   // A directory blocks all of its files, and is reported once.
   const distinct = Map.groupBy(found, ({ kind, name, user }) => `${kind} ${user} ${name}`).values();

@@ -22,8 +22,15 @@ export interface Difference {
   readonly file?: string;
   /** The service may be able to start without this account or program. */
   readonly minor?: true;
+  /** Every node has this directory of a program. Its code may differ, or what the service writes. */
+  readonly directory?: true;
   /** The newest comes first. */
   readonly sides: readonly Side[];
+}
+
+/** Whether the nodes have different software. The content of a directory does not show that. */
+export function isSoftware({ kind, directory }: Difference): boolean {
+  return kind === "package" || kind === "program" && !directory;
 }
 
 /** A reason for which the comparison is incomplete. */

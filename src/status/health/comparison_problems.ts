@@ -3,7 +3,7 @@ import { count, listed } from "../../base/format.ts";
 import { shellLine } from "../../base/quote.ts";
 import { groupsNamed } from "../../config/constraints/instances.ts";
 import { MISSING } from "../../resource/comparison/inventory.ts";
-import { DENIED, type Difference, type Gap, type Side } from "../comparison/types.ts";
+import { DENIED, type Difference, type Gap, isSoftware, type Side } from "../comparison/types.ts";
 import { compareVersions, upstreamOf } from "../comparison/versions.ts";
 import type { Problem, Remedy } from "../health_types.ts";
 import type { GroupStatus, StatusDocument } from "../types.ts";
@@ -15,7 +15,6 @@ const SINGLE_FILES = 5;
 const SINGLE_ACCOUNTS = 5;
 
 const isAccount = ({ kind }: Difference) => kind === "user" || kind === "group";
-const isSoftware = ({ kind }: Difference) => kind === "package" || kind === "program";
 const isMissing = ({ value }: Side) => value === MISSING;
 const nodesOf = (sides: readonly Side[]) => [...new Set(sides.map(({ node }) => node))];
 const behind = ({ sides }: Difference) => sides.filter(({ value }) => value !== sides[0]!.value);
@@ -45,6 +44,8 @@ export function comparisonProblems({ comparison = [], groups }: StatusDocument):
       ...(software.length > 0 ? [versionProblem(group, software)] : []),
       ...[...files.slice(0, SINGLE_FILES).map((each) => [each]), ...further.values()]
         .map((each) => fileProblem(group, each, software.length > 0)),
+      ...differences.filter(({ directory }) => directory)
+        .map((each) => directoryProblem(group, each, software.length > 0)),
       ...incomplete,
     ];
   });
@@ -242,6 +243,38 @@ function fileProblem(group: string, files: readonly Difference[], isUpdating: bo
         ? [remedy("If a file is obsolete, delete it", manual(newest.node, "Delete the file"))]
         : []),
       exclusion(group, files),
+    ],
+  });
+}
+
+/** One digest cannot tell an update of a program from the data that it writes beside its code. */
+function directoryProblem(group: string, found: Difference, isUpdating: boolean): Problem {
+  const { name, sides } = found;
+  const { node } = sides[0]!;
+  const find = shellLine("find", name, "-xdev", "-type", "f", "-printf", "%T+ %p\\n");
+  const list = run(node, "List the files that changed last", `${find} | sort | tail`);
+  const apply = confirmed(node, "Apply the change", "bascule apply");
+  const others = nodesOf(behind(found));
+  return problem(isUpdating ? "version-differs" : "service-file-differs", "group", group, {
+    at: name,
+    summary: `The files in ${name} differ between ${node} and ${listed(others)}`,
+    details: sides.map(sideText),
+    consequence: `After a failover, ${group} lacks the changes, including data that it wrote there`,
+    remedies: [
+      remedy(
+        "If the service writes data there, replicate them",
+        list,
+        manual(node, "Make the service keep these files on its volume"),
+      ),
+      remedy(
+        "If the program was updated, complete the update",
+        ...others.map((it) => manual(it, `Make ${name} equal to that of ${node}`)),
+      ),
+      remedy(
+        "If each node may have its own files, exclude them",
+        manual(node, `Add their paths to compare_except in [groups.${group}]`),
+        apply,
+      ),
     ],
   });
 }

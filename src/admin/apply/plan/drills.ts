@@ -7,6 +7,7 @@ import type { Config, GroupConfig } from "../../../config/types.ts";
 import { hasTrait } from "../../../explanations/problem_codes.ts";
 import { MISSING } from "../../../resource/comparison/inventory.ts";
 import { subjectsOf } from "../../../resource/comparison/subjects.ts";
+import { isSoftware } from "../../../status/comparison/types.ts";
 import { evidenceDigest } from "../../../status/evidence/records.ts";
 import { drillBlockers } from "../../../status/health/drill_checks.ts";
 import { reportedHealth } from "../../../status/health/health.ts";
@@ -121,7 +122,7 @@ export function hindranceOf(
 function differentVersion({ comparison = [] }: StatusDocument, name: string): string | undefined {
   const found = comparison.find(({ group }) => group === name)?.differences.find((each) => {
     const versions = each.sides.map(({ value }) => value).filter((value) => value !== MISSING);
-    return (each.kind === "package" || each.kind === "program") && new Set(versions).size > 1;
+    return isSoftware(each) && new Set(versions).size > 1;
   });
   return found && `the nodes have different versions of ${found.name}`;
 }

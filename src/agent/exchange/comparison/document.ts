@@ -18,6 +18,7 @@ const item = shape.object({
   access: shape.optional(text),
   denied: shape.optional(shape.list(shape.object({ user: text, at: text }, "drop"))),
   isMinor: shape.optional(shape.flag),
+  isDirectory: shape.optional(shape.flag),
   hasAnyId: shape.optional(shape.flag),
   modified: shape.optional(shape.count),
   changed: shape.optional(shape.count),
