@@ -9,7 +9,6 @@ export const LONG_FILES: Readonly<Record<string, number>> = {
   "src/dataplane/data_plane.ts": 470,
   "src/dataplane/peers/replica_link.ts": 430,
   "src/os/io/engine_base.ts": 420,
-  "src/os/io/io_uring_engine.ts": 430,
   "src/resource/runner/runner.ts": 460,
   "src/sim/machine/data_plane.ts": 420,
   "src/volume/source/source_link.ts": 430,

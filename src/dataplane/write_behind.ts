@@ -1,9 +1,9 @@
 /**
  * Writes the cached data of a replica to its disk in small pieces while a switchover is prepared.
  *
- * A single flush of all cached data would stall the clients for its whole length. The epoll engine
- * waits for the flush, and with either engine, a durable write waits in the disk's queue behind it.
- * Every write to a new extent needs such a durable write for the activity log.
+ * A single flush of all cached data would stall the clients for its whole length, because a durable
+ * write waits in the disk's queue behind it. Every write to a new extent needs such a durable write
+ * for the activity log.
  *
  * Durability does not depend on the pieces, because a complete flush always follows. The error of a
  * piece must reach the volume, however. See `synced`.

@@ -8,16 +8,14 @@ export const AIOCB = {
   argument: 32,
   signal: 40,
   notify: 44,
-  callback: 48,
   position: 128,
   bytes: 168,
 } as const;
 /** How the end of a request is announced. */
-export const SIGEV = { signal: 0, none: 1, thread: 2 } as const;
+export const SIGEV = { signal: 0, none: 1 } as const;
 
 const SYMBOLS = {
   aio_init: { parameters: ["buffer"], result: "void" },
-  aio_read: { parameters: ["buffer"], result: "i32" },
   aio_write: { parameters: ["buffer"], result: "i32" },
   aio_fsync: { parameters: ["i32", "buffer"], result: "i32" },
   aio_error: { parameters: ["buffer"], result: "i32" },

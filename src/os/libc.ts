@@ -56,7 +56,6 @@ const SYMBOLS = {
   listen: { parameters: ["i32", "i32"], result: "i32" },
   lseek: { parameters: ["i32", "i64", "i32"], result: "i64" },
   mmap: { parameters: ["pointer", "usize", "i32", "i32", "i32", "i64"], result: "pointer" },
-  msync: { parameters: ["usize", "usize", "i32"], result: "i32" },
   munmap: { parameters: ["usize", "usize"], result: "i32" },
   open: { parameters: ["buffer", "i32", "i32"], result: "i32" },
   poll: { parameters: ["buffer", "u64", "i32"], result: "i32" },
@@ -65,7 +64,6 @@ const SYMBOLS = {
   preadv2: { parameters: ["i32", "usize", "i32", "i64", "i32"], result: "i32" },
   prctl: { parameters: ["i32", "u64", "u64", "u64", "u64"], result: "i32" },
   pwrite64: { parameters: ["i32", "usize", "usize", "i64"], result: "i32" },
-  pwritev2: { parameters: ["i32", "usize", "i32", "i64", "i32"], result: "i32" },
   read: { parameters: ["i32", "buffer", "usize"], result: "i32" },
   recv: { parameters: ["i32", "usize", "usize", "i32"], result: "i32" },
   recvfrom: { parameters: ["i32", "buffer", "usize", "i32", "buffer", "buffer"], result: "i32" },
@@ -150,7 +148,6 @@ export const libc: Libc = {
   lseek: (fd, offset, whence) => raw.lseek(fd, wide(0, offset), whence),
   mmap: (address, length, protection, flags, fd, offset) =>
     raw.mmap(address, wide(0, length), protection, flags, fd, wide(1, offset)),
-  msync: (address, length, flags) => raw.msync(wide(0, address), wide(1, length), flags),
   munmap: (address, length) => raw.munmap(wide(0, address), wide(1, length)),
   poll: (polled, count, timeout) => raw.poll(polled, wide(0, count), timeout),
   posix_fadvise: (fd, position, length, advice) =>
@@ -162,8 +159,6 @@ export const libc: Libc = {
   prctl: (what, a, b, c, d) => raw.prctl(what, wide(0, a), wide(1, b), wide(2, c), wide(3, d)),
   pwrite64: (fd, address, length, position) =>
     raw.pwrite64(fd, wide(0, address), wide(1, length), wide(2, position)),
-  pwritev2: (fd, pieces, count, position, flags) =>
-    raw.pwritev2(fd, wide(0, pieces), count, wide(1, position), flags),
   read: (fd, buffer, length) => raw.read(fd, buffer, wide(0, length)),
   recv: (fd, address, length, flags) => raw.recv(fd, wide(0, address), wide(1, length), flags),
   recvfrom: (fd, buffer, length, flags, from, fromLength) =>

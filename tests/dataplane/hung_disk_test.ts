@@ -1,28 +1,41 @@
 /** Tests a Primary whose disk hangs while its peer is in sync. */
 import assert from "node:assert/strict";
 import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
+import type { EngineName } from "../../src/os/io/engine.ts";
 import { sleep } from "../../src/os/process/timers.ts";
+import { longIf } from "../long.ts";
 import { allowDetach, FailingDisk, PIECE, readDisk, writePieces } from "./failing_disk.ts";
-import { MIB, randomBytes, toolTest, withRig } from "./fixtures.ts";
+import { ENGINES, MIB, randomBytes, toolTest, withRig } from "./fixtures.ts";
 import { Pair } from "./pair.ts";
 
 /** A Primary that has dropped a slow peer rightly waits for its own hung disk. */
 const PATIENT = { timeout: 60_000 };
+
+const TOOLS = ["nbdkit", "nbdfuse", "fusermount3", "losetup"];
+
+/** Registers a test for each engine. CI runs it only with `inCi`. */
+function testBoth(name: string, inCi: EngineName, test: (engine: EngineName) => Promise<void>) {
+  for (const engine of ENGINES) {
+    const register = (title: string) => toolTest(TOOLS, title, () => test(engine));
+    longIf(engine !== inCi, register)(`${engine}: ${name}`);
+  }
+}
 
 /** Waits for the report of the hung disk, which can arrive after the replies to clients. */
 function untilItHangs({ a }: Pair): Promise<void> {
   return a.until("the hung disk is reported", () => /not responding/.test(a.report.failure ?? ""));
 }
 
-toolTest(
-  ["nbdkit", "nbdfuse", "fusermount3", "losetup"],
+testBoth(
   "a Primary whose disk hangs under load serves from its peer without errors or lost writes",
-  () =>
+  "io_uring",
+  (engine) =>
     withRig((rig) =>
       FailingDisk.with(rig, "pread", async (disk) => {
         const diskTimeout = 3000;
         const pair = await Pair.start(rig, {
           ...PATIENT,
+          engine,
           diskA: disk.path,
           io: "direct",
           diskTimeout,
@@ -55,13 +68,18 @@ toolTest(
     ),
 );
 
-toolTest(
-  ["nbdkit", "nbdfuse", "fusermount3", "losetup"],
+testBoth(
   "a hung disk with a full page cache does not block the data plane",
-  () =>
+  "io_uring",
+  (engine) =>
     withRig((rig) =>
       FailingDisk.with(rig, "pread", async (disk) => {
-        const pair = await Pair.start(rig, { ...PATIENT, diskA: disk.path, diskTimeout: 5000 });
+        const pair = await Pair.start(rig, {
+          ...PATIENT,
+          engine,
+          diskA: disk.path,
+          diskTimeout: 5000,
+        });
         allowDetach(pair);
         await pair.promote(pair.a);
         await pair.connected();
@@ -93,13 +111,18 @@ toolTest(
     ),
 );
 
-toolTest(
-  ["nbdkit", "nbdfuse", "fusermount3", "losetup"],
+testBoth(
   "a hung disk is detected although the page cache keeps serving clients",
-  () =>
+  "epoll",
+  (engine) =>
     withRig((rig) =>
       FailingDisk.with(rig, "pread", async (disk) => {
-        const pair = await Pair.start(rig, { ...PATIENT, diskA: disk.path, diskTimeout: 3000 });
+        const pair = await Pair.start(rig, {
+          ...PATIENT,
+          engine,
+          diskA: disk.path,
+          diskTimeout: 3000,
+        });
         allowDetach(pair);
         await pair.promote(pair.a);
         await pair.connected();
@@ -117,7 +140,8 @@ toolTest(
           await writePieces(client, 0, 1);
           const flushing = client.flush().then(() => flushed = true);
           while (!flushed && !woken) {
-            await client.write(4096, randomBytes(4096));
+            // A sync of another program would lock a page that the hung flush is writing.
+            await client.write(2 * PIECE, randomBytes(4096));
             await client.read(0, PIECE);
             await sleep(50);
           }
@@ -133,13 +157,18 @@ toolTest(
     ),
 );
 
-toolTest(
-  ["nbdkit", "nbdfuse", "fusermount3", "losetup"],
+testBoth(
   "a hung disk cannot be reopened until the kernel has completed its outstanding I/O",
-  () =>
+  "io_uring",
+  (engine) =>
     withRig((rig) =>
       FailingDisk.with(rig, "pread", async (disk) => {
-        const pair = await Pair.start(rig, { ...PATIENT, diskA: disk.path, diskTimeout: 2000 });
+        const pair = await Pair.start(rig, {
+          ...PATIENT,
+          engine,
+          diskA: disk.path,
+          diskTimeout: 2000,
+        });
         allowDetach(pair);
         await pair.promote(pair.a);
         await pair.connected();

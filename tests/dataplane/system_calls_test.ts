@@ -1,6 +1,5 @@
 /** Limits the system calls of a request, so that the data path cannot become slower unnoticed. */
 import assert from "node:assert/strict";
-import { PIECE_BYTES } from "../../src/dataplane/write_behind.ts";
 import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { IoUring } from "../../src/os/io/io_uring.ts";
 import { testUnless } from "../needs.ts";
@@ -103,15 +102,3 @@ testUnless(
       await expectCalls(pair.b, { ...each, send: 1 });
     }),
 );
-
-Deno.test("epoll: the flush before a switchover blocks the thread only for a piece at a time", () =>
-  withRig(async (rig) => {
-    const pair = await Pair.start(rig, { ...OPTIONS, engine: "epoll", timeout: 30_000 });
-    await pair.promote(pair.a);
-    await pair.connected();
-    const client = await NbdConnection.open(pair.a.socket, "data");
-    await client.write(0, randomBytes(3 * PIECE_BYTES));
-    await pair.a.worker.flush();
-    await client.close();
-    assert.equal((await callsOf(pair.a)).msync, 3);
-  }));

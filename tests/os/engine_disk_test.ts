@@ -48,6 +48,41 @@ testBoth(
     }),
 );
 
+testBoth(
+  "the flush of a range succeeds, and keeps no hold on the file",
+  (h) =>
+    withFile((fd, path) => {
+      const slab = h.slab(16384);
+      assert.equal(h.do((tag) => h.engine.write(fd, slab, 0, 16384, 0, false, tag)), 16384);
+      assert.equal(h.do((tag) => h.engine.flushRange(fd, 0, 8192, tag)), 0);
+      assert.ok(!Deno.readTextFileSync("/proc/self/maps").includes(path));
+    }),
+);
+
+// Breaks when a closed file still receives writes, or its number is released while one is running.
+testBoth(
+  "a file is closed after its durable writes, of which the cancelled ones have no effect",
+  (h) => {
+    const path = Deno.makeTempFileSync();
+    try {
+      const [fd, slab] = [openDisk(path), h.slab(4096)];
+      slab.bytes.fill(1);
+      const tags = Array.from(
+        { length: 20 },
+        (_, i) => h.start((tag) => h.engine.write(fd, slab, 0, 4096, i * 4096, true, tag)),
+      );
+      h.engine.wait(0, h.onDone);
+      h.engine.close(fd);
+      const results = h.collect(...tags);
+      const file = Deno.readFileSync(path);
+      assert.deepEqual(results, tags.map((_, i) => file[i * 4096] === 1 ? 4096 : -ERRNO.ECANCELED));
+      assert.equal(libc.fdatasync(fd), -1);
+    } finally {
+      Deno.removeSync(path);
+    }
+  },
+);
+
 testBoth("file offsets above 4 GiB are not truncated", (h) =>
   withFile((fd, path) => {
     const slab = h.slab(4096);
@@ -262,3 +297,14 @@ testBoth(
       assert.match(String(nested), /inside its own callback/);
     }),
 );
+
+// Breaks when a thread is started without free descriptors, which aborts the process.
+Deno.test("epoll: a flush waits while the process has no descriptors for a thread", async () => {
+  const program = new URL("./no_descriptors.ts", import.meta.url).pathname;
+  const script = 'ulimit -n 200; exec "$0" run -A --no-check "$1"';
+  const { stdout, stderr } = await new Deno.Command("sh", {
+    args: ["-c", script, Deno.execPath(), program],
+  }).output();
+  const decoder = new TextDecoder();
+  assert.equal(decoder.decode(stdout), "waiting\n0\n", decoder.decode(stderr));
+});

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import fc from "../property.ts";
 import { closeDisk, openDisk } from "../../src/os/disk/files.ts";
 import { socketPair } from "../../src/os/net/sockets.ts";
+import { sleep } from "../../src/os/process/timers.ts";
 import { ENGINES, Harness, openDescriptors } from "./harness.ts";
 
 const SIZE = 200_000;
@@ -30,10 +31,14 @@ const step = fc.tuple(
 );
 
 for (const [name, create] of ENGINES) {
-  Deno.test(`${name}: each tag is reported once under random operations, cancels and closes`, () => {
+  Deno.test(`${name}: each tag is reported once under random operations, cancels and closes`, async () => {
     const path = Deno.makeTempFileSync();
-    const before = openDescriptors();
     const disk = openDisk(path);
+    // The runtime keeps some descriptors after it has started its first Worker.
+    const first = new Harness(create());
+    first.do((tag) => first.engine.flush(disk, tag));
+    first.end();
+    const before = openDescriptors() - 1;
     try {
       const property = fc.property(
         fc.array(step, { maxLength: 80 }),
@@ -84,6 +89,10 @@ for (const [name, create] of ENGINES) {
       closeDisk(disk);
       Deno.removeSync(path);
     }
-    assert.ok(openDescriptors() <= before, "descriptors left open");
+    // The threads of the epoll engine close the runtime's descriptors a little later.
+    for (let tries = 0; openDescriptors() > before; tries++) {
+      assert.ok(tries < 1000, "descriptors left open");
+      await sleep(20);
+    }
   });
 }

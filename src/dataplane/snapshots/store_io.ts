@@ -5,7 +5,6 @@ import { reformattedAs } from "../../disk/signatures.ts";
 import { randomBytes } from "node:crypto";
 import type { OpenedDisk } from "../../os/disk/background_open.ts";
 import { ERRNO } from "../../os/errno.ts";
-import { BackgroundDisk, type DiskCalls } from "../../os/io/background_disk.ts";
 import type { Engine } from "../../os/io/engine.ts";
 import { Slab } from "../../os/memory.ts";
 import { type Done, MEMORY_BYTES, type StoreIo } from "../../snapshot/types.ts";
@@ -51,7 +50,6 @@ export class StoreFile implements StoreIo {
   readonly #slab = Slab.allocate(MEMORY_BYTES);
   readonly memory = this.#slab.bytes;
   readonly #plane: PlaneParts;
-  readonly #disk: DiskCalls;
   readonly #links: Replication;
   readonly #data: ReplicaData;
   #fd = -1;
@@ -67,11 +65,6 @@ export class StoreFile implements StoreIo {
     this.#plane = plane;
     this.#links = links;
     this.#data = data;
-    // Without io_uring, access the store on a background thread. The epoll engine performs disk I/O
-    // synchronously, so a hung store would stop the volume.
-    this.#disk = plane.engine.name === "io_uring"
-      ? plane.engine
-      : new BackgroundDisk(plane.engine, plane.operations);
   }
 
   /** The main thread has opened the store, or has failed to. */
@@ -104,7 +97,7 @@ export class StoreFile implements StoreIo {
     this.#enqueue(
       length,
       done,
-      (tag) => this.#disk.read(this.#fd, this.#slab, at, length, offset, tag),
+      (tag) => this.#plane.engine.read(this.#fd, this.#slab, at, length, offset, tag),
     );
   }
 
@@ -112,17 +105,17 @@ export class StoreFile implements StoreIo {
     this.#enqueue(
       length,
       done,
-      (tag) => this.#disk.write(this.#fd, this.#slab, at, length, offset, true, tag),
+      (tag) => this.#plane.engine.write(this.#fd, this.#slab, at, length, offset, true, tag),
     );
   }
 
   flush(done: Done): void {
-    this.#enqueue(0, done, (tag) => this.#disk.flush(this.#fd, tag));
+    this.#enqueue(0, done, (tag) => this.#plane.engine.flush(this.#fd, tag));
   }
 
   reject(why: Fault): void {
     this.unusable = why;
-    if (this.#fd >= 0) this.#disk.close(this.#fd);
+    if (this.#fd >= 0) this.#plane.engine.close(this.#fd);
     this.#fd = -1;
   }
 

@@ -72,7 +72,7 @@ export class Descriptor {
   readonly watching = new SlotFifo();
   /** True once close() has been called. */
   closing = false;
-  /** The number of operations submitted to io_uring and not yet completed. */
+  /** The number of operations that io_uring or a disk thread has not completed yet. */
   inFlight = 0;
   /** Whether I/O goes through the page cache, or undefined if that has not been checked yet. */
   cached: boolean | undefined = undefined;

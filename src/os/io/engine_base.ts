@@ -22,7 +22,7 @@ const FALLOC_FL_KEEP_SIZE = 1;
 const FALLOC_FL_PUNCH_HOLE = 2;
 const FALLOC_FL_ZERO_RANGE = 16;
 /** Write flag: complete only when the data is on stable storage. */
-export const RWF_DSYNC = 2;
+const RWF_DSYNC = 2;
 /**
  * While a peer's next message is arriving, replies to it are deferred for up to this number of
  * calls of `wait`. They are then sent together and wake the peer only once.

@@ -1,23 +1,21 @@
 /**
- * The {@link Engine} for kernels without io_uring. It uses epoll for sockets and ordinary system
- * calls for disks.
+ * The {@link Engine} for kernels without io_uring. It uses epoll for sockets and other threads for
+ * disks.
  *
- * A disk operation is executed synchronously when it is started, and is reported by the next
- * `wait`. A slow disk therefore delays the sockets, which does not happen with io_uring. A socket
- * operation is attempted immediately and, if it would block, again after the next event. Each
- * descriptor is registered once, in edge-triggered mode.
+ * A socket operation is attempted immediately and, if it would block, again after the next event.
+ * Each descriptor is registered once, in edge-triggered mode.
  *
  * @module
  */
-import { writeNow } from "./cached_write.ts";
 import type { Descriptor } from "./descriptor.ts";
+import { DiskThreads } from "./disk_threads.ts";
 import type { Engine } from "./engine.ts";
-import { BaseEngine, RWF_DSYNC } from "./engine_base.ts";
+import { BaseEngine } from "./engine_base.ts";
 import { EPOLL, Epoll } from "./epoll.ts";
 import { ERRNO } from "../errno.ts";
+import { canRunInline, DISK_STALL_MS, provesDisk, runInline } from "./inline_io.ts";
 import { libc, negErrno, OsError } from "../libc.ts";
 import { KIND, NO_SLOT } from "./op_table.ts";
-import { syncData } from "./sync_data.ts";
 
 const SOCK_CLOEXEC = 0o2000000;
 const SOCK_NONBLOCK = 0o4000;
@@ -38,26 +36,27 @@ class EpollEngine extends BaseEngine {
   readonly #optionLength = new Uint32Array(1);
   readonly #name = new Uint8Array(128);
   readonly #nameLength = new Uint32Array(1);
+  readonly #threads = new DiskThreads(this.ops);
+  /** When a thread last completed a disk operation, or received one while none had any. */
+  #diskMovedAt = 0;
+
+  constructor() {
+    super();
+    const added = this.#epoll.add(this.#threads.fd, EPOLL.IN);
+    if (added < 0) throw new OsError("epoll_ctl", added, "eventfd");
+  }
 
   protected startDisk(descriptor: Descriptor, slot: number): void {
     const ops = this.ops;
-    switch (ops.kind[slot]) {
-      case KIND.READ:
-      case KIND.WRITE:
-        return this.finish(slot, this.#transfer(descriptor, slot));
-      case KIND.FLUSH: {
-        const flush = () => syncData(descriptor.fd, ops.position[slot]!, ops.length[slot]!);
-        return this.finish(slot, this.#uninterrupted(flush));
-      }
-      default: {
-        const fd = ops.fd[slot]!;
-        const mode = ops.flags[slot]!;
-        const position = ops.position[slot]!;
-        const length = ops.length[slot]!;
-        const result = this.#uninterrupted(() => libc.fallocate(fd, mode, position, length));
-        return this.finish(slot, result);
-      }
-    }
+    const isIdle = this.#threads.pending === 0;
+    const mayBlock = !isIdle && ops.kind[slot] === KIND.WRITE &&
+      performance.now() - this.#diskMovedAt > DISK_STALL_MS;
+    const isDone = !mayBlock && canRunInline(ops, descriptor, slot) &&
+      runInline(ops, descriptor, slot, this.message);
+    if (isDone) return this.finish(slot, ops.length[slot]!);
+    if (isIdle) this.#diskMovedAt = performance.now();
+    descriptor.inFlight++;
+    this.#threads.add(slot);
   }
 
   protected startIncoming(descriptor: Descriptor): void {
@@ -94,18 +93,26 @@ class EpollEngine extends BaseEngine {
 
   protected cancelAll(descriptor: Descriptor): void {
     this.#finishAll(descriptor, -ERRNO.ECANCELED);
+    if (descriptor.inFlight === 0) return;
+    for (const slot of this.#threads.withdraw(descriptor.fd)) {
+      descriptor.inFlight--;
+      this.finish(slot, -ERRNO.ECANCELED);
+    }
   }
 
   protected collect(timeoutMs: number): void {
+    const limit = Math.min(this.#threads.dispatch(), timeoutMs < 0 ? Infinity : timeoutMs);
     // Do not block if results are already waiting to be reported, such as those of the sends just
     // started.
-    const count = this.#epoll.wait(this.done.length > 0 ? 0 : timeoutMs);
+    const count = this.#epoll.wait(this.done.length > 0 ? 0 : limit);
     if (count < 0) {
       if (count === -ERRNO.EINTR) return;
       throw new OsError("epoll_wait", count);
     }
     for (let index = 0; index < count; index++) {
-      const descriptor = this.descriptors[this.#epoll.descriptor(index)];
+      const fd = this.#epoll.descriptor(index);
+      if (fd === this.#threads.fd) this.#threads.collect(this.#diskCallEnded);
+      const descriptor = this.descriptors[fd];
       if (descriptor === undefined) continue;
       const events = this.#epoll.events(index);
       const broken = EPOLL.ERR | EPOLL.HUP;
@@ -128,6 +135,7 @@ class EpollEngine extends BaseEngine {
   }
 
   protected release(): void {
+    this.#threads.close();
     this.#epoll.close();
   }
 
@@ -150,41 +158,19 @@ class EpollEngine extends BaseEngine {
     this.failSends(descriptor, result);
   }
 
-  /**
-   * Repeats pread or pwrite until the transfer is complete, reaches the end of the file, or fails.
-   */
-  #transfer(descriptor: Descriptor, slot: number): number {
+  /** Repeats a call until its operation is complete, reaches the end of the file, or fails. */
+  readonly #diskCallEnded = (slot: number, result: number): void => {
     const ops = this.ops;
-    const { fd } = descriptor;
-    const address = ops.address[slot]!;
-    const length = ops.length[slot]!;
-    const position = ops.position[slot]!;
-    let done = 0;
-    do {
-      const result = ops.kind[slot] === KIND.READ
-        ? negErrno(libc.pread64(fd, address + done, length - done, position + done))
-        : ops.flags[slot] === RWF_DSYNC
-        ? this.#writeDurably(fd, address + done, length - done, position + done)
-        : writeNow(descriptor, address + done, length - done, position + done);
-      if (result === -ERRNO.EINTR) continue;
-      if (result < 0) return result;
-      if (result === 0) break;
-      done += result;
-    } while (done < length);
-    return done;
-  }
-
-  #writeDurably(fd: number, address: number, length: number, position: number): number {
-    this.message.set(0, address, length);
-    return negErrno(libc.pwritev2(fd, this.message.pieces, 1, position, RWF_DSYNC));
-  }
-
-  #uninterrupted(call: () => number): number {
-    for (;;) {
-      const result = negErrno(call());
-      if (result !== -ERRNO.EINTR) return result;
-    }
-  }
+    if (provesDisk(ops, slot)) this.#diskMovedAt = performance.now();
+    if (result === -ERRNO.EINTR && ops.mayRetry(slot)) return this.#threads.add(slot);
+    // Only reads and writes have positive results.
+    if (result > 0) ops.done[slot]! += result;
+    if (result > 0 && ops.done[slot]! < ops.length[slot]!) return this.#threads.add(slot);
+    const descriptor = this.descriptors[ops.fd[slot]!]!;
+    descriptor.inFlight--;
+    this.finish(slot, result < 0 ? result : ops.done[slot]!);
+    this.closeIfIdle(descriptor);
+  };
 
   #pumpIncoming(descriptor: Descriptor): void {
     const ops = this.ops;

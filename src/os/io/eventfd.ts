@@ -33,7 +33,12 @@ export function signalEvent(fd: number): void {
 
 /** Resets the event. Returns true if it was signalled since the previous reset. */
 export function drainEvent(fd: number): boolean {
-  if (libc.read(fd, counter, 8) >= 0) return true;
+  return takeEventCount(fd) > 0;
+}
+
+/** Resets the event, and returns the sum of its signals, which must be less than 2^32. */
+export function takeEventCount(fd: number): number {
+  if (libc.read(fd, counter, 8) >= 0) return counter[0]!;
   if (lastErrno() !== ERRNO.EAGAIN) throwErrno("read", "eventfd");
-  return false;
+  return 0;
 }

@@ -7,13 +7,12 @@
  *
  * @module
  */
-import { writeNow } from "./cached_write.ts";
 import type { Descriptor } from "./descriptor.ts";
 import type { Engine, SharingEngine } from "./engine.ts";
 import { BaseEngine } from "./engine_base.ts";
 import { EPOLL, Epoll } from "./epoll.ts";
 import { ERRNO } from "../errno.ts";
-import { isCached } from "../disk/files.ts";
+import { canRunInline, DISK_STALL_MS, provesDisk, runInline } from "./inline_io.ts";
 import { IoUring, WATCHED_FLAGS } from "./io_uring.ts";
 import { IN_KERNEL_THREAD, OP } from "./io_uring_abi.ts";
 import { Entries } from "./io_uring_entries.ts";
@@ -24,24 +23,12 @@ import { SpinWait } from "./spin_wait.ts";
 const SOCK_CLOEXEC = 0o2000000;
 const MSG_DONTWAIT = 0x40;
 const MSG_WAITALL = 0x100;
-const RWF_NOWAIT = 8;
 const MSG_NOSIGNAL = 0x4000;
 const F_SETFL = 4;
 const O_NONBLOCK = 0o4000;
 const POLLOUT = 4;
 /** The tag of cancel requests. Their completions are ignored. */
 const CANCEL_TAG = 0xffffffff;
-/**
- * Buffered writes up to this size are executed synchronously. Most file systems do not support
- * non-blocking buffered writes, so io_uring would use a kernel thread, which costs more than the
- * copy.
- */
-const CACHED_WRITE_MAX = 1024 * 1024;
-/**
- * Reads up to this size are executed synchronously if the data is cached, which saves a system
- * call.
- */
-const CACHED_READ_MAX = 256 * 1024;
 /**
  * The number of consecutive calls of `wait` that may report synchronous results without entering
  * the ring.
@@ -52,10 +39,6 @@ const TURNS_WITHOUT_KERNEL = 4;
  * does not spin, because sleeping produces larger batches.
  */
 const OPS_PER_REQUEST = 4;
-/** A disk that has completed nothing for this many milliseconds is suspected of hanging. */
-const DISK_STALL_MS = 1000;
-/** An operation fails with EINTR or EAGAIN after this many attempts without progress. */
-const MAX_RETRIES = 100;
 /**
  * The limit on io_uring's kernel threads. It exceeds the number of disk operations that all volumes
  * of a thread can have in progress.
@@ -115,7 +98,7 @@ class IoUringEngine extends BaseEngine {
 
   protected startDisk(descriptor: Descriptor, slot: number): void {
     descriptor.inFlight++;
-    const quick = !this.sharesThread && this.#canRunInline(descriptor, slot);
+    const quick = !this.sharesThread && canRunInline(this.ops, descriptor, slot);
     if (!quick && this.#diskOps === this.#cached.length) this.#diskMovedAt = performance.now();
     this.#diskOps++;
     if (quick) this.#cached.push(slot);
@@ -266,17 +249,6 @@ class IoUringEngine extends BaseEngine {
   }
 
   /**
-   * Whether the operation is a buffered read or write that is small enough to execute
-   * synchronously.
-   */
-  #canRunInline(descriptor: Descriptor, slot: number): boolean {
-    const { kind, length, flags } = this.ops;
-    const most = kind[slot] === KIND.WRITE ? CACHED_WRITE_MAX : CACHED_READ_MAX;
-    return (kind[slot] === KIND.WRITE || kind[slot] === KIND.READ) && length[slot]! <= most &&
-      flags[slot] === 0 && (descriptor.cached ??= isCached(descriptor.fd));
-  }
-
-  /**
    * Executes the queued buffered I/O synchronously. An operation that fails, is incomplete or could
    * block on the disk is submitted to the ring instead.
    */
@@ -290,41 +262,18 @@ class IoUringEngine extends BaseEngine {
         this.#ended(slot, -ERRNO.ECANCELED);
         continue;
       }
-      if (mayHang && ops.kind[slot] === KIND.WRITE) {
-        this.#issue(slot);
-        continue;
-      }
-      const descriptor = this.#descriptorOf(slot);
-      const length = ops.length[slot]!;
-      const count = ops.kind[slot] === KIND.WRITE
-        ? writeNow(descriptor, ops.address[slot]!, length, ops.position[slot]!)
-        : this.#readNow(slot);
-      if (count === length) {
-        this.#ended(slot, count);
-        continue;
-      }
-      if (count > 0) ops.done[slot] = count;
-      this.#issue(slot);
+      const isDone = !(mayHang && ops.kind[slot] === KIND.WRITE) &&
+        runInline(ops, this.#descriptorOf(slot), slot, this.message);
+      if (isDone) this.#ended(slot, ops.length[slot]!);
+      else this.#issue(slot);
     }
     empty(slots);
   }
 
-  /**
-   * True if the ring has disk operations that are making no progress. The kernel blocks buffered
-   * writes when too many pages are dirty, so writes must then go to a kernel thread to keep this
-   * thread responsive.
-   */
+  /** True if the ring has disk operations that are making no progress. */
   get #diskMayHang(): boolean {
     return this.#diskOps > this.#cached.length &&
       performance.now() - this.#diskMovedAt > DISK_STALL_MS;
-  }
-
-  /** Reads the cached part of the range without waiting for the disk. */
-  #readNow(slot: number): number {
-    const { ops, message } = this;
-    message.set(0, ops.address[slot]!, ops.length[slot]!);
-    const { pieces } = message;
-    return negErrno(libc.preadv2(ops.fd[slot]!, pieces, 1, ops.position[slot]!, RWF_NOWAIT));
   }
 
   /**
@@ -418,12 +367,10 @@ class IoUringEngine extends BaseEngine {
     const ops = this.ops;
     const kind = ops.kind[slot]!;
     if (ops.isSend(slot)) return this.#sendCompleted(slot, result);
-    // A buffered write does not prove that the disk is responding.
-    const ofDisk = kind <= KIND.FALLOCATE && (kind !== KIND.WRITE || ops.flags[slot] !== 0);
-    if (ofDisk) this.#diskMovedAt = performance.now();
+    if (provesDisk(ops, slot)) this.#diskMovedAt = performance.now();
     if (kind === KIND.ACCEPT && result >= 0) return this.#accept(slot);
     if (result === -ERRNO.EINTR || result === -ERRNO.EAGAIN) {
-      if (this.#mayRetry(slot)) this.#again.push(slot);
+      if (ops.mayRetry(slot)) this.#again.push(slot);
       else this.#ended(slot, ops.canceled[slot] === 1 ? -ERRNO.ECANCELED : result);
       return;
     }
@@ -461,17 +408,12 @@ class IoUringEngine extends BaseEngine {
       }
     } else if (result < 0 && result !== -ERRNO.EINTR && result !== -ERRNO.EAGAIN) {
       this.failSends(descriptor, result);
-    } else if (!this.#mayRetry(slot)) {
+    } else if (!ops.mayRetry(slot)) {
       const failure = ops.canceled[slot] === 1 ? -ERRNO.ECANCELED : result || -ERRNO.EIO;
       this.failSends(descriptor, failure);
     }
     if (descriptor.outgoing.head !== NO_SLOT) this.listForSending(descriptor);
     this.closeIfIdle(descriptor);
-  }
-
-  #mayRetry(slot: number): boolean {
-    const ops = this.ops;
-    return ops.canceled[slot] === 0 && ++ops.retries[slot]! < MAX_RETRIES;
   }
 
   /** Finishes an operation, and schedules the descriptor's next receive if this was one. */

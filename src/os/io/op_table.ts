@@ -27,6 +27,9 @@ export const KIND = {
 /** Marks the end of a list of slots. */
 export const NO_SLOT = -1;
 
+/** An operation fails with EINTR or EAGAIN after this many attempts without progress. */
+const MAX_RETRIES = 100;
+
 /** Each row, called a slot, holds one operation. */
 export class OpTable {
   /** A value of KIND, or 0 for a free slot. */
@@ -87,6 +90,11 @@ export class OpTable {
     this.inUse--;
     this.next[slot] = this.#free;
     this.#free = slot;
+  }
+
+  /** Counts an attempt without progress, and returns whether another one may follow. */
+  mayRetry(slot: number): boolean {
+    return this.canceled[slot] === 0 && ++this.retries[slot]! < MAX_RETRIES;
   }
 
   isSend(slot: number): boolean {

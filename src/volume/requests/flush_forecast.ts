@@ -63,7 +63,7 @@ export class FlushForecast {
 
   /** Learns the length of a round trip from a write that needs a flush. */
   acknowledged(latency: number): void {
-    // Some disks and the epoll engine complete a write only after the flush that follows it.
+    // Some disks complete a write only after the flush that follows it.
     if (this.#hasGuessed) return;
     const most = Math.max(this.#roundTrip, SHORTEST_GAP_MS) * ROUND_TRIP_GROWTH;
     this.#roundTrip = Math.min(latency, most);
