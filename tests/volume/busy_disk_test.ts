@@ -57,11 +57,44 @@ Deno.test("rewrites of a few blocks teach nothing about scattered blocks", () =>
   assert.ok(timed.flush() <= TIMEOUT);
 });
 
+Deno.test("a client that zeroes a hard disk is slowed down like one that writes", () => {
+  // Breaks when a zeroed range counts as less work than its length.
+  const timed = new TimedPair();
+  timed.disks[1].speed = { ...HARD_DISK, mibPerSecond: 4 };
+  timed.kind = RequestKind.Zero;
+  timed.burst(160, consecutive, 1);
+  assert.ok(timed.flush() <= 2 * TIMEOUT);
+  assert.deepEqual([timed.lostSessions, timed.peerDisk], [[], "UpToDate"]);
+});
+
+Deno.test("discards teach nothing about scattered blocks", () => {
+  // Breaks when a flush that had nothing to write makes the portions larger.
+  const timed = new TimedPair();
+  for (const disk of timed.disks) disk.speed = HARD_DISK;
+  timed.kind = RequestKind.Trim;
+  timed.burst(1200, scattered);
+  timed.kind = RequestKind.Write;
+  timed.burst(2500, scattered);
+  timed.flush();
+  assert.ok(Math.max(...timed.disks[1].flushTimes) <= TIMEOUT, `${timed.disks[1].flushTimes}`);
+});
+
+Deno.test("a hard disk keeps its session after its cache has made it look fast", () => {
+  // Breaks when the portions can grow beyond what a hard disk flushes within the longest lag.
+  const timed = new TimedPair();
+  timed.burst(6000, scattered);
+  timed.flush();
+  timed.disks[1].speed = HARD_DISK;
+  timed.burst(6000, scattered);
+  timed.flush();
+  assert.deepEqual([timed.lostSessions, timed.peerDisk], [[], "UpToDate"]);
+});
+
 Deno.test("fast disks are flushed rarely, and delay no client", () => {
   const [free, timed] = [new TimedPair(), new TimedPair()];
   for (const disk of timed.disks) disk.speed = SSD;
   assert.equal(timed.burst(10_000, scattered), free.burst(10_000, scattered));
-  assert.ok(timed.disks[1].flushTimes.length <= 5, `${timed.disks[1].flushTimes}`);
+  assert.ok(timed.disks[1].flushTimes.length <= 6, `${timed.disks[1].flushTimes}`);
 });
 
 for (const [latency, flushesFirst] of [[800, true], [1200, false]] as const) {

@@ -26,6 +26,11 @@ export class TimedDisk {
         for (let n = 0; !durable && n < length / BLOCK; n++) this.#cached.add(offset / BLOCK + n);
         io.write(tag, offset, length, buffer, at, durable);
       },
+      // Like a hard disk, it must write zeroes, whereas a discard leaves nothing to flush.
+      zero: (tag, offset, length, keepAllocated) => {
+        for (let n = 0; n < length / BLOCK; n++) this.#cached.add(offset / BLOCK + n);
+        io.zero(tag, offset, length, keepAllocated);
+      },
       flush: (tag) => {
         const { now, pending } = pair().world;
         this.#busyUntil = Math.max(now, this.#busyUntil) + this.#takeCache();
@@ -63,6 +68,8 @@ export class TimedDisk {
 export class TimedPair {
   readonly disks = [new TimedDisk(), new TimedDisk()] as const;
   readonly pair: Pair;
+  /** The kind of the requests that `write` sends. */
+  kind = RequestKind.Write;
   #known = 0;
 
   constructor(options: WorldOptions = {}) {
@@ -99,7 +106,7 @@ export class TimedPair {
   }
 
   write(first: number, blocks = 1): Request {
-    return this.pair.world.request(0, RequestKind.Write, first, blocks);
+    return this.pair.world.request(0, this.kind, first, blocks);
   }
 
   /** Advances the time until the condition holds, and returns how long that took. */

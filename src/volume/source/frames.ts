@@ -28,10 +28,9 @@ export function sendOperation(
   op.sentAt = context.running;
   op.frames = 1;
   if (op.isFlush) context.backlog.beginFlush(op.sentAt, seq);
+  else if (op.kind !== OpKind.Write) context.backlog.addCleared(op.chunkLength);
   else if (!isDurable) {
-    // A TRIM or ZERO carries no data, so it costs the disk about one request.
-    const bytes = op.kind === OpKind.Write ? op.chunkLength : 0;
-    context.backlog.addWrite(op.sentAt, op.offset + op.chunkOffset, bytes);
+    context.backlog.addWrite(op.sentAt, op.offset + op.chunkOffset, op.chunkLength);
   }
   if (op.kind !== OpKind.Write) {
     const offset = op.writes ? op.offset + op.chunkOffset : 0;

@@ -20,10 +20,13 @@ interface Work {
 /** The size of a page of the cache. Writes to the same page or to adjacent ones form one range. */
 const PAGE_BYTES = 4096;
 const MIB = 1024 * 1024;
-/** The bounds of a portion. A hard disk flushes the first one in about a second. */
+/**
+ * The bounds of a portion. A hard disk flushes the first one in about a second. It also flushes two of
+ * the largest within `MAX_LAG`, so a speed that was learned wrongly does not end the session.
+ */
 const SMALLEST: Readonly<Work> = { ranges: 32, bytes: 8 * MIB };
 const FIRST: Readonly<Work> = { ranges: 128, bytes: 16 * MIB };
-const LARGEST: Readonly<Work> = { ranges: 1 << 20, bytes: 4096 * MIB };
+const LARGEST: Readonly<Work> = { ranges: 2048, bytes: 256 * MIB };
 /** A portion should take this fraction of the replication timeout, up to a limit in milliseconds. */
 const FLUSH_TIME = { shareOfTimeout: 0.25, longest: 2500 } as const;
 /** One flush proves the speed of the disks only for this multiple of its work. */
@@ -41,12 +44,16 @@ export class Backlog {
   /** The work that was sent since the last flush began. */
   readonly #clients: Work = { ranges: 0, bytes: 0 };
   readonly #resync: Work = { ranges: 0, bytes: 0 };
+  /** The part of `#clients` that zeroes or discards. */
+  readonly #cleared: Work = { ranges: 0, bytes: 0 };
   /** When the oldest of that work was sent. */
   #oldestAt = Infinity;
   /** The sequence numbers of the flushes in progress. */
   readonly #flushes: number[] = [];
   /** The flush that is being timed, if `seq` is not -1. One that follows another cannot be timed. */
-  readonly #timed = { seq: -1, beganAt: 0, isRecent: false, ranges: 0, bytes: 0 };
+  readonly #timed = { seq: -1, beganAt: 0, ranges: 0, bytes: 0 };
+  /** The part of the timed work that the flush certainly has to write. */
+  readonly #proven: Work = { ranges: 0, bytes: 0 };
   /** The time of a flush that has almost no work. Smaller portions would not save any of it. */
   #latency: number | undefined;
   /** A direct-mapped table of blocks. An entry counts only while it has the current `#round`. */
@@ -85,6 +92,17 @@ export class Backlog {
     this.#oldestAt = Math.min(this.#oldestAt, now);
   }
 
+  /**
+   * Counts a range that is zeroed or discarded. A disk may have to write all of it or nothing, so it
+   * fills the portion like a write, but its flush proves no speed.
+   */
+  addCleared(length: number): void {
+    this.#clients.ranges++;
+    this.#clients.bytes += length;
+    this.#cleared.ranges++;
+    this.#cleared.bytes += length;
+  }
+
   /** Counts a batch of the resync. */
   addCopy(now: number, ranges: number, bytes: number): void {
     this.#resync.ranges += ranges;
@@ -98,9 +116,11 @@ export class Backlog {
     if (!this.isFlushing) {
       timed.seq = seq;
       timed.beganAt = now;
-      timed.isRecent = now - this.#oldestAt <= MAX_AGE_MS;
       timed.ranges = this.#clients.ranges + this.#resync.ranges;
       timed.bytes = this.#clients.bytes + this.#resync.bytes;
+      const isRecent = now - this.#oldestAt <= MAX_AGE_MS;
+      this.#proven.ranges = isRecent ? timed.ranges - this.#cleared.ranges : 0;
+      this.#proven.bytes = isRecent ? timed.bytes - this.#cleared.bytes : 0;
     }
     this.#flushes.push(seq);
     this.#beginPortion();
@@ -138,9 +158,12 @@ export class Backlog {
       // Either measure may have caused the delay, so both are reduced.
       const scale = factor * Math.min(1, this.#load(work));
       this.#resize(scale * portion.ranges, scale * portion.bytes);
-    } else if (work.isRecent) {
-      const { ranges, bytes } = portion;
-      this.#resize(Math.max(ranges, factor * work.ranges), Math.max(bytes, factor * work.bytes));
+    } else {
+      const { ranges, bytes } = this.#proven;
+      this.#resize(
+        Math.max(portion.ranges, factor * ranges),
+        Math.max(portion.bytes, factor * bytes),
+      );
     }
   }
 
@@ -157,6 +180,7 @@ export class Backlog {
   #beginPortion(): void {
     this.#clients.ranges = this.#clients.bytes = 0;
     this.#resync.ranges = this.#resync.bytes = 0;
+    this.#cleared.ranges = this.#cleared.bytes = 0;
     this.#oldestAt = Infinity;
     this.#round = (this.#round + 1) >>> 0;
   }
