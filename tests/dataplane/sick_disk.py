@@ -1,11 +1,13 @@
-"""sick_disk.py MEDIUM FOLDER: serves MEDIUM through FUSE (fuse(4)) as FOLDER/file, without a cache.
+"""sick_disk.py MEDIUM FOLDER: serves MEDIUM through FUSE (fuse(4)) as FOLDER/file.
 
 FOLDER/bad/OFFSET  The sector at this byte offset is unreadable until it is written. A read fails
                    after the number of milliseconds in this file.
 FOLDER/offline     Every request fails.
 FOLDER/rate        The disk completes this many requests a second, one after the other.
+FOLDER/cache       Only a flush, which takes a few milliseconds, carries writes to MEDIUM. If this file
+                   is not empty, the disk lies: a flush succeeds without an effect.
 """
-import contextlib, ctypes, errno, os, struct, sys, threading, time
+import contextlib, ctypes, errno, os, random, struct, sys, threading, time
 
 GETATTR, OPEN, READ, WRITE, RELEASE, FSYNC, INIT = 3, 14, 15, 16, 18, 20, 26
 WITHOUT_REPLY = (2, 36, 42)
@@ -13,10 +15,34 @@ ASYNC_DIO, FOPEN_DIRECT_IO = 1 << 15, 1
 medium = os.open(sys.argv[1], os.O_RDWR)
 os.chdir(sys.argv[2])
 busy_until = 0
+SECTOR, cached = 512, {}
 
 
 class Unreadable(Exception):
     """Its argument is the delay of the error in seconds."""
+
+
+def read(offset, length):
+    data = os.pread(medium, length, offset)
+    if not cached:
+        return data
+    return b"".join(cached.get(offset + at, data[at:at + SECTOR]) for at in range(0, len(data), SECTOR))
+
+
+def write(offset, data):
+    if not os.path.exists("cache"):
+        return os.pwrite(medium, data, offset)
+    cached.update((offset + at, data[at:at + SECTOR]) for at in range(0, len(data), SECTOR))
+    return len(data)
+
+
+def flush():
+    if cached and os.path.getsize("cache") == 0:
+        time.sleep(random.random() * 0.004)
+        while cached:
+            offset, sector = cached.popitem()
+            os.pwrite(medium, sector, offset)
+    return b""
 
 
 def transfer(operation, body):
@@ -26,8 +52,8 @@ def transfer(operation, body):
         for path in bad:
             with contextlib.suppress(FileNotFoundError), open(path) as file:
                 raise Unreadable(float(file.read() or 0) / 1000)
-        return os.pread(medium, length, offset)
-    written = os.pwrite(medium, body[40:], offset)
+        return read(offset, length)
+    written = write(offset, body[40:])
     for path in bad:
         with contextlib.suppress(FileNotFoundError):
             os.unlink(path)
@@ -56,7 +82,7 @@ def answer(operation, body):
     if os.path.exists("offline"):
         raise OSError(errno.EIO, "the disk is offline")
     seek()
-    return b"" if operation == FSYNC else transfer(operation, body)
+    return flush() if operation == FSYNC else transfer(operation, body)
 
 
 def reply(unique, error, data=b""):

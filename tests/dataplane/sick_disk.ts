@@ -75,6 +75,11 @@ export class SickDisk implements AsyncDisposable {
     Deno.writeTextFileSync(`${this.#folder}/rate`, `${rate}`);
   }
 
+  /** Gives the disk a volatile write cache. One that lies answers a flush without executing it. */
+  set cache(kind: "honest" | "lying") {
+    Deno.writeTextFileSync(`${this.#folder}/cache`, kind === "lying" ? kind : "");
+  }
+
   /** Makes a sector unreadable until it is written. Each read of it fails after `delayMs`. */
   breakSector(offset: number, delayMs = 0): void {
     Deno.writeTextFileSync(this.#markOf(offset), `${delayMs}`);
