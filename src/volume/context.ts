@@ -67,6 +67,8 @@ export class VolumeContext {
   futileRepairs = 0;
   /** Whether the version of the last connected peer has the messages about damaged blocks. */
   peerHeals = false;
+  /** Whether the last connected Secondary has announced that its disk has no volatile cache. */
+  peerWritesThrough = false;
   /** Limits the rate of resyncs and verifications, to protect the latency of clients. */
   readonly pace: ResyncThrottle;
   /** Limits the unflushed work of clients and resyncs, so that a flush stays short. */

@@ -111,6 +111,8 @@ export type ControlMessage =
     readonly discard?: boolean;
     /** No volume of its group has acknowledged a write since `generations.bitmap`. */
     readonly givesWay?: boolean;
+    /** The disk has no volatile cache, so FUA costs nothing. */
+    readonly writesThrough?: boolean;
     readonly audit?: Audit;
     /** Present unless the replica's list is empty. */
     readonly damage?: Damage;

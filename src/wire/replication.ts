@@ -353,6 +353,7 @@ const SHAPES: { readonly [T in ControlMessage["type"]]: Shape<ControlMessage> } 
     primarySince: optional(count),
     discard: optional(flag),
     givesWay: optional(flag),
+    writesThrough: optional(flag),
     damage: optional(damageShape),
     audit: optional(auditShape),
     mark: optional(count),

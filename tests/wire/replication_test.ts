@@ -48,6 +48,7 @@ const MESSAGES: readonly ControlMessage[] = [
     inconsistent: true,
     unclean: false,
     blank: false,
+    writesThrough: true,
     session: 9,
   },
   { type: "DECLINE", why: "its epoch is past", epoch: 8 },
@@ -197,6 +198,7 @@ Deno.test("control messages survive a round trip, and a corrupted payload fails 
 /** The fields that a message may omit. */
 const OPTIONAL = new Set([
   "DECLINE.parted",
+  "WELCOME.writesThrough",
   ...["HELLO", "WELCOME"].flatMap((type) =>
     ["lastWrite", "primarySince", "discard"].map((field) => `${type}.${field}`)
   ),

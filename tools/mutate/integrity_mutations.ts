@@ -51,7 +51,7 @@ const TABLE: readonly (readonly [name: string, finder: Finder, ...changes: Chang
   ]],
   ["retire-before-flush", "scrubAndBlackout", [
     "volume/requests/activity_log.ts",
-    "if (isUnflushed) this.#requestFlush();",
+    "if (isUnflushed) this.requestFlush();",
     "if (isUnflushed) this.flushed(this.#clock, true);",
   ]],
   ["primary-wins-dispute", "disputeAndCrash", [

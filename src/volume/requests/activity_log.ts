@@ -159,7 +159,7 @@ export class ActivityLog {
   acquire(op: Op): boolean {
     if (!this.#tryAcquire(op)) {
       this.#waitingForSlot.push(op);
-      this.#requestFlush();
+      this.requestFlush();
       return false;
     }
     if (op.ticket <= this.#doneTicket) return true;
@@ -182,7 +182,7 @@ export class ActivityLog {
       this.#inFlight[slot]!--;
       this.#lastDone[slot] = done;
     }
-    if (this.#waitingForSlot.length > 0) this.#requestFlush();
+    if (this.#waitingForSlot.length > 0) this.requestFlush();
   }
 
   /** Removes an extent from the log soon, unless it is written meanwhile. */
@@ -213,7 +213,7 @@ export class ActivityLog {
       this.#free.push(slot);
       if (batch.push(slot) === LOG_UPDATES_MAX) break;
     }
-    if (isUnflushed) this.#requestFlush();
+    if (isUnflushed) this.requestFlush();
     if (batch.length === 0) return;
     this.#writing = true;
     this.#lock.share(() => this.#writeTransaction(batch, 0));
@@ -329,7 +329,7 @@ export class ActivityLog {
     while (this.#waitingForSlot.length > 0) {
       const op = this.#waitingForSlot[0]!;
       if (!this.#tryAcquire(op)) {
-        this.#requestFlush();
+        this.requestFlush();
         break;
       }
       this.#waitingForSlot.shift();
@@ -339,7 +339,8 @@ export class ActivityLog {
     this.#writeNext();
   }
 
-  #requestFlush(): void {
+  /** Flushes the disks, unless that would make no extent evictable. */
+  requestFlush(): void {
     if (this.#flushing) return;
     // A flush frees no slot while every extent has a write in progress. The next `release` tries
     // again.
@@ -401,7 +402,7 @@ export class ActivityLog {
     this.#ticket[slot] = this.#openTicket;
     const spare = this.#free.length + this.#stable;
     if (this.#layout.logSlots < this.#layout.extents && spare < this.#layout.logSlots >>> 3) {
-      this.#requestFlush();
+      this.requestFlush();
     }
     return this.#openTicket;
   }

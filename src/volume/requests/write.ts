@@ -27,6 +27,11 @@ export const CHUNK_BYTES = 32 * 1024 * 1024;
 /** The interval at which writes to a full disk are retried, in milliseconds. */
 const FULL_RETRY = 500;
 /**
+ * While all writes get FUA, the disks are still flushed at this interval in milliseconds. The activity
+ * log learns only from flushes what the peer has, and all other writes are copied after an outage.
+ */
+const LOG_FLUSH_INTERVAL = 1000;
+/**
  * Under protocol A, the maximum number of bytes that are acknowledged to clients before the peer
  * has confirmed them. A failover can lose this much.
  */
@@ -74,6 +79,7 @@ export class WritePath {
   /** Whether the full disk has been logged. */
   #isFullLogged = false;
   #retryAt = 0;
+  #logFlushAt = 0;
 
   constructor(
     context: VolumeContext,
@@ -118,7 +124,24 @@ export class WritePath {
     bitmap.stamps.remove(op.offset, op.length);
     if (op.offset % BLOCK_BYTES === 0 && op.length % BLOCK_BYTES === 0) op.rescue = Rescue.None;
     op.chunkOffset = 0;
+    if (op.kind === OpKind.Write && this.#isFuaFree) this.#addFua(op);
     this.#startChunk(op);
+  }
+
+  /** No guarantee depends on this, because a disk that does have a cache honours FUA too. */
+  get #isFuaFree(): boolean {
+    const { init, peerWritesThrough } = this.#context;
+    return peerWritesThrough && !init.volatileCache && init.protocol !== "A" &&
+      this.#link.isPeerInSync;
+  }
+
+  /** Leaves nothing for the client's FLUSH to do. */
+  #addFua(op: Op): void {
+    op.fua = true;
+    const { now, failure } = this.#context;
+    if (now < this.#logFlushAt || failure !== null) return;
+    this.#logFlushAt = now + LOG_FLUSH_INTERVAL;
+    this.#log.requestFlush();
   }
 
   /** A write to a listed block becomes durable, because it is about to replace the entry. */

@@ -109,6 +109,7 @@ export class ResyncHandshake {
       return false;
     }
     this.#welcome = welcome;
+    context.peerWritesThrough = welcome.writesThrough === true;
     this.#peerId = welcome.replicaId;
     this.#inconsistent = welcome.inconsistent;
     this.#peerDirty = [];

@@ -20,6 +20,7 @@ export function welcomeOf(context: VolumeContext, session: number): ControlMessa
     blank: own.blank !== "no",
     lastWrite: context.lastWrite,
     primarySince: own.primarySince ?? 0,
+    ...(!context.init.volatileCache && { writesThrough: true }),
     ...consentOf(context),
     ...(own.mark !== undefined && { mark: own.mark }),
     ...statedAudit(context),
