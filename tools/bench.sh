@@ -2,6 +2,19 @@
 # "deno task bench [NAME] [OPTION]..." runs a benchmark of docs/internals/benchmarks.md.
 set -eu
 name=${1-}
+
+# Replace the word in "--against release" with the path of the last release.
+case $name in '' | -* | overview | nbd | replication | engine | costs) form=tree ;; *) form=executable ;; esac
+previous=
+for word; do
+  shift
+  case "$previous $word" in
+  '--against release' | '--agents release') word=$(tools/deno run -A tools/bench/release.ts $form) ;;
+  esac
+  set -- "$@" "$word"
+  previous=$word
+done
+
 case $name in
 '' | -* | overview | nbd | replication | engine) exec tools/deno run -A tools/bench/main.ts "$@" ;;
 commit | connections | failover | jitter | scale | switchover) file=$name/main.ts ;;

@@ -12,6 +12,12 @@ export function releasedFile(name: string): string {
   return new URL(name, import.meta.url).pathname;
 }
 
+/** Writes the sources of {@linkcode LAST_RELEASE} to an existing directory. */
+export async function extractRelease(directory: string): Promise<void> {
+  const archive = releasedFile(`${LAST_RELEASE}.sources.tar.xz`);
+  await must(["tar", "--extract", "--file", archive, "--directory", directory]);
+}
+
 /** The path of the executable of {@linkcode LAST_RELEASE}, which is compiled once and kept in `dist`. */
 export async function releasedExecutable(): Promise<string> {
   const dist = new URL("../../dist", import.meta.url).pathname;
@@ -19,8 +25,7 @@ export async function releasedExecutable(): Promise<string> {
   if (await Deno.stat(executable).then(() => true, () => false)) return executable;
   const sources = await Deno.makeTempDir({ prefix: "bascule-released-" });
   try {
-    const archive = releasedFile(`${LAST_RELEASE}.sources.tar.xz`);
-    await must(["tar", "--extract", "--file", archive, "--directory", sources]);
+    await extractRelease(sources);
     // The compiler renames its output into place, so an interrupted build leaves no executable.
     const compile = [`${sources}/tools/compile/compile.ts`, `${sources}/main.ts`, executable];
     const deno = [Deno.execPath(), "run", "-A", "--config", `${sources}/deno.json`];
