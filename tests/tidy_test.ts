@@ -290,6 +290,18 @@ Deno.test("each source folder has tests in the folder of the same name", () => {
   assertNone(unheard, "deno runs tests only in files that end with _test.ts");
 });
 
+/** The folders of `tests` whose subject is not one source folder. */
+const ACROSS_SOURCES =
+  /^(docs|e2e|guides|lab|platform|portable|released|scenarios|services|soak|tools)$/;
+
+// Breaks when the tests of a source folder are put where a reader of that folder would not look.
+Deno.test("each test folder mirrors a source folder, or tests the whole program", () => {
+  const parts = new Set(SOURCES.map(layerOf));
+  const folders = new Set(FILES.flatMap((path) => /^tests\/([^/]+)\//.exec(path)?.[1] ?? []));
+  const stray = [...folders].filter((name) => !parts.has(name) && !ACROSS_SOURCES.test(name));
+  assertNone(stray, "move these folders below the tests of their source folder");
+});
+
 Deno.test("the manual gives the reason for each npm dependency", () => {
   const config: { imports: Record<string, string> } = JSON.parse(textOf("deno.json"));
   const section =

@@ -15,7 +15,7 @@ import { MainProcesses } from "../../src/resource/systemd/main_processes.ts";
 import { showUnit } from "../../src/resource/systemd/systemctl.ts";
 import { unitProcesses } from "../../src/resource/systemd/unit_processes.ts";
 import { isResting } from "../../src/resource/systemd/working_units.ts";
-import { assertRepaired, daemon, patientStop, settings } from "../health/hung_service.ts";
+import { assertRepaired, daemon, patientStop, settings } from "./health/hung_service.ts";
 import { record, stage } from "./runner_stage.ts";
 import { eventually, lives, never, numberIn, testContext, TIMES } from "./fixtures.ts";
 import {

@@ -168,13 +168,13 @@ Deno.test("the summary counts long tests apart from those that lack a program", 
 
 Deno.test("the long set runs shortened files whole, and only the long tests of other files", () => {
   const files = [
-    "tests/e2e/kill_test.ts",
-    "tests/e2e/situations_1_test.ts",
-    "tests/e2e/start_test.ts",
+    "tests/e2e/volume/kill_test.ts",
+    "tests/e2e/situations/part_1_test.ts",
+    "tests/e2e/host/start_test.ts",
   ];
   const jobs = jobsOf(select(files, "long"), "long");
   const found = jobs.map(({ files, onlyLong }) => [files[0], onlyLong]).sort();
-  assert.deepEqual(found, [[files[0], false], [files[1], true]]);
+  assert.deepEqual(found, [[files[1], true], [files[0], false]]);
 });
 
 Deno.test("the shards of a set run each of its files once", () => {

@@ -13,8 +13,8 @@ import {
   DATA,
   startServer,
   tables,
-} from "../../tests/apply/origin_site.ts";
-import { Administrator } from "../../tests/apply/site.ts";
+} from "../../tests/admin/apply/origin_site.ts";
+import { Administrator } from "../../tests/admin/apply/site.ts";
 import { withMachines } from "../../tests/guides/namespaces.ts";
 import { timed } from "./plain_copies.ts";
 

@@ -14,24 +14,26 @@ export const LONG_PREFIX = "[long] ";
 
 /** The files that start real agents only in the full set, each with the reason why CI can omit it. */
 export const ONLY_LONG: Readonly<Record<string, string>> = {
-  "tests/apply/hanging_check_test.ts":
+  "tests/admin/apply/hanging_check_test.ts":
     "It waits for three timeouts. tests/agent/readiness_test.ts has a check without an answer.",
-  "tests/apply/package_upgrade_test.ts":
-    "tests/e2e/upgrade_test.ts upgrades a cluster, and tests/platform runs the package's scripts.",
-  "tests/apply/preparation_test.ts":
-    "It installs packages. tests/apply/origin_cluster_test.ts applies a group with an origin.",
-  "tests/apply/random_edits_test.ts":
+  "tests/admin/apply/package_upgrade_test.ts":
+    "tests/e2e/upgrade/upgrade_test.ts upgrades a cluster, and tests/platform runs the package's scripts.",
+  "tests/admin/apply/preparation_test.ts":
+    "It installs packages. tests/admin/apply/origin_cluster_test.ts applies a group with an origin.",
+  "tests/admin/apply/random_edits_test.ts":
     "The fixed plan of the soak test kills and repeats one apply.",
-  "tests/apply/reports_test.ts": "These are further variants of the edits in tests/apply.",
-  "tests/apply/witness_test.ts":
+  "tests/admin/apply/reports_test.ts":
+    "These are further variants of the edits in tests/admin/apply.",
+  "tests/admin/apply/witness_test.ts":
     "tests/admin/witness_account_test.ts and tests/status/agent_problems_test.ts have the rules.",
-  "tests/e2e/hung_store_test.ts":
+  "tests/e2e/backup/hung_store_test.ts":
     "It waits for the timeouts of systemd. tests/snapshot/layer_test.ts shows that no write is lost.",
-  "tests/e2e/sentinel_test.ts": "tests/e2e/patroni_test.ts follows the primary of a database.",
-  "tests/e2e/slow_network_test.ts":
+  "tests/e2e/services/sentinel_test.ts":
+    "tests/e2e/services/patroni_test.ts follows the primary of a database.",
+  "tests/e2e/network/slow_network_test.ts":
     "Each test waits for three trials. tests/dataplane/path_judge_test.ts simulates them.",
   "tests/services/packaged_test.ts":
-    "It installs Debian's services. tests/discovery/add_test.ts adds services of its own.",
+    "It installs Debian's services. tests/admin/discovery/add_test.ts adds services of its own.",
 };
 
 const LONG_MODULE = "tests/long.ts";

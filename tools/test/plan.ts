@@ -44,7 +44,7 @@ export interface Job {
 /** These files are in the quick set despite the rules below. The first two perform real failovers. */
 export const ALWAYS_QUICK: readonly string[] = [
   "tests/demo/demo_test.ts",
-  "tests/e2e/failover_test.ts",
+  "tests/e2e/failover/failover_test.ts",
   "tests/cluster/frames_test.ts",
   "tests/cluster/in_sync_set_test.ts",
   "tests/cluster/ownership_test.ts",
@@ -80,14 +80,14 @@ const WIDTHS: readonly (readonly [files: RegExp, width: number])[] = [
   // Load could exceed the demo's deadtime. Without root, its agents have no real-time priority.
   [/^tests\/demo\/(demo|options|tutorial)_test/, 3],
   // Its firmware boots on an emulated processor, which needs a core of its own.
-  [/^tests\/vm\/uefi_test/, 3],
+  [/^tests\/resource\/vm\/uefi_test/, 3],
   // Each of these keeps a core busy with emulated guests or with whole hosts. Four of them at once
   // would make each other's programs start too late.
   [
-    /^tests\/(lab\/cluster|platform\/scenarios|compose\/failover|e2e\/soak|services\/packaged)_test/,
+    /^tests\/(lab\/cluster|platform\/scenarios|resource\/compose\/failover|e2e\/soak|services\/packaged)_test/,
     2,
   ],
-  [/^tests\/apply\/(cluster|disturbances|random_edits|recovery)_test/, 2],
+  [/^tests\/admin\/apply\/(cluster|disturbances|random_edits|recovery)_test/, 2],
 ];
 
 function setOf(file: string): TestSet {

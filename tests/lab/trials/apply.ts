@@ -1,7 +1,7 @@
 /** One edit and one `bascule apply` for each job, while clients commit rows to PostgreSQL. */
 import assert from "node:assert/strict";
 import { shellQuote } from "../../../src/base/quote.ts";
-import { FILE, interruptedBy, killScript, type Result, stepsOf } from "../../apply/site.ts";
+import { FILE, interruptedBy, killScript, type Result, stepsOf } from "../../admin/apply/site.ts";
 import type { Debian } from "../debian.ts";
 import type { Lab } from "../lab.ts";
 import { PLAIN, VIRTUAL_ADDRESS } from "../plan.ts";

@@ -1,7 +1,7 @@
 /** Sets up GFS2 on three fresh machines with `bascule apply`, from the example in the manual. */
 import assert from "node:assert/strict";
 import { ROOT } from "../../../tools/source_tree.ts";
-import { FILE } from "../../apply/site.ts";
+import { FILE } from "../../admin/apply/site.ts";
 import type { Debian } from "../debian.ts";
 import type { Lab } from "../lab.ts";
 import { PLAIN } from "../plan.ts";

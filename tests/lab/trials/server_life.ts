@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { shellQuote } from "../../../src/base/quote.ts";
-import { FILE, type Result } from "../../apply/site.ts";
+import { FILE, type Result } from "../../admin/apply/site.ts";
 import type { Debian } from "../debian.ts";
 import type { Lab } from "../lab.ts";
 import { PLAIN, VIRTUAL_ADDRESS } from "../plan.ts";

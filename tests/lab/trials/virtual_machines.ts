@@ -1,10 +1,10 @@
-/** The guide for virtual machines, with Debian's libvirt under systemd and the guest of `tests/vm`. */
+/** The guide for virtual machines, with Debian's libvirt under systemd and the guest of `tests/resource/vm`. */
 import assert from "node:assert/strict";
 import { type Change, follow, mustRun, type Site } from "../../guides/runner.ts";
 import { guideText } from "../../guides/steps.ts";
 import type { Lab } from "../lab.ts";
-import { buildGuest } from "../../vm/hosts.ts";
-import { buildUefiGuest, uefiDomain } from "../../vm/uefi_guest.ts";
+import { buildGuest } from "../../resource/vm/hosts.ts";
+import { buildUefiGuest, uefiDomain } from "../../resource/vm/uefi_guest.ts";
 import type { Guest } from "../guest.ts";
 import { PUSH } from "./installation.ts";
 

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { parseConfig } from "../../../src/config/parse.ts";
 import { SeededRandom } from "../../../src/sim/ground/seeded_random.ts";
-import { killScript, type Result } from "../../apply/site.ts";
+import { killScript, type Result } from "../../admin/apply/site.ts";
 import { EDITS } from "../features/edits.ts";
 import * as toml from "../features/toml.ts";
 import { textOf } from "../files.ts";

@@ -1,6 +1,6 @@
 /** Monitoring, hooks, notifications, the cluster key and the UPS. */
 import assert from "node:assert/strict";
-import { MockUpsd } from "../../power/mock_upsd.ts";
+import { MockUpsd } from "../../agent/power/mock_upsd.ts";
 import { get } from "../clients.ts";
 import { flag, textOf } from "../files.ts";
 import { OBSERVER } from "../site.ts";

@@ -1,8 +1,8 @@
 /** An address that only a provider moves. The test's own routing table follows the provider. */
 import assert from "node:assert/strict";
 import { must } from "../../e2e/network.ts";
-import { outage, SECRET, type Server } from "../../provider/cloud.ts";
-import { HetznerCloud, hetznerKeys, refusal } from "../../provider/hetzner_cloud.ts";
+import { outage, SECRET, type Server } from "../../resource/provider/cloud.ts";
+import { HetznerCloud, hetznerKeys, refusal } from "../../resource/provider/hetzner_cloud.ts";
 import { OBSERVER, type Site } from "../site.ts";
 import type { Action, Feature, Turn, Undo } from "../types.ts";
 import * as toml from "./toml.ts";

@@ -1,0 +1,172 @@
+/** Services with data in several places, run by add_test.ts beside a systemd of its own. */
+import assert from "node:assert/strict";
+import { parseConfig } from "../../../src/config/parse.ts";
+import { bascule } from "../../cli/program.ts";
+import { must } from "../../e2e/network.ts";
+import { numberIn } from "../../resource/fixtures.ts";
+import { systemctl, unit } from "../../resource/systemd_units.ts";
+
+/** Keeps a file open for writing, and listens on a port that no other test can have. */
+const SERVER = `import os, socket, sys, time
+name, address, port, *paths = sys.argv[1:]
+files = [open(path, "a") for path in paths]
+server = socket.create_server((address, int(port)))
+print(os.getpid(), file=open(f"/run/{name}.pid", "w"), flush=True)
+time.sleep(1000)`;
+function write(path: string, text: string): void {
+  Deno.mkdirSync(path.replace(/\/[^/]*$/, ""), { recursive: true });
+  Deno.writeTextFileSync(path, text);
+}
+async function start(name: string, words: string, ...more: string[]): Promise<void> {
+  unit(`${name}.service`, [
+    `ExecStart=/usr/bin/python3 -S /run/server.py ${name} ${words}`,
+    ...more,
+  ]);
+  await systemctl("start", name);
+  await numberIn(`/run/${name}.pid`);
+}
+
+const SHARE = '/srv/My "Share"';
+write("/run/server.py", SERVER);
+for (const path of ["/var/lib/shop/db/rows", "/var/log/shop/log", "/opt/shop/cart"]) {
+  write(path, "");
+}
+Deno.mkdirSync(SHARE, { recursive: true });
+write("/srv/uploads/a", "");
+Deno.symlinkSync("/srv/uploads", "/var/uploads");
+write("/srv/tables/a", "");
+Deno.symlinkSync("/srv/tables", "/var/lib/shop/db/tablespace");
+write("/srv/mounted/inner/a", "");
+await must(["mount", "-t", "tmpfs", "inner", "/srv/mounted/inner"]);
+write("/etc/shop.conf", "uploads = /var/uploads\ncache = 127.0.0.1:4003\n");
+write("/etc/cron.d/shop", "0 3 * * * root find /srv/uploads -delete\n");
+const files = "/var/lib/shop/db/rows /var/log/shop/log /opt/shop/cart";
+await start("shop", `0.0.0.0 4001 ${files}`, "Environment=SETTINGS=/etc/shop.conf");
+await start("indexer", "127.0.0.1 4002 /var/lib/shop/index");
+await start("cache", "127.0.0.1 4003");
+
+const FILE = "/etc/bascule/bascule.toml";
+const NODES = [
+  "--server",
+  "a=127.0.0.1",
+  "--server",
+  "b=192.0.2.2",
+  "--witness-node",
+  "w=192.0.2.9",
+];
+const GROUP = ["--address", "192.0.2.3/24", "--disk", "/var/shop.img", "--size", "64MiB"];
+const CHOICES = ["--local", "/opt/shop", "--data", SHARE];
+const groupIn = (path: string) => parseConfig(Deno.readTextFileSync(path), path).config!.groups[0]!;
+
+const created = await bascule("init", ...NODES);
+assert.equal(created[0], 0, created[2]);
+const original = `${Deno.readTextFileSync(FILE)}# A remark without a final line break`;
+Deno.writeTextFileSync(FILE, original);
+Deno.chmodSync(FILE, 0o640);
+
+// Breaks when data are left out, or taken from another service, without a decision.
+for (
+  const [more, reason] of [
+    [[], /\/opt\/shop may hold data, in \/opt\/shop\/cart: shop writes to it.*--local \/opt\/shop/],
+    [
+      ["--local", "/opt/shop", "--data", "/srv/mounted"],
+      /\/var\/lib\/shop is also used by indexer.*\n\/srv\/mounted cannot move/,
+    ],
+  ] as const
+) {
+  const [code, , said] = await bascule("add", "shop", ...GROUP, ...more);
+  assert.equal(code, 2, said);
+  assert.match(said, reason);
+  assert.equal(Deno.readTextFileSync(FILE), original);
+}
+
+const [code, shown, warned] = await bascule("add", "shop", "indexer", ...GROUP, ...CHOICES);
+assert.equal(code, 0, warned);
+assert.match(
+  shown,
+  /\/srv\/uploads +\/etc\/shop.conf names it\n[^]*\/var\/log\/shop +logs; the services write log\n/,
+);
+assert.match(shown, /^A power cut can lose files .* not flushed.* options = "sync"/m);
+assert.match(warned, /The job in \/etc\/cron.d\/shop/);
+assert.match(warned, /\/etc\/shop.conf refers to cache, which is not in the group/);
+assert.ok(Deno.readTextFileSync(FILE).startsWith(original));
+assert.equal(Deno.statSync(FILE).mode! & 0o777, 0o640);
+const group = groupIn(FILE);
+const bound = [SHARE, "/srv/tables", "/srv/uploads", "/var/lib/shop"].map((path) =>
+  `mount:${path}`
+);
+const services = ["systemd:shop", "systemd:indexer", "ip:192.0.2.3/24"];
+const idsOf = ({ resources }: typeof group) => resources.slice(2).map(({ id }) => id);
+assert.deepEqual(idsOf(group), [...bound, ...services]);
+assert.deepEqual(group.compare, ["/var/uploads"]);
+assert.deepEqual([group.origin, group.prefer], ["a", ["a", "b"]]);
+assert.match(JSON.stringify(group.endpoint), /tcp:\/\/192\.0\.2\.3:4001/);
+
+const [, , unreachable] = await bascule("add", "cache", "--address", "192.0.2.4/24", "--dry-run");
+assert.match(unreachable, /cache listens only on 127\.0\.0\.1:4003/);
+
+const MAIL = ["add", "cache", "--data", "/var/mail", "--disk", "/var/mail.img", "--size", "64MiB"];
+const warningsOfMail = async () => (await bascule(...MAIL, "--dry-run"))[2];
+write("/var/mail/maildir/new/1", "");
+assert.doesNotMatch(await warningsOfMail(), /mbox/);
+write("/var/mail/single", "From ");
+assert.match(await warningsOfMail(), /\/var\/mail has mailboxes in the mbox format/);
+
+const first = ["-c", "/etc/first/bascule.toml", "--service", "shop", "--service", "indexer"];
+const initialized = await bascule("init", ...NODES, ...GROUP, ...CHOICES, ...first);
+assert.equal(initialized[0], 0, initialized[2]);
+assert.deepEqual(idsOf(groupIn(first[1]!)), idsOf(group));
+
+const PORTAL = ["add", "portal", "--disk", "/var/portal.img", "--size", "64MiB", "--dry-run"];
+async function addPortal(expected: number, ...options: string[]): Promise<string> {
+  const [code, , said] = await bascule(...PORTAL, ...options);
+  assert.equal(code, expected, said);
+  return said;
+}
+
+// Breaks when an empty standard directory causes a question, or the advice ignores the existing groups.
+await must(["mount", "--mkdir", "-t", "tmpfs", "empty", "/var/lib/misc"]);
+write("/etc/portal.conf", "other = /var/lib/misc\nshop = 127.0.0.1:4001\n");
+write("/var/lib/portal/rows", "");
+const portal = "0.0.0.0 4004 /var/lib/portal/rows";
+await start("portal", portal, "Environment=SETTINGS=/etc/portal.conf");
+assert.match(await addPortal(0), /refers to shop, which belongs to the group shop.*together_with/);
+
+// Breaks when a service would start empty on a host with another name.
+const OWN = `/var/lib/portal/db/portal@${Deno.hostname()}`;
+Deno.mkdirSync(OWN, { recursive: true });
+assert.ok((await addPortal(2)).includes(`is part of ${OWN}.`));
+await addPortal(0, "--ignore-host-name");
+Deno.removeSync(OWN);
+
+// Breaks when records are dismissed as logs because no process has them open.
+write("/etc/portal.conf", "log = /var/log/portal/portal.log\n");
+for (const name of ["portal.log", "billing/detail"]) write(`/var/log/portal/${name}`, "");
+assert.match(await addPortal(2), /may hold data, in \/var\/log\/portal\/billing\/detail: /);
+Deno.removeSync("/var/log/portal/billing/detail");
+
+// Breaks when the uploads of users stay behind, or an administrator's keys move with them.
+write("/etc/pam.d/portal", "auth required pam_unix.so\n");
+write("/etc/sudoers", "@includedir sudoers.d\n");
+write("/etc/sudoers.d/local", "%operators ALL=(ALL) ALL\n");
+write("/etc/ssh/ssh_config", "Host 192.0.2.2\nUser deploy\n");
+const users = ["ann", "bob", "eve", "deploy"];
+for (const name of users) write(`/home/${name}/.ssh/authorized_keys`, "");
+const rows = users.map((name, n) => `${name}:x:${5000 + n}:100::/home/${name}:/bin/sh\n`);
+write("/etc/passwd", `root:x:0:0::/root:/bin/sh\n${rows.join("")}`);
+Deno.writeTextFileSync("/etc/group", "operators:x:5000:eve\n", { append: true });
+await systemctl("stop", "portal");
+Deno.removeSync("/run/portal.pid");
+await start("portal", portal, "Environment=LOGIN=/etc/pam.d/portal");
+const question = await addPortal(2);
+assert.match(question, /may hold data: portal lets local users log in/);
+assert.deepEqual(users.filter((name) => question.includes(`--data /home/${name}`)), ["ann", "bob"]);
+assert.match(
+  await addPortal(2, "--data", "/home"),
+  /\/home cannot move, because \w+ could not log/,
+);
+const withHomes = await addPortal(0, "--data", "/home/bob", "--local", "/home");
+assert.match(
+  withHomes,
+  /\/home\/bob +portal[^]*stay on each node[^]*\/home +each node needs the SSH/,
+);

@@ -1,0 +1,96 @@
+/** Routes and virtual MAC addresses go with the lease, whatever happens to the agent. */
+import assert from "node:assert/strict";
+import { type Cluster, DEADTIME, withCluster } from "../cluster.ts";
+import { e2eTest, must, run } from "../network.ts";
+import type { Node } from "../node.ts";
+
+const MAC = "02:00:00:00:01:01";
+const ADDRESSES = ["10.88.0.11", "fd88::11"];
+const resources = [
+  `{ kind = "ip", address = "10.88.0.11/24", mac = "${MAC}", label = "web" }`,
+  `{ kind = "ip", address = "fd88::11/64", mac = "${MAC}", interface = "eth0" }`,
+  '"route:10.99.0.0/16 via 10.88.0.100"',
+];
+
+/** Starts the cluster, and returns functions that inspect it. */
+async function start(cluster: Cluster) {
+  const { alpha, network } = cluster;
+  const sh = (host: string, line: string) => must(network.on(host, ["sh", "-ec", line]));
+  const held = ({ name }: Node) =>
+    sh(name, "ip -o link show up type macvlan; ip route show proto 98");
+  const serves = async (node: Node) => {
+    await cluster.waitForOwner(node);
+    assert.match(await held(node), /^\d+: vmac.*\n10.99.0.0\/16 via 10.88.0.100/);
+    assert.equal(await held(cluster.other(node)), "");
+    // Force the node to look up the client's MAC address. That lookup must not reveal the node's
+    // real one.
+    await sh(node.name, "ip neighbour flush dev eth0");
+    for (const address of ADDRESSES) {
+      const ping = network.on("client", ["ping", "-c1", "-W1", address]);
+      await cluster.until(`${address} answers`, async () => (await run(ping)).code === 0);
+      assert.match(await sh("client", `ip neighbour show ${address}`), new RegExp(MAC));
+    }
+  };
+  await sh("client", "ip address add fd88::100/64 dev eth0 nodad");
+  await sh("alpha", "echo 1 >/proc/sys/net/ipv4/conf/all/rp_filter");
+  await cluster.start();
+  await serves(alpha);
+
+  return { sh, held, serves };
+}
+
+e2eTest(
+  "a route and a virtual MAC address are adopted, and a push changes the route",
+  ["ping"],
+  () =>
+    withCluster({ resources }, async (cluster) => {
+      const { alpha } = cluster;
+      // A loaded machine can need several seconds for a restart in place.
+      cluster.reconfigure([`"${DEADTIME}ms"`, '"20s"']);
+      const { sh, held, serves } = await start(cluster);
+      const identity = () => sh("alpha", "cat /sys/class/net/vmac*/ifindex");
+      const before = await identity();
+      await must(alpha.command("restart"));
+      cluster.reconfigure([
+        resources[2]!,
+        '{ kind = "route", destination = "10.99.0.0/16", gateway = "10.88.0.100", metric = 7 }',
+      ]);
+      await serves(alpha);
+      await must(alpha.command("config", "push"));
+      await cluster.until("the route has changed", async () => /metric 7/.test(await held(alpha)));
+      assert.equal((await held(alpha)).match(/via/g)?.length, 1);
+      assert.equal(await identity(), before);
+      assert.doesNotMatch(alpha.log, /added again|Cleanup on/);
+    }),
+);
+
+// Breaks when a node keeps the route, the interface or the ARP settings of a group that has left it.
+e2eTest(
+  "a route and a virtual MAC address leave a frozen or dead agent",
+  ["ping"],
+  () =>
+    withCluster({ resources }, async (cluster) => {
+      const { alpha, beta } = cluster;
+      const { sh, serves } = await start(cluster);
+      const arp = ({ name }: Node) =>
+        sh(name, "cd /proc/sys/net/ipv4/conf/eth0; echo $(cat arp_ignore arp_announce)");
+      await sh("beta", "echo 1 >/proc/sys/net/ipv4/conf/eth0/arp_announce");
+      alpha.pause();
+      await serves(beta);
+      assert.equal((await arp(beta)).trim(), "1 2");
+      alpha.resume();
+      await cluster.waitInSync(beta);
+      await cluster.until(
+        "alpha has its former settings",
+        async () => /^0 0/.test(await arp(alpha)),
+      );
+      await beta.kill();
+      await serves(alpha);
+      beta.start();
+      await cluster.until(
+        "beta deletes the interface",
+        async () => await sh("beta", "ip link show type macvlan") === "",
+      );
+      assert.equal((await arp(beta)).trim(), "0 1");
+    }),
+);

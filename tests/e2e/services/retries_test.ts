@@ -1,0 +1,94 @@
+/** A service fails on both nodes because its volume is full, and an administrator deletes a file. */
+import assert from "node:assert/strict";
+import { long } from "../../long.ts";
+import { type Cluster, RESTART_DEADTIME, withCluster } from "../cluster.ts";
+import { FILES, keepMounts, NEEDS, shell } from "../mounted_volume.ts";
+import { e2eTest, must, run } from "../network.ts";
+import type { Node } from "../node.ts";
+
+/** It exits when it cannot write, so each of its starts appears to succeed. */
+const SERVICE = `basename "$PWD" >>../starts
+while head -c 8192 /dev/zero >>mnt/log; do sleep 0.2; done; exit 1`;
+const RESOURCES = [
+  FILES,
+  `{ kind = "process", name = "app", command = ${shell(SERVICE)}, restarts = 0 }`,
+];
+
+function inside({ enter, directory }: Node, script: string) {
+  return run([...enter, "sh", "-c", `cd ${directory} && ${script}`]);
+}
+
+function lines({ network }: Cluster, file: string): string[] {
+  return Deno.readTextFileSync(`${network.directory}/${file}`).trim().split("\n");
+}
+
+/** Waits until alpha, on which the service has run, has tried it twice more. */
+async function awaitRetries(cluster: Cluster): Promise<void> {
+  await cluster.until("alpha retries the group", async () => {
+    const group = await cluster.witness.group();
+    return group?.state === "failed" && group.owner === "alpha" && "beta" in group.failed!;
+  });
+  const starts = lines(cluster, "starts").length;
+  await cluster.until("two retries", () => lines(cluster, "starts").length >= starts + 2);
+}
+
+function withFullVolume(body: (cluster: Cluster) => Promise<void>): () => Promise<void> {
+  const options = { sizeMiB: 16, deadtime: RESTART_DEADTIME, resources: RESOURCES };
+  return () =>
+    withCluster(options, async (cluster) => {
+      const { alpha, beta, network } = cluster;
+      const hook = `echo $BASCULE_NODE $BASCULE_EVENT >>${network.directory}/told`;
+      cluster.reconfigure([
+        "[groups.web]",
+        `[hooks]\nrole = { on = ["active", "passive", "fault"], command = ["/bin/sh", "-c", "${hook}"] }
+        [groups.web]`,
+      ]);
+      for (const node of [alpha, beta]) await keepMounts(node);
+      await cluster.start();
+      // The service must have run for longer on alpha than it can appear to run on beta.
+      await cluster.until("the service has run for a while", async () => {
+        const { stdout } = await inside(alpha, "find ../starts -not -newermt '3 seconds ago'");
+        return stdout !== "";
+      });
+      await inside(alpha, "cat /dev/zero >mnt/filler; sync -f mnt; cat /dev/zero >>mnt/filler");
+      await awaitRetries(cluster);
+      await body(cluster);
+    });
+}
+
+async function repair(cluster: Cluster, node: Node): Promise<void> {
+  const { code, stderr } = await inside(node, "rm mnt/filler");
+  assert.equal(code, 0, stderr);
+  await cluster.waitForOwner(node);
+}
+
+e2eTest(
+  "a full volume stays mounted, and its service returns without a command when a file is deleted",
+  NEEDS,
+  withFullVolume(async (cluster) => {
+    const { alpha, witness } = cluster;
+    const { verdict, problems } = (await witness.status())!.health!;
+    assert.deepEqual([verdict, problems[0]!.code], ["DOWN", "group-failed"]);
+    assert.match(problems[0]!.remedies[0]!.text, /on alpha, which then starts the group/);
+    const epoch = await cluster.epoch(alpha);
+    await repair(cluster, alpha);
+    assert.equal(await cluster.epoch(alpha), epoch);
+    const told = () => lines(cluster, "told").filter((line) => line.startsWith("alpha")).join();
+    await cluster.until("the hook has run", () => /fault,alpha active$/.test(told()));
+    assert.match(told(), /^(alpha passive,)?alpha active,alpha fault,alpha active$/);
+  }),
+);
+
+long(e2eTest)(
+  "an agent that retries a group can restart in place, and keeps the mount",
+  NEEDS,
+  withFullVolume(async (cluster) => {
+    const { alpha } = cluster;
+    const epoch = await cluster.epoch(alpha);
+    await must(alpha.command("restart", "--disconnect"));
+    await awaitRetries(cluster);
+    assert.equal(await cluster.epoch(alpha), epoch + 1);
+    assert.doesNotMatch(alpha.log, /leftover-swept|guard-ended/);
+    await repair(cluster, alpha);
+  }),
+);

@@ -1,0 +1,4 @@
+/** A third of the broken situations in `situations/table.ts`. */
+import { testSituations } from "./play.ts";
+
+testSituations(1);
