@@ -79,3 +79,23 @@ Deno.test("an added volume is served from the replica that continued alone if bo
   assert.equal(says(node("a", unclean), alone), "wait b");
   assert.match(says(node("a", { aheadOf: [] }), alone), /^wait .*different data/);
 });
+
+// Breaks when the failure of the only complete replica lets the group start without its last writes.
+Deno.test("an added volume is not served from a replica that is behind a failed or replaced disk", () => {
+  const lead = { aheadOf: ["e".repeat(16)] };
+  const waits = /^wait .*Every replica of volume logs that contains data is outdated/;
+  const lagging = [{ disk: "Outdated" }, { disk: "Outdated", ...lead }, {
+    disk: "UpToDate",
+  }] as const;
+  for (const disk of ["Diskless", "Inconsistent"] as const) {
+    for (const own of lagging) {
+      assert.match(says(node("a", own), node("b", { disk, ...lead })), waits);
+    }
+  }
+  assert.match(says(node("a", { disk: "Outdated" }), node("b", BLANK)), waits);
+  const standIn = { aheadOf: [] };
+  assert.match(says(node("a", lead), node("b", { disk: "Diskless", ...standIn })), waits);
+  // The failed disk had no writes of its own in these cases.
+  assert.equal(says(node("a", standIn), node("b", { disk: "Diskless", ...lead })), "take a");
+  assert.equal(says(node("a", {}), node("b", { disk: "Diskless" })), "take a");
+});

@@ -102,14 +102,9 @@ export function holdersOf(input: OwnershipInput, volume: VolumeConfig): Holders 
   return { holds: (node) => carriers.has(node) && completeness(carriers.get(node)!) === best };
 }
 
-/**
- * Orders replicas of one generation. A replica whose join was never recorded bears the generation
- * without its later writes, and may even consider itself UpToDate. The replica that keeps dirty bits
- * for the other is the one that continued, so this counts before the disk state.
- */
-function completeness({ disk, aheadOf }: ReplicaHealth): number {
-  if (disk !== "UpToDate" && disk !== "Consistent") return 0;
-  return (aheadOf === undefined ? 0 : 2) + (disk === "UpToDate" ? 2 : 1);
+/** Orders replicas of one generation, of which none is ahead of another. */
+function completeness({ disk }: ReplicaHealth): number {
+  return disk === "UpToDate" ? 2 : disk === "Consistent" ? 1 : 0;
 }
 
 /**
@@ -127,18 +122,40 @@ function replicasWithData(
     replica: input.nodes.find((each) => each.node === node)!.replicas[volume.name]!,
   }));
   for (const { node, replica } of all) {
-    const isBehind = all.some((other) => isAhead(other.replica, replica));
+    const others = all.filter((other) => other.node !== node).map((other) => other.replica);
+    // An Outdated replica may only have missed the record of its join. Nothing but the other replica
+    // of its generation can show that.
+    const isUnconfirmed = replica.disk === "Outdated" &&
+      !others.some(({ generation }) => generation === replica.generation);
+    const isBehind = others.some((other) => isAhead(other, replica));
     if (replica.disk === "Diskless" || isBehind) halves.push(node);
     else if (replica.blank === "no") {
-      if (replica.disk === "Inconsistent") halves.push(node);
+      if (replica.disk === "Inconsistent" || isUnconfirmed) halves.push(node);
       else carriers.set(node, replica);
     }
   }
   return { carriers, halves };
 }
 
-/** Whether a replica went on from the other one's generation while that replica was absent. */
+/**
+ * Whether a replica went on while the other one was absent. This holds also if its disk has failed
+ * since then, because the other replica still lacks those writes.
+ *
+ * A replica whose join was never recorded bears the same generation without its later writes, and may
+ * even consider itself UpToDate. The replica that keeps dirty bits for it is the one that continued.
+ */
 function isAhead(replica: ReplicaHealth, other: ReplicaHealth): boolean {
-  return replica.generation !== other.generation && replica.epoch >= other.epoch &&
-    (replica.aheadOf?.includes(other.generation) ?? false);
+  if (replica.generation !== other.generation) {
+    return replica.epoch >= other.epoch && (replica.aheadOf?.includes(other.generation) ?? false);
+  }
+  if (!claimsLead(replica)) return false;
+  if (!claimsLead(other)) return true;
+  // A replica that served in place of a failed disk names no earlier generation. Its lead began after
+  // that of the replica from which it got the generation.
+  const isStandIn = ({ aheadOf }: ReplicaHealth) => aheadOf?.length === 0;
+  return replica.disk === "Diskless" && isStandIn(replica) && !isStandIn(other);
+}
+
+function claimsLead({ aheadOf, disk, blank }: ReplicaHealth): boolean {
+  return aheadOf !== undefined && disk !== "Outdated" && blank === "no";
 }
