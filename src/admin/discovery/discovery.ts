@@ -32,6 +32,7 @@ import {
 import { findAdministrators, withSingleHomes } from "./homes.ts";
 import {
   addressObstacles,
+  bindsSingleAddresses,
   dependencyObstacles,
   jobObstacles,
   mailboxObstacles,
@@ -68,7 +69,7 @@ export interface Discovery {
   readonly directories: readonly Directory[];
   readonly health: ReadonlyMap<string, string>;
   readonly endpoints: readonly string[];
-  /** Whether a service binds to a virtual IP address, which must then start before it. */
+  /** Whether a service binds to single addresses, so that the virtual one must start before it. */
   readonly needsAddress: boolean;
   /** The services that acknowledge a file before it is durable. */
   readonly unflushed: readonly string[];
@@ -137,9 +138,7 @@ export async function discover(inquiry: Inquiry): Promise<Discovery> {
     ...await sortedLinks(linksTo(data, clues), data, view),
     usesDevice: services.some(({ settings }) => settings.some(({ text }) => DEVICE.test(text))),
     ...await testsOf(services, inquiry.addresses),
-    needsAddress: services.some(({ profile }) =>
-      profile.listeners.some(({ address }) => virtual.includes(address))
-    ),
+    needsAddress: services.some(bindsSingleAddresses),
     unflushed: names.filter(acknowledgesUnflushed),
     warnings: [
       ...services.flatMap(weakEvidence),

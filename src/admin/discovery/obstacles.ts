@@ -55,6 +55,16 @@ export function reachableListeners(
   );
 }
 
+/**
+ * Whether a service binds to single addresses of the network. It may have been given the virtual
+ * address, or may bind to each address that an interface has at its start, as Kea does.
+ */
+export function bindsSingleAddresses({ profile: { listeners } }: Service): boolean {
+  return listeners.some(({ protocol, address }) =>
+    protocol !== "unix" && address !== "*" && !isLoopback(parseIp(address)!)
+  );
+}
+
 /** Reports the ports that are open only at the node's own addresses. */
 export function addressObstacles(
   services: readonly Service[],

@@ -105,6 +105,12 @@ assert.match(JSON.stringify(group.endpoint), /tcp:\/\/192\.0\.2\.3:4001/);
 const [, , unreachable] = await bascule("add", "cache", "--address", "192.0.2.4/24", "--dry-run");
 assert.match(unreachable, /cache listens only on 127\.0\.0\.1:4003/);
 
+// Breaks when a service that binds to each address of an interface starts without the virtual one.
+await must(["ip", "address", "add", "192.0.2.77/32", "dev", "lo"]);
+await start("leases", "192.0.2.77 4009");
+const [, draft] = await bascule("add", "leases", "--address", "192.0.2.4/24", "--dry-run");
+assert.match(draft, /"ip:192\.0\.2\.4\/24",\n.*"systemd:leases"/);
+
 const MAIL = ["add", "cache", "--data", "/var/mail", "--disk", "/var/mail.img", "--size", "64MiB"];
 const warningsOfMail = async () => (await bascule(...MAIL, "--dry-run"))[2];
 write("/var/mail/maildir/new/1", "");
