@@ -7,7 +7,7 @@ export const LONG_FILES: Readonly<Record<string, number>> = {
   "src/agent/agent.ts": 420,
   "src/dataplane/clients/nbd_connection.ts": 460,
   "src/dataplane/data_plane.ts": 470,
-  "src/dataplane/peers/replica_link.ts": 430,
+  "src/dataplane/peers/replica_link.ts": 420,
   "src/os/io/engine_base.ts": 420,
   "src/resource/runner/runner.ts": 460,
   "src/sim/machine/data_plane.ts": 420,
