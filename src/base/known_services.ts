@@ -16,6 +16,8 @@ interface Product {
    * group, but the nodes of any other group may each have their own.
    */
   readonly ownFiles?: readonly string[];
+  /** Its resource agent, and what that uses for the parameters that name a program or an account. */
+  readonly agent?: { readonly name: string; readonly defaults: Readonly<Record<string, string>> };
   /** What neither the unit nor its package names. `$1` and `$2` are the parts that `unit` captures. */
   readonly needs?: {
     readonly unit: RegExp;
@@ -28,7 +30,11 @@ interface Product {
 const MAILBOXES = { path: "/var/mail", content: "the mailboxes of local users" };
 
 const PRODUCTS: readonly Product[] = [
-  { name: /^(nginx|apache2?|httpd|lighttpd|caddy|tomcat\d*)$/, schemes: ["http", "https"] },
+  {
+    name: /^(nginx|apache2?|httpd|lighttpd|caddy|tomcat\d*)$/,
+    schemes: ["http", "https"],
+    agent: { name: "nginx", defaults: { httpd: "nginx" } },
+  },
   {
     name: /^(postfix|exim4?|sendmail|opensmtpd)$/,
     schemes: ["smtp", "smtps"],
@@ -58,6 +64,7 @@ const PRODUCTS: readonly Product[] = [
     name: /^(mariadb|mysqld?)$/,
     schemes: ["mysql"],
     ownFiles: ["mysql/debian.cnf"],
+    agent: { name: "mysql", defaults: { user: "mysql", binary: "mysqld_safe" } },
     needs: {
       unit: /^(mariadb|mysqld?)\.service$/,
       paths: ["/etc/mysql", "/etc/my.cnf", "/etc/my.cnf.d"],
@@ -66,6 +73,7 @@ const PRODUCTS: readonly Product[] = [
   {
     name: /^(postgresql(-[\d.]+)?|pgsql)$/,
     schemes: ["postgresql"],
+    agent: { name: "pgsql", defaults: { pgdba: "postgres" } },
     needs: {
       unit: /^postgresql@([\d.]+)-(.+)\.service$/,
       paths: ["/etc/postgresql/$1/$2"],
@@ -93,6 +101,11 @@ function productOf(name: string): Product | undefined {
 /** Returns the schemes in which a service usually answers, the most common one first. */
 export function schemesOfService(name: string): readonly string[] {
   return productOf(name)?.schemes ?? [];
+}
+
+/** The programs and accounts that a resource agent uses if its parameters name none. */
+export function defaultsOfAgent(name: string): Readonly<Record<string, string>> {
+  return PRODUCTS.find(({ agent }) => agent?.name === name)?.agent?.defaults ?? {};
 }
 
 /** The directory that a service uses without a setting. */

@@ -1,5 +1,6 @@
 /** Derives what the nodes compare from the configuration and the profiles. It performs no I/O. */
 import { basename, resolve } from "node:path";
+import { defaultsOfAgent } from "../../base/known_services.ts";
 import { writtenName } from "../../config/constraints/instances.ts";
 import type { Config, GroupConfig, ResourceConfig } from "../../config/types.ts";
 import { isGenericProgram, isInterpreter } from "../process/generic_programs.ts";
@@ -31,11 +32,6 @@ export interface Subject {
 
 const INSTALLED = /^\/(usr|s?bin|lib|opt|etc)\//;
 const SETTINGS = /^(\/usr\/local)?\/etc\/.|^\/opt\/.*\.(conf|cfg|cnf|ini|toml|ya?ml|env)$/;
-const OCF_DEFAULTS = new Map<string, Readonly<Record<string, string>>>([
-  ["pgsql", { pgdba: "postgres" }],
-  ["mysql", { user: "mysql", binary: "mysqld_safe" }],
-  ["nginx", { httpd: "nginx" }],
-]);
 
 /** The groups that have several nodes and something to compare. */
 export function subjectsOf(config: Config, profileOf: ProfileOf = () => undefined): Subject[] {
@@ -106,7 +102,7 @@ function leadsOf(resource: ResourceConfig): Lead[] {
       ];
     }
     case "ocf": {
-      const values = { ...OCF_DEFAULTS.get(resource.agent), ...resource.parameters };
+      const values = { ...defaultsOfAgent(resource.agent), ...resource.parameters };
       return [
         ...["binary", "binfile", "binpath", "httpd", "pgctl"]
           .flatMap((key) => programLeads(values[key] ?? "")),
