@@ -50,11 +50,12 @@ Deno.test("a plan excuses one interruption of each resource that it lists", () =
 
 Deno.test("plans follow from the seed, use every action, and can spare the agents", () => {
   // Breaks when two features use one name for their actions, or a kept agent would be fenced.
+  const ways = Object.keys(WAYS).length;
   const draw = (keepAgents: boolean) =>
     Array.from(
       { length: 100 },
       (_, round) =>
-        drawPlan({ seed: 1, mode: "fencing", keepAgents, only: [], changes: 1, ways: 6 }, round),
+        drawPlan({ seed: 1, mode: "fencing", keepAgents, only: [], changes: 1, ways }, round),
     );
   assert.deepEqual(draw(false), draw(false));
   const used = new Set(draw(false).flatMap(({ entries }) => entries.map(({ action }) => action)));
@@ -66,7 +67,7 @@ Deno.test("plans follow from the seed, use every action, and can spare the agent
     assert.deepEqual(deliveries.map(({ way }) => way).sort(), Object.keys(WAYS).sort());
   }
   for (const { entries, cutsPower, deliveries } of draw(true)) {
-    assert.ok(!deliveries.some(({ way, fault }) => way === "restart" || fault));
+    assert.ok(!deliveries.some(({ way, fault }) => way.startsWith("restart") || fault));
     const actions = entries.map(({ action }) => ACTIONS[action]!);
     assert.ok(!cutsPower && !actions.some((it) => it.endsAgent || it.partitions));
   }
