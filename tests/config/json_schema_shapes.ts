@@ -34,41 +34,12 @@ const perNode = (each: Schema) => either(each, named(each));
 const kinds = (suffix: string) =>
   either(...TABLES.map(({ heading }) => heading).filter((it) => it.endsWith(suffix)).map(keysOf));
 
-const LINK = table({
-  url: { description: "The address to which the other nodes send: udp://HOST:PORT.", ...TEXT },
-  bind: { description: "The address on which this node listens, with an optional port.", ...TEXT },
-  roaming: {
-    description: "Whether the other nodes learn the address from this node's heartbeats.",
-    type: "boolean",
-  },
-}, []);
-const CHECK = table({
-  name: { description: "The name of the check.", ...TEXT },
-  weight: {
-    description: "The score that a node loses while the check fails.",
-    type: "integer",
-    minimum: 0,
-    maximum: 1000,
-  },
-}, ["name"]);
-const FENCE = [
-  keysOf("Fence agents"),
-  keysOf("alert and fence"),
-  table({
-    devices: {
-      description: "The devices that must all switch off.",
-      ...arrayOf(keysOf("Fence agents")),
-    },
-  }, ["devices"]),
-];
-const SNAPSHOT_HOOK = table({
-  command: { description: "The absolute path of the program, and its arguments.", ...TEXTS },
-  timeout: { description: "The time limit of the command.", ...TEXT },
-}, ["command"]);
+const FENCE = ["Fence agents", "alert and fence", "Several fence devices"].map(keysOf);
 const SHORT_RESOURCE = { ...TEXT, pattern: `^(${Object.keys(RESOURCES).join("|")}):` };
 
 /** By `DEFINITION.KEY`, or by `KEY` for all tables. A table with its own heading needs no entry. */
 export const SHAPES: Readonly<Record<string, Schema>> = {
+  "devices": arrayOf(keysOf("Fence agents")),
   "environment": named(TEXT),
   "environment_files": named(TEXT),
   "health": either(TEXT, TEXTS),
@@ -81,13 +52,13 @@ export const SHAPES: Readonly<Record<string, Schema>> = {
   "cluster.watchdog": either(TEXT, keysOf("watchdog")),
   "notify.channels": named(kinds(" channels")),
   "power.ups": perNode(either(TEXT, TEXTS)),
-  "nodes.links": arrayOf(either(TEXT, LINK)),
+  "nodes.links": arrayOf(either(TEXT, keysOf("Link tables"))),
   "nodes.fence": either(...FENCE, arrayOf(either(...FENCE))),
   "volumes.replicas": named(keysOf("replicas")),
   "volumes.export": either(TEXT, keysOf("export")),
   "replicas.address": either(TEXT, TEXTS),
-  "snapshots.before": SNAPSHOT_HOOK,
-  "snapshots.after": SNAPSHOT_HOOK,
+  "snapshots.before": keysOf("before and after"),
+  "snapshots.after": keysOf("before and after"),
   "backup.test": keysOf("backup.test"),
   "export.tls": either(words("none"), keysOf("tls")),
   "ocfs2.nodes": named({ type: "integer" }),
@@ -101,7 +72,7 @@ export const SHAPES: Readonly<Record<string, Schema>> = {
   "command_providers.servers": named(TEXT),
   "groups.resources": arrayOf(either(SHORT_RESOURCE, ...Object.keys(RESOURCES).map(keysOf))),
   "groups.endpoint": either(TEXT, TEXTS),
-  "groups.checks": arrayOf(either(TEXT, CHECK)),
+  "groups.checks": arrayOf(either(TEXT, keysOf("Weighted checks"))),
   "rehearsal.mounts": named(TEXT),
   "vm.migrate": { type: ["boolean", "string"] },
 };

@@ -5,6 +5,7 @@ import { filesUnder, ROOT, textOf } from "../../tools/source_tree.ts";
 import { bascule } from "../cli/program.ts";
 import { long } from "../long.ts";
 import { dataOf, schemaText } from "./json_schema.ts";
+import { SHAPES } from "./json_schema_shapes.ts";
 import { errorsIn, fileWithKey, TABLES } from "./manual_tables.ts";
 import { edited } from "./sample.ts";
 
@@ -29,6 +30,11 @@ Deno.test("config schema prints the schema that follows from the parser and the 
   const [code, printed, errors] = await bascule("config", "schema");
   assert.equal(code, 0, errors);
   assert.ok(printed === expected, `config/bascule.schema.json is out of date; ${REWRITE}`);
+});
+
+// Breaks when a key is described in the generator, so that the reference can contradict the schema.
+Deno.test("the forms of the schema have no descriptions of their own", () => {
+  assert.doesNotMatch(JSON.stringify(SHAPES), /"description"/);
 });
 
 Deno.test("the schema accepts every example, the sample and the released configurations", () => {

@@ -2,6 +2,7 @@
 import { parseConfig } from "../../src/config/parse.ts";
 import { textOf } from "../../tools/source_tree.ts";
 
+/** The only source of the keys' descriptions in the JSON Schema, `explain` and bascule.toml(5). */
 export const MANUAL = textOf("docs/reference/configuration.md");
 
 /** A string is literal TOML, and an object becomes an inline table. */
@@ -83,9 +84,13 @@ const EXPORT = { address: '"tcp://192.0.2.3:10809"', tls: '"none"', allow: '["19
 const TLS = { certificate: '"/etc/bascule/nbd.pem"', key: '"/etc/bascule/nbd-key.pem"' };
 
 /**
- * For each table of keys in the manual, in order: its heading, its TOML path and its required keys.
+ * A table of keys in the manual, with its TOML path and its required keys. For an array of such
+ * tables, `array` is its key.
  */
-export const PLACES: readonly (readonly [heading: string, path: string, needs: Value])[] = [
+type Place = readonly [heading: string, path: string, needs: Value, array?: string];
+
+/** The tables of the manual, in order. */
+export const PLACES: readonly Place[] = [
   ["[cluster]", "cluster", {}],
   ["watchdog", "cluster watchdog", {}],
   ["alert and fence", "cluster alert", { command: program }],
@@ -97,10 +102,13 @@ export const PLACES: readonly (readonly [heading: string, path: string, needs: V
   ["[hooks.NAME]", "hooks dns", { on: '["problem"]', command: program }],
   ["[power]", "power", { ups: '"rack@192.0.2.1"', user: '"bascule"', password_file: '"/etc/p"' }],
   ["[nodes.NAME]", "nodes node2", {}],
+  ["Link tables", "nodes node2", { url: '"udp://192.0.2.2:6940"' }, "links"],
   ["Fence agents", "nodes node2 fence", { agent: '"ipmilan"' }],
+  ["Several fence devices", "nodes node2 fence", { devices: '[{ agent = "ipmilan" }]' }],
   ["[volumes.NAME]", "volumes data", { shared: "true" }],
   ["replicas", "volumes data replicas node1", {}],
   ["snapshots", "volumes data snapshots", {}],
+  ["before and after", "volumes data snapshots before", { command: program }],
   ["backup", "volumes data backup", { to: '"s3:https://s3/b"', credentials_file: '"/etc/c"' }],
   ["backup.test", "volumes data backup", { to: '"/backup"' }],
   ["offsite", "volumes data offsite", { to: '"/offsite"' }],
@@ -115,6 +123,7 @@ export const PLACES: readonly (readonly [heading: string, path: string, needs: V
   ["AWS providers", "providers p", AWS],
   ["Command providers", "providers p", { kind: '"command"', claim: program, holder: program }],
   ["[groups.NAME]", "groups web", { endpoint: '"http://192.0.2.3/"' }],
+  ["Weighted checks", "groups web", { name: '"haproxy"' }, "checks"],
   ["rehearsal", "groups web", { resources: REHEARSED }],
   ["Common keys", "process", {}],
   ...Object.keys(RESOURCES).map((kind) => [kind, kind, {}] as const),
@@ -123,11 +132,14 @@ export const PLACES: readonly (readonly [heading: string, path: string, needs: V
 /** The export keys that apply only to a unix socket. */
 const OF_UNIX = ["owner", "group", "mode"];
 const UNIX = ["export", "volumes data export", { address: '"unix:/run/data.sock"' }] as const;
-/** `url_file` excludes `url`. */
-const WITHOUT_URL = ["Webhook channels", "notify channels hook", { kind: '"slack"' }] as const;
+/** The places for the keys that exclude `url`. */
+const WITHOUT_URL: Readonly<Record<string, Place>> = {
+  url_file: ["Webhook channels", "notify channels hook", { kind: '"slack"' }],
+  roaming: ["Link tables", "nodes node2", {}, "links"],
+};
 
 /** A file in which `change` is added to the table that a section of the manual describes. */
-function fileWith([heading, path, needs]: typeof PLACES[number], change: Value): string {
+function fileWith([heading, path, needs, array]: Place, change: Value): string {
   const resource = RESOURCES[path];
   const at = path.split(" ");
   const base = heading === "rehearsal"
@@ -135,7 +147,9 @@ function fileWith([heading, path, needs]: typeof PLACES[number], change: Value):
     : BASE;
   const inner = { "tls": ["tls"], "backup.test": ["test"], "rehearsal": ["rehearsal"] }[heading] ??
     [];
-  const whole = resource === undefined
+  const whole = array !== undefined
+    ? merge(base, [...at, array], `[${toToml(merge(needs, [], change))}]`)
+    : resource === undefined
     ? merge(merge(base, at, needs), [...at, ...inner], change)
     : merge(BASE, ["groups", "web"], {
       resources: `[${path === "volume" || path === "vm" ? "" : '"volume:data", '}${
@@ -151,11 +165,9 @@ export function fileWithKey(index: number, key: string, value: string): string {
   return fileWith(
     heading === "export" && OF_UNIX.includes(key)
       ? UNIX
-      : key === "url_file"
-      ? WITHOUT_URL
       : heading === "[checks.NAME]" && ["interface", "instance", "url"].includes(key)
       ? [heading, "checks other", {}]
-      : PLACES[index]!,
+      : WITHOUT_URL[key] ?? PLACES[index]!,
     { [key]: value, ...(key === "route_tables" && { provider: '"cloud"' }) },
   );
 }
