@@ -3,7 +3,11 @@
  *
  * Each volume keeps its own engine and memory, and gets at most one turn in each round, so a busy volume
  * cannot starve the others. Kernel threads carry out all disk operations, so a hung disk cannot block
- * the loop. An exception ends only the volume that caused it.
+ * the loop. That includes those that the page cache could serve, although this is slower. An
+ * exception ends only the volume that caused it.
+ *
+ * The loop still waits for the state directory when a volume opens, closes or grows, and for the
+ * file system of its backing files when it looks for holes or enlarges a file.
  */
 import { boottimeMs } from "../os/clock.ts";
 import type { SharingEngine } from "../os/io/engine.ts";

@@ -41,7 +41,12 @@ export class DlmRequests implements Disposable {
     this.#opened = opened.move();
   }
 
-  /** Fails the waiting POSIX locks with ENOLCK, and returns their number. It never blocks. */
+  /**
+   * Fails the waiting POSIX locks with ENOLCK, and returns their number. It never blocks.
+   *
+   * Granting all of them would not even give local locks: after a success, the kernel would wait
+   * for a conflicting local lock or ignore the conflict (`dlm_posix_lock`).
+   */
   refuseLocks(): number {
     const request = this.#buffer;
     let count = 0;

@@ -1,7 +1,8 @@
 /**
  * Shares the main thread between heartbeats and blocking work, such as starting a process or reading
  * /proc. Each piece of that work is short, but a hundred groups that start at once would together
- * block the thread for longer than a lease.
+ * block the thread for longer than a lease. Only the rate of starts is limited, and not their
+ * number, so that slow services do not delay the others.
  */
 import { sleep } from "./timers.ts";
 

@@ -2,6 +2,9 @@
  * The agent's connection to one process of the status port. That process is not trusted, so neither
  * its output nor its failure to read can occupy the agent's time or memory.
  *
+ * The process loads with ordinary scheduling. After a restart in place, it would otherwise compete
+ * with the volumes, whose clients are waiting.
+ *
  * @module
  */
 import { errorMessage } from "../../base/errors.ts";
