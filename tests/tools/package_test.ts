@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { dirname } from "node:path";
+import { dirname, join } from "node:path";
 import { gatePath, gateText } from "../../src/resource/systemd/start_gate.ts";
 import { writePackage } from "../../tools/package/debian.ts";
 import { NATIVE } from "../../tools/compile/build.ts";
@@ -7,6 +7,7 @@ import {
   CONFIGURATION_REFERENCE,
   configurationPage,
 } from "../../tools/package/configuration_page.ts";
+import { manualFiles } from "../../tools/package/content.ts";
 import { manualPage } from "../../tools/package/manual_page.ts";
 import { FORMATS, writeChecksums, writeServiceFiles } from "../../tools/package/formats.ts";
 import { writeRpm } from "../../tools/package/rpm.ts";
@@ -85,6 +86,19 @@ testWhere(
     assert.equal(await sh(dir, "find etc usr var -type f | sort"), own);
   },
 );
+
+// Breaks when the pages for developers are installed, or an installed page links to one of them.
+Deno.test("the packaged manual omits the internals, and has no link to a missing file", () => {
+  const files = manualFiles();
+  assert.ok("docs/README.md" in files);
+  assert.deepEqual(Object.keys(files).filter((path) => path.includes("internals")), []);
+  const dead = Object.entries(files).flatMap(([page, text]) =>
+    typeof text !== "string" ? [] : [...text.matchAll(/\]\((?!https?:)([^)#]+)/g)]
+      .filter(([, to]) => !(join(dirname(page), to!) in files)).map(([, to]) => `${page}: ${to}`)
+  );
+  assert.deepEqual(dead, []);
+  assert.match(String(files["README.md"]), /\(`CONTRIBUTING\.md` in the source code\)/);
+});
 
 testWhere("which dpkg", "sha256sum verifies the files of a release", async (dir) => {
   const release = { version: "1", date, architecture: NATIVE, executable: Uint8Array.of(1) };

@@ -1,7 +1,7 @@
 /** The files and texts that the packages have in common. */
 import { INSTALLED_FILES } from "../../src/admin/installed_files.ts";
 import { Buffer } from "node:buffer";
-import { dirname } from "node:path";
+import { dirname, join } from "node:path";
 import { gzipSync } from "node:zlib";
 import { bash, fish, zsh } from "@optique/core/completion";
 import type { Architecture } from "../compile/build.ts";
@@ -42,11 +42,6 @@ export function commonFiles(
   { version, date, executable }: Release,
   folders: { readonly units: string; readonly zsh: string },
 ): Files {
-  // Keep the repository's layout, so that relative links between the pages work.
-  const samples = filesUnder("config").filter((path) =>
-    !/\.(service|openrc)$|needrestart/.test(path)
-  );
-  const pages = ["README.md", "CHANGELOG.md", "SECURITY.md", ...samples, ...filesUnder("docs")];
   return {
     [EXECUTABLE]: executable,
     ...Object.fromEntries(
@@ -73,9 +68,32 @@ export function commonFiles(
     ),
     "usr/share/man/man8/bascule.8.gz": packed(manualPage(version, date)),
     ...Object.fromEntries(
-      pages.map((page) => [`${DOC}/${page}`, Deno.readFileSync(`${ROOT}/${page}`)]),
+      Object.entries(manualFiles()).map(([path, content]) => [`${DOC}/${path}`, content]),
     ),
   };
+}
+
+/** The manual for administrators. It keeps the repository's layout, so that relative links work. */
+export function manualFiles(): Files {
+  const paths = [
+    "README.md",
+    "CHANGELOG.md",
+    "SECURITY.md",
+    ...filesUnder("config").filter((path) => !/\.(service|openrc)$|needrestart/.test(path)),
+    ...filesUnder("docs").filter((path) => !path.startsWith("docs/internals/")),
+  ];
+  const contentOf = (path: string) =>
+    path.endsWith(".md") ? packagedPage(path, paths) : Deno.readFileSync(`${ROOT}/${path}`);
+  return Object.fromEntries(paths.map((path) => [path, contentOf(path)]));
+}
+
+/** A link to a file that is not packaged is replaced by its text and the name of that file. */
+function packagedPage(page: string, packaged: readonly string[]): string {
+  const relativeLink = /\[([^[\]]*)\]\(([^):#]+)(?:#[^)]*)?\)/g;
+  return textOf(page).replace(relativeLink, (link, text: string, to: string) => {
+    const target = join(dirname(page), to);
+    return packaged.includes(target) ? link : `${text} (\`${target}\` in the source code)`;
+  });
 }
 
 const UNIT_HEAD = `\
