@@ -108,15 +108,17 @@ Deno.test("every complete configuration in the manual is valid exactly as it is 
 Deno.test("every configuration fragment in the manual is valid within the reference example", () => {
   const read = (text: string) => getStaticTOMLValue(parseTOML(text, { tomlVersion: "1.1" }));
   const example = read(blocksOf("docs/reference/configuration.md")[0]!.text);
-  // The examples of backups assume that snapshots have been enabled.
-  const withStores = merged(example, read(blocksOf("docs/backup/snapshots.md")[0]!.text));
+  // The examples of snapshots and backups assume that the replicas have stores.
+  const stores = blocksOf("docs/backup/backups.md").find(({ text }) => text.includes("store = "))!;
+  const withStores = merged(example, read(stores.text));
   // `manual_test.ts` compares the import examples with the importer's output, and `guides_test.ts`
   // checks the configurations of the guides.
   const pieces = blocksIn("toml")
     .filter(({ page }) => page !== "docs/start/migrate.md" && !page.startsWith("docs/guides/"));
   assert.ok(pieces.length >= 5);
   for (const { page, text } of pieces) {
-    const base = /\.(backup|offsite)\]/.test(text) ? withStores : example;
+    const needsStores = /\.(backup|offsite|snapshots)\]/.test(text) && !text.includes("store = ");
+    const base = needsStores ? withStores : example;
     const { problems } = parseConfig(pairsOf(merged(base, read(text))!).join("\n"), page);
     assert.deepEqual(problems.filter(({ severity }) => severity === "error"), [], page);
   }

@@ -1,6 +1,6 @@
 /**
  * Third-party NBD clients that write and verify continuously, each in its own part of the volume.
- * They are configured as docs/storage/clients.md recommends.
+ * They are configured as "NBD clients" in docs/storage/storage.md recommends.
  *
  * @module
  */

@@ -14,7 +14,7 @@ const WATCHDOG = 'watchdog = { device = "/run/watchdog", timeout = "2m" }';
 
 /** The tables of the example that `init` does not write. */
 function example(): string {
-  const page = Deno.readTextFileSync(`${ROOT}/docs/storage/gfs2.md`);
+  const page = Deno.readTextFileSync(`${ROOT}/docs/storage/cluster-file-systems.md`);
   return /^\[volumes\.files\][^`]*/m.exec(page)![0].replace("20GiB", "256MiB")
     .replaceAll("/dev/vg/files", "/dev/vdc").replaceAll("198.51.100.", "10.89.1.");
 }
@@ -40,7 +40,7 @@ async function setUp(lab: Lab): Promise<void> {
 /** The trial of `apply` with GFS2. */
 export const gfs2AppliedOn = (debian: Debian): Trial => ({
   name: "gfs2-apply",
-  about: "bascule apply formats, mounts and grows GFS2 as in docs/storage/gfs2.md",
+  about: "bascule apply formats, mounts and grows GFS2 as in docs/storage/cluster-file-systems.md",
   plan: { ...PLAIN, sizeMiB: 320, installed: debian, fresh: true, memoryMiB: 1024 },
   async play(lab) {
     const { a, b } = lab;

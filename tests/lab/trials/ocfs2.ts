@@ -23,7 +23,10 @@ const PLAN: Plan = {
   tables: "[ocfs2]\nnodes = { node1 = 1, node2 = 2 }",
   packages: ["ocfs2-tools"],
 };
-/** The settings of "Shortening the pause" in docs/storage/ocfs2.md. They need a host that is not busy. */
+/**
+ * The settings of "Shortening the pause" in docs/storage/cluster-file-systems.md. They need a host
+ * that is not busy.
+ */
 const SHORT_PLAN: Plan = {
   ...PLAN,
   deadtime: 3,
