@@ -128,7 +128,7 @@ Deno.test("a plain webhook gets JSON, with a token and a URL from files", async 
   const json = JSON.parse(body);
   assert.deepEqual([json.kind, json.severity, json.summary], ["problem", "critical", HOSTILE]);
   const manual = Deno.readTextFileSync(
-    new URL("../../../docs/reference/monitoring.md", import.meta.url),
+    new URL("../../../docs/operate/monitoring.md", import.meta.url),
   );
   assert.deepEqual(Object.keys(json).filter((key) => !manual.includes(`\`${key}\``)), []);
 });
