@@ -47,7 +47,7 @@ const QUESTIONS: readonly (readonly [question: string, search: string, answer: R
   ["Why does umount fail?", "target is busy", /lazy unmount/],
   ["Why do processes hang?", "D state", /volume is frozen/],
   ["Must I tune the resync rate?", "resync speed", /floor_percent/],
-  ["Can replicas diverge unnoticed?", "silent corruption", /bascule volume verify/],
+  ["Can replicas diverge unnoticed?", "silent corruption", /scrubs\W* each volume every 30 days/],
   ["Can I avoid a full initial sync?", "truck-based", /--keep-data/],
   ["Can I enlarge a volume?", "online resize", /bascule volume resize/],
   ["What happens with a bad sector?", "bad sectors", /from the other replica/],
