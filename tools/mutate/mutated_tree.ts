@@ -11,8 +11,8 @@ const COPIED = ["src", "config", "tools/mutate", "main.ts", "deno.json", "deno.l
  */
 const WITHOUT_INVARIANTS = {
   file: "src/sim/machine/agent.ts",
-  before: "assertInvariants(this.state);",
-  after: "",
+  before: "brokenInvariant(this.state);",
+  after: "null;",
 };
 
 /**
