@@ -30,7 +30,7 @@ const inspect = async (field: string) =>
 
 /** Loads the image on the host `local`, and starts the other two nodes without containers. */
 async function prepare(local: string): Promise<Network> {
-  await shell(`sh ${ROOT}/tests/compose/node.sh podman /run`);
+  await shell(`sh ${ROOT}/tests/resource/compose/node.sh podman /run`);
   const network = await createHosts(local);
   const executable = await Deno.readFile(Deno.args[1]!);
   const release = { version: "1+2", date: new Date(), architecture: NATIVE, executable };
