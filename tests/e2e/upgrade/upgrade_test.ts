@@ -91,7 +91,7 @@ class Upgrade {
 }
 
 async function withReleasedCluster(
-  options: ClusterOptions,
+  { isEncrypted = false, ...options }: ClusterOptions & { isEncrypted?: boolean },
   test: (upgrade: Upgrade) => Promise<void>,
 ): Promise<void> {
   const [released, program] = [await releasedExecutable(), await basculeExecutable()];
@@ -100,6 +100,7 @@ async function withReleasedCluster(
     // Raise deadtime, because a restart in place is refused if the new program needs a third of it
     // to start.
     if (options.pair === undefined) cluster.reconfigure([`"${DEADTIME}ms"`, `"20s"`]);
+    if (isEncrypted) cluster.reconfigure(["[volumes.data]\n", "[volumes.data]\nencrypt = true\n"]);
     for (const node of nodes) {
       Deno.symlinkSync(released, node.executable = `${node.directory}/bascule`);
     }
@@ -159,10 +160,10 @@ e2eTest(
 );
 
 e2eTest(
-  `fencing: an upgrade from ${LAST_RELEASE} under load loses no acknowledged write`,
+  `fencing, encrypted: an upgrade from ${LAST_RELEASE} under load loses no acknowledged write`,
   ["xz", "cc"],
   () =>
-    withReleasedCluster({ pair: "fencing" }, async (upgrade) => {
+    withReleasedCluster({ pair: "fencing", isEncrypted: true }, async (upgrade) => {
       const { alpha, beta } = upgrade.cluster;
       await upgrade.stopAndStart(beta);
       await operateMixedCluster(upgrade);
