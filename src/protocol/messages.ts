@@ -202,7 +202,7 @@ export interface ReplicaHealth {
   readonly mark?: number;
   /** Present while the other replica is absent: the earlier generations that it may have. */
   readonly aheadOf?: readonly string[];
-  /** Why the disk is Inconsistent, if another program has used it. For display only. */
+  /** Why the disk is Inconsistent, if another program has used it. The text is for display only. */
   readonly changed?: string;
   /** The I/O thread of a shared volume's Primary is blocked, so it responds to no attachment. */
   readonly blocked?: boolean;

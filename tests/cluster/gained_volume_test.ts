@@ -99,3 +99,11 @@ Deno.test("an added volume is not served from a replica that is behind a failed 
   assert.equal(says(node("a", standIn), node("b", { disk: "Diskless", ...lead })), "take a");
   assert.equal(says(node("a", {}), node("b", { disk: "Diskless" })), "take a");
 });
+
+// Breaks when a volume that is defined again overwrites what a service wrote without the cluster.
+Deno.test("an added volume is not served beside a disk that was used outside bascule", () => {
+  const used = node("b", { disk: "Inconsistent", changed: "it was mounted" });
+  assert.match(says(node("a", {}), used), /^wait .*changed outside bascule/);
+  // The administrator has adopted the data of a, which gives them a new generation.
+  assert.equal(says(node("a", { generation: "f".repeat(16) }), used), "take a");
+});

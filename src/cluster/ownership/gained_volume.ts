@@ -148,6 +148,8 @@ function isAhead(replica: ReplicaHealth, other: ReplicaHealth): boolean {
   if (replica.generation !== other.generation) {
     return replica.epoch >= other.epoch && (replica.aheadOf?.includes(other.generation) ?? false);
   }
+  // While no group used the volume, the service may have run directly on that disk.
+  if (replica.changed !== undefined) return true;
   if (!claimsLead(replica)) return false;
   if (!claimsLead(other)) return true;
   // A replica that served in place of a failed disk names no earlier generation. Its lead began after

@@ -1,8 +1,9 @@
 /** Backing disks that are mounted and written while their agent is down. */
 import assert from "node:assert/strict";
+import { long } from "../../long.ts";
 import { withCluster } from "../cluster.ts";
 import { blocks, Ledger } from "../ledger.ts";
-import { e2eTest, must } from "../network.ts";
+import { e2eTest, must, run } from "../network.ts";
 import type { Node } from "../node.ts";
 
 /** The first block that the ledger uses. A file system occupies the 4 MiB before it. */
@@ -59,5 +60,38 @@ e2eTest(
       await ledger.verify(again);
       await again.disconnect();
       assert.deepEqual([changes(alpha).length, changes(beta).length], [1, 1]);
+    }),
+);
+
+long(e2eTest)(
+  "a volume that is defined again does not overwrite a disk that was used without it",
+  ["mkfs.ext4", "mount", "unshare", "losetup"],
+  () =>
+    withCluster({ sizeMiB: 8 }, async (cluster) => {
+      // Breaks when the replica that nobody has touched counts as the newer one.
+      const { alpha, configuration } = cluster;
+      await cluster.start();
+      const image = `${alpha.directory}/image`;
+      await must(["mkfs.ext4", "-q", "-b", "1024", image, "4M"]);
+      const client = await alpha.nbd();
+      await client.write(0, Deno.readFileSync(image));
+      await client.disconnect();
+
+      const original = Deno.readTextFileSync(configuration);
+      const without = original.replace(/^\[volumes\.[^]*?(?=^\[groups)/m, "");
+      Deno.writeTextFileSync(configuration, without.replace(/"volume:data",/, ""));
+      await must(alpha.command("config", "push"), 60_000);
+      await cluster.until("the disk is released", async () => {
+        return (await run(["flock", "--nonblock", alpha.disk, "true"])).code === 0;
+      });
+      await mountAndWrite(alpha);
+      const dataOf = ({ disk }: Node) => Deno.readFileSync(disk).subarray(0, 4 * 1024 * 1024);
+      const written = dataOf(alpha);
+
+      Deno.writeTextFileSync(configuration, original);
+      const { code, stderr } = await run(alpha.command("config", "push"), 120_000);
+      assert.notEqual(code, 0);
+      assert.match(stderr, /changed outside bascule/);
+      assert.deepEqual(dataOf(alpha), written);
     }),
 );
