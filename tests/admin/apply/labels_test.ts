@@ -35,8 +35,15 @@ testWhere(
       return await sh(dir, "debugfs -R 'cat /label' disk");
     };
     assert.equal(await labelAfter(":"), "");
-    const enabled = "mkdir /sys/fs/selinux; echo 1 >/sys/fs/selinux/enforce";
-    assert.equal(await labelAfter(enabled), `-R ${dir}/www\n`);
+    const selinux = (enforce: number, context: string) =>
+      `mkdir -p /sys/fs/selinux/initial_contexts; echo ${enforce} >/sys/fs/selinux/enforce
+      echo ${context} >/sys/fs/selinux/initial_contexts/kernel`;
+    // Breaks when a kernel without a policy counts as permissive. Such a machine has no restorecon.
+    assert.equal(await labelAfter(selinux(0, "kernel")), "");
+    for (const enforce of [0, 1]) {
+      const withPolicy = selinux(enforce, "system_u:system_r:kernel_t:s0");
+      assert.equal(await labelAfter(withPolicy), `-R ${dir}/www\n`);
+    }
     assert.deepEqual([...Deno.readDirSync(`${dir}/www`)], []);
   },
 );
