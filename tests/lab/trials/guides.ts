@@ -4,6 +4,7 @@ import { textOf } from "../../../tools/source_tree.ts";
 import { type Change, follow, mustRun, type Site } from "../../guides/runner.ts";
 import { guideText } from "../../guides/steps.ts";
 import { startWebServers, withBmcs } from "../../guides/surroundings.ts";
+import { becomes } from "../../soak/waiting.ts";
 import type { Debian } from "../debian.ts";
 import { followVmGuide, VM_HOST } from "./virtual_machines.ts";
 import type { Lab } from "../lab.ts";
@@ -171,6 +172,21 @@ async function rehearsesOnPassiveNode(site: Site): Promise<void> {
   assert.equal(await mustRun(site, "node1", "pgrep mariadbd || :; losetup --all"), "");
 }
 
+/** Breaks when a released node boots without a bind mount, and the service finds no data. */
+async function servesAfterRelease(site: Site): Promise<void> {
+  await mustRun(site, "node1", "bascule apply --yes --release node2");
+  await site.power("node2", false);
+  await site.power("node2", true);
+  const read = `mariadb -h ${VIRTUAL_ADDRESS} -u app -pchange-me app -e "SELECT state FROM test"`;
+  const hasRow = async () => (await site.run("client", read)).stdout.includes("committed");
+  assert.ok(await becomes(site.patience, hasRow), "the released node does not serve the row");
+  assert.match(
+    await mustRun(site, "node2", "findmnt -no SOURCE /var/lib/mysql"),
+    /^\/dev\/(ub|v)dc/,
+  );
+  await mustRun(site, "node2", "! systemctl is-active bascule");
+}
+
 /** One trial for each procedure. */
 export const guidesOn = (debian: Debian): Trial[] => [
   guide(debian, "any-service", SMALL_MARIADB, async (site) => {
@@ -178,6 +194,7 @@ export const guidesOn = (debian: Debian): Trial[] => [
     await follow(site, guideText("any-service"), [...PLAIN_DISK, WITH_JOB]);
     await jobRunsOnActiveNode(site);
     await rehearsesOnPassiveNode(site);
+    await servesAfterRelease(site);
   }),
   guide(
     debian,
