@@ -174,6 +174,13 @@ async function rehearsesOnPassiveNode(site: Site): Promise<void> {
 
 /** Breaks when a released node boots without a bind mount, and the service finds no data. */
 async function servesAfterRelease(site: Site): Promise<void> {
+  // systemd waits for each device of fstab, and udev does not know the lab's name of this one.
+  const rule = 'KERNEL=="ubdc", SYMLINK+="vdc"';
+  await mustRun(
+    site,
+    "node2",
+    `cd /etc/udev; mkdir -p rules.d; echo '${rule}' >rules.d/61-lab.rules`,
+  );
   await mustRun(site, "node1", "bascule apply --yes --release node2");
   await site.power("node2", false);
   await site.power("node2", true);
