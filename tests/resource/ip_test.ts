@@ -89,6 +89,7 @@ for (
   const name of [
     "a route overrides the node's own route, and never removes it",
     "a route is restored only under a lease, and fails without its interface",
+    "a route does not fail while its source address is being restored",
     "in a container, an address has a lifetime that ends before its lease",
     "addresses share a virtual MAC address until the last one stops",
     "the parent gets its ARP settings back with its last virtual MAC address",

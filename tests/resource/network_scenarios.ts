@@ -1,6 +1,7 @@
 /** Scenarios of routes, virtual MAC addresses and announcements, which ip_test.ts runs. */
 
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { boottimeMs } from "../../src/os/clock.ts";
 import { deleteAddress, interfaceByName, listAddresses } from "../../src/os/net/netlink.ts";
 import { PacketSocket } from "../../src/os/net/packet.ts";
@@ -68,6 +69,19 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     assert.equal((await route.monitor(never())).state, "failed");
     await assert.rejects(route.start(never()), /add route 10.1.0.0\/16/);
     await route.stop(never(), false);
+  },
+
+  async "a route does not fail while its source address is being restored"() {
+    // Breaks when the reload of a network manager restarts a group that has a route.
+    const address = await started('"ip:10.9.0.5/24"');
+    const toml = 'destination = "10.1.0.0/16", interface = "v0", source = "10.9.0.5"';
+    const route = await started(`{ kind = "route", ${toml} }`);
+    // The address cannot be restored before the health check has begun.
+    execFileSync("ip", ["address", "delete", "10.9.0.5/24", "dev", "v0"]);
+    assert.deepEqual(await route.monitor(never()), { state: "running" });
+    assert.match(await routes(), /src 10.9.0.5/);
+    await route.stop(never(), false);
+    await address.stop(never(), false);
   },
 
   async "in a container, an address has a lifetime that ends before its lease"() {

@@ -3,12 +3,18 @@
 import { errorMessage } from "../../base/errors.ts";
 import type { RouteResource } from "../../config/resource_types.ts";
 import { addRoute, deleteRoute, routeDeletion } from "../../os/net/routes.ts";
+import { pause } from "../../os/process/timers.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
 import { namedInterface } from "./ip.ts";
 import { type Earlier, mayBringAnything } from "../preflight.ts";
 
 /** The kernel drops a route with its source address or its interface, so it is renewed this often. */
 const RENEWAL_MS = 1_000;
+/**
+ * How often and at which interval a health check tries to add the route. A network manager that
+ * reloads removes the address that the route needs, and that address returns only a moment later.
+ */
+const ATTEMPTS = { count: 10, spacing: 100 } as const;
 
 /** IPv4 routes have no lifetime, so the guard removes the route if the agent cannot. */
 export class RouteKind implements ResourceKind {
@@ -33,9 +39,9 @@ export class RouteKind implements ResourceKind {
     if (!before.some(mayBringAnything)) namedInterface(this.#config, this.#context.node);
   }
 
-  async start(): Promise<void> {
+  async start(signal: AbortSignal): Promise<void> {
     this.inherit();
-    const { reason } = await this.monitor();
+    const { reason } = await this.monitor(signal);
     if (reason !== undefined) throw new Error(reason);
   }
 
@@ -45,11 +51,14 @@ export class RouteKind implements ResourceKind {
     return Promise.resolve({ clean: true });
   }
 
-  monitor(): Promise<Health> {
-    if (!this.#isStarted) {
-      return Promise.resolve({ state: "stopped", reason: "it was not started" });
+  async monitor(signal: AbortSignal): Promise<Health> {
+    if (!this.#isStarted) return { state: "stopped", reason: "it was not started" };
+    for (let attempt = 1;; attempt++) {
+      const health = this.#put(true);
+      const isLast = attempt === ATTEMPTS.count || signal.aborted;
+      if (health.state === "running" || isLast) return health;
+      await pause(ATTEMPTS.spacing, signal);
     }
-    return Promise.resolve(this.#put(true));
   }
 
   suspend(): void {
