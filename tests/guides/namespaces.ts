@@ -83,8 +83,8 @@ class Machines implements Site {
     return `/proc/${this.#running.get(host)!.pid}/root`;
   }
 
-  connect(host: string, connected: boolean): Promise<void> {
-    return this.#network.plug(host, connected);
+  connect(host: string, connected: boolean, network?: 0 | 1): Promise<void> {
+    return this.#network.plug(host, connected, network === undefined ? undefined : [network]);
   }
 
   async power(host: string, on: boolean): Promise<void> {

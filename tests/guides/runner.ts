@@ -19,8 +19,8 @@ export interface Site {
   run(host: string, script: string): Promise<Outcome>;
   /** Cuts or restores the power. */
   power(host: string, on: boolean): Promise<void>;
-  /** Disconnects or reconnects both networks. */
-  connect(host: string, connected: boolean): Promise<void>;
+  /** Disconnects or reconnects one network, by default both. */
+  connect(host: string, connected: boolean, network?: 0 | 1): Promise<void>;
 }
 
 /** Every occurrence of a text or a global pattern, and its replacement. */
@@ -36,8 +36,18 @@ export async function mustRun(site: Site, host: string, script: string): Promise
   return stdout;
 }
 
-/** Follows every step in `text`, and fails at the first one that does not do what it promises. */
+/** Follows a whole guide, after which the cluster must have nothing to report. */
 export async function follow(
+  site: Site,
+  text: string,
+  more: readonly Change[] = [],
+): Promise<void> {
+  await followSteps(site, text, more);
+  await hasNothingToReport(site);
+}
+
+/** Follows every step in `text`, and fails at the first one that does not do what it promises. */
+export async function followSteps(
   site: Site,
   text: string,
   more: readonly Change[] = [],
@@ -57,7 +67,6 @@ export async function follow(
     const results = await Promise.allSettled(step.hosts.map((host) => perform(site, step, host)));
     for (const result of results) if (result.status === "rejected") throw result.reason;
   }
-  await hasNothingToReport(site);
 }
 
 /** Breaks when the cluster of a guide would get a warning from the checks that take minutes to report. */
@@ -80,7 +89,7 @@ async function hasNothingToReport(site: Site): Promise<void> {
 async function perform(site: Site, step: Step, host: string): Promise<void> {
   if ("action" in step) {
     if (step.action.endsWith("connect")) {
-      return await site.connect(host, step.action === "Reconnect");
+      return await site.connect(host, step.action === "Reconnect", step.network);
     }
     return await site.power(host, step.action === "Power");
   }

@@ -14,6 +14,9 @@
  * | Cut the power of NODE, Power NODE on          | absent                                         |
  * | Disconnect NODE, Reconnect NODE               | absent                                         |
  *
+ * NODE is `node1`, `node2`, `node1 and node2` or `witness`. A node is disconnected from both
+ * networks, unless the step continues with "from the first network" or "from the second network".
+ *
  * An item that consists of a link to a section of `setup.md` stands for the steps of that section.
  *
  * A sentence "The output contains `TEXT`." after a command is checked. A step that waits with
@@ -36,7 +39,11 @@ export type Step =
     readonly title: string;
     readonly hosts: readonly string[];
   }
-  & ({ readonly action: Action } | {
+  & ({
+    readonly action: Action;
+    /** The only network that the action concerns. */
+    readonly network: 0 | 1 | undefined;
+  } | {
     /** The bash script that carries out the step. */
     readonly script: string;
     readonly waits: boolean;
@@ -48,21 +55,29 @@ const HOSTS: Readonly<Record<string, readonly string[]>> = {
   "node1": ["node1"],
   "node2": ["node2"],
   "node1 and node2": ["node1", "node2"],
+  "witness": ["witness"],
   "all three nodes": ["node1", "node2", "witness"],
   "the client": ["client"],
 };
 
+const ACTION =
+  /^(Cut the power of|Power|Disconnect|Reconnect) (node1 and node2|node\d|witness)(?: \w+ the (\w+) network)?/;
+const NETWORKS: Readonly<Record<string, 0 | 1>> = { first: 0, second: 1 };
+
 /** The text of a guide, or of one of its second-level sections, including the common setup. */
 export function guideText(name: string, heading?: string): string {
-  const text = heading === undefined ? textOf(`docs/guides/${name}.md`) : sectionOf(name, heading);
+  const text = heading === undefined
+    ? textOf(`docs/guides/${name}.md`)
+    : sectionOf(`guides/${name}`, heading);
   return text.replace(
     /^\d+\. \[.*\]\((?:setup\.md)?#(.*)\)\.$/gm,
     (_, anchor) => guideText("setup", anchor.replaceAll("-", " ")),
   );
 }
 
-function sectionOf(name: string, heading: string): string {
-  const section = textOf(`docs/guides/${name}.md`).split(/^## /m)
+/** A second-level section of a page in `docs`. */
+export function sectionOf(name: string, heading: string): string {
+  const section = textOf(`docs/${name}.md`).split(/^## /m)
     .find((each) => each.toLowerCase().startsWith(`${heading.toLowerCase()}\n`));
   assert.ok(section, `${name}.md has no section "${heading}"`);
   return section;
@@ -78,9 +93,10 @@ export function stepsOf(text: string): Step[] {
 function stepOf(item: string): Step {
   const [before = "", block, after = "", ...more] = item.split(/^```\w*\n/m);
   const title = before.replace(/\s+/g, " ").trim();
-  const [, action, node] = /^(Cut the power of|Power|Disconnect|Reconnect) (node\d)/.exec(title) ??
-    [];
-  if (action && block === undefined) return { title, hosts: [node!], action: action as Action };
+  const [, action, nodes = "", network = ""] = ACTION.exec(title) ?? [];
+  if (action && block === undefined) {
+    return { title, hosts: HOSTS[nodes]!, action: action as Action, network: NETWORKS[network] };
+  }
 
   const [, where = "", what = ""] = /^On ([^,]+), (.*)/.exec(title) ?? [];
   const hosts = HOSTS[where];

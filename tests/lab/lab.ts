@@ -153,9 +153,10 @@ export class Lab {
     await Promise.all(this.#guests.map((guest) => guest.must(command)));
   }
 
-  /** Starts or stops dropping all packets of a guest on both networks. */
-  async isolate({ name }: Guest, isolated: boolean): Promise<void> {
-    for (const network of this.networks) await network.dropPackets(name, isolated);
+  /** Starts or stops dropping all packets of a guest on one network, by default on both. */
+  async isolate({ name }: Guest, isolated: boolean, only?: 0 | 1): Promise<void> {
+    const networks = only === undefined ? this.networks : [this.networks[only]];
+    for (const network of networks) await network.dropPackets(name, isolated);
   }
 
   /** Waits until both replicas are up to date, and moves the group to server a if necessary. */

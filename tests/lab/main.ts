@@ -16,6 +16,7 @@ import { Lab, missingLabPrerequisites } from "./lab.ts";
 import { Ledger } from "./ledger.ts";
 import { type Figures, secondsOf, type Trial } from "./trial.ts";
 import { appliedEditsOn } from "./trials/apply.ts";
+import { beforeProductionOn } from "./trials/before_production.ts";
 import { serverLifeOn } from "./trials/server_life.ts";
 import { PORTABILITY } from "./trials/portability.ts";
 import { ARM_WITNESSES } from "./trials/arm_witness.ts";
@@ -60,6 +61,7 @@ const trialsOn = (debian: Debian) => [
   ...kindsOn(debian),
   installationOn(debian),
   cableOn(debian),
+  beforeProductionOn(debian),
   lifeCycleOn(debian),
   mariadbOn(debian),
   ...appliedEditsOn(debian),

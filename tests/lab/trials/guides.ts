@@ -62,7 +62,7 @@ function siteOf(lab: Lab, deadtime = "30s"): Site {
     patience: 400_000,
     run: (host, script) =>
       guest(host).run(script.startsWith("bascule init") ? `${script} && ${relax}` : script),
-    connect: (host, connected) => lab.isolate(guest(host), !connected),
+    connect: (host, connected, network) => lab.isolate(guest(host), !connected, network),
     async power(host, on) {
       if (on) return guest(host).powerOn();
       // Sync the files from the earlier steps. At a person's pace, they would have reached the disk

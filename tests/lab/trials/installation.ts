@@ -64,6 +64,12 @@ async function type(lab: Lab, timeouts = RELAX_TIMEOUTS): Promise<void> {
   }
 }
 
+/** Sets up the cluster of the quick start on fresh machines. */
+export async function followQuickStart(lab: Lab, timeouts = RELAX_TIMEOUTS): Promise<void> {
+  await prepare(lab);
+  await type(lab, timeouts);
+}
+
 async function serves(lab: Lab, word: string): Promise<void> {
   const get = () => lab.witness.run(`curl -fsS -m 20 http://${VIRTUAL_ADDRESS}/word`);
   await lab.until("nginx serves from the volume", async () => (await get()).stdout === `${word}\n`);
@@ -126,8 +132,7 @@ export const cableOn = (debian: Debian): Trial => ({
   about: "after the quick start, nginx serves again within deadtime + 3 s of a cut client cable, " +
     "plus its stop and start",
   async play(lab) {
-    await prepare(lab);
-    await type(lab, "true"); // The timeouts are not relaxed.
+    await followQuickStart(lab, "true"); // The timeouts are not relaxed.
     await lab.waitInSync();
     const owner = await lab.owner();
     await owner.must("echo page >/srv/word");
