@@ -1,27 +1,9 @@
 /** An active node whose network belongs to systemd-networkd, NetworkManager or firewalld. */
 import assert from "node:assert/strict";
-import { printLine } from "../../src/cli/base/output.ts";
-import { listAddresses } from "../../src/os/net/netlink.ts";
-import { sleep } from "../../src/os/process/timers.ts";
 import type { Network } from "../e2e/network.ts";
-import {
-  attempt,
-  configure,
-  createHosts,
-  eventually,
-  play,
-  shell,
-  startAgent,
-  untilHealthy,
-  untilServes,
-  VIP,
-} from "./site.ts";
+import { ManagedNode, OTHER_GROUPS } from "./managed_node.ts";
+import { attempt, configure, createHosts, play, shell } from "./site.ts";
 
-const VIP6 = "fd00:88::50";
-/** Frequent health checks are certain to fall into the time without the address. */
-const SECOND_GROUP = `[groups.six]
-resources = [{ kind = "ip", address = "${VIP6}/64", interface = "eth0", monitor_interval = "100ms" }]
-`;
 const VOLUME = `[volumes.data]\nsize = "16MiB"
 replicas.a = { disk = "/var/a.img", address = "10.88.0.1:6941" }
 replicas.b = { disk = "/var/b.img", address = "10.88.0.2:6941" }
@@ -37,73 +19,51 @@ async function startUnit(unit: string): Promise<void> {
     systemctl start ${unit}`);
 }
 
-/** Runs each command on the active node, and prints the longest time without an address. */
-async function survive(network: Network, commands: readonly string[]): Promise<void> {
-  const isComplete = () => [VIP, VIP6].every((address) => listAddresses(address).length > 0);
-  for (const node of ["a", "b", "w"]) await startAgent(network, node);
-  await untilHealthy("a");
-  await eventually("a has both addresses", isComplete);
-  const { length } = Deno.readTextFileSync("/run/logs/a");
-  for (const command of commands) {
-    let [seen, longest] = [performance.now(), 0];
-    const timer = setInterval(() => {
-      if (isComplete()) seen = performance.now();
-      else longest = Math.max(longest, performance.now() - seen);
-    }, 5);
-    await shell(command);
-    // The managers continue their work after the command has returned.
-    await sleep(2_000);
-    await eventually(`a has both addresses after ${command}`, isComplete);
-    clearInterval(timer);
-    printLine(`${Math.round(longest)} ms without an address: ${command}`);
-    await eventually("a's own address is the first", () => listAddresses(VIP)[0]?.secondary);
-    await untilHealthy("a");
-  }
-  assert.doesNotMatch(
-    Deno.readTextFileSync("/run/logs/a").slice(length),
-    /failed|stopped|restart/i,
-  );
-  // A manager that had adopted an address would keep it without the agent.
-  await shell("systemctl kill --signal=KILL a");
-  await untilServes(network, "b");
-  await shell(commands[0]!);
-  await sleep(2_000);
-  assert.deepEqual([VIP, VIP6].flatMap((address) => listAddresses(address)), []);
+/** The second network keeps the quorum while a manager has removed the node's own address. */
+async function createTwoNetworks(): Promise<Network> {
+  const networks = [0, 1] as const;
+  configure("/etc/bascule", { rest: OTHER_GROUPS, networks: [...networks] });
+  return await createHosts("a", networks);
 }
 
 async function networkd(): Promise<void> {
-  const network = await createHosts("a");
-  configure("/etc/bascule", { rest: SECOND_GROUP });
+  const network = await createTwoNetworks();
   const file = "/etc/systemd/network/eth0.network";
   await Deno.writeTextFile(file, "[Match]\nName=eth0\n[Network]\nAddress=10.88.0.1/24\n");
   await startUnit("systemd-networkd");
-  await survive(network, [
-    "systemctl restart systemd-networkd",
-    `echo LLDP=no >>${file}; networkctl reload`,
-    "networkctl reconfigure eth0",
-  ]);
+  const node = await ManagedNode.start(
+    network,
+    "networkctl list eth0 | grep 'routable *configured'",
+  );
+  await node.survives("systemctl restart systemd-networkd");
+  await node.survives(`echo LLDP=no >>${file}; networkctl reload`);
+  await node.survives("networkctl reconfigure eth0");
   assert.match(Deno.readTextFileSync("/run/logs/a"), /was added again/);
+  await node.survivesSwitchOutage();
+  await node.returnsAfterPulledCable();
+  await node.losesAddressesWithAgent("systemctl restart systemd-networkd");
 }
 
 async function networkManager(): Promise<void> {
-  const network = await createHosts("a");
-  configure("/etc/bascule", { rest: SECOND_GROUP });
+  const network = await createTwoNetworks();
   await startUnit("NetworkManager");
   await shell(`nmcli connection add type ethernet con-name lan ifname eth0 ip4 10.88.0.1/24
     nmcli connection up lan`);
-  await survive(network, [
-    "systemctl restart NetworkManager",
-    "nmcli general reload; nmcli connection reload",
-    "nmcli device reapply eth0",
-    "nmcli connection up lan",
-    "nmcli connection down lan; nmcli connection up lan",
-  ]);
+  const node = await ManagedNode.start(network, "nmcli -t device | grep '^eth0:.*:connected:lan'");
+  await node.survives("systemctl restart NetworkManager");
+  await node.survives("nmcli general reload; nmcli connection reload");
+  await node.survives("nmcli device reapply eth0");
+  await node.survives("nmcli connection up lan");
+  await node.survives("nmcli connection down lan; nmcli connection up lan");
   assert.match(Deno.readTextFileSync("/run/logs/a"), /was added again/);
+  await node.survivesSwitchOutage();
+  await node.returnsAfterPulledCable();
+  await node.losesAddressesWithAgent("systemctl restart NetworkManager");
 }
 
 async function firewalld(): Promise<void> {
   const network = await createHosts("a");
-  configure("/etc/bascule", { rest: SECOND_GROUP + VOLUME });
+  configure("/etc/bascule", { rest: OTHER_GROUPS + VOLUME });
   await startUnit("firewalld");
   const check = () => attempt("bascule check --host --node a");
   const probe = network.on("b", ["bash", "-c", "': </dev/tcp/10.88.0.1/6941'"]).join(" ");
@@ -137,11 +97,12 @@ async function firewalld(): Promise<void> {
   for (const fix of report.match(/firewall-cmd [^"]+/g)!) await shell(fix);
   assert.doesNotMatch(await check(), /firewalld|^exit [^0]/);
   await shell("for node in a b; do bascule volume create data --node $node; done");
-  await survive(network, [
-    "firewall-cmd --reload",
-    "firewall-cmd --complete-reload",
-    "systemctl restart firewalld",
-  ]);
+  await shell("firewall-cmd --permanent --add-port=80/tcp; firewall-cmd --reload");
+  const node = await ManagedNode.start(network, "firewall-cmd --state");
+  await node.survives("firewall-cmd --reload");
+  await node.survives("firewall-cmd --complete-reload");
+  await node.survives("systemctl restart firewalld");
+  await node.losesAddressesWithAgent("firewall-cmd --reload");
 }
 
 await play({ networkd, networkManager, firewalld });

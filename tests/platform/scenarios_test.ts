@@ -30,11 +30,17 @@ long(scenarioTest)("rpm upgrades running agents in place", [SERVICES, "rpm"], [
   "rpmbuild",
 ]);
 scenarioTest("dpkg upgrades running agents in place", [SERVICES, "deb"], [...SYSTEMD, "dpkg"]);
-// Breaks when a reload restarts or moves a group, or makes its address permanent.
-for (const manager of ["networkd", "networkManager", "firewalld"]) {
+// Breaks when a reload or a lost carrier leaves clients without an address or a route, when a reload
+// restarts or moves a group, or when a manager makes an address permanent.
+for (const manager of ["networkd", "networkManager"]) {
   long(scenarioTest)(
-    `addresses survive the reloads of ${manager}`,
+    `clients are served after reloads and lost carriers under ${manager}`,
     [NETWORKS, manager],
     "Debian 13",
   );
 }
+long(scenarioTest)(
+  "clients are served after the reloads of firewalld",
+  [NETWORKS, "firewalld"],
+  "Debian 13",
+);

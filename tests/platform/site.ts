@@ -23,16 +23,22 @@ export async function attempt(script: string): Promise<string> {
 }
 
 /** Creates the hosts a, b and w. The host `local` is the namespace of systemd and of this process. */
-export async function createHosts(local: string): Promise<Network> {
+export async function createHosts(
+  local: string,
+  networks: readonly (0 | 1)[] = [0],
+): Promise<Network> {
   Deno.env.set("TMPDIR", "/run");
   const names = ["a", "b", "w"];
   const network = await Network.create(
-    names.map((name, index) => ({ name, number: index + 1, networks: [0] })),
+    names.map((name, index) => ({ name, number: index + 1, networks })),
   );
   const own = network.namespace(local);
+  for (const each of networks) {
+    await shell(`ip -n ${own} link set eth${each} netns 1; ip link set eth${each} up
+      ip address add ${network.address(local, each)}/24 dev eth${each}`);
+  }
   await shell(`
-    ip -n ${own} link set eth0 netns 1; ip netns delete ${own}; ip netns attach ${own} 1
-    ip address add ${network.address(local, 0)}/24 dev eth0; ip link set eth0 up; ip link set lo up
+    ip netns delete ${own}; ip netns attach ${own} 1; ip link set lo up
     mount --bind /proc/sys/net /proc/sys/net; mount -o remount,bind,rw /proc/sys/net
     mkdir -p /run/logs /usr/local/bin; ln -sf ${Deno.args[1]} /usr/local/bin/bascule
     systemctl start dbus.socket dbus.service`);
@@ -42,16 +48,18 @@ export async function createHosts(local: string): Promise<Network> {
 /** Writes the configuration file and the key file of a cluster into a folder. */
 export function configure(
   folder: string,
-  { name = "web", port = 6940, rest = "", vip = VIP, deadtime = 3000 } = {},
+  { name = "web", port = 6940, rest = "", vip = VIP, deadtime = 3000, networks = [0] } = {},
 ) {
+  const links = (host: number) =>
+    JSON.stringify(networks.map((each) => `udp://10.88.${each}.${host}:${port}`));
   Deno.mkdirSync(folder, { recursive: true });
   createKeyFile(`${folder}/key`);
   Deno.writeTextFileSync(
     `${folder}/bascule.toml`,
     `[cluster]\nname = "${name}"\ndeadtime = "${deadtime}ms"\n[nodes]
-a = { links = ["udp://10.88.0.1:${port}"] }
-b = { links = ["udp://10.88.0.2:${port}"] }
-w = { links = ["udp://10.88.0.3:${port}"], witness = true }
+a = { links = ${links(1)} }
+b = { links = ${links(2)} }
+w = { links = ${links(3)}, witness = true }
 [groups.web]\nresources = ["ip:${vip}/24"]\n${rest}`,
   );
 }
