@@ -16,6 +16,12 @@ const DEVICE_DEADTIME_MS = 10_000;
 const LOOP_DEVICES =
   "mknod /dev/loop-control c 10 237; for n in {0..255}; do mknod /dev/loop$n b 7 $n; done";
 
+/** A script for a Debian root, after which root can log in to every copy of it. */
+export const MUTUAL_LOGIN = `systemctl disable ssh.service
+    mkdir -p /root/.ssh; cd /root/.ssh; ssh-keygen -q -t ed25519 -N '' -f id_ed25519
+    cp id_ed25519.pub authorized_keys
+    echo "* $(cat /etc/ssh/ssh_host_ed25519_key.pub)" >known_hosts`;
+
 export type Name = keyof typeof NUMBERS;
 
 /** The machines of one test. */
@@ -102,4 +108,31 @@ export class Machines {
     await Promise.all([...this.#running.keys()].map((name) => this.cutPower(name)));
     await this.#network.remove();
   }
+}
+
+/**
+ * The main function of a program that `runApart` starts. It boots the machines, and records the
+ * failure of `play` as the result, which is otherwise empty.
+ */
+export async function playOnMachines<Settings extends { readonly debian: string }>(
+  play: (machines: Machines, settings: Settings) => Promise<void>,
+): Promise<never> {
+  const [json, scratch, cgroup] = Deno.args as [string, string, string];
+  const settings: Settings = JSON.parse(json);
+  // Standard input ends when the test does.
+  Deno.stdin.read(new Uint8Array(1)).then(() => Deno.exit(1));
+  let failure = "";
+  {
+    await using machines = await Machines.create();
+    try {
+      for (const name of ["node1", "node2", "witness"] as const) {
+        await machines.boot(name, settings.debian, cgroup);
+      }
+      await play(machines, settings);
+    } catch (error) {
+      failure = `${error}\n${await machines.describe()}`;
+    }
+  }
+  await Deno.writeTextFile(`${scratch}/result`, failure);
+  Deno.exit(0);
 }

@@ -2,6 +2,7 @@
 import { debianRoot } from "../soak/routine/debian.ts";
 import { APPLICATIONS } from "./applications.ts";
 import { DATABASES } from "./databases.ts";
+import { MUTUAL_LOGIN } from "./machines.ts";
 import { NETWORK_SERVICES } from "./network_services.ts";
 
 export const SERVICES = { ...DATABASES, ...NETWORK_SERVICES, ...APPLICATIONS };
@@ -20,8 +21,5 @@ export function bareRoot(): Promise<string> {
     mkdir /repository; cd /repository; mv /var/cache/apt/archives/*.deb .
     apt-ftparchive packages . >Packages
     echo 'deb [trusted=yes] file:/repository ./' >/etc/apt/sources.list; apt-get update
-    systemctl disable ssh.service
-    mkdir -p /root/.ssh; cd /root/.ssh; ssh-keygen -q -t ed25519 -N '' -f id_ed25519
-    cp id_ed25519.pub authorized_keys
-    echo "* $(cat /etc/ssh/ssh_host_ed25519_key.pub)" >known_hosts`);
+    ${MUTUAL_LOGIN}`);
 }

@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { becomes } from "../soak/waiting.ts";
-import { GROUP, Machines, SIZE_MIB } from "./machines.ts";
+import { GROUP, type Machines, playOnMachines, SIZE_MIB } from "./machines.ts";
 import { CLIENT, ORIGIN, type Service, VIRTUAL } from "./service.ts";
 import { SERVICES } from "./table.ts";
 
@@ -19,7 +19,9 @@ const FILE = "/etc/bascule/bascule.toml";
 const REQUEST_TIMEOUT_MS = 40_000;
 const PATIENCE_MS = 240_000;
 
-const INIT = `bascule init --server node1=${ORIGIN},10.88.1.1 --server node2=10.88.0.2,10.88.1.2 \\
+/** Writes a configuration without groups, whose timeouts suit a busy machine. */
+export const INIT =
+  `bascule init --server node1=${ORIGIN},10.88.1.1 --server node2=10.88.0.2,10.88.1.2 \\
     --witness-node witness=${CLIENT},10.88.1.9
   sed -i '/^deadtime/c deadtime = "10s"' ${FILE}; sed -i '/^keepalive/c keepalive = "1s"' ${FILE}`;
 
@@ -82,22 +84,7 @@ async function play(machines: Machines, service: Service, executable: string): P
 }
 
 if (import.meta.main) {
-  const [json, scratch, cgroup] = Deno.args as [string, string, string];
-  const { service, debian, executable }: Trial = JSON.parse(json);
-  // Standard input ends when the test does.
-  Deno.stdin.read(new Uint8Array(1)).then(() => Deno.exit(1));
-  let failure = "";
-  {
-    await using machines = await Machines.create();
-    try {
-      for (const name of ["node1", "node2", "witness"] as const) {
-        await machines.boot(name, debian, cgroup);
-      }
-      await play(machines, SERVICES[service]!, executable);
-    } catch (error) {
-      failure = `${error}\n${await machines.describe()}`;
-    }
-  }
-  await Deno.writeTextFile(`${scratch}/result`, failure);
-  Deno.exit(0);
+  await playOnMachines<Trial>((machines, { service, executable }) =>
+    play(machines, SERVICES[service]!, executable)
+  );
 }

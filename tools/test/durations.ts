@@ -289,6 +289,7 @@ export const LONG_SECONDS: Readonly<Record<string, number>> = {
   "tests/resource/lease/failover_test.ts": 200,
   "tests/resource/lease/scenarios_test.ts": 80,
   "tests/resource/matrix_test.ts": 100,
+  "tests/services/installers_test.ts": 280,
   "tests/services/packaged_test.ts": 3000,
   "tests/sim/first_seeds_test.ts": 350,
   "tests/sim/shared_failure_points_test.ts": 300,

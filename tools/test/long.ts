@@ -32,6 +32,8 @@ export const ONLY_LONG: Readonly<Record<string, string>> = {
     "tests/e2e/services/patroni_test.ts follows the primary of a database.",
   "tests/e2e/network/slow_network_test.ts":
     "Each test waits for three trials. tests/dataplane/path_judge_test.ts simulates them.",
+  "tests/services/installers_test.ts":
+    "It installs dnf and zypper. tests/admin/apply/preparation_plan_test.ts reads their output.",
   "tests/services/packaged_test.ts":
     "It installs Debian's services. tests/admin/discovery/add_test.ts adds services of its own.",
 };

@@ -84,7 +84,7 @@ const WIDTHS: readonly (readonly [files: RegExp, width: number])[] = [
   // Each of these keeps a core busy with emulated guests or with whole hosts. Four of them at once
   // would make each other's programs start too late.
   [
-    /^tests\/(lab\/cluster|platform\/scenarios|resource\/compose\/failover|e2e\/soak|services\/packaged)_test/,
+    /^tests\/(lab\/cluster|platform\/scenarios|resource\/compose\/failover|e2e\/soak|services\/\w+)_test/,
     2,
   ],
   [/^tests\/admin\/apply\/(cluster|disturbances|random_edits|recovery)_test/, 2],
