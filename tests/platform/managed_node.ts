@@ -9,7 +9,6 @@ import { type Network, run } from "../e2e/network.ts";
 import { until } from "../wait.ts";
 import { attempt, eventually, shell, startAgent, untilHealthy, VIP } from "./site.ts";
 
-const OWN_ADDRESS = "10.88.0.1";
 const VIP6 = "fd00:88::50";
 const WITH_MAC = "10.88.0.51";
 /** The client connects to this address from one that only the group's route leads to. */
@@ -81,11 +80,13 @@ export class ManagedNode {
     printLine(`${Math.round(longest)} ms without an address: ${command}`);
   }
 
-  /** All hosts lose their carriers for so long that the manager gives up the interface. */
+  /** All hosts lose their carriers for a deadtime. */
   survivesSwitchOutage(): Promise<void> {
     return this.#keepsGroups("an outage of the switch", async () => {
+      const { length } = Deno.readTextFileSync(LOG);
       for (const host of ["a", "b", "w"]) await this.#network.plug(host, false, [0]);
-      await this.#untilDeconfigured();
+      const isLinkDown = () => Deno.readTextFileSync(LOG).includes(" link-down ", length);
+      await eventually("the outage has lasted for a deadtime", isLinkDown);
       for (const host of ["a", "b", "w"]) await this.#network.plug(host, true, [0]);
     });
   }
@@ -94,7 +95,6 @@ export class ManagedNode {
   async returnsAfterPulledCable(): Promise<void> {
     await this.#network.plug("a", false, [0]);
     await this.#untilServedBy("b");
-    await this.#untilDeconfigured();
     await this.#network.plug("a", true, [0]);
     await this.#untilSettled();
     await untilHealthy("a");
@@ -135,10 +135,6 @@ export class ManagedNode {
   #untilSettled(): Promise<void> {
     const isSettled = async () => (await attempt(this.#settled)).startsWith("exit 0:");
     return eventually("the manager has configured eth0", isSettled);
-  }
-
-  #untilDeconfigured(): Promise<void> {
-    return eventually("the manager has removed a's own address", () => !isPresent(OWN_ADDRESS));
   }
 
   async #untilServedBy(host: "a" | "b"): Promise<void> {

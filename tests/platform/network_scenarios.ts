@@ -19,10 +19,13 @@ async function startUnit(unit: string): Promise<void> {
     systemctl start ${unit}`);
 }
 
-/** The second network keeps the quorum while a manager has removed the node's own address. */
+/**
+ * The second network keeps the quorum while a manager has removed the node's own address. The
+ * deadtime exceeds the 6 s for which NetworkManager waits for a carrier.
+ */
 async function createTwoNetworks(): Promise<Network> {
   const networks = [0, 1] as const;
-  configure("/etc/bascule", { rest: OTHER_GROUPS, networks: [...networks] });
+  configure("/etc/bascule", { rest: OTHER_GROUPS, networks: [...networks], deadtime: 8000 });
   return await createHosts("a", networks);
 }
 
@@ -56,6 +59,13 @@ async function networkManager(): Promise<void> {
   await node.survives("nmcli connection up lan");
   await node.survives("nmcli connection down lan; nmcli connection up lan");
   assert.match(Deno.readTextFileSync("/run/logs/a"), /was added again/);
+  // Without the recommended setting, the node would never get its own address back.
+  const check = () => attempt("bascule check --host --node a");
+  const report = await check();
+  const [, ...fixes] = /NetworkManager on a .* Run "(.*)" and "(.*)"/.exec(report) ??
+    assert.fail(report);
+  for (const fix of fixes) await shell(fix);
+  assert.doesNotMatch(await check(), /NetworkManager/);
   await node.survivesSwitchOutage();
   await node.returnsAfterPulledCable();
   await node.losesAddressesWithAgent("systemctl restart NetworkManager");
