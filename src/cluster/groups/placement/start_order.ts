@@ -68,12 +68,18 @@ export function mayStillStart(state: ReadonlyState, group: ReadonlyGroup): boole
   // Nothing waits for a failed group during the pauses between its retries.
   const isPausing = holder !== null && isRetriedOn(state, group, holder) &&
     factsOf(facts, holder)?.failed?.retryIn !== 0;
-  if (holder !== null && !isPausing) return true;
+  // A node that holds the group only for a resync starts nothing. The target of that resync may
+  // start the group later, but not without a quorum.
+  const isResyncing = holder !== null && nodeReports(state, holder, "volumesOnly", group);
+  if (holder !== null && !isPausing && !isResyncing) return true;
   const input = withConstraints(state, group, facts);
-  if (isPausing) return eligibleNodes(input).length > 0;
-  return eligibleNodes(input).length > 0 || lastResorts(input).length > 0 ||
-    input.record !== null &&
-      resyncPlans(input, input.record, group.config.candidates).length > 0 ||
+  if (eligibleNodes(input).length > 0) return true;
+  if (isPausing && !isResyncing) return false;
+  const { record } = input;
+  const plans = record === null ? [] : resyncPlans(input, record, group.config.candidates);
+  const hasPlan = plans.some(({ target }) => !factsOf(input, target)?.cutOff);
+  if (isResyncing) return hasPlan;
+  return hasPlan || lastResorts(input).length > 0 ||
     input.nodes.some(({ node, alive, replicas, rating }) =>
       alive && group.config.candidates.includes(node) &&
       (rating.pending !== undefined ||
