@@ -43,6 +43,8 @@ export class RegisterWatch {
   /** The serialized chosen values, keyed by register and then by version. */
   readonly #chosen = new Map<string, Map<number, string>>();
   readonly #newest = new Map<string, Value>();
+  /** For each volume, the register whose record has named it in the highest epoch. */
+  readonly #lastUses = new Map<string, { register: string; epoch: number }>();
   /** The proposals that were sent, keyed by register and ballot. */
   readonly #proposed = new Map<string, Proposal>();
 
@@ -63,6 +65,12 @@ export class RegisterWatch {
   /** Returns the newest chosen record of a register, if there is one. */
   newest(register: string): Value | undefined {
     return this.#newest.get(register);
+  }
+
+  /** Whether the group that used a volume last has dropped it. Older records then say nothing true. */
+  isDropped(volume: string): boolean {
+    const record = this.#newest.get(this.#lastUses.get(volume)?.register ?? "");
+    return record !== undefined && "volumes" in record && record.volumes[volume] === undefined;
   }
 
   /** Handles a log record that a voter has persisted. */
@@ -134,6 +142,13 @@ export class RegisterWatch {
    * decide independently.
    */
   #follow(register: string, value: Value): void {
+    if ("volumes" in value) {
+      const { epoch } = value;
+      for (const volume of Object.keys(value.volumes)) {
+        const isLatest = epoch >= (this.#lastUses.get(volume)?.epoch ?? 0);
+        if (isLatest) this.#lastUses.set(volume, { register, epoch });
+      }
+    }
     const before = this.#newest.get(register);
     if (before === undefined || before.version < value.version) this.#newest.set(register, value);
   }

@@ -126,7 +126,7 @@ export class ReplicaWatch implements ReplicaObserver {
    */
   #checkMembers(volume: string, block: number, began: number): void {
     const world = this.#world;
-    if (world.options.power !== "none") return;
+    if (world.options.power !== "none" || world.registers.isDropped(volume)) return;
     const members = membersOf(world, volume);
     const history = world.history(volume);
     const blocks = this.#checkedMembers.get(volume) === members ? [block] : [...history.written];
