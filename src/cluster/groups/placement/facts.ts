@@ -241,7 +241,9 @@ export function gatherGroupFacts(state: ReadonlyState, group: ReadonlyGroup): Gr
     maintenance: cluster?.maintenance ?? false,
     decidesApart: decidesApart(state.config),
     serving: isServing(group),
-    adopts: group.phase === "idle" && isAdoptable(group),
+    // Maintenance mode permits no other take, and the other replica cannot rejoin without one.
+    adopts: group.phase === "idle" && isAdoptable(group) ||
+      cluster?.maintenance === true && group.servesAsSoleReplica,
     part: group.isStoppedWithVolumes ? null : group.volumeSubset,
     bare: group.isStoppedWithVolumes,
     sole: isSole(state, group),
