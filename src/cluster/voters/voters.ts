@@ -48,7 +48,7 @@ const REPAIR_LEAP = 1000;
 
 /** Starts a read of the register if one is needed and enough voters are reachable. */
 export function driveRead(state: ClusterState, register: Register): void {
-  if (isBlankVoter(state, register)) {
+  if (isBlankVoter(state, register) || mayBeUnknownToVoter(state, register)) {
     requestWriteBack(register);
   }
   if (!needsRead(register) || !isFree(state, register)) return;
@@ -203,6 +203,24 @@ function makeFirstRecord(state: ClusterState, register: Register): void {
   const text = "All configured nodes are online: creating the initial cluster state";
   logEvent(state, "info", "first-record", text, { voters: voters.length, lineage });
   startChange(state, register, electorate, change);
+}
+
+/**
+ * Whether the owner of a group must give its record to a new voter. The leader omits that if its
+ * change has ended in doubt, and the voter itself fetches only the groups of its own file.
+ */
+function mayBeUnknownToVoter(state: ReadonlyState, register: ReadonlyRegister): boolean {
+  const { known } = register;
+  const cluster = state.registers.get("cluster")!.known;
+  if (known === null || cluster === null || known.at >= cluster.at) return false;
+  const { record } = known;
+  const isOwner = record !== null && "owner" in record && record.owner?.node === state.self.node;
+  if (!isOwner || !isFree(state, register)) return false;
+  const held = state.acceptor.accepted.size - 1;
+  return [...state.membership.peers.values()].some((peer) =>
+    isAlive(peer) && peer.heartbeat !== null && peer.heartbeat.configHash !== state.config.hash &&
+    peer.heartbeat.votersVersion === ownVotersVersion(state) && peer.heartbeat.holds < held
+  );
 }
 
 /**
