@@ -80,6 +80,7 @@ async function round(
   const epoch = await cluster.epoch(owner);
   const nbd = await owner.nbd();
   const verified = new VerifiedLoad(owner, cluster.network.directory);
+  const before = load.answered;
   const running = load.run(nbd, 1 + random.below(12));
   const lot = random.below(100);
   const victims = lot < 45 ? [owner] : lot < 70 ? [other] : lot < 85 ? [owner, other] : [
@@ -87,6 +88,7 @@ async function round(
     owner,
   ];
   try {
+    await cluster.until("a change is acknowledged", () => load.answered > before);
     await sleep(200 + random.below(1200));
     for (const victim of victims) {
       await sleep(random.below(3) * random.below(150));
@@ -142,7 +144,6 @@ e2eTest(
         for (; done < ROUNDS; done++) {
           const before = load.answered;
           const what = await round(cluster, random, load);
-          assert.ok(load.answered > before, "nothing was written");
           if (!SHOW) continue;
           const counts = `${load.answered - before} changes, ${load.judged} reads judged so far`;
           // deno-lint-ignore no-console -- a long run reports its progress
