@@ -69,7 +69,9 @@ export class NbdRequest {
     this.offsetLo = uint32(bytes, at + 20);
     this.offset = this.offsetHi * 0x1_0000_0000 + this.offsetLo;
     this.length = uint32(bytes, at + 24) * 0x1_0000_0000 + uint32(bytes, at + 28);
-    this.payload = (this.flags & NBD_CMD_FLAG.PAYLOAD_LEN) !== 0 ? this.length : 0;
+    // The client of QEMU 10 omits the flag from its writes, and the server of QEMU accepts that.
+    const hasPayload = this.type === NBD_CMD.WRITE || (this.flags & NBD_CMD_FLAG.PAYLOAD_LEN) !== 0;
+    this.payload = hasPayload ? this.length : 0;
     this.contexts = ALL_CONTEXTS;
     return true;
   }

@@ -148,15 +148,21 @@ Deno.test("64-bit lengths are accepted within the export and rejected beyond it"
   ]);
 });
 
-Deno.test("a WRITE without PAYLOAD_LEN and other commands with a payload are rejected", () => {
+Deno.test("a WRITE has its payload even without PAYLOAD_LEN", () => {
+  // Breaks when QEMU 10 cannot write, because its data are parsed as the next request.
   const { session, sink } = transmitting();
-  feed(session, request(WRITE, { length: 512 }));
+  feed(session, request(WRITE, { flags: FUA, length: 4 }), "01020304", request(FLUSH));
+  assert.deepEqual(outcomes(sink), [["writeReady", WRITE], ["request", FLUSH]]);
+  assert.equal(sink.calls[0]?.payload, "01020304");
+});
+
+Deno.test("other commands with a payload are rejected", () => {
+  const { session, sink } = transmitting();
   feed(session, request(READ, { flags: PAYLOAD_LEN, length: 3 }), "aabbcc");
   feed(session, request(FLUSH, { flags: PAYLOAD_LEN, length: 2 }), "aabb");
   feed(session, request(99, { flags: PAYLOAD_LEN, length: 5 }), "0011223344");
   feed(session, request(FLUSH));
   assert.deepEqual(outcomes(sink), [
-    ["reject", NBD_ERROR.EINVAL],
     ["reject", NBD_ERROR.EINVAL],
     ["reject", NBD_ERROR.EINVAL],
     ["reject", NBD_ERROR.EINVAL],
