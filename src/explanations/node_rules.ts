@@ -94,6 +94,13 @@ export const LINK_RULES = {
     "Check the cable, the switch and the firewall. Groups avoid the node until it is reconnected.",
   ),
   "interface-up": informational("The interface of a virtual IP address no longer shows a fault."),
+  "carrier-setting": informational(
+    "The agent has changed the list of interfaces whose carrier NetworkManager ignores.",
+  ),
+  "carrier-setting-failed": actSoon(
+    "The agent cannot configure NetworkManager, so a lost carrier may cost the node its own address.",
+    "Fix the cause that the event names, and run `nmcli general reload conf`.",
+  ),
   "check-role": informational(
     "A check with `expect` shows that the node has gained or lacks a role.",
   ),

@@ -50,17 +50,6 @@ Deno.test("a file system that the kernel neither has nor can load is reported", 
   assert.equal(await found({ "/proc/filesystems": "\tbtrfs\n" }) + await found({}, "w"), "");
 });
 
-Deno.test("NetworkManager must ignore the carrier on a node with a virtual IP address", async () => {
-  const found = (setting: string, device = "connected (externally)\nconnected\n", node = "a") =>
-    warnings({ device, "--print-config": `[main]\n${setting}\n` }, node);
-  for (const setting of ["", "# ignore-carrier=*", "ignore-carrier=no", "ignore-carrier="]) {
-    assert.match(await found(setting), /NetworkManager on a .*ignore-carrier=\*/, setting);
-  }
-  assert.equal(await found("ignore-carrier=*") + await found("ignore-carrier=yes"), "");
-  assert.equal(await found("", "unmanaged\nconnected (externally)\n"), "");
-  assert.equal(await found("", "connected\n", "w"), "");
-});
-
 Deno.test("wrong SELinux labels are reported while the policy is enforced", async () => {
   const labels = {
     "/usr/bin/bascule": "system_u:object_r:bin_t:s0",

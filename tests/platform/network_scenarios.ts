@@ -1,9 +1,12 @@
 /** An active node whose network belongs to systemd-networkd, NetworkManager or firewalld. */
 import assert from "node:assert/strict";
+import { existsSync } from "node:fs";
+import { listAddresses } from "../../src/os/net/netlink.ts";
 import type { Network } from "../e2e/network.ts";
 import { ManagedNode, OTHER_GROUPS } from "./managed_node.ts";
-import { attempt, configure, createHosts, play, shell } from "./site.ts";
+import { attempt, configure, createHosts, eventually, play, shell, startAgent } from "./site.ts";
 
+const SETTING = "/etc/NetworkManager/conf.d/00-bascule-web.conf";
 const VOLUME = `[volumes.data]\nsize = "16MiB"
 replicas.a = { disk = "/var/a.img", address = "10.88.0.1:6941" }
 replicas.b = { disk = "/var/b.img", address = "10.88.0.2:6941" }
@@ -59,16 +62,25 @@ async function networkManager(): Promise<void> {
   await node.survives("nmcli connection up lan");
   await node.survives("nmcli connection down lan; nmcli connection up lan");
   assert.match(Deno.readTextFileSync("/run/logs/a"), /was added again/);
-  // Without the recommended setting, the node would never get its own address back.
-  const check = () => attempt("bascule check --host --node a");
-  const report = await check();
-  const [, ...fixes] = /NetworkManager on a .* Run "(.*)" and "(.*)"/.exec(report) ??
-    assert.fail(report);
-  for (const fix of fixes) await shell(fix);
-  assert.doesNotMatch(await check(), /NetworkManager/);
   await node.survivesSwitchOutage();
   await node.returnsAfterPulledCable();
   await node.losesAddressesWithAgent("systemctl restart NetworkManager");
+  await bootsWithoutCarrier(network);
+  // The agents of b and w see the same /etc, and eth1 has no virtual IP address.
+  assert.match(await shell(`cat ${SETTING}`), /^match-device=interface-name:=eth0$/m);
+  await shell(`sed -i '/^.groups/a nodes = ["b"]' /etc/bascule/bascule.toml
+    systemctl stop b w; rm -r /run/?-state`);
+  await startAgent(network, "a");
+  await eventually("the unneeded setting has been removed", () => !existsSync(SETTING));
+}
+
+/** After a power failure, the agent may add an address before the switch has booted. */
+async function bootsWithoutCarrier(network: Network): Promise<void> {
+  await shell("systemctl stop NetworkManager; rm -r /run/NetworkManager; ip address flush eth0");
+  await network.plug("a", false, [0]);
+  await shell("systemctl start NetworkManager");
+  await eventually("eth0 has its own address", () => listAddresses("10.88.0.1").length > 0);
+  await network.plug("a", true, [0]);
 }
 
 async function firewalld(): Promise<void> {

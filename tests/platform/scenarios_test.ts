@@ -31,7 +31,8 @@ long(scenarioTest)("rpm upgrades running agents in place", [SERVICES, "rpm"], [
 ]);
 scenarioTest("dpkg upgrades running agents in place", [SERVICES, "deb"], [...SYSTEMD, "dpkg"]);
 // Breaks when a reload or a lost carrier leaves clients without an address or a route, when a reload
-// restarts or moves a group, or when a manager makes an address permanent.
+// restarts or moves a group, when a manager makes an address permanent, or when a node does not get its
+// own address back under the manager's default settings.
 for (const manager of ["networkd", "networkManager"]) {
   long(scenarioTest)(
     `clients are served after reloads and lost carriers under ${manager}`,

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { dirname, join } from "node:path";
+import { carrierSettingPath } from "../../src/resource/host/network_manager.ts";
 import { gatePath, gateText } from "../../src/resource/systemd/start_gate.ts";
 import { writePackage } from "../../tools/package/debian.ts";
 import { NATIVE } from "../../tools/compile/build.ts";
@@ -202,6 +203,19 @@ testWhere("which groff", "Markdown is translated to roff without losing text", a
   assert.match(shown, /^( +)\.key = 'v'\n\1 {2}indented$/m);
   assert.match(shown, /interval\s+a \| b\s+Default: 1\s+timeouts\s+Default: none/);
   assert.throws(() => configurationPage("![a](b.png)", "1", date), /cannot show this image/);
+});
+
+// Breaks when the package and the agent disagree on the name of the file.
+Deno.test("the setting of NetworkManager is removed with the package", async () => {
+  const root = await Deno.makeTempDir();
+  try {
+    const path = root + carrierSettingPath("web");
+    await sh(root, `mkdir -p ${dirname(path)}; touch ${path} ${dirname(path)}/own.conf`);
+    await sh(root, `DPKG_ROOT=${root} sh ${ROOT}/tools/package/debian/postrm.sh remove`);
+    assert.equal(await sh(root, `ls ${dirname(path)}`), "own.conf\n");
+  } finally {
+    await Deno.remove(root, { recursive: true });
+  }
 });
 
 // Breaks when the gates name a removed executable, so that systemd starts the services on any node.

@@ -238,6 +238,8 @@ export interface HostFacts {
   readonly addresses?: readonly string[];
   /** Whether the start gate of a unit is missing or out of date. Version 0.3.0 has no gates. */
   readonly needsGates?: boolean;
+  /** The interfaces whose carrier NetworkManager will ignore, if the agent will change that list. */
+  readonly ignoredCarriers?: readonly string[] | undefined;
   /** The running resources, other than systemd units, that the node's agent does not know. */
   readonly strays: readonly string[];
   /** Present if the node is a candidate of a new group whose origin is another node. */

@@ -5,7 +5,8 @@
  * A node that has lost its network must let its peer fence first. The ordinary ping interval is
  * too long to detect the loss before deadtime, so the checks are faster while the peer is late.
  *
- * The named checks and the polls of upsd start and end together with these checks.
+ * The named checks, the polls of upsd and the updates of NetworkManager's setting start and end
+ * together with these checks.
  */
 import {
   isAdoptable,
@@ -20,6 +21,7 @@ import type { Config } from "../../config/types.ts";
 import { interfaceOf } from "../../resource/kinds/ip.ts";
 import { UpsWatch } from "../power/ups_watch.ts";
 import { Pinger } from "./pinger.ts";
+import { CarrierSetting } from "./carrier_setting.ts";
 import { Checker } from "./checker.ts";
 import { checksOn, ratingOf, type Results } from "../../config/constraints/check_results.ts";
 import { InterfaceWatch } from "./interface_watch.ts";
@@ -43,6 +45,7 @@ export class NetworkWatch {
   readonly #checker: Checker;
   readonly #upses: UpsWatch;
   readonly #interfaces: InterfaceWatch;
+  readonly #carrierSetting: CarrierSetting;
   /** With a long `keepalive`, the steps of the core are too rare for the polls. */
   readonly #endPolls = every(1000, () => this.#pollInterfaces());
   #state: ReadonlyState | null = null;
@@ -52,6 +55,7 @@ export class NetworkWatch {
   constructor(ports: NetworkPorts) {
     this.#ports = ports;
     this.#interfaces = new InterfaceWatch(ports.node);
+    this.#carrierSetting = new CarrierSetting(ports.node, (...event) => ports.note(...event));
     this.#upses = new UpsWatch(
       ports.node,
       (id, report) => ports.event({ type: "ups", id, report }),
@@ -102,6 +106,7 @@ export class NetworkWatch {
   follow(config: Config): void {
     this.#pinger.follow(config);
     this.#interfaces.follow(config);
+    this.#carrierSetting.follow(config);
     this.#checker.follow(checksOn(config, this.#ports.node));
     this.#upses.follow(config.power);
   }
@@ -126,6 +131,7 @@ export class NetworkWatch {
   close(): void {
     this.#pinger.close();
     this.#interfaces.close();
+    this.#carrierSetting.close();
     this.#checker.close();
     this.#upses.close();
     this.#endPolls();

@@ -16,6 +16,10 @@ import {
 
 const ONE_NETWORK = 's/, "udp:..10.88.1[^"]*"//';
 const EXPORT = "nbd+unix:///data?socket=/run/bascule/data.sock";
+const CARRIER_SETTING = "/etc/NetworkManager/conf.d/00-bascule-web.conf";
+/** The long tests in tests/platform use the real program. */
+const IMITATE_NETWORK_MANAGER = `mkdir -p /run/NetworkManager/devices
+printf '#!/bin/sh\\n[ "$2" != reload ] || touch /run/reloaded' >/usr/bin/nmcli; chmod +x /usr/bin/nmcli`;
 const holders = async (admin: Administrator) =>
   await Promise.all(
     ["node1", "node2"].map(async (host) =>
@@ -51,7 +55,10 @@ long(siteTest)("the only network is renumbered, also after an interruption", asy
 siteTest(
   "both replicas move to larger disks, and one node finally keeps the data",
   async (admin) => {
+    await admin.sh("node1", IMITATE_NETWORK_MANAGER);
     await setUp(admin);
+    await admin.sh("node1", `grep ^ignore-carrier=yes ${CARRIER_SETTING}; test -e /run/reloaded`);
+    await admin.sh("node2", `test ! -e ${CARRIER_SETTING}`);
     await admin.sh("node1", `qemu-io -f raw -c 'write -P 7 0 8M' '${EXPORT}'`);
     await admin.edit("s/data.img/large.img/; s/8MiB/16MiB/");
     await admin.killAt("push");
@@ -75,6 +82,7 @@ siteTest(
     await admin.refuses(/left the newest data on node1/, "--yes --ignore-checks --release node2");
     await admin.sh("node1", `rm ${dropIn}; systemctl daemon-reload`);
     await admin.apply("applied", "--yes --ignore-checks --release node1");
+    await admin.sh("node1", `test ! -e ${CARRIER_SETTING}`);
     for (const on of [false, true]) {
       for (const host of ["node1", "node2"]) {
         await admin.site.power(host, on);

@@ -199,6 +199,14 @@ Deno.test("the units are gated before their originals are set aside", async () =
   assert.match(actions.join(), /take-over,a gate-units,a finish-copy.*a verify,a gate-units/);
 });
 
+// Breaks when the agent changes a setting of NetworkManager that the plan has not announced.
+Deno.test("the plan names the interfaces whose carrier will be ignored", async () => {
+  const notesWith = async (ignoredCarriers: string[]) =>
+    (await Object.assign(new Origin(), { host: { ignoredCarriers } }).apply("a", true)).notes;
+  assert.match((await notesWith(["eth0"])).join(), /agent on a will set ignore-carrier for eth0 /);
+  assert.doesNotMatch((await notesWith([])).join(), /ignore-carrier/);
+});
+
 // Breaks when the undo needs a node that cannot have any of the data.
 Deno.test("an origin that has never served the volume takes its data back alone", async () => {
   for (const action of ["finish-copy", "adopt", "start-agent"] as const) {

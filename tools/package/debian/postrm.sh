@@ -4,12 +4,14 @@
 set -e
 case "$1" in remove | purge) ;; *) exit 0 ;; esac
 
-# The start gates stay if a manually installed executable takes the place of the package.
+# The start gates and the setting of NetworkManager stay if a manually installed executable takes the
+# place of the package.
 if [ ! -e "$DPKG_ROOT/usr/local/bin/bascule" ]; then
   for gate in "$DPKG_ROOT"/etc/systemd/system/*.d/zz-bascule-gate.conf; do
     rm -f "$gate"
     rmdir "${gate%/*}" 2>/dev/null || true
   done
+  rm -f "$DPKG_ROOT"/etc/NetworkManager/conf.d/00-bascule-*.conf
 else
   for gate in "$DPKG_ROOT"/etc/systemd/system/*.d/zz-bascule-gate.conf; do
     [ ! -f "$gate" ] || sed -i 's,|!/usr/bin/bascule$,|!/usr/local/bin/bascule,' "$gate"

@@ -65,9 +65,10 @@ if [ "$1" = 0 ] && [ -d /run/systemd/system ]; then
 fi
 
 %postun
-# The start gates stay if a manually installed executable takes the place of the package.
+# The start gates and the setting of NetworkManager stay if a manually installed executable takes the
+# place of the package.
 if [ "$1" = 0 ] && [ ! -e /usr/local/bin/bascule ]; then
-  rm -f /etc/systemd/system/*.d/zz-bascule-gate.conf
+  rm -f /etc/systemd/system/*.d/zz-bascule-gate.conf /etc/NetworkManager/conf.d/00-bascule-*.conf
 elif [ "$1" = 0 ]; then
   for gate in /etc/systemd/system/*.d/zz-bascule-gate.conf; do
     [ ! -f "$gate" ] || sed -i 's,|!/usr/bin/bascule$,|!/usr/local/bin/bascule,' "$gate"

@@ -30,6 +30,8 @@ import { findCopies } from "./copies.ts";
 import { drillGroup } from "./drill.ts";
 import { installProgram, installUnit } from "./installation.ts";
 import { agentStatus, surveyHost } from "./survey.ts";
+import { loadConfig } from "../../../config/load.ts";
+import { setIgnoredCarriers } from "../../../resource/host/network_manager.ts";
 import { removeGates } from "../../../resource/systemd/start_gate.ts";
 import { encodeMessage, messagesIn, nextWithin } from "../../remote/channel.ts";
 import { stateDirectory } from "../../../revisions/running_config.ts";
@@ -165,6 +167,10 @@ class Session {
   async #retire(): Promise<void> {
     await controlAgent("stop");
     await removeGates(this.#state);
+    // A node that leaves the cluster has not been sent the new configuration.
+    const cluster = loadConfig(this.#greeting.file).config?.cluster.name;
+    // The reload fails if NetworkManager is not running, and a remaining setting does no harm.
+    if (cluster !== undefined) await setIgnoredCarriers(cluster, []).catch(() => {});
   }
 
   async #try(probe: FileProbe): Promise<(string | null)[]> {

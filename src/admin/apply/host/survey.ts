@@ -6,6 +6,7 @@ import type { ConfigStatus, StatusDocument } from "../../../status/types.ts";
 import { CommandError } from "../../../base/exit.ts";
 import { statIfExists } from "../../../os/disk/file_errors.ts";
 import { textsOf } from "../../../resource/host/host_check.ts";
+import { carrierSettingChange } from "../../../resource/host/network_manager.ts";
 import { checkHost } from "../../host_checks/check_host.ts";
 import { siblingPath } from "../../remote/replacement.ts";
 import type { HostFacts, Pending } from "../facts.ts";
@@ -104,6 +105,7 @@ export async function surveyHost(
     addresses: addresses.map(({ id }) => id),
     hasSystemd: hasSystemd(),
     needsGates: await needsGates(config, node, prepares),
+    ignoredCarriers: carrierSettingChange(config, node),
     strays: await findStrays(config, node, status),
     preparation,
     created: recallProgress(config).created,

@@ -7,9 +7,10 @@
  *
  * @module
  */
+import { listed } from "../../../base/format.ts";
 import { reportedHealth } from "../../../status/health/health.ts";
 import { isStoppedByOperator } from "../../../status/health/survey.ts";
-import type { Pending, Survey, Target } from "../facts.ts";
+import type { HostFacts, Pending, Survey, Target } from "../facts.ts";
 import type { Plan, Step } from "../steps.ts";
 import { restartSteps, retireSteps, startSteps, upgradeNotes } from "./agents.ts";
 import { createdGroups } from "./drills.ts";
@@ -91,6 +92,7 @@ export function makePlan(target: Target, survey: Survey, choices: Choices): Plan
     notes.push(`${node} is skipped. Run this command again when it is back`);
   }
   notes.push(...volumeNotes(situation), ...upgradeNotes(situation), ...secretNotes(situation));
+  if (hasWork) notes.push(...hosts.flatMap(carrierNotes));
   const verify = step(
     choices.self,
     { action: "verify" },
@@ -247,4 +249,13 @@ function wayBackOf(
       `because ${why}`,
   );
   return { previous: null };
+}
+
+/** The agent makes this change itself, so it is not a step. */
+function carrierNotes({ node, ignoredCarriers = [] }: HostFacts): string[] {
+  if (ignoredCarriers.length === 0) return [];
+  return [
+    `The agent on ${node} will set ignore-carrier for ${listed(ignoredCarriers)} in ` +
+    "NetworkManager, so that the node keeps its own address during an outage of the switch",
+  ];
 }

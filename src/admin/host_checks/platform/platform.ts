@@ -7,7 +7,6 @@ import { EXPIRY_DELAY_MS } from "../../../resource/service_address.ts";
 import { WITNESS_INSTANCES } from "../../witness_instances.ts";
 import { apparmorWarnings, type Machine, selinuxWarnings } from "./confinement.ts";
 import { blockedPorts, otherTraffic } from "./firewalld.ts";
-import { carrierWarnings } from "./network_manager.ts";
 import { query } from "./query.ts";
 
 /** The length of a lease, as a fraction of `deadtime`. */
@@ -24,7 +23,6 @@ export async function platformWarnings(
     ...await blockedPorts(otherTraffic(config, node), node.name),
     ...disabledIoUring(config, node.name, machine),
     ...await missingFileSystems(groups, node.name, machine),
-    ...await carrierWarnings(groups, node.name, machine),
     ...await selinuxWarnings(groups, machine),
     ...await apparmorWarnings(groups, machine),
     ...(isInContainer() ? containerWarnings(config, groups) : []),
