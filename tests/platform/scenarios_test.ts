@@ -45,3 +45,8 @@ long(scenarioTest)(
   [NETWORKS, "firewalld"],
   "Debian 13",
 );
+// Breaks when a missing data disk ends the boot in emergency mode, or a service starts without its data.
+scenarioTest("a released server boots without its disk", ["release_scenarios.ts", "missingDisk"], [
+  "mkfs.ext4",
+  "losetup",
+]);

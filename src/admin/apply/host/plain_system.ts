@@ -1,19 +1,22 @@
 /** Lets the operating system run a mount, a unit or an address without an agent, also after a boot. */
 import { CommandError } from "../../../base/exit.ts";
+import { constraintsOf } from "../../../config/constraints/constraints.ts";
 import { isBind } from "../../../config/groups/bind_mounts.ts";
 import type { Config, IpResource, MountResource } from "../../../config/types.ts";
 import { holdersOf } from "../../../disk/holders.ts";
 import { statIfExists } from "../../../os/disk/file_errors.ts";
 import { mountTable } from "../../../os/disk/mount_table.ts";
 import { announceAddress } from "../../../os/net/packet.ts";
+import { withTimeout } from "../../../os/process/timers.ts";
 import { interfaceOf } from "../../../resource/kinds/ip.ts";
-import { hasSystemd } from "../../../resource/systemd/systemctl.ts";
+import { hasSystemd, showParts } from "../../../resource/systemd/systemctl.ts";
 import { install } from "./installation.ts";
 import { runProgram, syncFileSystem } from "./programs.ts";
 import { resourcesOn, stateOfUnit } from "./services.ts";
 
 const FSTAB = "/etc/fstab";
 const UNITS = "/etc/systemd/system";
+const TIMEOUT_MS = 60_000;
 
 /** Hands a resource to the operating system. A repetition changes nothing. */
 export async function handOver(config: Config, node: string, id: string): Promise<void> {
@@ -82,19 +85,60 @@ export async function startUnit(unit: string): Promise<void> {
   await runProgram("systemctl", "start", "--", unit);
 }
 
-async function mountAtBoot({ volumes }: Config, node: string, mount: MountResource): Promise<void> {
+async function mountAtBoot(config: Config, node: string, mount: MountResource): Promise<void> {
   const { path, volume, type = "auto" } = mount;
-  const disk = volumes.find(({ name }) => name === volume)?.replicas.find((it) => it.node === node)
+  const disk = config.volumes.find(({ name }) => name === volume)?.replicas.find((it) =>
+    it.node === node
+  )
     ?.disk;
   const isImage = disk !== undefined && Deno.statSync(disk).isFile;
   const options = [mount.options ?? "defaults", ...isImage ? ["loop"] : []].join();
   const checkOrder = disk !== undefined && !isImage ? 2 : 0;
-  const line = [disk ?? mount.device, path, isBind(mount) ? "none" : type, options, 0, checkOrder]
+  const atBoot = [options, ...bootOptions(await servicesAfter(config, node, mount))].join();
+  const line = [disk ?? mount.device, path, isBind(mount) ? "none" : type, atBoot, 0, checkOrder]
     .map((field) => escaped(`${field}`))
     .join(" ");
-  await editFstab((all) => all.includes(line) ? all : [...all, line]);
+  // An earlier run may have written the line with other options.
+  const isSame = (other: string) => other.startsWith(`${line.split(" ", 2).join(" ")} `);
+  await editFstab((all) =>
+    all.some(isSame) ? all.map((each) => isSame(each) ? line : each) : [...all, line]
+  );
   if (disk !== undefined) await mountDirectly(disk, path, ["-t", type, "-o", options]);
   else if (!await isMounted(path)) await runProgram("mount", path);
+}
+
+/**
+ * The options of systemd.mount(5) with which a missing disk stops only these services. Without
+ * `nofail`, the boot would end in emergency mode, in which nobody can log in over SSH.
+ */
+function bootOptions(services: readonly string[]): string[] {
+  if (services.length === 0) return ["nofail"];
+  const ties = services.flatMap((it) => [`x-systemd.required-by=${it}`, `x-systemd.before=${it}`]);
+  // With `required-by` alone, the file system would be mounted only if one of the services starts.
+  return ["nofail", "x-systemd.wanted-by=multi-user.target", ...ties];
+}
+
+/** The services that the cluster has started only after a mount, including the parts of its units. */
+async function servicesAfter(
+  { groups }: Config,
+  node: string,
+  mount: MountResource,
+): Promise<string[]> {
+  const own = groups.find(({ resources }) => resources.includes(mount))!;
+  const laterGroups = groups.filter(({ name, candidates }) =>
+    candidates.includes(node) && constraintsOf(groups, name).earlier.includes(own.name)
+  );
+  const later = own.resources.slice(own.resources.indexOf(mount))
+    .concat(laterGroups.flatMap(({ resources }) => resources));
+  const units = new Set<string>();
+  for (const resource of hasSystemd() ? later : []) {
+    if (resource.kind !== "systemd") continue;
+    const state = await stateOfUnit(resource.unit);
+    const parts = await withTimeout(TIMEOUT_MS, (signal) => showParts(state, signal));
+    for (const { Id } of [state, ...parts]) units.add(Id);
+  }
+  // A socket or a timer that waited for the disk would delay all other services of the machine.
+  return [...units].filter((unit) => unit.endsWith(".service"));
 }
 
 /** Writes a field as fstab(5) and the kernel's table of mounts do. */
