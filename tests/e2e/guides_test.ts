@@ -1,5 +1,5 @@
 /** The guides that can be followed without a kernel of their own. tests/lab follows the others. */
-import { withMachines } from "../guides/namespaces.ts";
+import { withMachines as withMachinesOf } from "../guides/namespaces.ts";
 import { type Change, follow } from "../guides/runner.ts";
 import { guideText } from "../guides/steps.ts";
 import {
@@ -11,6 +11,10 @@ import {
 import { testUnless } from "../needs.ts";
 import { namespacesMissing } from "../os/namespace.ts";
 import { systemdMissing } from "../resource/with_systemd.ts";
+
+/** The Debian 13 root lacks the fence agents, the BMC simulator and BIRD. */
+const withMachines: typeof withMachinesOf = (names, test) =>
+  withMachinesOf(names, test, "this machine");
 
 function guideTest(name: string, programs: readonly string[], test: () => Promise<void>): void {
   const reason = namespacesMissing(["cc", "systemctl", "ssh", "sshd", ...programs]);

@@ -2,13 +2,20 @@
 import assert from "node:assert/strict";
 import { long } from "../long.ts";
 import { skippedFor } from "../needs.ts";
+import { rootOf } from "../resource/with_systemd.ts";
 import { CHECKERS } from "../soak/checkers/table.ts";
 import { launch, soakMissing } from "../soak/launch.ts";
 import { ROUTINE_CHECKERS } from "../soak/routine/checkers.ts";
 import { routineSettings } from "../soak/routine/debian.ts";
 import type { Settings } from "../soak/settings.ts";
 
-async function assertPasses(checkers: object, minutes: number, settings: Partial<Settings>) {
+const test = skippedFor(soakMissing());
+
+async function assertPasses(
+  checkers: object,
+  minutes: number,
+  settings: Partial<Settings> & Pick<Settings, "root">,
+) {
   const logs = await Deno.makeTempDir({ prefix: "bascule-soak-" });
   const { findings, counts } = await launch({
     mode: "majority",
@@ -31,14 +38,19 @@ async function assertPasses(checkers: object, minutes: number, settings: Partial
   await Deno.remove(logs, { recursive: true });
 }
 
-skippedFor(soakMissing())("the soak test passes its fixed plan, and each checker can fail", () =>
+test("the soak test passes its fixed plan, and each checker can fail", async () =>
   // Breaks when features do not work together, or when a checker no longer notices a violation.
-  assertPasses(CHECKERS, 15, {}));
+  assertPasses(CHECKERS, 15, { root: await rootOf("Debian 13") }));
 
-long(skippedFor(soakMissing(true)))(
+long(test)(
+  "the soak test passes its fixed plan on the system of this machine",
+  () => assertPasses(CHECKERS, 15, { root: "/" }),
+);
+
+long(test)(
   "routine work on Debian machines harms nothing, and each checker can fail",
   async () => {
     // Breaks when the agent causes an outage or an alert on machines on which nothing fails.
-    await assertPasses(ROUTINE_CHECKERS, 25, { deadtime: 8000, routine: await routineSettings() });
+    await assertPasses(ROUTINE_CHECKERS, 25, { deadtime: 8000, ...await routineSettings() });
   },
 );

@@ -1,11 +1,12 @@
 #!/bin/sh
 # Boots a machine for a guide: systemd as process 1 of new namespaces, with its own /etc, /var, /run,
 # /srv, /dev and /usr/local. All but /run and /dev are kept in DIRECTORY from one boot to the next.
+# The rest of /usr is that of ROOT, and is read-only.
 # Prints the ID of process 1 once those directories are in place, and ends when that process does.
 #
-# Usage: machine.sh NETWORK_NAMESPACE DIRECTORY NAME EXECUTABLE   (as root)
+# Usage: machine.sh NETWORK_NAMESPACE DIRECTORY NAME EXECUTABLE ROOT   (as root)
 set -eu
-namespace=$1 directory=$2 name=$3 executable=$4
+namespace=$1 directory=$2 name=$3 executable=$4 root=$5
 
 case ${BASCULE_STAGE-} in
 '')
@@ -40,6 +41,7 @@ inside)
   cp -a /dev/null /dev/zero /dev/random /dev/urandom dev
   ln -s /proc/self/fd dev/fd
   touch dev/console dev/log
+  mount --no-mtab --bind -o ro "$root/usr" /usr
   for own in dev:/dev etc:/etc local:/usr/local srv:/srv units:/usr/lib/systemd/system var:/var; do
     mount --no-mtab --rbind "${own%:*}" "${own#*:}"
   done

@@ -10,6 +10,7 @@ import { ROOT } from "../../tools/source_tree.ts";
 import { must, Network, type Outcome, run } from "../e2e/network.ts";
 import { basculeExecutable } from "../executable.ts";
 import { keepLogs } from "../failure_logs.ts";
+import { rootOf, type System } from "../resource/with_systemd.ts";
 import { type Change, mustRun, type Site } from "./runner.ts";
 
 const BOOT = new URL("machine.sh", import.meta.url).pathname;
@@ -19,14 +20,14 @@ const NUMBERS = { node1: 1, node2: 2, witness: 9, client: 100 };
 
 /**
  * A script that creates, in the current directory, the files of each machine in its arguments. $0
- * is the repository.
+ * is the repository, and $SYSTEM is the root folder of their system.
  */
 const INSTALL = `ssh-keygen -q -t ed25519 -N '' -f id
 mkdir -p base/etc/ssh base/etc/haproxy base/etc/systemd/system base/units/multi-user.target.wants
 cd base
 mkdir -p var/root/.ssh var/lib/haproxy/dev var/log
-cp -a /etc/group /etc/ld.so.cache /etc/alternatives etc
-sed '/^root:/c root:*:0:0::/var/root:/bin/bash' /etc/passwd >etc/passwd
+cp -a "$SYSTEM"/etc/group "$SYSTEM"/etc/ld.so.cache "$SYSTEM"/etc/alternatives etc
+sed '/^root:/c root:*:0:0::/var/root:/bin/bash' "$SYSTEM"/etc/passwd >etc/passwd
 touch etc/machine-id
 # Tests break their machines on purpose, and no verdict may depend on how long a test takes.
 printf '[Manager]\\nDefaultEnvironment=BASCULE_INSPECTION_INTERVAL=500h BASCULE_CHECK_INVARIANTS=1\\n' >etc/systemd/system.conf
@@ -42,8 +43,9 @@ for target in sysinit basic multi-user shutdown; do
 done
 printf '[Service]\\nRuntimeDirectory=sshd\\nExecStart=/usr/sbin/sshd -D\\n' >units/ssh.service
 ln -s ../ssh.service units/multi-user.target.wants
-[ ! -e /lib/systemd/system/haproxy.service ] || cp /lib/systemd/system/haproxy.service units
-[ ! -e /etc/bird ] || { cp -a /etc/bird etc; cp /lib/systemd/system/bird.service units; }
+packaged=$SYSTEM/lib/systemd/system
+[ ! -e "$packaged"/haproxy.service ] || cp "$packaged"/haproxy.service units
+[ ! -e "$SYSTEM"/etc/bird ] || { cp -a "$SYSTEM"/etc/bird etc; cp "$packaged"/bird.service units; }
 # A container may not be allowed to raise its limits, and these machines have no journald.
 sed '/^OOMScoreAdjust\\|^Limit/d; /^\\[Service]/a StandardOutput=append:/var/log/bascule' \\
   "$0/config/bascule.service" >units/bascule.service
@@ -61,11 +63,13 @@ class Machines implements Site {
   readonly changes: readonly Change[] = [["apt install", "true"]];
   readonly #network: Network;
   readonly #executable: string;
+  readonly #root: string;
   readonly #running = new Map<string, { process: Deno.ChildProcess; pid: number }>();
 
-  constructor(network: Network, executable: string) {
+  constructor(network: Network, executable: string, root: string) {
     this.#network = network;
     this.#executable = executable;
+    this.#root = root;
   }
 
   run(host: string, script: string): Promise<Outcome> {
@@ -107,8 +111,9 @@ class Machines implements Site {
       }
       await must(network.on(host, ["ip", "address", "flush", "to", address]));
     }
+    const directory = `${network.directory}/${host}`;
     const process = new Deno.Command("sh", {
-      args: [BOOT, network.namespace(host), `${network.directory}/${host}`, host, this.#executable],
+      args: [BOOT, network.namespace(host), directory, host, this.#executable, this.#root],
       stdin: "null",
       stdout: "piped",
     }).spawn();
@@ -127,15 +132,18 @@ class Machines implements Site {
 export async function withMachines(
   names: readonly (keyof typeof NUMBERS)[],
   test: (site: Site) => Promise<void>,
+  system: System = "Debian 13",
 ): Promise<void> {
   const executable = await basculeExecutable();
+  const root = await rootOf(system);
   const network = await Network.create(
     names.map((name) => ({ name, number: NUMBERS[name], networks: [0, 1] })),
   );
-  const machines = new Machines(network, executable);
+  const machines = new Machines(network, executable, root);
   try {
     for (const name of names) await network.inMemory(`${name}/var/lib`);
-    await must(["env", "-C", network.directory, "sh", "-ec", INSTALL, ROOT, ...names]);
+    const environment = ["env", "-C", network.directory, `SYSTEM=${root}`];
+    await must([...environment, "sh", "-ec", INSTALL, ROOT, ...names]);
     for (const name of names) await machines.power(name, true);
     await test(machines);
   } catch (cause) {

@@ -23,8 +23,14 @@ const SHARED = [
 export const SYSTEMS = ["this machine", "Debian 13"] as const;
 export type System = typeof SYSTEMS[number];
 
+/** The programs that the tests use on Debian 13. They share one root, which is downloaded once. */
+const PACKAGES = [
+  "openssh-server,sudo,rsync,e2fsprogs,nftables,iputils-ping,curl,openssl,python3,xz-utils",
+  "adduser,busybox-static,faketime,qemu-utils,haproxy,nginx,redis-server",
+].join();
+
 /** The root folder of a system. That of Debian 13 is built once, and kept in the cache. */
-export async function rootOf(system: System, packages = ""): Promise<string> {
+export async function rootOf(system: System, packages = PACKAGES): Promise<string> {
   if (system === "this machine") return "/";
   const recipe = createHash("sha256").update(Deno.readFileSync(MAKE_ROOT)).update(packages)
     .digest("hex");
@@ -50,13 +56,13 @@ export async function outputOf(command: Deno.Command): Promise<{ code: number; s
 /**
  * Builds a command that runs with a private systemd instance. Nothing that it starts outlives it.
  *
- * @param packages further packages for Debian 13, separated by commas
+ * @param packages the packages of a separate Debian 13 root, separated by commas
  */
 export async function besideSystemd(
   system: System,
   command: readonly string[],
   options: Deno.CommandOptions = { stdin: "null" },
-  packages = "",
+  packages?: string,
 ): Promise<Deno.Command> {
   const env = { BASCULE_ROOT: await rootOf(system, packages), BASCULE_SHARED: SHARED.join(":") };
   return new Deno.Command("sh", { ...options, args: [BESIDE, ...command], env });

@@ -11,7 +11,7 @@ import { MUTUAL_LOGIN } from "./machines.ts";
 const TIMEOUT_MS = 20 * 60_000;
 const RECIPE = `apt-get install -y --no-install-recommends dnf zypper rpm createrepo-c curl rsync
   ${MUTUAL_LOGIN}`;
-const test = long(skippedFor(soakMissing(true)));
+const test = long(skippedFor(soakMissing()));
 
 for (const installer of ["dnf", "zypper"] as const) {
   for (const scenario of Object.keys(SCENARIOS)) {

@@ -8,7 +8,7 @@ import { bareRoot, SERVICES } from "./table.ts";
 import type { Trial } from "./trial.ts";
 
 const TIMEOUT_MS = 30 * 60_000;
-const test = long(skippedFor(soakMissing(true)));
+const test = long(skippedFor(soakMissing()));
 
 for (const [service, { obstacle }] of Object.entries(SERVICES)) {
   const result = obstacle === undefined

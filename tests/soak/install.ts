@@ -36,14 +36,15 @@ export async function startAgents(site: Site): Promise<void> {
   }
 }
 
-/** Installs the system, the agent and sshd of every node. `debian` is passed to `Host.install`. */
-export async function installSystems(site: Site, debian?: string): Promise<void> {
-  const { machines, directory } = site;
+/** Installs the system, the agent and sshd of every node. */
+export async function installSystems(site: Site): Promise<void> {
+  const { machines, directory, settings } = site;
   await joinNetwork(site);
   await withOwnFiles(site.cluster);
   const ssh = `${directory}/ssh_config`;
   for (const machine of machines) {
-    await machine.host.install(debian);
+    await machine.host.install(settings.root);
+    if (!settings.routine) machine.host.removeUnits();
     machine.node.enter = machine.host.enter;
     machine.node.file = `${directory}/etc/bascule.toml`;
     installAgent(machine);

@@ -9,6 +9,7 @@ import { becomes } from "./waiting.ts";
 
 const PROGRAMS = [
   "cc",
+  "debootstrap",
   "filefrag",
   "nft",
   "mkfs.ext4",
@@ -22,8 +23,8 @@ const PROGRAMS = [
 ];
 
 /** Returns why this machine cannot run the soak test, or undefined if it can. */
-export function soakMissing(isRoutine = false): string | undefined {
-  return namespacesMissing([...PROGRAMS, ...isRoutine ? ["debootstrap"] : []]) ?? whyNot([], [
+export function soakMissing(): string | undefined {
+  return namespacesMissing(PROGRAMS) ?? whyNot([], [
     `losetup --find; test -w /dev/fuse; grep -qw overlay /proc/filesystems || modprobe overlay
     group=$(mktemp -dp "$(findmnt -fnt cgroup2 -o TARGET)")
     trap 'rmdir "$group"' EXIT; test -e "$group/cgroup.kill"`,

@@ -12,6 +12,7 @@ import { option } from "@optique/core/primitives";
 import { choice, float, integer, string } from "@optique/core/valueparser";
 import { run } from "@optique/run";
 import { printLine } from "../../src/cli/base/output.ts";
+import { rootOf } from "../resource/with_systemd.ts";
 import { mistakes } from "./features/mistakes.ts";
 import { ACTIONS } from "./features/table.ts";
 import { launch, soakMissing } from "./launch.ts";
@@ -47,10 +48,12 @@ async function soak(logs: string, signal: AbortSignal): Promise<Result[]> {
   const modes = options.modes.length > 0
     ? options.modes
     : MODES.slice(0, keepAgents || options.routine ? 1 : 3);
-  const routine = options.routine && { routine: await routineSettings(options.executable) };
+  const machines = options.routine
+    ? await routineSettings(options.executable)
+    : { root: await rootOf("Debian 13") };
   const deadtime = 1000 * options.deadtime;
   const delay = 4 * deadtime + 10_000;
-  const common = { seed, keepAgents, only, changes, ways, logs, deadtime, delay, ...routine };
+  const common = { seed, keepAgents, only, changes, ways, logs, deadtime, delay, ...machines };
   const [begun, results] = [Date.now(), [] as Result[]];
   let firstRound = options.round;
   for (const [index, mode] of modes.entries()) {
@@ -81,7 +84,7 @@ function checkOptions(): void {
 
 async function main(): Promise<number> {
   checkOptions();
-  const missing = soakMissing(options.routine);
+  const missing = soakMissing();
   if (missing !== undefined) throw new Error(`the soak test ${missing}`);
   const [logs, abort] = [resolve(options.logs), new AbortController()];
   await Deno.mkdir(logs, { recursive: true });

@@ -23,8 +23,10 @@ export interface Settings {
   readonly ways: number;
   /** Plays the fixed plan instead of random rounds, and then proves that each checker can fail. */
   readonly fixed: boolean;
-  /** If set, only routine work happens, on machines with this Debian root and this executable. */
-  readonly routine?: { readonly debian: string; readonly executable: string };
+  /** The root folder from which the machines are installed. */
+  readonly root: string;
+  /** If set, only routine work happens, on machines with this executable. */
+  readonly routine?: { readonly executable: string };
   /** The directory that receives the logs. */
   readonly logs: string;
 }

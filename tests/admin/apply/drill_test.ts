@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import type { StatusDocument } from "../../../src/status/types.ts";
 import { long } from "../../long.ts";
 import { until } from "../../wait.ts";
+import { siteTestOnBothSystems } from "./both_systems.ts";
 import { type Administrator, FILE, interruptedBy, siteTest } from "./site.ts";
 
 /** A web server, and what makes node2 unfit for it. */
@@ -88,7 +89,7 @@ const MISSING_PAGE: Service = {
   status: "200 if os.path.exists('/var/index.html') else 403",
 };
 
-siteTest(
+siteTestOnBothSystems(
   "apply drills a new group, which returns from a node that answers differently",
   async (admin) => {
     await install(admin, [MISSING_PAGE]);

@@ -1,6 +1,7 @@
 /** A running service moves into a cluster with real agents, while a client writes to it. */
 import assert from "node:assert/strict";
 import { long } from "../../long.ts";
+import { siteTestOnBothSystems } from "./both_systems.ts";
 import {
   append,
   assertNothingLost,
@@ -23,34 +24,41 @@ async function reboot(admin: Administrator, host: string): Promise<void> {
 }
 
 // Breaks when a write between the first pass and the start in the cluster is lost.
-test("every acknowledged item survives the copy and a power cut of the origin", async (admin) => {
-  await startServer(admin, SIZE_MIB);
-  await append(admin, `${tables(SIZE_MIB)}\ncompare = ["/var/app"]`);
-  await admin.sh("node1", `ln -s ${DATA}/files /var/app`);
-  await admin.sh("node2", "mkdir /var/app /var/app.before-bascule; echo own >/var/app/word");
-  await admin.refuses(/app.before-bascule is in the way/, "--yes --overwrite");
-  await admin.sh("node2", "rmdir /var/app.before-bascule");
-  await admin.refuses(/node2 has its own version of \/var\/app/);
-  await admin.sh("node1", `mkdir -p /var/lib/nfs; printf '${DATA}\\t*(rw)\\n' >/var/lib/nfs/etab`);
-  await admin.refuses(/the NFS server exports \/var\/lib\/app,/);
-  await admin.sh("node1", "rm /var/lib/nfs/etab");
-  const output = await admin.sh(
-    "node1",
-    "bascule apply --yes --no-drill --overwrite --timeout 90s",
-  );
-  const linked = await admin.sh("node2", "readlink /var/app; cat /var/app.before-bascule/word");
-  assert.equal(linked, `${DATA}/files\nown\n`);
-  assert.match(output, /INTERRUPTS app \(systemd:app\)/);
-  assert.match(output, /stays in \S+log.before-bascule and \S+files.before-bascule on node1/);
-  assert.match(output, /Group app runs on node1, and is untested on node2/);
-  assert.equal(await admin.sh("node2", `stat -c '%u %g %a' ${DATA}/files`), "1234 567 2750\n");
-  await awaitWrites(admin);
-  await admin.site.power("node1", false);
-  await assertNothingLost(admin, "node2");
-  assert.equal(await admin.sh("node2", `stat -c '%u %g %a' ${DATA}/files`), "1234 567 2750\n");
-  await admin.site.power("node1", true);
-  await admin.sh("node1", `touch ${DATA}/log/writable; rm ${DATA}/log/writable`);
-});
+siteTestOnBothSystems(
+  "every acknowledged item survives the copy and a power cut of the origin",
+  async (admin) => {
+    await startServer(admin, SIZE_MIB);
+    await append(admin, `${tables(SIZE_MIB)}\ncompare = ["/var/app"]`);
+    await admin.sh("node1", `ln -s ${DATA}/files /var/app`);
+    await admin.sh("node2", "mkdir /var/app /var/app.before-bascule; echo own >/var/app/word");
+    await admin.refuses(/app.before-bascule is in the way/, "--yes --overwrite");
+    await admin.sh("node2", "rmdir /var/app.before-bascule");
+    await admin.refuses(/node2 has its own version of \/var\/app/);
+    await admin.sh(
+      "node1",
+      `mkdir -p /var/lib/nfs; printf '${DATA}\\t*(rw)\\n' >/var/lib/nfs/etab`,
+    );
+    await admin.refuses(/the NFS server exports \/var\/lib\/app,/);
+    await admin.sh("node1", "rm /var/lib/nfs/etab");
+    const output = await admin.sh(
+      "node1",
+      "bascule apply --yes --no-drill --overwrite --timeout 90s",
+    );
+    const linked = await admin.sh("node2", "readlink /var/app; cat /var/app.before-bascule/word");
+    assert.equal(linked, `${DATA}/files\nown\n`);
+    assert.match(output, /INTERRUPTS app \(systemd:app\)/);
+    assert.match(output, /stays in \S+log.before-bascule and \S+files.before-bascule on node1/);
+    assert.match(output, /Group app runs on node1, and is untested on node2/);
+    assert.equal(await admin.sh("node2", `stat -c '%u %g %a' ${DATA}/files`), "1234 567 2750\n");
+    await awaitWrites(admin);
+    await admin.site.power("node1", false);
+    await assertNothingLost(admin, "node2");
+    assert.equal(await admin.sh("node2", `stat -c '%u %g %a' ${DATA}/files`), "1234 567 2750\n");
+    await admin.site.power("node1", true);
+    await admin.sh("node1", `touch ${DATA}/log/writable; rm ${DATA}/log/writable`);
+  },
+  { programs: PROGRAMS },
+);
 
 // Breaks when the drill begins before the resync, or the end of the command strands the group.
 long(test)("the drill after a copy loses no item, and outlives the command", async (admin) => {

@@ -6,7 +6,7 @@ import { withMachines } from "../../guides/namespaces.ts";
 import { mustRun, type Site } from "../../guides/runner.ts";
 import { testUnless } from "../../needs.ts";
 import { namespacesMissing } from "../../os/namespace.ts";
-import { systemdMissing } from "../../resource/with_systemd.ts";
+import { type System, systemdMissing } from "../../resource/with_systemd.ts";
 
 export const FILE = "/etc/bascule/bascule.toml";
 
@@ -156,14 +156,22 @@ export class Administrator {
   }
 }
 
-/** Defines a test on fresh machines. */
+interface Options {
+  readonly more?: readonly "client"[];
+  /** The further programs that the test uses. */
+  readonly programs?: readonly string[];
+  readonly system?: System;
+}
+
+/** Defines a test on fresh machines, which run Debian 13 by default. */
 export function siteTest(
   name: string,
   body: (admin: Administrator) => Promise<void>,
-  { more = [], programs = [] }: { more?: "client"[]; programs?: string[] } = {},
+  { more = [], programs = [], system }: Options = {},
 ): void {
   const reason = namespacesMissing([
     "cc",
+    "debootstrap",
     "systemctl",
     "ssh",
     "sshd",
@@ -175,6 +183,10 @@ export function siteTest(
     reason ?? (systemdMissing || undefined),
     name,
     () =>
-      withMachines(["node1", "node2", "witness", ...more], (site) => body(new Administrator(site))),
+      withMachines(
+        ["node1", "node2", "witness", ...more],
+        (site) => body(new Administrator(site)),
+        system,
+      ),
   );
 }

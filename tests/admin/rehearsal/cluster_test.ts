@@ -4,6 +4,7 @@ import { destroyCgroup, makeCgroup } from "../../../src/os/process/cgroup.ts";
 import { basculeExecutable } from "../../executable.ts";
 import { long } from "../../long.ts";
 import { skippedFor, whyNot } from "../../needs.ts";
+import { rootOf } from "../../resource/with_systemd.ts";
 import { soakMissing } from "../../soak/launch.ts";
 
 /** The root of a machine is an overlay already, and the kernel stacks only two. */
@@ -12,15 +13,17 @@ const PROBE = [
   "user namespaces, and a root file system that is not an overlay",
 ] as const;
 
-const testWith = (...programs: string[]) =>
-  skippedFor(soakMissing() ?? whyNot(["nginx", "pgrep", ...programs], PROBE));
+const DATABASES =
+  "openssh-server,e2fsprogs,openssl,python3,nginx,redis-server,postgresql,mariadb-server";
 
-async function play(...services: string[]): Promise<void> {
+const test = skippedFor(soakMissing() ?? whyNot(["nginx", "pgrep"], PROBE));
+
+async function play(root: string, ...services: string[]): Promise<void> {
   await basculeExecutable();
   const cgroup = makeCgroup(`machines-${crypto.randomUUID().slice(0, 8)}`).directory;
   const scratch = await Deno.makeTempDir({ prefix: "bsc-" });
   try {
-    const scenario = [`${import.meta.dirname}/scenario.ts`, cgroup, ...services];
+    const scenario = [`${import.meta.dirname}/scenario.ts`, cgroup, root, ...services];
     const args = ["--net", "--mount", Deno.execPath(), "run", "-A", ...scenario];
     const command = new Deno.Command("unshare", { args, env: { TMPDIR: scratch }, stdin: "null" });
     assert.ok((await command.spawn().status).success, "the scenario has failed: see its output");
@@ -31,12 +34,18 @@ async function play(...services: string[]): Promise<void> {
 }
 
 // Breaks when a rehearsal misses a fault, leaves a trace, or disturbs a failover.
-testWith()(
+test(
   "a rehearsal finds faults, changes nothing, and ends at a failover",
-  () => play("redis", "nginx"),
+  async () => play(await rootOf("Debian 13"), "redis", "nginx"),
 );
 
-long(testWith("psql", "mariadbd"))(
+long(test)("rehearsals work on the system of this machine", () => play("/", "redis", "nginx"));
+
+long(test)(
   "rehearsals find three faults in each of four services, and follow a schedule",
-  () => play("redis", "nginx", "postgresql", "mysql"),
+  async () => {
+    // The databases have a root of their own, so that CI does not download them.
+    const root = await rootOf("Debian 13", DATABASES);
+    await play(root, "redis", "nginx", "postgresql", "mysql");
+  },
 );

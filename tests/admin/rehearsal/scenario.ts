@@ -1,5 +1,5 @@
 /**
- * scenario.ts CGROUP SERVICE...: rehearses a group on machines with their own systemd. It must run in
+ * scenario.ts CGROUP ROOT SERVICE...: rehearses a group on machines with their own systemd. It must run in
  * a mount namespace of its own. With more than two services, it tries every fault with each of them.
  */
 import assert from "node:assert/strict";
@@ -12,7 +12,7 @@ import { Machine } from "../../soak/machine.ts";
 import { until as poll } from "../../wait.ts";
 import { SERVICES } from "./services.ts";
 
-const [cgroup, ...names] = Deno.args;
+const [cgroup, root, ...names] = Deno.args;
 const services = names.map((name) => ({ name, ...SERVICES[name]! }));
 const isThorough = names.length > 2;
 const SIZE_MIB = isThorough ? 192 : 16;
@@ -62,7 +62,8 @@ function configure(cluster: Cluster): void {
 async function install(machine: Machine): Promise<void> {
   const { host, node } = machine;
   await sh(machine.directory, "mkdir -p etc ../etc ../backups");
-  await host.install();
+  await host.install(root!);
+  host.removeUnits();
   node.enter = host.enter;
   host.device = { volume: "data", bytes: SIZE_MIB << 20, deadtime: LONG_DEADTIME };
   installAgent(machine);
@@ -79,10 +80,11 @@ async function install(machine: Machine): Promise<void> {
     ...services.map(({ unit }) => `system/${unit}*.service`),
     ...isThorough ? ["system-generators/postgresql-generator"] : [],
   ];
-  await sh("/lib/systemd", `cp --parents ${files.join(" ")} ${host.root}/usr/lib/systemd`);
+  await sh(`${root}/lib/systemd`, `cp --parents ${files.join(" ")} ${host.root}/usr/lib/systemd`);
   await machine.powerOn(false);
   const setup = services.map(({ name, user, install }) =>
-    `install -D -m 600 -o ${user} /run/pem /etc/tls/${name}; rm -rf /var/lib/${name}
+    `id ${user} || useradd --system --user-group ${user}
+    install -D -m 600 -o ${user} /run/pem /etc/tls/${name}; rm -rf /var/lib/${name}
     install -d -m 700 -o ${user} /var/lib/${name}; ${install}`
   );
   await on(
@@ -90,9 +92,9 @@ async function install(machine: Machine): Promise<void> {
     `mknod /dev/loop-control c 10 237
     python3 -Sc 'import os; [os.mknod(f"/dev/loop{n}", 0o60600, os.makedev(7, n)) for n in range(256)]'
     cp /bin/sleep /opt/noisyd; systemd-machine-id-setup
-    systemd-tmpfiles --create --prefix=/run/postgresql --prefix=/run/mysqld
     openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=x -keyout - >/run/pem
     ${setup.join("\n")}
+    systemd-tmpfiles --create --prefix=/run/postgresql --prefix=/run/mysqld
     systemctl daemon-reload`,
   );
 }

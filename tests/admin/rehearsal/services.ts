@@ -50,7 +50,8 @@ export const SERVICES: Readonly<Record<string, Service>> = {
     user: "mysql",
     file: "/etc/mysql/mariadb.conf.d/99-test.cnf",
     complaint: /unknown option/,
-    install: `printf '%s\\n' '[mysqld]' innodb_log_file_size=8M ssl_cert=/etc/tls/mysql \\
+    install: `ln -s mariadb.cnf /etc/mysql/my.cnf; touch /etc/mysql/debian.cnf
+      printf '%s\\n' '[mysqld]' innodb_log_file_size=8M ssl_cert=/etc/tls/mysql \\
         ssl_key=/etc/tls/mysql >/etc/mysql/mariadb.conf.d/99-test.cnf
       mariadb-install-db --user=mysql --skip-name-resolve`,
   },

@@ -1,4 +1,5 @@
 /** Debian's Redis with its own unit. Its data are in a file system on a volume with a meta_disk. */
+import { shellQuote } from "../../../src/base/quote.ts";
 import { must } from "../../e2e/network.ts";
 import { sh } from "../../shell.ts";
 import { DatabaseClient } from "../clients.ts";
@@ -30,27 +31,28 @@ const SETTINGS = `dir ${data}
   appendfsync always
   auto-aof-rewrite-min-size 16kb`;
 
-/** Packs the installed package again, so that the test needs no mirror. */
-const REPACK = `mkdir -p package/DEBIAN
+/** Packs the package that is installed in `$root` again, so that the test needs no mirror. */
+const REPACK = `mkdir -p package/DEBIAN; export DPKG_ADMINDIR=$root/var/lib/dpkg
   dpkg-query --listfiles ${unit} | grep -v ^/usr/share | while read -r file; do
-    [ -d "$file" ] || cp -P --parents "$file" package
+    [ -d "$root$file" ] || env -C "$root" cp -P --parents ".$file" "$PWD/package"
   done
   dpkg-query --status ${unit} | grep -Ev '^(Status|Conffiles| )' >package/DEBIAN/control
   for name in conffiles preinst postinst prerm postrm; do
-    cp /var/lib/dpkg/info/${unit}.$name package/DEBIAN/$name
+    cp "$DPKG_ADMINDIR"/info/${unit}.$name package/DEBIAN/$name
   done
   dpkg-deb --build package ${unit}.deb`;
 
 /** A group that mounts a file system, starts a systemd unit and adds an address. */
 export const database: Feature = {
   async configure(site) {
-    await sh(site.directory, REPACK);
+    const { root } = site.settings;
+    await sh(site.directory, `root=${shellQuote(root)}; ${REPACK}`);
     site.clients.push(new DatabaseClient(group, address));
     let table = toml.volumeTable(site, volume, 7040).replace(/\d+KiB/, `${SIZE_KIB}KiB`);
     for (const server of site.servers) {
       const [{ host, disk }, file] = [server, `/usr/lib/systemd/system/${unit}.service`];
       host.device = { volume, bytes: 1024 * SIZE_KIB, deadtime: site.settings.deadtime };
-      host.write(file, Deno.readTextFileSync(file));
+      host.write(file, Deno.readTextFileSync(root + file));
       host.write("/etc/redis/redis.conf", SETTINGS);
       host.edit(`rm -rf ${data}/* /var/log/redis/*`);
       await sh(disk, `head -c ${SIZE_KIB}K /dev/zero >${DATABASE.disk}`);

@@ -41,18 +41,17 @@ export class Host {
     };
   }
 
-  /** Creates the root file system from a Debian root, or from this machine without its units. */
-  async install(debian?: string): Promise<void> {
+  /** Creates the root file system as an overlay of a root folder, which may be `/`. */
+  async install(root: string): Promise<void> {
     await Deno.mkdir(this.#state);
     // dpkg renames directories, which an overlay permits only with redirect_dir. With xino, all
     // files have the device number of their directory, as on a disk.
-    const lower = debian === undefined ? "/" : `${shellLine(debian)},redirect_dir=on,xino=on`;
+    const lower = `${shellLine(root)},redirect_dir=on,xino=on`;
     await sh(
       "/",
       `mount -t tmpfs host ${this.#state}; cd ${this.#state}; mkdir upper work root
       mount -t overlay -o lowerdir=${lower},upperdir=$PWD/upper,workdir=$PWD/work root root`,
     );
-    if (debian === undefined) this.#removeUnits();
     const enter = `read -r init <${this.#state}/init; cd ${this.#cgroup}
       mkdir -p session; echo $$ >session/cgroup.procs; unset TMPDIR
       exec nsenter --target "$init" --mount --pid --net --uts --ipc --cgroup "$@"`;
@@ -99,7 +98,8 @@ export class Host {
     }
   }
 
-  #removeUnits(): void {
+  /** Removes all units, so that the system starts only what a test installs afterwards. */
+  removeUnits(): void {
     this.edit(`rm -rf /etc/systemd/system/* /usr/lib/systemd/system/* /etc/rc?.d/* /etc/fstab
       rm -rf /usr/lib/systemd/system-generators /usr/sbin/policy-rc.d`);
     for (const target of ["sysinit", "basic", "multi-user", "shutdown"]) {

@@ -29,10 +29,10 @@ export async function debianRoot(script: string): Promise<string> {
 }
 
 /** By default, the executable is built from the sources. */
-export async function routineSettings(file?: string): Promise<NonNullable<Settings["routine"]>> {
+export async function routineSettings(file?: string): Promise<Pick<Settings, "root" | "routine">> {
   const executable = await Deno.realPath(file ?? await basculeExecutable());
   return {
-    executable,
-    debian: await debianRoot(`apt-get install -y --no-install-recommends ${SERVICES}`),
+    routine: { executable },
+    root: await debianRoot(`apt-get install -y --no-install-recommends ${SERVICES}`),
   };
 }

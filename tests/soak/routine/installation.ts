@@ -108,13 +108,13 @@ async function installNode(site: Site, machine: Machine): Promise<void> {
 }
 
 /** The clients write the outcomes of their requests to the file `requests` of the site. */
-async function installClient(site: Site, debian: string): Promise<Host> {
+async function installClient(site: Site): Promise<Host> {
   const { directory, cluster: { network }, settings } = site;
   const node = new Node("client", network, INSTALLED);
   const machine = new Machine(node, network, `${site.cgroup}/client`, settings.deadtime);
   const { host } = machine;
   await sh(directory, "mkdir client/etc; : >requests");
-  await host.install(debian);
+  await host.install(settings.root);
   installSshd(machine, `${directory}/sshd_config`);
   configureSystem(site, machine);
   host.write(
@@ -148,16 +148,16 @@ export async function startLoad({ servers }: Site, client: Host): Promise<void> 
  */
 export async function installMachines(site: Site, listen: () => string): Promise<Host> {
   const { directory, machines } = site;
-  const { debian, executable } = site.settings.routine!;
+  const { executable } = site.settings.routine!;
   for (const { node } of machines) node.executable = INSTALLED;
-  await installSystems(site, debian);
+  await installSystems(site);
   await Deno.copyFile(executable, `${directory}/bascule`);
   await Deno.mkdir(`${directory}/backups`);
   const sshd = `${directory}/sshd_config`;
   Deno.writeTextFileSync(sshd, textOf(sshd).replace(/PATH=[^:]*/, "PATH=/usr/local/bin"));
   distribute(site, configuration(site, listen()));
   await Promise.all(machines.map((machine) => installNode(site, machine)));
-  const client = await installClient(site, debian);
+  const client = await installClient(site);
   await startAgents(site);
   return client;
 }
