@@ -212,7 +212,7 @@ function makeFirstRecord(state: ClusterState, register: Register): void {
 function mayBeUnknownToVoter(state: ReadonlyState, register: ReadonlyRegister): boolean {
   const { known } = register;
   const cluster = state.registers.get("cluster")!.known;
-  if (known === null || cluster === null || known.at >= cluster.at) return false;
+  if (known === null || cluster === null || register.confirmedAt >= cluster.at) return false;
   const { record } = known;
   const isOwner = record !== null && "owner" in record && record.owner?.node === state.self.node;
   if (!isOwner || !isFree(state, register)) return false;
