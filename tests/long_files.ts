@@ -16,7 +16,6 @@ export const LONG_FILES: Readonly<Record<string, number>> = {
   "tests/cli/cli_test.ts": 420,
   "tests/cluster/push_test.ts": 470,
   "tests/os/engine_socket_test.ts": 450,
-  "tests/resource/ip_scenarios.ts": 440,
   "tests/sim/seeds.ts": 480,
   "tests/volume/disk_errors_test.ts": 450,
   "tests/volume/harness.ts": 460,

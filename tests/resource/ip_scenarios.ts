@@ -7,19 +7,14 @@
 
 import assert from "node:assert/strict";
 import type { IpResource } from "../../src/config/types.ts";
-import {
-  addAddress,
-  deleteAddress,
-  interfaceByName,
-  listAddresses,
-} from "../../src/os/net/netlink.ts";
+import { addAddress, interfaceByName, listAddresses } from "../../src/os/net/netlink.ts";
 import { sleep } from "../../src/os/process/timers.ts";
 import { findingsOf } from "./checks.ts";
 import { formatIp, formatMac } from "../../src/base/ip.ts";
-import { PacketSocket } from "../../src/os/net/packet.ts";
 import { IpKind } from "../../src/resource/kinds/ip.ts";
 import { sweepLeftovers } from "../../src/resource/sweep.ts";
 import { eventually, never, testContext, TIMES } from "./fixtures.ts";
+import { heard, record, removeAddress, set, where } from "./ip_network.ts";
 import { addressConflict, conflictInSwitchover, holdersOfOneMac } from "./other_machine.ts";
 
 function config(address: string, prefix: number, change: Partial<IpResource> = {}): IpResource {
@@ -33,62 +28,6 @@ function config(address: string, prefix: number, change: Partial<IpResource> = {
     family,
     ...change,
   };
-}
-
-/**
- * Returns an address's interface and remaining lifetime, such as `v0 2`. Empty if the address is
- * absent, or is not on the interface `on`.
- */
-function where(address: string, on?: string): string {
-  const index = on === undefined ? undefined : interfaceByName(on)!.index;
-  const entry = listAddresses().find((candidate) =>
-    candidate.address === address &&
-    (index ?? candidate.interfaceIndex) === candidate.interfaceIndex
-  );
-  if (entry === undefined) return "";
-  const name = ["v0", "v1", "lo"].find((one) =>
-    interfaceByName(one)?.index === entry.interfaceIndex
-  );
-  return `${name} ${entry.validLifetime}`;
-}
-
-/** Sets an address as an administrator does. */
-function set(address: string, prefix: number, on: string): void {
-  addAddress(interfaceByName(on)!.index, address, prefix);
-}
-
-/** Removes an address from all interfaces, as an administrator would. */
-function removeAddress(address: string): void {
-  for (const entry of listAddresses()) {
-    if (entry.address === address) deleteAddress(entry.interfaceIndex, address, entry.prefix);
-  }
-}
-
-/** A record of the cluster's addresses that lasts as long as the test. */
-function record(...addresses: string[]) {
-  const known = new Set(addresses);
-  return { has: (one: string) => known.has(one), add: (one: string) => void known.add(one) };
-}
-
-/**
- * Captures the frames of this EtherType that arrive at v1 while `during` runs. `during` can inspect
- * those received so far.
- */
-async function heard(
-  etherType: number,
-  during: (soFar: () => readonly Uint8Array[]) => Promise<void>,
-): Promise<readonly Uint8Array[]> {
-  using socket = new PacketSocket(interfaceByName("v1")!, etherType);
-  const frames: Uint8Array[] = [];
-  const soFar = () => {
-    for (let frame = socket.receive(); frame !== undefined; frame = socket.receive()) {
-      const isProbe = etherType === 0x0806 && formatIp(frame.subarray(28, 32)) === "0.0.0.0";
-      if (!isProbe) frames.push(frame.slice());
-    }
-    return frames;
-  };
-  await during(soFar);
-  return soFar();
 }
 
 const scenarios: Readonly<Record<string, () => Promise<void>>> = {
@@ -255,6 +194,20 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     assert.equal(where("10.9.0.5"), "");
     lease = true;
     await eventually("the address", () => where("10.9.0.5") !== "");
+    await kind.stop(never(), false);
+  },
+
+  async "a health check waits for an address that cannot be added for a moment"() {
+    const kind = new IpKind(config("fd00:9::5", 64), testContext());
+    const disableIpv6 = (value: string) =>
+      Deno.writeTextFileSync("/proc/sys/net/ipv6/conf/v0/disable_ipv6", value);
+    await kind.start(never());
+    disableIpv6("1");
+    const health = kind.monitor(never());
+    disableIpv6("0");
+    assert.deepEqual(await health, { state: "running" });
+    disableIpv6("1");
+    assert.equal((await kind.monitor(never())).state, "stopped");
     await kind.stop(never(), false);
   },
 

@@ -71,6 +71,7 @@ scenario("existing addresses on the loopback interface are never removed");
 scenario("an address expires after its agent is killed");
 scenario("an address is neither renewed nor announced without a lease");
 scenario("an address is not added until the lease is valid");
+scenario("a health check waits for an address that cannot be added for a moment");
 scenario("a suspension removes an address, and resuming adds and announces it again");
 scenario("an IPv4 address is announced six times, by ARP request and ARP reply");
 scenario("an address is announced again when its interface's MAC address changes");

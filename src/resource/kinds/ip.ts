@@ -33,10 +33,11 @@ const BOOT_SHARE = 1 / 3;
 /** The interval at which a missing interface is polled, in milliseconds. */
 const INTERFACE_PAUSE = 200;
 /**
- * How often a health check adds a missing address. A network manager that reloads removes it several
- * times within milliseconds, which is no reason to restart the group.
+ * How often, and at which interval in milliseconds, a health check tries to add a missing address. A
+ * network manager that reloads removes it several times, and may disable IPv6 for a moment. That is no
+ * reason to restart the group.
  */
-const RESTORE_ATTEMPTS = 5;
+const RESTORE = { attempts: 10, pause: 100 } as const;
 /**
  * With a virtual MAC address, the metric keeps the node's traffic on its own interface. Switches then
  * see that MAC address only in announcements, and would forget it without periodic ones.
@@ -182,9 +183,16 @@ export class IpKind implements ResourceKind {
     });
   }
 
-  monitor(_signal: AbortSignal): Promise<Health> {
+  async monitor(signal: AbortSignal): Promise<Health> {
     // If this waited for a turn, a suspension during an adoption would look like a failure.
-    return Promise.resolve(this.#health());
+    let health = this.#health();
+    if (this.#suspended || this.#keeper === null) return health;
+    for (let attempt = 1; health.state === "stopped" && attempt < RESTORE.attempts; attempt++) {
+      await pause(RESTORE.pause, signal);
+      if (this.#suspended) return { state: "running" };
+      health = this.#health();
+    }
+    return health;
   }
 
   suspend(): void {
@@ -211,10 +219,8 @@ export class IpKind implements ResourceKind {
     }
     if (!on.up) return { state: "failed", reason: `interface ${on.name} is down` };
     const { index, name } = this.#link?.on ?? on;
-    for (let attempt = 0; attempt < RESTORE_ATTEMPTS; attempt++) {
-      if (addressPresent(address, index)) return { state: "running" };
-      this.#keeper.restore();
-    }
+    if (addressPresent(address, index)) return { state: "running" };
+    this.#keeper.restore();
     if (!addressPresent(address, index) && !this.#keeper.awaitsRenewal(this.#context.guard)) {
       return { state: "stopped", reason: `${address} is not on ${name}` };
     }
