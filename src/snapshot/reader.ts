@@ -127,7 +127,8 @@ export class SnapshotReader {
     let result: DiskResult = "good";
     if (slot < 0) {
       const [{ port }, { size }] = [this.#host, snapshot.label];
-      const isShared = () => table.find(chunk, snapshot.serial) < 0;
+      // Writes do not preserve the chunks of a deleted snapshot, so its read proves no damage.
+      const isShared = () => snapshot.state === "ready" && table.find(chunk, snapshot.serial) < 0;
       result = yield* this.#readingDisk(read, size, buffer, !read.heals);
       if (result !== "good" && read.heals && isShared()) {
         yield (next) => port.heal(chunk, next);
