@@ -31,7 +31,10 @@ function isStaying(group: ReadonlyGroup): boolean {
 
 /** Begins each queued stop that no longer has to wait for a handover or a dependent group. */
 export function driveLeaving(state: ClusterState, groups: readonly Group[]): void {
-  for (const group of groups) stopResources(state, group);
+  for (const group of groups) {
+    // A later group may have begun to leave while this one was preparing its switchover.
+    if (group.handover === null || !awaitsLater(groups, group)) stopResources(state, group);
+  }
   if (groups.every(({ pendingStopReason }) => pendingStopReason === null)) return;
   // First queue the other groups that must leave for the same reason. They may not have been
   // reviewed yet, or may still be starting.
@@ -40,13 +43,17 @@ export function driveLeaving(state: ClusterState, groups: readonly Group[]): voi
     const tested = afterTargetTest(state, group, decideWithConstraints(state, group));
     join(state, group, withMigration(state, group, tested));
   }
-  const due = groups.filter(({ pendingStopReason, config: { name } }) =>
-    pendingStopReason !== null &&
-    !groups.some((later) =>
-      later.constraints.earlier.includes(name) && isLeaving(later) && later.phase !== "releasing"
-    )
+  const due = groups.filter((each) =>
+    each.pendingStopReason !== null && !awaitsLater(groups, each)
   );
   for (const group of due) beginStop(state, group, group.pendingStopReason!);
+}
+
+function awaitsLater(groups: readonly ReadonlyGroup[], { config }: ReadonlyGroup): boolean {
+  return groups.some((later) =>
+    later.constraints.earlier.includes(config.name) && isLeaving(later) &&
+    later.phase !== "releasing"
+  );
 }
 
 function join(state: ClusterState, group: Group, decision: Decision): void {
