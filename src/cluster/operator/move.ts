@@ -248,15 +248,17 @@ function whyWorse(
     : null;
   const loss = (to.penalty ?? 0) - (from.penalty ?? 0);
   const lead = (to.reaches ?? 0) - (from.reaches ?? 0) - loss;
-  const failing = lead < 0 && loss > 0 ? group : leader;
-  if (failing !== null) {
-    return `a check of group ${failing} fails on ${to.node}, so the group would move back. Run ` +
-      `"bascule explain ${failing}" for details`;
-  }
-  if (lead < 0) {
+  if (lead < 0 && loss <= 0) {
     return `${to.node} reaches ${to.reaches ?? 0} ping targets of group ${group} and ` +
       `${from.node} reaches ${from.reaches}, so the group would move back. Fix the network of ` +
       `${to.node} first`;
+  }
+  const failing = lead < 0 ? group : leader;
+  if (failing !== null) {
+    const { rating } = factsOf(gatherFacts(state, state.groups.get(failing)!), to.node)!;
+    const what = rating.penalty > 0 ? "a check" : "a ping target";
+    return `${what} of group ${failing} fails on ${to.node}, so the group would move back. Run ` +
+      `"bascule explain ${failing}" for details`;
   }
   return lead === 0 && powerRisk(state, to.node) > powerRisk(state, from.node)
     ? `${to.node} is on battery or has only just regained mains power, so the group stays on ` +

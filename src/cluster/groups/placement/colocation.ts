@@ -125,15 +125,18 @@ export function leaderOf(state: ReadonlyState, group: ReadonlyGroup): ReadonlyGr
   ) ?? group;
 }
 
-/** The first of a placed group's partners, if its checks rate `node` below its best node. */
+/** The first of a placed group's partners, if its checks or pings rate `node` below its best node. */
 export function failingLeader(
   state: ReadonlyState,
   group: ReadonlyGroup,
   node: string,
 ): string | null {
   const input = gatherFacts(state, leaderOf(state, group));
-  const penaltyOn = (name = node) => factsOf(input, name)!.rating.penalty;
-  return penaltyOn(eligibleNodes(input)[0]) < penaltyOn(node) ? input.group.name : null;
+  const [best = node] = eligibleNodes(input);
+  const [there, here] = [factsOf(input, best)!, factsOf(input, node)!];
+  const isWorse = there.rating.penalty < here.rating.penalty ||
+    (there.reaches ?? 0) > (here.reaches ?? Infinity);
+  return isWorse ? input.group.name : null;
 }
 
 /** Whether the group's register has not been read yet. */

@@ -145,7 +145,8 @@ function mayLead(state: ReadonlyState, group: ReadonlyGroup, { to, why }: Decisi
     const place = computePlacement(state, group, { leaves: true, nodes }).get(name);
     return place !== undefined && place !== state.self.node;
   }
-  const isPinned = why.rule !== "check-score" &&
+  // An administrator's move of a partner yields to a better score, as that of the group itself does.
+  const isPinned = why.rule !== "check-score" && why.rule !== "connectivity" &&
     groupsNamed(state, ties.partners).some((each) =>
       each !== group && knownGroup(state, each)?.wanted === state.self.node
     );
