@@ -65,9 +65,10 @@ export async function control({ directory }: Hardware, command: "stop" | "cont")
   throw new Error(`the machine ended before it could ${command}`);
 }
 
-function kernelArguments({ name, cards }: Hardware): string[] {
+function kernelArguments({ name, cards, image }: Hardware): string[] {
   const addresses = cards.map(({ address }) => `lab.address=${address}`);
-  return ["quiet", "panic=1", "net.ifnames=0", `systemd.hostname=${name}`, ...addresses];
+  return ["quiet", "panic=1", "net.ifnames=0", `systemd.hostname=${name}`]
+    .concat(addresses, image.kernelArguments ?? []);
 }
 
 function qemu(hardware: Hardware): string[] {

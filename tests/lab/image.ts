@@ -63,6 +63,7 @@ export interface Image {
   readonly architecture: Architecture;
   /** The command that starts its own User-mode Linux. If absent, the host's is used. */
   readonly userMode?: readonly string[];
+  readonly kernelArguments?: readonly string[];
 }
 
 /** Where the images of a system are cached. Without a system, those of the host's release. */

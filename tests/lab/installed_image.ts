@@ -12,7 +12,10 @@ import { must } from "../e2e/network.ts";
 import { aptOf, type Debian } from "./debian.ts";
 import { cacheOf, guestImage, type Image } from "./image.ts";
 
-const SCRIPT = new URL("guest/install.sh", import.meta.url).pathname;
+/** A security policy that a system enforces. The script of that name in `guest` sets it up. */
+export type Policy = "apparmor" | "selinux";
+
+const scriptOf = (name: string) => new URL(`guest/${name}.sh`, import.meta.url).pathname;
 /** The timeout of the whole build. */
 const TIMEOUT_MS = 45 * 60_000;
 
@@ -20,10 +23,12 @@ const TIMEOUT_MS = 45 * 60_000;
  * Returns the installed image of a release. It is cached and deleted together with the plain image,
  * whose kernel it uses under QEMU.
  */
-export async function installedImage(debian: Debian): Promise<Image> {
+export async function installedImage(debian: Debian, policy?: Policy): Promise<Image> {
   const system = { debian, architecture: "amd64", flavour: "amd64" } as const;
   const plain = await guestImage([], system);
-  const recipe = createHash("sha256").update(await Deno.readFile(SCRIPT)).digest("hex");
+  const variant = policy === undefined ? [] : [policy];
+  const scripts = ["install", ...variant].map((name) => Deno.readTextFileSync(scriptOf(name)));
+  const recipe = createHash("sha256").update(scripts.join("\0")).digest("hex");
   const made = `${dirname(plain.root)}/installed-${recipe.slice(0, 16)}`;
   using lock = await Deno.open(`${cacheOf(system)}/lock`, { write: true });
   await lock.lock(true);
@@ -42,15 +47,14 @@ export async function installedImage(debian: Debian): Promise<Image> {
         "--kill-child",
         "--mount-proc",
       ];
-      await must(
-        [...apt, ...apart, "bash", SCRIPT, debian.codename, folder, `${made}.new`],
-        TIMEOUT_MS,
-      );
+      const install = [scriptOf("install"), debian.codename, folder, `${made}.new`, ...variant];
+      await must([...apt, ...apart, "bash", ...install], TIMEOUT_MS);
       await Deno.rename(`${made}.new`, made);
     } finally {
       await Deno.remove(folder, { recursive: true });
     }
   }
   const userMode = ["env", "--chdir", made, "LD_LIBRARY_PATH=.", "./linux.uml"];
-  return { ...plain, root: `${made}/root.img`, userMode };
+  const kernelArguments = variant.map((name) => `security=${name}`);
+  return { ...plain, root: `${made}/root.img`, userMode, kernelArguments };
 }

@@ -106,8 +106,9 @@ export class Lab {
 
   /** Creates the guests, installs bascule on each, and starts the group. */
   static async create(plan: Plan, emulated: boolean): Promise<Lab> {
-    const image =
-      await (plan.installed ? installedImage(plan.installed) : guestImage(plan.packages));
+    const image = plan.installed
+      ? await installedImage(plan.installed, plan.policy)
+      : await guestImage(plan.packages);
     const executable = await Deno.readFile(await basculeExecutable());
     const namespace = await NetworkNamespace.create();
     const lab = new Lab(plan, await Deno.makeTempDir({ prefix: "bsc-lab-" }), namespace, [
@@ -391,6 +392,10 @@ export class Lab {
       ["mkfs.ext4", "-q", "-O", "^has_journal", "-d", folder, disk, `${size}M`],
       TIMEOUT_MS,
     );
+    if (this.plan.policy === "selinux" && this.plan.unpackaged) {
+      const label = "ea_set bascule security.selinux system_u:object_r:bin_t:s0";
+      await must(["debugfs", "-w", "-R", label, disk]);
+    }
     await Deno.remove(folder, { recursive: true });
     return disk;
   }

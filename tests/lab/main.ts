@@ -33,6 +33,7 @@ import { lifeCycleOn } from "./trials/life_cycle.ts";
 import { MACHINES } from "./trials/machines.ts";
 import { mariadbOn } from "./trials/mariadb.ts";
 import { OCFS2 } from "./trials/ocfs2.ts";
+import { POLICIES } from "./trials/policies.ts";
 import { POWER } from "./trials/power.ts";
 import { RESCUE } from "./trials/rescue.ts";
 import { SNAPSHOTS } from "./trials/snapshots.ts";
@@ -68,6 +69,7 @@ const trialsOn = (debian: Debian) => [
   gfs2AppliedOn(debian),
   serverLifeOn(debian),
   ...guidesOn(debian),
+  ...POLICIES,
 ];
 const NAMES = Map.groupBy(trialsOn(DEBIAN[12]), ({ plan }) => plan.installed !== undefined);
 const namesOf = (installed: boolean) => NAMES.get(installed)!.map(({ name }) => name).join(", ");
@@ -81,16 +83,18 @@ const USAGE =
 function select(names: readonly string[], version?: string): Trial[] {
   const debian = Object.entries(DEBIAN).find(([number]) => number === (version ?? "12"))?.[1];
   if (debian === undefined) throw new TypeError(`there is no image of Debian ${version}`);
-  const all = trialsOn(debian).filter(({ plan }) => version === undefined || plan.installed);
+  const all = trialsOn(debian)
+    .filter(({ plan }) => version === undefined || plan.installed === debian);
   const named = names.map((name) => {
     const trial = all.find((each) => each.name === name);
     if (trial !== undefined) return trial;
     throw new TypeError(`there is no trial ${name}${version ? " on installed systems" : ""}`);
   });
   // Append the Debian codename, so that the ledger keeps separate results for each release.
-  return (named.length > 0 ? named : all).map((trial) =>
-    trial.plan.installed ? { ...trial, name: `${trial.name} (${debian.codename})` } : trial
-  );
+  return (named.length > 0 ? named : all).map((trial) => {
+    const { installed } = trial.plan;
+    return installed ? { ...trial, name: `${trial.name} (${installed.codename})` } : trial;
+  });
 }
 
 function settings() {

@@ -5,6 +5,7 @@
  */
 import { isClusterFileSystem } from "../../src/config/lock_types.ts";
 import type { Debian, System } from "./debian.ts";
+import type { Policy } from "./installed_image.ts";
 
 /** The virtual IP address of group web. */
 export const VIRTUAL_ADDRESS = "10.89.0.10";
@@ -48,6 +49,8 @@ export interface Plan {
   readonly tools?: readonly string[];
   /** Guests are installations of this release by `guest/install.sh`, and `packages` is not used. */
   readonly installed?: Debian;
+  /** The security policy that installed guests enforce. */
+  readonly policy?: Policy;
   /** The witness runs this system under QEMU, whatever the data nodes run. */
   readonly witness?: System;
   /** The second data node runs this system under QEMU. */

@@ -1,19 +1,28 @@
 #!/bin/bash
-# install.sh CODENAME FOLDER OUTPUT: installs that Debian release in FOLDER, from the apt that
-# APT_CONFIG selects. The folder OUTPUT receives its root disk and its User-mode Linux.
+# install.sh CODENAME FOLDER OUTPUT [apparmor|selinux]: installs that Debian release in FOLDER, from
+# the apt that APT_CONFIG selects. The folder OUTPUT receives its root disk and its User-mode Linux.
+# A system with a security policy has only the services that its trials use.
 set -eu -o pipefail
-here=$(dirname "$0") codename=$1 root=$2/root output=$3
+here=$(dirname "$0") codename=$1 root=$2/root output=$3 policy=${4-}
 export DEBIAN_FRONTEND=noninteractive LC_ALL=C.UTF-8
 packages=(
   systemd-sysv dbus libpam-systemd udev lvm2 e2fsprogs
   kmod iproute2 iputils-arping iputils-ping procps psmisc socat busybox-static
   openssh-server curl wget net-tools iptables lsof
-  nginx apache2 postgresql mariadb-server nfs-kernel-server rsync vsftpd bind9 bind9-host
+  nginx mariadb-server rsync bind9 bind9-host
+)
+services=(
+  apache2 postgresql nfs-kernel-server vsftpd
   resource-agents heartbeat podman crun docker.io docker-compose
   haproxy keepalived ipvsadm fence-agents ipmitool openipmi cryptsetup-bin ocfs2-tools gfs2-utils
   libvirt-daemon-system libvirt-clients qemu-system-x86 qemu-utils ovmf swtpm swtpm-tools
 )
-[ "$codename" = bookworm ] || packages+=(systemd-cryptsetup docker-cli)
+[ "$codename" = bookworm ] || services+=(systemd-cryptsetup docker-cli)
+case $policy in
+apparmor) packages+=(apparmor) ;;
+selinux) packages+=(selinux-policy-default policycoreutils selinux-utils firewalld) ;;
+*) packages+=("${services[@]}") ;;
+esac
 command -v debootstrap >/dev/null || { echo "this image needs: apt install debootstrap" >&2 && exit 1; }
 
 cd "$2"
@@ -61,4 +70,5 @@ chroot "$root" systemctl enable lab-commands.service
 # LVM's own units stay, as do udev and logind, because they act on the devices and processes of groups.
 chroot "$root" systemctl enable lvm2-monitor.service lvm2-lvmpolld.socket blk-availability.service dm-event.socket
 chroot "$root" systemctl mask getty.target modprobe@.service
+[ -z "$policy" ] || chroot "$root" bash -eu <"$here/$policy.sh"
 mke2fs -q -F -t ext4 -m 0 -E lazy_itable_init=0 -d "$root" "$output/root.img" "$(($(du -sm "$root" | cut -f 1) + 1024))M"

@@ -1,5 +1,6 @@
 /** The how-to guides, step by step on fresh machines. The witness is also the client. */
 import assert from "node:assert/strict";
+import { basename } from "node:path";
 import { textOf } from "../../../tools/source_tree.ts";
 import { type Change, follow, mustRun, type Site } from "../../guides/runner.ts";
 import { guideText } from "../../guides/steps.ts";
@@ -167,7 +168,7 @@ printf '[Timer]\\nOnCalendar=daily\\n' >analyze.timer`;
 const WITH_JOB: Change = ["bascule add mariadb", "bascule add mariadb analyze.timer"];
 
 /** Breaks when the sandbox cannot mount the volume, or the start gate refuses the rehearsed units. */
-async function rehearsesOnPassiveNode(site: Site): Promise<void> {
+export async function rehearsesOnPassiveNode(site: Site): Promise<void> {
   await mustRun(site, "node1", "bascule rehearse db");
   assert.equal(await mustRun(site, "node1", "pgrep mariadbd || :; losetup --all"), "");
 }
@@ -175,7 +176,8 @@ async function rehearsesOnPassiveNode(site: Site): Promise<void> {
 /** Breaks when a released node boots without a bind mount, and the service finds no data. */
 async function servesAfterRelease(site: Site): Promise<void> {
   // systemd waits for each device of fstab, and udev does not know the lab's name of this one.
-  const rule = 'KERNEL=="ubdc", SYMLINK+="vdc"';
+  const disk = (await mustRun(site, "node2", "readlink -f /dev/vdc")).trim();
+  const rule = `KERNEL=="${basename(disk)}", SYMLINK+="vdc"`;
   await mustRun(
     site,
     "node2",
@@ -187,22 +189,25 @@ async function servesAfterRelease(site: Site): Promise<void> {
   const read = `mariadb -h ${VIRTUAL_ADDRESS} -u app -pchange-me app -e "SELECT state FROM test"`;
   const hasRow = async () => (await site.run("client", read)).stdout.includes("committed");
   assert.ok(await becomes(site.patience, hasRow), "the released node does not serve the row");
-  assert.match(
-    await mustRun(site, "node2", "findmnt -no SOURCE /var/lib/mysql"),
-    /^\/dev\/(ub|v)dc/,
-  );
+  const source = await mustRun(site, "node2", "findmnt --nofsroot -no SOURCE /var/lib/mysql");
+  assert.equal(source, `${disk}\n`);
   await mustRun(site, "node2", "! systemctl is-active bascule");
 }
 
-/** One trial for each procedure. */
-export const guidesOn = (debian: Debian): Trial[] => [
+/** `onNode2` runs ahead of the guide, and `check` after its failover to node2. */
+export const anyServiceOn = (debian: Debian, check = rehearsesOnPassiveNode, onNode2 = ""): Trial =>
   guide(debian, "any-service", SMALL_MARIADB, async (site) => {
     await mustRun(site, "node1", JOB);
+    await mustRun(site, "node2", onNode2);
     await follow(site, guideText("any-service"), [...PLAIN_DISK, WITH_JOB]);
     await jobRunsOnActiveNode(site);
-    await rehearsesOnPassiveNode(site);
+    await check(site);
     await servesAfterRelease(site);
-  }),
+  });
+
+/** One trial for each procedure. */
+export const guidesOn = (debian: Debian): Trial[] => [
+  anyServiceOn(debian),
   guide(
     debian,
     "postgresql",

@@ -39,7 +39,7 @@ export async function prepareSsh(lab: Lab): Promise<void> {
   );
   await lab.everywhere(`set -e; mkdir -p ~/.ssh; echo '${key}' >~/.ssh/authorized_keys
     echo "* $(</etc/ssh/ssh_host_ed25519_key.pub)" >~/.ssh/known_hosts
-    rmdir /srv/ftp; systemctl start ssh`);
+    [ ! -d /srv/ftp ] || rmdir /srv/ftp; systemctl start ssh`);
 }
 
 /** Sets up the prerequisites that the manual assumes: SSH access and a running nginx. */
