@@ -21,6 +21,7 @@ import {
   type NbdDevice,
 } from "../../os/device/nbd_device.ts";
 import { endConnection, hasHungUp, setSendBuffer, socketPair } from "../../os/net/sockets.ts";
+import { copyLabel } from "../../os/disk/attributes.ts";
 import { mountTable } from "../../os/disk/mount_table.ts";
 import { DeviceOwner, indexOf } from "../../disk/device_owner.ts";
 import { loadNbdModule } from "../../resource/host/nbd_module.ts";
@@ -414,6 +415,8 @@ export class KernelDevice {
     }
     if (path === null) return;
     Deno.symlinkSync(path, link);
+    // Under SELinux, confined programs such as e2fsck may follow only links like those in /dev.
+    copyLabel("/dev", link);
     this.#timer = setInterval(() => this.#checkConnection(), POLL_MS);
   }
 

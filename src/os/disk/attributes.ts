@@ -14,6 +14,7 @@ const calls = Deno.dlopen("libc.so.6", {
   lgetxattr: get,
   lgetxattrLater: { ...get, name: "lgetxattr", nonblocking: true },
   fsetxattr: { parameters: ["i32", "buffer", "buffer", "usize", "i32"], result: "i32" },
+  lsetxattr: { parameters: ["buffer", "buffer", "buffer", "usize", "i32"], result: "i32" },
   fremovexattr: { parameters: ["i32", "buffer"], result: "i32" },
 }).symbols;
 
@@ -41,6 +42,13 @@ export function writeAttribute(fd: number, name: string, value: Uint8Array): voi
   if (calls.fsetxattr(fd, cString(name), value.slice(), BigInt(value.length), 0) < 0) {
     throwErrno("fsetxattr", name);
   }
+}
+
+/** Gives a file or link the SELinux label of another, if that has one and the policy permits it. */
+export function copyLabel(from: string, to: string): void {
+  const [name, value] = [cString("security.selinux"), new Uint8Array(4096)];
+  const length = calls.lgetxattr(cString(from), name, value, BigInt(value.length));
+  if (length > 0) calls.lsetxattr(cString(to), name, value, BigInt(length), 0);
 }
 
 /** Removes an attribute of an open file, if it has one. */

@@ -1,8 +1,11 @@
-/** The commands of mounts that differ between util-linux and BusyBox. */
+/** The commands of mounts that differ between systems. */
+import { readTextOrEmpty } from "../../os/best_effort.ts";
+import { selinuxMode } from "../../os/process/selinux.ts";
 import { waitAtMost } from "../../os/process/timers.ts";
 import { childEnvironment, type ResourceContext } from "../kind.ts";
 import { Child } from "../process/child.ts";
 import { fallbackFor, isBusyBox } from "../process/busybox.ts";
+import { locateProgram } from "../process/program.ts";
 import type { ForeignMount } from "../../os/disk/mount_table.ts";
 
 /** The command that removes a mount from another mount namespace. */
@@ -27,6 +30,23 @@ export async function bindCommands(
     ["mount", "--make-rprivate", path],
     ...flags.length > 0 ? [["mount", "-o", `remount,bind,${flags.join(",")}`, source, path]] : [],
   ];
+}
+
+/**
+ * Makes a program run in the agent's SELinux domain. Debian's policy would move mount, blkid and e2fsck
+ * into domains that may not write to the agent's named pipes. Their output would be lost, so blkid
+ * would seem to find no file system.
+ */
+export async function inAgentDomain(
+  command: readonly string[],
+  path: string,
+  read = readTextOrEmpty,
+): Promise<readonly string[]> {
+  if (selinuxMode(read) !== "enforcing") return command;
+  const context = read("/proc/self/attr/current").replace(/[\0\n]+$/, "");
+  const programs = ["runcon", command[0]!].map((program) => locateProgram(program, path));
+  // Callers recognize a missing program by the failure of its start.
+  return await Promise.all(programs).then(() => ["runcon", context, ...command], () => command);
 }
 
 const LAZY_TIMEOUT_MS = 3_000;
