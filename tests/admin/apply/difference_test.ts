@@ -55,6 +55,15 @@ Deno.test("the topmost paths that an installation creates become equal", () => {
   );
 });
 
+Deno.test("the additions to a new AppArmor profile are included, although no package creates them", () => {
+  const files = inEtc("apparmor.d/local/dns apparmor.d/local/other")
+    .map((path) => ({ path, digest: "" }));
+  assert.deepEqual(
+    rootsOf("apparmor.d/ apparmor.d/local/ apparmor.d/other", "apparmor.d/dns", files),
+    inEtc("apparmor.d/dns apparmor.d/local/dns"),
+  );
+});
+
 Deno.test("identity, network, keys and the links that enable units are not included", () => {
   // Breaks when the other node gets the origin's identity, or starts a service at boot.
   const added =

@@ -66,7 +66,19 @@ export function createdRoots(
     instanceFolders.some((folder) => isWithin(path, folder));
   const isOpen = (folder: string): boolean =>
     folder === "/etc" || before.has(folder) || isShared(folder) && isOpen(dirname(folder));
-  return [...after.keys()].filter((path) =>
+  const roots = [...after.keys()].filter((path) =>
     !before.has(path) && isOpen(dirname(path)) && !isLeftOut(path) && !isShared(path)
-  ).sort();
+  );
+  const additions = files.map(({ path }) => path).filter((path) =>
+    !after.has(path) && after.has(dirname(path)) && roots.includes(amendedProfile(path))
+  );
+  return [...roots, ...additions].sort();
+}
+
+/**
+ * The AppArmor profile to which a file adds rules, or else the path itself. Older packages create that
+ * file, but newer ones only include it if it exists.
+ */
+function amendedProfile(path: string): string {
+  return path.replace(/^\/etc\/apparmor\.d\/local\//, "/etc/apparmor.d/");
 }
