@@ -19,7 +19,7 @@ const EXPORT = "nbd+unix:///data?socket=/run/bascule/data.sock";
 const CARRIER_SETTING = "/etc/NetworkManager/conf.d/00-bascule-web.conf";
 /** The long tests in tests/platform use the real program. */
 const IMITATE_NETWORK_MANAGER = `mkdir -p /run/NetworkManager/devices
-printf '#!/bin/sh\\n[ "$2" != reload ] || touch /run/reloaded' >/usr/bin/nmcli; chmod +x /usr/bin/nmcli`;
+printf '#!/bin/sh\\n[ "$2" != reload ] || touch /run/reloaded' >/usr/local/bin/nmcli; chmod +x /usr/local/bin/nmcli`;
 const holders = async (admin: Administrator) =>
   await Promise.all(
     ["node1", "node2"].map(async (host) =>
