@@ -38,7 +38,7 @@ for name in messagebus sshd haproxy redis; do
 done
 [ ! -d etc/redis ] || chroot . sh -ec 'mkdir -p "$@"; chown -R redis: "$@"' sh {etc,var/lib,var/log}/redis
 mkdir -p usr/local/{bin,sbin} usr/lib/ocf/resource.d etc/alternatives mnt opt srv
-ln -sfn /run var/run
+rm -rf var/run && ln -s /run var/run
 cp usr/share/libc-bin/nsswitch.conf etc
 echo '127.0.0.1 localhost' >etc/hosts
 ldconfig -r .
