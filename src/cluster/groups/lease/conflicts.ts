@@ -92,6 +92,24 @@ export function reservationAgainst(state: ReadonlyState, config: Config): Reserv
   const own = [...state.groups.values()].filter(({ phase, config: { name } }) =>
     phase !== "idle" && !state.transition.groups.get(name)?.stops
   );
-  return own.map((group) => conflictingReservation(state, file, group.config.name)).find(Boolean) ??
-    null;
+  const granted = grantedElsewhere(state);
+  return own.map(({ config: { name } }) =>
+    conflictingReservation(state, file, name) ??
+      granted.find((each) => sharedResource(each, file, name) !== undefined)
+  ).find(Boolean) ?? null;
+}
+
+/**
+ * The reservations that the recent grants of the other voters imply. A voter reports only conflicts with
+ * files that are running, and the local voter need not be among those that grant a lease.
+ */
+function grantedElsewhere(state: ReadonlyState): Reservation[] {
+  return [...state.groups.values()].flatMap(({ lease, config: { name: group } }) =>
+    [...lease.seenGrants.values()].flatMap(({ grant: { node }, at }) => {
+      const isRecent = node !== state.self.node && state.now - at < state.timing.deadtime;
+      const file = isRecent ? fileOf(state, node) : null;
+      if (file === null || !Object.hasOwn(file.layout, group)) return [];
+      return [{ group, node, config: file.config, resources: file.layout[group]! }];
+    })
+  );
 }
