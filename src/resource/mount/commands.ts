@@ -4,7 +4,7 @@ import { selinuxMode } from "../../os/process/selinux.ts";
 import { waitAtMost } from "../../os/process/timers.ts";
 import { childEnvironment, type ResourceContext } from "../kind.ts";
 import { Child } from "../process/child.ts";
-import { fallbackFor, isBusyBox } from "../process/busybox.ts";
+import { fallbackFor, isBusyBox, systemPath } from "../process/busybox.ts";
 import { locateProgram } from "../process/program.ts";
 import type { ForeignMount } from "../../os/disk/mount_table.ts";
 
@@ -34,17 +34,16 @@ export async function bindCommands(
 
 /**
  * Makes a program run in the agent's SELinux domain. Debian's policy would move mount, blkid and e2fsck
- * into domains that may not write to the agent's named pipes. Their output would be lost, so blkid
- * would seem to find no file system.
+ * into domains that may neither write to the agent's named pipes nor mount on a service's directory.
+ * Without its output, blkid would seem to find no file system.
  */
 export async function inAgentDomain(
   command: readonly string[],
-  path: string,
   read = readTextOrEmpty,
 ): Promise<readonly string[]> {
   if (selinuxMode(read) !== "enforcing") return command;
   const context = read("/proc/self/attr/current").replace(/[\0\n]+$/, "");
-  const programs = ["runcon", command[0]!].map((program) => locateProgram(program, path));
+  const programs = ["runcon", command[0]!].map((program) => locateProgram(program, systemPath()));
   // Callers recognize a missing program by the failure of its start.
   return await Promise.all(programs).then(() => ["runcon", context, ...command], () => command);
 }

@@ -2,7 +2,7 @@
 import { errorMessage } from "../../base/errors.ts";
 import { isClusterFileSystem } from "../../config/lock_types.ts";
 import type { MountResource } from "../../config/types.ts";
-import { isBusyBox, systemPath } from "../process/busybox.ts";
+import { isBusyBox } from "../process/busybox.ts";
 import { type CommandResult, runCommand } from "../process/child.ts";
 import { inAgentDomain } from "./commands.ts";
 import {
@@ -212,7 +212,7 @@ export class Mounting {
       // The daemon of a FUSE mount may outlive this agent process, so it needs a persistent output
       // pipe.
       const outlets = outletsOf(this.#context, id);
-      const run = await inAgentDomain(command, systemPath());
+      const run = await inAgentDomain(command);
       const options = { command: run, title: command[0]!, environment, onLine, outlets };
       return await runCommand(options, signal, (child) => this.exited = child.exited);
     } finally {
