@@ -30,9 +30,30 @@ cd /var/cache; file=server.deb; mv mariadb-server_*.deb $file
 echo 'deb [trusted=yes] file:/var/cache ./' >/etc/apt/sources.list
 apt-get -qq update`;
 
-/** What `semanage fcontext` does for a document root, which the quick start requires. */
-const DOCUMENT_ROOT = `echo '/srv(/.*)? system_u:object_r:httpd_sys_content_t:s0' \\
-  >/etc/selinux/default/contexts/files/file_contexts.local; restorecon /srv`;
+/** What the `semanage` command in the prerequisites of the quick start does. */
+const DOCUMENT_ROOT = `set -e
+echo /srv /var/www >/etc/selinux/default/contexts/files/file_contexts.subs
+restorecon /srv; stat -c %C /srv | grep httpd_sys_content_t`;
+
+/**
+ * Sets a boolean at every boot. Debian's policy needs it for the bind mounts in /etc/fstab of a released
+ * node. The cluster's own mounts must work without it.
+ */
+const MOUNT_ANYWHERE = `cat >/etc/systemd/system/lab-mounts.service <<'UNIT'
+[Unit]
+DefaultDependencies=no
+Before=local-fs-pre.target
+Wants=local-fs-pre.target
+
+[Service]
+Type=oneshot
+WorkingDirectory=/sys/fs/selinux
+ExecStart=bash -ec 'echo 1 >booleans/allow_mount_anyfile; echo 1 >commit_pending_bools'
+
+[Install]
+WantedBy=sysinit.target
+UNIT
+systemctl enable lab-mounts.service`;
 
 async function confine(guest: Guest, program: keyof typeof PROFILES): Promise<void> {
   const file = `usr.sbin.${program}`;
@@ -69,12 +90,13 @@ async function servesConfined(lab: Lab, context: RegExp): Promise<void> {
   for (const guest of [lab.a, lab.b]) await guest.must("bascule check --host");
 }
 
-/** Breaks when a rehearsal, whose services are unconfined, claims to have tested everything. */
+/** Breaks when the copy loses its labels, or a rehearsal passes although the policy does not apply to it. */
 async function keepsLabels(site: Site): Promise<void> {
   assert.match(await mustRun(site, "node2", contextOf("mariadb")), /:mysqld_t:/);
   assert.match(await mustRun(site, "node2", "stat -c %C /var/lib/mysql/ibdata1"), /:mysqld_db_t:/);
   const { stdout, stderr } = await site.run("node1", "bascule rehearse db");
-  assert.match(stdout + stderr, /incomplete[^]*SELinux policy/);
+  assert.match(stdout + stderr, /not possible|incomplete[^]*SELinux policy/);
+  await mustRun(site, "node2", MOUNT_ANYWHERE);
 }
 
 /** Breaks when the profile that only node1 had is not copied to node2, or not loaded there. */
