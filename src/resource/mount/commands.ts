@@ -43,9 +43,12 @@ export async function inAgentDomain(
 ): Promise<readonly string[]> {
   if (selinuxMode(read) !== "enforcing") return command;
   const context = read("/proc/self/attr/current").replace(/[\0\n]+$/, "");
-  const programs = ["runcon", command[0]!].map((program) => locateProgram(program, systemPath()));
-  // Callers recognize a missing program by the failure of its start.
-  return await Promise.all(programs).then(() => ["runcon", context, ...command], () => command);
+  try {
+    for (const program of ["runcon", command[0]!]) await locateProgram(program, systemPath());
+  } catch {
+    return command; // Callers recognize a missing program by the failure of its start.
+  }
+  return ["runcon", context, ...command];
 }
 
 const LAZY_TIMEOUT_MS = 3_000;
