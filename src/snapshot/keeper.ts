@@ -59,6 +59,8 @@ export class Keeper implements StoreHost {
   #progress = { at: 0, finished: 0 };
   /** The last progress of the work for which writes are held, and the number of such advances. */
   #advance = { at: 0, work: 0, count: 0 };
+  /** The last advance that restarted the store's time limit, and the state at the previous tick. */
+  #storeAdvance = { at: 0, work: 0, wasHolding: false };
   /**
    * The accumulated delay of writes. It grows while a write is waiting, and shrinks at other times
    * and with each copied chunk.
@@ -254,17 +256,12 @@ export class Keeper implements StoreHost {
   #limitDelays(elapsed: number): void {
     const { gate, store, clock } = this;
     const [patience, advance] = [this.#patience, this.#advance];
-    const work = store.medium.finished + gate.finishedBeforeCuts;
-    if (work !== advance.work && Math.min(gate.heldSince, gate.cutSince) < Infinity) {
-      advance.at = clock;
-      advance.count++;
-    }
-    advance.work = work;
+    this.#noteAdvances();
     const cutFor = clock - gate.cutSince;
     if (Math.min(cutFor, clock - advance.at) > patience / 2 || cutFor > MAX_DELAY_MS / 2) {
       gate.endCut("earlier writes did not finish in time");
     }
-    const stalledSince = Math.max(gate.heldSince, advance.at);
+    const stalledSince = Math.max(gate.heldSince, this.#storeAdvance.at);
     if (clock - stalledSince >= patience) {
       store.fail(`copying to the store made no progress for ${patience / 1000} s`);
     } else if (clock - gate.heldSince >= MAX_DELAY_MS) {
@@ -272,6 +269,27 @@ export class Keeper implements StoreHost {
     }
     this.#limitSlowness(elapsed);
     if (clock >= stalledSince + patience / 4) this.#probeDisk(stalledSince);
+  }
+
+  /**
+   * Only the work that a wait depends on restarts its time limit. A cut depends on the store and on
+   * the earlier writes, and so does a write behind the cut. Once a write is held for the store, other
+   * writes no longer count, because they also finish while the store hangs.
+   */
+  #noteAdvances(): void {
+    const { gate, store: { medium }, clock } = this;
+    const [advance, storeAdvance] = [this.#advance, this.#storeAdvance];
+    const work = medium.advances + gate.finishedBeforeCuts;
+    if (work !== advance.work && Math.min(gate.heldSince, gate.cutSince) < Infinity) {
+      advance.at = clock;
+      advance.count++;
+      if (!storeAdvance.wasHolding || medium.advances !== storeAdvance.work) {
+        storeAdvance.at = clock;
+      }
+    }
+    advance.work = work;
+    storeAdvance.work = medium.advances;
+    storeAdvance.wasHolding = gate.heldSince < Infinity;
   }
 
   /**

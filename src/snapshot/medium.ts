@@ -32,6 +32,7 @@ export class Medium {
   pending = 0;
   /** The number of operations that have finished. */
   finished = 0;
+  #finishedForReaders = 0;
   readonly #io: StoreIo;
   readonly #onError: (why: string) => void;
   #isStopped = false;
@@ -41,6 +42,20 @@ export class Medium {
   constructor(io: StoreIo, onError: (why: string) => void) {
     this.#io = io;
     this.#onError = onError;
+  }
+
+  /** The number of finished operations that may have brought a held write closer to the disk. */
+  get advances(): number {
+    return this.finished - this.#finishedForReaders;
+  }
+
+  /** Marks an operation that only serves a reader of a snapshot, so that it is no advance. */
+  forReader(operation: Step): Step {
+    return (next) =>
+      operation(() => {
+        this.#finishedForReaders++;
+        next();
+      });
   }
 
   /** Abandons all sequences. */

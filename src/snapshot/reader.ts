@@ -104,7 +104,8 @@ export class SnapshotReader {
     const from = isSealed ? start : Math.max(start, read.from);
     const end = isSealed ? stop : Math.min(stop, read.end, size);
     let isGood = true;
-    yield medium.readChunk(chunk, from, end, buffer, () => isGood = false, isRetry);
+    const onError = () => isGood = false;
+    yield medium.forReader(medium.readChunk(chunk, from, end, buffer, onError, isRetry));
     if (!isGood && !isRetry && !isListed) port.readFailed(chunk);
     const damage = port.damageIn(from, end - from);
     if (!isGood || damage === "void" || damage === "mismatched") return "failed";
@@ -138,7 +139,10 @@ export class SnapshotReader {
       // The chunk may have been preserved and overwritten during the read.
       slot = table.find(chunk, snapshot.serial);
     }
-    if (slot >= 0) yield [medium.readSlot(table, slot, buffer), this.#store.checks.finished(chunk)];
+    if (slot >= 0) {
+      const reading = medium.forReader(medium.readSlot(table, slot, buffer));
+      yield [reading, this.#store.checks.finished(chunk)];
+    }
     if (snapshot.state !== "ready") return false;
     if (slot < 0) return result === "good";
     const [data, start] = [medium.buffer(buffer), chunk * CHUNK_BYTES];

@@ -84,6 +84,61 @@ for (const index of [0, 1]) {
   });
 }
 
+/** Work that still finishes while the store hangs. Chunk 1 has already been preserved. */
+const OTHER_WORK: Record<string, (story: Story, index: number, round: number) => void> = {
+  "writes between failing cuts": (story, index, round) => {
+    // The disk finishes each write only when the next cut is already waiting for it.
+    story.world.diskMay = (node) => node !== index;
+    story.begin(1);
+    story.pair.settle(10);
+    story.create(0, `cut${round}`);
+    story.pair.settle(10);
+    story.world.diskMay = () => true;
+  },
+  "reads of a snapshot": (story, index) => story.verify(index, "one", 2 * CHUNK_BLOCKS),
+};
+
+for (const [what, work] of Object.entries(OTHER_WORK)) {
+  for (const index of [0, 1]) {
+    Deno.test(`${what} do not prolong the wait for a hung store on node ${index}`, () => {
+      const story = new Story();
+      story.snapshot("one");
+      story.write(1);
+      story.sites[index]!.store.hangs = true;
+      const write = story.begin(0);
+      const deadline = story.world.now + 1200;
+      story.pair.settle(400);
+      for (let round = 0; story.world.now < deadline; round++) {
+        work(story, index, round);
+        story.pair.settle(100);
+      }
+      assert.equal(write.answered, 0);
+      assert.deepEqual(story.names[index], []);
+    });
+  }
+}
+
+Deno.test("the time that a write spends behind a cut on a slow disk does not fail the store", () => {
+  const story = new Story();
+  const { world, pair } = story;
+  let busyUntil = 0;
+  world.diskMay = (node, what) => {
+    if (node !== 0 || what !== "disk write") return true;
+    if (world.now < busyUntil) return false;
+    busyUntil = world.now + 200;
+    return true;
+  };
+  story.sites[0].store.latency = 50;
+  for (let chunk = 0; chunk < 10; chunk++) story.begin(chunk);
+  pair.settle(20);
+  const result = story.create(0, "one");
+  const write = story.begin(10);
+  pair.settle(1500);
+  assert.equal(result(), undefined);
+  pair.settle(2000);
+  assert.deepEqual([result(), write.answered, story.names], [null, 0, [["one"], ["one"]]]);
+});
+
 /** Returns the time for 300 writes to new chunks, each of which waits for the previous one. */
 function writeInTurn({ world, pair }: Story, primary: number): number {
   const began = world.now;
