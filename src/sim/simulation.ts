@@ -59,6 +59,7 @@ import { Injector, REPAIR_TIME } from "./faults/injector.ts";
 import { drawLastFaults, LAST_FAULTS_TIME } from "./faults/last_faults.ts";
 import {
   Administrator,
+  demoteBlockingPrimary,
   resolveBlockingSplitBrains,
   resolveSplitBrains,
 } from "./faults/administrator.ts";
@@ -298,6 +299,7 @@ function recover(world: World, injector: Injector, volumes: readonly VolumeClien
   const limit = repaired + RECOVERY * options.deadtime;
   waitUntilHealthy(world, limit, () => {
     resolveBlockingSplitBrains(world);
+    demoteBlockingPrimary(world);
     return healthProblem(world);
   });
   const recovery = schedule.now - repaired;

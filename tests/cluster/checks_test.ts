@@ -216,3 +216,26 @@ Deno.test("a colocated group does not draw a group to a second database primary"
   assert.equal(move("app"), null);
   assert.equal(places(world), "a a");
 });
+
+Deno.test("a colocated group stays down rather than draw a group to a second database primary", () => {
+  const stranded = () => {
+    const world = settled(constrained({
+      web: { togetherWith: ["app"], candidates: ["a"] },
+      app: { checks: [{ name: "link", expect: "one" }] },
+    }));
+    fail(world, "a", "link");
+    fail(world, "b");
+    assert.equal(places(world), "- b");
+    fail(world, "a");
+    world.run(30 * DEADTIME);
+    assert.equal(places(world), "- b");
+    assert.match(reason(world, "w"), /a is not the node of group app/);
+    return world;
+  };
+  const demoted = stranded();
+  fail(demoted, "b", "link");
+  assert.equal(places(demoted), "a a");
+  const moved = stranded();
+  assert.equal(execute(moved, "w", { type: "move", group: "app", to: "a" }), null);
+  assert.equal(places(moved), "a a");
+});

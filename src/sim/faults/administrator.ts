@@ -4,6 +4,10 @@
  * is then that the diverged replicas stay apart until one of them is discarded at the end.
  */
 
+import { constraintsOf } from "../../config/constraints/constraints.ts";
+import type { GroupConfig } from "../../config/types.ts";
+import { ownerOf } from "../checks/health.ts";
+import { ROLE } from "../ground/configuration.ts";
 import type { SeededRandom } from "../ground/seeded_random.ts";
 import type { World } from "../world.ts";
 import type { Injector } from "./injector.ts";
@@ -39,6 +43,42 @@ export function resolveBlockingSplitBrains(world: World): void {
   if (!survivors.decided && !copied.some((volume) => survivors.hadSplitBrain(volume))) return;
   survivors.decided = true;
   resolveSplitBrains(world);
+}
+
+/**
+ * Leaves only one primary, as the remedy of `check-passes-twice` advises, if the group that follows
+ * the role keeps a colocated group down. The repair lets the role check pass on every node, and the
+ * cluster must not choose between several primaries, because their data may differ.
+ */
+export function demoteBlockingPrimary(world: World): void {
+  const { file, machines, options: { follower } } = world;
+  const owner = follower === "" ? null : ownerOf(world, follower);
+  const kept = owner && primaryToKeep(file.groups, follower, owner.name);
+  if (!kept) return;
+  for (const { name, sensors } of machines.filter(({ witness }) => !witness)) {
+    if (name === kept || sensors.readings.failing.includes(ROLE.name)) continue;
+    world.say("sim", () => `... ${name} is demoted, so that ${kept} is the only primary`);
+    sensors.set({ failing: [...sensors.readings.failing, ROLE.name] });
+  }
+}
+
+/**
+ * Returns a candidate of all groups that are colocated with `follower`, if one of lower priority may
+ * never run on `node`. Returns undefined in every other case, which the cluster must resolve itself.
+ */
+export function primaryToKeep(
+  groups: readonly GroupConfig[],
+  follower: string,
+  node: string,
+): string | undefined {
+  const { partners, placed } = constraintsOf(groups, follower);
+  const bundle = groups.filter(({ name }) => partners.includes(name));
+  const barred = bundle.filter(({ candidates }) => !candidates.includes(node));
+  const yields = ({ name }: GroupConfig) => placed.indexOf(name) > placed.indexOf(follower);
+  if (!barred.every(yields)) return undefined;
+  return barred[0]?.candidates.find((each) =>
+    bundle.every(({ candidates }) => candidates.includes(each))
+  );
 }
 
 /** An operator who confirms that machines are off, and forces promotions. */
