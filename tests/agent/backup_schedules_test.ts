@@ -9,6 +9,7 @@ import { RestoreSchedule } from "../../src/backup/schedule/restore_schedule.ts";
 import type { RestoreTestSettings } from "../../src/config/backup_types.ts";
 import { readTextOrEmpty } from "../../src/os/best_effort.ts";
 import { pause } from "../../src/os/process/timers.ts";
+import { type CopyMemory, digestOf, placeOf, withSighting } from "../../src/wire/copy_memory.ts";
 import { configOf, SAMPLE } from "../config/sample.ts";
 import { lives, never } from "../resource/fixtures.ts";
 import { until } from "../wait.ts";
@@ -145,3 +146,32 @@ withCommand("a missing backup key is reported until it is installed", NEEDS_KEY,
   Deno.writeTextFileSync(`${node.dir}/key`, "");
   await until("the problem has ended", () => watch.problems.length === 0, { timeout: 30_000 });
 });
+
+const FAILS_ON_CUE = once(`until [ -e cue ]; do sleep 0.05; done; ${ends("failed")}`);
+
+withCommand(
+  "a repository that returned while it was being found missing is checked again",
+  FAILS_ON_CUE,
+  async (node) => {
+    const to = "ssh://vault/data";
+    const config = { ...node.config, volumes: [{ name: "data", backup: { to } }] };
+    const seenBy = (name: string) => ({
+      place: placeOf(config.cluster.name, to),
+      node: digestOf(name),
+      id: 1,
+    });
+    let backup: CopyMemory = { version: 2, seen: [seenBy("a"), seenBy("b")] };
+    const report = () => ({
+      role: "Primary",
+      store: { lineage: "l", copied: { memory: { backup } } },
+    });
+    node.own(new RepositoryWatch({ ...node.parts, context: { config }, report } as never));
+    await until("the first check runs", () => node.runs.length === 1);
+    // Afterwards, the sighting of the other node is the same as before the check.
+    backup = withSighting(backup, { ...seenBy("b"), problem: "missing" })!;
+    backup = withSighting(backup, { ...seenBy("a"), problem: "missing" })!;
+    backup = withSighting(backup, seenBy("b"))!;
+    Deno.writeTextFileSync(`${node.dir}/cue`, "");
+    await until("the second check runs", () => node.runs.length === 2, { timeout: 30_000 });
+  },
+);

@@ -15,11 +15,12 @@ interface Parts {
 export function destinationOf(
   { context: { config }, node, volume, report }: Parts,
   kind: CopyKind,
-): { accepted: number; problem: Sighting["problem"]; others: Sighting[] } {
+): { version: number; accepted: number; problem: Sighting["problem"]; others: Sighting[] } {
   const memory = report()?.store?.copied?.memory?.[kind];
   const to = config.volumes.find(({ name }) => name === volume)?.[kind]?.to;
   const seen = memory && to ? seenAt(memory, placeOf(config.cluster.name, to)) : [];
   const own = seen.find((each) => isSeenBy(each, node));
   const others = seen.filter((each) => each !== own);
-  return { accepted: memory?.accepted ?? 0, problem: own?.problem, others };
+  const { version = 0, accepted = 0 } = memory ?? {};
+  return { version, accepted, problem: own?.problem, others };
 }

@@ -68,7 +68,9 @@ export class RepositoryWatch {
   #news(): string | null {
     const { role, frozen, store } = this.#parts.report() ?? {};
     if (!store?.lineage || (role === "Primary" ? frozen : !store.peer?.remembers)) return null;
-    const { accepted, others } = destinationOf(this.#parts, "backup");
-    return JSON.stringify([store.lineage, accepted, others]);
+    const { version, accepted, problem, others } = destinationOf(this.#parts, "backup");
+    // The other node may have seen the repository vanish and return during one check of this node.
+    // Its sighting is then the same as before, and only the version shows that the problem is stale.
+    return JSON.stringify([store.lineage, accepted, others, problem && version]);
   }
 }
