@@ -99,6 +99,12 @@ export class History {
     return this.#writes[value]?.where;
   }
 
+  /** Whether a machine has received a write that began between two times. */
+  wasWrittenOn(where: string, from: number, to: number): boolean {
+    const last = this.#writes.findLast((write) => write?.where === where && write.began <= to);
+    return last !== undefined && last.began >= from;
+  }
+
   /** Records that a request has succeeded. */
   end(operation: Operation, now: number): void {
     operation.ended = now;

@@ -152,6 +152,7 @@ class GroupWatch {
     const group = groupOn(able, name)!;
     if (world.harms.explainsBan(able, group)) outage.retry = RETRY_TIME / world.options.deadtime;
     if (outage.avoidable < this.#patience + outage.initdead + outage.retry) return false;
+    if (this.#awaitsClient()) return false;
     const shown = view(able.agent!.state, able.now).groups.find((each) => each.name === name)!;
     throw new Violation(
       "P4",
@@ -190,14 +191,38 @@ class GroupWatch {
     const owner = ownerOf(world, name);
     if (owner === null) return `no node runs ${name}`;
     if (isPrimaryGroup(name)) return null;
-    const paused = attachedVolumes(groupOn(owner, name)!).find((volume) =>
+    const paused = this.#pausedVolume(owner);
+    if (paused !== undefined) return `${name} on ${owner.name} gets no answer from ${paused} (V7)`;
+    const [stuck] = this.#unwrittenVolumes(owner);
+    return stuck === undefined ? null : `${name} on ${owner.name} accepts no write to ${stuck}`;
+  }
+
+  #unwrittenVolumes(owner: Machine): string[] {
+    return ownVolumes(groupOn(owner, this.#name)!).filter((volume) =>
+      this.#world.history(volume).lastWrite < this.#placedAt
+    );
+  }
+
+  /**
+   * Whether only a write is missing that no client has tried yet. Clients choose their requests and
+   * their server at random, so they can avoid writing to the owner for a long time.
+   */
+  #awaitsClient(): boolean {
+    const world = this.#world;
+    const owner = ownerOf(world, this.#name);
+    if (owner === null || this.#pausedVolume(owner) !== undefined) return false;
+    const answerableUntil = world.now - STEP * world.options.deadtime;
+    return this.#unwrittenVolumes(owner).every((volume) =>
+      owner.agent!.volumes.get(volume)?.plane?.serving &&
+      !world.history(volume).wasWrittenOn(owner.name, this.#placedAt, answerableUntil)
+    );
+  }
+
+  #pausedVolume(owner: Machine): string | undefined {
+    const world = this.#world;
+    return attachedVolumes(groupOn(owner, this.#name)!).find((volume) =>
       world.sharing.lastAnswer(owner.name, volume) < world.now - 3 * world.options.deadtime
     );
-    if (paused !== undefined) return `${name} on ${owner.name} gets no answer from ${paused} (V7)`;
-    const stuck = ownVolumes(groupOn(owner, name)!).find((volume) =>
-      world.history(volume).lastWrite < this.#placedAt
-    );
-    return stuck === undefined ? null : `${name} on ${owner.name} accepts no write to ${stuck}`;
   }
 }
 
