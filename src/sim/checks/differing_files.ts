@@ -4,6 +4,7 @@
  */
 import { isInstance } from "../../config/constraints/instances.ts";
 import type { Config, GroupConfig } from "../../config/types.ts";
+import type { GroupRecord } from "../../protocol/messages.ts";
 import type { Machine } from "../machine/machine.ts";
 import { areInContact, clusterOf, groupRecordOf } from "./contact.ts";
 import type { Observed } from "./observed.ts";
@@ -40,17 +41,29 @@ function wouldRunTwice(world: Observed, machine: Machine, group: GroupConfig): b
   const overlaps = ({ name, resources }: GroupConfig) =>
     name !== group.name && !(isInstance(name) && isInstance(group.name)) &&
     resources.some(({ id }) => group.resources.some((each) => each.id === id));
-  return world.machines.some((other) =>
-    other !== machine && other.lastRun !== null &&
-    other.lastRun.state.pushed.hash !== machine.agent!.state.pushed.hash &&
-    other.lastRun.state.pushed.groups.filter(overlaps).some(({ name }) => {
-      const { owner, volumes = {} } = groupRecordOf(world, name) ?? {};
-      const sets = Object.values(volumes);
-      return other.runs(name) ||
-        owner?.node === other.name && !areInContact(world, machine, other) && sets.length > 0 &&
-          sets.every(({ upToDate }) => upToDate.length === 1);
-    })
-  );
+  const rivalsIn = ({ hash, groups }: Config) =>
+    hash === machine.agent!.state.pushed.hash ? [] : groups.filter(overlaps);
+  return world.machines.some((other) => {
+    if (other === machine || other.lastRun === null) return false;
+    const last = rivalsIn(other.lastRun.state.pushed);
+    if (last.some(({ name }) => other.runs(name))) return true;
+    if (areInContact(world, machine, other)) return false;
+    // Nobody can know that an unreachable owner has restarted with another file.
+    return last.some(({ name }) => soleOwnerOf(world, name)?.node === other.name) ||
+      [...other.formerFiles].some(([incarnation, file]) =>
+        rivalsIn(file).some(({ name }) => {
+          const owner = soleOwnerOf(world, name);
+          return owner?.node === other.name && owner.incarnation <= incarnation;
+        })
+      );
+  });
+}
+
+/** Returns the owner of a group if it has the only up-to-date replicas, and so needs no lease. */
+function soleOwnerOf(world: Observed, name: string): GroupRecord["owner"] {
+  const { owner = null, volumes = {} } = groupRecordOf(world, name) ?? {};
+  const sets = Object.values(volumes);
+  return sets.length > 0 && sets.every(({ upToDate }) => upToDate.length === 1) ? owner : null;
 }
 
 /** A new group waits for the data nodes that lack it, unless those give up a group for that reason. */

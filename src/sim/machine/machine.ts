@@ -93,6 +93,8 @@ export class Machine {
   agent: Agent | null = null;
   /** The most recent agent process, even if it has ended. */
   lastRun: Agent | null = null;
+  /** By incarnation, the configuration with which each earlier agent process has ended. */
+  readonly formerFiles = new Map<number, Config>();
   /** The current fault rates of this machine's services. */
   readonly ailment: ServiceFaults = { fails: 0, hangs: 0, lies: 0 };
   readonly broken = new Map<string, "start" | "exit">();
@@ -148,6 +150,8 @@ export class Machine {
     this.worker.waiting = [];
     this.main.heldUntil = 0;
     this.worker.heldUntil = 0;
+    const former = this.lastRun?.state;
+    if (former) this.formerFiles.set(former.self.incarnation, former.pushed);
     const agent = this.#newAgent();
     this.agent = this.lastRun = agent;
     this.world.say(this.name, () => `--- agent started (incarnation ${this.incarnation})`);
