@@ -1,7 +1,7 @@
 /** Tests real agents whose preferred replication network becomes slow or lossy. */
 import assert from "node:assert/strict";
-import { sleep } from "../../../src/os/process/timers.ts";
 import { long } from "../../long.ts";
+import { until } from "../../wait.ts";
 import { type Cluster, withCluster } from "../cluster.ts";
 import { blocks, Ledger } from "../ledger.ts";
 import { e2eTest, must } from "../network.ts";
@@ -18,6 +18,12 @@ const FAULTS = {
   ],
   lossy: ["beta", `nft '${DROP}'`, "nft delete table ip t"],
 } as const;
+
+/**
+ * The recovery needs three good trials in a row, which are 20 s apart. A trial that a busy machine
+ * slows down restarts that count, so the limit leaves room for several attempts.
+ */
+const RECOVERY_WAIT = { timeout: 300_000, interval: 200 };
 
 async function problemsOf({ witness }: Cluster): Promise<string> {
   return JSON.stringify((await witness.status())?.health?.problems ?? []);
@@ -44,11 +50,9 @@ for (const [fault, [host, cause, repair]] of Object.entries(FAULTS)) {
         });
         await run(host, repair);
         const logged = alpha.log.length;
-        // The recovery needs three trials, which together last longer than `until` waits.
-        await sleep(30_000);
-        await cluster.until("the link has returned, and the problem has cleared", async () =>
+        await until("the link has returned, and the problem has cleared", async () =>
           /no longer counts as[^]*address 1 of 2/.test(alpha.log.slice(logged)) &&
-          !/replication-/.test(await problemsOf(cluster)));
+          !/replication-/.test(await problemsOf(cluster)), RECOVERY_WAIT);
         assert.equal(alpha.log.match(/no longer counts as (slow|lossy)/g)?.length, 1);
         await ledger.verify(client);
         await client.disconnect();
