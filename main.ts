@@ -16,6 +16,8 @@ if ("WorkerGlobalScope" in globalThis) {
   await import("./src/demo/interactive/parts_main.ts");
 } else if (Deno.args.join(" ") === "--job copy") {
   await (await import("./src/backup/jobs/agent_job.ts")).serveCopy();
+} else if (Deno.args.join(" ") === "--job flush") {
+  await (await import("./src/resource/flush/job.ts")).serveFlushes();
 } else if (Deno.args.join(" ") === "--job inspection") {
   await (await import("./src/admin/host_checks/inspection.ts")).serveInspection();
 } else if (Deno.args.join(" ") === "--job rehearsal") {

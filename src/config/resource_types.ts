@@ -114,6 +114,8 @@ export interface MountResource extends ResourceBase {
    * having errors.
    */
   readonly fsck?: "always" | "never";
+  /** Present if the agent does not flush the file system while it is mounted. */
+  readonly flush?: false;
   /** The file system type. By default, mount(8) detects it. */
   readonly type?: string;
   /** The options that are passed to `mount -o`. */

@@ -92,6 +92,12 @@ export const GROUP_CODES = {
     "A node has not reached another member of a GFS2 file system for 10 seconds, so access to " +
       "files may wait on all nodes.",
   ),
+  // The restart of an agent replaces its flusher, and a copy of data by `apply` may cause this.
+  "flush-behind": warning(
+    { update: "ignores", apply: "ignores", traits: [] },
+    "A mounted file system has not been flushed for 20 seconds, so a failover could lose the files " +
+      "that were written since.",
+  ),
   "resource-unknown": planned(
     { update: "stops", apply: "waits", traits: [] },
     LIMITS.outage,

@@ -10,6 +10,7 @@ import type { GroupRecord } from "../../protocol/messages.ts";
 import { stopTimeOf } from "../../config/constraints/resource_times.ts";
 import type { Config, GroupConfig, ResourceConfig } from "../../config/types.ts";
 import { boottimeMs } from "../../os/clock.ts";
+import { Flusher } from "../../resource/flush/flusher.ts";
 import { GroupRunner } from "../../resource/runner/group_runner.ts";
 import type { GroupGuard } from "../../resource/guard/group_guard.ts";
 import { instanceOf } from "../../resource/process/marked.ts";
@@ -72,6 +73,7 @@ export class Groups {
   /** The last known number of cleanups of every group in the cluster. */
   readonly #cleanups = new Map<string, number>();
   readonly #restarts = new RestartCounts();
+  readonly #flusher = new Flusher();
   readonly #strayWatch: StrayWatch;
   /** Whether the cluster is in maintenance mode. */
   #inMaintenance = false;
@@ -453,6 +455,7 @@ export class Groups {
       storage: this.#storage,
       addressLifetime: Math.ceil(this.#deadtime / 1000),
       addresses: this.addresses,
+      flusher: this.#flusher,
       backingDisks: backingDisksOf(this.#storage.volumes, node),
       leaseHolds: () => (this.#managed.get(group)?.leaseUntil ?? 0) > boottimeMs(),
       leaseEnd: () => this.#managed.get(group)?.leaseUntil ?? 0,

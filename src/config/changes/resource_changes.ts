@@ -68,7 +68,7 @@ export function supervisionOf(
   };
 }
 
-/** The settings of supervision, migration and providers are read at each use, and restart nothing. */
+/** The settings of supervision, migration, flushes and providers are read at each use, and restart nothing. */
 function textOf(resource: ResourceConfig | undefined): string | undefined {
   return resource && canonical({
     ...resource,
@@ -76,6 +76,7 @@ function textOf(resource: ResourceConfig | undefined): string | undefined {
     // A service without health checks is started differently. For example, systemd restarts it.
     isMonitored: resource.monitorInterval > 0 && hasOwnStatus(resource),
     ...(isProvided(resource) && { provider: true }),
+    ...(resource.kind === "mount" && { flush: null }),
     ...(resource.kind === "vm" && { migration: null }),
   });
 }

@@ -9,6 +9,7 @@ import type { Claims } from "../values/claims.ts";
 import { lineReference, type Problems } from "../syntax/problem.ts";
 import {
   absolutePath,
+  boolean,
   choice,
   fail,
   type Field,
@@ -48,6 +49,7 @@ export interface MountContext {
 interface MountSettings {
   readonly volume?: Field<string> | undefined;
   readonly fsck?: MountResource["fsck"] | "auto" | undefined;
+  readonly flush?: boolean | undefined;
   readonly device?: Field<string> | undefined;
   readonly type?: string | undefined;
   readonly options?: string | undefined;
@@ -66,17 +68,20 @@ export function readMount(
   const type = reader.optional("type", fileSystem)?.value;
   const options = reader.optional("options", mountOptions)?.value;
   const fsck = reader.optional("fsck", choice(["auto", "always", "never"]));
+  const flush = reader.optional("flush", boolean);
   const base = readTimes();
   if (path === undefined) return undefined;
   if (bind === undefined && !isBind({ options })) {
-    return mountResource(path, base, { volume, device, type, options, fsck: fsck?.value }, context);
+    const settings = { volume, device, type, options, fsck: fsck?.value, flush: flush?.value };
+    return mountResource(path, base, settings, context);
   }
   const source = bind ?? device;
   if (source === undefined) {
     context.problems.error(path.at, 'this bind mount has no source; add bind = "/srv/…"');
     return undefined;
   }
-  for (const unused of [volume, bind && device, fsck?.value === "always" ? fsck : undefined]) {
+  const check = fsck?.value === "always" ? fsck : undefined;
+  for (const unused of [volume, bind && device, check, flush]) {
     if (unused === undefined) continue;
     context.problems.error(unused.at, "this key does not apply to a bind mount; remove it");
   }
@@ -93,7 +98,7 @@ export function readMount(
 export function mountResource(
   written: Field<string>,
   base: Times,
-  { volume, device, type, options, fsck = "auto" }: MountSettings,
+  { volume, device, type, options, fsck = "auto", flush = true }: MountSettings,
   context: MountContext,
 ): MountResource | undefined {
   const { claims, problems } = context;
@@ -118,6 +123,7 @@ export function mountResource(
     path,
     ...source,
     ...(fsck !== "auto" && { fsck }),
+    ...(!flush && { flush }),
     ...(type !== undefined && { type }),
     ...(options !== undefined && { options }),
   };

@@ -3,7 +3,7 @@
 import type { MountResource } from "../../config/types.ts";
 import { isClaimed } from "../../os/disk/claimed.ts";
 import type { SIGNAL } from "../../os/process/process.ts";
-import { pause, whenAborted } from "../../os/process/timers.ts";
+import { pause, whenAborted, withTimeout } from "../../os/process/timers.ts";
 import { Child, runCommand } from "../process/child.ts";
 import { foreignUnmount, unmountLazily } from "./commands.ts";
 import { type FileUser, holdersOf } from "./file_users.ts";
@@ -11,6 +11,7 @@ import { endFormerCommands } from "./former_commands.ts";
 import { whenThawed } from "./freeze.ts";
 import { childEnvironment } from "../kind.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult, VolumeDevice } from "../kind.ts";
+import { MountFlushes } from "./mount_flushes.ts";
 import { MountHealth } from "./mount_health.ts";
 import { whenNotHeld } from "./mount_hold.ts";
 import { checkMountNeeds, isStillShared, whyOccupied } from "./mount_needs.ts";
@@ -51,6 +52,8 @@ const RETRY = 100;
  * accepts no writes.
  */
 const FROZEN_TIMEOUT_MS = 2_000;
+/** Milliseconds for unmounting a file system whose requests all fail. */
+const RELEASE_TIMEOUT_MS = 30_000;
 const STILL_WRITING = "its data is still being written to the disk";
 
 /**
@@ -65,8 +68,7 @@ export class MountKind implements ResourceKind {
   readonly #context: ResourceContext;
   /** An umount(8) that is still writing cached data to the disk. */
   #unmounting: Child | null = null;
-  /** The sync(1) of `flush`. It keeps the file system busy, and no signal interrupts it. */
-  #flushing: Promise<unknown> | null = null;
+  readonly #flushes: MountFlushes;
   /**
    * Whether this resource has mounted the device or begun to. If so, a stop must end every use of
    * the device by the kernel.
@@ -91,6 +93,7 @@ export class MountKind implements ResourceKind {
     this.#context = context;
     this.mountPoint = new MountPoint(config.path, context);
     this.#health = new MountHealth(config);
+    this.#flushes = new MountFlushes(config, context);
   }
 
   inherit(isInterrupted = false): void {
@@ -172,12 +175,7 @@ export class MountKind implements ResourceKind {
 
   async flush(signal: AbortSignal): Promise<void> {
     const [mount] = await this.#mounts();
-    if (mount?.path !== this.#config.path || signal.aborted) return;
-    const environment = childEnvironment(this.#context, this.#config.id);
-    const sync = { command: ["sync", "-f", mount.path], environment, onLine: () => {} };
-    await (this.#flushing ??= Child.spawn(sync)
-      .then((child) => child.exited.then(() => child.outputEnded()), () => {})
-      .finally(() => this.#flushing = null));
+    if (mount?.path === this.#config.path && !signal.aborted) await this.#flushes.flushNow();
   }
 
   async stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
@@ -187,12 +185,12 @@ export class MountKind implements ResourceKind {
         await endFormerCommands(this.#config.id, this.#context, isMounted, patience, forced);
         this.#isInterrupted = false;
       }
-      if (forced) return await this.#force(patience);
+      if (forced) return await this.#force(patience, signal);
       await whenThawed(this.#config.path, patience);
       const why = await this.#unmount(patience, BUSY_TIMEOUT_MS);
       if (why === null) return { clean: true };
       const hint = signal.aborted ? "increase stop_timeout" : "the disk has stopped responding";
-      const isWriting = this.#unmounting !== null || this.#flushing !== null;
+      const isWriting = this.#unmounting !== null || !this.#flushes.tryEnd();
       throw new Error(`${why}; ${isWriting ? hint : await this.#users()}`);
     }, forced ? undefined : stallTimeoutOf(this.#config, this.#context));
     return { clean: clean && !await isStillShared(this.#config, this.#context, this.#isHeld) };
@@ -289,8 +287,7 @@ export class MountKind implements ResourceKind {
   async #tryUnmount(signal: AbortSignal, all: boolean): Promise<string | null> {
     const { id, device } = this.#config;
     // umount(8) would have to wait for the same data.
-    if (this.#flushing !== null) await Promise.race([this.#flushing, whenAborted(signal)]);
-    if (this.#flushing !== null) return STILL_WRITING;
+    if (!await this.#flushes.end(signal)) return STILL_WRITING;
     if (this.#unmounting === null) {
       const [mount, ...others] = await this.#mounts();
       if (others.length > 0 && !all) {
@@ -356,8 +353,11 @@ export class MountKind implements ResourceKind {
   /**
    * Performs a forced stop. The device stays connected while the lease is valid, so that unsynced
    * data can still be written.
+   *
+   * @param signal is also aborted if the disk has stalled
+   * @param cancelled is aborted only by the caller, who may then leave the device to a successor
    */
-  async #force(signal: AbortSignal): Promise<StopResult> {
+  async #force(signal: AbortSignal, cancelled: AbortSignal): Promise<StopResult> {
     const device = this.#volumeDevice;
     const isFrozen = this.#context.leaseHolds?.() === false;
     const fails = isFrozen && Boolean(device?.path);
@@ -375,7 +375,7 @@ export class MountKind implements ResourceKind {
         // users.
         if (how === null && this.#taken && (await this.#mounts()).length === 0) continue;
         // Do not spare the users for as long as a flush takes.
-        if (how === null && this.#flushing !== null) continue;
+        if (how === null && !this.#flushes.tryEnd()) continue;
         const named = new Set<number>();
         const ends = how !== null &&
           await this.#timed("searching for processes", this.#signalUsers(how, named));
@@ -388,6 +388,10 @@ export class MountKind implements ResourceKind {
         const unmount = this.#unmount(patience, time, how !== null, again);
         if (await this.#timed("umount", unmount) === null) return { clean: !fails };
       }
+      if (!this.#flushes.tryEnd()) {
+        if (cancelled.aborted) throw new Error(STILL_WRITING);
+        if (await this.#endStalledFlush(cancelled)) return { clean: false };
+      }
       if (!isFrozen) await this.#timed("sync", this.#sync(patience));
     } finally {
       cancel?.();
@@ -397,6 +401,18 @@ export class MountKind implements ResourceKind {
     const text = `${this.#config.id} was unmounted lazily. Its last writes may be lost`;
     this.#context.log("warning", text);
     return { clean: false };
+  }
+
+  /** Only the failure of its requests releases such a flush. Returns whether the mount is gone. */
+  async #endStalledFlush(cancelled: AbortSignal): Promise<boolean> {
+    const device = this.#volumeDevice;
+    if (!device?.path) return false;
+    const text = `${this.#config.id}: its disk does not respond. Its last writes may be lost`;
+    this.#context.log("warning", text);
+    await this.#timed("disconnecting its device", device.fail());
+    const unmount = (limit: AbortSignal) => this.#unmount(limit, EXIT_TIMEOUT_MS, true);
+    return await this.#timed("umount", withTimeout(RELEASE_TIMEOUT_MS, unmount, cancelled)) ===
+      null;
   }
 
   /**

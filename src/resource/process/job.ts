@@ -27,7 +27,7 @@ const OUTPUT_TIMEOUT_MS = 200;
 const HARMLESS_VARIABLES = ["TZ", "TZDIR", "LD_LIBRARY_PATH", "HOME", "XDG_CACHE_HOME", "DENO_DIR"];
 
 /** The jobs. `main.ts` has the entry point of each. */
-export type JobRole = "copy" | "inspection" | "rehearsal" | "status";
+export type JobRole = "copy" | "flush" | "inspection" | "rehearsal" | "status";
 
 /** How a job is supervised. */
 export interface Supervision<Progress> {
@@ -97,8 +97,11 @@ export function spawnConfinedJob(role: JobRole, entry?: string): Promise<Deno.Ch
   return spawnJob(role, "--confined", { clearEnv: true, env, cwd: "/" }, entry);
 }
 
-/** The job leads a process group, so that its own children, such as ssh, are killed with it. */
-async function spawnJob(
+/**
+ * Starts a job that the caller supervises. It leads a process group, so that its own children, such as
+ * ssh, are killed with it.
+ */
+export async function spawnJob(
   role: JobRole,
   mode: "--session" | "--confined" = "--session",
   given: Deno.CommandOptions = {},

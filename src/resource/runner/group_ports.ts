@@ -3,6 +3,7 @@
  */
 import type { FailureFacts } from "../../protocol/failure.ts";
 import type { LogEvent } from "../../protocol/messages.ts";
+import type { FlushContext } from "../flush/group_flushes.ts";
 import type { GroupGuard } from "../guard/group_guard.ts";
 import type { ResourceContext, ResourceKind } from "../kind.ts";
 import type { GroupConfig, ResourceConfig } from "../../config/types.ts";
@@ -78,6 +79,7 @@ export type GroupContext =
     "group" | "mounts" | "died" | "epoch" | "guard"
   >
   & ProfileContext
+  & FlushContext
   & {
     readonly guard?: GroupGuard | undefined;
     readonly connections?: ClientConnections | undefined;

@@ -253,6 +253,9 @@ function groupFindings(group: GroupStatus, node: string): Finding[] {
     ...resources.flatMap(({ id, blocked }) =>
       blocked === undefined ? [] : [found("locks-blocked", name, `${id}: ${blocked}`)]
     ),
+    ...resources.flatMap(({ unflushed }) =>
+      unflushed === undefined ? [] : [found("flush-behind", name, unflushed)]
+    ),
     ...resources.flatMap(({ id, doubt }) =>
       doubt === undefined ? [] : [found("resource-unknown", name, `${id}: ${doubt}`)]
     ),

@@ -13,6 +13,7 @@ import {
   failedResources,
   interrupted,
   unconfirmedAddresses,
+  unflushedMounts,
   unknownResources,
 } from "./resource_problems.ts";
 import { guestProblems } from "./guest_problems.ts";
@@ -60,6 +61,7 @@ export function groupProblems(survey: Survey, group: GroupStatus, isExplained: b
       })
     ),
     ...unconfirmedAddresses(survey, group),
+    ...unflushedMounts(survey, group),
     ...blockedLocks(survey, group),
     ...unknownResources(survey, group),
     ...guestProblems(survey, group),

@@ -83,6 +83,24 @@ export function unconfirmedAddresses(survey: Survey, { name }: GroupStatus): Pro
   );
 }
 
+/** Returns a problem for each node on which the flushes of the group's mounts are far behind. */
+export function unflushedMounts(survey: Survey, { name }: GroupStatus): Problem[] {
+  const byNode = Map.groupBy(survey.reports("flush-behind", name), ({ node }) => node);
+  return Array.from(byNode, ([node, reports]) =>
+    problem("flush-behind", "group", name, {
+      at: node,
+      summary: `Written files of group ${name} are not being flushed in time on ${node}`,
+      details: reports.map(({ detail }) => detail),
+      consequence: `If ${node} fails now, recent files are lost unless their programs called fsync`,
+      remedies: [
+        remedy(
+          "Let the flushes catch up",
+          manual(node, 'Reduce the writes, or repair the disk if "dmesg" shows errors'),
+        ),
+      ],
+    }));
+}
+
 /** Returns a problem if the members of a GFS2 file system do not reach each other. */
 export function blockedLocks(survey: Survey, group: GroupStatus): Problem[] {
   const { name } = group;

@@ -65,7 +65,7 @@ export const PUBLIC_FIELDS: Readonly<Record<string, string>> = {
   "groups.evidence": "node at epoch",
   "groups.evidence.mismatch": "epoch found unanswered reference expected output",
   "groups.resources": "id kind state restarts recentRestarts output failure transition doubt " +
-    "misdirected unconfirmed blocked risk riskCause unreplicated",
+    "misdirected unconfirmed blocked unflushed risk riskCause unreplicated",
   "groups.failed": "*",
   "groups.failures": "",
   "groups.failures.*": "cause count againIn retryIn servedFor released reason latest output code",

@@ -1,0 +1,28 @@
+/** The volatile cache of a block device that is identified by MAJOR:MINOR. */
+import { readKernelFile } from "../process/kernel_file.ts";
+import { blockDeviceNumber } from "./mount_table.ts";
+
+const SECTOR = 512;
+
+/** The bytes that were written to a device since it appeared, or 0 if the kernel does not count them. */
+export function writtenBytes(device: string): number {
+  const counters = readKernelFile(`/sys/dev/block/${device}/stat`)?.trim().split(/\s+/);
+  return SECTOR * Number(counters?.[6] ?? 0);
+}
+
+/**
+ * Makes the completed writes of a device durable.
+ *
+ * @param knownPath a path that has led to the device. A container may lack the kernel's name for it.
+ */
+export async function flushDevice(device: string, knownPath: string): Promise<void> {
+  const isKnown = await blockDeviceNumber(knownPath) === device;
+  // Closing a writable device would make udev probe it.
+  using file = await Deno.open(isKnown ? knownPath : kernelPathOf(device));
+  await file.syncData();
+}
+
+function kernelPathOf(device: string): string {
+  const properties = readKernelFile(`/sys/dev/block/${device}/uevent`) ?? "";
+  return `/dev/${/^DEVNAME=(.*)$/m.exec(properties)?.[1] ?? `block/${device}`}`;
+}
