@@ -316,6 +316,11 @@ export const RESOURCE_RULES = {
     "A resource did not start, so the group cannot run on the node.",
     "Fix the cause that the message reports, then run `bascule cleanup GROUP`.",
   ),
+  "start-prolonged": actSoon(
+    "A service may still have been working when its start ended, so its next start gets more time.",
+    "If a recovery of the service can take this long, increase its `start_timeout`. Otherwise check " +
+      "the service's own log.",
+  ),
   "stop-failed": actSoon(
     "A resource did not stop normally and is being stopped by force.",
     "If the resource only needs more time to stop, increase its `stop_timeout`.",

@@ -199,7 +199,7 @@ export interface ResourceKind {
   invocation?(): string;
   /** Whether its `doubt` concerns only a part, so that the `health` test applies to the rest. */
   runsInPart?(): boolean;
-  /** The processes of its systemd units. */
+  /** The processes that systemd or a container engine has started for it. Descendants may be omitted. */
   processes?(): ProcessIdentity[];
   /** Whether systemd gives the start in progress more time than `start_timeout`. */
   isStartExtended?(signal: AbortSignal): Promise<boolean>;
@@ -294,6 +294,11 @@ export interface ResourceContext {
   readonly runtimeDir?: string;
   /** The epoch in which this agent process last started the group, or 0 if it never has. */
   readonly epoch?: () => number;
+  /**
+   * The least milliseconds that a start gets, because an earlier one was still working at its end. No
+   * timeout that the resource applies or passes on may be shorter. See `health/start_time.ts`.
+   */
+  readonly leastStartTime?: () => number;
   /** The group's guard, with which everything that a start leaves running must be registered. */
   readonly guard?: ResourceGuard | undefined;
   readonly migration?: MigrationControl;

@@ -3,7 +3,6 @@ import assert from "node:assert/strict";
 import type { GroupConfig, ResourceConfig } from "../../src/config/types.ts";
 import { holdMount } from "../../src/resource/mount/mount_hold.ts";
 import type { GroupContext } from "../../src/resource/runner/group_ports.ts";
-import { HUNG_STOP_TIME } from "../../src/resource/runner/hang.ts";
 import { isCostlyToStart } from "../../src/resource/runner/retries.ts";
 import { firstToRetry } from "../../src/resource/runner/retry_scope.ts";
 import { Runner } from "../../src/resource/runner/runner.ts";
@@ -110,7 +109,7 @@ Deno.test("after a hang, all services are retried, and the retry lasts until the
   assert.deepEqual(group.pass(2000), [{ type: "started" }]);
 });
 
-Deno.test("a service that hangs again in a retry is still killed soon", () => {
+Deno.test("a service that hangs again in a retry is still killed if it is idle", () => {
   const runner = new Runner([resource("systemd", "web", { ...CHECKED, stopTimeout: 90_000 })]);
   const perform = (now: number, event: RunnerEvent, result: Finished = {}) => {
     const { operation } = runner.step(now, event).find((it) => it.type === "run")!;
@@ -121,8 +120,8 @@ Deno.test("a service that hangs again in a retry is still killed soon", () => {
   perform(1000, RETRY);
   perform(3000, { type: "tick" });
   perform(8000, { type: "tick" }, { caveat: { transition: "it does not answer yet" } });
-  runner.step(8000, { type: "stop", forced: false });
-  assert.equal(runner.wakeAt(), 8000 + HUNG_STOP_TIME);
+  const stop = runner.step(8000, { type: "stop", forced: false }).find((it) => it.type === "run");
+  assert.equal(stop?.ifIdle, "forcedStop");
 });
 
 Deno.test("a failure states whether a retry is cheap, costly, forbidden or needs a new epoch", () => {

@@ -40,6 +40,8 @@ export class Script {
   readonly #runner: Runner;
   readonly #ids: readonly string[];
   readonly #open = new Map<string, number>();
+  /** The stops that the runner wants to force if their service is idle. */
+  readonly #watched = new Set<number>();
   #now = 1000;
 
   constructor(...resources: readonly RunnerResource[]) {
@@ -66,6 +68,12 @@ export class Script {
       unclean,
       ...(failure !== undefined && { failure }),
     });
+  }
+
+  /** The service of a stop such as `web:stop` does no work, which is reported if the runner has asked. */
+  idles(what: string): string {
+    const operation = this.#open.get(what)!;
+    return this.#watched.has(operation) ? this.event({ type: "idle", operation }) : "";
   }
 
   died(id: string): string {
@@ -106,6 +114,7 @@ export class Script {
       case "run": {
         const word = `${this.#ids[effect.resource]}:${effect.action}`;
         this.#open.set(word, effect.operation);
+        if (effect.ifIdle === "forcedStop") this.#watched.add(effect.operation);
         return word;
       }
       case "abort": {

@@ -40,6 +40,8 @@ working("a hung unit is killed after a few seconds, also behind an init script")
 
 const UPGRADE = "the restart or upgrade of a working unit is no failure";
 const EXTENSION = "a unit that extends its own timeout outlasts start_timeout";
-for (const name of [UPGRADE, EXTENSION]) {
+const SAVING = "a silent unit that is saving is not killed, also behind an init script";
+const RECOVERY = "a recovery that outlasts the timeout of the unit or of the resource ends";
+for (const name of [UPGRADE, EXTENSION, SAVING, RECOVERY]) {
   long(systemdTest)(name, ["working_unit_scenarios.ts", name], 60);
 }

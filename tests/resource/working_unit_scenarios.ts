@@ -15,7 +15,14 @@ import { MainProcesses } from "../../src/resource/systemd/main_processes.ts";
 import { showUnit } from "../../src/resource/systemd/systemctl.ts";
 import { unitProcesses } from "../../src/resource/systemd/unit_processes.ts";
 import { isResting } from "../../src/resource/systemd/working_units.ts";
-import { assertRepaired, daemon, patientStop, settings } from "./health/hung_service.ts";
+import {
+  assertRepaired,
+  daemon,
+  patientStop,
+  savingDaemon,
+  settings,
+} from "./health/hung_service.ts";
+import { attemptsUntilUp, recovery } from "./health/recovering_service.ts";
 import { record, stage } from "./runner_stage.ts";
 import { eventually, lives, never, numberIn, testContext, TIMES } from "./fixtures.ts";
 import {
@@ -289,6 +296,30 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
       unit(`${name}.service`, [`ExecStart=${daemon(dir)}`, `ExecStop=${dir}/stop`]);
       const own = type === "lsb" ? { kind: type, script } : { kind: type, unit: `${name}.service` };
       return assertRepaired(dir, { id: name, ...settings(dir), ...own });
+    }));
+  },
+
+  async "a silent unit that is saving is not killed, also behind an init script"() {
+    await Promise.all(TYPES.map(async (type) => {
+      const [name, dir, script] = [`saves-${type}`, `/run/${type}`, `/etc/init.d/saves-${type}`];
+      program(script, `#!/bin/sh\nexec systemctl "$1" ${name}`);
+      unit(`${name}.service`, [`ExecStart=${savingDaemon(dir)}`]);
+      const own = type === "lsb" ? { kind: type, script } : { kind: type, unit: `${name}.service` };
+      await assertRepaired(dir, { id: name, ...settings(dir), ...own });
+      Deno.statSync(`${dir}/saved`);
+    }));
+  },
+
+  async "a recovery that outlasts the timeout of the unit or of the resource ends"() {
+    const limits = [["5s", 60_000], ["infinity", 5000]] as const;
+    await Promise.all(limits.map(async ([own, startTimeout]) => {
+      const dir = `/run/recovers-${own}`;
+      const work = recovery(dir, 7);
+      program(`${dir}/daemon`, `#!/bin/sh\n${work}; systemd-notify --ready; exec sleep 1000`);
+      const lines = ["Type=notify", "NotifyAccess=all", `ExecStart=${dir}/daemon`];
+      const name = `recovers-${own}.service`;
+      const { config } = unit(name, [...lines, `TimeoutStartSec=${own}`], { startTimeout });
+      assert.ok(await attemptsUntilUp(dir, config) > 1);
     }));
   },
 

@@ -12,7 +12,7 @@ import { resolve } from "node:path";
 import { errorMessage } from "../../base/errors.ts";
 import type { ComposeResource } from "../../config/types.ts";
 import { boottimeMs } from "../../os/clock.ts";
-import { isRunning } from "../../os/process/process.ts";
+import { isRunning, type ProcessIdentity } from "../../os/process/process.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import { pause, withTimeout } from "../../os/process/timers.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
@@ -131,6 +131,10 @@ export class ComposeKind implements ResourceKind {
     return { state: containers.some(({ process }) => process) ? "running" : "stopped" };
   }
 
+  processes(): ProcessIdentity[] {
+    return [...this.#record.value?.processes ?? []];
+  }
+
   /** Reads the project, and checks that this node can start it. */
   async #load(signal: AbortSignal): Promise<Loaded> {
     try {
@@ -175,8 +179,9 @@ export class ComposeKind implements ResourceKind {
     await prepareScopes(this.#context, this.#config.id, containers, signal);
     this.#output.begin();
     const attempts = new Map<string, Attempts>();
+    const recoveryEnd = runningMs() + (this.#context.leastStartTime?.() ?? 0);
     for (;;) {
-      const step = nextStep(services, containers, attempts, runningMs());
+      const step = nextStep(services, containers, attempts, runningMs(), recoveryEnd);
       const { start, pending, failed } = step;
       if (failed) throw new Error(await this.#diagnose(failed, signal));
       if (pending.length === 0) return this.#skip(step.skipped);

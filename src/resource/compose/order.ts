@@ -40,16 +40,22 @@ export interface Step<T> {
  */
 const RETRY = { attempts: 30, interval: 1_000, staysUp: 2_000 } as const;
 
-/** The next step of a start. `attempts` has an entry for the id of each container started so far. */
+/**
+ * The next step of a start. `attempts` has an entry for the id of each container started so far. Until
+ * `recoveryEnd`, an unhealthy container may still become healthy.
+ */
 export function nextStep<T extends Member>(
   services: readonly Service[],
   containers: readonly T[],
   attempts: ReadonlyMap<string, Attempts>,
   now: number,
+  recoveryEnd = -Infinity,
 ): Step<T> {
   const all = services.flatMap((service) =>
     containers.filter((each) => each.service === service.name).map((container) => {
-      const phase = phaseOf(service, container, attempts.get(container.id), now);
+      const mayRecover = container.health === "unhealthy" && now < recoveryEnd;
+      const state = mayRecover ? { ...container, health: "starting" } : container;
+      const phase = phaseOf(service, state, attempts.get(container.id), now);
       return { service, container, phase };
     })
   );

@@ -2,17 +2,16 @@
  * Decides what the results of a resource's `health` test mean. A restart or a failover harms a service
  * that is only slow, so each needs more evidence than a report does. Pure.
  */
-import type { Effort } from "../../os/process/effort.ts";
+import type { Efforts } from "../../os/process/effort.ts";
 import type { Caveat } from "../caveat.ts";
+import type { Attempt } from "./start_time.ts";
+import { WorkMeter } from "./work.ts";
 
 /**
  * The milliseconds for which an idle service may fail its tests after a start. With the default
  * interval before the first test, this ends 35 s after the start.
  */
 export const FIRST_ANSWER_TIME = 30_000;
-
-/** The least effort in each millisecond that counts as work. A daemon that only waits needs far less. */
-const WORK: Effort = { processorMs: 0.02, storageBytes: 64 };
 
 /**
  * The result of one test. `excused` is a failure that is no sign of a hang: the service has reacted or
@@ -43,8 +42,8 @@ export interface Circumstances {
   readonly canFailOver: boolean;
   /** Why the group must not fail over again, or null. */
   readonly failoverLimit: string | null;
-  /** The totals of the processes that may still be starting, or null if they tell nothing. */
-  readonly effort: Effort | null;
+  /** The efforts of the processes that may still be starting, or null if they tell nothing. */
+  readonly efforts: Efforts | null;
 }
 
 /**
@@ -63,14 +62,16 @@ export type Reaction =
 export class HealthTally {
   readonly #origin: Origin;
   #hasPassed = false;
-  /** When the failures before the first success began, and since when they have shown no work. */
-  #wait: { readonly since: number; idleSince: number } | undefined;
-  #effort: Effort & { readonly at: number } | null = null;
+  readonly #leastTime: number;
+  /** When the failures before the first success began, and the work that was done since. */
+  #wait: { readonly since: number; readonly meter: WorkMeter } | undefined;
   #passedAt = -Infinity;
   #failures = 0;
 
-  constructor(origin: Origin) {
+  /** @param leastTime the milliseconds for a service that works, if its start timeout is shorter */
+  constructor(origin: Origin, leastTime = 0) {
     this.#origin = origin;
+    this.#leastTime = leastTime;
   }
 
   /** Whether the service has answered since its start. */
@@ -81,6 +82,13 @@ export class HealthTally {
   /** Whether this agent has started the service, and it has not answered since. */
   get hasNeverServed(): boolean {
     return !this.#hasPassed && this.#origin === "started";
+  }
+
+  /** The wait for the first answer, if it is given up now. Null if the service has answered. */
+  failedAttempt(now: number): Attempt | null {
+    if (this.#wait === undefined) return null;
+    const { since, meter } = this.#wait;
+    return { duration: now - since, end: meter.isStillWorking(now) ? "working" : "idle" };
   }
 
   /** Whether a test is needed, if successful ones are to be `interval` milliseconds apart. */
@@ -115,13 +123,10 @@ export class HealthTally {
   }
 
   #mayBeStarting(now: number, facts: Circumstances): boolean {
-    const { began, effort, startTimeout, idleTime } = facts;
-    const [wait, old] = [this.#wait ??= { since: began, idleSince: began }, this.#effort];
-    this.#effort = effort && { ...effort, at: now };
-    const hasGrown = (key: keyof Effort) =>
-      effort === null || old !== null && effort[key] - old[key] > WORK[key] * (now - old.at);
-    if (hasGrown("processorMs") || hasGrown("storageBytes")) wait.idleSince = now;
-    return now - wait.since < startTimeout && now - wait.idleSince < idleTime;
+    const { began, efforts, startTimeout, idleTime } = facts;
+    const { since, meter } = this.#wait ??= { since: began, meter: new WorkMeter(began) };
+    meter.observe(now, efforts);
+    return now - since < Math.max(startTimeout, this.#leastTime) && meter.idleTime(now) < idleTime;
   }
 
   #repair(why: string, facts: Circumstances): Reaction {

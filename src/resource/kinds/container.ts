@@ -76,14 +76,18 @@ export class ContainerKind implements ResourceKind {
   }
 
   async start(signal: AbortSignal): Promise<void> {
-    const { startTimeout } = this.#config;
+    const least = this.#context.leastStartTime?.() ?? 0;
+    const startTimeout = Math.max(this.#config.startTimeout, least);
     const began = runningMs();
     const most = healthWaitOf(this.#config);
     // The runner's deadline includes the wait for the health check, which the engine must not use.
     let state = most === 0
       ? await this.#launch(signal)
       : await withTimeout(startTimeout, (limit) => this.#launch(AbortSignal.any([signal, limit])));
-    const isStarting = () => state.status === "running" && state.health === "starting";
+    // The engine reports a container as unhealthy if its recovery outlasts the retries of its check.
+    const mayRecover = () => state.health === "unhealthy" && runningMs() - began < least;
+    const isStarting = () =>
+      state.status === "running" && (state.health === "starting" || mayRecover());
     const limit = most > 0 && isStarting()
       ? startTimeout + await healthCheckTime(this.#config, signal)
       : Infinity;
@@ -165,6 +169,10 @@ export class ContainerKind implements ResourceKind {
     if (providesEngine(this.#context.before ?? [])) return { state: "stopped" };
     const state = await this.#inspect(signal);
     return { state: isDown(state) ? "stopped" : "running" };
+  }
+
+  processes(): ProcessIdentity[] {
+    return this.#initProcess === undefined ? [] : [this.#initProcess];
   }
 
   #release(): void {

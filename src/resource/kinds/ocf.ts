@@ -186,7 +186,10 @@ export class OcfKind extends ProbingScriptKind {
     signal: AbortSignal,
   ): Promise<{ readonly code: number; readonly reason: string; readonly text: string }> {
     const metadata = await this.#describe(signal);
-    const timeout = this.#timeoutOf(action === "validate-all" ? "start" : action, metadata);
+    const timeout = Math.max(
+      this.#timeoutOf(action === "validate-all" ? "start" : action, metadata),
+      action === "start" ? this.context.leastStartTime?.() ?? 0 : 0,
+    );
     const values = await availableValues(this.#config.parameterFiles, signal);
     const parameters = { ...requiredDefaults(metadata), ...this.#config.parameters, ...values };
     let reason = "";

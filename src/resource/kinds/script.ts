@@ -92,7 +92,8 @@ export abstract class ScriptKind implements ResourceKind {
   }
 
   async start(signal: AbortSignal): Promise<void> {
-    const limit = runningMs() + START_TIMEOUT_SHARE * this.#limits.startTimeout;
+    const time = Math.max(this.#limits.startTimeout, this.context.leastStartTime?.() ?? 0);
+    const limit = runningMs() + START_TIMEOUT_SHARE * time;
     const begun = this.#begun;
     this.#begun = true;
     const { why, refused, isHard, absence } = await this.#try("start", signal);

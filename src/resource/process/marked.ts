@@ -96,6 +96,22 @@ export async function serviceProcesses(
   }
 }
 
+/** The given processes that are still running, and their descendants. */
+export async function withDescendants(
+  roots: readonly ProcessIdentity[],
+): Promise<ProcessIdentity[]> {
+  if (roots.length === 0) return [];
+  const { children } = await survey();
+  return await inTurn(() => {
+    const tree = new Map(roots.filter(isRunning).map((each) => [each.pid, each]));
+    // The loop also visits the members that it adds.
+    for (const pid of tree.keys()) {
+      for (const { identity } of children.get(pid) ?? []) tree.set(identity.pid, identity);
+    }
+    return [...tree.values()];
+  });
+}
+
 /**
  * Kills the marked processes of a resource and their descendants, and returns their pids. Rejects
  * if one survives.

@@ -8,7 +8,7 @@ import {
   type RunnerEffect,
   type Slot,
 } from "./runner_types.ts";
-import { gracefulStopTime } from "./hang.ts";
+import { HUNG_STOPS, IDLE_STOP_TIME } from "./hang.ts";
 import { hasRestartLeft } from "./restart_window.ts";
 import type { Rule } from "../../explanations/rules.ts";
 
@@ -37,7 +37,7 @@ export class EffectCollector {
     const slot = this.#slots[resource]!;
     const { kind, startTimeout: start, stopTimeout: stop, monitorTimeout: monitor } = slot.config;
     const forcedStop = kind === "vm" ? Math.max(stop, GUEST_EXIT_TIME) : stop;
-    const timeout = { start, stop: gracefulStopTime(slot), forcedStop, monitor }[action];
+    const timeout = { start, stop, forcedStop, monitor }[action];
     const id = this.#nextOperation++;
     const operation = { id, action, began: now, deadline: now + timeout, aborted: null };
     if (action === "monitor") {
@@ -48,7 +48,12 @@ export class EffectCollector {
     }
     const left = slot.state === "left";
     const isAtLimit = action === "monitor" && slot.config.healthCheck && !hasRestartLeft(slot, now);
-    const facts = { ...(left && { left }), ...(isAtLimit && { isAtLimit }) };
+    const ifIdle = action === "stop" && slot.isHung && HUNG_STOPS[kind];
+    const facts = {
+      ...(left && { left }),
+      ...(isAtLimit && { isAtLimit }),
+      ...(ifIdle && { ifIdle }),
+    };
     this.#effects.push({ type: "run", operation: id, resource, action, ...facts });
   }
 
@@ -56,6 +61,14 @@ export class EffectCollector {
   extend(id: number, milliseconds: number): void {
     for (const operation of this.#slots.flatMap((slot) => [slot.operation, slot.monitor])) {
       if (operation?.id === id && operation.aborted === null) operation.deadline += milliseconds;
+    }
+  }
+
+  /** Aborts the graceful stop of a hung service that does no work, so that a forced stop follows. */
+  abortIdle(now: number, id: number): void {
+    const reason = `it does not answer, and has done no work for ${IDLE_STOP_TIME / 1000} s`;
+    for (const { operation } of this.#slots) {
+      if (operation?.id === id) this.abort(now, operation, reason);
     }
   }
 

@@ -278,7 +278,7 @@ export class GroupRunner {
 
   /** State of the resources, in order. */
   resources(): ResourceStatus[] {
-    return statusesOf(this.#members, this.#runner, this.evidence);
+    return statusesOf(this.#members, this.#runner, this.evidence, this.#operations.flushes);
   }
 
   /** Whether the group has failed, and is being retried. */
@@ -451,6 +451,7 @@ export class GroupRunner {
           ...contextOf({ ...this.#context, printed }, config, from + nth),
           note: (rule, text) => this.#note("warning", rule, text, from + nth),
           epoch: () => this.#startEpoch,
+          leastStartTime: () => this.#operations.startTimes.least(resource.id, "action"),
           locksBlocked: (isBlocked) => {
             if (isBlocked === this.#isBlocked) return;
             this.#isBlocked = isBlocked;

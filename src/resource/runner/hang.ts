@@ -3,14 +3,17 @@ import { runsPrograms } from "../../config/constraints/kind_traits.ts";
 import type { ResourceConfig } from "../../config/types.ts";
 import type { Slot } from "./runner_types.ts";
 
-/** The milliseconds in which a hung resource may still stop gracefully, before it is killed. */
-export const HUNG_STOP_TIME = 5_000;
+/**
+ * A service may be silent because it is saving its data, so its stop has the whole `stop_timeout`. It is
+ * killed earlier only if it does no work for these milliseconds during that stop.
+ */
+export const IDLE_STOP_TIME = 5_000;
 
 /**
- * How a hung resource is killed after that time. The forced stop of a script would only run the script
- * again, so the processes of its service are killed while its graceful stop continues. The other kinds
- * stop normally: storage would lose data, and a guest or a Compose project consists of many programs,
- * of which the test has shown only one to be hung.
+ * How such an idle service is killed. The forced stop of a script would only run the script again, so
+ * the processes of its service are killed while its graceful stop continues. The other kinds stop
+ * normally: storage would lose data, and a guest or a Compose project consists of many programs, of
+ * which the test has shown only one to be hung.
  */
 export const HUNG_STOPS: Partial<Record<ResourceConfig["kind"], "forcedStop" | "killProcesses">> = {
   systemd: "forcedStop",
@@ -21,12 +24,6 @@ export const HUNG_STOPS: Partial<Record<ResourceConfig["kind"], "forcedStop" | "
   ocf: "killProcesses",
   command: "killProcesses",
 };
-
-/** The timeout of a graceful stop. */
-export function gracefulStopTime({ config: { kind, stopTimeout }, isHung }: Slot): number {
-  const isShort = isHung && HUNG_STOPS[kind] === "forcedStop";
-  return isShort ? Math.min(stopTimeout, HUNG_STOP_TIME) : stopTimeout;
-}
 
 /**
  * The index from which all services before the tested resource restart. Storage stays in place, so

@@ -6,6 +6,7 @@
  * - `health/ask.ts` runs the request or the command of a resource.
  * - `health/traffic.ts` tells a service that is busy with other clients from one that hangs.
  * - `health/tally.ts` decides whether the results justify a restart or a failover.
+ * - `health/work.ts` tells a silent service that works from one that is idle.
  *
  * @module
  */
@@ -13,14 +14,14 @@ import { mountPointOf, runsPrograms } from "../../config/constraints/kind_traits
 import type { HealthConfig } from "../../config/endpoint_types.ts";
 import type { ResourceConfig } from "../../config/types.ts";
 import type { Rule } from "../../explanations/rules.ts";
-import { type Effort, effortOf } from "../../os/process/effort.ts";
-import type { ProcessIdentity } from "../../os/process/process.ts";
-import { waitAtMost } from "../../os/process/timers.ts";
+import type { Efforts } from "../../os/process/effort.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import { childEnvironment, type Member, type ResourceContext, type ResourceKind } from "../kind.ts";
 import { maskSecrets } from "../output_secrets.ts";
-import { processesOf, type Starter } from "../resource_processes.ts";
+import type { Starter } from "../resource_processes.ts";
 import type { Finished } from "./runner_types.ts";
+import { ServiceProbe, SURVEY_TIME } from "./service_probe.ts";
+import type { StartTimes } from "./start_times.ts";
 import { askingTime, askService } from "../health/ask.ts";
 import { ProvenTests } from "../health/proven_tests.ts";
 import { STORAGE_TIME, StorageProbe } from "../health/storage_probe.ts";
@@ -31,9 +32,6 @@ import { FIRST_ANSWER_TIME, HealthTally, type Origin, type Outcome } from "../he
  * group to the other node, and would otherwise move it back whenever a ban expires.
  */
 const FAILOVER_PAUSE = 86_400_000;
-
-/** The milliseconds for finding the processes of the services, and for reading their counters. */
-const SURVEY_TIME = 3000;
 
 /** What the tests need from the group's runner. */
 export interface HealthPorts {
@@ -54,42 +52,38 @@ export class HealthChecks {
   /** When each resource was last started or found running, and when its test last passed. */
   readonly #beganAt = new WeakMap<ResourceKind, number>();
   readonly #passedAt = new WeakMap<ResourceKind, number>();
-  readonly #hung = new WeakSet<ResourceKind>();
+  readonly #startTimes: StartTimes;
   /**
-   * How often each service has not answered after a start. The time for its first answer doubles each
+   * How often each service has stayed silent and idle after a start. Its idle time doubles each
    * time, or one that waits without visible work would never complete a start.
    */
   #silentStarts = new WeakMap<ResourceKind, number>();
   #failedOverAt = -Infinity;
 
-  constructor(ports: HealthPorts) {
+  constructor(ports: HealthPorts, startTimes: StartTimes) {
+    this.#startTimes = startTimes;
     this.#ports = ports;
   }
 
   /** Discards the results of a resource, which then gets time for its first answer again. */
   begin(member: Member, origin: Origin): HealthTally {
-    const tally = new HealthTally(origin);
+    const tally = new HealthTally(origin, this.#startTimes.least(member.config.id, "answer"));
     this.#tallies.set(member.kind, { subject: subjectOf(member), tally });
     this.#beganAt.set(member.kind, runningMs());
     return tally;
   }
 
-  /** Whether the resource has been found hung, and has not answered since. */
-  isHung({ kind }: Member): boolean {
-    return this.#hung.has(kind);
-  }
-
-  /** The visible processes of a running resource. */
-  async processesOf({ config, kind }: Member): Promise<ProcessIdentity[]> {
-    const { instance, guard } = this.#ports.context();
-    const inUnits = kind.processes?.() ?? [];
-    if (instance === undefined) return inUnits;
-    return [...inUnits, ...await processesOf(config.id, { instance, guard }).catch(() => [])];
+  /** Resolves to a mount point of the group that does not complete a write in time, if there is one. */
+  stalledStorage(): Promise<string | undefined> {
+    const own = this.#ports.members().map(({ config }) => config);
+    const all = [...this.#ports.context().providers?.() ?? [], ...own];
+    return this.#storage.stalled(all.flatMap((each) => mountPointOf(each) ?? []));
   }
 
   /** Permits another failover and a prompt repair, because an administrator has cleared the failures. */
   forgetFailures(): void {
     this.#silentStarts = new WeakMap();
+    for (const { config } of this.#ports.members()) this.#startTimes.forget(config.id);
     this.#failedOverAt = -Infinity;
   }
 
@@ -111,17 +105,16 @@ export class HealthChecks {
     extend(askingTime(config) + STORAGE_TIME + SURVEY_TIME);
     const began = runningMs();
     const outcome = await this.#observe(member, test, signal);
-    const effort = outcome.type === "failed" && !tally.hasPassed && !signal.aborted
-      ? await waitAtMost(SURVEY_TIME, this.#effortOfStart(index)) ?? null
+    const efforts = outcome.type === "failed" && !tally.hasPassed && !signal.aborted
+      ? await this.#effortsOfStart(index)
       : null;
     if (signal.aborted) return status;
-    if (outcome.type === "passed") this.#recordPass(member, tally);
-    if (outcome.type !== "failed") this.#hung.delete(kind);
+    if (outcome.type === "passed") this.#recordPass(index, member, tally);
     const silentStarts = this.#silentStarts.get(kind) ?? 0;
     const hasOtherNode = outcome.type !== "failed" || canFailOver?.() !== false;
     const reaction = tally.judge(runningMs(), outcome, {
       began,
-      effort,
+      efforts,
       fall: test.fall,
       startTimeout: config.startTimeout,
       idleTime: FIRST_ANSWER_TIME * 2 ** silentStarts,
@@ -138,16 +131,20 @@ export class HealthChecks {
       return { caveat: { ...status.caveat, ...caveat }, isUrgent };
     }
     if (reaction.action === "failover" && hasOtherNode) this.#failedOverAt = runningMs();
-    this.#hung.add(kind);
-    if (tally.hasNeverServed) this.#silentStarts.set(kind, silentStarts + 1);
+    const attempt = tally.failedAttempt(runningMs());
+    if (attempt !== null) this.#startTimes.record(config, index, "answer", attempt);
+    const wasIdle = tally.hasNeverServed && attempt?.end !== "working";
+    if (wasIdle) this.#silentStarts.set(kind, silentStarts + 1);
     return { failure: reaction.reason, isConfirmed: true, hang: reaction.action };
   }
 
-  #recordPass({ config, kind }: Member, { hasPassed }: HealthTally): void {
+  #recordPass(index: number, { config, kind }: Member, { hasPassed }: HealthTally): void {
     this.#proven.add(testOf(config), this.#ports.context().runtimeDir);
     this.#passedAt.set(kind, runningMs());
-    const wasQuick = runningMs() - this.#beganAt.get(kind)! < FIRST_ANSWER_TIME;
-    if (!hasPassed && wasQuick) this.#silentStarts.delete(kind);
+    if (hasPassed) return;
+    const duration = runningMs() - this.#beganAt.get(kind)!;
+    if (duration < FIRST_ANSWER_TIME) this.#silentStarts.delete(kind);
+    this.#startTimes.record(config, index, "answer", { duration, end: "succeeded" });
   }
 
   #tallyIfDue(member: Member, status: Finished): HealthTally | null {
@@ -173,9 +170,7 @@ export class HealthChecks {
     if (outcome.type === "passed" || signal.aborted) return outcome;
     const reason = maskSecrets(outcome.reason, config);
     if (outcome.type === "excused") return { type: "excused", reason };
-    const stalled = await this.#storage.stalled(
-      [...context.providers?.() ?? [], ...group].flatMap((each) => mountPointOf(each) ?? []),
-    );
+    const stalled = await this.stalledStorage();
     if (stalled) return { type: "excused", reason: `${reason}, and writes to ${stalled} wait` };
     // An administrator may have paused the service, so its failures count only afterwards.
     return { type: this.#ports.inMaintenance() ? "excused" : "failed", reason };
@@ -185,7 +180,7 @@ export class HealthChecks {
    * The tested service may be waiting for an earlier one that has started with it. A service that was
    * already running when the test last passed does other work.
    */
-  async #effortOfStart(tested: number): Promise<Effort | null> {
+  async #effortsOfStart(tested: number): Promise<Efforts | null> {
     const members = this.#ports.members().slice(0, tested + 1);
     const { config, kind } = members[tested]!;
     // A guest may boot for minutes while it is nearly idle.
@@ -194,9 +189,9 @@ export class HealthChecks {
     const starting = members.filter(({ config, kind }, index) =>
       index === tested || runsPrograms(config) && (this.#beganAt.get(kind) ?? 0) > passedAt
     );
-    const found = await Promise.all(starting.map((each) => this.processesOf(each)));
-    if (found.at(-1)!.length === 0) return null;
-    return await effortOf(new Set(found.flat().map(({ pid }) => pid)));
+    const context = this.#ports.context();
+    const found = await Promise.all(starting.map((each) => new ServiceProbe(each, context).read()));
+    return found.at(-1) ? new Map(found.flatMap((each) => [...each?.efforts ?? []])) : null;
   }
 
   #failoverLimit(): string | null {

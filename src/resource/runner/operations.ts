@@ -1,12 +1,17 @@
 /** The operations in progress on one group's resources, and the checks that surround them. */
 import { providesVolume, runsPrograms } from "../../config/constraints/kind_traits.ts";
+import { type FlushContext, GroupFlushes } from "../flush/group_flushes.ts";
 import { MountWatch, type WatchPorts } from "../strays/mount_watch.ts";
 import { PortCopies, type ProfileContext } from "../strays/port_copies.ts";
 import { StartChecks } from "../strays/start_checks.ts";
-import { HUNG_STOPS } from "./hang.ts";
+import { IDLE_STOP_TIME } from "./hang.ts";
 import { HealthChecks, type HealthPorts } from "./health_checks.ts";
 import { perform, type Performer } from "./perform.ts";
 import type { Finished, RunnerEffect, RunnerEvent } from "./runner_types.ts";
+import { ServiceProbe } from "./service_probe.ts";
+import { StartTimes } from "./start_times.ts";
+import { type HungStop, watchStart } from "./work_watch.ts";
+import { killProcess } from "../../os/process/process.ts";
 import { interruptRehearsal } from "../process/rehearsed.ts";
 
 interface Ports
@@ -14,17 +19,21 @@ interface Ports
     Omit<WatchPorts, "note" | "node" | "runtimeDir" | "providers">,
     HealthPorts,
     Pick<Performer, "prerequisites" | "evidence"> {
-  context(): ReturnType<HealthPorts["context"]> & ProfileContext;
+  context(): ReturnType<HealthPorts["context"]> & ProfileContext & FlushContext;
   feed(event: RunnerEvent): void;
   /** See `ClientConnections.beforeStop`. */
   beforeStop(index: number, signal: AbortSignal, extend: Performer["extend"]): Promise<void> | null;
 }
 
+type Run = RunnerEffect & { type: "run" };
+
 /** Carries out the runner's effects `run` and `abort`. */
 export class Operations {
   readonly checks: StartChecks;
   readonly mounts: MountWatch;
+  readonly flushes: GroupFlushes;
   readonly health: HealthChecks;
+  readonly startTimes: StartTimes;
   readonly #ports: Ports;
   readonly #running = new Map<number, AbortController>();
 
@@ -37,13 +46,15 @@ export class Operations {
     const copies = new PortCopies(() => ({ ...ports.context(), guard: undefined }));
     this.checks = new StartChecks({ ...ports, ...place }, copies);
     this.mounts = new MountWatch({ ...ports, ...place });
-    this.health = new HealthChecks(ports);
+    this.flushes = new GroupFlushes(ports);
+    this.startTimes = new StartTimes(ports);
+    this.health = new HealthChecks(ports, this.startTimes);
     this.#ports = ports;
   }
 
   /** Never rejects. `isPartial` is true if only the group's volumes are being started. */
   async run(
-    effect: RunnerEffect & { type: "run" },
+    effect: Run,
     guard: Performer["guard"],
     isPartial: boolean,
   ): Promise<Finished> {
@@ -59,10 +70,10 @@ export class Operations {
     }
     const extend = (milliseconds: number) =>
       this.#ports.feed({ type: "stalled", operation, milliseconds });
+    const isStop = action === "stop" || action === "forcedStop";
     const isAdoption = action === "start" && left === true;
     const isChecked = action === "start" && !left && !isPartial;
-    const killsProcesses = action === "stop" && this.health.isHung(member) &&
-      HUNG_STOPS[config.kind] === "killProcesses";
+    const isWatched = isChecked && runsPrograms(config);
     const performer: Performer = {
       resource: kind,
       config,
@@ -72,16 +83,19 @@ export class Operations {
       onlyAdopts: isAdoption && !providesVolume(config.kind),
       excuse: () => this.#ports.feed({ type: "lost", resources: [resource] }),
       checks: isChecked ? this.checks.before(resource, controller.signal, extend) : null,
-      drain: action === "stop" ? this.#ports.beforeStop(resource, controller.signal, extend) : null,
-      hungProcesses: killsProcesses ? () => this.health.processesOf(member) : undefined,
-      log: (text) => this.#ports.note("stop-failed", text, resource),
+      drain: isStop ? this.#beforeStop(effect, controller.signal, extend) : null,
+      hung: effect.ifIdle && this.#hungStop(effect),
+      leastStartTime: isWatched ? this.startTimes.least(config.id, "action") : 0,
       extend,
     };
+    const act = () => perform(performer, action, controller.signal);
     let result = await this.mounts.around(
       member,
       isAdoption ? "adoption" : action === "forcedStop" ? "stop" : action,
-      () => perform(performer, action, controller.signal),
+      isWatched ? () => this.#learnFrom(act, resource, controller.signal) : act,
     );
+    const isUp = !isStop && result.failure === undefined && !controller.signal.aborted;
+    if (isUp) void this.flushes.begin(member);
     if (action === "start") this.health.begin(member, isAdoption ? "found" : "started");
     if (action === "monitor") {
       result = await this.health.complete(effect, result, controller.signal, extend);
@@ -91,12 +105,55 @@ export class Operations {
     return result;
   }
 
+  #beforeStop(
+    { resource, action }: Run,
+    signal: AbortSignal,
+    extend: Performer["extend"],
+  ): Promise<unknown> | null {
+    const forced = action === "forcedStop";
+    const flush = this.flushes.end(this.#ports.members()[resource]!, signal, forced);
+    const clients = forced ? null : this.#ports.beforeStop(resource, signal, extend);
+    return flush === null ? clients : Promise.all([flush, clients]);
+  }
+
+  async #learnFrom(
+    start: () => Promise<Finished>,
+    index: number,
+    signal: AbortSignal,
+  ): Promise<Finished> {
+    const member = this.#ports.members()[index]!;
+    const probe = new ServiceProbe(member, this.#ports.context());
+    const { result, attempt } = await watchStart(probe, member.config.startTimeout, signal, start);
+    this.startTimes.record(member.config, index, "action", attempt);
+    return result;
+  }
+
+  #hungStop({ operation, resource, ifIdle }: Run): HungStop {
+    const member = this.#ports.members()[resource]!;
+    return {
+      probe: new ServiceProbe(member, this.#ports.context()),
+      // Without a lease the guard freezes the service. Asynchronous I/O waits without the state D.
+      isHeldUp: async () =>
+        this.#ports.context().leaseHolds?.() === false ||
+        await this.health.stalledStorage() !== undefined,
+      idle: (processes) => {
+        if (ifIdle === "forcedStop") return this.#ports.feed({ type: "idle", operation });
+        if (processes.length === 0) return;
+        for (const each of processes) killProcess(each, "SIGKILL");
+        const text = `${member.config.id} does not answer, and has done no work for ` +
+          `${IDLE_STOP_TIME / 1000} s of its stop. It was sent SIGKILL`;
+        this.#ports.note("stop-failed", text, resource);
+      },
+    };
+  }
+
   abort(operation: number, reason: string): void {
     this.#running.get(operation)?.abort(reason);
   }
 
   close(): void {
     this.mounts.close();
+    this.flushes.close();
     for (const controller of this.#running.values()) controller.abort("the agent is shutting down");
   }
 }

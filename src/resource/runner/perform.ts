@@ -3,17 +3,14 @@ import type { Evidence } from "./evidence.ts";
 import { causeOf } from "../../base/causes.ts";
 import { errorMessage } from "../../base/errors.ts";
 import type { ResourceBase } from "../../config/types.ts";
-import { isRunning, killProcess, type ProcessIdentity } from "../../os/process/process.ts";
-import { afterRunning } from "../../os/process/running_time.ts";
-import { waitAtMost } from "../../os/process/timers.ts";
 import type { GroupGuard } from "../guard/group_guard.ts";
 import { startGuarded } from "../guard/guarded_start.ts";
 import type { ResourceKind } from "../kind.ts";
 import type { PrerequisiteWatch } from "../process/prerequisite_watch.ts";
 import { watchStalls } from "../systemd/stalls.ts";
 import { watchExtensions } from "../systemd/start_extension.ts";
-import { HUNG_STOP_TIME } from "./hang.ts";
 import type { Action, Finished } from "./runner_types.ts";
+import { type HungStop, watchHungStop } from "./work_watch.ts";
 import { maskSecrets } from "../output_secrets.ts";
 
 /** A resource, together with the state of its group that an operation needs. */
@@ -28,12 +25,12 @@ export interface Performer {
   readonly onlyAdopts: boolean;
   /** The checks that a start must pass first, if any. */
   readonly checks: Promise<void> | null;
-  /** The clients for which a stop must wait first, if any. */
-  readonly drain?: Promise<void> | null;
-  /** For the stop of a hung script: the processes that are killed if they do not exit soon. */
-  readonly hungProcesses?: (() => Promise<ProcessIdentity[]>) | undefined;
-  /** Reports such a kill. */
-  readonly log?: (text: string) => void;
+  /** The clients and the flush for which a stop must wait first, if any. */
+  readonly drain?: Promise<unknown> | null;
+  /** Set for the graceful stop of a hung service that is killed if it does no work. */
+  readonly hung?: HungStop | undefined;
+  /** See `ResourceContext.leastStartTime`. */
+  readonly leastStartTime: number;
   /** Called when a start may have failed because the group was frozen. */
   readonly excuse: () => void;
   /** Postpones the deadline of the operation. */
@@ -48,7 +45,11 @@ export async function perform(
 ): Promise<Finished> {
   const { resource, config, guard, onlyAdopts, checks, excuse, extend } = performer;
   const { prerequisites: lacks, evidence } = performer;
-  const timeout = action === "start" ? config.startTimeout : config.stopTimeout;
+  const startTime = Math.max(config.startTimeout, performer.leastStartTime);
+  const timeout = action === "start" ? startTime : config.stopTimeout;
+  if (action === "start" && startTime > config.startTimeout) {
+    extend(startTime - config.startTimeout);
+  }
   using _stalls = resource.usesSystemd && action !== "monitor"
     ? watchStalls(timeout, extend)
     : null;
@@ -71,7 +72,7 @@ export async function perform(
       case "forcedStop": {
         if (performer.drain) await performer.drain;
         if (guard) await guard.settled(signal, action === "forcedStop");
-        using _kill = await killLater(performer);
+        using _watch = performer.hung && await watchHungStop(performer.hung, signal);
         const { clean } = await resource.stop(signal, action === "forcedStop");
         return { unclean: !clean };
       }
@@ -85,19 +86,6 @@ export async function perform(
     }
     return { failure: maskSecrets(errorMessage(error), config) };
   }
-}
-
-/** The processes are listed before the stop, so that its script is not among them. */
-async function killLater({ hungProcesses, config, log }: Performer): Promise<Disposable | null> {
-  if (hungProcesses === undefined) return null;
-  const processes = await waitAtMost(HUNG_STOP_TIME, hungProcesses()) ?? [];
-  const cancel = afterRunning(HUNG_STOP_TIME, () => {
-    const left = processes.filter(isRunning);
-    for (const each of left) killProcess(each, "SIGKILL");
-    if (left.length === 0) return;
-    log?.(`${config.id} did not stop within ${HUNG_STOP_TIME / 1000} s, and was sent SIGKILL`);
-  });
-  return { [Symbol.dispose]: cancel };
 }
 
 async function checkHealth(

@@ -158,6 +158,8 @@ export class Runner {
         return this.#handleDied(now, event.resource, event.reason);
       case "stalled":
         return this.#out.extend(event.operation, event.milliseconds);
+      case "idle":
+        return this.#out.abortIdle(now, event.operation);
       case "lost":
         return this.#handleLost(now, event.resources);
     }

@@ -116,6 +116,8 @@ export type RunnerEvent =
   | { readonly type: "lost"; readonly resources: readonly number[] }
   /** The operation needs more time, for example because it has waited for something else. */
   | { readonly type: "stalled"; readonly operation: number; readonly milliseconds: number }
+  /** The service of a stop with `ifIdle: "forcedStop"` does no work. */
+  | { readonly type: "idle"; readonly operation: number }
   | { readonly type: "tick" };
 
 /** The cluster core's order to retry a failed group. See the effect `retry` in `protocol/events.ts`. */
@@ -262,6 +264,8 @@ export type RunnerEffect =
     readonly left?: true;
     /** For a check of a resource with `health`: a failure would not lead to a restart in place. */
     readonly isAtLimit?: true;
+    /** For the graceful stop of a hung service: how it is killed if it does no work (see `hang.ts`). */
+    readonly ifIdle?: "forcedStop" | "killProcesses";
   }
   /** Aborts an operation. A `finished` event must still be delivered for it. */
   | { readonly type: "abort"; readonly operation: number; readonly reason: string }

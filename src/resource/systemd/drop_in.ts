@@ -19,6 +19,8 @@ export interface DropIn {
   readonly mounts?: readonly NeededMount[];
   /** Whether the unit can run /bin/sh. systemd skips every start if a condition cannot be run. */
   readonly hasShell?: boolean;
+  /** Replaces the unit's TimeoutStartSec=, within which a recovery has not ended. */
+  readonly startSeconds?: number | undefined;
 }
 
 /** A mount point, and the file system that must be visible there if that is known. */
@@ -40,7 +42,8 @@ export function startBlockPath(unit: string): string {
 }
 
 /** The content of a drop-in. */
-export function dropInText({ unit, isMonitored, before, mounts = [], hasShell }: DropIn): string {
+export function dropInText(dropIn: DropIn): string {
+  const { unit, isMonitored, before, mounts = [], hasShell, startSeconds } = dropIn;
   const block = startBlockPath("%n");
   const service = [
     "[Service]",
@@ -50,6 +53,7 @@ export function dropInText({ unit, isMonitored, before, mounts = [], hasShell }:
     ...isMonitored
       ? ["Restart=no", "RestartForceExitStatus="]
       : [`ExecCondition=+/usr/bin/test ! -e ${block}`],
+    ...startSeconds === undefined ? [] : [`TimeoutStartSec=${startSeconds}`],
     ...hasShell ? mounts.flatMap(fileSystemCondition) : [],
   ];
   return [

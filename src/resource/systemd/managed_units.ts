@@ -6,14 +6,14 @@ import { monotonicMs } from "../../os/clock.ts";
 import type { ProcessIdentity } from "../../os/process/process.ts";
 import { pause, withTimeout } from "../../os/process/timers.ts";
 import type { Health, ResourceContext } from "../kind.ts";
-import { unitProcesses } from "./unit_processes.ts";
+import { unitProcesses, unitProcessesInAnyHierarchy } from "./unit_processes.ts";
 import { endFound } from "../process/marked.ts";
 import { isDown, showParts, showUnit, systemctl, unitsIn, type UnitState } from "./systemctl.ts";
 import { type NeededMount, removeStartBlock } from "./drop_in.ts";
 import { RefusedStarts } from "./refused_starts.ts";
 import { installDropIns, uninstallDropIns } from "./reload.ts";
 import { isShuttingDown, prepareShutdownOrder, type ShutdownOrder } from "./shutdown_order.ts";
-import { isStartExtended } from "./start_extension.ts";
+import { isStartExtended, raisedTimeout } from "./start_extension.ts";
 import { UnitHealth } from "./unit_health.ts";
 import type { ExitWatch } from "../process/exit_watch.ts";
 import { mountTable } from "../../os/disk/mount_table.ts";
@@ -30,6 +30,8 @@ export class ManagedUnits {
   readonly #config: ResourceBase;
   readonly #context: ResourceContext;
   readonly #units = new Set<string>();
+  /** The states in which the units were claimed. They locate the processes during a start or stop. */
+  #claimed: UnitState[] = [];
   readonly #refused: RefusedStarts;
   #order: ShutdownOrder | null = null;
   #isSilent = false;
@@ -50,6 +52,7 @@ export class ManagedUnits {
   /** Must precede the start, because the agent may die during it. */
   async claim(state: UnitState, signal: AbortSignal): Promise<void> {
     this.#units.clear();
+    this.#claimed = [];
     this.health.end();
     if (state.LoadState !== "loaded") return;
     const mounts = (this.#context.before ?? []).filter(mountPointOf);
@@ -76,9 +79,9 @@ export class ManagedUnits {
     if (this.exist) await systemctl(["reset-failed", "--", ...this.#units], signal);
   }
 
-  /** The processes of the working units, while the resource is running. */
+  /** The processes of the units, from the beginning of the start until the end of the stop. */
   get processes(): ProcessIdentity[] {
-    return this.health.states.flatMap(unitProcesses);
+    return [...this.#claimed, ...this.health.states].flatMap(unitProcessesInAnyHierarchy);
   }
 
   /** Whether one of the units is starting, and has been given more time by systemd. */
@@ -118,6 +121,7 @@ export class ManagedUnits {
     await endFound(this.#config.id, find, this.#context, signal, forced);
     uninstallDropIns(states.map(({ Id }) => Id));
     this.#units.clear();
+    this.#claimed = [];
   }
 
   /**
@@ -200,6 +204,7 @@ export class ManagedUnits {
     const units = states.map((state) => {
       const unit = state.Id;
       this.#units.add(unit);
+      this.#claimed.push(state);
       this.#refused.reset(unit);
       removeStartBlock(unit);
       this.#context.guard?.addUnit(id, state);
@@ -207,7 +212,8 @@ export class ManagedUnits {
       const isMonitored = state === main && monitorInterval > 0;
       const hasShell = state.RootDirectory + state.RootImage === "" && existsSync("/bin/sh");
       const [mounts, before] = [this.#mounts, this.#targetFor(state)];
-      return { state, dropIn: { unit, isMonitored, mounts, hasShell, before } };
+      const startSeconds = raisedTimeout(state, this.#context.leastStartTime?.() ?? 0);
+      return { state, dropIn: { unit, isMonitored, mounts, hasShell, before, startSeconds } };
     });
     await installDropIns(units, signal).catch((error) => this.#warn(error, signal));
   }

@@ -38,12 +38,30 @@ export function isStartExtended(
   if (state.ActiveState !== "activating" || !/^start(-pre|-post)?$/.test(state.SubState)) {
     return false;
   }
-  const own = [...state.TimeoutStartUSec.matchAll(/([\d.]+)([a-z]+)/g)]
-    .reduce((sum, [, count, unit]) => sum + Number(count) * (UNITS[unit!] ?? Infinity), 0);
+  const own = ownTimeout(state);
   // Without a timeout of its own, nothing would end a start that hangs.
-  if (own === 0 || own === Infinity) return false;
+  if (own === Infinity) return false;
   return monotonicNow - Number(state.StateChangeTimestampMonotonic) / 1000 > own - INTERVAL ||
     state.Type.startsWith("notify") && startTimeout === SERVICE_START_TIMEOUT;
+}
+
+/**
+ * The TimeoutStartSec= with which a unit gets the `least` milliseconds of its start, or undefined if its
+ * own is longer. An equal one is replaced too, because it may come from the previous drop-in.
+ */
+export function raisedTimeout(
+  state: Pick<Observed, "TimeoutStartUSec">,
+  least: number,
+): number | undefined {
+  const seconds = Math.ceil(least / 1000);
+  return 1000 * seconds >= ownTimeout(state) ? seconds : undefined;
+}
+
+/** The milliseconds after which systemd ends the start of a unit, or Infinity. */
+function ownTimeout({ TimeoutStartUSec }: Pick<Observed, "TimeoutStartUSec">): number {
+  const sum = [...TimeoutStartUSec.matchAll(/([\d.]+)([a-z]+)/g)]
+    .reduce((sum, [, count, unit]) => sum + Number(count) * (UNITS[unit!] ?? Infinity), 0);
+  return sum || Infinity;
 }
 
 /** Until it is disposed of, postpones the end of a start's `timeout` for as long as `isExtended`. */

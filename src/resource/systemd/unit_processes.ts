@@ -4,6 +4,9 @@ import { cgroupDirectory, cgroupNameOf, pidsBelow } from "../../os/process/cgrou
 import { identityOf, isRunning, type ProcessIdentity } from "../../os/process/process.ts";
 import type { UnitPlace } from "../resource_guard.ts";
 
+/** Where systemd tracks the processes of its units with cgroup v1. */
+const LEGACY_HIERARCHY = "/sys/fs/cgroup/systemd";
+
 /** The name of systemd's topmost cgroup, which in a container need not be the root. */
 export function topName(): string {
   return cgroupNameOf(1).replace(/\/init\.scope$/, "");
@@ -28,7 +31,16 @@ export function unitCgroupName({ Id, Slice, ControlGroup }: UnitPlace): string |
 export function unitProcesses(unit: UnitPlace): ProcessIdentity[] {
   const name = unitCgroupName(unit);
   const directory = name === null ? null : cgroupDirectory(name);
-  if (directory === null) return [];
+  return directory === null ? [] : processesBelow(directory);
+}
+
+/** Like {@linkcode unitProcesses}, but also on a machine that has only cgroup v1. */
+export function unitProcessesInAnyHierarchy(unit: UnitPlace): ProcessIdentity[] {
+  const name = unitCgroupName(unit);
+  return name === null ? [] : processesBelow(cgroupDirectory(name) ?? LEGACY_HIERARCHY + name);
+}
+
+function processesBelow(directory: string): ProcessIdentity[] {
   const found = pidsBelow(directory).flatMap((pid) => identityOf(pid) ?? []);
   // A pid may have been reused before its identity was read.
   const members = new Set(found.length === 0 ? [] : pidsBelow(directory));

@@ -87,6 +87,15 @@ Deno.test("a start retries a container with a restart policy a limited number of
   assert.deepEqual(steps, ["wait", "db", "db failed"]);
 });
 
+Deno.test("an unhealthy container may recover within the time that its start has earned", () => {
+  const { services } = projectOf("shop", { services: { db: {} } }, "docker");
+  const all = [member("db", { status: "running", health: "unhealthy" })];
+  const at = (now: number) =>
+    nextStep(services, all, new Map([["db", { count: 1, at: 0 }]]), now, 60_000);
+  assert.deepEqual([at(59_000).failed, at(59_000).pending], [undefined, all]);
+  assert.equal(at(60_000).failed, all[0]);
+});
+
 Deno.test("a start continues without a failed service that no other one requires", () => {
   const needing = (required: boolean, condition = "service_completed_successfully") => ({
     depends_on: { warm: { condition, required } },

@@ -1,9 +1,12 @@
-/** The repair of a hang: what is killed after a few seconds, and what restarts. */
+/** The repair of a hang: what is killed if it does no work, and what restarts. */
+import assert from "node:assert/strict";
+import { existsSync } from "node:fs";
 import type { HangRepair } from "../../../src/resource/health/tally.ts";
 import type { RunnerResource } from "../../../src/resource/runner/runner_types.ts";
+import { long } from "../../long.ts";
 import { sh, withDirectory } from "../fixtures.ts";
-import { IP, resource, Script, STOP, table } from "../script.ts";
-import { assertRepaired, daemon, patientStop, settings } from "./hung_service.ts";
+import { FORCE, IP, resource, Script, STOP, table } from "../script.ts";
+import { assertRepaired, daemon, patientStop, savingDaemon, settings } from "./hung_service.ts";
 
 const SLOW = { stopTimeout: 120_000 };
 
@@ -23,13 +26,12 @@ function group(kind: RunnerResource["kind"] = "systemd") {
   return [script, hangs] as const;
 }
 
-Deno.test("a hung unit is killed after 5 s, and has its whole timeout once it has answered", () => {
+Deno.test("a hung unit is killed if it is idle, but not once it has answered", () => {
   const [s, hangs] = group();
   table(
     [() => hangs("restart"), "ip:stop"],
     [() => s.ends("ip:stop"), "web:stop"],
-    [() => s.pass(4999), ""],
-    [() => s.pass(1), "abort(web:stop)"],
+    [() => s.idles("web:stop"), "abort(web:stop)"],
     [() => s.ends("web:stop", "aborted"), "web:forcedStop"],
     [() => s.ends("web:forcedStop"), "web:start"],
     [() => s.ends("web:start"), "ip:start"],
@@ -38,7 +40,29 @@ Deno.test("a hung unit is killed after 5 s, and has its whole timeout once it ha
     [() => s.ends("web:monitor"), ""],
     [() => s.event(STOP), "ip:stop"],
     [() => s.ends("ip:stop"), "web:stop"],
-    [() => s.pass(119_000), ""],
+    [() => s.idles("web:stop"), ""],
+  );
+});
+
+Deno.test("a silent unit that works has its stop timeout, and no more", () => {
+  // Breaks when a Redis is killed while it saves, or an endless loop is never killed.
+  const [s, hangs] = group();
+  table(
+    [() => hangs("restart"), "ip:stop"],
+    [() => s.ends("ip:stop"), "web:stop"],
+    [() => s.pass(119_999), ""],
+    [() => s.pass(1), "abort(web:stop)"],
+    [() => s.ends("web:stop", "aborted"), "web:forcedStop"],
+    [() => s.idles("web:stop"), ""],
+  );
+});
+
+Deno.test("a forced stop of the group does not wait for a silent unit that works", () => {
+  const [s, hangs] = group();
+  table(
+    [() => hangs("restart"), "ip:stop"],
+    [() => s.ends("ip:stop"), "web:stop"],
+    [() => s.event(FORCE), "abort(web:stop)"],
   );
 });
 
@@ -49,7 +73,7 @@ Deno.test("storage, guests and Compose projects are not stopped by force for a h
     table(
       [() => hangs("restart"), "ip:stop"],
       [() => s.ends("ip:stop"), "web:stop"],
-      [() => s.pass(119_000), ""],
+      [() => s.idles("web:stop"), ""],
     );
   }
 });
@@ -60,7 +84,7 @@ Deno.test("a restart of the group keeps its storage, and stops the other service
     [() => hangs("restartGroup"), "ip:stop"],
     [() => s.ends("ip:stop"), "web:stop"],
     [() => s.ends("web:stop"), "php:stop"],
-    [() => s.pass(119_000), ""],
+    [() => s.idles("php:stop"), ""],
     [() => s.ends("php:stop"), "php:start"],
     [() => s.ends("php:start"), "web:start"],
   );
@@ -72,11 +96,11 @@ Deno.test("a failover for a hang needs no restart first, and kills the hung unit
     [() => hangs("failover"), "failed"],
     [() => s.event(STOP), "ip:stop"],
     [() => s.ends("ip:stop"), "web:stop"],
-    [() => s.pass(5000), "abort(web:stop)"],
+    [() => s.idles("web:stop"), "abort(web:stop)"],
   );
 });
 
-withDirectory("a process or a script's daemon that ignores its stop is killed", async (dir) => {
+withDirectory("a daemon that ignores its stop is killed, unless it is saving", async (dir) => {
   // Breaks when the forced stop only runs the script again, which waits for the daemon again.
   const [own, other, init] = [`${dir}/process`, `${dir}/command`, `${dir}/lsb`];
   const start = (where: string) => `setsid ${daemon(where)} >/dev/null 2>&1 &`;
@@ -85,7 +109,15 @@ withDirectory("a process or a script's daemon that ignores its stop is killed", 
   Deno.writeTextFileSync(`${init}/script`, `#!/bin/sh\ncase $1 in ${actions} esac`, {
     mode: 0o755,
   });
+  const saver = `${dir}/saver`;
   await Promise.all([
+    assertRepaired(saver, {
+      kind: "process",
+      id: "process:saver",
+      ...settings(saver),
+      command: [savingDaemon(saver)],
+      environment: {},
+    }),
     assertRepaired(own, {
       kind: "process",
       id: "process:a",
@@ -102,4 +134,12 @@ withDirectory("a process or a script's daemon that ignores its stop is killed", 
       stop: sh(patientStop(other)),
     }),
   ]);
+  assert.ok(existsSync(`${saver}/saved`));
+});
+
+long(withDirectory)("a script's daemon is not killed while it is saving", async (dir) => {
+  const start = sh(`setsid ${savingDaemon(dir)} >/dev/null 2>&1 &`);
+  const stop = sh(patientStop(dir));
+  await assertRepaired(dir, { kind: "command", id: "command:a", ...settings(dir), start, stop });
+  assert.ok(existsSync(`${dir}/saved`));
 });

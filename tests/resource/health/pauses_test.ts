@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import type { Caveat } from "../../../src/resource/caveat.ts";
 import type { Member, ResourceKind } from "../../../src/resource/kind.ts";
 import { HealthChecks } from "../../../src/resource/runner/health_checks.ts";
+import { StartTimes } from "../../../src/resource/runner/start_times.ts";
 import type { Finished } from "../../../src/resource/runner/runner_types.ts";
 import { never, sh, testContext, TIMES, withDirectory } from "../fixtures.ts";
 
@@ -31,13 +32,14 @@ async function failing(directory: string) {
     claimArrival: () => false,
     cancel: () => Promise.resolve(),
   });
-  const checks = new HealthChecks({
+  const ports = {
     members: () => [member],
     context: () => testContext({ migration: migration(), canFailOver: () => state.canFailOver }),
     inMaintenance: () => false,
     isRunning: () => state.isUp,
     note() {},
-  });
+  };
+  const checks = new HealthChecks(ports, new StartTimes(ports));
   const check = async (status: Finished = {}) => {
     const { failure, caveat } = await checks.complete({ resource: 0 }, status, never(), () => {});
     return failure ? "failed" : caveat?.transition?.startsWith("it does not") ? "waits" : "nothing";

@@ -17,7 +17,7 @@ const FACTS: Circumstances = {
   isProven: true,
   canFailOver: true,
   failoverLimit: null,
-  effort: null,
+  efforts: null,
   idleTime: 30_000,
 };
 const LIMITED = { failoverLimit: "it has not helped" };
@@ -26,13 +26,19 @@ const LIMITED = { failoverLimit: "it has not helped" };
  * Makes tests of 10 s each. "w" is a failure during which the processes work. Each reaction is a letter:
  * "." for none, the initial of the caveat, or a capital for an action.
  */
-function reactions(origin: Origin, results: string, facts: Partial<Circumstances> = {}) {
-  const tally = new HealthTally(origin);
+function reactions(of: Origin | HealthTally, results: string, facts: Partial<Circumstances> = {}) {
+  const tally = typeof of === "string" ? new HealthTally(of) : of;
   let processorMs = 0;
   return [...results].map((result, index) => {
     const [type, began] = [OUTCOMES[result as keyof typeof OUTCOMES], 10_000 * index];
-    const effort = { processorMs: processorMs += result === "w" ? 1000 : 50, storageBytes: 0 };
-    const all = { ...FACTS, began, effort, ...facts };
+    processorMs += result === "w" ? 1000 : 50;
+    const efforts = new Map([[2, {
+      processorMs,
+      storageBytes: 0,
+      waitsForDisk: false,
+      parent: 1,
+    }]]);
+    const all = { ...FACTS, began, efforts, ...facts };
     const reaction = tally.judge(began + 10_000, { type, reason: "why" }, all);
     if (reaction.action !== "none") return ACTIONS[reaction.action];
     return Object.keys(reaction.caveat)[0]?.[0] ?? ".";
@@ -61,8 +67,22 @@ Deno.test("a service that stays silent after its start fails over without anothe
 Deno.test("a service that works on its start, or cannot be observed, has its start timeout", () => {
   assert.equal(reactions("started", "wwwwwwww"), "tttttttF");
   assert.equal(reactions("started", "www---"), "tttttF");
-  assert.equal(reactions("started", "--------", { effort: null }), "tttttttF");
+  assert.equal(reactions("started", "--------", { efforts: null }), "tttttttF");
   assert.equal(reactions("started", "+www"), "..dR", "an endless loop is a hang");
+});
+
+Deno.test("a start that has worked until its timeout earns time, which it has only while it works", () => {
+  const attempt = (results: string, facts = {}) => {
+    const tally = new HealthTally("started");
+    reactions(tally, results, facts);
+    return tally.failedAttempt(10_000 * results.length);
+  };
+  assert.deepEqual(attempt("wwwwwwww"), { duration: 80_000, end: "working" });
+  assert.equal(attempt("--------", { efforts: null })?.end, "working");
+  assert.equal(attempt("www---")?.end, "idle");
+  assert.equal(attempt("+www"), null);
+  assert.equal(reactions(new HealthTally("started", 110_000), "wwwwwwwwwww"), "ttttttttttF");
+  assert.equal(reactions(new HealthTally("started", 110_000), "---"), "ttF");
 });
 
 Deno.test("a service that the agent has not started itself gets that time, and then a restart", () => {
