@@ -391,6 +391,7 @@ export class GroupShell {
         const { operation, resource, action } = effect;
         if (action !== "monitor") this.#informSuccessor();
         const { id } = this.#config.resources[resource]!;
+        const idle = () => this.#feed({ type: "idle", operation });
         let ended = false;
         const abort = this.#parts[resource]!.run(action, (result) => {
           if (ended) return;
@@ -404,7 +405,7 @@ export class GroupShell {
               this.#feed({ type: "finished", operation, ...result });
             });
           });
-        });
+        }, effect.ifIdle === "forcedStop" ? idle : undefined);
         this.#running.set(operation, abort);
         return;
       }

@@ -3,6 +3,7 @@
  * false status or crash.
  */
 
+import { IDLE_STOP_TIME } from "../../resource/runner/hang.ts";
 import type { Action } from "../../resource/runner/runner_types.ts";
 import type { Host } from "./host.ts";
 import type { Abort, Result, SimulatedResource } from "./simulated_resource.ts";
@@ -83,7 +84,7 @@ export class Service implements SimulatedResource {
     return this.#machine.broken.get(this.#group);
   }
 
-  run(action: Action, finish: (result: Result) => void): Abort {
+  run(action: Action, finish: (result: Result) => void, idle?: () => void): Abort {
     const { world, ailment } = this.#machine;
     const { random } = world;
     let over = false;
@@ -118,8 +119,12 @@ export class Service implements SimulatedResource {
       this.#later(random.between(1, 30), () => {
         if (!over) this.#up = random.is(0.5);
       });
+    } else if (idle !== undefined) {
+      // A stop that is only slow is working. This report may also arrive after the stop has ended.
+      this.#later(IDLE_STOP_TIME, idle);
     }
-    return (reason) => this.#later(random.between(1, 20), () => end({ failure: reason }));
+    const hang = hangs && action === "monitor" && { hang: "restart" } as const;
+    return (reason) => this.#later(random.between(1, 20), () => end({ failure: reason, ...hang }));
   }
 
   #later(delay: number, action: () => void): void {
