@@ -1,6 +1,7 @@
 /** Summarizes the state of a runner for the parts of the agent that follow it. */
 import type { GroupConfig } from "../../config/types.ts";
 import { shownCaveat } from "../caveat.ts";
+import type { GroupFlushes } from "../flush/group_flushes.ts";
 import type { Member } from "../kind.ts";
 import type { Evidence } from "./evidence.ts";
 import type { Runner } from "./runner.ts";
@@ -32,10 +33,13 @@ export function statusesOf(
   members: readonly Member[],
   runner: Runner,
   evidence: Evidence,
+  flushes: GroupFlushes,
 ): ResourceStatus[] {
   return members.map(({ config: { id, kind }, kind: resource }, index) => {
     const status = runner.status(index);
-    const caveat = shownCaveat(resource.caveat?.(), status.state === "running");
+    const unflushed = flushes.lagOf(resource);
+    const known = { ...resource.caveat?.(), ...(unflushed !== undefined && { unflushed }) };
+    const caveat = shownCaveat(known, status.state === "running");
     return { id, kind, ...status, ...caveat, ...(status.failure && evidence.output(id)) };
   });
 }
