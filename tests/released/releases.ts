@@ -2,10 +2,18 @@
 import { must } from "../e2e/network.ts";
 
 /** The released commits, the oldest first. */
-export const RELEASES = ["4ba41b5", "7d1f035", "d2043cb", "e5c5532", "361059c", "6c17572"] as const;
+export const RELEASES = [
+  "4ba41b5",
+  "7d1f035",
+  "d2043cb",
+  "e5c5532",
+  "361059c",
+  "6c17572",
+  "483b1a72",
+] as const;
 
 /** The newest one, from which a running cluster must be able to upgrade. */
-export const LAST_RELEASE = RELEASES[5];
+export const LAST_RELEASE = RELEASES[6];
 
 /** The path of a released file, such as `7d1f035.toml`. */
 export function releasedFile(name: string): string {

@@ -174,12 +174,12 @@ siteTest("one command upgrades a cluster that the last release has set up", asyn
     await releasedExecutable(),
     `${admin.site.rootOf!("node1")}/usr/local/bin/bascule`,
   );
-  // The last release lacks that option, and an upgrade must interrupt nothing without it.
-  admin.declinesDrill = false;
   await admin.init();
   // A longer lease gives the new executable the time to start on a busy machine.
   await admin.edit('s/"5s"/"20s"/');
   await admin.apply("applied");
+  // An upgrade must interrupt nothing, even without --no-drill.
+  admin.declinesDrill = false;
   const pids = await admin.pids();
   await admin.sh("client", `ssh 10.88.0.1 cat ${FILE} >/var/draft`);
   // Breaks when this version cannot plan with the sessions of the last release.

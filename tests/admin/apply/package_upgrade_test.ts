@@ -79,14 +79,21 @@ class Rollout {
   }
 
   /** A connected client prevents the restart in place, until the administrator tries again. */
-  async changeActiveNode(next: Package, observer: string): Promise<void> {
+  async changeActiveNode(next: Package): Promise<void> {
     await this.underLoad(async () => {
       assert.match(await this.install("node1", next), /NBD clients[^]*"bascule health" shows/);
-      const health = await this.admin.awaitHealth(observer, "agent-outdated");
+      const health = await this.admin.awaitHealth("node2", "agent-outdated");
       assert.match(health, /^DEGRADED[^]*On node1, run: bascule restart$/m);
     });
     await this.change("node1", next);
     await this.verifyOn("node1");
+  }
+
+  /** Waits until the group counts as tested. Only the drill has run it on node2. */
+  awaitEvidence(): Promise<void> {
+    const status = () => this.admin.sh("node1", "bascule status");
+    const isTested = async () => /^web +node1 +running +yes$/m.test(await status());
+    return until("the evidence of the drill is known", isTested, { interval: 200 });
   }
 
   #connect(host: string): Promise<NbdConnection> {
@@ -102,6 +109,7 @@ async function upgradeAndRollBack(admin: Administrator, released: Package, curre
   }
   await admin.init();
   await admin.edit(LONG_LEASE);
+  // The drill lets the released agents record their evidence.
   admin.declinesDrill = false;
   await admin.apply("applied");
   const pids = await admin.pids();
@@ -110,17 +118,18 @@ async function upgradeAndRollBack(admin: Administrator, released: Package, curre
     await rollout.underLoad(() => rollout.change(host, current));
   }
   const mixed = await admin.sh("node2", "bascule status");
-  assert.match(mixed, /^node1 .* 0\.5\.0 or older$/m);
+  assert.match(mixed, /^node1 .* 0\.6\.0$/m);
   assert.match(mixed, new RegExp(`^witness .* ${meta.version}$`, "m"));
   await admin.sh("node1", `${current.executable} health`);
-  // The released agent does not notice its new executable, so only the command on its node can.
-  await rollout.changeActiveNode(current, "node1");
+  await rollout.changeActiveNode(current);
   assert.doesNotMatch(await admin.sh("node2", "bascule status"), /VERSION/);
+  await rollout.awaitEvidence();
 
-  await rollout.changeActiveNode(released, "node2");
+  await rollout.changeActiveNode(released);
   for (const host of ["witness", "node2"]) {
     await rollout.underLoad(() => rollout.change(host, released));
   }
+  await rollout.awaitEvidence();
   assert.equal(await admin.pids(), pids);
   assert.equal(await admin.agentUser("witness"), "bascule-witness");
   await admin.sh("node1", "bascule move web node2");

@@ -189,7 +189,12 @@ async function openReleased(release: string): Promise<void> {
     await b.bascule("move", "web", "serveur-a");
     await until("a serves", () => runs(a));
     assert.equal(await contentAt(a), content);
-    if (status !== null) await checkStatusKeys(a, b, JSON.parse(status));
+    if (status !== null) {
+      const released = JSON.parse(status);
+      await checkStatusKeys(a, b, released);
+      // A higher protocol would prevent a rollback. The archive of 0.6.0 still has protocol 1.
+      assert.equal((await b.status())!.protocol!.inForce, released.protocol.inForce);
+    }
   } catch (error) {
     const logs = nodes.map(({ name, log }) => `--- ${name}\n${log.slice(-3000)}`).join("\n");
     const kept = keepLogs(nodes.flatMap(({ logFiles }) => logFiles));
@@ -201,10 +206,11 @@ async function openReleased(release: string): Promise<void> {
 }
 
 /**
- * The data of 0.3.0 is only a variant: it has the disk formats of 0.2.0, and its encrypted backup
- * repository is in every later archive too.
+ * The data of 0.3.0 and 0.4.0 are only variants. The former has the disk formats of 0.2.0, and its
+ * encrypted backup repository is in every later archive too. The latter has the same kinds of files as
+ * the archive of 0.5.0, which is the newest one with cluster protocol 2.
  */
-const LONG = ["e5c5532"];
+const LONG = ["e5c5532", "361059c"];
 
 for (const release of RELEASES) {
   // Breaks when a new version cannot read, or misreads, the data of an earlier version.
