@@ -1,5 +1,5 @@
 /**
- * Tests the formats of versions 0.4.0 and 0.5.0 that have no decoder: digests that nodes compare or
+ * Tests the formats of versions 0.4.0 to 0.6.0 that have no decoder: digests that nodes compare or
  * store, and files whose reader only reaches a decision. The releases have computed the values.
  */
 import assert from "node:assert/strict";
@@ -14,7 +14,9 @@ import { Operations } from "../../src/dataplane/memory/operations.ts";
 import { SealFile } from "../../src/dataplane/seal_file.ts";
 import type { PlaneParts } from "../../src/dataplane/snapshots/store_io.ts";
 import { createEngine } from "../../src/os/io/create_engine.ts";
+import { FileView } from "../../src/resource/comparison/file_view.ts";
 import { subjectsOf } from "../../src/resource/comparison/subjects.ts";
+import { digestOfTree, EMPTY_TREE } from "../../src/resource/comparison/trees.ts";
 import { ProvenTests } from "../../src/resource/health/proven_tests.ts";
 import { entryOf, RevisionIndex, scriptMarks } from "../../src/revisions/agreement.ts";
 import { draftOf, splitDraft } from "../../src/revisions/drafts.ts";
@@ -116,6 +118,21 @@ withDirectory("the running configuration that the release stores is kept", async
   }
 });
 
+// Breaks when an upgraded agent takes an orderly stop for a crash, or cannot start with a broken file.
+withDirectory("the released mark of an orderly stop is recognized", async (state) => {
+  const file = `${state}/bascule.toml`;
+  const text = textOf("defaults_of_0.4.toml");
+  const stored = { file, text, awaits: "none" };
+  await Deno.writeTextFile(`${state}/running-config.json`, JSON.stringify(stored));
+  const options = { config: file, node: "a", paths: { state } };
+  const lastRun = () => configOf(text).hash;
+  const sample = configOf(textOf("keys_of_0.4.toml"));
+  const edited = { ...sample, paths: { ...sample.paths, state } };
+  assert.equal(keptConfig(options, edited, lastRun), undefined);
+  const kept = keptConfig(options, undefined, lastRun);
+  assert.deepEqual([kept?.text, kept?.keptAfter], [text, "invalid-file"]);
+});
+
 // Breaks when two versions find their equal histories different, or rank a revision differently.
 Deno.test("the summary of the revisions in a heartbeat is the released one", () => {
   const anonymous = { ...REVISION, number: 6, author: undefined };
@@ -138,4 +155,18 @@ withDirectory("the released record of a passed health test is recognized", async
   await Deno.writeTextFile(`${directory}/health.7692c3ad3540bb80`, "passed\n");
   const proven = new ProvenTests();
   assert.deepEqual([proven.has("one", directory), proven.has("two", directory)], [true, false]);
+});
+
+// Breaks when two versions find equal copies of a program's directory different.
+withDirectory("the digest of a program's directory is the released one", async (root) => {
+  const digest = async () => (await digestOfTree(root, new FileView([]), () => false))!.digest;
+  assert.deepEqual([await digest(), EMPTY_TREE], ["e3b0c44298fc", "e3b0c44298fc"]);
+  for (const name of ["bin", "logs"]) await Deno.mkdir(`${root}/${name}`);
+  await Deno.writeTextFile(`${root}/bin/app`, "#!/bin/sh\n", { mode: 0o755 });
+  await Deno.symlink("bin/app", `${root}/start`);
+  // The first file counts by its content, the second by its size, and the others do not count.
+  await Deno.writeFile(`${root}/small`, new Uint8Array(1 << 18));
+  await Deno.writeFile(`${root}/large`, new Uint8Array((1 << 18) + 1));
+  for (const name of ["logs/today", "app.log.1"]) await Deno.writeTextFile(`${root}/${name}`, "x");
+  assert.equal(await digest(), "fd4c55812fe1");
 });

@@ -1,6 +1,6 @@
 /**
  * Messages and state files are serialized objects, so the names of their properties are part of the
- * formats. The examples have every optional field of versions 0.2.0 to 0.5.0.
+ * formats. The examples have every optional field of versions 0.2.0 to 0.6.0.
  */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
@@ -21,6 +21,12 @@ import { findingsShape } from "../../src/agent/host/inspector.ts";
 import { ProfileStore } from "../../src/agent/profiles/profile_store.ts";
 import { RevisionStore } from "../../src/revisions/store.ts";
 import { rehearsalRecord } from "../../src/status/rehearsal_status.ts";
+import { recallProgress } from "../../src/admin/apply/host/preparation/progress.ts";
+import { EvidenceKeeper } from "../../src/agent/health/evidence_keeper.ts";
+import type { Config } from "../../src/config/types.ts";
+import type { Frame } from "../../src/protocol/messages.ts";
+import { copiedIn, copiedPlace } from "../../src/resource/comparison/copied.ts";
+import { configOf } from "../config/sample.ts";
 import { CODECS } from "./codecs.ts";
 import { releasedFile } from "./releases.ts";
 
@@ -33,6 +39,7 @@ const ENCODINGS = Object.entries({
   "0.2.0 and 0.3.0": "encodings",
   "0.4.0": "encodings_of_0.4",
   "0.5.0": "encodings_of_0.5",
+  "0.6.0": "encodings_of_0.6",
 })
   .flatMap(([version, name]) =>
     Object.entries<Record<string, never>>(readJson(releasedFile(`formats/${name}.json`)))
@@ -40,8 +47,10 @@ const ENCODINGS = Object.entries({
   );
 
 /** The decoder adds the cause to a finding of 0.2.0, which sends it only as text. */
-function understood(example: { findings?: object[] } | null): unknown {
-  const findings = example?.findings?.map((each) => ({ cause: "disk-io", ...each }));
+function understood(example: { findings?: { code: string }[] } | null): unknown {
+  const findings = example?.findings?.map((each) =>
+    each.code === "disk-failed" ? { cause: "disk-io", ...each } : each
+  );
   return findings ? { ...example, findings } : example;
 }
 
@@ -55,6 +64,12 @@ for (const { version, format, examples } of ENCODINGS) {
       assert.deepEqual(plain(decode(bytes)), understood(example));
     }
   });
+}
+
+/** The configuration to which the state files of 0.6.0 belong. */
+function configWith(state: string): Config {
+  const config = configOf(Deno.readTextFileSync(releasedFile("483b1a72.toml")));
+  return { ...config, paths: { ...config.paths, state } };
 }
 
 /** Each function returns what the program understands of a state file, in the form of that file. */
@@ -86,6 +101,29 @@ const READERS: Record<string, (directory: string, path: string) => unknown> = {
     readJson(path).map((each: { digest: string }) => (
       { ...rehearsalRecord(each, path), digest: each.digest }
     )),
+  "evidence.json": async (directory, path) => {
+    const config = configWith(directory);
+    const keeper = new EvidenceKeeper(() => config, "node1");
+    await Deno.remove(path);
+    // The first heartbeat voids the node's own records if their digest has changed.
+    keeper.frames({ body: { type: "HEARTBEAT" } } as Frame);
+    await keeper.close();
+    return readJson(path);
+  },
+  "apply-copied.json": (directory) => {
+    const config = configWith(directory);
+    const place = copiedPlace(config, ...config.groups);
+    return { [place.services.join()]: copiedIn(Deno.readTextFileSync(place.file), place) };
+  },
+  "apply-installed.json": (directory) => {
+    // This file is not validated, so only the type check notices a renamed field.
+    const progress = recallProgress(configWith(directory));
+    const { periods, enabledBefore, entriesBefore, created, namedPackages } = progress;
+    const { received, newUsers, stopped } = progress;
+    const { planned, own } = received!["/opt/app"]!;
+    const installation = { periods, enabledBefore, entriesBefore, created, namedPackages };
+    return { ...installation, received: { "/opt/app": { planned, own } }, newUsers, stopped };
+  },
   "self-fences": (directory, path) => {
     // Record a second self-fence. The rewritten count includes the first one only if the released
     // entry was parsed.
@@ -100,6 +138,7 @@ const STATE_FILES = Object.entries({
   "0.3.0": "state_files_of_0.3",
   "0.4.0": "state_files_of_0.4",
   "0.5.0": "state_files_of_0.5",
+  "0.6.0": "state_files_of_0.6",
 })
   .flatMap(([version, name]) =>
     Object.entries(readJson(releasedFile(`formats/${name}.json`)))

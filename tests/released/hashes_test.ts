@@ -28,6 +28,7 @@ const HASHES = {
   "formats/defaults_of_0.5.toml":
     "16f92650bc60d7c91c59391c4b37b8eec46f049e011556eb722b9b84b013e622",
   "formats/keys_of_0.5.toml": "01cfb9c593585a91ef8adc8699cc07dd4948923339f3fe980e81fd67fe215d91",
+  "483b1a72.toml": "f5555ff214a809ce6ea1d3aa63266e72adfb7736d89d6cccf46f3bedb1edb084",
 };
 
 const read = (file: string) => configOf(Deno.readTextFileSync(releasedFile(file)));
