@@ -132,10 +132,8 @@ export class Operations {
     const member = this.#ports.members()[resource]!;
     return {
       probe: new ServiceProbe(member, this.#ports.context()),
-      // Without a lease the guard freezes the service. Asynchronous I/O waits without the state D.
-      isHeldUp: async () =>
-        this.#ports.context().leaseHolds?.() === false ||
-        await this.health.stalledStorage() !== undefined,
+      isFrozen: () => this.#ports.context().leaseHolds?.() === false,
+      isStorageStalled: async () => await this.health.stalledStorage() !== undefined,
       idle: (processes) => {
         if (ifIdle === "forcedStop") return this.#ports.feed({ type: "idle", operation });
         if (processes.length === 0) return;

@@ -48,8 +48,10 @@ export async function watchStart<T extends { readonly failure?: string }>(
 /** The stop of a service that has been found hung. */
 export interface HungStop {
   readonly probe: Probe;
-  /** Whether the service cannot work at the moment, through no fault of its own. Never rejects. */
-  isHeldUp(): Promise<boolean>;
+  /** Whether the lease has expired, so that the guard keeps the service from working. */
+  isFrozen(): boolean;
+  /** A service with asynchronous I/O waits for its disk without the state D. Never rejects. */
+  isStorageStalled(): Promise<boolean>;
   /** Called at most once, with the remaining processes of the service. */
   idle(processes: readonly ProcessIdentity[]): void;
 }
@@ -70,14 +72,14 @@ export async function watchHungStop(stop: HungStop, signal: AbortSignal): Promis
     while (true) {
       await pause(INTERVAL.stop, over);
       if (over.aborted) return;
-      const reading = await stop.probe.read();
+      const reading = stop.isFrozen() ? null : await stop.probe.read();
       const family = reading && familyOf(service.map(({ pid }) => pid), reading.efforts);
       if (family) service = reading.processes.filter(({ pid }) => family.has(pid));
       // Once the service has exited, no helper can be waiting for it.
       const isHelper = (pid: number) => service.length > 0 && !family?.has(pid);
       meter.observe(runningMs(), reading?.efforts ?? null, isHelper);
       if (over.aborted || meter.idleTime(runningMs()) < IDLE_STOP_TIME) continue;
-      if (!await stop.isHeldUp()) break;
+      if (!await stop.isStorageStalled()) break;
       meter.observe(runningMs(), null);
     }
     if (!over.aborted) stop.idle(service.filter(isRunning));

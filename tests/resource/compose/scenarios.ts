@@ -150,6 +150,31 @@ const COMMON: Record<string, () => Promise<void>> = {
     await assertLateStartFails();
   },
 
+  async "a silent container is killed only when it has stopped working"() {
+    // Breaks when the container's processes are not found, and it seems idle or unmeasurable.
+    const save = 'timeout 8 sh -c "while :; do :; done"; : >/shared/saved';
+    const script = `trap '${save}' TERM; : >/shared/up; sleep 600 & wait; exec sleep 600`;
+    const create = ["create", "--name", "one", "--network", "none", "-v", `${DIR}:/shared`];
+    await must([engine, ...create, "localhost/shop:1", "sh", "-c", script], 170_000);
+    const test = `cd ${DIR}; [ -e saved -o ! -e hung ] && { [ ! -e up ] || touch passed; }`;
+    const healthCheck = { command: ["sh", "-c", test], fall: 1 };
+    const times = { stopTimeout: 600_000, monitorInterval: 500 };
+    const group = await startGroup({
+      ...CONFIG,
+      ...times,
+      kind: "container",
+      name: "one",
+      healthCheck,
+    });
+    const before = await pids();
+    await until("the test has passed", () => existsSync(`${DIR}/passed`));
+    Deno.writeTextFileSync(`${DIR}/hung`, "");
+    await until("the container has ended", () => !before.some(lives));
+    assert.ok(existsSync(`${DIR}/saved`));
+    group.runner.stop({ epoch: 7, forced: true });
+    await hears(group, "stopped");
+  },
+
   async "the stack continues when the lease returns, and stops in reverse order"() {
     const policy = { restart_policy: { condition: "on-failure", max_attempts: 3 } };
     writeStack(DIR, { web: { deploy: policy, pull_policy: "always", cgroup_parent: "a-b.slice" } });
