@@ -26,7 +26,8 @@ export function get(hostname: string, port: number, path = "/"): Promise<string>
   return exchange(hostname, port, `GET ${path} HTTP/1.0\r\nHost: ${hostname}\r\n\r\n`);
 }
 
-async function exchange(hostname: string, port: number, request: string): Promise<string> {
+/** Sends a request, and returns the whole answer, or an empty string if there is none. */
+export async function exchange(hostname: string, port: number, request: string): Promise<string> {
   try {
     const signal = AbortSignal.timeout(TIMEOUT_MS);
     const connection = await Deno.connect({ hostname, port, signal });

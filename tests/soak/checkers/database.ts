@@ -1,8 +1,9 @@
-/** Checks that no mistake costs a write to the database, or a byte of somebody else's disk. */
+/** Checks that nothing costs a write to the database, a stored file or a byte of a foreign disk. */
 import { Buffer } from "node:buffer";
 import { sh } from "../../shell.ts";
 import { DatabaseClient } from "../clients.ts";
 import { foreignDiskOf } from "../features/mistakes.ts";
+import { FileClient, SAFE_AGE } from "../file_client.ts";
 import type { CheckerFactory } from "../types.ts";
 import { becomes } from "../waiting.ts";
 
@@ -16,6 +17,25 @@ export const commits: CheckerFactory = (site, find) => {
     },
     async sabotage() {
       await becomes(site.limits.repair, () => client.mark(client.commits - 1, "-"));
+    },
+  };
+};
+
+/** A file that was closed and renamed without fsync is whole, unless a crash followed soon after. */
+export const files: CheckerFactory = (site, find) => {
+  const client = site.clients.find((each) => each instanceof FileClient)!;
+  return {
+    watch() {
+      site.report.counts["files stored"] = client.stored;
+      const ages = client.lostAges.splice(0);
+      if (ages.length === 0 || site.maySplit) return;
+      const oldest = Math.max(...ages);
+      const loss = `${client.name} has lost ${ages.length} files, the oldest at the age ${oldest}`;
+      if (oldest < SAFE_AGE) site.report.log(loss);
+      else find(`${loss}, but a file must survive from the age ${SAFE_AGE}`);
+    },
+    async sabotage() {
+      await becomes(site.limits.repair, () => client.damage());
     },
   };
 };

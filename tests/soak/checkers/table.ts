@@ -3,7 +3,7 @@ import type { CheckerFactory } from "../types.ts";
 import { crashes, growth, stackTraces } from "./agents.ts";
 import { agreement } from "./agreement.ts";
 import { backups, offsite, replicas, snapshots, writes } from "./data.ts";
-import { commits, foreignDisks } from "./database.ts";
+import { commits, files, foreignDisks } from "./database.ts";
 import { forecast } from "./forecast.ts";
 import { interruptions } from "./interruptions.ts";
 import { remedies } from "./remedies.ts";
@@ -21,6 +21,7 @@ export const CHECKERS: Readonly<Record<string, CheckerFactory>> = {
   verdict,
   features,
   commits,
+  files,
   "foreign-disks": foreignDisks,
   replicas,
   snapshots,

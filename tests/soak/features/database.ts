@@ -1,8 +1,12 @@
-/** Debian's Redis with its own unit. Its data are in a file system on a volume with a meta_disk. */
+/**
+ * Debian's Redis with its own unit, and a service that stores files without fsync. Their data are in
+ * a file system on a volume with a meta_disk.
+ */
 import { shellQuote } from "../../../src/base/quote.ts";
 import { must } from "../../e2e/network.ts";
 import { sh } from "../../shell.ts";
 import { DatabaseClient } from "../clients.ts";
+import { FILE_PORT, FileClient } from "../file_client.ts";
 import type { Feature } from "../types.ts";
 import * as toml from "./toml.ts";
 
@@ -42,12 +46,13 @@ const REPACK = `mkdir -p package/DEBIAN; export DPKG_ADMINDIR=$root/var/lib/dpkg
   done
   dpkg-deb --build package ${unit}.deb`;
 
-/** A group that mounts a file system, starts a systemd unit and adds an address. */
+/** A group that mounts a file system, starts a process and a systemd unit, and adds an address. */
 export const database: Feature = {
   async configure(site) {
     const { root } = site.settings;
     await sh(site.directory, `root=${shellQuote(root)}; ${REPACK}`);
-    site.clients.push(new DatabaseClient(group, address));
+    const client = new DatabaseClient(group, address);
+    site.clients.push(client, new FileClient(client));
     let table = toml.volumeTable(site, volume, 7040).replace(/\d+KiB/, `${SIZE_KIB}KiB`);
     for (const server of site.servers) {
       const [{ host, disk }, file] = [server, `/usr/lib/systemd/system/${unit}.service`];
@@ -61,19 +66,24 @@ export const database: Feature = {
         `disk = "/dev/${DATABASE.disk}", meta_disk = "${disk}/${volume}.meta"`,
       );
     }
-    const timing = `monitor_interval = "2s", restart_window = "30s", ` +
-      `stop_timeout = ${site.deadtimes(2)}`;
+    const limits = `restart_window = "30s", stop_timeout = ${site.deadtimes(2)}`;
+    const timing = `monitor_interval = "2s", ${limits}`;
+    const script = `${import.meta.dirname}/../file_store.py`;
+    const store = ["/usr/bin/python3", "-SE", script, site.directory, `${FILE_PORT}`, data, device];
     return `${table}
       [groups.${group}]
+      prefer = ["beta"]
       resources = ["volume:${volume}",
         { kind = "mount", path = "${data}", device = "${device}", type = "ext4", ${timing} },
+        { kind = "process", name = "files", command = ${JSON.stringify(store)}, ${limits} },
         { kind = "systemd", unit = "${unit}", ${timing} }, "ip:${address}/24"]`;
   },
+  // The group begins on the second server, whose power the fixed plan cuts.
   async prepare({ servers: [first, second] }) {
     const owner = "root_owner=$(id -u redis):$(id -g redis)";
     const format = `mkfs.ext4 -qE ${owner},nodiscard,lazy_itable_init=0 /dev/${DATABASE.disk}`;
-    await must([...first!.host.enter, "sh", "-c", format]);
-    await must(first!.node.command("volume", "create", volume, "--keep-data"));
-    await must(second!.node.command("volume", "create", volume));
+    await must([...second!.host.enter, "sh", "-c", format]);
+    await must(second!.node.command("volume", "create", volume, "--keep-data"));
+    await must(first!.node.command("volume", "create", volume));
   },
 };
