@@ -12,6 +12,7 @@ import { findingsOf, missingPrerequisite } from "../checks.ts";
 import { must, run } from "../../e2e/network.ts";
 import { lives, never, testContext, TIMES } from "../fixtures.ts";
 import { GuardedGroup, guardsOf, installLauncher } from "../guarded_group.ts";
+import { assertKilledAfterSaving, createSilent } from "./silent_container.ts";
 import { logOf, until, writeStack } from "./stack.ts";
 
 const [engine = "", pattern = "", program] = Deno.args;
@@ -151,26 +152,8 @@ const COMMON: Record<string, () => Promise<void>> = {
   },
 
   async "a silent container is killed only when it has stopped working"() {
-    // Breaks when the container's processes are not found, and it seems idle or unmeasurable.
-    const save = 'timeout 8 sh -c "while :; do :; done"; : >/shared/saved';
-    const script = `trap '${save}' TERM; : >/shared/up; sleep 600 & wait; exec sleep 600`;
-    const create = ["create", "--name", "one", "--network", "none", "-v", `${DIR}:/shared`];
-    await must([engine, ...create, "localhost/shop:1", "sh", "-c", script], 170_000);
-    const test = `cd ${DIR}; [ -e saved -o ! -e hung ] && { [ ! -e up ] || touch passed; }`;
-    const healthCheck = { command: ["sh", "-c", test], fall: 1 };
-    const times = { stopTimeout: 600_000, monitorInterval: 500 };
-    const group = await startGroup({
-      ...CONFIG,
-      ...times,
-      kind: "container",
-      name: "one",
-      healthCheck,
-    });
-    const before = await pids();
-    await until("the test has passed", () => existsSync(`${DIR}/passed`));
-    Deno.writeTextFileSync(`${DIR}/hung`, "");
-    await until("the container has ended", () => !before.some(lives));
-    assert.ok(existsSync(`${DIR}/saved`));
+    const group = await startGroup({ ...CONFIG, ...await createSilent(engine, DIR) });
+    await assertKilledAfterSaving(DIR, await pids());
     group.runner.stop({ epoch: 7, forced: true });
     await hears(group, "stopped");
   },
