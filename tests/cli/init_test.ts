@@ -57,6 +57,16 @@ Deno.test("init generates a valid configuration for each quorum mode", () => {
   assert.equal(configWith({ ...alone, servers: [...GOOD.servers, "c=192.0.2.4"] }).nodes.length, 3);
 });
 
+// Breaks when only the mounts that "add" has chosen get the option.
+Deno.test("init mounts the volume of a file server with sync", () => {
+  const optionsFor = (...services: string[]) =>
+    configWith({ services }).groups[0]!.resources.find((it) => it.kind === "mount")!.options;
+  for (const server of ["smbd", "smb.service", "systemd:vsftpd", "lsb:proftpd"]) {
+    assert.equal(optionsFor("nginx", server), "sync", server);
+  }
+  assert.equal(optionsFor("nginx", "postgresql"), undefined);
+});
+
 Deno.test("init writes the monitoring that was asked for", () => {
   const { notify, status, groups } = configWith({
     endpoint: "none",

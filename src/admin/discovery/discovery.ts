@@ -11,7 +11,7 @@
  * @module
  */
 import { formatEndpoint } from "../../base/ip.ts";
-import { acknowledgesUnflushed, isDatabase, schemesOfService } from "../../base/known_services.ts";
+import { isDatabase, schemesOfService } from "../../base/known_services.ts";
 import { mountPointOf } from "../../config/constraints/kind_traits.ts";
 import type { GroupConfig } from "../../config/types.ts";
 import { isWithin, type Mount, mountTable } from "../../os/disk/mount_table.ts";
@@ -71,8 +71,6 @@ export interface Discovery {
   readonly endpoints: readonly string[];
   /** Whether a service binds to single addresses, so that the virtual one must start before it. */
   readonly needsAddress: boolean;
-  /** The services that acknowledge a file before it is durable. */
-  readonly unflushed: readonly string[];
   /** The other services that use a directory of the volume, by directory. */
   readonly sharers: ReadonlyMap<string, readonly string[]>;
   readonly administrators: readonly Administrator[];
@@ -139,7 +137,6 @@ export async function discover(inquiry: Inquiry): Promise<Discovery> {
     usesDevice: services.some(({ settings }) => settings.some(({ text }) => DEVICE.test(text))),
     ...await testsOf(services, inquiry.addresses),
     needsAddress: services.some(bindsSingleAddresses),
-    unflushed: names.filter(acknowledgesUnflushed),
     warnings: [
       ...services.flatMap(weakEvidence),
       ...addressObstacles(services, virtual),

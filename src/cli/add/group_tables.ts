@@ -1,7 +1,7 @@
 /** Writes the tables of a new group and of its volume, for `add` and `init`. */
 import type { Discovery } from "../../admin/discovery/discovery.ts";
 import { listed } from "../../base/format.ts";
-import { isStatelessBackend } from "../../base/known_services.ts";
+import { acknowledgesUnflushed, isStatelessBackend } from "../../base/known_services.ts";
 import { tomlArray, tomlKey, tomlString } from "../../base/quote.ts";
 import { needsAnswer, protocolOf } from "../../base/service_protocols.ts";
 import { reasonsOf } from "./proposal.ts";
@@ -106,25 +106,33 @@ function volumeLines({ volume }: GroupDraft): TextWithOption[] {
   ];
 }
 
-function storageLines({ volume, mount, found }: GroupDraft): TextWithOption[] {
+function storageLines({ volume, mount, services, found }: GroupDraft): TextWithOption[] {
   const own = volume === undefined ? [] : from("--disk", entry(`volume:${volume.name}`));
-  if (mount !== undefined) return [...own, ...from("--mount", entry(`mount:${mount}`))];
+  if (mount !== undefined) return [...own, ...from("--mount", ...mountLines(mount, services))];
   const data = found?.directories.filter(({ place }) => place === "volume") ?? [];
   if (volume === undefined || data.length === 0) return own;
-  const [root, { unflushed }] = [`${MOUNTS}/${volume.name}`, found!];
-  const mounted = unflushed.length === 0 ? [entry(`mount:${root}`)] : [
-    comment(
-      `Without "sync", a power cut could lose a file that ${listed(unflushed)} has acknowledged`,
-    ),
-    `  { kind = "mount", path = ${tomlString(root)}, options = "sync" },`,
-  ];
+  const root = `${MOUNTS}/${volume.name}`;
   const binds = data.flatMap((each) => [
     comment(`${each.path}: ${reasonsOf(each)}`),
     `  { kind = "mount", path = ${tomlString(each.path)}, bind = ${
       tomlString(root + each.path)
     } },`,
   ]);
-  return [...own, ...from("--data", ...mounted, ...binds)];
+  return [...own, ...from("--data", ...mountLines(root, services), ...binds)];
+}
+
+/** The clients of a file server may delete their own copy at once, so even the last file must survive. */
+function mountLines(path: string, services: readonly string[]): string[] {
+  const servers = services.map((name) => name.replace(/^\w+:/, "")).filter(acknowledgesUnflushed);
+  if (servers.length === 0) return [entry(`mount:${path}`)];
+  return [
+    comment(
+      `Without "sync", a power cut could lose the last file that ${
+        listed(servers)
+      } has acknowledged`,
+    ),
+    `  { kind = "mount", path = ${tomlString(path)}, options = "sync" },`,
+  ];
 }
 
 function serviceLines({ services, found, health = found?.health }: GroupDraft): string[] {

@@ -129,7 +129,7 @@ export function dataOf({ directories }: Discovery): string[] {
 
 /** Prints why each directory was chosen or left out, and what will not work on another node. */
 export function showProposal(found: Discovery, print = printLine): void {
-  const { directories, warnings, unflushed } = found;
+  const { directories, warnings } = found;
   const width = Math.max(0, ...directories.map(({ path }) => path.length));
   const section = (title: string, place: Directory["place"]) => {
     const shown = directories.filter((each) => each.place === place);
@@ -146,12 +146,6 @@ export function showProposal(found: Discovery, print = printLine): void {
     print(
       "Add any directory with --data that only the application knows, such as one for uploads.",
     );
-  }
-  if (dataOf(found).length > 0) {
-    const remedy = unflushed.length > 0
-      ? 'the mount of the volume has options = "sync"'
-      : 'add options = "sync" to the mount of the volume';
-    print(`A power cut can lose files that a service has not flushed. To prevent that, ${remedy}.`);
   }
   for (const warning of warnings) printError(`warning: ${warning}`);
 }

@@ -86,7 +86,7 @@ assert.match(
   shown,
   /\/srv\/uploads +\/etc\/shop.conf names it\n[^]*\/var\/log\/shop +logs; the services write log\n/,
 );
-assert.match(shown, /^A power cut can lose files .* not flushed.* options = "sync"/m);
+assert.doesNotMatch(shown, /sync/);
 assert.match(warned, /The job in \/etc\/cron.d\/shop/);
 assert.match(warned, /\/etc\/shop.conf refers to cache, which is not in the group/);
 assert.ok(Deno.readTextFileSync(FILE).startsWith(original));
