@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { firstChanged } from "../../src/config/changes/resource_changes.ts";
 import { parseConfig } from "../../src/config/parse.ts";
 import { configOf, type Edit, edited, problemsOf, reports } from "./sample.ts";
 
@@ -12,6 +13,16 @@ Deno.test("configuration: a mount can specify its device, type and options", () 
   const { id, path, device, type, options, monitorInterval } = mount;
   assert.deepEqual([id, path, device], ["mount:/srv/www", "/srv/www", "/dev/vg0/www"]);
   assert.deepEqual([type, options, monitorInterval], ["xfs", "noatime,nodev", 1000]);
+});
+
+// Breaks when the hash of an existing file changes, or when turning flushes off restarts a service.
+Deno.test("configuration: flush is on by default, and its change restarts no resource", () => {
+  const [plain, on, off] = ["", ", flush = true", ", flush = false"].map((key) =>
+    configOf(edited([IP, `{ kind = "mount", path = "/srv"${key} }`]))
+  );
+  assert.equal(on!.hash, plain!.hash);
+  assert.notEqual(off!.hash, plain!.hash);
+  assert.equal(firstChanged(plain!.groups[0]!.resources, off!.groups[0]!.resources), null);
 });
 
 const DEVICES: readonly Edit[] = [
@@ -180,7 +191,7 @@ Deno.test("configuration: a bind mount needs a source that its group has mounted
     [`${disk}]\n[groups.other]\nresources = [${db}`, /^error: .* which another group mounts/],
     [bind("/opt", "/opt/db"), /^error: \/opt would hide the source/m],
     ['{ kind = "mount", path = "/a", options = "bind" }', /^error: this bind mount has no source/],
-    ...['volume = "data"', 'device = "/dev/sdd"', 'fsck = "always"'].map((
+    ...['volume = "data"', 'device = "/dev/sdd"', 'fsck = "always"', "flush = false"].map((
       key,
     ): [string, RegExp] => [
       `"mount:/srv", ${bind("/a", "/srv/a", `, ${key}`)}`,

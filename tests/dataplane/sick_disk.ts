@@ -4,6 +4,7 @@ import { rmSync } from "node:fs";
 import { readAt } from "../../src/disk/disk_content.ts";
 import { writeAt } from "../../src/os/disk/durable_file.ts";
 import { closeDisk, dropPageCache, openDisk } from "../../src/os/disk/files.ts";
+import { childrenOf } from "../../src/os/process/process.ts";
 
 /** What a test with a {@linkcode SickDisk} needs. */
 export const SICK_DISK_NEEDS = [
@@ -18,7 +19,7 @@ const SECTOR = 512;
  */
 const SCRIPT = `: >"$2/file"
   /usr/bin/python3 -SE "$0" "$1" "$2" >/dev/null & server=$!
-  trap 'kill -9 $server; wait; [ -z "$loop" ] || losetup --detach "$loop"' EXIT
+  trap 'kill -9 $server 2>&-; wait; [ -z "$loop" ] || losetup --detach "$loop"' EXIT
   trap exit HUP INT TERM
   until [ -s "$2/file" ]; do kill -0 $server && sleep 0.02 || exit; done
   loop=$(losetup --find --show --direct-io=on "$2/file") || exit
@@ -73,6 +74,11 @@ export class SickDisk implements AsyncDisposable {
   /** Limits the disk like a hard disk. Adjacent blocks can share a request of up to 128 KiB. */
   set requestsPerSecond(rate: number) {
     Deno.writeTextFileSync(`${this.#folder}/rate`, `${rate}`);
+  }
+
+  /** SIGSTOP makes all requests wait until SIGCONT. SIGKILL makes them fail for good. */
+  signal(name: Deno.Signal): void {
+    for (const server of childrenOf(this.#child.pid)) Deno.kill(server, name);
   }
 
   /** Gives the disk a volatile write cache. One that lies answers a flush without executing it. */

@@ -1,6 +1,7 @@
 /** A group runner with real resources, a fake volume, and a record of its reports. */
 import type { GroupRecord, LogEvent } from "../../src/protocol/messages.ts";
 import type { GroupConfig, ResourceConfig } from "../../src/config/types.ts";
+import type { GroupContext } from "../../src/resource/runner/group_ports.ts";
 import { GroupRunner } from "../../src/resource/runner/group_runner.ts";
 import type { VolumeControl } from "../../src/resource/kind.ts";
 
@@ -19,7 +20,7 @@ export function record(epoch: number): GroupRecord {
 export function stage(
   resources: readonly ResourceConfig[],
   volume: Partial<VolumeControl> = {},
-  context: { readonly runtimeDir?: string; readonly instance?: string } = {},
+  context: Partial<GroupContext> = {},
 ): Stage {
   const told: string[] = [];
   const notes: LogEvent[] = [];

@@ -3,6 +3,7 @@
  * `packaged_test.ts` runs this program in namespaces of its own.
  */
 import assert from "node:assert/strict";
+import { sleep } from "../../src/os/process/timers.ts";
 import { becomes } from "../soak/waiting.ts";
 import { GROUP, type Machines, playOnMachines, SIZE_MIB } from "./machines.ts";
 import { CLIENT, ORIGIN, type Service, VIRTUAL } from "./service.ts";
@@ -17,6 +18,7 @@ export interface Trial {
 
 const FILE = "/etc/bascule/bascule.toml";
 const REQUEST_TIMEOUT_MS = 40_000;
+const FLUSH_WINDOW_MS = 2_000;
 const PATIENCE_MS = 240_000;
 
 /** Writes a configuration without groups, whose timeouts suit a busy machine. */
@@ -76,8 +78,8 @@ async function play(machines: Machines, service: Service, executable: string): P
   await has(VIRTUAL, "first");
   await put(VIRTUAL, "second");
 
-  // A power cut may lose what the service has not flushed.
-  await machines.must("node1", `sync --file-system /mnt/bascule/${GROUP}/*`);
+  // The agent must flush what the service has not. This is its limit for a file that stays open.
+  await sleep(FLUSH_WINDOW_MS);
   await machines.cutPower("node1");
   for (const item of ["first", "second"]) await has(VIRTUAL, item);
   await put(VIRTUAL, "third");

@@ -61,6 +61,7 @@ const LOCAL: readonly (readonly [string, Change])[] = [
   ["DEGRADED guest-state-local:web", resource({ unreplicated: "TPM state" })],
   ["DEGRADED resource-unknown:web", resource({ doubt: "systemd does not answer" })],
   ["DEGRADED locks-blocked:web", resource({ blocked: "node2 is unreachable on the lock network" })],
+  ["DEGRADED flush-behind:web:node1", resource({ unflushed: "/srv has not been flushed" })],
   ["OK", { crashes: 2, ...resource({ recentRestarts: 2 }) }],
   ["DEGRADED agent-unstable:node1", { crashes: 3 }],
   ["DEGRADED resource-unstable:web:node1:process:s", resource({ recentRestarts: 3 })],

@@ -1,7 +1,7 @@
 /** Keeps flushing one file system. This runs in the flusher's process. */
 import { errorMessage } from "../../base/errors.ts";
 import { flushDevice, writtenBytes } from "../../os/disk/device_cache.ts";
-import { FileEvents } from "../../os/disk/file_events.ts";
+import { FileEvents } from "../../os/io/file_events.ts";
 import { deviceOf, mountTable, visibleOn } from "../../os/disk/mount_table.ts";
 import { OpenFileSystem } from "../../os/disk/open_file_system.ts";
 import { pause } from "../../os/process/timers.ts";

@@ -3,7 +3,7 @@ import { errorMessage } from "../../base/errors.ts";
 import { isRunnable } from "../../os/process/process.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import { forEachLine } from "../process/output/lines.ts";
-import { ownHelpers } from "../process/own_helpers.ts";
+import { sharedJobs } from "../process/shared_jobs.ts";
 import type { FlushOrder, FlushReport } from "./messages.ts";
 
 /** A process that is not computing is replaced after this many milliseconds without an answer. */
@@ -64,7 +64,7 @@ export class FlusherProcess {
   #dismiss({ child }: Running): void {
     this.#running = null;
     this.#mayStartAt = 0;
-    if (ownHelpers.has(child.pid)) child.kill("SIGKILL");
+    if (sharedJobs.has(child.pid)) child.kill("SIGKILL");
   }
 
   async #start(): Promise<void> {
@@ -77,7 +77,7 @@ export class FlusherProcess {
     }
     const running = { child, input: child.stdin.getWriter(), unanswered: 0, heardAt: 0 };
     this.#running = running;
-    ownHelpers.add(child.pid);
+    sharedJobs.add(child.pid);
     const ended = this.#listen(running);
     this.follow(this.#orders);
     const reason = await ended;
@@ -104,7 +104,7 @@ export class FlusherProcess {
       forEachLine(child.stderr, (line) => error ||= `: ${line}`),
     ]);
     const { code, signal } = await child.status;
-    ownHelpers.delete(child.pid);
+    sharedJobs.delete(child.pid);
     await Promise.allSettled([output, input.close()]);
     return signal === null ? `exited with code ${code}${error}` : `was terminated by ${signal}`;
   }

@@ -3,15 +3,27 @@ import { readTextOrEmpty } from "../../os/best_effort.ts";
 import { selinuxMode } from "../../os/process/selinux.ts";
 import { waitAtMost } from "../../os/process/timers.ts";
 import { childEnvironment, type ResourceContext } from "../kind.ts";
-import { Child } from "../process/child.ts";
+import { Child, runCommand } from "../process/child.ts";
 import { fallbackFor, isBusyBox, systemPath } from "../process/busybox.ts";
 import { locateProgram } from "../process/program.ts";
-import type { ForeignMount } from "../../os/disk/mount_table.ts";
+import type { ForeignMount, Mount } from "../../os/disk/mount_table.ts";
 
 /** The command that removes a mount from another mount namespace. */
 export async function foreignUnmount({ pid, path }: ForeignMount): Promise<string[]> {
   const launcher = await fallbackFor("umount");
   return [...launcher ? [launcher, "--unmount-in"] : ["umount", "--namespace"], `${pid}`, path];
+}
+
+/** Runs sync(1), also for a copy in a rootless container. Returns null or the error. */
+export async function syncMount(
+  mount: Mount | ForeignMount | undefined,
+  signal: AbortSignal,
+): Promise<string | null> {
+  if (mount === undefined) return "it is not mounted";
+  const path = "pid" in mount ? `/proc/${mount.pid}/root${mount.path}` : mount.path;
+  const sync = { command: ["sync", "-f", path], environment: {}, onLine: () => {} };
+  return await runCommand(sync, signal)
+    .then(({ code, text }) => code === 0 ? null : text, (error) => error.message);
 }
 
 /**

@@ -7,7 +7,7 @@ import { errorMessage } from "../../base/errors.ts";
 import { identityOf, parentOf, type ProcessIdentity } from "../../os/process/process.ts";
 import { socketDevices } from "../../os/net/unix_diag.ts";
 import { fallbackFor } from "../process/busybox.ts";
-import { ownHelpers } from "../process/own_helpers.ts";
+import { sharedJobs } from "../process/shared_jobs.ts";
 import { isWithin, majorAndMinor, type Mount, mountTable } from "../../os/disk/mount_table.ts";
 import {
   confirmedUsers,
@@ -235,11 +235,11 @@ async function search(
 }
 
 /**
- * Excludes this process and its ancestors, because killing them could kill the agent, and the helpers
+ * Excludes this process and its ancestors, because killing them could kill the agent, and the jobs
  * that other groups need.
  */
 export function othersAmong(found: Iterable<number>): FileUser[] {
-  const pids = new Set(found).difference(ownHelpers);
+  const pids = new Set(found).difference(sharedJobs);
   for (let pid = Deno.pid; pid > 1; pid = parentOf(pid)) pids.delete(pid);
   return [...pids].flatMap((pid) => {
     const identity = identityOf(pid);

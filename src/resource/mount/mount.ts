@@ -4,8 +4,8 @@ import type { MountResource } from "../../config/types.ts";
 import { isClaimed } from "../../os/disk/claimed.ts";
 import type { SIGNAL } from "../../os/process/process.ts";
 import { pause, whenAborted, withTimeout } from "../../os/process/timers.ts";
-import { Child, runCommand } from "../process/child.ts";
-import { foreignUnmount, unmountLazily } from "./commands.ts";
+import { Child } from "../process/child.ts";
+import { foreignUnmount, syncMount, unmountLazily } from "./commands.ts";
 import { type FileUser, holdersOf } from "./file_users.ts";
 import { endFormerCommands } from "./former_commands.ts";
 import { whenThawed } from "./freeze.ts";
@@ -431,21 +431,10 @@ export class MountKind implements ResourceKind {
     return this.#context.leaseHolds?.() !== false;
   }
 
-  /**
-   * Syncs a file system that cannot be unmounted, such as a copy in a rootless container, before
-   * its device is disconnected.
-   */
+  /** Writes back a file system that cannot be unmounted, before its device is disconnected. */
   async #sync(signal: AbortSignal): Promise<string | null> {
-    const isOurs = await this.#device();
-    const [here, there] = [
-      (await this.#mounts()).find(isOurs),
-      (await this.#foreign()).find(isOurs),
-    ];
-    const path = here?.path ?? (there && `/proc/${there.pid}/root${there.path}`);
-    if (path === undefined) return "it is not mounted";
-    const sync = { command: ["sync", "-f", path], environment: {}, onLine: () => {} };
-    return await runCommand(sync, signal)
-      .then(({ code, text }) => code === 0 ? null : text, (error) => error.message);
+    const mounts = [...await this.#mounts(), ...await this.#foreign()];
+    return await syncMount(mounts.find(await this.#device()), signal);
   }
 
   /** Logs the duration of a step of the forced stop. A string result is logged as its error. */

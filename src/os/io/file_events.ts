@@ -2,9 +2,9 @@
  * Notices that a written file was closed or that a name has changed, anywhere in a file system, with
  * fanotify(7). This needs Linux 5.1 and CAP_SYS_ADMIN.
  */
-import { EPOLL, Epoll } from "../io/epoll.ts";
+import { EPOLL, Epoll } from "./epoll.ts";
 import { libc } from "../libc.ts";
-import type { OpenFileSystem } from "./open_file_system.ts";
+import type { OpenFileSystem } from "../disk/open_file_system.ts";
 
 /** FAN_CLOEXEC, FAN_NONBLOCK and FAN_REPORT_FID. Without the last, a queued event keeps the mount busy. */
 const INIT_FLAGS = 0x203;
