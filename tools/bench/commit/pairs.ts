@@ -11,9 +11,9 @@ import { must, type Network } from "../../../tests/e2e/network.ts";
 import { AS_HARDWARE } from "../distance.ts";
 import { compileBeside } from "../plain_copies.ts";
 
-/** The size of a volume. Its disks also have room for the metadata. */
+/** The size of a volume. */
 export const SIZE_MIB = 32;
-const DISK_BYTES = (SIZE_MIB + 16) << 20;
+const METADATA_MIB = 16;
 /** The policy and priority of an agent's main thread. */
 const REAL_TIME = ["--rr", "10"] as const;
 const MODEL_PORT = "6950";
@@ -28,14 +28,14 @@ export class Disk {
     this.#control = `${path}.control`;
   }
 
-  static async create(network: Network, path: string): Promise<Disk> {
+  static async create(network: Network, path: string, volumeMiB = SIZE_MIB): Promise<Disk> {
     const disk = new Disk(path);
     Deno.writeTextFileSync(path, "");
     Deno.writeFileSync(disk.#control, new Uint8Array(8));
     const program = await compileBeside("delayed_disk", network.directory);
     // "ip netns exec" would hide the mount from all other processes.
     const enter = ["nsenter", `--net=/run/netns/${network.namespace("client")}`];
-    const words = [network.directory, path, `${DISK_BYTES}`, disk.#control];
+    const words = [network.directory, path, `${(volumeMiB + METADATA_MIB) << 20}`, disk.#control];
     await must([...enter, ...AS_HARDWARE, program, ...words]);
     return disk;
   }
