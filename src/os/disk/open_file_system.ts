@@ -7,9 +7,12 @@ import { cString } from "../libc.ts";
 
 /** O_RDONLY, O_NONBLOCK and O_CLOEXEC. */
 const OPEN_FLAGS = 0o2004000;
+/** O_PATH and O_CLOEXEC. Such a descriptor neither breaks a lease nor causes an event. */
+const PATH_FLAGS = 0o12000000;
 
 const background = Deno.dlopen("libc.so.6", {
   open: { parameters: ["buffer", "i32"], result: "i32", nonblocking: true },
+  open_by_handle_at: { parameters: ["i32", "buffer", "i32"], result: "i32", nonblocking: true },
   syncfs: { parameters: ["i32"], result: "i32", nonblocking: true },
   close: { parameters: ["i32"], result: "i32", nonblocking: true },
 }).symbols;
@@ -37,6 +40,17 @@ export class OpenFileSystem {
   async freeBytes(): Promise<number> {
     const { bfree, bsize } = await statfs(`/proc/self/fd/${this.fd}`);
     return bfree * bsize;
+  }
+
+  /** The size of the file with this `struct file_handle`, or null if it cannot be opened. */
+  async sizeOf(handle: Uint8Array<ArrayBuffer>): Promise<number | null> {
+    const fd = await background.open_by_handle_at(this.fd, handle, PATH_FLAGS);
+    if (fd < 0) return null;
+    try {
+      return (await Deno.stat(`/proc/self/fd/${fd}`)).size;
+    } finally {
+      await background.close(fd);
+    }
   }
 
   /** Calls syncfs(2), and returns whether it has succeeded. No signal interrupts it. */

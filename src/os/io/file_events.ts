@@ -12,6 +12,9 @@ const INIT_FLAGS = 0x203;
 const MARK_FLAGS = 0x101;
 /** FAN_CLOSE_WRITE, FAN_MOVE, FAN_CREATE, FAN_DELETE and FAN_ONDIR. */
 const EVENTS = 0x400003c8n;
+const FAN_CLOSE_WRITE = 8n;
+/** The offsets in an event of its mask, and of the file's handle, which extends to its end. */
+const OFFSET = { mask: 8, handle: 36 } as const;
 const EPOLLONESHOT = 1 << 30;
 /** These many reads empty a full queue, and bound the time that a flood of events can take. */
 const MOST_READS = 32;
@@ -27,7 +30,8 @@ const calls = Deno.dlopen("libc.so.6", {
   close: { parameters: ["i32"], result: "i32", nonblocking: true },
 }).symbols;
 
-const discarded = new Uint8Array(1 << 16);
+const buffer = new Uint8Array(1 << 16);
+const view = new DataView(buffer.buffer);
 /** What to call at the next event of each descriptor. */
 const listeners = new Map<number, () => void>();
 let epoll: Epoll | undefined;
@@ -41,7 +45,7 @@ async function dispatch(from: Epoll): Promise<never> {
   }
 }
 
-/** The events of one file system. They are never parsed, so an overflow of the queue is one too. */
+/** The events of one file system. An overflow of the queue is an event too. */
 export class FileEvents {
   readonly #fd = calls.fanotify_init(INIT_FLAGS, 0);
 
@@ -56,8 +60,26 @@ export class FileEvents {
   /** Forgets the events so far. */
   discard(): void {
     for (let reads = 0; reads < MOST_READS; reads++) {
-      if (libc.read(this.#fd, discarded, discarded.length) <= 0) return;
+      if (libc.read(this.#fd, buffer, buffer.length) <= 0) return;
     }
+  }
+
+  /**
+   * Takes the events so far, and returns the handles of the closed files by a key for each file. Returns
+   * null if there were other events, or very many.
+   */
+  takeClosedFiles(): Map<string, Uint8Array<ArrayBuffer>> | null {
+    const length = libc.read(this.#fd, buffer, buffer.length);
+    if (length > buffer.length / 2) return null;
+    const files = new Map<string, Uint8Array<ArrayBuffer>>();
+    for (let at = 0; at < length;) {
+      if (view.getBigUint64(at + OFFSET.mask, true) !== FAN_CLOSE_WRITE) return null;
+      const end = at + view.getUint32(at, true);
+      const handle = buffer.slice(at + OFFSET.handle, end);
+      files.set(handle.toHex(), handle);
+      at = end;
+    }
+    return files;
   }
 
   /** Calls `listener` once, when there is an event that has not been discarded. */

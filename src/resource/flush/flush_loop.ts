@@ -5,12 +5,17 @@ import { FileEvents } from "../../os/io/file_events.ts";
 import { deviceOf, mountTable, visibleOn } from "../../os/disk/mount_table.ts";
 import { OpenFileSystem } from "../../os/disk/open_file_system.ts";
 import { pause } from "../../os/process/timers.ts";
+import { ClosedFiles } from "./closed_files.ts";
 import type { FlushOrder, FlushReport } from "./messages.ts";
 import { type Flush, type NextFlush, Pace } from "./pace.ts";
 import { usePermit } from "./permit.ts";
 
 /** A small file is created, closed and renamed within this many milliseconds, and needs one flush. */
 const SETTLE_MS = 5;
+/** Files that are constantly reopened are flushed when none was closed for this many milliseconds. */
+const LULL_MS = 60;
+/** Examining more closed files than this would cost more than a flush. */
+const MOST_EXAMINED = 64;
 
 type Amounts = Pick<Flush, "written" | "growth">;
 const NOTHING: Amounts = { written: 0, growth: 0 };
@@ -20,6 +25,7 @@ export class FlushLoop {
   readonly #order: FlushOrder;
   readonly #ended = new AbortController();
   readonly #events = new FileEvents();
+  readonly #closed = new ClosedFiles();
   #isTimerOnly = false;
   /** The device number that the files of the right file system have reported. */
   #verifiedNumber: number | undefined;
@@ -71,7 +77,29 @@ export class FlushLoop {
     await pause(latest - SETTLE_MS - performance.now(), event.signal);
     const hadEvent = event.signal.aborted;
     await pause(SETTLE_MS);
+    // The flush meets the same error, and reports it.
+    const canWait = () => this.#areFilesOnlyReopened().catch(() => false);
+    while (hadEvent && performance.now() < latest && !signal.aborted && await canWait()) {
+      await pause(LULL_MS);
+    }
     return hadEvent;
+  }
+
+  /** Takes the events so far, and returns whether there are any, but none that needs a flush now. */
+  async #areFilesOnlyReopened(): Promise<boolean> {
+    const files = this.#events.takeClosedFiles();
+    if (files === null || files.size === 0 || files.size > MOST_EXAMINED) return false;
+    using permitted = usePermit(this.#order.permit);
+    if (permitted === null) return false;
+    await using root = await OpenFileSystem.open(this.#order.path);
+    await this.#verify(root);
+    const sizes = new Map<string, number>();
+    for (const [file, handle] of files) {
+      const size = await root.sizeOf(handle);
+      if (size === null) return false;
+      sizes.set(file, size);
+    }
+    return this.#closed.areReopened(sizes, performance.now());
   }
 
   async #flush(began: number, renewsWatch: boolean): Promise<Amounts> {

@@ -9,7 +9,7 @@
  * - `group_flushes.ts` follows the starts and stops of one group's mounts.
  * - `flusher_process.ts` supervises a process, whose entry point is `job.ts`. The flushes need that
  *   process, because an agent that is blocked on its own device could neither exit nor restart.
- * - `flush_loop.ts` flushes one file system, as often as `pace.ts` allows.
+ * - `flush_loop.ts` flushes one file system, as often as `pace.ts` and `closed_files.ts` allow.
  * - `permit.ts` keeps a flush and an unmount apart.
  *
  * @module

@@ -16,8 +16,8 @@ const REST = { least: 50, most: 5000 } as const;
 /** Files that stay open or mapped cause no event, and are flushed at this interval. */
 const PERIOD = 1000;
 /**
- * After this many flushes without a lull, further ones begin at this interval. A database that starts
- * a process for each client closes files all the time, and each flush delays its commits.
+ * After this many flushes without a lull, further ones begin at this interval. SQLite, for example,
+ * creates a journal for each commit, and each flush delays those commits.
  */
 const STREAM = { flushes: 4, interval: 125 } as const;
 

@@ -33,6 +33,14 @@ for (const [name, step] of Object.entries(steps)) {
   step();
   if (await seen) console.log(name);
 }
+events.discard();
+for (const text of ["one", "two"]) Deno.writeTextFileSync(path + "/b", text, { append: true });
+{
+  await using root = await OpenFileSystem.open(path);
+  for (const handle of events.takeClosedFiles().values()) console.log(String(await root.sizeOf(handle)));
+}
+Deno.writeTextFileSync(path + "/new", "");
+console.log(events.takeClosedFiles() ?? "mixed");
 Deno.mkdirSync(path + "/queued");
 console.log(new Deno.Command("umount", { args: [path] }).outputSync().success ? "idle" : "busy");
 Deno.exit(0);`;
@@ -43,13 +51,6 @@ await deviceTest(
   async ({ device, path }) => {
     await must(["mount", device, path]);
     const seen = await must([Deno.execPath(), "eval", "--no-config", SCENARIO, path]);
-    assert.deepEqual(seen.trim().split("\n"), [
-      "close",
-      "rename",
-      "link",
-      "remove",
-      "mkdir",
-      "idle",
-    ]);
+    assert.equal(seen.trim().split("\n").join(" "), "close rename link remove mkdir 6 mixed idle");
   },
 );

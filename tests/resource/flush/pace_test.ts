@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { ClosedFiles } from "../../../src/resource/flush/closed_files.ts";
 import { Pace } from "../../../src/resource/flush/pace.ts";
 
 const MIB = 2 ** 20;
@@ -53,4 +54,17 @@ Deno.test("growth excuses the writes of one further flush only", () => {
   assert.equal(restAfter(0, 0, 10_000 * MIB), 50);
   assert.equal(restAfter(1000, 100 * MIB, 0), 50);
   assert.equal(restAfter(2000, 100 * MIB, 0), 5000);
+});
+
+// Breaks when a log or a mailbox that is opened for each entry waits for the timer.
+Deno.test("a flush can wait only if all closed files were closed recently with the same size", () => {
+  const closed = new ClosedFiles();
+  const canWait = (now: number, sizes: Record<string, number>) =>
+    closed.areReopened(new Map(Object.entries(sizes)), now);
+  assert.ok(!canWait(0, { table: 8192, log: 100 }));
+  assert.ok(canWait(60, { table: 8192, log: 100 }));
+  assert.ok(!canWait(120, { table: 8192, log: 150 }));
+  assert.ok(!canWait(180, { table: 8192, other: 8192 }));
+  assert.ok(canWait(240, { log: 150 }));
+  assert.ok(!canWait(5000, { log: 150 }));
 });

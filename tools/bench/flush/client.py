@@ -14,6 +14,7 @@ SHUTDOWN, WITHOUT_FLUSH = 0x8004587D, 2
 # The seconds for which the items are written, and the program that writes beside them.
 SCENES = {
     "closed": (2, None),
+    "appended": (2, None),
     "open": (3, None),
     "copying": (4, "for n in $(seq 12); do dd if=/dev/zero of=large$n bs=1M count=50; done"),
     "rewriting": (12, "exec fio --name=image --size=32M --rate_iops=10000 --rw=randwrite "
@@ -35,8 +36,8 @@ def content(number):
     return b"%07d\n" % number * (ITEM // 8)
 
 
-def put(name, data):
-    with open(name, "wb") as file:
+def put(name, data, mode="wb"):
+    with open(name, mode) as file:
         file.write(data)
 
 
@@ -52,7 +53,8 @@ def files(scene):
         "closed": lambda n: put(f"closed{n}", content(n)),
         "renamed": lambda n: (put("new", content(n)), os.rename("new", f"renamed{n}")),
     }
-    writers = {"open": staying, "closed": closing}.get(scene, staying | closing)
+    appending = {"appended": lambda n: put("appended", content(n), "ab")}
+    writers = {"open": staying, "closed": closing, "appended": appending}.get(scene, staying | closing)
     quiet = {"stdout": subprocess.DEVNULL, "stderr": subprocess.DEVNULL}
     other = subprocess.Popen(["sh", "-c", beside or ":"], start_new_session=True, **quiet)
     told, end = [], time.monotonic() + seconds * random.uniform(0.5, 1)
@@ -71,7 +73,7 @@ def files(scene):
 
 
 def is_whole(kind, number):
-    is_shared = kind in ("open", "mapped")
+    is_shared = kind in ("open", "mapped", "appended")
     try:
         with open(kind if is_shared else f"{kind}{number}", "rb") as file:
             file.seek(number * ITEM if is_shared else 0)

@@ -20,7 +20,7 @@ const USAGE = `deno task bench flush [--rounds N] [--only TEXT] [--flush MICROSE
 --flush: the time that each disk needs for a flush; default: 1000`;
 
 const SIZE_MIB = 1024;
-const SCENES = ["closed", "open", "copying", "rewriting"];
+const SCENES = ["closed", "appended", "open", "copying", "rewriting"];
 
 function settings() {
   const { values } = parseArgs({
