@@ -23,6 +23,7 @@ import { ARM_WITNESSES } from "./trials/arm_witness.ts";
 import { DATABASE } from "./trials/database.ts";
 import { DISASTER } from "./trials/disaster.ts";
 import { FILE_SYSTEMS } from "./trials/file_systems.ts";
+import { FLUSHER } from "./trials/flusher.ts";
 import { GFS2 } from "./trials/gfs2.ts";
 import { GFS2_CRASHES } from "./trials/gfs2_crashes.ts";
 import { gfs2AppliedOn } from "./trials/gfs2_apply.ts";
@@ -39,6 +40,7 @@ import { RESCUE } from "./trials/rescue.ts";
 import { SNAPSHOTS } from "./trials/snapshots.ts";
 import { STALE_DATA } from "./trials/stale_data.ts";
 import { STOPS } from "./trials/stops.ts";
+import { UNSYNCED_FILES } from "./trials/unsynced_files.ts";
 import { WATCHDOG } from "./trials/watchdog.ts";
 import { RESTARTS } from "./trials/restarts.ts";
 
@@ -46,6 +48,8 @@ const trialsOn = (debian: Debian) => [
   ...DATABASE,
   ...RESTARTS,
   ...FILE_SYSTEMS,
+  ...UNSYNCED_FILES,
+  ...FLUSHER,
   ...OCFS2,
   ...GFS2,
   ...GFS2_CRASHES,
