@@ -6,15 +6,18 @@ import { createHash } from "node:crypto";
 import type { ResourceConfig } from "../../config/types.ts";
 import { readTextOrEmpty, tryRemove } from "../../os/best_effort.ts";
 import { replaceVolatileFile } from "../../os/disk/durable_file.ts";
+import { every } from "../../os/process/periodic.ts";
+import { runningMs } from "../../os/process/running_time.ts";
 import { type Attempt, nextLeastTime, type StartPhase } from "../health/start_time.ts";
 import type { ResourceContext } from "../kind.ts";
 
 /** A start that fails sooner, in milliseconds, has probably crashed, and its time is not worth a report. */
 const NOTABLE = 10_000;
+const POLL_MS = 1000;
 
 /** What the record needs from the group's runner. */
 export interface StartTimePorts {
-  context(): Pick<ResourceContext, "node" | "group" | "runtimeDir">;
+  context(): Pick<ResourceContext, "node" | "group" | "runtimeDir" | "runsElsewhere">;
   note(rule: "start-prolonged", text: string, index: number): void;
 }
 
@@ -22,6 +25,8 @@ export interface StartTimePorts {
 export class StartTimes {
   readonly #ports: StartTimePorts;
   readonly #known = new Map<string, number>();
+  #endPolling: (() => void) | undefined;
+  #notElsewhereAt = 0;
 
   constructor(ports: StartTimePorts) {
     this.#ports = ports;
@@ -56,9 +61,32 @@ export class StartTimes {
     this.#store(id, "answer", 0);
   }
 
+  close(): void {
+    this.#endPolling?.();
+    this.#endPolling = undefined;
+  }
+
+  /**
+   * Forgets a time once the group has run on another node for longer. The recovery has then ended, or
+   * that node has earned more. Otherwise a later start on this node could delay a failover for hours.
+   */
+  #expire(): void {
+    if (!this.#ports.context().runsElsewhere?.()) this.#notElsewhereAt = runningMs();
+    const elsewhereFor = runningMs() - this.#notElsewhereAt;
+    for (const [key, least] of this.#known) {
+      if (least > 0 && least < elsewhereFor) this.#set(key, 0);
+    }
+    if (this.#known.values().every((least) => least === 0)) this.close();
+  }
+
   #store(id: string, phase: StartPhase, least: number): void {
-    if (least === this.least(id, phase)) return;
-    const key = `${phase} ${id}`;
+    if (least !== this.least(id, phase)) this.#set(`${phase} ${id}`, least);
+    if (least === 0 || this.#ports.context().runsElsewhere === undefined) return;
+    this.#notElsewhereAt = runningMs();
+    this.#endPolling ??= every(POLL_MS, () => this.#expire());
+  }
+
+  #set(key: string, least: number): void {
     this.#known.set(key, least);
     const path = this.#pathOf(key);
     if (path === undefined) return;

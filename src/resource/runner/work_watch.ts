@@ -41,7 +41,10 @@ export async function watchStart<T extends { readonly failure?: string }>(
   const result = await start().finally(() => done.abort("the start has ended"));
   endedAt = Math.min(endedAt, runningMs());
   const hasSucceeded = result.failure === undefined && !signal.aborted;
-  const end = hasSucceeded ? "succeeded" : meter.isStillWorking(endedAt) ? "working" : "idle";
+  // An abort that comes so early is no timeout, but the stop of the group.
+  const isInterrupted = signal.aborted && endedAt - began < timeout / 2;
+  const needsMore = !isInterrupted && meter.isStillWorking(endedAt);
+  const end = hasSucceeded ? "succeeded" : needsMore ? "working" : "idle";
   return { result, attempt: { duration: endedAt - began, end } };
 }
 

@@ -76,7 +76,12 @@ const RESOURCES: Record<string, (dir: string, work: string) => ResourceConfig> =
 
 for (const [limit, create] of Object.entries(RESOURCES)) {
   long(withDirectory)(`a recovery that outlasts the wait for ${limit} ends`, async (dir) => {
-    assert.ok(await attemptsUntilUp(dir, create(dir, recovery(dir, SECONDS))) > 1);
+    try {
+      assert.ok(await attemptsUntilUp(dir, create(dir, recovery(dir, SECONDS))) > 1);
+    } finally {
+      // Other test files may share this process.
+      Deno.env.delete("OCF_ROOT");
+    }
   });
 }
 
