@@ -96,7 +96,8 @@ export const GROUP_CODES = {
   "flush-behind": warning(
     { update: "ignores", apply: "ignores", traits: [] },
     "A mounted file system has not been flushed for 20 seconds, so a failover could lose the files " +
-      "that were written since.",
+      "that were written since. It also appears after a flush has met a write error, until the next " +
+      "mount or `bascule cleanup`.",
   ),
   "resource-unknown": planned(
     { update: "stops", apply: "waits", traits: [] },

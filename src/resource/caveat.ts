@@ -15,7 +15,7 @@ export interface Caveat {
   readonly unconfirmed?: string;
   /** Why the locks of a cluster file system cannot be granted. */
   readonly blocked?: string;
-  /** Why the files that were written to its file system have not been flushed for long. */
+  /** Why the files that were written to its file system may not have reached the disk. */
   readonly unflushed?: string;
   /** Why a restart or a failover would lose data that it is writing now. */
   readonly risk?: string;

@@ -76,7 +76,7 @@ export class SickDisk implements AsyncDisposable {
     Deno.writeTextFileSync(`${this.#folder}/rate`, `${rate}`);
   }
 
-  /** SIGSTOP makes all requests wait until SIGCONT. SIGKILL makes them fail for good. */
+  /** SIGSTOP makes all requests wait until SIGCONT. SIGKILL makes them fail permanently. */
   signal(name: Deno.Signal): void {
     for (const server of childrenOf(this.#child.pid)) Deno.kill(server, name);
   }

@@ -4,10 +4,13 @@ import { blockDeviceNumber } from "./mount_table.ts";
 
 const SECTOR = 512;
 
-/** The bytes that were written to a device since it appeared, or 0 if the kernel does not count them. */
-export function writtenBytes(device: string): number {
-  const counters = readKernelFile(`/sys/dev/block/${device}/stat`)?.trim().split(/\s+/);
-  return SECTOR * Number(counters?.[6] ?? 0);
+/** The bytes that were written to a device since it appeared, or null if the kernel does not count them. */
+export function writtenBytes(device: string): number | null {
+  const read = (name: string) => readKernelFile(`/sys/dev/block/${device}/${name}`)?.trim();
+  // A partition has the queue of its disk.
+  if ((read("queue/iostats") ?? read("../queue/iostats")) === "0") return null;
+  const sectors = read("stat")?.split(/\s+/)[6];
+  return sectors === undefined ? null : SECTOR * Number(sectors);
 }
 
 /**

@@ -26,31 +26,42 @@ export class FlushLoop {
   readonly #ended = new AbortController();
   readonly #events = new FileEvents();
   readonly #closed = new ClosedFiles();
+  readonly #running: Promise<void>;
+  /** Ends the wait for an event. */
+  #wake = () => {};
   #isTimerOnly = false;
   /** The device number that the files of the right file system have reported. */
   #verifiedNumber: number | undefined;
   /** The device's counter of written bytes before the last flush of its cache. */
-  #durableBytes: number | undefined;
+  #durableBytes: number | null = null;
   #freeBytes: number | undefined;
   #succeededAt: number | undefined;
   #error: string | undefined;
-  #unreportedError: string | undefined;
+  #writeErrors = 0;
 
   constructor(order: FlushOrder) {
     this.#order = order;
-    void this.#run();
+    this.#running = this.#run();
   }
 
-  /** A flush in progress continues. */
-  end(): void {
+  /** Resolves after the flush in progress. */
+  end(): Promise<void> {
     this.#ended.abort();
+    this.#wake();
+    return this.#running;
   }
 
   takeReport(): FlushReport {
-    const error = this.#error ?? this.#unreportedError;
-    this.#unreportedError = undefined;
+    const writeErrors = this.#writeErrors;
+    this.#writeErrors = 0;
     const age = this.#succeededAt && Math.round(performance.now() - this.#succeededAt);
-    return { id: this.#order.id, age, error, isTimerOnly: this.#isTimerOnly };
+    return {
+      id: this.#order.id,
+      age,
+      error: this.#error,
+      writeErrors,
+      isTimerOnly: this.#isTimerOnly,
+    };
   }
 
   async #run(): Promise<void> {
@@ -61,7 +72,7 @@ export class FlushLoop {
       events.discard();
       const began = performance.now();
       const amounts = await this.#flush(began, !hadEvent).catch((error) => {
-        this.#error = this.#unreportedError = errorMessage(error);
+        this.#error = errorMessage(error);
         return NOTHING;
       });
       hadEvent = await this.#waitFor(pace.after({ began, ended: performance.now(), ...amounts }));
@@ -72,8 +83,10 @@ export class FlushLoop {
   async #waitFor({ earliest, latest }: NextFlush): Promise<boolean> {
     const { signal } = this.#ended;
     await pause(earliest - SETTLE_MS - performance.now(), signal);
+    if (signal.aborted) return false;
     const event = new AbortController();
-    this.#events.onNext(() => event.abort());
+    this.#wake = () => event.abort();
+    this.#events.onNext(this.#wake);
     await pause(latest - SETTLE_MS - performance.now(), event.signal);
     const hadEvent = event.signal.aborted;
     await pause(SETTLE_MS);
@@ -111,9 +124,12 @@ export class FlushLoop {
     if (renewsWatch) this.#isTimerOnly = !await this.#events.watch(root);
 
     const before = writtenBytes(device);
-    if (!await root.sync()) throw new Error("the kernel has reported a write error");
+    if (!await root.sync()) {
+      this.#writeErrors++;
+      throw new Error("the kernel has reported a write error");
+    }
     const after = writtenBytes(device);
-    const isIdle = after === this.#durableBytes;
+    const isIdle = after !== null && after === this.#durableBytes;
     // If its log is clean, XFS writes overwritten data without flushing the device's cache.
     if (!isIdle) await flushDevice(device, source);
     this.#durableBytes = after;
@@ -124,7 +140,7 @@ export class FlushLoop {
     const freeBytes = await root.freeBytes();
     const growth = (this.#freeBytes ?? freeBytes) - freeBytes;
     this.#freeBytes = freeBytes;
-    return { written: after - before, growth };
+    return { written: (after ?? 0) - (before ?? 0), growth };
   }
 
   /** If the mount is gone or covered, the path leads to a file system that is not the group's. */
@@ -134,7 +150,7 @@ export class FlushLoop {
     const { path, device, source } = this.#order;
     const mount = visibleOn(path, await mountTable());
     const isOurs = mount?.path === path && deviceOf(mount) === device;
-    if (!isOurs) throw new Error(`${path} does not lead to the file system of ${source}`);
+    if (!isOurs) throw new Error(`${source} is not mounted on ${path}, or is covered`);
     this.#verifiedNumber = number;
   }
 }

@@ -40,8 +40,10 @@ export interface FlushedMount extends Omit<FlushOrder, "id"> {
 
 /** The flushes of one mount. Disposing of this ends them, except for one that is in progress. */
 export interface Flushing extends Disposable {
-  /** Why written files may have stayed unflushed for long, if that is so. */
-  lag(): string | undefined;
+  /** Why written files may not have reached the disk, if there is a reason. */
+  problem(): string | undefined;
+  /** An administrator has seen the report of a write error. */
+  acknowledge(): void;
 }
 
 interface Entry {
@@ -50,6 +52,8 @@ interface Entry {
   /** The running time before which everything that was written is durable, as far as is known. */
   flushedAt: number;
   error: string | undefined;
+  /** The kernel reports a write error once, and never writes those data again. */
+  hadWriteError: boolean;
   isTimerOnly: boolean;
 }
 
@@ -79,6 +83,7 @@ export class Flusher {
       order,
       flushedAt: runningMs(),
       error: undefined,
+      hadWriteError: false,
       isTimerOnly: false,
     };
     const shard = this.#shards.find(({ entries }) => entries.size < MOUNTS_PER_PROCESS) ??
@@ -88,7 +93,11 @@ export class Flusher {
     this.#endTimer ??= every(REPORT_INTERVAL_MS, () => {
       for (const each of this.#shards) this.#update(each);
     });
-    return { lag: () => lagOf(entry), [Symbol.dispose]: () => this.#remove(shard, order.id) };
+    return {
+      problem: () => problemOf(entry),
+      acknowledge: () => void (entry.hadWriteError = false),
+      [Symbol.dispose]: () => this.#remove(shard, order.id),
+    };
   }
 
   #remove(shard: Shard, id: number): void {
@@ -118,7 +127,7 @@ export class Flusher {
         continue;
       }
       try {
-        // This is repeated, because a stop that has failed may have revoked the permit.
+        // This is repeated, so that a deleted permit does not end the flushes.
         grantPermit(entry.order.permit);
         orders.push(entry.order);
       } catch (error) {
@@ -129,8 +138,13 @@ export class Flusher {
   }
 }
 
-function takeReport(entry: Entry | undefined, { age, error, isTimerOnly }: FlushReport): void {
+function takeReport(entry: Entry | undefined, report: FlushReport): void {
   if (entry === undefined) return;
+  const { age, error, writeErrors, isTimerOnly } = report;
+  if (writeErrors > 0 && !entry.hadWriteError) {
+    entry.hadWriteError = true;
+    entry.mount.log("warning", problemOf(entry)!);
+  }
   if (age !== undefined) entry.flushedAt = runningMs() - age;
   // A new process has no result before its first flush.
   if (age !== undefined || error !== undefined) setError(entry, error);
@@ -144,10 +158,13 @@ function takeReport(entry: Entry | undefined, { age, error, isTimerOnly }: Flush
 function setError(entry: Entry, error: string | undefined): void {
   const isNew = error !== undefined && error !== entry.error;
   entry.error = error;
-  if (isNew) entry.mount.log("warning", `a flush has failed and will be repeated: ${error}`);
+  if (isNew) entry.mount.log("warning", `a flush has failed: ${error}`);
 }
 
-function lagOf({ order, flushedAt, error }: Entry): string | undefined {
+function problemOf({ order, flushedAt, error, hadWriteError }: Entry): string | undefined {
+  if (hadWriteError) {
+    return `the kernel could not write some data of ${order.path}, so files may be damaged`;
+  }
   if (runningMs() - flushedAt < BEHIND_MS) return undefined;
   const cause = error ?? "its disk is too slow or does not respond";
   return `${order.path} has not been flushed for more than ${BEHIND_MS / 1000} s: ${cause}`;

@@ -1,6 +1,6 @@
 /** The agent's end of one flusher process, which it replaces if that exits or hangs. */
 import { errorMessage } from "../../base/errors.ts";
-import { isRunnable } from "../../os/process/process.ts";
+import { identityOf, isRunnable, killProcess } from "../../os/process/process.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import { forEachLine } from "../process/output/lines.ts";
 import { sharedJobs } from "../process/shared_jobs.ts";
@@ -44,10 +44,10 @@ export class FlusherProcess {
     if (running === "starting") return;
     if (running === null) {
       if (orders.length > 0 && runningMs() >= this.#mayStartAt) void this.#start();
-    } else if (orders.length === 0) this.#dismiss(running);
+    } else if (orders.length === 0) this.#dismiss(running, "SIGCONT");
     else if (this.#hangs(running)) {
       this.#ports.failed(`has not answered for ${PATIENCE_MS / 1000} s`);
-      this.#dismiss(running);
+      this.#dismiss(running, "SIGKILL");
       void this.#start();
     } else {
       if (running.unanswered++ === 0) running.heardAt = runningMs();
@@ -60,11 +60,13 @@ export class FlusherProcess {
     return unanswered > 0 && runningMs() - heardAt >= PATIENCE_MS && !isRunnable(child.pid);
   }
 
-  /** A flush in progress continues in the kernel, and keeps its permit locked. */
-  #dismiss({ child }: Running): void {
+  /** A process that works exits by itself at the end of its input. See `job.ts` for the reason. */
+  #dismiss({ child, input }: Running, signal: "SIGCONT" | "SIGKILL"): void {
     this.#running = null;
     this.#mayStartAt = 0;
-    if (sharedJobs.has(child.pid)) child.kill("SIGKILL");
+    const process = sharedJobs.has(child.pid) ? identityOf(child.pid) : undefined;
+    if (process !== undefined) killProcess(process, signal);
+    input.close().catch(() => {});
   }
 
   async #start(): Promise<void> {

@@ -3,7 +3,7 @@ import { errorMessage } from "../../base/errors.ts";
 import { mountPointOf } from "../../config/constraints/kind_traits.ts";
 import { isBind } from "../../config/groups/bind_mounts.ts";
 import type { ResourceConfig } from "../../config/types.ts";
-import { deviceOf, mountTable } from "../../os/disk/mount_table.ts";
+import { deviceOf, type Mount, mountTable } from "../../os/disk/mount_table.ts";
 import { withTimeout } from "../../os/process/timers.ts";
 import type { Member, ResourceContext, ResourceKind } from "../kind.ts";
 import type { Flusher, Flushing } from "./flusher.ts";
@@ -26,6 +26,8 @@ export interface FlushPorts {
 /** One start of a mount. A file system without a block device is not flushed. */
 interface Started {
   flushing?: Flushing;
+  /** Why the mount was not found. The next health check tries again. */
+  failure?: string | undefined;
 }
 
 /** The flushes of one group. */
@@ -40,22 +42,18 @@ export class GroupFlushes {
   /** Called after each successful start and health check, since a mount may be made by hand. */
   async begin({ config, kind }: Member): Promise<void> {
     const path = flushedPathOf(config);
+    const known = this.#started.get(kind);
     const { flusher, runtimeDir, log } = this.#ports.context();
-    if (!path || !flusher || !runtimeDir || this.#started.has(kind)) return;
-    const started: Started = {};
+    if (!path || !flusher || !runtimeDir || (known && known.failure === undefined)) return;
+    const started: Started = { ...known };
     this.#started.set(kind, started);
-    const table = await mountTable().catch((error) => {
-      log("warning", `${config.id}: its flushes cannot begin: ${errorMessage(error)}`, config.id);
-      return [];
-    });
+    const mount = await flushedMountOn(path, config).catch(errorMessage);
     if (this.#started.get(kind) !== started) return;
-    const mount = table.findLast((each) => each.path === path);
-    if (mount === undefined) return void this.#started.delete(kind);
-    const device = deviceOf(mount);
-    if (device.startsWith("0:")) return;
+    started.failure = typeof mount === "string" ? `${path} is not flushed: ${mount}` : undefined;
+    if (mount === null || typeof mount === "string") return;
     started.flushing = flusher.add({
-      path,
-      device,
+      path: mount.path,
+      device: deviceOf(mount),
       source: mount.source,
       permit: permitOf(runtimeDir, path),
       isEnabled: () => this.#isEnabled(kind),
@@ -74,9 +72,15 @@ export class GroupFlushes {
     return forced ? withTimeout(FORCED_WAIT_MS, wait, signal) : wait(signal);
   }
 
-  /** Why the written files of a resource may have stayed unflushed for long, if that is so. */
-  lagOf(kind: ResourceKind): string | undefined {
-    return this.#started.get(kind)?.flushing?.lag();
+  /** Why the written files of a resource may not have reached the disk, if there is a reason. */
+  problemOf(kind: ResourceKind): string | undefined {
+    const started = this.#started.get(kind);
+    return started?.failure ?? started?.flushing?.problem();
+  }
+
+  /** Ends the reports of past write errors. */
+  acknowledge(): void {
+    for (const { flushing } of this.#started.values()) flushing?.acknowledge();
   }
 
   close(): void {
@@ -97,4 +101,16 @@ export class GroupFlushes {
 /** The source of a bind mount is flushed by the mount that contains it, or is not the group's. */
 function flushedPathOf(config: ResourceConfig): string | undefined {
   return config.kind === "mount" && isBind(config) ? undefined : mountPointOf(config);
+}
+
+/** Returns null if the file system is not on a block device, or is not the resource's own. */
+async function flushedMountOn(path: string, { kind }: ResourceConfig): Promise<Mount | null> {
+  const table = await mountTable();
+  const on = (place: string) => table.findLast((each) => each.path === place);
+  // The path of a script may contain a symbolic link, which the table never shows.
+  const mount = on(path) ?? on(await Deno.realPath(path));
+  if (mount === undefined) throw new Error("the kernel lists no mount on that path");
+  // A script or a unit can make a bind mount too, even of the machine's root file system.
+  const isCopy = kind !== "mount" && table.find(({ device }) => device === mount.device) !== mount;
+  return isCopy || deviceOf(mount).startsWith("0:") ? null : mount;
 }

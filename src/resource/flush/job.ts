@@ -7,16 +7,36 @@ import type { FlushOrder } from "./messages.ts";
 /** The name in the lists of ps(1) and fuser(1). */
 const PROCESS_NAME = "bascule-flush";
 
-/** Follows the agent's orders, and exits when the agent dies or restarts in place. */
+/**
+ * Follows the agent's orders until the agent has none, dies or restarts in place.
+ *
+ * The process exits only after its last flush. The kernel would close none of its descriptors while one
+ * thread waits for a hung disk, so an earlier exit could leave a healthy mount busy.
+ */
 export async function serveFlushes(): Promise<never> {
   Deno.writeTextFileSync("/proc/self/comm", PROCESS_NAME);
-  let loops = new Map<number, FlushLoop>();
-  await forEachLine(Deno.stdin.readable, (line) => {
+  const loops = new Map<number, FlushLoop>();
+  const ending = new Set<Promise<void>>();
+  const keepOnly = (orders: readonly FlushOrder[]) => {
+    for (const [id, loop] of loops) {
+      if (orders.some((order) => order.id === id)) continue;
+      loops.delete(id);
+      const ended: Promise<void> = loop.end().finally(() => ending.delete(ended));
+      ending.add(ended);
+    }
+  };
+  let isOpen = true;
+  const follow = (line: string) => {
+    if (!isOpen) return;
     const orders: FlushOrder[] = JSON.parse(line);
-    const former = loops;
-    loops = new Map(orders.map((each) => [each.id, former.get(each.id) ?? new FlushLoop(each)]));
-    for (const [id, loop] of former) if (!loops.has(id)) loop.end();
+    keepOnly(orders);
+    for (const order of orders) if (!loops.has(order.id)) loops.set(order.id, new FlushLoop(order));
     sendLine(Array.from(loops.values(), (loop) => loop.takeReport()));
-  }, Infinity);
+  };
+  const terminated = new Promise<void>((resolve) => Deno.addSignalListener("SIGTERM", resolve));
+  await Promise.race([forEachLine(Deno.stdin.readable, follow, Infinity), terminated]);
+  isOpen = false;
+  keepOnly([]);
+  await Promise.all(ending);
   Deno.exit(0);
 }

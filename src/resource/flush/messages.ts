@@ -18,8 +18,10 @@ export interface FlushReport {
   readonly id: number;
   /** The milliseconds since the last successful flush began. It is absent before the first one. */
   readonly age?: number | undefined;
-  /** Why the latest flush has failed, or an earlier one since the previous report. */
+  /** Why the latest flush has failed. */
   readonly error?: string | undefined;
+  /** The flushes since the previous report at which the kernel has reported a write error. */
+  readonly writeErrors: number;
   /** Whether the kernel reports no events for the file system. */
   readonly isTimerOnly: boolean;
 }

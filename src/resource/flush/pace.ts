@@ -52,7 +52,10 @@ export class Pace {
       TIME_FACTOR * (ended - began),
       (written - fresh) / REWRITTEN_BYTES_PER_MS,
     );
-    this.#paidAt = Math.min(ended + REST.most, Math.max(this.#paidAt, began - CREDIT) + charge);
+    // A full credit pays for any one flush, such as one that has waited for a failed replica.
+    const hasFullCredit = this.#paidAt <= began - CREDIT;
+    const paidAt = Math.max(this.#paidAt, began - CREDIT) + charge;
+    this.#paidAt = Math.min(paidAt, hasFullCredit ? ended : ended + REST.most);
 
     const followsLull = began - this.#lastBegan > 2 * STREAM.interval;
     this.#flushesInStream = followsLull ? 1 : this.#flushesInStream + 1;

@@ -30,6 +30,7 @@ import { signalUsers, usersOfMounts, whyBusy } from "./mount_users.ts";
 import { Mounting } from "./mounting.ts";
 import { boundedQuery } from "../process/bounded_query.ts";
 import { stallTimeoutOf, withStallTimeout } from "./stall_timeout.ts";
+import { type StepTimer, stepTimer } from "./step_timer.ts";
 import { afterRunning, runningMs } from "../../os/process/running_time.ts";
 import type { Earlier } from "../preflight.ts";
 import { preflightMount } from "./mount_preflight.ts";
@@ -69,6 +70,7 @@ export class MountKind implements ResourceKind {
   /** An umount(8) that is still writing cached data to the disk. */
   #unmounting: Child | null = null;
   readonly #flushes: MountFlushes;
+  readonly #timed: StepTimer;
   /**
    * Whether this resource has mounted the device or begun to. If so, a stop must end every use of
    * the device by the kernel.
@@ -93,6 +95,7 @@ export class MountKind implements ResourceKind {
     this.#context = context;
     this.mountPoint = new MountPoint(config.path, context);
     this.#health = new MountHealth(config);
+    this.#timed = stepTimer(config.id, context);
     this.#flushes = new MountFlushes(config, context);
   }
 
@@ -369,6 +372,7 @@ export class MountKind implements ResourceKind {
       ? afterRunning(FROZEN_TIMEOUT_MS, () => limit.abort("it is frozen"))
       : undefined;
     const patience = AbortSignal.any([signal, limit.signal]);
+    using _flushLimit = this.#flushes.limit(() => limit.abort("a flush is blocked"));
     try {
       for (const how of [null, "SIGTERM", "SIGKILL"] as const) {
         // After a lazy unmount, there is nothing to unmount, so go straight to signalling the
@@ -435,16 +439,6 @@ export class MountKind implements ResourceKind {
   async #sync(signal: AbortSignal): Promise<string | null> {
     const mounts = [...await this.#mounts(), ...await this.#foreign()];
     return await syncMount(mounts.find(await this.#device()), signal);
-  }
-
-  /** Logs the duration of a step of the forced stop. A string result is logged as its error. */
-  async #timed<T>(step: string, work: Promise<T>): Promise<T> {
-    const began = runningMs();
-    const result = await work;
-    const seconds = ((runningMs() - began) / 1000).toFixed(1);
-    const why = typeof result === "string" ? ` and failed: ${result}` : "";
-    this.#context.log("info", `${this.#config.id}: ${step} took ${seconds} s${why}`);
-    return result;
   }
 
   /**

@@ -1,9 +1,13 @@
 /** The flushes that a mount's stop must await, because they keep it busy and no signal interrupts them. */
 import type { MountResource } from "../../config/types.ts";
+import { afterRunning } from "../../os/process/running_time.ts";
 import { whenAborted } from "../../os/process/timers.ts";
 import { permitOf, revoke, tryRevoke } from "../flush/permit.ts";
 import { childEnvironment, type ResourceContext } from "../kind.ts";
 import { Child } from "../process/child.ts";
+
+/** The share of `stop_timeout` for which a forced stop waits for a flush. */
+const FORCED_SHARE = 0.6;
 
 /** The flusher's flushes of one mount, and the one before a switchover. */
 export class MountFlushes {
@@ -31,6 +35,15 @@ export class MountFlushes {
   /** Prevents further flushes and returns true, unless one is in progress. */
   tryEnd(): boolean {
     return (this.#permit === undefined || tryRevoke(this.#permit)) && this.#command === null;
+  }
+
+  /** Calls `expire` if a flush uses up most of a forced stop, which needs the rest to unmount. */
+  limit(expire: () => void): Disposable {
+    const cancel = afterRunning(FORCED_SHARE * this.#config.stopTimeout, () => {
+      // The stop meets the same error, and reports it.
+      Promise.try(() => this.tryEnd() || expire()).catch(() => {});
+    });
+    return { [Symbol.dispose]: cancel };
   }
 
   /** Like `tryEnd`, but waits for the flushes in progress until the signal is aborted. */

@@ -250,7 +250,7 @@ export class GroupRunner {
   /** An administrator has cleared the failures of the group. */
   cleanUp(): void {
     this.strays.acknowledgeHiddenFiles();
-    this.#operations.health.forgetFailures();
+    this.#operations.forgetFailures();
   }
 
   /** Called when the lease is lost. Virtual IP addresses are removed before this returns. */

@@ -37,7 +37,7 @@ export function statusesOf(
 ): ResourceStatus[] {
   return members.map(({ config: { id, kind }, kind: resource }, index) => {
     const status = runner.status(index);
-    const unflushed = flushes.lagOf(resource);
+    const unflushed = flushes.problemOf(resource);
     const known = { ...resource.caveat?.(), ...(unflushed !== undefined && { unflushed }) };
     const caveat = shownCaveat(known, status.state === "running");
     return { id, kind, ...status, ...caveat, ...(status.failure && evidence.output(id)) };

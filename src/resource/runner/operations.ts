@@ -145,6 +145,11 @@ export class Operations {
     };
   }
 
+  forgetFailures(): void {
+    this.health.forgetFailures();
+    this.flushes.acknowledge();
+  }
+
   abort(operation: number, reason: string): void {
     this.#running.get(operation)?.abort(reason);
   }
@@ -152,6 +157,7 @@ export class Operations {
   close(): void {
     this.mounts.close();
     this.flushes.close();
+    this.startTimes.close();
     for (const controller of this.#running.values()) controller.abort("the agent is shutting down");
   }
 }

@@ -83,19 +83,21 @@ export function unconfirmedAddresses(survey: Survey, { name }: GroupStatus): Pro
   );
 }
 
-/** Returns a problem for each node on which the flushes of the group's mounts are far behind. */
+/** Returns a problem for each node on which the flushes of the group's mounts fail or lag. */
 export function unflushedMounts(survey: Survey, { name }: GroupStatus): Problem[] {
   const byNode = Map.groupBy(survey.reports("flush-behind", name), ({ node }) => node);
   return Array.from(byNode, ([node, reports]) =>
     problem("flush-behind", "group", name, {
       at: node,
-      summary: `Written files of group ${name} are not being flushed in time on ${node}`,
+      summary: `Written files of group ${name} may not have reached the disk on ${node}`,
       details: reports.map(({ detail }) => detail),
       consequence: `If ${node} fails now, recent files are lost unless their programs called fsync`,
       remedies: [
+        remedy("If the flushes are behind", manual(node, "Remove the cause, or reduce the writes")),
         remedy(
-          "Let the flushes catch up",
-          manual(node, 'Reduce the writes, or repair the disk if "dmesg" shows errors'),
+          "After a write error",
+          manual(node, 'Fix the cause that "dmesg" shows, and check the recently written files'),
+          run(node, "Clear the warning", `bascule cleanup ${name}`),
         ),
       ],
     }));

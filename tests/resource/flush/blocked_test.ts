@@ -13,8 +13,10 @@ import {
   diskTest,
   flusher,
   mountOf,
+  newSite,
   patiently,
   type Site,
+  stop,
   survives,
   withGroups,
 } from "./fixtures.ts";
@@ -23,19 +25,21 @@ const PATIENT = { startTimeout: 120_000, stopTimeout: 120_000 };
 /** This outlasts the 2 s for which a busy mount is retried. */
 const LONGER_THAN_BUSY_MS = 2500;
 
-/** Makes the disk hang under a flush, and returns the pid of the flusher. */
-async function blockFlush(site: Site) {
+/** Makes each disk hang under a flush, and returns the pid of the flusher. */
+async function blockFlush(...sites: Site[]) {
   const pid = await flusher();
   // The write must be complete before the disk hangs, and must not be flushed by then.
   Deno.kill(pid, "SIGSTOP");
-  await Deno.writeTextFile(`${site.path}/file`, "cached");
-  site.disk.signal("SIGSTOP");
+  for (const { path, disk } of sites) {
+    await Deno.writeTextFile(`${path}/file`, "cached");
+    disk.signal("SIGSTOP");
+  }
   Deno.kill(pid, "SIGCONT");
   const waiting = () => namesIn(`/proc/${pid}/task`).filter((it) => statOf(+it)?.state === "D");
   await patiently("the flush is blocked", async () => {
     const before = waiting();
     await sleep(300);
-    return waiting().some((thread) => before.includes(thread));
+    return waiting().filter((thread) => before.includes(thread)).length >= sites.length;
   });
   return pid;
 }
@@ -44,11 +48,11 @@ const isMounted = async ({ path }: Site) =>
   (await mountTable()).some((mount) => mount.path === path);
 
 /** The mount as the next agent process finds it, on a volume whose disconnection fails the disk. */
-function inherited(site: Site, change = {}) {
+function inherited(site: Site, change = {}, stopTimeout = 120_000) {
   const fail = () => Promise.resolve(site.disk.signal("SIGKILL"));
   const volumes = () => ({ device: () => ({ path: site.device, fail }) }) as VolumeControl;
   const context = testContext({ runtimeDir: site.directory, volumes, ...change });
-  const mount = new MountKind(mountOf(site, { volume: "data" }), context);
+  const mount = new MountKind(mountOf(site, { volume: "data", stopTimeout }), context);
   mount.inherit();
   return { mount, log: () => context.lines.join("\n") };
 }
@@ -119,6 +123,59 @@ diskTest(
       assert.deepEqual(await mount.stop(never(), true), { clean: false });
       assert.doesNotMatch(log(), /lazy|lazily/);
       assert.ok(!await isMounted(site));
+    }),
+);
+
+// Breaks when the runner's deadline comes first, so that the mount seems to survive its stop.
+diskTest(
+  "a forced stop disconnects a blocked device before its timeout",
+  "ext4",
+  (site) =>
+    withGroups(site.directory, [[mountOf(site)]], async ({ runner }) => {
+      await blockFlush(site);
+      runner.close();
+      const { mount, log } = inherited(site, {}, 500);
+      assert.deepEqual(await mount.stop(AbortSignal.timeout(25_000), true), { clean: false });
+      assert.doesNotMatch(log(), /lazy|lazily/);
+      assert.ok(!await isMounted(site));
+    }),
+);
+
+// Breaks when the flusher exits at once, because its blocked thread then keeps all descriptors open.
+diskTest("a hung disk does not hold up the stop of another group", "ext4", async (hung) => {
+  await using cleanup = new AsyncDisposableStack();
+  const slow = await newSite(`${hung.directory}/slow`, "ext4", cleanup);
+  const lists = [[mountOf(hung, PATIENT)], [mountOf(slow, PATIENT)]];
+  await withGroups(hung.directory, lists, async (first, second) => {
+    await blockFlush(hung, slow);
+    const stops = [stop(first), stop(second)];
+    await sleep(500);
+    slow.disk.signal("SIGCONT");
+    assert.ok(await stops[1]);
+    assert.doesNotMatch(second.told.join("\n"), /lazy|lazily|searching/);
+    hung.disk.signal("SIGCONT");
+    assert.ok(await stops[0]);
+  });
+});
+
+diskTest(
+  "a write error is reported until a cleanup",
+  "ext4",
+  (site) =>
+    withGroups(site.directory, [[mountOf(site)]], async ({ runner }) => {
+      const problem = () => runner.resources()[0]!.unflushed;
+      const pid = await flusher();
+      await Deno.writeTextFile(`${site.path}/file`, "first");
+      await survives(site, "file", "first");
+      Deno.kill(pid, "SIGSTOP");
+      using file = await Deno.open(`${site.path}/file`, { write: true });
+      await file.write(new TextEncoder().encode("again"));
+      site.disk.isOffline = true;
+      Deno.kill(pid, "SIGCONT");
+      await patiently("the report", problem);
+      assert.match(problem()!, /could not write some data of .*mnt, so files may be damaged/);
+      runner.cleanUp();
+      assert.equal(problem(), undefined);
     }),
 );
 

@@ -1,4 +1,5 @@
 /** Groups whose mounts are flushed by a real flusher, and the files that would survive a power cut. */
+import assert from "node:assert/strict";
 import type { MountResource, ResourceConfig } from "../../../src/config/types.ts";
 import { childrenOf } from "../../../src/os/process/process.ts";
 import { readTextOrEmpty } from "../../../src/os/best_effort.ts";
@@ -53,7 +54,10 @@ export async function withGroups(
   const groups = lists.map((resources) => stage(resources, {}, context));
   try {
     for (const { runner } of groups) runner.start(record(1));
-    await patiently("the starts", () => groups.every(({ told }) => told.includes("started 1")));
+    for (const { told } of groups) {
+      await patiently("the start", () => told.some((line) => line.startsWith("start")));
+      assert.ok(told.includes("started 1"), told.join("\n"));
+    }
     await body(...groups);
   } finally {
     for (const { runner } of groups) runner.close();
@@ -107,22 +111,32 @@ export function diskTest(
     cleanup.defer(() => Deno.remove(directory, { recursive: true }));
     // Concurrent tests may copy these mounts. A shared mount passes the unmounts on to the copies.
     await must(["mount", "--bind", "--make-shared", directory, directory]);
-    cleanup.defer(() => run(["umount", "--lazy", directory]));
-    const [path, medium] = [`${directory}/mnt`, `${directory}/medium`];
-    await Deno.mkdir(path);
-    await must(["truncate", type === "xfs" ? "--size=300M" : "--size=16M", medium]);
-    const whole = type === "ext4" ? ["-E", "lazy_itable_init=0"] : [];
-    await must([`mkfs.${type}`, "-q", ...whole, medium]);
-    // The zeros of the log would make each copy slow.
-    await must(["fallocate", "--dig-holes", medium]);
-    const disk = cleanup.use(await SickDisk.attach(medium));
-    disk.cache = "honest";
-    cleanup.defer(async () => {
-      disk.signal("SIGKILL");
-      await run(["umount", "--lazy", path]);
-    });
-    await body({ device: disk.path, path, directory, disk, type });
+    cleanup.defer(async () => void await run(["umount", "--lazy", directory]));
+    await body(await newSite(directory, type, cleanup));
   });
+}
+
+/** Creates a disk and a mount point in a directory. */
+export async function newSite(
+  directory: string,
+  type: string,
+  cleanup: AsyncDisposableStack,
+): Promise<Site> {
+  await Deno.mkdir(directory, { recursive: true });
+  const [path, medium] = [`${directory}/mnt`, `${directory}/medium`];
+  await Deno.mkdir(path);
+  await must(["truncate", type === "xfs" ? "--size=300M" : "--size=16M", medium]);
+  const whole = type === "ext4" ? ["-E", "lazy_itable_init=0"] : [];
+  await must([`mkfs.${type}`, "-q", ...whole, medium]);
+  // The zeros of the log would make each copy slow.
+  await must(["fallocate", "--dig-holes", medium]);
+  const disk = cleanup.use(await SickDisk.attach(medium));
+  disk.cache = "honest";
+  cleanup.defer(async () => {
+    disk.signal("SIGKILL");
+    await run(["umount", "--lazy", path]);
+  });
+  return { device: disk.path, path, directory, disk, type };
 }
 
 /** Waits until a flusher has reported its name, and returns its pid. */

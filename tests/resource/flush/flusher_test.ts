@@ -1,6 +1,7 @@
 /** The flushes of real file systems, judged by the bytes on their disks. */
 import assert from "node:assert/strict";
 import type { ResourceConfig } from "../../../src/config/types.ts";
+import { namesIn } from "../../../src/os/best_effort.ts";
 import { writtenBytes } from "../../../src/os/disk/device_cache.ts";
 import { blockDeviceNumber } from "../../../src/os/disk/mount_table.ts";
 import { sleep } from "../../../src/os/process/timers.ts";
@@ -77,20 +78,41 @@ diskTest(
     }),
 );
 
-diskTest("the file system of the resource agent Filesystem is flushed too", "ext4", (site) => {
-  const resource = {
-    ...{ kind: "ocf", id: "ocf:fs", name: "fs", provider: "heartbeat", agent: "Filesystem" },
+const FILESYSTEM = "/usr/lib/ocf/resource.d/heartbeat/Filesystem";
+
+function filesystem(name: string, parameters: Record<string, string>): ResourceConfig {
+  return {
+    ...{ kind: "ocf", id: `ocf:${name}`, name, provider: "heartbeat", agent: "Filesystem" },
     ...{ ...TIMES, startTimeout: 60_000, stopTimeout: 60_000, monitorTimeout: 60_000 },
     checkLevel: 0,
-    parameters: { device: site.device, directory: site.path, fstype: "ext4" },
+    parameters,
   } as ResourceConfig;
+}
+
+diskTest("the resource agent Filesystem is flushed too, even through a link", "ext4", (site) => {
+  Deno.symlinkSync(".", `${site.directory}/link`);
+  const directory = `${site.directory}/link/mnt`;
+  const resource = filesystem("fs", { device: site.device, directory, fstype: "ext4" });
   return withGroups(site.directory, [[resource]], async (group) => {
     await flusher();
     await Deno.writeTextFile(`${site.path}/file`, "uploaded");
     await survives(site, "file", "uploaded");
     assert.ok(await stop(group));
   });
-}, ["/usr/lib/ocf/resource.d/heartbeat/Filesystem"]);
+}, [FILESYSTEM]);
+
+// Breaks when every closed file on the machine's own file system causes a flush.
+long(diskTest)("a bind mount of the resource agent Filesystem is not flushed", "ext4", (site) => {
+  const device = `${site.directory}/source`;
+  Deno.mkdirSync(device);
+  const parameters = { device, directory: site.path, fstype: "none", options: "bind" };
+  return withGroups(site.directory, [[filesystem("bind", parameters)]], async (group) => {
+    await sleep(1500);
+    assert.deepEqual(namesIn(site.directory).filter((name) => name.startsWith("flush.")), []);
+    assert.equal(group.runner.resources()[0]!.unflushed, undefined);
+    assert.ok(await stop(group));
+  });
+}, [FILESYSTEM]);
 
 long(diskTest)(
   "a flusher that hangs is replaced",

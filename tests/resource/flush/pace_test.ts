@@ -46,6 +46,13 @@ Deno.test("an occasional large file causes no rest", () => {
   assert.equal(next.earliest, 1050);
 });
 
+// Breaks when the failure of the passive node leaves a quiet volume unflushed for 5 s more.
+Deno.test("one flush that has waited for long causes no rest", () => {
+  const pace = new Pace();
+  assert.equal(pace.after({ began: 0, ended: 3000, written: 0, growth: 0 }).earliest, 3050);
+  assert.equal(pace.after({ began: 3050, ended: 3060, written: 0, growth: 0 }).earliest, 3110);
+});
+
 // Breaks when a preallocated image may be rewritten at any rate.
 Deno.test("growth excuses the writes of one further flush only", () => {
   const pace = new Pace();
