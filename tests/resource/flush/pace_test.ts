@@ -60,7 +60,9 @@ Deno.test("growth excuses the writes of one further flush only", () => {
     pace.after({ began, ended: began + 10, written, growth }).earliest - began - 10;
   assert.equal(restAfter(0, 0, 10_000 * MIB), 50);
   assert.equal(restAfter(1000, 100 * MIB, 0), 50);
-  assert.equal(restAfter(2000, 100 * MIB, 0), 5000);
+  // The credit pays for this one.
+  assert.equal(restAfter(2000, 100 * MIB, 0), 50);
+  assert.equal(restAfter(3000, 100 * MIB, 0), 5000);
 });
 
 // Breaks when a log or a mailbox that is opened for each entry waits for the timer.
