@@ -8,6 +8,8 @@ import type { FlushOrder, FlushReport } from "./messages.ts";
 
 /** A process that is not computing is replaced after this many milliseconds without an answer. */
 const PATIENCE_MS = 10_000;
+/** It must also have missed this many lists, because a stalled agent has not read its answers. */
+const LEAST_UNANSWERED = 8;
 /** After a process that has never answered, the next one is started this much later. */
 const RESTART_PAUSE_MS = 5_000;
 
@@ -57,7 +59,8 @@ export class FlusherProcess {
   }
 
   #hangs({ child, unanswered, heardAt }: Running): boolean {
-    return unanswered > 0 && runningMs() - heardAt >= PATIENCE_MS && !isRunnable(child.pid);
+    return unanswered >= LEAST_UNANSWERED && runningMs() - heardAt >= PATIENCE_MS &&
+      !isRunnable(child.pid);
   }
 
   /** A process that works exits by itself at the end of its input. See `job.ts` for the reason. */

@@ -14,7 +14,8 @@ const PROCESS_NAME = "bascule-flush";
  * thread waits for a hung disk, so an earlier exit could leave a healthy mount busy.
  */
 export async function serveFlushes(): Promise<never> {
-  Deno.writeTextFileSync("/proc/self/comm", PROCESS_NAME);
+  // A security policy may forbid this, and the flushes do not depend on it.
+  await Deno.writeTextFile("/proc/self/comm", PROCESS_NAME).catch(() => {});
   const loops = new Map<number, FlushLoop>();
   const ending = new Set<Promise<void>>();
   const keepOnly = (orders: readonly FlushOrder[]) => {
