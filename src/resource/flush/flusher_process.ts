@@ -1,5 +1,6 @@
 /** The agent's end of one flusher process, which it replaces if that exits or hangs. */
 import { errorMessage } from "../../base/errors.ts";
+import { namesIn } from "../../os/best_effort.ts";
 import { identityOf, isRunnable, killProcess } from "../../os/process/process.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import { forEachLine } from "../process/output/lines.ts";
@@ -8,6 +9,8 @@ import type { FlushOrder, FlushReport } from "./messages.ts";
 
 /** A process that is not computing is replaced after this many milliseconds without an answer. */
 const PATIENCE_MS = 10_000;
+/** A start on an overloaded machine waits for much, and a replacement would only be slower. */
+const START_PATIENCE_MS = 120_000;
 /** It must also have missed this many lists, because a stalled agent has not read its answers. */
 const LEAST_UNANSWERED = 8;
 /** After a process that has never answered, the next one is started this much later. */
@@ -26,6 +29,7 @@ interface Running {
   readonly input: WritableStreamDefaultWriter<Uint8Array>;
   unanswered: number;
   heardAt: number;
+  patience: number;
 }
 
 /** The process is started for the first orders, and ends when there are none. */
@@ -48,7 +52,7 @@ export class FlusherProcess {
       if (orders.length > 0 && runningMs() >= this.#mayStartAt) void this.#start();
     } else if (orders.length === 0) this.#dismiss(running, "SIGCONT");
     else if (this.#hangs(running)) {
-      this.#ports.failed(`has not answered for ${PATIENCE_MS / 1000} s`);
+      this.#ports.failed(`has not answered for ${running.patience / 1000} s`);
       this.#dismiss(running, "SIGKILL");
       void this.#start();
     } else {
@@ -58,9 +62,9 @@ export class FlusherProcess {
     }
   }
 
-  #hangs({ child, unanswered, heardAt }: Running): boolean {
-    return unanswered >= LEAST_UNANSWERED && runningMs() - heardAt >= PATIENCE_MS &&
-      !isRunnable(child.pid);
+  #hangs({ child, unanswered, heardAt, patience }: Running): boolean {
+    if (unanswered < LEAST_UNANSWERED || runningMs() - heardAt < patience) return false;
+    return !namesIn(`/proc/${child.pid}/task`).map(Number).some(isRunnable);
   }
 
   /** A process that works exits by itself at the end of its input. See `job.ts` for the reason. */
@@ -80,7 +84,8 @@ export class FlusherProcess {
       this.#running = null;
       return this.#ports.failed(`cannot be started: ${child}`);
     }
-    const running = { child, input: child.stdin.getWriter(), unanswered: 0, heardAt: 0 };
+    const input = child.stdin.getWriter();
+    const running = { child, input, unanswered: 0, heardAt: 0, patience: START_PATIENCE_MS };
     this.#running = running;
     sharedJobs.add(child.pid);
     const ended = this.#listen(running);
@@ -99,6 +104,7 @@ export class FlusherProcess {
     const onReports = (line: string) => {
       if (this.#running !== running) return;
       running.unanswered--;
+      running.patience = PATIENCE_MS;
       running.heardAt = runningMs();
       this.#mayStartAt = 0;
       this.#ports.reported(JSON.parse(line));

@@ -120,6 +120,9 @@ long(diskTest)(
   (site) =>
     withGroups(site.directory, [[mountOf(site)]], async ({ told }) => {
       const first = await flusher();
+      // A flusher that has not answered yet is given two minutes.
+      await Deno.writeTextFile(`${site.path}/early`, "early");
+      await survives(site, "early", "early");
       Deno.kill(first, "SIGSTOP");
       await flusher(first);
       assert.match(told.at(-1)!, /the flusher has not answered for 10 s/);
