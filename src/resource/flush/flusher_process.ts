@@ -67,7 +67,7 @@ export class FlusherProcess {
     return !namesIn(`/proc/${child.pid}/task`).map(Number).some(isRunnable);
   }
 
-  /** A process that works exits by itself at the end of its input. See `job.ts` for the reason. */
+  /** A working process exits at the end of its input. See `job.ts` for the reason. */
   #dismiss({ child, input }: Running, signal: "SIGCONT" | "SIGKILL"): void {
     this.#running = null;
     this.#mayStartAt = 0;

@@ -66,7 +66,7 @@ export class GroupFlushes {
     this.#forget(kind);
     const path = flushedPathOf(config);
     const { runtimeDir } = this.#ports.context();
-    // A `mount` waits by itself, for as long as its disk makes progress.
+    // The stop of a `mount` waits for as long as its disk makes progress.
     if (!path || !runtimeDir || config.kind === "mount") return null;
     const wait = (limit: AbortSignal) => revoke(permitOf(runtimeDir, path), limit);
     return forced ? withTimeout(FORCED_WAIT_MS, wait, signal) : wait(signal);

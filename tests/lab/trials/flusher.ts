@@ -9,7 +9,7 @@ import { type Figures, secondsOf, type Trial } from "../trial.ts";
 import { ALL_CLIENTS, UPLOADS, Uploads } from "../uploads.ts";
 import { KERNEL_IO_ERRORS } from "./stops.ts";
 
-/** The kernel writes a file by itself after 30 s, so a longer wait would prove nothing. */
+/** The kernel writes a file after 30 s in any case, so a longer wait would prove nothing. */
 const FLUSH_LIMIT_MS = 20_000;
 const IDLE_SECONDS = 20;
 const LAZY_UNMOUNT = /lazily|detached/;
