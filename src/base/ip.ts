@@ -85,3 +85,14 @@ export interface HostPort {
 export function formatEndpoint({ host, port }: HostPort): string {
   return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
 }
+
+/**
+ * The metric that a route has in the kernel. For IPv6, the kernel turns 0 into its usual 1024. The
+ * default is just below that, because equal metrics would balance the traffic between two routes.
+ */
+export function metricOf(
+  { destination, metric }: { readonly destination: string; readonly metric?: number | undefined },
+): number {
+  if (!destination.includes(":")) return metric ?? 0;
+  return metric === 0 ? 1024 : metric ?? 1023;
+}

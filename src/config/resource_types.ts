@@ -178,6 +178,8 @@ export interface RouteResource extends ResourceBase {
   readonly metric?: number;
   /** Absent means the main table. */
   readonly table?: number;
+  /** Another group has a route to this destination with the metric 0. */
+  readonly isBehindZero?: true;
 }
 
 /** A systemd unit, written as `"systemd:UNIT"`. */

@@ -89,6 +89,9 @@ scenario("the cleanup removes a previous agent's addresses, but not the machine'
 for (
   const name of [
     "a route overrides the node's own route, and never removes it",
+    "the routes of two groups are deleted separately, and the node's own routes stay",
+    "a route makes an address the source, also after each removal of that address",
+    "a stop removes a route whose interface name now means another interface",
     "a route is restored only under a lease, and fails without its interface",
     "a route does not fail while its source address is being restored",
     "in a container, an address has a lifetime that ends before its lease",

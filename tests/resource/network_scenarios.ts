@@ -4,6 +4,10 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { boottimeMs } from "../../src/os/clock.ts";
 import { deleteAddress, interfaceByName, listAddresses } from "../../src/os/net/netlink.ts";
+import type { RouteResource } from "../../src/config/resource_types.ts";
+import { decodeAttributes } from "../../src/os/net/netlink_message.ts";
+import { NETLINK, request } from "../../src/os/net/netlink_socket.ts";
+import { addRoute, deleteRoute, routeDeletion } from "../../src/os/net/routes.ts";
 import { PacketSocket } from "../../src/os/net/packet.ts";
 import type { ResourceContext } from "../../src/resource/kind.ts";
 import { nextAnnouncement } from "../../src/resource/kinds/address_keeper.ts";
@@ -27,6 +31,16 @@ async function started(toml: string, context: Partial<ResourceContext> = {}) {
 
 const routes = () => run("ip route show table all proto 98");
 
+const allRoutes = async () =>
+  await run("ip route") + await run("ip -6 route show root fd00::/8") +
+  await run("ip -6 route show default");
+
+/** Sends a prepared message once, whatever the answer. */
+function sendLikeGuard(message: Uint8Array): void {
+  const [header, attributes] = [message.slice(16, 28), decodeAttributes(message.slice(), 28)];
+  request(NETLINK.ROUTE, message[4]!, 0, header, [...attributes], "send the message");
+}
+
 /** The end of a deletion is reported only in a later turn of the event loop. */
 function isDeleting(): Promise<boolean> {
   return Promise.race([deletionsEnded().then(() => false), Promise.resolve().then(() => true)]);
@@ -47,6 +61,95 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
         assert.equal(await routes(), "");
         assert.match(await run(`ip route get ${far}`), new RegExp(`via ${net}7 `));
       }
+    }
+  },
+
+  async "the routes of two groups are deleted separately, and the node's own routes stay"() {
+    for (const [net, metrics] of [["10.9.0.", [0, 1, 2]], ["fd00:9::", [1022, 1023, 0]]] as const) {
+      // The node's own route has the same metric as one of the others.
+      await run(`ip route add default via ${net}7`);
+      const own = await allRoutes();
+      const groups = metrics.map((metric) =>
+        `[groups.g${metric}]\nresources = [{ kind = "route", destination = "default", ` +
+        `gateway = "${net}8", metric = ${metric} }]\n`
+      );
+      const configs = configOf(edited() + groups.join("")).groups.slice(1)
+        .map(({ resources }) => resources[0] as RouteResource);
+      for (const leaving of configs) {
+        const staying = configs.filter((each) => each !== leaving);
+        for (const each of staying) addRoute(each);
+        const expected = await allRoutes();
+        const route = createResource(leaving, testContext());
+        const removals = [
+          () => route.suspend!(),
+          () => route.stop(never(), false),
+          () => sweepLeftovers([leaving], "/none", testContext()),
+          () => sendLikeGuard(routeDeletion(leaving)),
+        ];
+        for (const remove of removals) {
+          assert.ok(addRoute(leaving));
+          // The second removal finds no route of its own.
+          await remove();
+          await remove();
+          assert.equal(await allRoutes(), expected);
+        }
+        for (const each of staying) deleteRoute(each);
+        assert.equal(await allRoutes(), own);
+      }
+    }
+  },
+
+  async "a route makes an address the source, also after each removal of that address"() {
+    for (const [net, subnet] of [["10.9.0.", "0/24"], ["fd00:9::", "/64"]] as const) {
+      const isIpv6 = net.includes(":");
+      await run(`ip route add default via ${net}7`);
+      const own = await allRoutes();
+      const prefix = `${net}5/${isIpv6 ? 64 : 24}`;
+      const keys = `kind = "route", source = "${net}5", metric = ${isIpv6 ? 50 : 0}`;
+      const all = [
+        await started(`"ip:${prefix}"`),
+        await started(`{ ${keys}, destination = "${net}${subnet}", interface = "v0" }`),
+        await started(`{ ${keys}, destination = "default", gateway = "${net}7" }`),
+      ];
+      const assertSource = async (host: number) => {
+        for (const peer of [`${net}9`, isIpv6 ? "fd01::1" : "10.1.1.1"]) {
+          assert.match(await run(`ip route get ${peer}`), new RegExp(`src ${net}${host} `));
+        }
+      };
+      await assertSource(5);
+      for (const each of all) each.suspend!();
+      assert.equal(await allRoutes(), own);
+      await assertSource(1);
+      for (const each of all) each.resume!();
+      await assertSource(5);
+      await run(`ip address delete ${prefix} dev v0`);
+      for (const each of all) assert.equal((await each.monitor(never())).state, "running");
+      await assertSource(5);
+      for (const each of all.toReversed()) await each.stop(never(), false);
+      assert.equal(await allRoutes(), own);
+    }
+  },
+
+  async "a stop removes a route whose interface name now means another interface"() {
+    for (const destination of ["10.1.0.0/16", "fd01::/64"]) {
+      await run("ip link add old type veth peer name new");
+      for (const name of ["old", "new"]) await run(`ip link set ${name} up`);
+      const route = await started(
+        `{ kind = "route", destination = "${destination}", interface = "old" }`,
+      );
+      // Linux before 6.2 renames only an interface that is down, which has no routes.
+      const rename = (from: string, to: string) =>
+        run(`ip link set ${from} name ${to}`).catch(async () => {
+          for (const verb of ["down", `name ${to} up`]) await run(`ip link set ${from} ${verb}`);
+        });
+      await rename("old", "former");
+      assert.equal((await route.monitor(never())).state, "failed");
+      await rename("new", "old");
+      assert.equal((await route.monitor(never())).state, "running");
+      assert.match(await routes(), /dev old/);
+      await route.stop(never(), false);
+      assert.equal(await routes(), "");
+      await run("ip link delete old");
     }
   },
 

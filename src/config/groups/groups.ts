@@ -39,6 +39,7 @@ import { withZonedIds } from "./link_local.ts";
 import type { ProviderSet } from "../sections/providers.ts";
 import { checkProvided } from "./provided_addresses.ts";
 import { checkStorageOrder } from "./storage_order.ts";
+import { withSharedRoutes } from "./route_resource.ts";
 import { readRehearsal } from "./rehearsal.ts";
 
 /** The other parts of the configuration, against which groups are validated. */
@@ -86,7 +87,7 @@ export function readGroups(groups: TomlTable | undefined, context: GroupContext)
     context.problems,
   );
   return withPrimaryGroups(
-    withInstances(withZonedIds(constrained), everywhere),
+    withInstances(withSharedRoutes(withZonedIds(constrained)), everywhere),
     (volume) => context.volumes.declared.get(volume)!.shared!,
   );
 }
@@ -121,6 +122,7 @@ function readGroup(
     constraints.push(...readConstraints(name, reader));
     const reactions = readReactions(reader, context);
     const one = resource({
+      group: name,
       volumes: context.volumes.declared,
       nodes: context.nodes,
       providers: context.providers,

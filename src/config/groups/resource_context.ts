@@ -18,6 +18,7 @@ const DEFAULTS = {
 
 /** The context in which resources are validated. Each group has its own. */
 export interface ResourceContext extends MountContext {
+  readonly group: string;
   readonly volumes: ReadonlyMap<string, VolumeDeclaration>;
   readonly nodes: NodeSet;
   readonly providers: ProviderSet;

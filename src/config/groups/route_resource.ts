@@ -1,5 +1,8 @@
 /** Reads a route that exists only on the active node of its group. */
+import { metricOf } from "../../base/ip.ts";
 import type { RouteResource } from "../resource_types.ts";
+import { lineReference, type Place } from "../syntax/problem.ts";
+import type { GroupConfig, ResourceConfig } from "../types.ts";
 import {
   fail,
   type Field,
@@ -60,8 +63,9 @@ function routeResource(
   { value, at }: Field<string>,
   options: Options,
   base: Times,
-  { claims, problems }: ResourceContext,
+  context: ResourceContext,
 ): RouteResource | undefined {
+  const { problems } = context;
   const everything = (options.gateway ?? options.source)?.includes(":") ? "::/0" : "0.0.0.0/0";
   const read = parseNetwork(value === "default" ? everything : value);
   if ("error" in read) return void problems.error(at, read.error);
@@ -69,8 +73,33 @@ function routeResource(
   const why = whyUnusable(destination, options);
   if (why !== undefined) return void problems.error(at, why);
   const name = options.table === undefined ? destination : `${destination}@${options.table}`;
-  claims.claim(`the route to ${name}`, at, problems);
+  claimRoute(name, metricOf({ destination, ...options }), at, context);
   return { kind: "route", id: `route:${name}`, ...base, destination, ...options };
+}
+
+/** The kernel distinguishes the routes of two groups by their metrics, and a group by their IDs. */
+function claimRoute(name: string, metric: number, at: Place, context: ResourceContext): void {
+  const { claims, group, problems } = context;
+  if (!claims.claim(`the route to ${name} in group ${group}`, at, problems)) return;
+  const route = `the route to ${name} with metric ${metric}`;
+  const other = claims.owner(route);
+  if (other === undefined) return claims.note(route, at);
+  problems.error(
+    at,
+    `${route} is already used by ${other.key} ${lineReference(other)}; give each group's route ` +
+      'a different metric, as in { kind = "route", …, metric = 10 }',
+  );
+}
+
+/** Marks the routes that the kernel would otherwise delete together with that of another group. */
+export function withSharedRoutes(groups: readonly GroupConfig[]): GroupConfig[] {
+  const isZero = (each: ResourceConfig) => each.kind === "route" && metricOf(each) === 0;
+  const zero = new Set(
+    groups.flatMap(({ resources }) => resources.filter(isZero).map(({ id }) => id)),
+  );
+  const marked = (each: ResourceConfig) =>
+    zero.has(each.id) && !isZero(each) ? { ...each, isBehindZero: true as const } : each;
+  return groups.map((group) => ({ ...group, resources: group.resources.map(marked) }));
 }
 
 function whyUnusable(destination: string, options: Options): string | undefined {

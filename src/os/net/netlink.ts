@@ -85,6 +85,8 @@ export interface InterfaceAddress {
   /** The remaining lifetimes in seconds, or Infinity for a permanent address. */
   readonly preferredLifetime: number;
   readonly validLifetime: number;
+  /** When the address was added, in hundredths of a second since the boot. A renewal keeps it. */
+  readonly created: number;
   /** The label of an IPv4 address, which is the interface's name by default. */
   readonly label: string | undefined;
   /**
@@ -183,6 +185,7 @@ export function listAddresses(within?: string, prefix = 128): InterfaceAddress[]
       prefix: body[1]!,
       preferredLifetime: lifetime(0),
       validLifetime: lifetime(4),
+      created: cache === undefined ? 0 : readU32(cache, 8),
       label: label === undefined ? undefined : decodeString(label),
       secondary: family === AF_INET && (bits & IFA_F.SECONDARY) !== 0,
       tentative: (bits & IFA_F.TENTATIVE) !== 0,

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { formatIp, ipBytes } from "../../base/ip.ts";
+import { formatIp, ipBytes, metricOf } from "../../base/ip.ts";
 import { ERRNO } from "../errno.ts";
 import { type Attribute, decodeAttributes, encodeMessage, NLM_F, u32 } from "./netlink_message.ts";
 import { failure, NETLINK, queryInBackground, request } from "./netlink_socket.ts";
@@ -15,13 +15,8 @@ const RTA = { DST: 1, SRC: 2, OIF: 4, GATEWAY: 5, PRIORITY: 6, PREFSRC: 7, TABLE
 const SCOPE = { UNIVERSE: 0, UNASSIGNED: 1, LINK: 253, ANY: 255 } as const;
 const UNICAST = 1;
 const MAIN_TABLE = 254;
-/** An unassigned routing protocol. A deletion matches only routes that have it. */
-const PROTOCOL = 98;
-/**
- * IPv6 routes get a metric just below the usual 1024. With equal metrics, the kernel would balance
- * the traffic between this route and an existing one.
- */
-const IPV6_METRIC = 1023;
+/** Unassigned routing protocols. A deletion matches only routes that have its protocol. */
+const PROTOCOL = { USUAL: 98, BEHIND_ZERO: 97 } as const;
 
 /** A unicast route. */
 export interface Route {
@@ -31,13 +26,17 @@ export interface Route {
   readonly source?: string;
   readonly metric?: number;
   readonly table?: number;
+  /**
+   * Another route to this destination has the metric 0, which matches every metric in a deletion.
+   * A different protocol protects this route from that deletion.
+   */
+  readonly isBehindZero?: true;
 }
 
 /** Adds a route without replacing any other. Returns false if it existed. Throws an OsError. */
 export function addRoute(route: Route, interfaceIndex?: number): boolean {
-  const { destination, source, metric } = route;
+  const { destination, source } = route;
   const [header, attributes] = keyOf(route, scopeOf(route));
-  attributes.push([RTA.PRIORITY, u32(metric ?? (destination.includes(":") ? IPV6_METRIC : 0))]);
   if (interfaceIndex !== undefined) attributes.push([RTA.OIF, u32(interfaceIndex)]);
   if (source !== undefined) attributes.push([RTA.PREFSRC, ipBytes(source)]);
   const what = `add route ${destination}`;
@@ -93,6 +92,7 @@ function scopeOf({ destination, gateway }: Route): number {
   return destination === "0.0.0.0/0" ? SCOPE.UNASSIGNED : SCOPE.UNIVERSE;
 }
 
+/** The interface is no part of the key, because its name may have changed since the addition. */
 function keyOf(route: Route, scope: number): [Uint8Array, Attribute[]] {
   const [address = "", prefix] = route.destination.split("/");
   const ip = ipBytes(address);
@@ -104,11 +104,15 @@ function keyOf(route: Route, scope: number): [Uint8Array, Attribute[]] {
     0,
     0,
     0,
-    PROTOCOL,
+    route.isBehindZero ? PROTOCOL.BEHIND_ZERO : PROTOCOL.USUAL,
     scope,
     UNICAST,
   ]);
-  const attributes: Attribute[] = [[RTA.DST, ip], [RTA.TABLE, u32(route.table ?? MAIN_TABLE)]];
+  const attributes: Attribute[] = [
+    [RTA.DST, ip],
+    [RTA.TABLE, u32(route.table ?? MAIN_TABLE)],
+    [RTA.PRIORITY, u32(metricOf(route))],
+  ];
   if (route.gateway !== undefined) attributes.push([RTA.GATEWAY, ipBytes(route.gateway)]);
   return [header, attributes];
 }

@@ -2,6 +2,7 @@
 
 import { errorMessage } from "../../base/errors.ts";
 import type { RouteResource } from "../../config/resource_types.ts";
+import { listAddresses } from "../../os/net/netlink.ts";
 import { addRoute, deleteRoute, routeDeletion } from "../../os/net/routes.ts";
 import { pause } from "../../os/process/timers.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
@@ -23,6 +24,8 @@ export class RouteKind implements ResourceKind {
   #isStarted = false;
   /** Undefined while the route is stopped or suspended. */
   #renewal: ReturnType<typeof setInterval> | undefined;
+  /** The creation time of the IPv6 source address with which the route was added. */
+  #sourceCreated: number | undefined;
 
   constructor(config: RouteResource, context: ResourceContext) {
     this.#config = config;
@@ -77,11 +80,34 @@ export class RouteKind implements ResourceKind {
     const { node, log, leaseHolds } = this.#context;
     if (this.#renewal === undefined || leaseHolds?.() === false) return { state: "running" };
     try {
-      const isNew = addRoute(this.#config, namedInterface(this.#config, node)?.index);
+      const index = namedInterface(this.#config, node)?.index;
+      const isRemoved = this.#removeIfSourceChanged();
+      const isNew = addRoute(this.#config, index);
+      if (isRemoved && !isNew) {
+        log(
+          "warning",
+          `${this.#config.id} has no effect, because ${node} has its own route with the same next ` +
+            "hop and metric. Set a lower metric",
+        );
+      }
       if (isNew && isExpected) log("warning", `${this.#config.id} was missing and was added again`);
       return { state: "running" };
     } catch (error) {
       return { state: "failed", reason: errorMessage(error) };
     }
+  }
+
+  /**
+   * An IPv6 route survives the removal of its source address, but no longer has a source. The
+   * kernel would then reject the renewal as a duplicate.
+   */
+  #removeIfSourceChanged(): boolean {
+    const { source } = this.#config;
+    if (!source?.includes(":")) return false;
+    const created = listAddresses(source)[0]?.created;
+    if (created !== undefined && created === this.#sourceCreated) return false;
+    deleteRoute(this.#config);
+    this.#sourceCreated = created;
+    return true;
   }
 }
