@@ -27,6 +27,7 @@ import { type Answers, applyAnswers, realNamesOf } from "./result/answers.ts";
 import { Draft, type HostFacts } from "./result/draft.ts";
 import { finish, type Gap } from "./result/finish.ts";
 import { reportOf } from "./result/report.ts";
+import { PLACEHOLDER } from "./result/source_address.ts";
 import { writeConfiguration } from "./result/write.ts";
 import { type Account, accountOf } from "./tree/account.ts";
 import { readWithIncludes } from "./tree/blocks.ts";
@@ -193,7 +194,8 @@ const KEYS_OF_GAPS = /^nodes$|\.(links|size|address)$/;
  * warnings about resources.
  */
 function mistakesIn(text: string, gaps: readonly Gap[]): string[] {
-  const followsFromGap = ({ key, isOmission }: Problem) =>
+  const followsFromGap = ({ key, isOmission, message }: Problem) =>
+    message.includes(PLACEHOLDER) ||
     gaps.length > 0 && isOmission && KEYS_OF_GAPS.test(key);
   const matters = (problem: Problem) =>
     problem.severity === "error" ? !followsFromGap(problem) : problem.key.includes(".resources[");

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { edited, problemsOf } from "./sample.ts";
+import { configOf, edited, problemsOf } from "./sample.ts";
 
 const problems = (resources: string, rest = "") =>
   problemsOf(edited(['"ip:192.0.2.3/24"', resources]) + rest).join("\n");
@@ -33,4 +33,30 @@ Deno.test("configuration: two groups cannot have one MAC address on one network"
   assert.equal(problems(`${on("eth0", 3)}, ${on("eth0", 4)}`, other("eth1")), "");
   assert.match(problems(on("eth0", 3), other("eth0")), /already used by groups.web/);
   assert.match(problems(ip('mac = "02:00:00:00:00:0a"'), other("eth0")), /already used/);
+});
+
+Deno.test("configuration: two groups can route one destination with different metrics", () => {
+  const route = (gateway: string, metric?: number) =>
+    `{ kind = "route", destination = "default", gateway = "${gateway}"` +
+    `${metric === undefined ? "" : `, metric = ${metric}`} }`;
+  const other = (resource: string) => `[groups.db]\nresources = [${resource}]`;
+  const [v4, v6] = ["192.0.2.7", "fd00::7"];
+  for (
+    const [gateway, one, two] of [[v4, undefined, 0], [v6, undefined, 1023], [v6, 0, 1024]] as const
+  ) {
+    assert.match(problems(route(gateway, one), other(route(gateway, two))), /a different metric/);
+    assert.equal(problems(route(gateway, one), other(route(gateway, 5))), "");
+  }
+  assert.match(problems(`${route(v4, 1)}, ${route(v4, 2)}`), /in group web is already used/);
+  // Breaks when a second group changes, and therefore restarts, the route of the first one.
+  const first = (rest: string) =>
+    configOf(edited(['"ip:192.0.2.3/24"', route(v4)]) + rest).groups[0];
+  assert.deepEqual(first(other(route(v4, 5))), first(""));
+});
+
+Deno.test("configuration: IPsrcaddr is valid, but has a warning with its replacement", () => {
+  for (const resource of ['"ocf:heartbeat:IPsrcaddr"', '"heartbeat:IPsrcaddr::192.0.2.3"']) {
+    configOf(edited(['"ip:192.0.2.3/24"', resource]));
+    assert.match(problems(resource), /rewrites the node's own routes.*kind = "route"/);
+  }
 });

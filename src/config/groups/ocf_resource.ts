@@ -17,10 +17,11 @@ import {
   type TableReader,
   text,
 } from "../syntax/schema.ts";
-import type { OcfResource } from "../types.ts";
+import type { OcfResource, ResourceConfig } from "../types.ts";
 import { warnOfContainerAgent } from "./unguarded_containers.ts";
 
 const MAX_CHECK_LEVEL = 20;
+const SOURCE_AGENT = "IPsrcaddr";
 const ACTIONS = ["start", "stop", "monitor"] as const;
 
 /**
@@ -103,11 +104,25 @@ function ocfResource(
   };
 }
 
+/** Why `IPsrcaddr` is unsafe, and what replaces it. Its stop action does not run in a suspension. */
+export const SOURCE_AGENT_HAZARD =
+  "IPsrcaddr rewrites the node's own routes, so the node loses them and can become unreachable " +
+  "when a loss of quorum removes the virtual IP address. Replace it with " +
+  '{ kind = "route", destination = "SUBNET", interface = "INTERFACE", source = "ADDRESS" } and ' +
+  '{ kind = "route", destination = "default", gateway = "GATEWAY", source = "ADDRESS" }';
+
+/** Whether a resource runs `IPsrcaddr`, as a resource agent or as a Heartbeat script. */
+export function isSourceAgent(resource: ResourceConfig): boolean {
+  return resource.kind === "ocf" && resource.agent === SOURCE_AGENT ||
+    resource.kind === "heartbeat" && resource.script === SOURCE_AGENT;
+}
+
 /**
- * Warns about resource agents that add an IP address. Unlike that of an `ip` resource, their
- * address does not expire if both the agent and its guard die.
+ * Warns about resource agents that add an IP address or make it the source address. Unlike that of
+ * an `ip` resource, their address does not expire if both the agent and its guard die.
  */
 export function warnOfAddress(agent: string, at: Place, { problems }: ResourceContext): void {
+  if (agent === SOURCE_AGENT) problems.warning(at, SOURCE_AGENT_HAZARD);
   if (!["IPaddr", "IPaddr2", "IPv6addr"].includes(agent)) return;
   problems.warning(
     at,

@@ -120,7 +120,8 @@ export function isUnspecified(ip: IpAddress): boolean {
   return ip.bytes.every((byte) => byte === 0);
 }
 
-function networkBytes(bytes: readonly number[], prefix: number): number[] {
+/** The bytes of the network that contains an address. */
+export function networkBytes(bytes: readonly number[], prefix: number): number[] {
   return bytes.map((byte, index) => {
     const bits = Math.min(8, Math.max(0, prefix - index * 8));
     return byte & (0xff << (8 - bits)) & 0xff;

@@ -16,13 +16,14 @@ import {
   type Target,
   withNewDevices,
 } from "../result/services.ts";
+import { addSourceRoutes } from "../result/source_address.ts";
 import { type Settings, tomlTable } from "../result/toml.ts";
 import { Item, rootOf, type SourceFile } from "../tree/item.ts";
 import { type Word, wordLines } from "../tree/lines.ts";
 
 /** The scripts that Heartbeat installs in resource.d, which it searches before /etc/init.d. */
 const OWN_SCRIPTS = new Set(
-  ("AudibleAlarm Delay ICP IPsrcaddr LVM LinuxSCSI MailTo OCF Raid1 SendArp ServeRAID WAS " +
+  ("AudibleAlarm Delay ICP LVM LinuxSCSI MailTo OCF Raid1 SendArp ServeRAID WAS " +
     "WinPopup Xinetd apache db2 ids portblock drbdlinks ldirectord").split(" "),
 );
 
@@ -108,6 +109,9 @@ export function addScript(target: Target, script: string, args: readonly string[
   } else if (script === "IPv6addr") {
     // Rejoin the arguments, because "::" is part of the IPv6 address.
     addHeartbeatAddress(target, args.join("::"));
+  } else if (script.split("/").at(-1) === "IPsrcaddr") {
+    ignoreFrom(1);
+    addSourceRoutes(target, { ipaddress: args[0] });
   } else if (isVolume) {
     ignoreFrom(1);
     addVolumes(target, args[0] ?? "all");

@@ -27,10 +27,14 @@ import { dismissOperation, operationsOf, type Primitive } from "./resources.ts";
 import { healthOfAgent } from "../result/health.ts";
 import { readProgram } from "../result/programs.ts";
 import { addRoute } from "../result/routes.ts";
+import { addSourceRoutes } from "../result/source_address.ts";
 import { addCloudAgent, routingOf } from "./cloud_addresses.ts";
 
 /** Each function returns false if the resource needs its resource agent. */
-const BUILT_IN = new Map([["Filesystem", addFilesystem], ["Route", addRouteAgent]]);
+const BUILT_IN = new Map([["Filesystem", addFilesystem], ["Route", addRouteAgent], [
+  "IPsrcaddr",
+  addSourceAgent,
+]]);
 
 /** The monitor actions of these resource agents always need an answer from the service. */
 const ASKING_AGENTS = /^(apache|tomcat|slapd|named|pgsql|redis)$/;
@@ -138,6 +142,18 @@ function addRouteAgent(target: Target, parameters: Pairs): boolean {
     metric: take("metric"),
     table: take("table"),
   });
+}
+
+function addSourceAgent(target: Target, parameters: Pairs): boolean {
+  for (const name of ["metric", "proto", "pref"]) {
+    parameters.get(name)?.dismiss("it describes the node's own route, which is no longer replaced");
+  }
+  const names = ["ipaddress", "cidr_netmask", "destination", "table"];
+  addSourceRoutes(
+    target,
+    Object.fromEntries(names.map((name) => [name, parameters.get(name)?.takeValue()])),
+  );
+  return true;
 }
 
 function addFilesystem(target: Target, parameters: Pairs): boolean {

@@ -119,6 +119,8 @@ export class GroupDraft {
   readonly neverWith = new Set<GroupDraft>();
   readonly resources: ResourceDraft[] = [];
   readonly volumes = new Set<VolumeDraft>();
+  /** Its virtual IP addresses, with the prefix length and the interface if the old file has them. */
+  readonly addresses = new Map<string, { prefix: number; interface: string | undefined }>();
   /** The devices that it mounts although it has no volume. */
   readonly sharedDisks: string[] = [];
   /** The network file systems that it mounts for writing. */
@@ -143,6 +145,8 @@ export class Draft {
   readonly nodes: NodeDraft[] = [];
   readonly volumes: VolumeDraft[] = [];
   readonly groups: GroupDraft[] = [];
+  /** The group that has a route, by its destination, table and metric. */
+  readonly routes = new Map<string, GroupDraft>();
   /** The names of the checks, by their inline tables. */
   readonly checks = new Map<string, string>();
   /** The providers that resources use. Each is named after its kind. */

@@ -50,11 +50,14 @@ export interface Address {
   readonly prefix: string;
   /** The interface, in TOML. */
   readonly device?: string | undefined;
+  /** The name of that interface, if it is the same on all nodes. */
+  readonly name?: string | undefined;
   readonly label?: string | undefined;
 }
 
 /** Adds a virtual IP address. A missing prefix length is guessed, and the guess is reported. */
-export function addAddress(target: Target, { ip, prefix, device, label }: Address): void {
+export function addAddress(target: Target, address: Address): void {
+  const { ip, prefix, device, name, label } = address;
   const { draft, group, source, settings = [] } = target;
   const family = parseIp(ip)?.family;
   const [host, usual] = family === 6 ? [128, 64] : [32, 24];
@@ -63,6 +66,7 @@ export function addAddress(target: Target, { ip, prefix, device, label }: Addres
     return source.lose("the address is malformed, so it is missing from the group");
   }
   const whole = `${ip}/${given}`;
+  group.addresses.set(parseIp(ip)!.text, { prefix: prefixLength(prefix), interface: name });
   if (prefix === "") {
     draft.notes.failover.add(
       `the prefix length of ${whole} is a guess; compare it with the output of "ip address"`,
@@ -82,8 +86,9 @@ export function addAddress(target: Target, { ip, prefix, device, label }: Addres
 }
 
 /** The interface in TOML. An alias such as `eth0:1` also specifies a label. */
-export function interfaceOf(name: string): { device: string; label?: string } {
-  return { device: tomlString(name.split(":")[0]!), ...name.includes(":") && { label: name } };
+export function interfaceOf(alias: string): { device: string; name: string; label?: string } {
+  const name = alias.split(":")[0]!;
+  return { device: tomlString(name), name, ...alias !== name && { label: alias } };
 }
 
 /** Translates the number of announcements after a start. */

@@ -52,7 +52,7 @@ function formerConfigs({ file, paths }: Config, host: HostFacts): Config[] {
 }
 
 /** A return must not wait for a preparation, or bring back what was deleted on the other nodes. */
-function isReturn({ choices: { provenance } }: Situation): boolean {
+export function isReturn({ choices: { provenance } }: Situation): boolean {
   return (provenance?.undoes ?? provenance?.returnsTo) !== undefined;
 }
 

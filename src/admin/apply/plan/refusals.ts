@@ -3,6 +3,7 @@ import { listed } from "../../../base/format.ts";
 import { isKnown } from "./sides.ts";
 import { conflicts } from "./conflicts.ts";
 import { groupOfVolume, type Situation } from "./situation.ts";
+import { newSourceAgents } from "./source_agents.ts";
 import { splitsCluster } from "../../../config/changes/link_changes.ts";
 
 /** Why a run neither begins nor ends in maintenance mode. */
@@ -17,6 +18,7 @@ export function refusals(situation: Situation): string[] {
     ...hosts.flatMap(({ node }) => situation.differences(node).refused),
     ...conflicts(situation),
     ...awaitedReplicas(situation),
+    ...newSourceAgents(situation),
   ];
   const areAllOnline = status?.nodes.every(({ state }) => state !== "offline");
   if (running && areAllOnline && splitsCluster(running, situation.config)) {
