@@ -1,6 +1,6 @@
 /** How a resource finds out in advance that its start on this machine would be refused. */
 import { dirname, resolve } from "node:path";
-import { runsPrograms } from "../config/constraints/kind_traits.ts";
+import { providesStorage, runsPrograms } from "../config/constraints/kind_traits.ts";
 import type { GroupConfig, ResourceConfig } from "../config/types.ts";
 import { constraintsOf } from "../config/constraints/constraints.ts";
 
@@ -29,6 +29,16 @@ const MAX_LINKS = 40;
 /** A service may mount a file system or create an interface for the resources after it. */
 export function mayBringAnything({ kind }: ResourceConfig): boolean {
   return runsPrograms({ kind });
+}
+
+/**
+ * Whether storage starts before a resource. Its programs may be on that storage, which a restarted
+ * agent disconnects before it stops the resources of its predecessor.
+ */
+export function followsStorage(
+  { before = [], providers }: { readonly before?: Earlier; readonly providers?: () => Earlier },
+): boolean {
+  return [...before, ...providers?.() ?? []].some(providesStorage);
 }
 
 /** Whether a path may appear only when the resources `before` have started. */

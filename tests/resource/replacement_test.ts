@@ -28,3 +28,25 @@ withDirectory("of two replacements during the report of a stop, the later one co
   await eventually("the second stop", () => told.includes("stopped 2 clean"));
   runner.close();
 });
+
+// Breaks when the new resource takes the record of its running predecessor for its own.
+for (const kind of ["command", "lsb"]) {
+  withDirectory(`a changed ${kind} resource without a status is started again`, async (dir) => {
+    const speaker = (word: string) => {
+      const script = `${dir}/${word}`;
+      Deno.writeTextFileSync(script, `#!/bin/sh\necho ${word} $1\n`, { mode: 0o755 });
+      return { ...command("one"), kind, script, start: [script, "start"] } as ResourceConfig;
+    };
+    const { runner, told } = stage([speaker("old")], {}, { runtimeDir: dir });
+    try {
+      runner.start(record(1));
+      await eventually("the start", () => told.includes("started 1"));
+      runner.follow({ name: "web", resources: [speaker("new")] } as unknown as GroupConfig);
+      await eventually("the new start", () => told.includes("command:one: new start"));
+    } finally {
+      runner.stop({ forced: false, epoch: 1 });
+      await eventually("the stop", () => told.includes("stopped 1 clean"));
+      runner.close();
+    }
+  });
+}

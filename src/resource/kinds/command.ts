@@ -2,6 +2,7 @@
  * The `command` resource: separate start, stop and status commands that act as a resource script.
  */
 
+import { errorMessage } from "../../base/errors.ts";
 import { signalText } from "../../config/values/signals.ts";
 import type { CommandResource } from "../../config/types.ts";
 import { findAccount } from "../process/account.ts";
@@ -14,7 +15,7 @@ import { endLeftovers, killMarked, signalMarked, stopOrKill } from "../process/m
 import { outletsOf } from "../process/output/outlet.ts";
 import { OwnProcesses } from "../process/own_processes.ts";
 import { checkPresence, isAbsence } from "../process/program.ts";
-import type { Earlier } from "../preflight.ts";
+import { type Earlier, followsStorage } from "../preflight.ts";
 import { checkPrograms } from "../process/program_needs.ts";
 import { availableValues, checkValueFiles, requiredValues, skippedCheck } from "../value_files.ts";
 
@@ -29,21 +30,33 @@ const NOT_RUNNING: readonly number[] = [3, 7];
 export class CommandKind implements ResourceKind {
   readonly #config: CommandResource;
   readonly #context: ResourceContext;
-  readonly #processes: OwnProcesses;
   /** Whether a start has been attempted, so that there may be something to stop. */
   #begun = false;
+  #hasTried = false;
   /**
    * Whether the last stop failed. Repeating it before a start would only use up the start's
    * timeout.
    */
   #lastStopFailed = false;
-  readonly #starts: ProbedStart;
+  /** These are read at their first use, because a push creates a resource before the old one stops. */
+  readonly #records: { processes?: OwnProcesses; starts?: ProbedStart } = {};
 
   constructor(config: CommandResource, context: ResourceContext) {
     this.#config = config;
     this.#context = context;
-    this.#processes = new OwnProcesses(config.id, context);
-    this.#starts = new ProbedStart(config, context);
+  }
+
+  get #processes(): OwnProcesses {
+    return this.#records.processes ??= new OwnProcesses(this.#config.id, this.#context);
+  }
+
+  get #starts(): ProbedStart {
+    return this.#records.starts ??= new ProbedStart(this.#config, this.#context);
+  }
+
+  /** Whether a previous agent process started the service, and no start or stop has followed. */
+  get #isLeft(): boolean {
+    return !this.#hasTried && this.#starts.isOpen;
   }
 
   async preflight(before: Earlier): Promise<void> {
@@ -88,7 +101,7 @@ export class CommandKind implements ResourceKind {
 
   async #start(signal: AbortSignal): Promise<void> {
     const begun = this.#begun;
-    this.#begun = true;
+    this.#begun = this.#hasTried = true;
     this.#processes.starting(this.#context.epoch?.());
     try {
       const enclosure = this.#context.guard?.enclosure();
@@ -169,8 +182,9 @@ export class CommandKind implements ResourceKind {
       };
     }
     const health = await this.#status(signal).catch((error): Health => {
-      if (wasNotRun(error)) return { state: "stopped" };
-      throw error;
+      if (!wasNotRun(error)) throw error;
+      if (!this.#begun && !this.#isLeft) return { state: "stopped" };
+      return { state: "failed", reason: errorMessage(error) };
     });
     return await this.#starts.distrust(health);
   }
@@ -206,8 +220,9 @@ export class CommandKind implements ResourceKind {
   async #stop(signal: AbortSignal, forced: boolean): Promise<void> {
     const environment = { BASCULE_FORCED: forced ? "1" : "0" };
     const result = await this.#run(this.#config.stop, signal, { environment }).catch((error) => {
-      // A missing stop command is no error if nothing was ever started.
-      if (this.#begun || !wasNotRun(error)) throw error;
+      // A missing stop command is no error if nothing was started, or if it left with its storage.
+      const mayRun = this.#begun || this.#isLeft && !followsStorage(this.#context);
+      if (mayRun || !wasNotRun(error)) throw error;
       return null;
     });
     if (result === null || result.code === 0) return;

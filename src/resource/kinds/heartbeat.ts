@@ -8,6 +8,7 @@ import { pause } from "../../os/process/timers.ts";
 import { ProbingScriptKind } from "./probing_script.ts";
 import { addressOfScript } from "../guard/script_address.ts";
 import type { Health, ResourceContext } from "../kind.ts";
+import { followsStorage } from "../preflight.ts";
 import { findProgram } from "../process/program.ts";
 import type { Outcome, ScriptAction } from "./script.ts";
 import { StartMark } from "../process/start_mark.ts";
@@ -18,6 +19,9 @@ const DIRECTORIES = ["/etc/ha.d/resource.d", "/etc/init.d"];
 /** How many times a failed stop is retried, and the pause before each retry in milliseconds. */
 const STOP_RETRIES = 10;
 const STOP_PAUSE = 1_000;
+
+/** The exit codes of a shell that cannot execute a program, or cannot find it. */
+const NOT_EXECUTED: readonly number[] = [126, 127];
 
 /** The environment variables of Heartbeat that its scripts rely on. */
 const ENVIRONMENT = {
@@ -72,6 +76,10 @@ export class HeartbeatKind extends ProbingScriptKind {
       if (from === "stdout") said.push(line);
     });
     if (this.#meansRunning(said.join("\n"), code)) return { state: "running" };
+    // A program that is on the group's storage may have vanished together with the service's data.
+    const mayRun = this.trustsStatus && (this.begun || this.isLeft) &&
+      !followsStorage(this.context);
+    if (mayRun && NOT_EXECUTED.includes(code)) return { state: "failed", reason: text };
     return { state: "stopped", reason: `its status does not report that it is running: ${text}` };
   }
 

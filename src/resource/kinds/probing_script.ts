@@ -15,8 +15,8 @@ import { type MountPoint, mountPointFor } from "../mount/mount_point.ts";
 
 /** A script resource whose start action is skipped if the service is already running. */
 export abstract class ProbingScriptKind extends ScriptKind {
-  readonly #id: string;
-  readonly #starts: ProbedStart;
+  readonly #config: ResourceConfig;
+  #record: ProbedStart | undefined;
   readonly #units: ManagedUnits;
   readonly mountPoint: MountPoint | undefined;
   /** The IP address that the script adds, if it is known to add one. */
@@ -29,10 +29,18 @@ export abstract class ProbingScriptKind extends ScriptKind {
 
   constructor(config: ResourceConfig, context: ResourceContext) {
     super(config, context);
-    this.#id = config.id;
-    this.#starts = new ProbedStart(config, context);
+    this.#config = config;
     this.#units = new ManagedUnits(config, context, new ExitWatch(this, config, context));
     this.mountPoint = mountPointFor(config, context);
+  }
+
+  /** This is read at its first use, because a push creates a resource before the old one stops. */
+  get #starts(): ProbedStart {
+    return this.#record ??= new ProbedStart(this.#config, this.context);
+  }
+
+  protected get isOpen(): boolean {
+    return this.#starts.isOpen;
   }
 
   get usesSystemd(): boolean {
@@ -47,7 +55,7 @@ export abstract class ProbingScriptKind extends ScriptKind {
     const unit = this.#unit();
     if (unit !== undefined) await this.#units.claim(await showUnit(unit, signal), signal);
     let adopted = false;
-    await startWithAddress(this.#id, this.address, this.context, async () => {
+    await startWithAddress(this.#config.id, this.address, this.context, async () => {
       adopted = await this.#starts.start({
         checkStatus: this.trustsStatus ? (limit) => this.leftover(limit) : undefined,
         clear: () => super.stop(signal, false),
@@ -56,7 +64,9 @@ export abstract class ProbingScriptKind extends ScriptKind {
           await super.start(signal);
         },
       }, signal);
-      if (adopted) await this.adopted();
+      if (!adopted) return;
+      this.begun = true;
+      await this.adopted();
     });
     if (unit === undefined) return;
     const state = await showUnit(unit, signal);

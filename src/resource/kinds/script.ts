@@ -9,6 +9,7 @@ import { type ChildOptions, type CommandResult, runCommand } from "../process/ch
 import { childEnvironment, operationOutput } from "../kind.ts";
 import { FaultError } from "../../base/causes.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
+import { followsStorage } from "../preflight.ts";
 import { endLeftovers, stopOrKill } from "../process/marked.ts";
 import { outletsOf } from "../process/output/outlet.ts";
 import { checkPresence, isAbsence } from "../process/program.ts";
@@ -59,7 +60,8 @@ export abstract class ScriptKind implements ResourceKind {
   readonly #id: string;
   readonly #limits: ResourceBase;
   /** Whether a start has been attempted, so that there may be something to stop. */
-  #begun = false;
+  protected begun = false;
+  #hasTried = false;
   protected readonly context: ResourceContext;
 
   constructor(config: ResourceBase, context: ResourceContext) {
@@ -70,6 +72,14 @@ export abstract class ScriptKind implements ResourceKind {
 
   /** Whether the results of start and stop are verified with `status`. */
   protected abstract readonly confirms: boolean;
+
+  /** Whether any agent process has attempted a start, and has not stopped the service since. */
+  protected abstract readonly isOpen: boolean;
+
+  /** Whether a previous agent process started the service, and no start or stop has followed. */
+  protected get isLeft(): boolean {
+    return !this.#hasTried && this.isOpen;
+  }
 
   /** Returns the command line for an action. Throws if the script does not exist. */
   protected abstract command(action: string): readonly string[];
@@ -94,10 +104,10 @@ export abstract class ScriptKind implements ResourceKind {
   async start(signal: AbortSignal): Promise<void> {
     const time = Math.max(this.#limits.startTimeout, this.context.leastStartTime?.() ?? 0);
     const limit = runningMs() + START_TIMEOUT_SHARE * time;
-    const begun = this.#begun;
-    this.#begun = true;
+    const { begun } = this;
+    this.begun = this.#hasTried = true;
     const { why, refused, isHard, absence } = await this.#try("start", signal);
-    this.#begun = begun || !refused;
+    this.begun = begun || !refused;
     if (why === null) return this.confirms ? await this.#untilRunning(signal, limit) : undefined;
     if (isHard) throw new FaultError(why, { fault: "hard-error" });
     if (refused || !this.confirms || !await this.#runs(signal)) throw absence ?? new Error(why);
@@ -123,7 +133,7 @@ export abstract class ScriptKind implements ResourceKind {
       if (killed && !await this.#isStopped(signal)) await this.#stop(signal);
     }
     await endLeftovers(this.#id, this.context, signal, forced);
-    this.#begun = false;
+    this.begun = false;
     return { clean: true };
   }
 
@@ -131,13 +141,14 @@ export abstract class ScriptKind implements ResourceKind {
     return this.checkStatus(signal, false);
   }
 
-  /** Reports `stopped` if the script is not installed on this node. */
+  /** Reports `stopped` if the script is not installed, unless an agent has started the service. */
   async leftover(signal: AbortSignal): Promise<Health> {
     try {
       return await this.checkStatus(signal, true);
     } catch (error) {
-      if (isAbsence(error)) return { state: "stopped" };
-      throw error;
+      if (!isAbsence(error)) throw error;
+      if (!this.begun && !this.isLeft) return { state: "stopped" };
+      return { state: "failed", reason: errorMessage(error) };
     }
   }
 
@@ -179,9 +190,10 @@ export abstract class ScriptKind implements ResourceKind {
 
   async #stop(signal: AbortSignal): Promise<void> {
     const { why, refused } = await this.#try("stop", signal);
+    const mayRun = this.begun || this.isLeft && !followsStorage(this.context);
     // Check the status too, because some scripts use a refusal code after they have tried and
     // failed.
-    if (refused && !this.#begun && (await this.leftover(signal)).state !== "running") return;
+    if (refused && !mayRun && (await this.leftover(signal)).state !== "running") return;
     if (why !== null) {
       const health = await this.checkStatus(signal, true);
       const isStopped = health.state === "stopped";
