@@ -84,10 +84,10 @@ export const SCENARIOS: Record<string, (...args: string[]) => Promise<void>> = {
     await mounted(device, path);
     const isFrozen = () => assert.rejects(sh(path, "fsfreeze --freeze ."), /busy/);
     await assert.rejects(
-      whileFrozen(`${path}/lost+found`, `${path}.marker`, isFrozen),
+      whileFrozen(`${path}/lost+found`, `${path}.marker`, isFrozen, assert.fail),
       /not mounted/,
     );
-    assert.ok(await whileFrozen(path, `${path}.marker`, isFrozen));
+    assert.ok(await whileFrozen(path, `${path}.marker`, isFrozen, assert.fail));
     await sh("/", `touch '${path}/thawed'; umount '${path}'`);
   },
 

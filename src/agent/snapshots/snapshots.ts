@@ -8,7 +8,7 @@ import { errorMessage } from "../../base/errors.ts";
 import { aboutVolume, withoutVolume } from "../../base/phrases.ts";
 import type { LogEvent } from "../../protocol/messages.ts";
 import type { Config, SnapshotSettings } from "../../config/types.ts";
-import { thawLeftover, whileAllFrozen } from "../../resource/mount/freeze.ts";
+import { type Marker, thawLeftover, whileAllFrozen } from "../../resource/mount/freeze.ts";
 import {
   BEFORE_RESYNC,
   isCopyKind,
@@ -383,7 +383,7 @@ export class Snapshots {
     }
     let result!: Promise<string | null>;
     const thawed = await whileAllFrozen(
-      [...paths].map(([volume, path]) => ({ path, marker: this.#marker(volume) })),
+      [...paths].map(([volume, path]) => ({ path, ...this.#marker(volume) })),
       // The file systems do not wait for the stores.
       () =>
         new Promise<void>((placed) => {
@@ -399,8 +399,9 @@ export class Snapshots {
     return runHook(this.#settings.get(volume)!, when, { node: this.#node, volume, name });
   }
 
-  #marker(volume: string): string {
-    return `${this.#config.paths.runtime}/${volume}.frozen`;
+  #marker(volume: string): Marker {
+    const complain = (text: string) => this.#log("snapshot-failed", volume, text, "error");
+    return { marker: `${this.#config.paths.runtime}/${volume}.frozen`, complain };
   }
 
   #log(

@@ -3,6 +3,8 @@
  * held by a child process, which thaws when the agent closes its pipe or dies, when it is told to
  * terminate, or after ten seconds. A marker file covers the case that the child is killed.
  */
+import { errorMessage } from "../../base/errors.ts";
+import { ignoreMissing } from "../../os/best_effort.ts";
 import { spawnOrdinary } from "../../os/process/scheduling.ts";
 import { pause } from "../../os/process/timers.ts";
 import { systemPath } from "../process/busybox.ts";
@@ -18,6 +20,7 @@ const TIMEOUT_MS = 30_000;
 const HOLDER = `
 mount_of() { grep mnt_id /proc/self/fdinfo/0 <"$1"; }
 cd "$1" && [ "$(mount_of .)" != "$(mount_of ..)" ] || { echo "$1 is not mounted" >&2; exit 1; }
+[ ! -e "$2" ] || { echo "the previous freeze has not ended" >&2; exit 1; }
 sync -f . || exit 1
 trap '' HUP INT PIPE TERM
 printf %s "$1" >"$2" || exit 1
@@ -27,6 +30,15 @@ echo frozen
 (cd / && exec timeout 10 cat); held=$?
 trap '' TERM
 fsfreeze --unfreeze . && rm -f "$2" && exit $held`;
+
+/** The errors of a thaw that show that nothing is frozen on the path. */
+const NOT_FROZEN = /(Invalid argument|not supported|No such file or directory)$/i;
+
+/** The marker file of a freeze, and the receiver of the report that its thaw has failed. */
+export interface Marker {
+  readonly marker: string;
+  readonly complain: (text: string) => void;
+}
 
 /** The mount points that a child is using. */
 const held = new Set<string>();
@@ -39,6 +51,7 @@ export async function whileFrozen(
   path: string,
   marker: string,
   work: () => Promise<unknown>,
+  complain: Marker["complain"],
 ): Promise<boolean> {
   if (held.has(path)) throw new Error(`an earlier attempt to freeze ${path} has not finished`);
   const child = spawnOrdinary("/bin/sh", {
@@ -50,7 +63,8 @@ export async function whileFrozen(
   });
   held.add(path);
   const errors = new Response(child.stderr).text();
-  const ended = child.status.finally(() => thawLeftover(marker)).finally(() => held.delete(path));
+  const ended = child.status.finally(() => thawLeftover({ marker, complain }))
+    .finally(() => held.delete(path));
   const output = child.stdout.getReader();
   const timer = new AbortController();
   try {
@@ -79,17 +93,17 @@ export async function whileFrozen(
  * to the paths of those that did not stay frozen.
  */
 export async function whileAllFrozen(
-  mounts: readonly { readonly path: string; readonly marker: string }[],
+  mounts: readonly (Marker & { readonly path: string })[],
   work: () => Promise<unknown>,
 ): Promise<string[]> {
   const over = Promise.withResolvers<void>();
   const ends: Promise<string[]>[] = [];
-  const freezes = mounts.map(({ path, marker }) =>
+  const freezes = mounts.map(({ path, marker, complain }) =>
     new Promise<void>((frozen, failed) => {
       const end = whileFrozen(path, marker, () => {
         frozen();
         return over.promise;
-      });
+      }, complain);
       end.catch(failed);
       ends.push(end.then((stayed) => stayed ? [] : [path], () => [path]));
     })
@@ -109,12 +123,29 @@ export async function whenThawed(path: string, signal: AbortSignal): Promise<voi
   while (held.has(path) && !signal.aborted) await pause(20, signal);
 }
 
-/** Thaws the file system that a killed child has left frozen, if there is one. Never rejects. */
-export async function thawLeftover(marker: string): Promise<void> {
-  const path = await Deno.readTextFile(marker).catch(() => null);
-  if (path === null) return;
-  const thaw = { command: ["fsfreeze", "--unfreeze", path], environment: { PATH: systemPath() } };
-  // The command fails if the file system is not frozen.
-  await runCommand({ ...thaw, onLine: () => {} }, new AbortController().signal).catch(() => {});
-  await Deno.remove(marker).catch(() => {});
+/**
+ * Thaws the file system that a killed child has left frozen, if there is one. If that fails, the marker
+ * remains, so that the next snapshot or agent process tries again. Never rejects.
+ */
+export async function thawLeftover({ marker, complain }: Marker): Promise<void> {
+  let path: string | undefined;
+  try {
+    path = await Deno.readTextFile(marker).catch(ignoreMissing);
+    if (path === undefined) return;
+    const { code, text } = await runCommand({
+      command: ["fsfreeze", "--unfreeze", path],
+      environment: { PATH: systemPath(), LC_ALL: "C" },
+      onLine: () => {},
+    }, new AbortController().signal);
+    // Another exit code would mean that the program itself was not found.
+    if (code !== 0 && !(code === 1 && NOT_FROZEN.test(text))) throw new Error(text);
+    await Deno.remove(marker).catch(ignoreMissing);
+  } catch (error) {
+    complain(
+      `${path ?? "its file system"} may still be frozen after a snapshot: ${
+        errorMessage(error)
+      }. ` +
+        `Run "fsfreeze --unfreeze ${path ?? "MOUNT_POINT"}" on ${Deno.hostname()}`,
+    );
+  }
 }
