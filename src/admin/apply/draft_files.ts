@@ -3,9 +3,9 @@
  * `--revision` provides them. A file leaves its node only if another node needs it.
  */
 import { join, resolve } from "node:path";
+import { hasErrorCode } from "../../base/errors.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { newKeyFileText } from "../../config/secrets/key_file.ts";
-import { statIfExists } from "../../os/disk/file_errors.ts";
 import type { NamedFile } from "../../resource/host/named_files.ts";
 import { digestIn, type Revision, type RevisionFile } from "../../revisions/revision.ts";
 import { checkAmong } from "../remote/copy.ts";
@@ -57,7 +57,9 @@ export async function draftFiles(
 
 async function fromDirectory({ directory }: Sources, file: NamedFile): Promise<Shipment[] | null> {
   const path = directory && join(directory, file.path);
-  if (!path || statIfExists(path) === undefined) return null;
+  // The transfer reports a file that is inaccessible. The node's old file must not take its place.
+  const isMissing = (error: unknown) => hasErrorCode(error, "ENOENT", "ENOTDIR");
+  if (!path || await Deno.stat(path).then(() => false, isMissing)) return null;
   const read = await readForTransfer({ ...file, path });
   if (typeof read === "string") {
     throw new CommandError(`${path} cannot be copied: ${read}`, EXIT.usage);

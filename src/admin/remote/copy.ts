@@ -90,7 +90,7 @@ export async function copyToNodes(
     }
     if (options.dryRun) return [];
     await Promise.all(remotes.map((remote) => reportMissingPrerequisites(remote, terminal)));
-    return await missingOnActiveNodes(remotes, changed);
+    return await missingOnActiveNodes(remotes, changed, terminal);
   } finally {
     await Promise.all(remotes.map((remote) => remote.close()));
     lock.close();
@@ -128,13 +128,16 @@ async function reportMissingPrerequisites(remote: RemoteNode, terminal: Terminal
 async function missingOnActiveNodes(
   remotes: readonly RemoteNode[],
   changed: readonly ChangedGroup[],
+  terminal: Terminal,
 ): Promise<string[]> {
   const lacks: string[] = [];
   for (const { group, owner } of changed) {
     const asked = remotes.find(({ name }) => name === owner)?.ask({ type: "lack", group });
-    // An older version does not support this request, but has already reported all missing
-    // prerequisites as warnings.
-    for (const text of await asked?.catch(() => []) ?? []) lacks.push(`${owner}: ${text}`);
+    // A test without an answer refuses nothing.
+    const texts = await asked?.catch((error) => {
+      terminal.printError(`warning: ${owner}: group ${group} was not tested: ${reasonOf(error)}`);
+    });
+    for (const text of texts ?? []) lacks.push(`${owner}: ${text}`);
   }
   return lacks;
 }

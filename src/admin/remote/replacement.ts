@@ -5,7 +5,7 @@ import { syncFolderOf, writeNewFile } from "../../os/disk/durable_file.ts";
 import { CommandError } from "../../base/exit.ts";
 import { reasonOf, statIfExists } from "../../os/disk/file_errors.ts";
 import { witnessIds } from "../../config/secrets/witness_account.ts";
-import { readTextOrEmpty } from "../../os/best_effort.ts";
+import { ifExists, readTextOrEmpty } from "../../os/best_effort.ts";
 import { lockHolders } from "../../os/process/lock_holders.ts";
 import type { FileTransfer } from "./messages.ts";
 
@@ -76,7 +76,7 @@ export class Replacement {
     this.makeFolder(parcel);
     return withWriteErrors(path, () => {
       const bytes = Buffer.from(parcel.base64, "base64");
-      const former = statIfExists(path);
+      const former = ifExists(() => Deno.statSync(path));
       if (former?.isFile === false) {
         throw new CommandError(`${path} is not a regular file. Move it away`);
       }

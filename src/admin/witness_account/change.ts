@@ -11,7 +11,7 @@ import {
   WITNESS_ACCOUNT,
   witnessIds,
 } from "../../config/secrets/witness_account.ts";
-import { namesIn, readTextOrEmpty, tryRemove } from "../../os/best_effort.ts";
+import { ifExists, namesIn, readTextOrEmpty, tryRemove } from "../../os/best_effort.ts";
 import { createFolderOf, syncFolderOf, writeFileAtomically } from "../../os/disk/durable_file.ts";
 import { statIfExists } from "../../os/disk/file_errors.ts";
 import { pause } from "../../os/process/timers.ts";
@@ -75,7 +75,7 @@ export function whyVoteIsNeeded(status: StatusDocument): string | null {
  */
 export async function confine(unit: AgentUnit): Promise<void> {
   await createAccount();
-  if (unit.isInstance) tryRemove(dropInOf(unit.unit));
+  if (unit.isInstance) ifExists(() => Deno.removeSync(dropInOf(unit.unit)));
   else write(dropInOf(unit.unit), await dropInText());
   try {
     if (!await restart(unit)) throw new Error("It did not reach the other nodes again");

@@ -2,6 +2,7 @@
 
 import { basename, dirname } from "node:path";
 import type { ComposeResource } from "../../config/types.ts";
+import { ignoreMissing } from "../../os/best_effort.ts";
 import { findEngine } from "../kinds/container_engine.ts";
 import { findProgram } from "../process/program.ts";
 import { call } from "./engine.ts";
@@ -20,7 +21,7 @@ export interface Loaded extends Project {
 export async function loadProject(config: ComposeResource, signal: AbortSignal): Promise<Loaded> {
   const { name, files } = config;
   for (const file of files) {
-    if ((await Deno.stat(file).catch(() => null))?.isFile) continue;
+    if ((await Deno.stat(file).catch(ignoreMissing))?.isFile) continue;
     throw new Error(
       `cannot find the Compose file ${file}. Create it, or run "bascule apply" on a ` +
         "node that has it",

@@ -3,6 +3,7 @@
  * the group is adopted, they must have exited before the group is started again.
  */
 
+import { hasErrorCode } from "../../base/errors.ts";
 import { namesIn, tryRemove } from "../../os/best_effort.ts";
 import { bootId, boottimeMs } from "../../os/clock.ts";
 import { uninstallDropIns } from "../systemd/reload.ts";
@@ -26,7 +27,9 @@ export function leftCells(runtimeDir: string, group: string): Cell[] {
       const path = `${runtimeDir}/${name}`;
       try {
         if (path.startsWith(ofThisBoot)) return unlessSpare(new Cell(path));
-      } catch {
+      } catch (error) {
+        // The cell may be valid, and its resources may be running.
+        if (hasErrorCode(error, "EMFILE", "ENFILE", "ENOMEM", "EIO")) throw error;
         // An agent died while writing this cell, so nothing was started under it.
       }
       tryRemove(path);

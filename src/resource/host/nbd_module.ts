@@ -1,7 +1,7 @@
 /** Loads the kernel module that provides the devices /dev/nbdN. */
 import { errorMessage } from "../../base/errors.ts";
 import { runCommand } from "../process/child.ts";
-import { findProgram } from "../process/program.ts";
+import { findProgram, ProgramNotFound } from "../process/program.ts";
 import { runningTimeout } from "../../os/process/running_time.ts";
 
 const FIX =
@@ -47,17 +47,22 @@ export async function loadNbdModule(): Promise<void> {
 export function whyNoNbdModule(): string | null {
   try {
     return isLoaded() ? null : resultOf(dryRun().outputSync());
-  } catch {
-    // Without modprobe(8), the module cannot be loaded.
-    return UNSUPPORTED;
+  } catch (error) {
+    return error instanceof ProgramNotFound
+      ? UNSUPPORTED
+      : `modprobe failed: ${errorMessage(error)}`;
   }
 }
 
-/** Like {@linkcode whyNoNbdModule}, for the agent, whose heartbeats must not wait for a program. */
+/**
+ * Like {@linkcode whyNoNbdModule}, for the agent, whose heartbeats must not wait for a program. Rejects
+ * if modprobe cannot be run, which proves nothing about the kernel.
+ */
 export async function whyNoNbdModuleAsync(): Promise<string | null> {
   try {
     return isLoaded() ? null : resultOf(await dryRun().output());
-  } catch {
+  } catch (error) {
+    if (!(error instanceof ProgramNotFound)) throw error;
     return UNSUPPORTED;
   }
 }

@@ -3,10 +3,11 @@
  * until an administrator has acknowledged them. Older files are usual, because packages create them.
  */
 import { statePath } from "../../base/state_entries.ts";
-import { errorMessage } from "../../base/errors.ts";
+import { errorMessage, hasErrorCode } from "../../base/errors.ts";
 import { count } from "../../base/format.ts";
 import { quote } from "../../base/quote.ts";
 import { DEFAULT_SENDMAIL } from "../../config/sections/notify.ts";
+import { ignoreMissing } from "../../os/best_effort.ts";
 import { isWithin, mountTable } from "../../os/disk/mount_table.ts";
 import { waitAtMost, withTimeout } from "../../os/process/timers.ts";
 import type { ResourceContext } from "../kind.ts";
@@ -67,7 +68,9 @@ export class HiddenFiles {
   acknowledge(): void {
     void this.#inTurn(() => {
       this.#report = this.#intake = null;
-      return Promise.allSettled([Deno.remove(this.#record), Deno.remove(this.#mailRecord)]);
+      return Promise.all(
+        [this.#record, this.#mailRecord].map((it) => Deno.remove(it).catch(ignoreMissing)),
+      );
     });
   }
 
@@ -147,14 +150,18 @@ export class HiddenFiles {
     this.#report = await Deno.readTextFile(this.#record).catch(() => "") || null;
   }
 
-  /** A failure is ignored, because the agent reports an unusable state directory separately. */
   #inTurn(work: () => Promise<unknown>): Promise<unknown> {
-    return this.#work = (this.#work ?? this.#load()).then(work).catch(() => {});
+    return this.#work = (this.#work ?? this.#load()).then(work).catch((error) => {
+      // `begin` creates the stamp only once.
+      if (hasErrorCode(error, "EEXIST")) return;
+      const why = errorMessage(error);
+      this.#context.log("warning", `cannot record the local files in ${this.#path}: ${why}`);
+    });
   }
 }
 
 async function hasEntries(path: string): Promise<boolean> {
-  if (!(await Deno.stat(path).catch(() => null))?.isDirectory) return false;
+  if (!(await Deno.stat(path).catch(ignoreMissing))?.isDirectory) return false;
   for await (const _ of Deno.readDir(path)) return true;
   return false;
 }

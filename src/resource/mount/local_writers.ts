@@ -4,6 +4,8 @@
  * recognizes a stray copy however it was started, even if its resource's status does not.
  */
 import { dirname } from "node:path";
+import { hasErrorCode } from "../../base/errors.ts";
+import { ignoreMissing } from "../../os/best_effort.ts";
 import { descriptorInfo, type HeldFile, holdFile } from "../../os/process/held_file.ts";
 import { isRunning, readFromProcess } from "../../os/process/process.ts";
 import { isServer } from "../process/servers.ts";
@@ -47,7 +49,7 @@ export async function coveredWriters({ path, device, root }: Mount): Promise<Fil
     if (holder === undefined || isWithin(holder.path, path)) return false;
     const top = visibleOn(path, table);
     if (top?.path !== path || top.device !== device || top.root !== root) return false;
-    return holder.device !== device || !await isVisible(file).catch(() => false);
+    return holder.device !== device || !await isVisible(file).catch(ignoreMissing);
   });
 }
 
@@ -55,7 +57,7 @@ type FileTest = (file: HeldFile, pid: number) => Promise<boolean>;
 
 /** Only the files on the device of `local` are examined, because any other may not respond. */
 async function writersIn(path: string, local: string, isMeant: FileTest): Promise<FileUser[]> {
-  const device = (await Deno.stat(local).catch(() => null))?.dev;
+  const device = (await Deno.stat(local).catch(ignoreMissing))?.dev;
   if (device === undefined) return [];
   const isLocal: FileTest = async (file, pid) =>
     isWithin(file.path, path) && await isMeant(file, pid) && (await file.stat()).dev === device;
@@ -96,14 +98,15 @@ async function isWriter({ pid, link }: OpenLink, isLocal: FileTest): Promise<boo
 
 /**
  * Leaves out the processes of running resources, such as one that is listed before the mount. The
- * others are named with their units, which an administrator may have to start again.
+ * others are named with their units, which an administrator may have to start again. Rejects if
+ * a process cannot be examined, because the caller would kill it.
  */
 export async function unmanaged(users: readonly FileUser[]): Promise<FileUser[]> {
   const found = [];
   for (const user of users) {
-    const names = (await Deno.readTextFile(`/proc/${user.pid}/cgroup`).catch(() => "")).split(
-      /[/\n]/,
-    );
+    const cgroups = await Deno.readTextFile(`/proc/${user.pid}/cgroup`)
+      .catch((error) => hasErrorCode(error, "ESRCH") ? "" : ignoreMissing(error));
+    const names = cgroups?.split(/[/\n]/) ?? [];
     if (isClusterCgroup(names)) continue;
     if (/(^|\0)BASCULE_GUARD=/.test(await readFromProcess(user.pid, "environ"))) continue;
     const unit = names.findLast((name) => name.endsWith(".service"));

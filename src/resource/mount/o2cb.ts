@@ -2,6 +2,7 @@
  * Configures o2cb, the kernel's cluster stack for OCFS2, through configfs. The interface is defined
  * in `fs/ocfs2/cluster/nodemanager.c` and `heartbeat.c` of Linux.
  */
+import { hasErrorCode } from "../../base/errors.ts";
 import { HIGHEST_NODE_NUMBER, O2CB_INTERVAL, type O2cbConfig } from "../../config/lock_types.ts";
 import { MissingPrerequisite } from "../process/prerequisite_watch.ts";
 import { locateProgram } from "../process/program.ts";
@@ -83,9 +84,11 @@ async function configure(config: O2cbConfig, self: string, signal: AbortSignal):
   await checkO2cb(signal);
   if (!await isLoaded()) await run(["modprobe", "-a", ...MODULES], signal);
   await mountOnce("configfs", CONFIGFS, signal);
-  await Deno.writeTextFile(STACK, "o2cb").catch(() => {
+  await Deno.writeTextFile(STACK, "o2cb").catch((error) => {
     throw new MissingPrerequisite(
-      "an OCFS2 file system is mounted with a different cluster stack. Unmount it",
+      hasErrorCode(error, "EBUSY")
+        ? "an OCFS2 file system is mounted with a different cluster stack. Unmount it"
+        : `cannot select the cluster stack o2cb: ${error.message}`,
     );
   });
   await checkO2cbFree(config, self);
@@ -140,10 +143,11 @@ export async function stopHeartbeats(
   volume: string,
   device: string | null,
   signal: AbortSignal,
+  refused: (error: Error) => void,
 ): Promise<void> {
   for (const { folder } of await heartbeatsOf(volume, device)) {
     // A child process does this, because the removal waits for a last write to the volume.
-    await run(["rmdir", folder], signal).catch(() => {});
+    await run(["rmdir", folder], signal).catch(refused);
   }
 }
 

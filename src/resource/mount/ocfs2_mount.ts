@@ -17,6 +17,7 @@ export class Ocfs2MountKind extends MountKind {
   readonly #node: string;
   readonly #volume: string;
   readonly #device: () => string | null;
+  readonly #log: ResourceContext["log"];
 
   constructor(config: MountResource, settings: O2cbConfig, context: ResourceContext) {
     // With this option the kernel refuses a file system that was made without cluster locks.
@@ -24,6 +25,7 @@ export class Ocfs2MountKind extends MountKind {
     super({ ...config, options, fsck: "never" }, context);
     this.#settings = settings;
     this.#node = context.node;
+    this.#log = context.log;
     this.#volume = config.volume!;
     this.#device = () => context.volumes(this.#volume).device?.()?.path ?? null;
   }
@@ -58,7 +60,13 @@ export class Ocfs2MountKind extends MountKind {
 
   override async stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
     const result = await super.stop(signal, forced);
-    await this.#stopHeartbeats();
+    await this.#stopHeartbeats(({ message }) =>
+      this.#log(
+        "warning",
+        `the OCFS2 heartbeat on volume ${this.#volume} is still running, so o2cb will reset ` +
+          `${this.#node} if the device is disconnected: ${message}`,
+      )
+    );
     return result;
   }
 
@@ -67,10 +75,11 @@ export class Ocfs2MountKind extends MountKind {
     return await super.leftover();
   }
 
-  #stopHeartbeats(): Promise<void> {
+  /** A refusal is normal while the file system is mounted. */
+  #stopHeartbeats(refused = (_: Error) => {}): Promise<void> {
     return withTimeout(
       TIMEOUT_MS,
-      (signal) => stopHeartbeats(this.#volume, this.#device(), signal),
+      (signal) => stopHeartbeats(this.#volume, this.#device(), signal, refused),
     );
   }
 }

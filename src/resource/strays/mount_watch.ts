@@ -130,6 +130,7 @@ export class MountWatch {
       const events = {
         lost: (reason: string) => this.#withdraw(this.#indexOf(kind), reason),
         returned: () => this.#ports.recheck(),
+        warn: (text: string) => this.#ports.note("resource", text, this.#indexOf(kind)),
       };
       this.#mounts.set(kind, new WatchedMount(path, this.#ports.runtimeDir(), events));
     }

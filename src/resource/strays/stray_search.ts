@@ -12,7 +12,9 @@ import { isRehearsing } from "../process/rehearsed.ts";
 /** A single failure is usual on a busy machine. */
 const TOLERATED_FAILURES = 1;
 
-type SearchContext = CopyContext & Pick<ResourceContext, "runsElsewhere" | "inMaintenance">;
+type SearchContext =
+  & CopyContext
+  & Pick<ResourceContext, "runsElsewhere" | "inMaintenance" | "log" | "node">;
 
 /** The searches of one group, and their latest result. */
 export class StraySearch {
@@ -79,7 +81,8 @@ export class StraySearch {
       const { config, kind } = member;
       const text = await kind.mountPoint?.lastingWriters(signal).catch(into(errors, member));
       if (text) writers.push(text);
-      const duplicate = kind.duplicate && await inTurn(() => kind.duplicate!()).catch(() => null);
+      const duplicate = kind.duplicate &&
+        await inTurn(() => kind.duplicate!()).catch(into(errors, member));
       if (duplicate) duplicates.push(duplicate);
       if (!signal.aborted && await this.#runs(member, signal).catch(into(errors, member))) {
         services.push(`${config.id} is running`);
@@ -159,7 +162,11 @@ export class StraySearch {
   /** Completes a cleanup that has stopped the resources, and returns its whole result. */
   async afterSweep(swept: Swept): Promise<Swept> {
     const [removed, failed] = [[...swept.removed], [...swept.failed]];
-    const copies = await this.#copies.stop(this.#resources, "orderly").catch(into([]));
+    // A search that fails must not keep the group down.
+    const copies = await this.#copies.stop(this.#resources, "orderly").catch((error) => {
+      const { log, node } = this.#context();
+      log("warning", `Cannot search for stray copies on ${node}: ${errorMessage(error)}`);
+    });
     removed.push(...copies?.stopped.map((text) => `stopped ${text}`) ?? []);
     failed.push(...copies?.survivors ?? []);
     for (const { config, kind } of this.#members()) {

@@ -1,5 +1,6 @@
 /** Tracks whether the path of one mount has shown only the group's files since the mount's start. */
 import { existsSync } from "node:fs";
+import { errorMessage } from "../../base/errors.ts";
 import { tryRemove } from "../../os/best_effort.ts";
 import { type Mount, mountTable, visibleOn } from "../../os/disk/mount_table.ts";
 import { killProcess } from "../../os/process/process.ts";
@@ -11,6 +12,7 @@ import { fileNameOf } from "../process/output/file_name.ts";
 export interface MountEvents {
   lost(reason: string): void;
   returned(): void;
+  warn(text: string): void;
 }
 
 /** One monitored mount of a group. */
@@ -49,7 +51,7 @@ export class WatchedMount {
 
   /** Accepts the mount that a start or an adoption has left. Only a start ends a doubt. */
   async begin(isAdoption: boolean, isCurrent: () => boolean): Promise<void> {
-    const mount = visibleOn(this.#path, await mountTable().catch(() => []));
+    const mount = visibleOn(this.#path, await mountTable().catch(this.#warn("watch")));
     if (!isCurrent() || isAdoption && this.#state === "doubted") return;
     this.endWatch();
     if (mount && mount.path !== this.#path) return this.#covered(mount);
@@ -94,10 +96,19 @@ export class WatchedMount {
   /** Kills the processes that have kept the files of a former cover, and reports them. */
   async endCoverUsers(report: (text: string) => void): Promise<void> {
     for (const cover of this.#covers.splice(0).filter(({ path }) => path === this.#path)) {
-      const users = await detachedUsers(cover, () => {}).catch(() => []);
+      const users = await detachedUsers(cover, () => {}).catch(
+        this.#warn("find the former users of"),
+      );
       for (const each of users) if (each.pid !== 1) killProcess(each, "SIGKILL");
       if (users.length > 0) report(`${nameUsers(users)}, which used the wrong ${this.#path}`);
     }
+  }
+
+  #warn(action: string): (error: unknown) => never[] {
+    return (error) => {
+      this.#events.warn(`Cannot ${action} ${this.#path}: ${errorMessage(error)}`);
+      return [];
+    };
   }
 
   #covered(cover: Mount): void {

@@ -8,6 +8,7 @@
  * @module
  */
 import type { XmlElement } from "@rgrove/parse-xml";
+import { hasErrorCode } from "../../base/errors.ts";
 import {
   identityOf,
   isRunning,
@@ -57,7 +58,7 @@ export async function virsh(
   throw new Error(errors === "" ? text : `${title}: ${errors}`);
 }
 
-/** The QEMU process of a domain, or undefined if it has none. */
+/** The QEMU process of a domain, or undefined if it has none. Throws if that is unknown. */
 export function qemuOf(name: string): ProcessIdentity | undefined {
   try {
     const pid = Number(Deno.readTextFileSync(`${RUN_DIRECTORY}/${name}.pid`));
@@ -65,7 +66,8 @@ export function qemuOf(name: string): ProcessIdentity | undefined {
     // A pid file outlives its process while the daemon is down, and the pid may have been reused.
     const isDomain = Deno.readTextFileSync(`/proc/${pid}/cmdline`).includes(`\0guest=${name},`);
     return isDomain && identity !== undefined && isRunning(identity) ? identity : undefined;
-  } catch {
+  } catch (error) {
+    if (!hasErrorCode(error, "ENOENT", "ESRCH")) throw error;
     return undefined;
   }
 }

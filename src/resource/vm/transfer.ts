@@ -46,7 +46,16 @@ export async function transfer(
     throw stall ?? error;
   }
   // virsh also reports success if only the removal of the paused original has failed.
-  if (qemuOf(name) !== undefined) await destroy(name, qemu);
+  if (hasQemu(name)) await destroy(name, qemu);
+}
+
+/** An error must not disguise the outcome of a migration. The stop that follows asks again. */
+function hasQemu(name: string): boolean {
+  try {
+    return qemuOf(name) !== undefined;
+  } catch {
+    return false;
+  }
 }
 
 /** Aborts the migration when it is cancelled or has stalled. Returns the error for a stall. */
@@ -89,6 +98,6 @@ async function abortJob(name: string, over: AbortSignal): Promise<void> {
  */
 async function killLater(name: string, over: AbortController): Promise<void> {
   await pause(CANCEL_PATIENCE, over.signal);
-  if (qemuOf(name) === undefined) await pause(CONFIRM_PATIENCE, over.signal);
+  if (!hasQemu(name)) await pause(CONFIRM_PATIENCE, over.signal);
   over.abort("it was cancelled");
 }

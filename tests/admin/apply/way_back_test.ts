@@ -92,6 +92,21 @@ Deno.test("a return restores only the selected scripts, and none from a witness"
   ]);
 });
 
+// Breaks when a run silently keeps the old script of a node.
+Deno.test("an inaccessible file in the directory of --files fails the run", async () => {
+  const directory = Deno.makeTempDirSync();
+  try {
+    Deno.symlinkSync("gw", `${directory}/gw`);
+    const files = [{ path: "/gw", kind: "script", nodes: ["a"], digest: "old" } as const];
+    const inventories = [{ node: "a", files, revisions: [], mode: 0, hasVoted: true }];
+    const sources = { witnesses: [], local: "a", directory, revision: undefined, inventories };
+    const read = () => assert.fail("no node is asked");
+    await assert.rejects(draftFiles({ ...sources, read }, [], false), /gw: cannot be read/);
+  } finally {
+    Deno.removeSync(directory, { recursive: true });
+  }
+});
+
 // Breaks when a check or script is refused although the same run delivers what it needs.
 Deno.test("a failed test is not final on a node that receives more", async () => {
   const nodes = { probe: () => Promise.resolve(["fails"]) } as unknown as Nodes;
