@@ -23,7 +23,7 @@ import {
 } from "../mount/mount_needs.ts";
 import { ocfs2Findings } from "../mount/ocfs2_mount.ts";
 import { mayBringAnything } from "../preflight.ts";
-import { isProgram } from "../process/program.ts";
+import { whyNotInstalled } from "../process/program_needs.ts";
 import { interfacesConfiguredWith } from "../service_address.ts";
 import { bootStarters, partsEnabledAlone, runlevelLinkOf } from "../systemd/boot_starters.ts";
 import { unitOfScript } from "../systemd/start_gate.ts";
@@ -164,9 +164,8 @@ export async function initScriptFindings(
   { script }: LsbResource,
   signal: AbortSignal,
 ): Promise<Found[]> {
-  if (!isProgram(script)) {
-    return [`cannot find the executable ${script}. Install the package that provides it`];
-  }
+  const flaw = await whyNotInstalled("executable", script);
+  if (flaw !== null) return [flaw];
   const unit = hasSystemd() ? unitOfScript(script) : undefined;
   return unit === undefined ? [] : await umbrellaFindings(await showUnit(unit, signal), signal);
 }

@@ -8,7 +8,7 @@ import {
   requiredDefaults,
   whyPromotable,
 } from "../kinds/ocf_metadata.ts";
-import { isProgram } from "../process/program.ts";
+import { whyNotInstalled } from "../process/program_needs.ts";
 import { idleContext } from "./prerequisites.ts";
 
 /** With `isFirst`, nothing starts before the resource, so its agent also validates the parameters. */
@@ -19,9 +19,8 @@ export async function ocfFindings(
   signal: AbortSignal,
 ): Promise<string[]> {
   const path = agentPath(resource);
-  if (!isProgram(path)) {
-    return [`cannot find the resource agent ${path}. Install the package that provides it`];
-  }
+  const flaw = await whyNotInstalled("resource agent", path);
+  if (flaw !== null) return [flaw];
   const metadata = await readMetadata(resource, signal);
   const promotable = whyPromotable(resource, metadata);
   if (promotable !== null) return [promotable];

@@ -48,7 +48,7 @@ export class HeartbeatKind extends ProbingScriptKind {
     this.#config = config;
     this.address = addressOfScript(config.script, config.args);
     this.confirms = this.trustsStatus = config.monitorInterval > 0;
-    this.#codesMark = new StartMark(`codes.${config.id}`, context.runtimeDir);
+    this.#codesMark = new StartMark(`codes.${config.id}`, context.runtimeDir, context.log);
     this.#knowsCodes = this.#codesMark.read() !== null;
   }
 

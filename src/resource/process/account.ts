@@ -3,7 +3,7 @@
 import { spawnOrdinary } from "../../os/process/scheduling.ts";
 import { launcherProgram } from "./launcher.ts";
 import { MissingPrerequisite } from "./prerequisite_watch.ts";
-import { locateProgram } from "./program.ts";
+import { isLookupFailure, locateProgram } from "./program.ts";
 import { runningTimeout } from "../../os/process/running_time.ts";
 
 /** The details of a user account that are needed to start a child process. */
@@ -56,7 +56,8 @@ export async function withIds(
 ): Promise<(file: string) => string[]> {
   const launcher = launcherProgram();
   if (launcher) return (file) => [launcher, "--as-user", [uid, gid, ...groups].join(" "), file];
-  const setpriv = await locateProgram("setpriv", "/usr/bin:/bin").catch(() => {
+  const setpriv = await locateProgram("setpriv", "/usr/bin:/bin").catch((error) => {
+    if (!isLookupFailure(error)) throw error;
     throw new Error(
       `user ${user} has supplementary groups, which requires setpriv. Install util-linux`,
     );

@@ -21,6 +21,7 @@ export async function isBusyBox(program: string): Promise<boolean> {
     const busybox = await Deno.stat(await locateProgram("busybox", systemPath()));
     return own.dev === busybox.dev && own.ino === busybox.ino;
   } catch {
+    // A stop asks this too. If the file cannot be examined, running it reports the reason.
     return false;
   }
 }

@@ -20,6 +20,7 @@ export function launcherProgram(): string | null {
     file.readSync(last);
     return found = new TextDecoder().decode(last) === MAGIC ? SELF : null;
   } catch {
+    // Every caller can work without the launcher, and the next call tries again.
     return null;
   }
 }

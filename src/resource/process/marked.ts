@@ -36,6 +36,7 @@ export function instanceOf(state: string, root = ""): string {
     const { dev, ino } = Deno.statSync(`${root}${state}`);
     return `${state} ${dev}:${ino}`;
   } catch {
+    // A scan of /proc asks this about processes that may have exited.
     return state;
   }
 }

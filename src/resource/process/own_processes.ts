@@ -1,5 +1,6 @@
 /** Checks that a service whose status is "dead" really has no processes left. */
 
+import { errorMessage } from "../../base/errors.ts";
 import { isRunning, type ProcessIdentity } from "../../os/process/process.ts";
 import type { ResourceContext } from "../kind.ts";
 import { type Origin, serviceProcesses } from "./marked.ts";
@@ -15,6 +16,7 @@ import { StartMark } from "./start_mark.ts";
  */
 export class OwnProcesses {
   readonly #id: string;
+  readonly #log: ResourceContext["log"];
   readonly #instance: string | undefined;
   /** The processes seen so far. */
   #seen: Promise<readonly ProcessIdentity[]>;
@@ -24,11 +26,12 @@ export class OwnProcesses {
   readonly #mark: StartMark;
   #epoch: number | null;
 
-  constructor(id: string, { instance, runtimeDir, guard }: ResourceContext) {
+  constructor(id: string, { instance, runtimeDir, guard, log }: ResourceContext) {
     this.#id = id;
+    this.#log = log;
     this.#instance = instance;
     this.#origin = guard === undefined ? "any" : "start";
-    this.#mark = new StartMark(id, runtimeDir);
+    this.#mark = new StartMark(id, runtimeDir, log);
     const left = this.#mark.read();
     this.#epoch = left?.epoch ?? null;
     this.#seen = Promise.resolve(left?.seen ?? []);
@@ -82,7 +85,10 @@ export class OwnProcesses {
    * finish before the next command, whose exit would otherwise count as the end of the service.
    */
   async #scan(): Promise<void> {
-    const found = this.#find(this.#origin).catch(() => []);
+    const found = this.#find(this.#origin).catch((error) => {
+      this.#log("warning", `${this.#id}: cannot list its processes: ${errorMessage(error)}`);
+      return [];
+    });
     this.#seen = Promise.all([this.#seen, found]).then((all) => {
       const seen = all.flat();
       if (this.#epoch !== null) this.#mark.write({ epoch: this.#epoch, seen });

@@ -1,5 +1,7 @@
 /** Records the pid of a `process` resource so that a restarted agent can find it. */
 
+import { errorMessage } from "../../base/errors.ts";
+import { ifExists } from "../../os/best_effort.ts";
 import type { ProcessIdentity } from "../../os/process/process.ts";
 import type { ResourceContext } from "../kind.ts";
 import { fileNameOf } from "./output/file_name.ts";
@@ -11,8 +13,10 @@ import { fileNameOf } from "./output/file_name.ts";
  */
 export class PidFile {
   readonly #path: string | undefined;
+  readonly #warn: (text: string) => void;
 
-  constructor(id: string, { runtimeDir, group }: ResourceContext) {
+  constructor(id: string, { runtimeDir, group, log }: ResourceContext) {
+    this.#warn = (text) => log("warning", `${id}: ${text}`);
     this.#path = runtimeDir && `${runtimeDir}/pid.${fileNameOf(`${group}:${id}`)}`;
   }
 
@@ -29,14 +33,16 @@ export class PidFile {
 
   /** Stores the value that {@linkcode read} will return. */
   write(left: ProcessIdentity | "unknown" | null): void {
-    if (this.#path === undefined) return;
+    const path = this.#path;
+    if (path === undefined) return;
     try {
-      if (left === null) return Deno.removeSync(this.#path);
+      if (left === null) return ifExists(() => Deno.removeSync(path));
       const text = left === "unknown" ? "" : JSON.stringify(left);
-      Deno.writeTextFileSync(this.#path, text, { mode: 0o600 });
-    } catch {
+      Deno.writeTextFileSync(path, text, { mode: 0o600 });
+    } catch (error) {
       // A failed write must not keep the service from starting. The guard still covers its
       // processes.
+      this.#warn(`cannot update the pid file for a restarted agent: ${errorMessage(error)}`);
     }
   }
 }

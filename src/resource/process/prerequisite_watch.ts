@@ -77,6 +77,7 @@ export class PrerequisiteWatch {
       }
       return true;
     } catch {
+      // The failed start has reported the reason, and the next poll tries again.
       return false;
     }
   }

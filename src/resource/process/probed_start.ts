@@ -41,8 +41,8 @@ export class ProbedStart {
     this.#config = config;
     this.#context = context;
     this.#files = valueFilesOf(config);
-    this.#begun = new StartMark(`begun.${config.id}`, context.runtimeDir);
-    this.#done = new StartMark(`done.${config.id}`, context.runtimeDir);
+    this.#begun = new StartMark(`begun.${config.id}`, context.runtimeDir, context.log);
+    this.#done = new StartMark(`done.${config.id}`, context.runtimeDir, context.log);
     this.#last = this.#done.read() ? "done" : this.#begun.read() ? "cut" : "none";
   }
 

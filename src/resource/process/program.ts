@@ -1,15 +1,23 @@
 /** Finds a program in the same way as execvp(3). */
+import { hasErrorCode } from "../../base/errors.ts";
+
+/** The errors for a path that leads to no file, or through a directory that this user may not search. */
+const NO_FILE = ["ENOENT", "ENOTDIR", "ELOOP", "ENAMETOOLONG", "EACCES"];
 
 /** The error for a program or working directory that does not exist. */
 export class ProgramNotFound extends Error {
   override readonly name = "ProgramNotFound";
 }
 
-/** Whether an error means that a program is missing or not executable. */
+/** Whether a search has failed because the program is missing or not executable. */
+export function isLookupFailure(error: unknown): boolean {
+  return error instanceof ProgramNotFound || error instanceof Deno.errors.NotFound ||
+    error instanceof Deno.errors.PermissionDenied;
+}
+
+/** Whether a start has failed because the program is missing or not executable. */
 export function isAbsence(error: unknown): boolean {
-  const cause = error instanceof Error ? error.cause : undefined;
-  return cause instanceof ProgramNotFound || cause instanceof Deno.errors.NotFound ||
-    cause instanceof Deno.errors.PermissionDenied;
+  return error instanceof Error && isLookupFailure(error.cause);
 }
 
 /** A command line and its working directory. */
@@ -38,14 +46,15 @@ export async function checkPresence(
 
 /**
  * Returns the path of a program. Throws {@linkcode ProgramNotFound} if it is missing, or Deno's
- * PermissionDenied if it is not executable.
+ * PermissionDenied if it is not executable. If a file system fails and no other directory has the
+ * program, that error is thrown, because the program may well exist.
  * @param path the colon-separated directories to search for a name without a slash
  * @param directory the base of a relative path that contains a slash, by default the current
  * directory
  */
 export function findProgram(program: string, path: string, directory = "."): string {
   const search = searchProgram(program, path, directory);
-  let next = search.next(null);
+  let next = search.next();
   while (next.done !== true) next = search.next(statOf(next.value));
   return next.value;
 }
@@ -57,8 +66,8 @@ export async function locateProgram(
   directory = ".",
 ): Promise<string> {
   const search = searchProgram(program, path, directory);
-  let next = search.next(null);
-  while (next.done !== true) next = search.next(await Deno.stat(next.value).catch(() => null));
+  let next = search.next();
+  while (next.done !== true) next = search.next(await Deno.stat(next.value).catch((it) => it));
   return next.value;
 }
 
@@ -67,35 +76,27 @@ function* searchProgram(
   program: string,
   path: string,
   directory: string,
-): Generator<string, string, Deno.FileInfo | null> {
+): Generator<string, string, Deno.FileInfo | Error> {
   const candidates = program.includes("/")
     ? [program.startsWith("/") ? program : `${directory}/${program}`]
     : path.split(":").map((each) => `${each === "" ? "." : each}/${program}`);
-  let refused = false;
+  let [refused, fault] = [false, null as Error | null];
   for (const candidate of candidates) {
     const info = yield candidate;
-    if (info === null || !info.isFile) continue;
+    if (info instanceof Error && !hasErrorCode(info, ...NO_FILE)) fault ??= info;
+    if (info instanceof Error || !info.isFile) continue;
     if (((info.mode ?? 0) & 0o111) !== 0) return candidate;
     refused = true;
   }
+  if (fault !== null) throw fault;
   if (refused) throw new Deno.errors.PermissionDenied(`${program} is not executable`);
   throw new ProgramNotFound(`${program} was not found`);
 }
 
-function statOf(path: string): Deno.FileInfo | null {
+function statOf(path: string): Deno.FileInfo | Error {
   try {
     return Deno.statSync(path);
-  } catch {
-    return null;
-  }
-}
-
-/** Whether an absolute path is an executable file. */
-export function isProgram(path: string): boolean {
-  try {
-    findProgram(path, "");
-    return true;
-  } catch {
-    return false;
+  } catch (error) {
+    return error as Error;
   }
 }

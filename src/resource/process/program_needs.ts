@@ -1,9 +1,11 @@
 /** Checks in advance whether the programs of a resource can be run on this machine. */
 import { resolve } from "node:path";
+import { hasErrorCode } from "../../base/errors.ts";
 import type { CommandResource } from "../../config/types.ts";
+import { ignoreMissing } from "../../os/best_effort.ts";
 import { type Earlier, mayAppear, mayBringAnything } from "../preflight.ts";
 import { findAccount } from "./account.ts";
-import { locateProgram } from "./program.ts";
+import { isLookupFailure, locateProgram, ProgramNotFound } from "./program.ts";
 
 type Commands = readonly (readonly string[] | undefined)[];
 type Setting = Pick<CommandResource, "user" | "directory" | "environment">;
@@ -31,8 +33,8 @@ export async function missingPrograms(
       !program.startsWith("/") && !isSystemFolder(folder) && before.some(mayBringAnything) ||
       mayAppear(resolve(folder, program), before);
     if ((await Promise.all(folders.map(comes))).includes(true)) continue;
-    await locateProgram(program, search, directory).catch(() =>
-      missing.push(`cannot find the executable ${program}. Install it or correct its path`)
+    await locateProgram(program, search, directory).catch((error) =>
+      missing.push(whyUnusable(error, "executable", program, "Install it or correct its path"))
     );
   }
   return missing;
@@ -50,7 +52,9 @@ export async function checkPrograms(
     directory !== undefined && !before.some(mayBringAnything) && !await mayAppear(directory, before)
   ) {
     await Deno.stat(directory).catch((error) => {
-      if (!(error instanceof Deno.errors.NotFound)) return;
+      // The user who runs `check` may have no access to the service's directory.
+      if (hasErrorCode(error, "EACCES")) return;
+      ignoreMissing(error);
       throw new Error(`the directory ${directory} does not exist. Create it or correct its path`);
     });
   }
@@ -60,7 +64,22 @@ export async function checkPrograms(
 
 /** Rejects if a script that a package provides is missing. `noun` names it in the message. */
 export async function checkInstalled(noun: string, path: string): Promise<void> {
-  await locateProgram(path, "").catch(() => {
-    throw new Error(`cannot find the ${noun} ${path}. Install the package that provides it`);
-  });
+  const flaw = await whyNotInstalled(noun, path);
+  if (flaw !== null) throw new Error(flaw);
+}
+
+/** Returns the message of {@linkcode checkInstalled}, or null if the script can be run. */
+export function whyNotInstalled(noun: string, path: string): Promise<string | null> {
+  return locateProgram(path, "").then(
+    () => null,
+    (error) => whyUnusable(error, noun, path, "Install the package that provides it"),
+  );
+}
+
+/** Explains the failed search for a program. An error of the file system is rethrown. */
+function whyUnusable(error: unknown, noun: string, program: string, remedy: string): string {
+  if (!isLookupFailure(error)) throw error;
+  return error instanceof ProgramNotFound
+    ? `cannot find the ${noun} ${program}. ${remedy}`
+    : `${program} is not executable. Give the file execute permission with "chmod +x"`;
 }

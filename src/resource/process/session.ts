@@ -28,6 +28,7 @@ export const SETSID = (() => {
   try {
     return findProgram("setsid", Deno.env.get("PATH") ?? "");
   } catch {
+    // This runs when the module is loaded. Without setsid, the runtime creates the session.
     return null;
   }
 })();

@@ -6,6 +6,8 @@
  * @module
  */
 
+import { errorMessage, hasErrorCode } from "../../../base/errors.ts";
+import { tryRemove } from "../../../os/best_effort.ts";
 import { Fifo } from "../../../os/process/fifo.ts";
 import { every } from "../../../os/process/periodic.ts";
 import { type ResourceContext, serviceOutput } from "../../kind.ts";
@@ -60,8 +62,12 @@ export function resumeReading(context: Context, id: string): Outlet[] {
       .filter(({ name }) => name.startsWith(place.prefix))
       .map(({ name }) => `${place.directory}/${name}`)
       .map((path) => beingRead.get(path) ?? new Outlet(path, place.onLine));
-  } catch {
-    return []; // The group has never been started.
+  } catch (error) {
+    // The directory is missing if the group has never been started.
+    if (!hasErrorCode(error, "ENOENT")) {
+      place.onLine(`(cannot read the output of the running program: ${errorMessage(error)})`);
+    }
+    return [];
   }
 }
 
@@ -156,11 +162,7 @@ export class Outlet {
     this.#pollInterval = Math.min(2 * this.#pollInterval, MAX_POLL_MS);
     if (!isOver) return this.#schedulePoll();
     this.close();
-    try {
-      Deno.removeSync(this.#path);
-    } catch {
-      // The runtime directory has been cleared.
-    }
+    tryRemove(this.#path);
   }
 
   #pass(lines: readonly string[]): void {
