@@ -6,7 +6,7 @@ import { pause } from "../../os/process/timers.ts";
 import { childEnvironment } from "../kind.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
 import { runCommand } from "../process/child.ts";
-import { bindCommands, inAgentDomain } from "./commands.ts";
+import { bindCommands } from "./commands.ts";
 import { type FileUser, nameUsers } from "./file_users.ts";
 import { checkBindPath, whyNotBindable, whyOccupied } from "./mount_needs.ts";
 import { isWithin, type Mount, mountTable, withSubmounts } from "../../os/disk/mount_table.ts";
@@ -197,13 +197,7 @@ export class BindMountKind implements ResourceKind {
     const lines: string[] = [];
     const environment = { ...childEnvironment(this.#context, id), LC_ALL: "C" };
     const onLine = (line: string) => void lines.push(line);
-    const options = {
-      command: await inAgentDomain(command),
-      title: command[0]!,
-      environment,
-      onLine,
-    };
-    const { code, text } = await runCommand(options, signal);
+    const { code, text } = await runCommand({ command, environment, onLine }, signal);
     // The last line may be only a hint.
     return code === 0 ? null : lines[0]?.replace(/\.$/, "") ?? text;
   }

@@ -1,11 +1,8 @@
 /** The commands of mounts that differ between systems. */
-import { readTextOrEmpty } from "../../os/best_effort.ts";
-import { selinuxMode } from "../../os/process/selinux.ts";
 import { waitAtMost } from "../../os/process/timers.ts";
 import { childEnvironment, type ResourceContext } from "../kind.ts";
 import { Child, runCommand } from "../process/child.ts";
-import { fallbackFor, isBusyBox, systemPath } from "../process/busybox.ts";
-import { locateProgram } from "../process/program.ts";
+import { fallbackFor, isBusyBox } from "../process/busybox.ts";
 import type { ForeignMount, Mount } from "../../os/disk/mount_table.ts";
 
 /** The command that removes a mount from another mount namespace. */
@@ -42,25 +39,6 @@ export async function bindCommands(
     ["mount", "--make-rprivate", path],
     ...flags.length > 0 ? [["mount", "-o", `remount,bind,${flags.join(",")}`, source, path]] : [],
   ];
-}
-
-/**
- * Makes a program run in the agent's SELinux domain. Debian's policy would move mount, blkid and e2fsck
- * into domains that may neither write to the agent's named pipes nor mount on a service's directory.
- * Without its output, blkid would seem to find no file system.
- */
-export async function inAgentDomain(
-  command: readonly string[],
-  read = readTextOrEmpty,
-): Promise<readonly string[]> {
-  if (selinuxMode(read) !== "enforcing") return command;
-  const context = read("/proc/self/attr/current").replace(/[\0\n]+$/, "");
-  try {
-    for (const program of ["runcon", command[0]!]) await locateProgram(program, systemPath());
-  } catch {
-    return command; // Callers recognize a missing program by the failure of its start.
-  }
-  return ["runcon", context, ...command];
 }
 
 const LAZY_TIMEOUT_MS = 3_000;

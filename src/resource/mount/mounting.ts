@@ -4,7 +4,6 @@ import { isClusterFileSystem } from "../../config/lock_types.ts";
 import type { MountResource } from "../../config/types.ts";
 import { isBusyBox } from "../process/busybox.ts";
 import { type CommandResult, runCommand } from "../process/child.ts";
-import { inAgentDomain } from "./commands.ts";
 import {
   checkProgress,
   type FileSystemTools,
@@ -212,8 +211,7 @@ export class Mounting {
       // The daemon of a FUSE mount may outlive this agent process, so it needs a persistent output
       // pipe.
       const outlets = outletsOf(this.#context, id);
-      const run = await inAgentDomain(command);
-      const options = { command: run, title: command[0]!, environment, onLine, outlets };
+      const options = { command, environment, onLine, outlets };
       return await runCommand(options, signal, (child) => this.exited = child.exited);
     } finally {
       clearInterval(timer);

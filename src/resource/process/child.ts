@@ -21,6 +21,7 @@ import type { Enclosure } from "../resource_guard.ts";
 import { launcherProgram } from "./launcher.ts";
 import { forEachLine } from "./output/lines.ts";
 import { makeOutlet, type Outlet, type OutletPlace } from "./output/outlet.ts";
+import { commandUnderPolicy } from "./own_tools.ts";
 import { endGroup, POLL_MS } from "./process_group.ts";
 import { locateProgram, ProgramNotFound } from "./program.ts";
 import { programOf, type Reaped, startReaper } from "./reaper.ts";
@@ -47,10 +48,7 @@ export interface ChildOptions {
   readonly title?: string;
   /** Variables that are added to the agent's own environment. */
   readonly environment: Readonly<Record<string, string>>;
-  /**
-   * The working directory. The default is the agent's, or `/` if the child's user may not enter
-   * that.
-   */
+  /** The working directory. The default is the agent's, or `/` if `user` may not enter that. */
   readonly directory?: string;
   /** A user name or id. The default is the agent's user. */
   readonly user?: string;
@@ -205,7 +203,7 @@ export class Child {
 
 /** Spawns the process. It writes to the descriptor `output`, or by default to two pipes. */
 async function launch(options: ChildOptions, output?: number): Promise<Deno.ChildProcess> {
-  const [program = "", ...args] = options.command;
+  const [program = "", ...args] = await commandUnderPolicy(options);
   const account = options.user === undefined ? undefined : await findAccount(options.user);
   const environment = account === undefined ? {} : { HOME: account.home };
   const login = account === undefined ? null : await withGroups(options.user!, account);
