@@ -120,3 +120,11 @@ Deno.test("init gives each service its check, unless the user has chosen a URL",
   }
   assert.deepEqual(checks("http://192.0.2.3/a"), ["smtp://localhost", "http://192.0.2.3/a"]);
 });
+
+Deno.test("a service whose ports are unknown does not count as one without ports", async () => {
+  const probe = probeService("nginx", ["192.0.2.3/24"], {
+    listenersOf: () => Promise.reject(new Error("systemctl timed out")),
+    answers: () => Promise.resolve(true),
+  });
+  await assert.rejects(probe, /cannot find the ports of nginx: systemctl timed out/);
+});

@@ -9,6 +9,7 @@ import { showProperty, unitsIn } from "../../resource/systemd/systemctl.ts";
 import { filesBelow, writtenFile } from "./contents.ts";
 import type { Clue } from "./directories.ts";
 import { type Account, accounts, homeClues } from "./homes.ts";
+import { warnUnlessGone } from "./process_errors.ts";
 import type { Service } from "./service.ts";
 import { documentRootsIn } from "./settings.ts";
 
@@ -35,13 +36,14 @@ const ON_EVERY_SYSTEM = ["/home", "/srv", "/var/lib/misc"];
 export async function cluesOf(
   service: Service,
   view: FileView,
+  warnings: Set<string>,
   signal: AbortSignal,
 ): Promise<Clue[]> {
   const { name, packaged, settings } = service;
   const own = ownAccounts(service);
   const builtIn = builtInDirectory(name);
   const all: Clue[] = [
-    ...await ofProcesses(service),
+    ...await ofProcesses(service, warnings),
     ...await ofUnits(service, signal),
     ...await ofAccounts(own, view),
     ...builtIn ? [uses(builtIn.path, `it holds ${builtIn.content}`)] : [],
@@ -122,16 +124,17 @@ function entriesOf(folder: string): string[] {
   return namesIn(folder).map((name) => join(folder, name));
 }
 
-async function ofProcesses({ name, processes }: Service): Promise<Clue[]> {
+async function ofProcesses({ name, processes }: Service, warnings: Set<string>): Promise<Clue[]> {
   const [written, entered] = [new Set<string>(), new Set<string>()];
-  const targetOf = (link: string) => Deno.readLink(link).catch(() => "");
   for (const { pid } of processes) {
+    const warn = warnUnlessGone(pid, warnings);
+    const targetOf = async (link: string) => await Deno.readLink(link).catch(warn) ?? "";
     entered.add(await targetOf(`/proc/${pid}/cwd`)).add(await targetOf(`/proc/${pid}/root`));
     for (const link of entriesOf(`/proc/${pid}/fd`)) {
-      const info = await descriptorInfo(link).catch(() => undefined);
+      const info = await descriptorInfo(link).catch(warn);
       if (info?.isWritable) written.add(await targetOf(link));
     }
-    const maps = await Deno.readTextFile(`/proc/${pid}/maps`).catch(() => "");
+    const maps = await Deno.readTextFile(`/proc/${pid}/maps`).catch(warn) ?? "";
     for (const [, path] of maps.matchAll(/^\S+ .w.s \S+ \S+ \S+ +(\/.*)$/gm)) written.add(path!);
   }
   return [

@@ -95,9 +95,10 @@ export async function discover(inquiry: Inquiry): Promise<Discovery> {
   const whyForeign = (path: string) => [...foreign].find(([mount]) => isWithin(path, mount))?.[1];
   const view = new FileView([...foreign.keys()]);
   const clues: Clue[] = [];
+  const unexamined = new Set<string>();
   const services = await withTimeout(TIMEOUT_MS, async (signal) => {
     const all = await servicesOf(inquiry.services, [...foreign.keys()], signal);
-    for (const each of all) clues.push(...await cluesOf(each, view, signal));
+    for (const each of all) clues.push(...await cluesOf(each, view, unexamined, signal));
     return all;
   });
   const administrators = await withTimeout(
@@ -119,7 +120,7 @@ export async function discover(inquiry: Inquiry): Promise<Discovery> {
   const data = dataIn(directories);
   const sharers = new Map<string, string[]>();
   for (const path of data.filter((each) => !view.isMounted(each))) {
-    const others = await otherUsers(path, services);
+    const others = await otherUsers(path, services, unexamined);
     if (others.length > 0) sharers.set(path, others);
   }
   const mounts = [...foreign.keys(), ...table.map(({ path }) => path)].filter((mount) =>
@@ -138,6 +139,7 @@ export async function discover(inquiry: Inquiry): Promise<Discovery> {
     ...await testsOf(services, inquiry.addresses),
     needsAddress: services.some(bindsSingleAddresses),
     warnings: [
+      ...unexamined,
       ...services.flatMap(weakEvidence),
       ...addressObstacles(services, virtual),
       ...await withTimeout(TIMEOUT_MS, (signal) => jobObstacles(services, data, signal)),

@@ -1,9 +1,12 @@
 /** Finds the home directories of users, and those of administrators, which every node must keep. */
 import { dirname, join, resolve } from "node:path";
+import { errorMessage } from "../../base/errors.ts";
+import { CommandError } from "../../base/exit.ts";
 import { namesIn, readTextOrEmpty } from "../../os/best_effort.ts";
 import { isWithin } from "../../os/disk/mount_table.ts";
 import type { FileView } from "../../resource/comparison/file_view.ts";
 import type { Query } from "../../resource/comparison/packages.ts";
+import { missingPrograms } from "../../resource/process/program_needs.ts";
 import { ADMINISTRATIVE_GROUPS, isPerson } from "../apply/plan/accounts.ts";
 import type { Administrator, Clue } from "./directories.ts";
 import type { Service } from "./service.ts";
@@ -59,8 +62,14 @@ export async function findAdministrators(
 
 /** With `-G`, ssh only prints its settings. A machine without ssh uses no account. */
 async function sshUsers(hosts: readonly string[], query: Query): Promise<string[]> {
+  if ((await missingPrograms([["ssh"]], [])).length > 0) return [];
   const lines = [];
-  for (const host of hosts) lines.push(...await query("ssh", "-G", "--", host).catch(() => []));
+  for (const host of hosts) {
+    const settings = await query("ssh", "-G", "--", host).catch((error) => {
+      throw new CommandError(`cannot read the ssh settings for ${host}: ${errorMessage(error)}`);
+    });
+    lines.push(...settings);
+  }
   return lines.flatMap((line) => /^user (.+)/.exec(line)?.[1] ?? []);
 }
 

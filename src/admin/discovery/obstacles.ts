@@ -16,6 +16,7 @@ import { openLinks } from "../../resource/mount/file_users.ts";
 import { gatedUnitOf } from "../../resource/systemd/start_gate.ts";
 import { isUp, showParts, showUnit, showUnits } from "../../resource/systemd/systemctl.ts";
 import { followsInterfaces } from "./probe.ts";
+import { warnUnlessGone } from "./process_errors.ts";
 import { nameOf, type Service } from "./service.ts";
 import { refersTo } from "./settings.ts";
 
@@ -30,14 +31,19 @@ function otherServiceOf(pid: number, services: readonly Service[]): string | und
 }
 
 /** The other services that write to a directory, work in it, or are known to use it. */
-export async function otherUsers(path: string, services: readonly Service[]): Promise<string[]> {
+export async function otherUsers(
+  path: string,
+  services: readonly Service[],
+  warnings: Set<string>,
+): Promise<string[]> {
   const running = allPids().flatMap((pid) => otherServiceOf(pid, services) ?? []);
   const others = new Set(running.filter((name) => builtInDirectory(name)?.path === path));
   for (const { pid, link } of await openLinks([path])) {
     const other = otherServiceOf(pid, services);
     // A login shell belongs to one of these.
     if (other === undefined || /^(ssh|cron|user@|getty@)/.test(other)) continue;
-    const info = link.includes("/fd/") && await descriptorInfo(link).catch(() => undefined);
+    const info = link.includes("/fd/") &&
+      await descriptorInfo(link).catch(warnUnlessGone(pid, warnings));
     if (link.endsWith("/cwd") || info && info.isWritable) others.add(other);
   }
   return [...others];

@@ -2,6 +2,8 @@
  * Derives the health check and the endpoint of a service that is running on this machine. A wrong check
  * would restart a working service, so a URL is used only if the service has just answered it.
  */
+import { errorMessage } from "../../base/errors.ts";
+import { CommandError } from "../../base/exit.ts";
 import { schemesOfService } from "../../base/known_services.ts";
 import { ENDPOINT_USER, protocolOf } from "../../base/service_protocols.ts";
 import { isLinkLocal, parseIp } from "../../config/values/address.ts";
@@ -12,7 +14,7 @@ import { requestEndpoint } from "../../resource/health/request.ts";
 import { hasSystemd, showParts, showUnit } from "../../resource/systemd/systemctl.ts";
 import { unitProcesses } from "../../resource/systemd/unit_processes.ts";
 
-const TIMEOUT_MS = 10_000;
+const TIMEOUT_MS = 60_000;
 
 /** The URLs at which a service has answered. */
 export interface Observed {
@@ -27,7 +29,7 @@ export interface Machine {
 }
 
 const THIS_MACHINE: Machine = {
-  listenersOf: (unit) => withTimeout(TIMEOUT_MS, (it) => listenersOf(unit, it)).catch(() => []),
+  listenersOf: (unit) => withTimeout(TIMEOUT_MS, (it) => listenersOf(unit, it)),
   answers: async (request) => await requestEndpoint(request) === null,
 };
 
@@ -42,7 +44,11 @@ export function virtualAddresses(addresses: readonly string[]): string[] {
     .filter((ip) => !isLinkLocal(ip)).map(({ text }) => text);
 }
 
-/** `addresses` are the virtual IP addresses, as they were typed. */
+/**
+ * `addresses` are the virtual IP addresses, as they were typed.
+ *
+ * @throws {CommandError} if the ports are unknown, because the group would then get no checks
+ */
 export async function probeService(
   service: string,
   addresses: readonly string[],
@@ -52,8 +58,14 @@ export async function probeService(
   const schemes = schemesOfService(unit);
   if (schemes.length === 0) return {};
   const virtual = virtualAddresses(addresses);
-  const listeners = (await machine.listenersOf(unit))
-    .filter(({ protocol }) => protocol === (schemes[0] === "dns" ? "udp" : "tcp"));
+  const all = await machine.listenersOf(unit).catch((error) => {
+    throw new CommandError(
+      `cannot find the ports of ${unit}: ${errorMessage(error)}. Run this command again`,
+    );
+  });
+  const listeners = all.filter(({ protocol }) =>
+    protocol === (schemes[0] === "dns" ? "udp" : "tcp")
+  );
   let found: Observed = {};
   for (const [scheme, port] of portsToTry(schemes, listeners)) {
     const bound = listeners.filter((each) => each.port === port).map(({ address }) => address);

@@ -1,8 +1,10 @@
 /** Inspects a local disk for a new volume, without writing to it. */
+import { hasErrorCode } from "../../base/errors.ts";
+import { CommandError } from "../../base/exit.ts";
 import { contentOf } from "../../disk/disk_content.ts";
 import { formatSize } from "../../config/syntax/units.ts";
 import { metadataSize } from "../../volume/disk/layout.ts";
-import { statIfExists } from "../../os/disk/file_errors.ts";
+import { reasonOf, statIfExists } from "../../os/disk/file_errors.ts";
 
 const MIB = 1 << 20;
 
@@ -15,7 +17,7 @@ export interface InspectedDisk {
   readonly content: string | null;
 }
 
-/** Returns undefined if the path is missing, unreadable, or neither a file nor a block device. */
+/** Returns undefined if the path is missing, forbidden to this user, or neither a file nor a block device. */
 export function inspectLocalDisk(path: string): InspectedDisk | undefined {
   const info = statIfExists(path);
   if (!info?.isFile && !info?.isBlockDevice) return undefined;
@@ -24,8 +26,10 @@ export function inspectLocalDisk(path: string): InspectedDisk | undefined {
     file = Deno.openSync(path);
     const disk = { path, size: file.seekSync(0, Deno.SeekMode.End), block: !info.isFile };
     return { ...disk, content: contentOf(disk) };
-  } catch {
-    return undefined;
+  } catch (error) {
+    // Any user may run `init`. A disk that cannot be read must otherwise not pass as an empty one.
+    if (hasErrorCode(error, "EACCES", "EPERM")) return undefined;
+    throw new CommandError(`cannot read ${path}: ${reasonOf(error)}`);
   } finally {
     file?.close();
   }

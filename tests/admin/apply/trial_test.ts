@@ -54,6 +54,7 @@ testWith("bash", "python3")("the mode, interpreter and syntax of a script are te
     ["/opt/job", "#!/bin/sh\n", 0o644, /not executable/],
     ["/opt/job", "#!/bin/sh\r\n", 0o755, /Windows line endings/],
     ["/opt/job", "#!/bin/shh\n", 0o755, /interpreter \/bin\/shh/],
+    ["/opt/job", "#!/etc/passwd\n", 0o755, /interpreter \/etc\/passwd, which is not executable/],
     ["/opt/job", "#!/usr/bin/env pyhton\n", 0o755, /interpreter pyhton/],
     ["/opt/job", "#!/usr/bin/env -S sh -e\n", 0o755, /^null$/],
     ["/opt/job", "#!/usr/bin/env bash\nshopt -s extglob\nls !(a)\n", 0o755, /^null$/],

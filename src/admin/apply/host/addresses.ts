@@ -5,6 +5,7 @@ import { namesIn, readTextOrEmpty } from "../../../os/best_effort.ts";
 import { isConfiguredAddress } from "../../../resource/host/findings.ts";
 import { AddressProbe } from "../../../resource/kinds/address_probe.ts";
 import { usableInterface } from "../../../resource/kinds/ip.ts";
+import { MissingPrerequisite } from "../../../resource/process/prerequisite_watch.ts";
 import { resourcesOn } from "./services.ts";
 
 /** Unlike a failover, a plan has the time to wait for a slow machine. */
@@ -53,7 +54,8 @@ export function findHolders(
     try {
       const on = usableInterface(resource, node);
       return await new AddressProbe(resource.address, () => on).run(on, PROBE) ?? null;
-    } catch {
+    } catch (error) {
+      if (!(error instanceof MissingPrerequisite)) throw error;
       // An earlier resource may create the interface. Otherwise the host checks report it.
       return null;
     }

@@ -5,7 +5,7 @@ import { statIfExists } from "../../../os/disk/file_errors.ts";
 import { isWithin } from "../../../os/disk/mount_table.ts";
 import { runToEnd } from "../../../os/process/run_program.ts";
 import { referencedFiles, scriptsIn } from "../../../resource/host/named_files.ts";
-import { locateProgram } from "../../../resource/process/program.ts";
+import { locateProgram, ProgramNotFound } from "../../../resource/process/program.ts";
 
 const TIMEOUT_MS = 30_000;
 const COMPILE = "import sys; compile(open(sys.argv[1], 'rb').read(), sys.argv[1], 'exec')";
@@ -49,8 +49,14 @@ export async function flawOf(
   // A resource with its own PATH may find another program of that name.
   const setsPath = values.some((value) => Object.hasOwn(value, "PATH"));
   if (setsPath && !interpreter.startsWith("/")) return null;
-  const program = await locateProgram(interpreter, Deno.env.get("PATH") ?? "").catch(() => null);
-  if (program === null) return `needs the interpreter ${interpreter}. Install it`;
+  let program: string;
+  try {
+    program = await locateProgram(interpreter, Deno.env.get("PATH") ?? "");
+  } catch (error) {
+    if (error instanceof ProgramNotFound) return `needs the interpreter ${interpreter}. Install it`;
+    if (!(error instanceof Deno.errors.PermissionDenied)) throw error;
+    return `needs the interpreter ${interpreter}, which is not executable. Correct its permissions`;
+  }
   const options = PARSE_ONLY[basename(interpreter).replace(/[\d.]+$/, "")];
   if (options === undefined) return null;
   const { outcome, stdout, stderr } = await runToEnd([program, ...options, content], TIMEOUT_MS);

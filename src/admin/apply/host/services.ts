@@ -1,4 +1,6 @@
 /** Finds the services that run outside the cluster. */
+import { errorMessage } from "../../../base/errors.ts";
+import { CommandError } from "../../../base/exit.ts";
 import { runsPrograms } from "../../../config/constraints/kind_traits.ts";
 import type { Config, ResourceConfig } from "../../../config/types.ts";
 import { withTimeout } from "../../../os/process/timers.ts";
@@ -60,11 +62,15 @@ export async function findStrays(
   for (const each of resourcesOn(config, node)) {
     const mayRun = runsPrograms(each) || each.kind === "mount" && each.volume === undefined;
     if (!mayRun || each.kind === "systemd" || known.includes(each.id)) continue;
-    // The host checks report a resource that cannot be examined.
-    const health = await withTimeout(
-      each.monitorTimeout,
-      async (signal) => await createResource(each, idleContext(node)).leftover?.(signal),
-    ).catch(() => undefined);
+    const health = await withTimeout(each.monitorTimeout, async (signal) => {
+      try {
+        return await createResource(each, idleContext(node)).leftover?.(signal);
+      } catch (error) {
+        // The host checks report a resource that cannot be examined, but a slow one may be running.
+        if (!signal.aborted) return undefined;
+        throw new CommandError(`cannot tell whether ${each.id} is running: ${errorMessage(error)}`);
+      }
+    });
     if (health?.state === "running") found.push(each.id);
   }
   return found;

@@ -9,6 +9,9 @@ import { editFstab, escaped, isMounted } from "../plain_system.ts";
 import { runProgram } from "../programs.ts";
 import type { Original } from "../copy_record.ts";
 
+/** A script that fails only if the directory `$0` has the immutable flag, and keeps it. */
+const CLEAR_IMMUTABLE = `! lsattr -d "$0" 2>/dev/null | grep -q '^[^ ]*i' || chattr -i "$0"`;
+
 /** The directory, which only root can enter, that receives an original. */
 export const shelterOf = (path: string): string => `${path}.before-bascule`;
 
@@ -34,14 +37,15 @@ export async function setAside(original: Original): Promise<void> {
     Deno.chownSync(path, uid, gid);
     Deno.chmodSync(path, mode! & 0o7777);
   }
-  await setImmutable(path, true);
+  // Not every file system has this flag. The agent reports hidden files in any case.
+  await runProgram("sh", "-c", 'chattr +i "$0" || :', path);
   syncFolderOf(path);
 }
 
 /** Reverts {@link setAside}, however far it had come. */
 export async function putBack(original: Original): Promise<void> {
   const { path, isMount } = original;
-  await setImmutable(path, false);
+  await runProgram("sh", "-c", CLEAR_IMMUTABLE, path);
   if (!isMount && namesIn(path).length > 0 && await isAt(original, keptPath(path))) {
     throw new CommandError(`${path} is no longer empty. Move its files away`);
   }
@@ -53,13 +57,7 @@ export async function putBack(original: Original): Promise<void> {
 
 /** Makes the directory underneath a mount writable again, as the upgrades of packages require. */
 export async function releaseMountPoint(path: string): Promise<void> {
-  const script = 'umount -l "$0"; chattr -i "$0"';
-  await runProgram("unshare", "--mount", "sh", "-c", script, path).catch(() => {});
-}
-
-/** Not every file system has this flag. The agent reports hidden files in any case. */
-async function setImmutable(path: string, isSet: boolean): Promise<void> {
-  await runProgram("chattr", isSet ? "+i" : "-i", path).catch(() => {});
+  await runProgram("unshare", "--mount", "sh", "-c", `umount -l "$0"; ${CLEAR_IMMUTABLE}`, path);
 }
 
 async function relocate(original: Original, from: string, to: string): Promise<void> {

@@ -1,7 +1,7 @@
 /** Runs rsync between the directories of the origin and the file system on a backing disk. */
 import { CommandError } from "../../../../base/exit.ts";
 import type { DataDirectory } from "../../../../config/groups/origin.ts";
-import { lockDisk, releaseDisk } from "../../../../disk/disk.ts";
+import { DiskError, lockDisk, releaseDisk } from "../../../../disk/disk.ts";
 import { holdersOf } from "../../../../disk/holders.ts";
 import { bootId } from "../../../../os/clock.ts";
 import { spawnOrdinary } from "../../../../os/process/scheduling.ts";
@@ -180,7 +180,8 @@ async function awaitRelease(disk: string): Promise<void> {
     try {
       releaseDisk(lockDisk(disk, { direct: false }).fd);
       return holdersOf(disk).length === 0;
-    } catch {
+    } catch (error) {
+      if (!(error instanceof DiskError)) throw error;
       return false;
     }
   };

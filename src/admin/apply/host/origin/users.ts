@@ -57,7 +57,8 @@ async function mountersOf(paths: readonly string[]): Promise<User[]> {
 async function usersIn(paths: readonly string[]): Promise<User[]> {
   if (paths.length === 0) return [];
   const own = paths.map((path) => majorAndMinor(Deno.statSync(path).dev));
-  // In a container, the same path is on a different file system.
+  // In a container, the same path is on a different file system. A process whose paths cannot be
+  // examined, for whatever reason, counts as a user.
   const devices = async (pid: number) =>
     (await Promise.all(
       paths.map((path) => Deno.stat(`/proc/${pid}/root${path}`).catch(() => null)),

@@ -28,6 +28,7 @@ import { ownersIn } from "../../../../resource/profile/owners.ts";
 import type { Profile } from "../../../../resource/profile/profile_types.ts";
 import { gatedUnitOf } from "../../../../resource/systemd/start_gate.ts";
 import { hasSystemd, showParts, showUnit } from "../../../../resource/systemd/systemctl.ts";
+import { warnUnlessGone } from "../../../discovery/process_errors.ts";
 import type { ServiceFile } from "../../../remote/messages.ts";
 import { exists } from "../../../remote/service_files.ts";
 import type { Blueprint, OriginMachine } from "../../blueprint.ts";
@@ -55,7 +56,7 @@ export function describeServices(config: Config, name: string): Promise<Blueprin
   const group = config.groups.find((each) => each.name === name)!;
   const origin = group.origin!;
   return withTimeout(TIMEOUT_MS, async (signal) => {
-    const { profile, loaded, started, units } = await observe(group, signal);
+    const { profile, loaded, started, units, unexamined } = await observe(group, signal);
     const subject = subjectsOf(config, (each) => each === name ? profile : undefined)
       .find((each) => each.group === name);
     if (subject === undefined) return null;
@@ -103,7 +104,7 @@ export function describeServices(config: Config, name: string): Promise<Blueprin
       ) =>
         `${origin}: the configuration of group ${name} cannot be copied: ${text}. To leave out ` +
         "a path, list it in the key compare_except"
-      ),
+      ).concat([...unexamined].map((text) => `${origin}: group ${name}: ${text}`)),
     };
   });
 }
@@ -197,7 +198,8 @@ async function observe(
   { resources, origin }: GroupConfig,
   signal: AbortSignal,
 ): Promise<
-  { profile: Profile; loaded: string[]; started: string[] } & Pick<OriginMachine, "units">
+  & { profile: Profile; loaded: string[]; started: string[]; unexamined: Set<string> }
+  & Pick<OriginMachine, "units">
 > {
   const listening = new Map(await listeningSockets());
   const [services, pids] = [[], []] as [Profile["services"][number][], number[]];
@@ -221,14 +223,16 @@ async function observe(
     .filter((path) => statIfExists(path) !== undefined);
   const owners = data.length > 0 ? await ownersIn(data, signal) : { users: [], groups: [] };
   const profile = { node: origin!, edition: 0, changed: 0, services, owners };
-  return { profile, units, started, loaded: await loadedFiles(pids) };
+  const unexamined = new Set<string>();
+  return { profile, units, started, unexamined, loaded: await loadedFiles(pids, unexamined) };
 }
 
 /** The executables and shared libraries of processes, which include the modules of other packages. */
-async function loadedFiles(pids: readonly number[]): Promise<string[]> {
+async function loadedFiles(pids: readonly number[], warnings: Set<string>): Promise<string[]> {
   const found = new Set(pids.flatMap((pid) => executableOf(pid) ?? []));
   for (const pid of pids) {
-    const maps = await Deno.readTextFile(`/proc/${pid}/maps`).catch(() => "");
+    const maps =
+      await Deno.readTextFile(`/proc/${pid}/maps`).catch(warnUnlessGone(pid, warnings)) ?? "";
     for (const [, path] of maps.matchAll(/ (\/\S+\.so[.\d]*)( \(deleted\))?$/gm)) found.add(path!);
   }
   return [...found];

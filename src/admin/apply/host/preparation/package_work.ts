@@ -3,7 +3,7 @@ import { dirname } from "node:path";
 import { CommandError } from "../../../../base/exit.ts";
 import { listed } from "../../../../base/format.ts";
 import type { Config } from "../../../../config/types.ts";
-import { namesIn } from "../../../../os/best_effort.ts";
+import { ignoreMissing, namesIn } from "../../../../os/best_effort.ts";
 import { statIfExists } from "../../../../os/disk/file_errors.ts";
 import { runToEnd } from "../../../../os/process/run_program.ts";
 import type { Query } from "../../../../resource/comparison/packages.ts";
@@ -292,7 +292,7 @@ function isNewUnit(config: Config, unit: string): boolean {
 async function enabledUnits(query: Query): Promise<string[]> {
   const lines = (await query("systemctl", "list-unit-files", "--no-legend"))
     .filter((line) => line.split(/\s+/)[1] === "enabled");
-  const links = await Array.fromAsync(Deno.readDir("/etc/rc3.d")).catch(() => []);
+  const links = await Array.fromAsync(Deno.readDir("/etc/rc3.d")).catch(ignoreMissing) ?? [];
   const scripts = links.flatMap(({ name }) => /^S\d\d(.+?)(\.sh)?$/.exec(name)?.[1] ?? []);
   return [
     ...new Set([...lines.map((it) => it.split(" ")[0]!), ...scripts.map((it) => `${it}.service`)]),

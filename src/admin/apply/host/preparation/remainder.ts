@@ -4,6 +4,7 @@
  */
 import { createHash } from "node:crypto";
 import { dirname } from "node:path";
+import { hasErrorCode } from "../../../../base/errors.ts";
 import { listed } from "../../../../base/format.ts";
 import { isWithin } from "../../../../os/disk/mount_table.ts";
 import { isMachineFile, matcherOf } from "../../../../resource/comparison/exclusions.ts";
@@ -26,14 +27,18 @@ export async function listFiles(mounts: readonly string[]): Promise<Map<string, 
     const entries = entriesBelow(area, (path) => isShown(path) && treeOf(path) !== path);
     for (const [path, isDirectory] of entries) {
       if (!isShown(path) || isDirectory && treeOf(path) !== path) continue;
-      // A file may vanish, or have a name that is not UTF-8.
       const digest = isDirectory
         ? outlineOf(path)
-        : await Deno.lstat(path).then((it) => shortDigest(path, it)).catch(() => null);
+        : await Deno.lstat(path).then((it) => shortDigest(path, it)).catch(digestOfUnreadable);
       if (digest !== null) found.set(path, digest);
     }
   }
   return found;
+}
+
+/** A file may vanish, or have a name that is not UTF-8. Any other one counts as a difference. */
+function digestOfUnreadable(error: unknown): string | null {
+  return hasErrorCode(error, "ENOENT", "ENOTDIR") ? null : `unreadable on ${Deno.hostname()}`;
 }
 
 /** A digest of the names in the upper two levels, or null if those are only empty directories. */
