@@ -12,7 +12,7 @@ nodes.b.links = ["udp://10.88.0.2:6940"]
 nodes.w = { links = ["udp://10.88.0.3:6940"], witness = true }
 groups.db.resources = ["systemd:early", "volume:data",
   { kind = "mount", path = "/srv/data", type = "ext4" },
-  { kind = "mount", path = "/srv/bound", bind = "/srv/data/lost+found" }, "systemd:db"]
+  { kind = "mount", path = "/srv/bound 100%", bind = "/srv/data/lost+found" }, "systemd:db"]
 groups.front = { after = ["db"], resources = ["systemd:front"] }
 groups.other.resources = ["systemd:other"]
 [volumes.data]
@@ -25,7 +25,7 @@ const SERVICES = ["early", "db", "db-part", "front", "other"];
 async function prepare(): Promise<void> {
   await shell(`mknod /dev/loop-control c 10 237
     for n in $(seq 0 255); do mknod /dev/loop$n b 7 $n; done
-    mkdir -p /run/below /srv/data /srv/bound; mount --bind / /run/below; : >/etc/fstab
+    mkdir -p /run/below /srv/data "/srv/bound 100%"; mount --bind / /run/below; : >/etc/fstab
     cd /usr/lib/systemd; cp /run/below$PWD/system-generators/systemd-fstab-generator system-generators
     cp /run/below$PWD/system/local-fs.target system
     cd /etc/systemd/system
@@ -40,7 +40,7 @@ async function prepare(): Promise<void> {
 /** Returns the services that run afterwards. A failure of local-fs.target means emergency mode. */
 async function boot(): Promise<string[]> {
   await shell(`systemctl stop ${SERVICES.join(" ")} multi-user.target local-fs.target
-    umount -q /srv/bound /srv/data || :
+    umount -q "/srv/bound 100%" /srv/data || :
     systemctl daemon-reload; systemctl reset-failed; systemctl start local-fs.target
     systemctl start multi-user.target
     until [ -z "$(systemctl list-jobs --no-legend)" ]; do sleep 0.1; done`);
@@ -54,12 +54,15 @@ async function missingDisk(): Promise<void> {
   const ids = config.groups.flatMap(({ resources }) => resources.map(({ id }) => id));
   for (const id of [...ids, ...ids]) await handOver(config, "a", id);
   assert.equal(await shell("grep -c /srv /etc/fstab"), "2\n");
+  // RHEL 8's systemd would ignore options such as x-systemd.required-by.
+  assert.doesNotMatch(await shell("cat /etc/fstab"), /x-systemd/);
   await shell(`mv ${DISK} /run/away`);
   assert.deepEqual(await boot(), ["early", "other"]);
   assert.match(await attempt("systemctl start db"), /dependency/);
   await shell(`mv /run/away ${DISK}`);
   assert.deepEqual(await boot(), SERVICES);
-  await shell("findmnt /srv/data; findmnt /srv/bound");
+  await shell("findmnt /srv/data; findmnt '/srv/bound 100%'");
+  assert.match(await shell("systemctl show -p Requires db"), /srv-bound/);
 }
 
 await play({ missingDisk });

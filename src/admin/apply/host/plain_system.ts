@@ -4,11 +4,13 @@ import { constraintsOf } from "../../../config/constraints/constraints.ts";
 import { isBind } from "../../../config/groups/bind_mounts.ts";
 import type { Config, IpResource, MountResource } from "../../../config/types.ts";
 import { holdersOf } from "../../../disk/holders.ts";
+import { ifExists } from "../../../os/best_effort.ts";
 import { statIfExists } from "../../../os/disk/file_errors.ts";
 import { mountTable } from "../../../os/disk/mount_table.ts";
 import { announceAddress } from "../../../os/net/packet.ts";
 import { withTimeout } from "../../../os/process/timers.ts";
 import { interfaceOf } from "../../../resource/kinds/ip.ts";
+import { literal } from "../../../resource/systemd/drop_in.ts";
 import { hasSystemd, showParts } from "../../../resource/systemd/systemctl.ts";
 import { install } from "./installation.ts";
 import { runProgram, syncFileSystem } from "./programs.ts";
@@ -94,7 +96,9 @@ async function mountAtBoot(config: Config, node: string, mount: MountResource): 
   const isImage = disk !== undefined && Deno.statSync(disk).isFile;
   const options = [mount.options ?? "defaults", ...isImage ? ["loop"] : []].join();
   const checkOrder = disk !== undefined && !isImage ? 2 : 0;
-  const atBoot = [options, ...bootOptions(await servicesAfter(config, node, mount))].join();
+  for (const unit of await servicesAfter(config, node, mount)) requireMount(unit, path);
+  // Without `nofail`, a missing disk would end the boot in emergency mode, which has no SSH.
+  const atBoot = `${options},nofail`;
   const line = [disk ?? mount.device, path, isBind(mount) ? "none" : type, atBoot, 0, checkOrder]
     .map((field) => escaped(`${field}`))
     .join(" ");
@@ -108,14 +112,16 @@ async function mountAtBoot(config: Config, node: string, mount: MountResource): 
 }
 
 /**
- * The options of systemd.mount(5) with which a missing disk stops only these services. Without
- * `nofail`, the boot would end in emergency mode, in which nobody can log in over SSH.
+ * Keeps a service from starting without a mount. Older versions of systemd silently ignore the
+ * equivalent options of /etc/fstab. The file's name excludes it from the comparison of nodes.
  */
-function bootOptions(services: readonly string[]): string[] {
-  if (services.length === 0) return ["nofail"];
-  const ties = services.flatMap((it) => [`x-systemd.required-by=${it}`, `x-systemd.before=${it}`]);
-  // With `required-by` alone, the file system would be mounted only if one of the services starts.
-  return ["nofail", "x-systemd.wanted-by=multi-user.target", ...ties];
+function requireMount(unit: string, path: string): void {
+  const file = `${UNITS}/${unit}.d/zz-bascule-mounts.conf`;
+  const line = `RequiresMountsFor="${literal(path).replace(/["\\]/g, "\\$&")}"\n`;
+  const text = ifExists(() => Deno.readTextFileSync(file)) ??
+    "# Written when bascule handed this service to the operating system.\n[Unit]\n";
+  if (text.includes(line)) return;
+  install(file, 0o644, (draft) => Deno.writeTextFileSync(draft, text + line));
 }
 
 /** The services that the cluster has started only after a mount, including the parts of its units. */
