@@ -16,7 +16,8 @@ export interface Trial {
   readonly executable: string;
 }
 
-const FILE = "/etc/bascule/bascule.toml";
+/** The configuration file of every node. */
+export const FILE = "/etc/bascule/bascule.toml";
 const REQUEST_TIMEOUT_MS = 40_000;
 const FLUSH_WINDOW_MS = 2_000;
 const PATIENCE_MS = 240_000;
@@ -28,8 +29,9 @@ export const INIT =
   sed -i '/^deadtime/c deadtime = "10s"' ${FILE}; sed -i '/^keepalive/c keepalive = "1s"' ${FILE}`;
 
 /** The machines have no NBD driver. This is the only change to the group that `add` has written. */
-const USE_STAND_IN = `sed -i -E 's|"mount:(/mnt/bascule/${GROUP})"|{ kind = "mount", path = "\\1" }|
-  s|path = "/mnt/bascule/${GROUP}"|&, device = "/dev/${GROUP}", type = "ext4"|' ${FILE}`;
+export const USE_STAND_IN =
+  `sed -i -E 's|"mount:(/media/bascule/${GROUP})"|{ kind = "mount", path = "\\1" }|
+  s|path = "/media/bascule/${GROUP}"|&, device = "/dev/${GROUP}", type = "ext4"|' ${FILE}`;
 
 /** Repeats a command of the client until it succeeds. */
 async function request(machines: Machines, command: string, host: string, item: string) {

@@ -6,8 +6,12 @@ import { tomlArray, tomlKey, tomlString } from "../../base/quote.ts";
 import { needsAnswer, protocolOf } from "../../base/service_protocols.ts";
 import { reasonsOf } from "./proposal.ts";
 
-/** The directory in which the volumes are mounted whose parts the services see through bind mounts. */
-const MOUNTS = "/mnt/bascule";
+/**
+ * The directory in which the volumes are mounted whose parts the services see through bind mounts.
+ * An SELinux relabelling would give the data the labels of this second path. The policies exempt only
+ * temporary directories, /mnt/NAME and /media/NAME, and administrators often mount something on /mnt.
+ */
+const MOUNTS = "/media/bascule";
 
 /** A configuration line or an error message, with the command-line option that caused it. */
 export type TextWithOption = readonly [text: string, option?: string];

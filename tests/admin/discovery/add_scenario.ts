@@ -98,6 +98,8 @@ const bound = [SHARE, "/srv/tables", "/srv/uploads", "/var/lib/shop"].map((path)
 const services = ["systemd:shop", "systemd:indexer", "ip:192.0.2.3/24"];
 const idsOf = ({ resources }: typeof group) => resources.slice(2).map(({ id }) => id);
 assert.deepEqual(idsOf(group), [...bound, ...services]);
+// A temporary mount on /mnt must not cover the volume, and SELinux must not relabel its files.
+assert.equal(group.resources[1]!.id, "mount:/media/bascule/shop");
 assert.deepEqual(group.compare, ["/var/uploads"]);
 assert.deepEqual([group.origin, group.prefer], ["a", ["a", "b"]]);
 assert.match(JSON.stringify(group.endpoint), /tcp:\/\/192\.0\.2\.3:4001/);
