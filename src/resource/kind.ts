@@ -189,6 +189,8 @@ export interface ResourceKind {
    * gracefully.
    */
   stop(signal: AbortSignal, forced: boolean): Promise<StopResult>;
+  /** Why the kernel may still write to its shared disk although it has stopped, or null. */
+  whyStillWriting?(): Promise<string | null>;
   /** Runs one health check of the resource. */
   monitor(signal: AbortSignal): Promise<Health>;
   /** Passes on, as its output, what a running service has written to a log of another program. */
@@ -310,6 +312,11 @@ export interface ResourceContext {
   readonly selfFence?: (id: string) => void;
   /** Reports that the rest of a start is a fixed wait, which is not the fault of the service. */
   readonly settling?: () => void;
+}
+
+/** Completes the reason why a group with `requires_fence` is not released. */
+export function needsFence(why: string, node: string): string {
+  return `${why}, so another node can take over only after it has fenced ${node}`;
 }
 
 /** The number of output lines of a start or stop that are written to the event log. */

@@ -1,6 +1,6 @@
 /** The volatile cache of a block device that is identified by MAJOR:MINOR. */
 import { readKernelFile } from "../process/kernel_file.ts";
-import { blockDeviceNumber } from "./mount_table.ts";
+import { pathOfDevice } from "./block_devices.ts";
 
 const SECTOR = 512;
 
@@ -16,16 +16,12 @@ export function writtenBytes(device: string): number | null {
 /**
  * Makes the completed writes of a device durable.
  *
- * @param knownPath a path that has led to the device. A container may lack the kernel's name for it.
+ * @param knownPath a path that has led to the device.
  */
 export async function flushDevice(device: string, knownPath: string): Promise<void> {
-  const isKnown = await blockDeviceNumber(knownPath) === device;
+  const path = await pathOfDevice(device, knownPath);
+  if (path === null) throw new Error(`no file in /dev leads to the device ${device}`);
   // Closing a writable device would make udev probe it.
-  using file = await Deno.open(isKnown ? knownPath : kernelPathOf(device));
+  using file = await Deno.open(path);
   await file.syncData();
-}
-
-function kernelPathOf(device: string): string {
-  const properties = readKernelFile(`/sys/dev/block/${device}/uevent`) ?? "";
-  return `/dev/${/^DEVNAME=(.*)$/m.exec(properties)?.[1] ?? `block/${device}`}`;
 }

@@ -1,23 +1,21 @@
 /** The `mount` resource: the file system of a block device on its mount point. */
 
 import type { MountResource } from "../../config/types.ts";
-import { isClaimed } from "../../os/disk/claimed.ts";
 import type { SIGNAL } from "../../os/process/process.ts";
 import { pause, whenAborted, withTimeout } from "../../os/process/timers.ts";
 import { Child } from "../process/child.ts";
 import { foreignUnmount, syncMount, unmountLazily } from "./commands.ts";
-import { type FileUser, holdersOf } from "./file_users.ts";
+import type { FileUser } from "./file_users.ts";
 import { endFormerCommands } from "./former_commands.ts";
 import { whenThawed } from "./freeze.ts";
-import { childEnvironment } from "../kind.ts";
-import type { Health, ResourceContext, ResourceKind, StopResult, VolumeDevice } from "../kind.ts";
+import { childEnvironment, needsFence } from "../kind.ts";
+import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
+import { MountDevice } from "./mount_device.ts";
 import { MountFlushes } from "./mount_flushes.ts";
 import { MountHealth } from "./mount_health.ts";
 import { whenNotHeld } from "./mount_hold.ts";
-import { checkMountNeeds, isStillShared, whyOccupied } from "./mount_needs.ts";
+import { checkMountNeeds, stillInUse, whyOccupied } from "./mount_needs.ts";
 import {
-  blockDeviceNumber,
-  deviceOf,
   type ForeignMount,
   foreignMounts,
   isOverlayOn,
@@ -28,7 +26,6 @@ import {
 } from "../../os/disk/mount_table.ts";
 import { signalUsers, usersOfMounts, whyBusy } from "./mount_users.ts";
 import { Mounting } from "./mounting.ts";
-import { boundedQuery } from "../process/bounded_query.ts";
 import { stallTimeoutOf, withStallTimeout } from "./stall_timeout.ts";
 import { type StepTimer, stepTimer } from "./step_timer.ts";
 import { afterRunning, runningMs } from "../../os/process/running_time.ts";
@@ -69,26 +66,14 @@ export class MountKind implements ResourceKind {
   readonly #context: ResourceContext;
   /** An umount(8) that is still writing cached data to the disk. */
   #unmounting: Child | null = null;
+  readonly #device: MountDevice;
   readonly #flushes: MountFlushes;
   readonly #timed: StepTimer;
-  /**
-   * Whether this resource has mounted the device or begun to. If so, a stop must end every use of
-   * the device by the kernel.
-   */
-  #taken = false;
   /** Whether a check or a mount(8) of the previous agent process may still be running. */
   #isInterrupted = false;
-  /** The virtual device number that the files of a mounted btrfs report. */
-  #virtualDevice: number | undefined;
+  /** Whether a forced stop is searching for the processes that use the file system. */
+  #isSearching = false;
   #health: MountHealth;
-  /**
-   * Whether the kernel holds the device, even for a file system that is still being mounted or
-   * written back, or was unmounted lazily.
-   */
-  readonly #isHeld = boundedQuery(async () => {
-    const device = this.#source;
-    return device !== null && await blockDeviceNumber(device) !== null && await isClaimed(device);
-  }, true);
 
   constructor(config: MountResource, context: ResourceContext) {
     this.#config = config;
@@ -96,11 +81,13 @@ export class MountKind implements ResourceKind {
     this.mountPoint = new MountPoint(config.path, context);
     this.#health = new MountHealth(config);
     this.#timed = stepTimer(config.id, context);
+    this.#device = new MountDevice(config, context);
     this.#flushes = new MountFlushes(config, context);
   }
 
   inherit(isInterrupted = false): void {
-    [this.#taken, this.#isInterrupted] = [true, isInterrupted];
+    [this.#device.isTaken, this.#isInterrupted] = [true, isInterrupted];
+    if (!isInterrupted) this.#device.inherit();
   }
 
   preflight(before: Earlier, _signal: AbortSignal): Promise<void> {
@@ -120,8 +107,9 @@ export class MountKind implements ResourceKind {
     }
     // The device may have been disconnected, and restarting this resource does not restart the
     // volume.
-    await this.#volumeDevice?.attach();
-    const isOurs = await this.#device();
+    await this.#device.volume?.attach();
+    await this.#device.release();
+    const isOurs = await this.#device.matcher();
     const table = await mountTable();
     const there = table.findLast((mount) => mount.path === path);
     const home = this.#systemMountPoint(table, isOurs);
@@ -129,7 +117,7 @@ export class MountKind implements ResourceKind {
       const fix = "Correct the device setting, or unmount it";
       throw new Error(`${device} is already mounted on ${home} outside the cluster. ${fix}`);
     }
-    if (there !== undefined && isOurs(there)) return this.#mounted(there);
+    if (there !== undefined && isOurs(there)) return await this.#mounted(there);
     if (there !== undefined) throw new Error(whyOccupied(there.source, path));
     const elsewhere = table.find(isOurs)?.path;
     if (elsewhere) {
@@ -137,16 +125,18 @@ export class MountKind implements ResourceKind {
     }
     await this.ready();
     const mounting = new Mounting(this.#config, this.#context, signal);
-    this.#taken = true;
+    this.#device.isTaken = true;
     try {
+      await this.#device.record();
       await mounting.check();
       await this.mountPoint.vacate(signal);
       await this.mount(mounting, signal);
     } catch (error) {
-      this.#taken = signal.aborted || mounting.wasCutShort;
+      this.#device.isTaken = signal.aborted || mounting.wasCutShort;
       throw error;
     }
-    this.#mounted((await this.#mounts())[0]);
+    // The name may have led to another device by the time that mount(8) ran.
+    await this.#mounted((await mountTable()).findLast((mount) => mount.path === path));
   }
 
   /** The last step of a start, which a cluster file system extends. */
@@ -154,13 +144,10 @@ export class MountKind implements ResourceKind {
     return mounting.mount();
   }
 
-  #mounted(mount: Mount | undefined): void {
-    this.#taken = true;
+  async #mounted(mount: Mount | undefined): Promise<void> {
+    this.#device.isTaken = true;
+    if (mount !== undefined) await this.#device.confirm(mount);
     this.#health = new MountHealth(this.#config, mount);
-    this.#virtualDevice = undefined;
-    if (mount?.type !== "btrfs") return;
-    // Do not await this, because the file system may be frozen.
-    Deno.stat(mount.path).then(({ dev }) => this.#virtualDevice = dev, () => {});
   }
 
   #systemMountPoint(
@@ -169,11 +156,18 @@ export class MountKind implements ResourceKind {
   ): string | undefined {
     const { path, volume } = this.#config;
     const paths = table.filter(isOurs).map((mount) => mount.path);
-    return systemMountPoint(paths, path, volume !== undefined || this.#taken);
+    return systemMountPoint(paths, path, volume !== undefined || this.#device.isTaken);
   }
 
   async ready(): Promise<void> {
+    const { device, volume } = this.#config;
     await checkMountNeeds(this.#config, this.#context.node);
+    if (volume !== undefined) return;
+    // A new mount would get the kernel's stale cache, or that cache would be written to the same disk
+    // through the device that the name used to lead to.
+    await this.#device.release();
+    if (!await this.#device.isClaimed()) return;
+    throw stillInUse(await this.#device.path() ?? device, this.#context.node);
   }
 
   async flush(signal: AbortSignal): Promise<void> {
@@ -182,12 +176,15 @@ export class MountKind implements ResourceKind {
   }
 
   async stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
-    const { clean } = await withStallTimeout(this.#config.device, signal, async (patience) => {
+    const device = await this.#device.path() ?? this.#config.device;
+    const stop = async (patience: AbortSignal) => {
       if (this.#isInterrupted) {
         const isMounted = async () => (await this.#mounts()).length > 0;
         await endFormerCommands(this.#config.id, this.#context, isMounted, patience, forced);
         this.#isInterrupted = false;
       }
+      // In maintenance mode, an administrator may have mounted the device that has the name now.
+      await this.#device.release();
       if (forced) return await this.#force(patience, signal);
       await whenThawed(this.#config.path, patience);
       const why = await this.#unmount(patience, BUSY_TIMEOUT_MS);
@@ -195,8 +192,23 @@ export class MountKind implements ResourceKind {
       const hint = signal.aborted ? "increase stop_timeout" : "the disk has stopped responding";
       const isWriting = this.#unmounting !== null || !this.#flushes.tryEnd();
       throw new Error(`${why}; ${isWriting ? hint : await this.#users()}`);
-    }, forced ? undefined : stallTimeoutOf(this.#config, this.#context));
-    return { clean: clean && !await isStillShared(this.#config, this.#context, this.#isHeld) };
+    };
+    const limit = forced ? undefined : stallTimeoutOf(this.#config, this.#context);
+    // A disk that gets no requests makes no progress, and a search can be slow on a busy machine.
+    const { clean } = await withStallTimeout(device, signal, stop, limit, () => this.#isSearching);
+    const isKnownFree = await this.#device.release();
+    const mustAsk = clean && !isKnownFree && this.#context.requiresFence?.();
+    const why = mustAsk ? await this.whyStillWriting() : null;
+    if (why !== null) this.#context.log("error", needsFence(why, this.#context.node));
+    return { clean: clean && why === null };
+  }
+
+  /** An earlier agent process may have unmounted the disk lazily. */
+  async whyStillWriting(): Promise<string | null> {
+    const { id, device } = this.#config;
+    await this.#device.release();
+    if (!await this.#device.mayBeWritten()) return null;
+    return `${id}: ${await this.#device.path() ?? device} is still in use on ${this.#context.node}`;
   }
 
   /**
@@ -206,13 +218,15 @@ export class MountKind implements ResourceKind {
    */
   async leftover(): Promise<Health> {
     const { path, volume } = this.#config;
-    const isOurs = await this.#device();
+    await this.#device.release();
+    const isOurs = await this.#device.matcher();
     const paths = [...await mountTable(), ...await this.#foreign()].filter(isOurs)
       .map((mount) => mount.path);
     const isOwn = this.#systemMountPoint(await mountTable(), isOurs) !== undefined;
-    this.#taken = volume !== undefined || paths.includes(path) && !isOwn;
-    this.#taken &&= (await this.#mounts()).length > 0 || (await this.#foreign()).length > 0;
-    return { state: this.#taken ? "running" : "stopped" };
+    this.#device.isTaken = volume !== undefined || paths.includes(path) && !isOwn;
+    this.#device.isTaken &&= (await this.#mounts()).length > 0 ||
+      (await this.#foreign()).length > 0;
+    return { state: this.#device.isTaken ? "running" : "stopped" };
   }
 
   /** A file system that was mounted while another node wrote to the device has outdated caches. */
@@ -225,35 +239,20 @@ export class MountKind implements ResourceKind {
     const { path, device } = this.#config;
     const there = (await mountTable()).findLast((mount) => mount.path === path);
     if (there === undefined) return { state: "stopped", reason: `nothing is mounted on ${path}` };
-    if (!(await this.#device())(there)) {
+    if (!await this.#isOurs(there)) {
       const reason = `${there.source} is mounted on ${path} instead of ${device}`;
       return { state: "failed", reason };
     }
+    await this.#device.checkName(there);
     return await this.#health.check(there);
   }
 
-  /** The volume's device, or undefined if this resource does not mount a volume. */
-  get #volumeDevice(): VolumeDevice | undefined {
-    const { volume } = this.#config;
-    return volume === undefined ? undefined : this.#context.volumes(volume).device?.() ?? undefined;
-  }
-
-  /**
-   * The path of the block device. Null if the volume has none now, since its former device may have
-   * a new owner.
-   */
-  get #source(): string | null {
-    const device = this.#volumeDevice;
-    return device === undefined ? this.#config.device : device.path;
-  }
-
-  /** Returns a predicate that matches the mounts of this resource's device. */
-  async #device(): Promise<(mount: Mount) => boolean> {
-    const device = this.#source;
-    if (device === null) return () => false;
-    // Only a start may fail because of a wrong device. A stop then has nothing to do.
-    const number = await blockDeviceNumber(device);
-    return (mount) => mount.source === device || deviceOf(mount) === number;
+  /** An administrator may have replaced the recorded device by the one that has its name now. */
+  async #isOurs(mount: Mount): Promise<boolean> {
+    if ((await this.#device.matcher())(mount)) return true;
+    const isNamed = await this.#device.release() && (await this.#device.matcher())(mount);
+    if (isNamed) await this.#mounted(mount);
+    return isNamed;
   }
 
   /**
@@ -261,10 +260,10 @@ export class MountKind implements ResourceKind {
    * overlays.
    */
   async #belongs(): Promise<(mount: Mount) => boolean> {
-    const isOurs = await this.#device();
+    const isOurs = await this.#device.matcher();
     // If the device is not held, any overlay layers in the directory belong to a different file
     // system.
-    const isHeld = await this.#isHeld();
+    const isHeld = await this.#device.isHeld();
     return (mount) => isOurs(mount) || isHeld && isOverlayOn(this.#config.path, mount);
   }
 
@@ -299,12 +298,12 @@ export class MountKind implements ResourceKind {
       }
       // Unmount the copies in other namespaces too, because the file system may write until its
       // last mount is gone.
-      const foreign = mount === undefined && this.#taken
+      const foreign = mount === undefined && this.#device.isTaken
         ? (await this.#foreign()).at(-1)
         : undefined;
       if (mount === undefined && foreign === undefined) {
-        if (!this.#taken || !await this.#isHeld()) {
-          this.#taken = false;
+        if (!this.#device.isTaken || !await this.#device.isHeld()) {
+          this.#device.isTaken = false;
           return null;
         }
         if (signal.aborted) {
@@ -338,10 +337,12 @@ export class MountKind implements ResourceKind {
    */
   async #mounts(): Promise<Mount[]> {
     const { path } = this.#config;
-    const isOurs = await this.#device();
+    const isOurs = await this.#device.matcher();
     const table = await mountTable();
     const own = table.findLast((mount) => mount.path === path && isOurs(mount));
-    if (own === undefined && !this.#taken || this.#systemMountPoint(table, isOurs)) return [];
+    if (own === undefined && !this.#device.isTaken || this.#systemMountPoint(table, isOurs)) {
+      return [];
+    }
     const all = withSubmounts(table, await this.#belongs());
     return own === undefined ? all : [own, ...all.filter((mount) => mount !== own)];
   }
@@ -361,7 +362,7 @@ export class MountKind implements ResourceKind {
    * @param cancelled is aborted only by the caller, who may then leave the device to a successor
    */
   async #force(signal: AbortSignal, cancelled: AbortSignal): Promise<StopResult> {
-    const device = this.#volumeDevice;
+    const device = this.#device.volume;
     const isFrozen = this.#context.leaseHolds?.() === false;
     const fails = isFrozen && Boolean(device?.path);
     if (fails) await this.#timed("disconnecting its device", device!.fail());
@@ -377,7 +378,7 @@ export class MountKind implements ResourceKind {
       for (const how of [null, "SIGTERM", "SIGKILL"] as const) {
         // After a lazy unmount, there is nothing to unmount, so go straight to signalling the
         // users.
-        if (how === null && this.#taken && (await this.#mounts()).length === 0) continue;
+        if (how === null && this.#device.isTaken && (await this.#mounts()).length === 0) continue;
         // Do not spare the users for as long as a flush takes.
         if (how === null && !this.#flushes.tryEnd()) continue;
         const named = new Set<number>();
@@ -409,7 +410,7 @@ export class MountKind implements ResourceKind {
 
   /** Only the failure of its requests releases such a flush. Returns whether the mount is gone. */
   async #endStalledFlush(cancelled: AbortSignal): Promise<boolean> {
-    const device = this.#volumeDevice;
+    const device = this.#device.volume;
     if (!device?.path) return false;
     const text = `${this.#config.id}: its disk does not respond. Its last writes may be lost`;
     this.#context.log("warning", text);
@@ -425,12 +426,12 @@ export class MountKind implements ResourceKind {
    */
   async #endLastUsers(signal: AbortSignal): Promise<boolean> {
     const [named, end] = [new Set<number>(), runningMs() + EXIT_TIMEOUT_MS];
-    while (await this.#isHeld()) {
+    while (await this.#device.isHeld()) {
       if (signal.aborted || runningMs() >= end) return false;
       await this.#signalUsers("SIGKILL", named);
       await pause(RETRY, signal);
     }
-    this.#taken = false;
+    this.#device.isTaken = false;
     // A device that was disconnected meanwhile is released without its last writes.
     return this.#context.leaseHolds?.() !== false;
   }
@@ -438,7 +439,7 @@ export class MountKind implements ResourceKind {
   /** Writes back a file system that cannot be unmounted, before its device is disconnected. */
   async #sync(signal: AbortSignal): Promise<string | null> {
     const mounts = [...await this.#mounts(), ...await this.#foreign()];
-    return await syncMount(mounts.find(await this.#device()), signal);
+    return await syncMount(mounts.find(await this.#device.matcher()), signal);
   }
 
   /**
@@ -450,7 +451,8 @@ export class MountKind implements ResourceKind {
     const belongs = await this.#belongs();
     const [, ...others] = await this.#mounts();
     // Find the users first, because paths are meaningless after a lazy unmount.
-    const users = await this.#findUsers();
+    this.#isSearching = true;
+    const users = await this.#findUsers().finally(() => this.#isSearching = false);
     signalUsers(users, how, named, (text) => this.#context.log("warning", `${id} ${text}`));
     for (const other of others.toReversed()) {
       if (!belongs(other)) await unmountLazily(other.path, id, this.#context);
@@ -481,13 +483,6 @@ export class MountKind implements ResourceKind {
       this.#context.log("warning", `${id}: ${text}`);
     };
     const users = await usersOfMounts(path, await this.#mounts(), await this.#belongs(), complain);
-    const device = this.#source;
-    if (users.length > 0 || device === null) return users;
-    // Once the file system is gone, its virtual device number may be reused by another.
-    return await holdersOf(
-      device,
-      complain,
-      await this.#isHeld() ? this.#virtualDevice : undefined,
-    );
+    return users.length > 0 ? users : await this.#device.holders(complain);
   }
 }

@@ -1,7 +1,5 @@
 /** Checks the prerequisites of a mount: the mount point and the device. */
 import type { MountResource } from "../../config/types.ts";
-import { isClaimed } from "../../os/disk/claimed.ts";
-import type { ResourceContext } from "../kind.ts";
 import { runCommand } from "../process/child.ts";
 import { MissingPrerequisite } from "../process/prerequisite_watch.ts";
 
@@ -45,30 +43,15 @@ export async function checkMountNeeds(
 ): Promise<void> {
   await checkMountPoint(path);
   // A volume's device exists only once the group has started.
-  if (volume !== undefined) return;
-  await checkBlockDevice(device, node);
-  // Mounting a device that is still claimed would reuse the kernel's stale cache, ignoring anything
-  // written since.
-  if (!await isClaimed(device)) return;
-  throw new MissingPrerequisite(
+  if (volume === undefined) await checkBlockDevice(device, node);
+}
+
+/** The error for a device that the kernel has not released. */
+export function stillInUse(device: string, node: string): MissingPrerequisite {
+  return new MissingPrerequisite(
     `${device} is still in use on ${node}, for example by a file system that was unmounted ` +
       "lazily or is mounted in a container. Stop the processes that use it",
   );
-}
-
-/**
- * Whether this node may still write to a shared disk after a stop. An earlier agent process may have
- * unmounted it lazily, and a clean stop would let another node mount it without a fence.
- */
-export async function isStillShared(
-  { id, device, volume }: MountResource,
-  { node, requiresFence, log }: ResourceContext,
-  isHeld: () => Promise<boolean>,
-): Promise<boolean> {
-  if (volume !== undefined || !requiresFence?.() || !await isHeld()) return false;
-  const consequence = `another node can take over only after it has fenced ${node}`;
-  log("error", `${id}: ${device} is still in use on ${node}, so ${consequence}`);
-  return true;
 }
 
 /** The message for a `device` that is another type of file. */

@@ -11,15 +11,22 @@ const PAUSE_MS_PER_MOUNT = 0.05;
 interface Watch {
   readonly path: string;
   readonly changed: (visible: Mount | undefined) => void;
-  shown: string;
+  isUnchanged: (visible: Mount | undefined) => boolean;
 }
 
 const watches = new Set<Watch>();
 let following: AbortController | undefined;
 
-/** Is equal for two mounts that show the same files on the same path. */
-export function identityOf(mount: Mount | undefined): string {
-  return JSON.stringify(mount ? [mount.path, deviceOf(mount), mount.root] : null);
+/**
+ * Returns a test for whether a mount shows the same files on the same path as this one. A btrfs gets
+ * a new virtual number when it is mounted again, and the name of its device may vanish while it is mounted.
+ */
+export function sameAs(mount: Mount | undefined): (other: Mount | undefined) => boolean {
+  if (mount === undefined) return (other) => other === undefined;
+  const disk = deviceOf(mount);
+  return (other) =>
+    other?.path === mount.path && other.root === mount.root &&
+    (other.id === mount.id && other.device === mount.device || deviceOf(other) === disk);
 }
 
 /**
@@ -35,7 +42,7 @@ export function watchMount(mount: Mount, changed: Watch["changed"]): () => void 
       if (following === own) following = undefined;
     });
   }
-  const watch = { path: mount.path, changed, shown: identityOf(mount) };
+  const watch = { path: mount.path, changed, isUnchanged: sameAs(mount) };
   watches.add(watch);
   return () => {
     if (!watches.delete(watch) || watches.size > 0) return;
@@ -48,11 +55,11 @@ async function compare(signal: AbortSignal): Promise<void> {
   let [differing, table] = [[...watches], [] as Mount[]];
   for (let read = 0; read < READS && differing.length > 0; read++) {
     table = await mountTable();
-    differing = differing.filter(({ path, shown }) => identityOf(visibleOn(path, table)) !== shown);
+    differing = differing.filter(({ path, isUnchanged }) => !isUnchanged(visibleOn(path, table)));
   }
   for (const watch of differing) {
     const visible = visibleOn(watch.path, table);
-    watch.shown = identityOf(visible);
+    watch.isUnchanged = sameAs(visible);
     if (watches.has(watch)) watch.changed(visible);
   }
   await pause(PAUSE_MS_PER_MOUNT * table.length, signal);

@@ -5,7 +5,7 @@ import { tryRemove } from "../../os/best_effort.ts";
 import { type Mount, mountTable, visibleOn } from "../../os/disk/mount_table.ts";
 import { killProcess } from "../../os/process/process.ts";
 import { detachedUsers, nameUsers } from "../mount/file_users.ts";
-import { identityOf, watchMount } from "../mount/table_watch.ts";
+import { sameAs, watchMount } from "../mount/table_watch.ts";
 import { fileNameOf } from "../process/output/file_name.ts";
 
 /** The reactions to a change of the mount table. */
@@ -58,9 +58,9 @@ export class WatchedMount {
     this.trust();
     // The path of a script may be a symbolic link, which the table never shows.
     if (mount === undefined) return;
-    const own = identityOf(mount);
+    const isOwn = sameAs(mount);
     this.#endWatch = watchMount(mount, (visible) => {
-      if (visible && identityOf(visible) !== own) return this.#covered(visible);
+      if (visible && !isOwn(visible)) return this.#covered(visible);
       if (this.#state === "doubted") return;
       this.#state = visible ? "placed" : "unmounted";
       if (visible) this.#events.returned();
