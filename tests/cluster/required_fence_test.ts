@@ -187,3 +187,20 @@ Deno.test("a fence whose target has been removed from the cluster does not block
   world.crash("b");
   world.until("c serves", () => world.owner() === "c", 5 * DEADTIME);
 });
+
+Deno.test("an owner that has taken its group again does not release it without a stop", () => {
+  const { world, fences } = shared();
+  world.crash("a");
+  world.start("a");
+  const { agent, state } = world.node("a");
+  const dispatch = agent!.dispatch.bind(agent);
+  let stops = 0;
+  // The agent is shut down before it starts anything, and its disk still has writes queued.
+  agent!.dispatch = (event) => {
+    dispatch(event.type === "stopped" && ++stops ? { ...event, clean: false } : event);
+    const isTaking = state!.groups.get("web")!.placement.decision.action === "take";
+    if (isTaking && state!.shutdown === null) dispatch({ type: "shutdown" });
+  };
+  world.run(12 * DEADTIME);
+  assert.deepEqual([stops, world.owner(), fences], [1, "b", ["b>a"]]);
+});

@@ -164,8 +164,8 @@ export const RESTART_MUTATIONS: readonly Mutation[] = [
     ...STORIES,
     patches: [{
       file: "src/cluster/groups/stopping/stop_group.ts",
-      before: " && group.leftoverEpoch === null) {",
-      after: ") {",
+      before: " && group.leftoverEpoch === null && !",
+      after: " && !",
     }],
   },
   {

@@ -14,6 +14,8 @@ import type { RunningResources } from "../../resource/runner/running_resources.t
 import { StopRetry } from "../../resource/runner/stop_retry.ts";
 import { allSwept, type Swept } from "../../resource/sweep.ts";
 import type { FormerResources } from "./former_resources.ts";
+import { QueuedWrites } from "./queued_writes.ts";
+import { needsFence } from "../../resource/kind.ts";
 import type { ResourceConfig } from "../../config/types.ts";
 
 /** The group whose leftovers are handled, and the callbacks to the agent. */
@@ -30,7 +32,7 @@ export interface LeftoversInit {
   /** Describes the running resources that can be adopted, or is null if there are none. */
   readonly inheritance: Inheritance | null;
   /** The file in which the previous agent process has listed those resources. */
-  readonly list: Pick<RunningResources, "readStandings">;
+  readonly list: Pick<RunningResources, "exists" | "readStandings">;
   /** The agent's state directory. */
   readonly instance: string;
   /** Whether the previous agent process died while resources were running. */
@@ -52,6 +54,7 @@ export interface LeftoversInit {
 export class Leftovers {
   /** The state of each resource that can be adopted, unless they were all running. */
   readonly standings: readonly Standing[] | undefined;
+  readonly writes: QueuedWrites;
   readonly #init: LeftoversInit;
   #inheritance: Inheritance | null;
   #known = Promise.resolve();
@@ -73,6 +76,13 @@ export class Leftovers {
     this.#inheritance = init.inheritance;
     this.standings = init.inheritance === null ? undefined : init.list.readStandings();
     this.#unseen = init.died;
+    this.writes = new QueuedWrites({
+      name: init.group,
+      hasRun: init.list.exists,
+      members: () => init.runner.members,
+      hasLeftovers: () => this.mayRun || this.isUnmonitored,
+      refuse: (why) => init.note("error", "stop-unclean", needsFence(why, init.node)),
+    });
   }
 
   /** The epoch of the resources that are waiting to be adopted, or null if there are none. */

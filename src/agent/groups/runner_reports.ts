@@ -21,21 +21,29 @@ export function reportsOf(
 ): Omit<GroupCallbacks, "note"> {
   const { event } = ports;
   return {
-    started: (epoch) => event({ type: "started", group, epoch }),
+    started: (epoch) => {
+      event({ type: "started", group, epoch });
+      const { config, runner, leftovers } = parts();
+      if (config.requiresFence && runner.isSteady) void leftovers.writes.awaitEarly();
+    },
     startFailed: (epoch, reason, facts) =>
       event({ type: "startFailed", group, epoch, reason, facts }),
-    stopped: (epoch, clean) => {
+    stopped: (epoch, clean, forced) => {
+      const { config, leftovers } = parts();
       // Check the stray copies again. The stop may have ended them too; otherwise they are reported.
-      void parts().leftovers.sweepAgain();
-      const tell = () => {
-        event({ type: "stopped", group, epoch, clean });
+      const swept = leftovers.sweepAgain();
+      if (forced || !clean) leftovers.writes.interrupt();
+      const mustWait = clean && !forced && config.requiresFence && leftovers.writes.mayExist;
+      const tell = (isWritten = true) => {
+        event({ type: "stopped", group, epoch, clean: clean && isWritten });
         parts().stopped?.();
       };
       // No reset is needed in maintenance mode, because no other node starts the group.
       const left = inMaintenance() ? "" : unstoppableResources(parts());
-      if (left === "") tell();
       // Keep the lease until the reset, so that no other node takes the group earlier.
-      else void ports.selfFence(group, left).then(tell);
+      if (left !== "") void ports.selfFence(group, left).then(() => tell());
+      else if (mustWait) void swept.then(() => leftovers.writes.permitRelease()).then(tell);
+      else tell();
     },
     failed: (reason, facts) => event({ type: "failed", group, reason, facts }),
     failureResolved: () => event({ type: "prerequisiteRestored", group }),

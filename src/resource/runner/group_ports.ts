@@ -30,7 +30,7 @@ export interface GroupCallbacks {
    */
   startFailed(epoch: number, reason: string, facts: FailureFacts): void;
   /** The stop has finished. `clean` means that it was orderly and without any risk of data loss. */
-  stopped(epoch: number, clean: boolean): void;
+  stopped(epoch: number, clean: boolean, forced: boolean): void;
   /** A resource has failed and has used up its restarts. */
   failed(reason: string, facts: FailureFacts): void;
   /**
@@ -86,3 +86,9 @@ export type GroupContext =
     /** Milliseconds after which a stop is forced. The default is the resource's `stop_timeout`. */
     readonly stopTime?: (resource: ResourceConfig) => number;
   };
+
+/** A request to stop a group. */
+export interface StopOrder {
+  readonly epoch: number;
+  readonly forced: boolean;
+}

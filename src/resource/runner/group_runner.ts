@@ -21,7 +21,7 @@ import {
 import { allSwept, sweepGroup, type Swept } from "../sweep.ts";
 import type { Rule } from "../../explanations/rules.ts";
 import { firstChanged } from "../../config/changes/resource_changes.ts";
-import type { Definition, GroupCallbacks, GroupContext } from "./group_ports.ts";
+import type { Definition, GroupCallbacks, GroupContext, StopOrder } from "./group_ports.ts";
 import { type GroupView, statusesOf, viewOf } from "./group_view.ts";
 import { Operations } from "./operations.ts";
 import { describeFlush } from "./early_flush.ts";
@@ -44,13 +44,13 @@ export class GroupRunner {
   readonly adoption: Adoption;
   readonly #runner: Runner;
   readonly #prerequisites = new PrerequisiteWatch();
-  readonly evidence: Evidence = new Evidence(() => this.#members);
+  readonly evidence: Evidence = new Evidence(() => this.members);
   readonly #queue: RunnerEvent[] = [];
   #handling = false;
   #closed = false;
   #timer: ReturnType<typeof setTimeout> | undefined;
   #startEpoch = 0;
-  #stopEpoch = 0;
+  #stopOrder: StopOrder = { forced: false, epoch: 0 };
   /**
    * The cleanup of leftovers that is in progress, or null. It resolves to whether all of them were
    * stopped.
@@ -75,7 +75,7 @@ export class GroupRunner {
     prerequisites: this.#prerequisites,
     evidence: this.evidence,
     feed: (event) => this.#feed(event),
-    members: () => this.#members,
+    members: () => this.members,
     isSuspended: () => this.#runner.isSuspended,
     died: (resource, reason) => this.#feed({ type: "died", resource, reason }),
     isRunning: (index) => this.#runner.states()[index] === "running",
@@ -98,7 +98,7 @@ export class GroupRunner {
     this.#context = context;
     this.#callbacks = callbacks;
     this.#create = create;
-    this.strays = new StraySearch(() => this.#members, () => this.#context);
+    this.strays = new StraySearch(() => this.members, () => this.#context);
     this.#resources = this.#createFrom(config, 0);
     this.#runner = new Runner(forRunner(config, this.#resources, context));
     this.adoption = new Adoption({
@@ -204,7 +204,7 @@ export class GroupRunner {
     devices = Promise.resolve(),
     begins = Promise.resolve(true),
   ): Promise<Swept> {
-    const [members, context] = [this.#members, { ...this.#context, group: this.#config.name }];
+    const [members, context] = [this.members, { ...this.#context, group: this.#config.name }];
     this.strays.cancel();
     const sweep = () => sweepGroup(members, instance, context, devices, this.strays);
     context.guard?.forbidAdoption();
@@ -221,8 +221,8 @@ export class GroupRunner {
   /**
    * Stops the resources in reverse order, whatever their state. It is always answered by `stopped`.
    */
-  stop(options: { readonly forced: boolean; readonly epoch: number }): void {
-    this.#stopEpoch = options.epoch;
+  stop(options: StopOrder): void {
+    this.#stopOrder = options;
     if (this.adoption.postponesStop(options.forced)) return this.#feedHold();
     this.#context.guard?.stopping(options.forced);
     this.#wanted = false;
@@ -278,7 +278,7 @@ export class GroupRunner {
 
   /** State of the resources, in order. */
   resources(): ResourceStatus[] {
-    return statusesOf(this.#members, this.#runner, this.evidence, this.#operations.flushes);
+    return statusesOf(this.members, this.#runner, this.evidence, this.#operations.flushes);
   }
 
   /** Whether the group has failed, and is being retried. */
@@ -312,7 +312,7 @@ export class GroupRunner {
     this.#operations.close();
   }
 
-  get #members(): Member[] {
+  get members(): Member[] {
     return this.#config.resources.map((config, at) => ({ config, kind: this.#resources[at]! }));
   }
 
@@ -348,7 +348,7 @@ export class GroupRunner {
       this.#callbacks.work?.("idle");
     }
     this.#informSuccessor();
-    if (this.adoption.isStopDue) this.stop({ forced: false, epoch: this.#stopEpoch });
+    if (this.adoption.isStopDue) this.stop(this.#stopOrder);
   }
 
   #informSuccessor(): void {
@@ -386,7 +386,7 @@ export class GroupRunner {
       case "stopped":
         this.adoption.stopped();
         this.#callbacks.work?.("idle");
-        return this.#reportStopped(this.#stopEpoch, effect.clean);
+        return this.#reportStopped(this.#stopOrder, effect.clean);
       case "failed":
         return this.#callbacks.failed(...this.#failure(effect));
       case "note":
@@ -421,13 +421,13 @@ export class GroupRunner {
    * Reports the stop once any sweep has finished too, because another node may then start the
    * group.
    */
-  #reportStopped(epoch: number, clean: boolean): void {
+  #reportStopped({ epoch, forced }: StopOrder, clean: boolean): void {
     const { stopped } = this.#callbacks;
     this.#context.guard?.stopped(clean);
     if (this.#runner.states().includes("unclean")) this.#retry.schedule(() => this.retryStop());
     if (this.#repeatsStop) this.#repeatsStop = false;
-    else if (this.#sweeping === null) stopped(epoch, clean);
-    else void this.#sweeping.then((swept) => stopped(epoch, clean && swept));
+    else if (this.#sweeping === null) stopped(epoch, clean, forced);
+    else void this.#sweeping.then((swept) => stopped(epoch, clean && swept, forced));
   }
 
   #pass(what: "suspend" | "resume" | "inherit" | "leave", index: number, isCut = false): void {

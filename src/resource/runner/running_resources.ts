@@ -2,6 +2,7 @@
  * Records which resources of a group are running, because a restarted agent may read a
  * configuration file that lists different ones.
  */
+import { existsSync } from "node:fs";
 import { firstChanged } from "../../config/changes/resource_changes.ts";
 import type { ResourceConfig } from "../../config/types.ts";
 import { tryRemove } from "../../os/best_effort.ts";
@@ -24,6 +25,11 @@ export class RunningResources {
 
   constructor(runtimeDir: string, group: string, prefix = "resources") {
     this.#path = `${runtimeDir}/${prefix}.${group}`;
+  }
+
+  /** The file outlives the stop of its group, but not a reboot. */
+  get exists(): boolean {
+    return existsSync(this.#path);
   }
 
   remove(): void {

@@ -15,8 +15,8 @@ import { awaitsHandover } from "./handover.ts";
 export function beginStop(state: ClusterState, group: Group, reason: string): void {
   requestSweep(state, group, reason);
   // A group that never started can be released immediately, unless leftover resources must be
-  // stopped first.
-  if (group.phase === "taken" && group.leftoverEpoch === null) {
+  // stopped first, or an earlier run may still have writes queued for a shared disk.
+  if (group.phase === "taken" && group.leftoverEpoch === null && !group.config.requiresFence) {
     transition(group, { type: "release" });
     return dropLease(state, group);
   }
