@@ -135,6 +135,27 @@ withDirectory(
   },
 );
 
+withDirectory(
+  "a container that its engine no longer knows has not stopped, even for a restarted agent",
+  async (dir, ends) => {
+    await using _parent = shim(dir, ID);
+    const pid = ends(await numberIn(`${dir}/pid`));
+    const config = engine(
+      dir,
+      `*) [ -e pid ] || { echo Error: No such container >&2; exit 1; }; is running ${pid} ;;`,
+    );
+    const [starter, successor] = [0, 1].map(() =>
+      new ContainerKind(config, testContext({ runtimeDir: dir }))
+    );
+    await starter!.start(never());
+    await Deno.remove(`${dir}/pid`);
+    await assert.rejects(starter!.stop(never(), false), /has not stopped pid/);
+    assert.equal((await successor!.leftover(never())).state, "running");
+    await successor!.stop(never(), true);
+    assert.equal(lives(pid), false);
+  },
+);
+
 // Breaks when a container whose conmon was killed counts as running, or blocks its group.
 withDirectory(
   "a container is dead once its init process has exited, whatever the engine reports",

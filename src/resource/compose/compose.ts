@@ -15,6 +15,7 @@ import { boottimeMs } from "../../os/clock.ts";
 import { isRunning, type ProcessIdentity } from "../../os/process/process.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import { pause, withTimeout } from "../../os/process/timers.ts";
+import { BootRecord } from "../boot_record.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
 import { findEngine, providesEngine } from "../kinds/container_engine.ts";
 import { ContainerOutput } from "../kinds/container_output.ts";
@@ -28,7 +29,7 @@ import { call, type Container, describePolicy, listContainers, removePolicies } 
 import { checkObjects, checkPassive } from "./needs.ts";
 import { type Attempts, describe, hasSucceeded, nextStep } from "./order.ts";
 import { inside, type Loaded, loadProject } from "./program.ts";
-import { type Started, StartRecord } from "./record.ts";
+import type { Started } from "./record.ts";
 import { stopProject } from "./stop.ts";
 
 /** The pause between two queries during a start, in milliseconds. */
@@ -43,7 +44,7 @@ export class ComposeKind implements ResourceKind {
   readonly #context: ResourceContext;
   readonly #watch: ExitWatch;
   readonly #output: ContainerOutput;
-  readonly #record: StartRecord;
+  readonly #record: BootRecord<Started>;
   readonly #overridePath: string;
   /** The time at which the last start completed, in milliseconds of CLOCK_BOOTTIME. */
   #startedAt = Infinity;
@@ -54,7 +55,7 @@ export class ComposeKind implements ResourceKind {
     this.#context = context;
     this.#watch = new ExitWatch(this, config, context);
     this.#output = new ContainerOutput(config, context);
-    this.#record = new StartRecord(path);
+    this.#record = new BootRecord(path, context.log);
     this.#overridePath = `${path}.override.yaml`;
   }
 
@@ -258,9 +259,13 @@ export class ComposeKind implements ResourceKind {
       runtime,
       cgroupParent,
     }));
-    const processes = containers.flatMap(({ process, service }) =>
+    const listed = containers.flatMap(({ process, service }) =>
       process ? [{ ...process, service }] : []
     );
+    // An engine that has lost its data lists no containers, although they keep running.
+    const unlisted = (this.#record.value?.processes ?? [])
+      .filter((each) => isRunning(each) && !listed.some(({ pid }) => pid === each.pid));
+    const processes = [...listed, ...unlisted];
     this.#record.update({ guarded, processes });
     // Release removed containers, or repeated "compose run" commands would fill the guard's plan.
     const gone = before.filter((each) => !guarded.some(({ id }) => id === each.id));

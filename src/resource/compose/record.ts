@@ -3,8 +3,6 @@
  * stop the project even if its files have changed or its engine is down.
  */
 
-import { bootId } from "../../os/clock.ts";
-import { replaceVolatileFile } from "../../os/disk/durable_file.ts";
 import type { ProcessIdentity } from "../../os/process/process.ts";
 import type { Placed } from "../kinds/container_scopes.ts";
 import type { Service } from "./project.ts";
@@ -22,50 +20,4 @@ export interface Started {
   readonly unconfirmed: readonly string[];
   /** The optional services that failed during the start, and have not recovered since. */
   readonly skipped?: readonly string[];
-}
-
-/** Records the start of a Compose project in a file in the runtime directory. */
-export class StartRecord {
-  readonly #path: string;
-  #value: Started | null | undefined;
-  #written = "";
-
-  constructor(path: string) {
-    this.#path = path;
-  }
-
-  /** Null if the cluster has not started the project since the last stop or boot. */
-  get value(): Started | null {
-    if (this.#value !== undefined) return this.#value;
-    try {
-      const { boot, started } = JSON.parse(Deno.readTextFileSync(this.#path));
-      return this.#value = boot === bootId() ? started : null;
-    } catch {
-      return null;
-    }
-  }
-
-  /**
-   * Replaces the record. Write errors are ignored, because a full disk must not stop the service.
-   * They only prevent a restarted agent from adopting the project.
-   */
-  set(started: Started | null): void {
-    this.#value = started;
-    const text = JSON.stringify({ boot: bootId(), started });
-    if (text === this.#written) return;
-    try {
-      if (started === null) Deno.removeSync(this.#path);
-      else {
-        replaceVolatileFile(this.#path, text, { mode: 0o600 });
-      }
-      this.#written = text;
-    } catch {
-      this.#written = "";
-    }
-  }
-
-  /** Changes some fields, if there is a record. */
-  update(fields: Partial<Started>): void {
-    if (this.value !== null) this.set({ ...this.value, ...fields });
-  }
 }

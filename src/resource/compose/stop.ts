@@ -1,11 +1,11 @@
 /** Stops the containers of a project, so that the engine cannot start them again. */
 
 import type { ComposeResource } from "../../config/types.ts";
-import { isRunning, killProcess, type ProcessIdentity } from "../../os/process/process.ts";
+import { isRunning } from "../../os/process/process.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import { withTimeout } from "../../os/process/timers.ts";
 import { findEngine } from "../kinds/container_engine.ts";
-import { endAll } from "../process/process_group.ts";
+import { killAll } from "../process/process_group.ts";
 import { call, listContainers, removeContainers, removePolicies } from "./engine.ts";
 import { stopOrder } from "./order.ts";
 import { inside } from "./program.ts";
@@ -23,7 +23,7 @@ export async function stopProject(
 ): Promise<void> {
   const { services = [], processes = [], unconfirmed = [], command = [] } = started ?? {};
   const deadline = runningMs() + (forced ? 0 : GRACE_SHARE * config.stopTimeout);
-  if (forced) await kill(processes);
+  if (forced) await killAll(processes);
   // If the containers are known to have exited, an unavailable container engine must not block the
   // group's stop.
   const isOver = unconfirmed.length === 0 && !processes.some(isRunning);
@@ -39,7 +39,7 @@ export async function stopProject(
   if (isOver && isIdle) return;
 
   await removePolicies(config, found, signal);
-  if (forced) await kill(found.flatMap(({ process }) => process ?? []));
+  if (forced) await killAll(found.flatMap(({ process }) => process ?? []));
   let why = "";
   for (const wave of stopOrder(services, found.filter(({ status }) => status !== "down"))) {
     await Promise.all([...Map.groupBy(wave, (it) => it.service)].map(async ([name, containers]) => {
@@ -67,12 +67,4 @@ export async function stopProject(
   await removeContainers(config, unsafe, signal);
   const unlisted = processes.find(isRunning);
   if (unlisted) throw new Error(`pid ${unlisted.pid} of ${unlisted.service} is still running`);
-}
-
-function kill(processes: readonly ProcessIdentity[]): Promise<void> {
-  return endAll(
-    () => processes.filter(isRunning),
-    (left) => left.forEach((each) => killProcess(each, "SIGKILL")),
-    ({ pid }) => pid,
-  );
 }

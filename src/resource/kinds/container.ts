@@ -27,12 +27,14 @@ import { ExitWatch } from "../process/exit_watch.ts";
 import { operationOutput } from "../kind.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
 import { MissingPrerequisite } from "../process/prerequisite_watch.ts";
+import { killAll } from "../process/process_group.ts";
 import { isAbsence } from "../process/program.ts";
 import { guardContainers, type Placed, prepareScopes, releaseScopes } from "./container_scopes.ts";
 import { announceStarts, withdrawStarts } from "./pending_starts.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import { type Earlier, mayBringAnything } from "../preflight.ts";
 import { ContainerOutput } from "./container_output.ts";
+import { StartedContainers } from "./started_containers.ts";
 
 /** The interval at which a starting or stopping container is polled, in milliseconds. */
 const POLL_MS = 250;
@@ -51,6 +53,9 @@ export class ContainerKind implements ResourceKind {
   readonly #context: ResourceContext;
   readonly #watch: ExitWatch;
   readonly #output: ContainerOutput;
+  readonly #started: StartedContainers;
+  /** The id of the container that had the name at the last inspection. */
+  #named: string | undefined;
   /** The container's init process. When it exits, all other processes of the container end too. */
   #initProcess: ProcessIdentity | undefined;
   /** The most recently seen init process. It is remembered after a stop. */
@@ -64,6 +69,7 @@ export class ContainerKind implements ResourceKind {
     this.#context = context;
     this.#watch = new ExitWatch(this, config, context);
     this.#output = new ContainerOutput(config, context);
+    this.#started = new StartedContainers(config.id, context);
   }
 
   async preflight(before: Earlier, signal: AbortSignal): Promise<void> {
@@ -116,6 +122,7 @@ export class ContainerKind implements ResourceKind {
       log("info", `${this.#config.id} is already running and is not started again`);
     } else {
       if (!isDown(state)) await this.stop(signal, true);
+      await this.#stopRenamed(signal, false);
       this.#initProcess = undefined;
       await prepareScopes(this.#context, this.#config.id, this.#places, signal);
       announceStarts(this.#context, this.#config.id, this.#places);
@@ -135,9 +142,14 @@ export class ContainerKind implements ResourceKind {
 
   async stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
     this.#watch.end();
-    // An unavailable engine must not block the stop if it never started the container.
-    const isOver = this.#refused && isDown(await this.#inspect(signal).catch(() => null));
-    if (!isOver) await (forced ? this.#kill(signal) : this.#stop(signal));
+    try {
+      // An unavailable engine must not block the stop if it never started the container.
+      const isOver = this.#refused && isDown(await this.#inspect(signal).catch(() => null));
+      if (!isOver) await (forced ? this.#kill(signal) : this.#stop(signal));
+    } finally {
+      await this.#stopRenamed(signal, forced);
+    }
+    this.#started.clear();
     this.#initProcess = undefined;
     this.#release();
     return { clean: true };
@@ -150,17 +162,24 @@ export class ContainerKind implements ResourceKind {
       this.#enclose(state);
       this.#watch.follow(localPid(state) || (this.#initProcess?.pid ?? 0));
     }
-    return await this.#diagnose(state, signal);
+    const health = await this.#diagnose(state, signal);
+    const [renamed] = this.#started.besides(this.#named).filter(({ process }) => process);
+    if (renamed === undefined || health.state !== "running") return health;
+    const doubt = `the former container ${this.#config.name} is still running. Stop it with ` +
+      `"${findEngine(this.#config)} stop ${renamed.id.slice(0, 12)}"`;
+    return { ...health, caveat: { doubt } };
   }
 
   async leftover(signal: AbortSignal): Promise<Health> {
     try {
       const state = await this.#inspect(signal);
+      if (this.#started.besides(this.#named).length > 0) return { state: "running" };
       if (isDown(state)) this.#release();
       return this.#healthOf(state);
     } catch (error) {
-      if (isAbsence(error)) return { state: "stopped" };
-      throw error;
+      if (!isAbsence(error)) throw error;
+      const isLeft = this.#started.besides(undefined).some(({ process }) => process);
+      return { state: isLeft ? "running" : "stopped" };
     }
   }
 
@@ -175,6 +194,22 @@ export class ContainerKind implements ResourceKind {
     return this.#initProcess === undefined ? [] : [this.#initProcess];
   }
 
+  /** Stops the containers that no longer have the name, by their ids. */
+  async #stopRenamed(signal: AbortSignal, forced: boolean): Promise<void> {
+    await Promise.all(
+      this.#started.besides(this.#named).map(({ id, process }) => {
+        const config = { ...this.#config, id: `container:${id.slice(0, 12)}`, name: id };
+        const renamed = new ContainerKind(config, this.#context);
+        renamed.#initProcess = process;
+        return renamed.stop(signal, forced);
+      }),
+    );
+    // An engine that has lost its data knows no container, although the container keeps running.
+    const left = this.#started.besides(this.#named).flatMap(({ process }) => process ?? []);
+    if (forced) return await killAll(left);
+    if (left[0]) throw new Error(`its engine has not stopped pid ${left[0].pid}`);
+  }
+
   #release(): void {
     releaseScopes(this.#places);
     withdrawStarts(this.#context, this.#config.id);
@@ -182,6 +217,7 @@ export class ContainerKind implements ResourceKind {
 
   async #inspect(signal: AbortSignal): Promise<ContainerState | null> {
     const state = await inspect(this.#config, signal);
+    this.#named = state?.id;
     if (state === null) return null;
     this.#places = placesOf(state);
     this.#initProcess = identityOf(localPid(state)) ?? this.#initProcess;
@@ -228,8 +264,9 @@ export class ContainerKind implements ResourceKind {
     };
   }
 
-  /** Registers the container's init process, so that the guard finds it in any cgroup. */
+  /** Registers the container's init process, so that the guard and a stop find it under any name. */
   #enclose(state: ContainerState): void {
+    this.#started.add(state);
     const pid = localPid(state);
     if (pid > 0) this.#context.guard?.enclosure()?.started(pid);
   }

@@ -85,7 +85,7 @@ export async function prepareScopes(
 
 /** Removes the drop-ins of containers that the engine has confirmed as stopped. */
 export function releaseScopes(containers: readonly Placed[]): void {
-  if (hasSystemd()) containers.flatMap(unitsOf).forEach(removeDropIn);
+  if (hasSystemd()) containers.flatMap(unitsOf).forEach((unit) => removeDropIn(unit));
 }
 
 /** Keeps Docker up during a shutdown until the agent has exited. Returns the agent's target. */

@@ -1,6 +1,12 @@
 /** Kills process groups and waits, with a time limit, until they have exited. */
 
-import { groupMembers, killGroup } from "../../os/process/process.ts";
+import {
+  groupMembers,
+  isRunning,
+  killGroup,
+  killProcess,
+  type ProcessIdentity,
+} from "../../os/process/process.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import { pause } from "../../os/process/timers.ts";
 
@@ -39,4 +45,13 @@ export async function endAll<T>(
     end = Math.min(end, runningMs() + patience);
     await pause(POLL_MS);
   }
+}
+
+/** Sends SIGKILL to processes, and waits until they have exited. Rejects if one survives. */
+export function killAll(processes: readonly ProcessIdentity[]): Promise<void> {
+  return endAll(
+    () => processes.filter(isRunning),
+    (left) => left.forEach((each) => killProcess(each, "SIGKILL")),
+    ({ pid }) => pid,
+  );
 }

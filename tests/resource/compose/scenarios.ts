@@ -12,6 +12,7 @@ import { findingsOf, missingPrerequisite } from "../checks.ts";
 import { must, run } from "../../e2e/network.ts";
 import { lives, never, testContext, TIMES } from "../fixtures.ts";
 import { GuardedGroup, guardsOf, installLauncher } from "../guarded_group.ts";
+import { lostContainers } from "./lost_containers.ts";
 import { assertKilledAfterSaving, createSilent } from "./silent_container.ts";
 import { logOf, until, writeStack } from "./stack.ts";
 
@@ -118,6 +119,7 @@ async function assertLateStartEnds(resource: ResourceConfig): Promise<void> {
 const CGROUPFS = { "exec-opts": ["native.cgroupdriver=cgroupfs"] };
 
 const COMMON: Record<string, () => Promise<void>> = {
+  ...lostContainers(CONFIG, DIR),
   async "the stack ends with the lease, and neither a late start nor a boot revives it"() {
     const group = await startGroup();
     assert.deepEqual([...new Set(logOf(DIR))], ["db a", "web a"]);
