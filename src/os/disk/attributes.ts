@@ -44,6 +44,12 @@ export function writeAttribute(fd: number, name: string, value: Uint8Array): voi
   }
 }
 
+/** The SELinux label of a file, or "" if it has none. A symbolic link is followed. */
+export async function labelOfFile(path: string): Promise<string> {
+  const label = await peekAttribute(await Deno.realPath(path), "security.selinux");
+  return new TextDecoder().decode(label).replace(/\0+$/, "");
+}
+
 /** Gives a file or link the SELinux label of another, if that has one and the policy permits it. */
 export function copyLabel(from: string, to: string): void {
   const [name, value] = [cString("security.selinux"), new Uint8Array(4096)];

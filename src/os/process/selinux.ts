@@ -1,7 +1,6 @@
 /** The state of SELinux on this machine, and the labels of the programs and sockets of this process. */
 import { shellLine } from "../../base/quote.ts";
 import { readTextOrEmpty } from "../best_effort.ts";
-import { peekAttribute } from "../disk/attributes.ts";
 import { OsError } from "../libc.ts";
 
 const KERNEL_CONTEXT = "/sys/fs/selinux/initial_contexts/kernel";
@@ -11,12 +10,6 @@ export function selinuxMode(read = readTextOrEmpty): "enforcing" | "permissive" 
   if (read("/sys/fs/selinux/enforce").trim() === "1") return "enforcing";
   // A kernel can have SELinux without a policy. Its contexts are then bare names, such as "kernel".
   return read(KERNEL_CONTEXT).includes(":") ? "permissive" : "disabled";
-}
-
-/** The context of a file, or "" if it has none. A symbolic link is followed. */
-export async function labelOfFile(path: string): Promise<string> {
-  const label = await peekAttribute(await Deno.realPath(path), "security.selinux");
-  return new TextDecoder().decode(label).replace(/\0+$/, "");
 }
 
 /**

@@ -7,7 +7,8 @@
  * daemons, such as podman and virsh, have other types, and make the transitions that the policy defines.
  */
 import { readTextOrEmpty } from "../../os/best_effort.ts";
-import { inOwnDomain, labelOfFile, selinuxMode } from "../../os/process/selinux.ts";
+import { labelOfFile } from "../../os/disk/attributes.ts";
+import { inOwnDomain, selinuxMode } from "../../os/process/selinux.ts";
 import { locateProgram } from "./program.ts";
 
 /** The types of the tools for mounts and file systems, in the policies of both Debian and RHEL. */
