@@ -78,11 +78,12 @@ export function statusDocument(
     })),
     volumes: config.volumes.map((volume) => {
       const { name } = volume;
-      const device = volumes.device?.(name)?.path;
+      const { path: device, reconnections } = volumes.device?.(name) ?? {};
       return {
         ...volumeStatus(volume, config, seen, volumes.report(name), volumes.failure(name)),
         ...engineStatus(volumes.engine?.(name) ?? null),
         ...(device && { device }),
+        ...(reconnections && { reconnections }),
         ...(volume.shared && {
           shared: {
             primary: recordOf(name, config, seen)?.owner?.node ?? null,

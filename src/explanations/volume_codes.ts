@@ -52,6 +52,11 @@ export const VOLUME_CODES = {
     { update: "stops", apply: "waits", traits: [] },
     "The TLS files of an export on the active node cannot be used.",
   ),
+  "device-unstable": warning(
+    { update: "acknowledgeable", apply: "ignores", traits: [] },
+    "The kernel block device of a volume keeps losing its connection to the agent, and I/O waits " +
+      "each time. A restart of the agent does not count.",
+  ),
   "volume-cannot-grow": warning(
     { update: "stops", apply: "waits", traits: [] },
     "A volume cannot grow to its configured size.",
@@ -119,11 +124,11 @@ export const VOLUME_CODES = {
     "A snapshot store is missing, damaged or too slow.",
   ),
   "snapshot-store-filling": warning(
-    { update: "acknowledgeable", apply: "waits", traits: [] },
+    { update: "acknowledgeable", apply: "ignores", traits: [] },
     "A snapshot store is more than 80 % full.",
   ),
   "snapshot-lost": warning(
-    { update: "acknowledgeable", apply: "waits", traits: [] },
+    { update: "acknowledgeable", apply: "ignores", traits: [] },
     "A snapshot was dropped, usually because its store was full.",
   ),
   "backup-failed": warning(

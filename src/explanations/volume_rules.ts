@@ -270,7 +270,10 @@ export const CLIENT_RULES = {
     "The kernel block device lost its connection and has not reconnected yet.",
     "The agent keeps retrying. If the problem persists, check the kernel log.",
   ),
-  "device-reconnected": informational("The kernel block device has reconnected. No data was lost."),
+  "device-reconnected": informational(
+    "The kernel block device has reconnected. No data was lost. If this recurs, `bascule health` " +
+      "reports `device-unstable`.",
+  ),
   "device-users": informational(
     "The agent could not determine which processes use the kernel block device.",
   ),

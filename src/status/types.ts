@@ -425,6 +425,8 @@ export interface VolumeStatus {
   readonly shared?: SharedStatus;
   /** The volume's block device on this node (`/dev/nbdN`), if it has one. */
   readonly device?: string;
+  /** How often that device has lost its connection unexpectedly, since its last quiet period. */
+  readonly reconnections?: number;
   /** The I/O engine of the local data plane. */
   readonly engine?: {
     readonly name: "io_uring" | "epoll";

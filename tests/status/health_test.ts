@@ -65,6 +65,8 @@ const LOCAL: readonly (readonly [string, Change])[] = [
   ["OK", { crashes: 2, ...resource({ recentRestarts: 2 }) }],
   ["DEGRADED agent-unstable:node1", { crashes: 3 }],
   ["DEGRADED resource-unstable:web:node1:process:s", resource({ recentRestarts: 3 })],
+  ["OK", volume({ reconnections: 2 })],
+  ["DEGRADED device-unstable:data:node1", volume({ reconnections: 3 })],
   ["DEGRADED link-lossy:0", node({ node2: { links: [{ ...LINK, frequentLoss: 0.6 }] } })],
   [
     "OK",

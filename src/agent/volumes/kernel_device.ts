@@ -17,16 +17,18 @@ import { closeQuietly, OsError } from "../../os/libc.ts";
 import {
   changeNbd,
   connectNbd,
+  deviceSocketPair,
   disconnectNbd,
   type NbdDevice,
 } from "../../os/device/nbd_device.ts";
-import { endConnection, hasHungUp, setSendBuffer, socketPair } from "../../os/net/sockets.ts";
+import { endConnection, hasHungUp, setSendBuffer } from "../../os/net/sockets.ts";
 import { copyLabel } from "../../os/disk/attributes.ts";
 import { mountTable } from "../../os/disk/mount_table.ts";
 import { DeviceOwner, indexOf } from "../../disk/device_owner.ts";
 import { loadNbdModule } from "../../resource/host/nbd_module.ts";
 import type { Rule } from "../../explanations/rules.ts";
 import type { DeviceServer, KernelDeviceSettings } from "./device_settings.ts";
+import { Reconnections } from "./reconnections.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 
 /** The kernel's smallest sector size, in bytes. */
@@ -83,6 +85,7 @@ export class KernelDevice {
   /** Serializes the operations on the device. */
   #work: Promise<unknown> = Promise.resolve();
   #timer: ReturnType<typeof setInterval> | undefined;
+  #reconnections = new Reconnections();
 
   constructor(
     settings: KernelDeviceSettings,
@@ -99,6 +102,11 @@ export class KernelDevice {
    */
   get path(): string | null {
     return this.#owner() === "us" ? this.#path : null;
+  }
+
+  /** The recent losses of the connection. A restart in place is none, and a detach ends the count. */
+  get reconnections(): number {
+    return this.#reconnections.count(runningMs());
   }
 
   /**
@@ -316,7 +324,7 @@ export class KernelDevice {
   /** Gives one end of a new connection to the kernel, and the other to the Worker. */
   async #handOver(take: (fd: number) => Promise<void>): Promise<void> {
     const { volume } = this.settings;
-    const [kernel, server] = socketPair();
+    const [kernel, server] = deviceSocketPair();
     try {
       for (const fd of [kernel, server]) setSendBuffer(fd, SEND_BYTES);
       await take(kernel);
@@ -341,6 +349,7 @@ export class KernelDevice {
   }
 
   async #detach(): Promise<void> {
+    this.#reconnections = new Reconnections();
     if (this.#socket < 0 && !this.#inherited) return this.#updateLink();
     this.#inherited = false;
     try {
@@ -373,6 +382,7 @@ export class KernelDevice {
       // one.
       await pause(RETRY);
       await this.#handOver((fd) => changeNbd({ ...this.#device, fd }));
+      this.#reconnections.add(runningMs());
       this.#warn("device-reconnected", "lost its connection and was reconnected");
     }).catch((error) => this.#warn("device-reconnect", `cannot be reconnected: ${error.message}`));
   }

@@ -7,6 +7,7 @@ import type { Config } from "../../config/types.ts";
 import { connectNbd, disconnectNbd } from "../../os/device/nbd_device.ts";
 import { check, closeQuietly, libc, OsError } from "../../os/libc.ts";
 import { encodeUnixSockaddr, setNonblocking, unixSocket } from "../../os/net/sockets.ts";
+import { withKernelLabel } from "../../os/process/selinux.ts";
 import { concat, encode, uint32 } from "../../wire/link_messages.ts";
 import { whenUnused } from "../../resource/mount/device_users.ts";
 import { DeviceOwner, indexOf } from "../../disk/device_owner.ts";
@@ -65,9 +66,8 @@ export async function attachExport(
 ): Promise<string> {
   await loadNbdModule();
   const spared = volumes.flatMap(({ device = "auto" }) => device === "auto" ? [] : indexOf(device));
-  const fd = unixSocket();
+  const { fd, ...offer } = withKernelLabel(() => openExport(socket, name));
   try {
-    const offer = negotiate(fd, socket, name);
     for (let attempt = 1;; attempt++) {
       const device = { index: owner.free(spared), backend: owner.backend };
       try {
@@ -83,6 +83,16 @@ export async function attachExport(
     }
   } finally {
     closeQuietly(fd);
+  }
+}
+
+function openExport(socket: string, name: string): { fd: number; size: number; flags: number } {
+  const fd = unixSocket();
+  try {
+    return { fd, ...negotiate(fd, socket, name) };
+  } catch (error) {
+    closeQuietly(fd);
+    throw error;
   }
 }
 

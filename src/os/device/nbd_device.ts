@@ -6,9 +6,11 @@
  * @module
  */
 import { ERRNO } from "../errno.ts";
-import { OsError } from "../libc.ts";
+import { check, closeQuietly, libc, OsError } from "../libc.ts";
 import { type Attribute, decodeAttributes, nest, u32, u64 } from "../net/netlink_message.ts";
 import { failure, NETLINK, queryInBackground, requestInBackground } from "../net/netlink_socket.ts";
+import { socketPair } from "../net/sockets.ts";
+import { withKernelLabel } from "../process/selinux.ts";
 
 /** The generic netlink controller, which resolves family names to numbers. */
 const CONTROLLER = { ID: 16, GETFAMILY: 3, FAMILY_ID: 1, FAMILY_NAME: 2 } as const;
@@ -84,6 +86,23 @@ function deviceAttributes({ index, backend }: NbdDevice): Attribute[] {
 
 function sockets(fd: number): Uint8Array {
   return nest([[SOCKET_ITEM, nest([[SOCKET_FD, u32(fd)]])]]);
+}
+
+/** Creates a connection for a device, which confined services may use through the driver. */
+export function deviceSocketPair(): [number, number] {
+  return withKernelLabel(() => {
+    const pair = socketPair();
+    const byte = new Uint8Array(1);
+    try {
+      // A policy may let this process create a socket that it may neither write nor read.
+      check(libc.write(pair[0], byte, 1), "write", "socket pair");
+      check(libc.read(pair[1], byte, 1), "read", "socket pair");
+    } catch (error) {
+      for (const fd of pair) closeQuietly(fd);
+      throw error;
+    }
+    return pair;
+  });
 }
 
 /**

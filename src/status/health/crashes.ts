@@ -1,7 +1,10 @@
-/** Defines when the crashes of a service or of an agent count as repeated. */
+/** Defines when the crashes of a service or an agent, or the reconnections of a device, are repeated. */
 
 /** This many crashes within this many hours are a problem. */
 export const REPEATED = { crashes: 3, hours: 24 } as const;
+
+/** This many reconnections of a kernel device are a problem, until it has had none for these minutes. */
+export const RECONNECTIONS = { count: 3, quietMinutes: 15 } as const;
 
 /** A crash loop must not make the list grow without limit. */
 const MAX_KEPT = 1000;

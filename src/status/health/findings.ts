@@ -12,7 +12,7 @@ import { degradedPathText, slowDiskText } from "../../protocol/slow_parts.ts";
 import { count, formatBytes } from "../../base/format.ts";
 import type { GroupStatus, LinkStatus, StatusDocument, VolumeStatus } from "../types.ts";
 import { type Code, hasTrait } from "../../explanations/problem_codes.ts";
-import { REPEATED } from "./crashes.ts";
+import { RECONNECTIONS, REPEATED } from "./crashes.ts";
 import { restartKind } from "../../config/changes/restart_kind.ts";
 import { rehearsalFindings } from "./rehearsal_findings.ts";
 
@@ -290,9 +290,11 @@ function unreplicatedFindings({ name, resources }: GroupStatus): Finding[] {
   return parts.length === 0 ? [] : [found("guest-state-local", name, parts.join(", and "))];
 }
 
-function crashFindings({ crashes = 0, groups }: StatusDocument): Finding[] {
+function crashFindings({ crashes = 0, groups, volumes }: StatusDocument): Finding[] {
   return [
     ...(crashes < REPEATED.crashes ? [] : [found("agent-unstable", "", String(crashes))]),
+    ...volumes.filter(({ reconnections = 0 }) => reconnections >= RECONNECTIONS.count)
+      .map(({ name, reconnections }) => found("device-unstable", name, String(reconnections))),
     ...groups.flatMap(({ name, resources }) =>
       resources.filter(({ recentRestarts = 0 }) => recentRestarts >= REPEATED.crashes)
         .map(({ id, recentRestarts }) =>

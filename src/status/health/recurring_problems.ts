@@ -1,18 +1,19 @@
 /** The problems that show only over time: repeated crashes, lossy links and failing channels. */
 import { listed } from "../../base/format.ts";
 import type { Problem } from "../health_types.ts";
-import { REPEATED } from "./crashes.ts";
+import { RECONNECTIONS, REPEATED } from "./crashes.ts";
 import { manual, problem, remedy, run } from "./problem.ts";
 import type { Report, Survey } from "./survey.ts";
 
 const LATELY = `in the last ${REPEATED.hours} hours`;
 
-/** Returns the problems of unstable agents and resources, lossy links and failing channels. */
+/** Returns the problems of unstable agents, resources and devices, lossy links and failing channels. */
 export function recurringProblems(survey: Survey): Problem[] {
   const links = Map.groupBy(survey.reports("link-lossy"), ({ name }) => Number(name));
   return [
     ...survey.reports("agent-unstable").map(unstableAgent),
     ...survey.reports("resource-unstable").flatMap((each) => unstableResource(survey, each)),
+    ...survey.reports("device-unstable").map(unstableDevice),
     ...[...links].flatMap(([index, reports]) => lossyLink(survey, index, reports)),
     ...failedChannels(survey),
   ];
@@ -46,6 +47,25 @@ function unstableResource({ document }: Survey, { node, name, values = [] }: Rep
       run(node, "Clear the count", `bascule cleanup ${name}`),
     )],
   })];
+}
+
+function unstableDevice({ node, name, detail }: Report): Problem {
+  return problem("device-unstable", "volume", name, {
+    at: node,
+    summary:
+      `The block device of volume ${name} on ${node} keeps losing its connection to the agent`,
+    details: [`it has been reconnected ${detail} times`],
+    consequence: "No data is lost, but all I/O of the volume waits for each reconnection",
+    remedies: [remedy(
+      `Fix the cause. The problem ends after ${RECONNECTIONS.quietMinutes} minutes without a reconnection`,
+      run(node, "Look for the errors of the nbd driver", "dmesg"),
+      manual(
+        node,
+        'If the driver reports "result -13", a security policy denies the socket of the device to a ' +
+          "service. Let the agent label the socket, as the installation guide describes for SELinux",
+      ),
+    )],
+  });
 }
 
 function lossyLink(survey: Survey, index: number, reports: readonly Report[]): Problem[] {

@@ -81,7 +81,7 @@ export const PUBLIC_FIELDS: Readonly<Record<string, string>> = {
   "volumes": "name role disk connection upToDate lastUpToDate generation frozen full " +
     "unresponsive size failure failureCause wrongDisk fileLost " +
     "fileLostCause exportProblem standAlone discard differs copyProblems " +
-    "device clients",
+    "device reconnections clients",
   "volumes.peers": "node disk outOfSyncBytes connection why path",
   "volumes.peers.resync": PROGRESS,
   "volumes.peers.verify": PROGRESS,
