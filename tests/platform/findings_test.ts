@@ -7,14 +7,14 @@ import {
 } from "../../src/admin/host_checks/platform/platform.ts";
 import { parseConfig } from "../../src/config/parse.ts";
 
-function configWith(deadtime = "1s", type = "ext4") {
+function configWith(deadtime = "1s", type = "ext4", more = "") {
   const { config, problems } = parseConfig(
     `cluster = { name = "c", deadtime = "${deadtime}" }
     nodes.a.links = ["udp://127.0.0.1:6940"]
     nodes.b.links = ["udp://127.0.0.2:6940"]
     nodes.w = { links = ["udp://127.0.0.3:6940"], witness = true }
     groups.db.resources = ["volume:data", { kind = "mount", path = "/srv/db", type = "${type}" },
-      "systemd:mysql", "ip:192.0.2.3/24"]
+      ${more} "systemd:mysql", "ip:192.0.2.3/24"]
     [volumes.data]
     size = "1GiB"
     replicas.a = { disk = "/dev/vdb", address = "127.0.0.1:6941" }
@@ -24,11 +24,12 @@ function configWith(deadtime = "1s", type = "ext4") {
   return config ?? assert.fail(JSON.stringify(problems));
 }
 
-/** `texts` has the content of each file, and the output of each command by its last word. */
+/** `texts` has the content of each file, and the output of each command, or of its last word. */
 async function warnings(texts: Record<string, string>, node = "a", config = configWith()) {
   const all: typeof texts = { "/proc/filesystems": "nodev\tproc\n\text4\n", ...texts };
   const read = (key: string) => all[key] ?? "";
-  const query = (...words: string[]) => Promise.resolve(read(words.at(-1)!));
+  const query = (...words: string[]) =>
+    Promise.resolve(all[words.join(" ")] ?? read(words.at(-1)!));
   const local = config.nodes.find(({ name }) => name === node)!;
   return (await platformWarnings(config, local, { read, query })).join("\n");
 }
@@ -50,17 +51,47 @@ Deno.test("a file system that the kernel neither has nor can load is reported", 
   assert.equal(await found({ "/proc/filesystems": "\tbtrfs\n" }) + await found({}, "w"), "");
 });
 
+const wouldRelabel = (path: string) =>
+  `Would relabel ${path} from system_u:object_r:unlabeled_t:s0 to system_u:object_r:var_t:s0\n`;
+
 Deno.test("wrong SELinux labels are reported while the policy is enforced", async () => {
   const labels = {
     "/usr/bin/bascule": "system_u:object_r:bin_t:s0",
     "/usr/local/bin/bascule": "unconfined_u:object_r:admin_home_t:s0",
     "/srv/db": "system_u:object_r:unlabeled_t:s0",
+    "restorecon -n -v /srv/db": wouldRelabel("/srv/db"),
   };
   assert.deepEqual(
     (await warnings({ ...labels, "/sys/fs/selinux/enforce": "1" })).match(/restorecon[^"]*/g),
     ["restorecon /usr/local/bin/bascule", "restorecon -R /srv/db"],
   );
   assert.equal(await warnings({ ...labels, "/sys/fs/selinux/enforce": "0" }), "");
+});
+
+const UNLABELLED = {
+  "/sys/fs/selinux/enforce": "1",
+  "restorecon -n -v /srv/db": "Warning no default label for /srv/db\n",
+  "/srv/db": "system_u:object_r:unlabeled_t:s0",
+};
+
+// Breaks when the remedy is a command that changes nothing.
+Deno.test("a path without a default SELinux label needs a rule before restorecon", async () => {
+  assert.deepEqual((await warnings(UNLABELLED)).match(/"[^"]*"/g), [
+    `"semanage fcontext -a -t TYPE '/srv/db(/.*)?'"`,
+    '"restorecon -R /srv/db"',
+  ]);
+});
+
+// Breaks when the remedy would replace the labels of a service's data with those of the volume's path.
+Deno.test("the source of a bind mount is not relabelled", async () => {
+  const bind = '{ kind = "mount", path = "/var/lib/mysql", bind = "/srv/db/mysql" },';
+  const config = configWith("1s", "ext4", bind);
+  assert.equal(await warnings(UNLABELLED, "a", config), "");
+  const defined = { ...UNLABELLED, "restorecon -n -v /srv/db": wouldRelabel("/srv/db") };
+  assert.match(
+    await warnings(defined, "a", config),
+    /"restorecon -R -e \/srv\/db\/mysql \/srv\/db"/,
+  );
 });
 
 Deno.test("an enforced AppArmor profile must list the group's mount point", async () => {

@@ -59,7 +59,8 @@ export async function makeFileSystem(
 
 /**
  * Creates the inner mount points of an empty file system, and gives it the SELinux labels of its
- * future path. Data arrive only afterwards, so their own labels are never replaced.
+ * future path. Data arrive only afterwards, so their own labels are never replaced. If the policy
+ * defines no label for that path, none is set, and `check --host` explains how to define one.
  */
 async function furnish(config: Config, volume: string, disk: string): Promise<void> {
   // The private namespace hides the mount, and removes it even if the script is killed.

@@ -1,6 +1,8 @@
 /** Finds what SELinux or AppArmor would deny to the agent or to the services of a group. */
 import { shellLine } from "../../../base/quote.ts";
+import { isBind } from "../../../config/groups/bind_mounts.ts";
 import type { GroupConfig, ResourceConfig } from "../../../config/types.ts";
+import { isWithin } from "../../../os/disk/mount_table.ts";
 import { selinuxMode } from "../../../os/process/selinux.ts";
 import type { Query } from "./query.ts";
 
@@ -33,13 +35,35 @@ export async function selinuxWarnings(
   for (const { name, resources } of groups) {
     for (const path of mountPoints(resources)) {
       if (!(await labelOf(path)).includes(":unlabeled_t")) continue;
+      const remedy = await labellingOf(path, resources, query);
+      if (remedy === null) continue;
       found.push(
-        `groups.${name}: ${path} has no SELinux label, so confined services cannot use it. Run ` +
-          `"${shellLine("restorecon", "-R", path)}" while it is mounted`,
+        `groups.${name}: ${path} has no SELinux label, so confined services cannot use it. ${remedy}`,
       );
     }
   }
   return found;
+}
+
+/** Returns how to label a mounted file system, or null if it needs no label. */
+async function labellingOf(
+  path: string,
+  resources: readonly ResourceConfig[],
+  query: Query,
+): Promise<string | null> {
+  // The source of a bind mount must keep the labels of the path at which the service uses it.
+  const sources = resources.flatMap((it) => it.kind === "mount" && isBind(it) ? [it.device] : [])
+    .filter((source) => isWithin(source, path));
+  if (sources.includes(path)) return null;
+  const restore = shellLine("restorecon", "-R", ...sources.flatMap((it) => ["-e", it]), path);
+  // The policies define no label below /mnt/NAME and /media/NAME, where restorecon changes nothing.
+  const isDefined = (await query("restorecon", "-n", "-v", path)).startsWith("Would relabel");
+  if (isDefined) return `Run "${restore}" while it is mounted`;
+  if (sources.length > 0) return null;
+  const pattern = `${path.replace(/[.+*?^$|()[\]{}\\]/g, "\\$&")}(/.*)?`;
+  return "The policy defines none for that path. Choose a TYPE that the service may use, run " +
+    `"${shellLine("semanage", "fcontext", "-a", "-t", "TYPE", pattern)}" on each data node, and ` +
+    `then run "${restore}" while it is mounted`;
 }
 
 /** The agent has no profile. A service that has one may use only the paths that it lists. */
