@@ -8,12 +8,14 @@ import { errorMessage } from "../../base/errors.ts";
 import type { VmResource } from "../../config/types.ts";
 import { isRunning, type ProcessIdentity } from "../../os/process/process.ts";
 import { pause, withTimeout } from "../../os/process/timers.ts";
+import { BootRecord } from "../boot_record.ts";
 import type { Caveat } from "../caveat.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
 import { isWithin } from "../../os/disk/mount_table.ts";
 import { ExitWatch } from "../process/exit_watch.ts";
 import { boundedQuery } from "../process/bounded_query.ts";
 import { MissingPrerequisite } from "../process/prerequisite_watch.ts";
+import { fileNameOf } from "../process/output/file_name.ts";
 import { POLL_MS } from "../process/process_group.ts";
 import { AdoptedState } from "./adopted_state.ts";
 import { type Audit, auditGuest } from "./audit.ts";
@@ -58,6 +60,8 @@ export class VmKind implements ResourceKind {
   readonly #ask: () => Promise<string>;
   /** The process of the group's guest. Any other paused domain has stale memory, and is never resumed. */
   #own: ProcessIdentity | undefined;
+  /** The last value of `#own`, for a restarted agent, because libvirt may lose track of a guest. */
+  readonly #started: BootRecord<ProcessIdentity>;
   /** Since when every health check has found the guest paused, although it was resumed. */
   #stalledSince: number | null = null;
   /** Whether libvirt may still be creating the domain, which continues after `virsh` is killed. */
@@ -78,6 +82,8 @@ export class VmKind implements ResourceKind {
     this.#config = config;
     this.#context = context;
     this.#watch = new ExitWatch(this, config, context);
+    const path = context.runtimeDir && `${context.runtimeDir}/instances.${fileNameOf(config.id)}`;
+    this.#started = new BootRecord(path, context.log);
     const tend = () =>
       withTimeout(config.monitorTimeout, (limit) => this.#tend(limit)).catch(() => "");
     this.#ask = boundedQuery(tend, "", () => config.monitorTimeout / 4);
@@ -89,7 +95,8 @@ export class VmKind implements ResourceKind {
   inherit(isInterrupted = false): void {
     this.#isInherited = true;
     this.#isInterrupted = this.#isCreating = isInterrupted;
-    if (!isInterrupted) this.#own = qemuOf(this.#config.name);
+    if (!isInterrupted) this.#own = this.#qemu;
+    if (this.#own !== undefined) this.#started.set(this.#own);
   }
 
   async preflight(before: Earlier, signal: AbortSignal): Promise<void> {
@@ -159,6 +166,10 @@ export class VmKind implements ResourceKind {
     const qemu = this.#qemu;
     if (qemu !== undefined && !forced) await this.#shutDown(qemu, signal);
     if (qemu !== undefined || this.#isCreating) await destroy(name, qemu);
+    // The name may have been given to a second process.
+    const second = this.#qemu;
+    if (second !== undefined) await destroy(name, second);
+    this.#started.set(null);
     await this.#firmware.end(forced);
     this.#isCreating =
       this.#needsReset =
@@ -200,7 +211,7 @@ export class VmKind implements ResourceKind {
   }
 
   leftover(): Promise<Health> {
-    return Promise.resolve({ state: qemuOf(this.#config.name) ? "running" : "stopped" });
+    return Promise.resolve({ state: this.#qemu ? "running" : "stopped" });
   }
 
   async stray(): Promise<Health> {
@@ -212,7 +223,8 @@ export class VmKind implements ResourceKind {
   }
 
   get #qemu(): ProcessIdentity | undefined {
-    return this.#guest ?? qemuOf(this.#config.name);
+    const started = this.#started.value;
+    return this.#guest ?? (started && isRunning(started) ? started : qemuOf(this.#config.name));
   }
 
   async #updateAudit(signal: AbortSignal): Promise<string | undefined> {
@@ -255,6 +267,7 @@ export class VmKind implements ResourceKind {
 
   #enclose(qemu: ProcessIdentity): void {
     this.#own = qemu;
+    this.#started.set(qemu);
     this.#context.guard?.enclosure()?.started(qemu.pid);
   }
 

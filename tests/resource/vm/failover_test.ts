@@ -1,6 +1,7 @@
 /** A virtual machine on an ordinary volume, with real agents, libvirt and QEMU. */
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
+import { identityOf, isRunning } from "../../../src/os/process/process.ts";
 import { long } from "../../long.ts";
 import { testUnless, whyNot } from "../../needs.ts";
 import { untilAdoptable } from "../../e2e/adoptable.ts";
@@ -69,6 +70,29 @@ e2eTest(
       assert.equal(await hosts.qemu(beta), undefined);
       await hosts.assertRuns(alpha, 4);
       hosts.assertRecords(alpha);
+    }),
+);
+
+long(e2eTest)(
+  "a guest whose pid file is lost is adopted, and is stopped before another node starts it",
+  NEEDS,
+  () =>
+    withCluster({}, async (cluster) => {
+      const [{ alpha, beta }, hosts] = [cluster, new Hosts(cluster)];
+      cluster.reconfigure([`deadtime = "${DEADTIME}ms"`, 'deadtime = "10s"']);
+      await hosts.prepare('monitor_interval = "1s"');
+      await cluster.start();
+      await hosts.assertRuns(alpha, 1);
+      const qemu = identityOf((await hosts.qemu(alpha))!)!;
+      await hosts.shell(alpha, "rm /run/libvirt/qemu/guest.pid");
+      await must(alpha.command("restart", "--disconnect"));
+      await cluster.waitForOwner(alpha);
+      await cluster.waitInSync(alpha);
+      assert.ok(isRunning(qemu));
+      assert.doesNotMatch(alpha.log, /powered off or crashed/);
+      await must(alpha.command("move", "web"));
+      assert.ok(!isRunning(qemu));
+      await hosts.assertRuns(beta, 2);
     }),
 );
 
