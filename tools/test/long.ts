@@ -30,10 +30,14 @@ export const ONLY_LONG: Readonly<Record<string, string>> = {
     "It waits for the timeouts of systemd. tests/snapshot/layer_test.ts shows that no write is lost.",
   "tests/e2e/services/sentinel_test.ts":
     "tests/e2e/services/patroni_test.ts follows the primary of a database.",
+  "tests/e2e/network/imported_routes_test.ts":
+    "tests/resource/ip_test.ts runs these routes in a kernel, and tests/import writes them.",
   "tests/e2e/network/slow_network_test.ts":
     "Each test waits for three trials. tests/dataplane/path_judge_test.ts simulates them.",
   "tests/services/installers_test.ts":
     "It installs dnf and zypper. tests/admin/apply/preparation_plan_test.ts reads their output.",
+  "tests/services/manual_test.ts":
+    "It follows some thirty procedures. tests/docs/procedures_test.ts checks that it fits the pages.",
   "tests/services/packaged_test.ts":
     "It installs Debian's services. tests/admin/discovery/add_test.ts adds services of its own.",
 };

@@ -2,7 +2,8 @@
 import type { Operations } from "../memory/operations.ts";
 import type { ReplicationAddress } from "../../config/types.ts";
 import type { Engine } from "../../os/io/engine.ts";
-import { encodeInetSockaddr, tcpSocket, type TcpTuning } from "../../os/net/sockets.ts";
+import { encodeInetSockaddr, type TcpTuning } from "../../os/net/sockets.ts";
+import type { OpenSocket } from "./outgoing_socket.ts";
 
 /**
  * A probe is cancelled after this many milliseconds, because a new one reacts faster than the
@@ -14,11 +15,16 @@ const TIMEOUT_MS = 1000;
 export class PathProbe {
   readonly #engine: Engine;
   readonly #operations: Operations;
+  readonly #open: OpenSocket;
   readonly #sockets = new Set<number>();
   #answered: (address: ReplicationAddress) => void = () => {};
   #since = 0;
 
-  constructor({ engine, operations }: { engine: Engine; operations: Operations }) {
+  constructor(
+    { engine, operations }: { engine: Engine; operations: Operations },
+    open: OpenSocket,
+  ) {
+    this.#open = open;
     this.#engine = engine;
     this.#operations = operations;
   }
@@ -56,7 +62,7 @@ export class PathProbe {
     let sockaddr: Uint8Array;
     try {
       sockaddr = encodeInetSockaddr(address.host, address.port);
-      socket = tcpSocket(sockaddr, tuning);
+      socket = this.#open(address.host, sockaddr, tuning);
     } catch {
       // An address for which no socket can be created counts as unreachable.
       return;

@@ -4,7 +4,7 @@ import { MAX_NODES, type ReplicationAddress } from "../../config/types.ts";
 import type { Engine } from "../../os/io/engine.ts";
 import { ERRNO, errnoText } from "../../os/errno.ts";
 import { Slab } from "../../os/memory.ts";
-import { encodeInetSockaddr, localEndpoint, tcpSocket, tuneTcp } from "../../os/net/sockets.ts";
+import { encodeInetSockaddr, localEndpoint, tuneTcp } from "../../os/net/sockets.ts";
 import type { DegradedPath } from "../../protocol/slow_parts.ts";
 import type { VolumeReport } from "../../volume/types.ts";
 import { type LinkKeys, type LinkNames, TRIAL_PREFIX } from "../../wire/link_auth.ts";
@@ -14,6 +14,7 @@ import type { PeerAddress } from "../control/messages.ts";
 import type { BufferPool } from "../memory/buffers.ts";
 import type { Completion, Operations } from "../memory/operations.ts";
 import type { ReplicationEvents } from "./link_events.ts";
+import { type OpenSocket, socketsFrom } from "./outgoing_socket.ts";
 import { PathProbe } from "./path_probe.ts";
 import { TRIAL_MS } from "./path_quality.ts";
 import { answerTrial, PathTrial } from "./path_trial.ts";
@@ -65,6 +66,7 @@ export class Replication implements Completion, ReplicationHost, PathHost {
   readonly #listeners: number[];
   /** For each listener, whether an accept is outstanding. */
   readonly #accepting: boolean[];
+  readonly #open: OpenSocket;
   #now: number;
 
   constructor(
@@ -90,7 +92,8 @@ export class Replication implements Completion, ReplicationHost, PathHost {
     this.#settings = settings;
     this.#events = plane;
     this.#now = now;
-    this.#peers = settings.peers.map((peer) => createPeer(peer, new PathProbe(plane), now));
+    const open = this.#open = socketsFrom(settings.listeners);
+    this.#peers = settings.peers.map((peer) => createPeer(peer, new PathProbe(plane, open), now));
     this.#listeners = [...settings.listeners];
     this.#accepting = this.#listeners.map(() => false);
   }
@@ -431,7 +434,7 @@ export class Replication implements Completion, ReplicationHost, PathHost {
     const sockaddr = encodeInetSockaddr(address.host, address.port);
     const { hasMismatch } = this.#peers[peer]!.mtuProbes.get(address)!;
     const short = hasMismatch && { segment: SHORT_SEGMENT };
-    const socket = tcpSocket(sockaddr, { ...this.tuning, ...short });
+    const socket = this.#open(address.host, sockaddr, { ...this.tuning, ...short });
     const link = this.#make(this.#links.indexOf(null), socket, peer, timeout);
     link.connect(sockaddr);
     return link;

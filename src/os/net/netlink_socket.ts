@@ -216,13 +216,29 @@ export function queryInBackground(
   attributes: readonly Attribute[],
   what: string,
 ): Promise<Uint8Array<ArrayBuffer>> {
-  return withAnswer(protocol, type, 0, fixed, attributes, what, (fd, sequence) => {
-    const [answer] = receive(fd, sequence, what);
-    if (answer === undefined) throw new Error(`netlink ${what}: no answer`);
-    if (answer.type !== NLMSG.ERROR) return answer.body;
-    const { errno, text } = decodeAcknowledgement(answer);
-    throw failure(what, errno, text);
+  return withAnswer(protocol, type, 0, fixed, attributes, what, reply);
+}
+
+/** Sends an rtnetlink query and returns the body of its single reply. Throws an OsError. */
+export function query(
+  type: number,
+  fixed: Uint8Array,
+  attributes: readonly Attribute[],
+  what: string,
+): Uint8Array<ArrayBuffer> {
+  return withSocket(NETLINK.ROUTE, what, (fd) => {
+    const sequence = ++lastSequence;
+    send(fd, encodeMessage(type, NLM_F.REQUEST, sequence, fixed, attributes), what);
+    return reply(fd, sequence, what);
   });
+}
+
+function reply(fd: number, sequence: number, what: string): Uint8Array<ArrayBuffer> {
+  const [answer] = receive(fd, sequence, what);
+  if (answer === undefined) throw new Error(`netlink ${what}: no answer`);
+  if (answer.type !== NLMSG.ERROR) return answer.body;
+  const { errno, text } = decodeAcknowledgement(answer);
+  throw failure(what, errno, text);
 }
 
 /** Opens a socket that receives these multicast groups of a protocol. Throws an OsError. */

@@ -7,12 +7,14 @@
 import { formatIp, ipBytes, metricOf } from "../../base/ip.ts";
 import { ERRNO } from "../errno.ts";
 import { type Attribute, decodeAttributes, encodeMessage, NLM_F, u32 } from "./netlink_message.ts";
-import { failure, NETLINK, queryInBackground, request } from "./netlink_socket.ts";
+import { failure, NETLINK, query, queryInBackground, request } from "./netlink_socket.ts";
 
 const AF = { INET: 2, INET6: 10 } as const;
 const RTM = { NEWROUTE: 24, DELROUTE: 25, GETROUTE: 26 } as const;
 const RTA = { DST: 1, SRC: 2, OIF: 4, GATEWAY: 5, PRIORITY: 6, PREFSRC: 7, TABLE: 15 } as const;
 const SCOPE = { UNIVERSE: 0, UNASSIGNED: 1, LINK: 253, ANY: 255 } as const;
+/** Asks for the matching entry of the table, instead of the result of the lookup. */
+const RTM_F_FIB_MATCH = 0x2000;
 const UNICAST = 1;
 const MAIN_TABLE = 254;
 /** Unassigned routing protocols. A deletion matches only routes that have its protocol. */
@@ -76,6 +78,17 @@ export async function gatewayTo(address: string, source: string | null): Promise
   const route = await queryInBackground(NETLINK.ROUTE, RTM.GETROUTE, header, attributes, what);
   const gateway = decodeAttributes(route, header.length).get(RTA.GATEWAY);
   return gateway === undefined ? null : formatIp(gateway);
+}
+
+/** Whether a route of {@link addRoute} sets the source of connections to an address. Throws an OsError. */
+export function hasGroupSource(address: string): boolean {
+  const ip = ipBytes(address);
+  const header = new Uint8Array(12);
+  header.set([ip.length === 4 ? AF.INET : AF.INET6, 8 * ip.length]);
+  header.set(u32(RTM_F_FIB_MATCH), 8);
+  const route = query(RTM.GETROUTE, header, [[RTA.DST, ip]], `find the route to ${address}`);
+  return Object.values<number>(PROTOCOL).includes(route[5]!) &&
+    decodeAttributes(route, header.length).has(RTA.PREFSRC);
 }
 
 /** The message that removes a route, for another process to send. */

@@ -175,6 +175,12 @@ export function tcpSocket(sockaddr: Uint8Array, tuning: TcpTuning = {}): number 
   return withSocket(sockaddr[0]!, "tcp", (fd) => tuneTcp(fd, tuning));
 }
 
+/** Sets the source address of an unconnected socket. Throws an OsError. */
+export function bindSource(fd: number, host: string): void {
+  const sockaddr = encodeInetSockaddr(host, 0);
+  check(libc.bind(fd, sockaddr, sockaddr.length), "bind", host);
+}
+
 /** An unconnected unix stream socket. */
 export function unixSocket(): number {
   return withSocket(AF_UNIX, "unix", () => {});

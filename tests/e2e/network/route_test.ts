@@ -1,6 +1,7 @@
 /** Routes and virtual MAC addresses go with the lease, whatever happens to the agent. */
 import assert from "node:assert/strict";
-import { type Cluster, DEADTIME, withCluster } from "../cluster.ts";
+import { long } from "../../long.ts";
+import { type Cluster, DEADTIME, VIRTUAL_ADDRESS, withCluster } from "../cluster.ts";
 import { e2eTest, must, run } from "../network.ts";
 import type { Node } from "../node.ts";
 
@@ -94,3 +95,26 @@ e2eTest(
       assert.equal((await arp(beta)).trim(), "0 1");
     }),
 );
+
+// Breaks when a replication link uses the virtual address, and therefore ends with that address.
+long(e2eTest)("replication keeps the node's own address as its source", ["ss"], () => {
+  const keys = `destination = "10.88.0.0/24", interface = "eth0", source = "${VIRTUAL_ADDRESS}"`;
+  return withCluster({ resources: [`{ kind = "route", ${keys} }`] }, async (cluster) => {
+    const { alpha, beta, network } = cluster;
+    cluster.reconfigure(
+      ['"10.88.1.1:6941"', '["10.88.1.1:6941", "10.88.0.1:6941"]'],
+      ["10.88.1.2:6941", "10.88.0.2:6941"],
+    );
+    await cluster.start();
+    // The first link was opened before the route was added.
+    await beta.stop();
+    beta.start();
+    await cluster.waitInSync(alpha);
+    const links = await must(
+      network.on("alpha", "ss -Htn state established dport 6941".split(" ")),
+    );
+    assert.match(links, /^(.* 10\.88\.0\.1:.*\n)+$/);
+    await must(alpha.command("move", "web", "beta"));
+    await cluster.waitInSync(beta);
+  });
+});
