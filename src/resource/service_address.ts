@@ -152,10 +152,13 @@ function isBeforeOwn(
  * Removes the address from its interface without affecting other addresses. Throws an OsError on
  * failure.
  */
-export function removeVirtualIp({ address, prefix, on }: KeptAddress, lifetime: number): void {
+export function removeVirtualIp(kept: KeptAddress, lifetime: number, record?: AddressRecord): void {
+  const { address, prefix, on, zone } = kept;
   const isOurs = (entry: InterfaceAddress) =>
     entry.interfaceIndex === on.index && wasAddedByAgent(entry, lifetime);
-  if (!on.loopback || listAddresses(address).some(isOurs)) remove(on, address, prefix);
+  if (on.loopback && !listAddresses(address).some(isOurs)) return;
+  // The address may have moved to a new interface, such as a bridge or one with the old name.
+  if (!remove(on, address, prefix)) sweepAddress(address, lifetime, record, zone);
 }
 
 function remove(on: NetworkInterface, address: string, prefix: number): boolean {

@@ -92,6 +92,7 @@ for (
     "the routes of two groups are deleted separately, and the node's own routes stay",
     "a route makes an address the source, also after each removal of that address",
     "a stop removes a route whose interface name now means another interface",
+    "a stop removes an address from the interface that has replaced its own",
     "a route is restored only under a lease, and fails without its interface",
     "a route does not fail while its source address is being restored",
     "in a container, an address has a lifetime that ends before its lease",

@@ -7,7 +7,7 @@ import { deleteAddress, interfaceByName, listAddresses } from "../../src/os/net/
 import type { RouteResource } from "../../src/config/resource_types.ts";
 import { decodeAttributes } from "../../src/os/net/netlink_message.ts";
 import { NETLINK, request } from "../../src/os/net/netlink_socket.ts";
-import { addRoute, deleteRoute, routeDeletion } from "../../src/os/net/routes.ts";
+import { addRoute, deleteRoute, hasGroupSource, routeDeletion } from "../../src/os/net/routes.ts";
 import { PacketSocket } from "../../src/os/net/packet.ts";
 import type { ResourceContext } from "../../src/resource/kind.ts";
 import { nextAnnouncement } from "../../src/resource/kinds/address_keeper.ts";
@@ -16,6 +16,7 @@ import { sweepLeftovers } from "../../src/resource/sweep.ts";
 import { deletionsEnded } from "../../src/resource/virtual_mac.ts";
 import { configOf, edited } from "../config/sample.ts";
 import { eventually, never, testContext } from "./fixtures.ts";
+import { record } from "./ip_network.ts";
 import { run } from "./other_machine.ts";
 import { standStill } from "../os/stand_still.ts";
 import { addressPresent } from "../../src/resource/service_address.ts";
@@ -114,6 +115,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
       const assertSource = async (host: number) => {
         for (const peer of [`${net}9`, isIpv6 ? "fd01::1" : "10.1.1.1"]) {
           assert.match(await run(`ip route get ${peer}`), new RegExp(`src ${net}${host} `));
+          assert.equal(hasGroupSource(peer), host === 5);
         }
       };
       await assertSource(5);
@@ -127,6 +129,22 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
       await assertSource(5);
       for (const each of all.toReversed()) await each.stop(never(), false);
       assert.equal(await allRoutes(), own);
+    }
+  },
+
+  async "a stop removes an address from the interface that has replaced its own"() {
+    for (const [address, prefix] of [["10.6.0.5", 24], ["fd06::5", 64]] as const) {
+      const create = () => run("ip link add lan up type veth peer name other");
+      await create();
+      const line = `{ kind = "ip", address = "${address}/${prefix}", interface = "lan" }`;
+      const kind = await started(line, { addresses: record() });
+      await run("ip link delete lan");
+      await create();
+      await run(`ip address add ${address}/${prefix} dev lan`);
+      assert.equal((await kind.monitor(never())).state, "failed");
+      await kind.stop(never(), false);
+      assert.deepEqual(listAddresses(address), []);
+      await run("ip link delete lan");
     }
   },
 

@@ -142,7 +142,7 @@ export class AddressKeeper {
   drop(): void {
     this.#clearTimers();
     this.#attemptedAt = null;
-    removeVirtualIp(this.#kept, this.#lifetime);
+    removeVirtualIp(this.#kept, this.#lifetime, this.#record);
     this.#kept.link?.lower();
   }
 
