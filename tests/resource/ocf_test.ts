@@ -43,6 +43,34 @@ function withAgent(name: string, text: string, body: (dir: string) => Promise<vo
 
 const THING = { provider: "test" } as const;
 
+withAgent(
+  "a vanished resource agent confirms no stop, and a stop keeps the defaults of its start",
+  `case $1 in
+meta-data) [ ! -e $dir/mute ] && echo '<parameter name="file" required="1"><content default="up"/>' ;;
+start) touch $dir/$OCF_RESKEY_file ;;
+stop) rm -f $dir/\${OCF_RESKEY_file:-other} ;;
+monitor) [ -e $dir/\${OCF_RESKEY_file:-other} ] || exit 7 ;;
+esac`,
+  async (dir) => {
+    const path = `${dir}/resource.d/test/Thing`;
+    const create = () => new OcfKind(config("Thing", THING), testContext({ runtimeDir: dir }));
+    const starter = create();
+    await starter.start(never());
+    const adopter = create();
+    adopter.inherit();
+    await adopter.start(never());
+    Deno.renameSync(path, `${dir}/away`);
+    assert.equal((await create().leftover(never())).state, "failed");
+    for (const kind of [starter, adopter]) {
+      for (const forced of [false, true]) await assert.rejects(kind.stop(never(), forced));
+    }
+    Deno.copyFileSync(`${dir}/away`, path);
+    Deno.writeTextFileSync(`${dir}/mute`, "");
+    await adopter.stop(never(), false);
+    assert.throws(() => Deno.statSync(`${dir}/up`), Deno.errors.NotFound);
+  },
+);
+
 /** Registers a test that requires the Debian package resource-agents. */
 function packageTest(name: string, body: (dir: string) => Promise<void>): void {
   let there = false;

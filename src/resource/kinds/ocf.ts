@@ -1,6 +1,7 @@
 /** The `ocf` resource: a resource agent of the Open Cluster Framework, version 1.1. */
 
 import { dirname } from "node:path";
+import { errorMessage } from "../../base/errors.ts";
 import { times } from "../../config/groups/resource_context.ts";
 import type { OcfResource } from "../../config/types.ts";
 import { withTimeout } from "../../os/process/timers.ts";
@@ -11,12 +12,14 @@ import {
   agentEnvironment,
   type AgentMetadata,
   agentPath,
+  NoMetadata,
   readMetadata,
   requiredDefaults,
   whyPromotable,
 } from "./ocf_metadata.ts";
 import { type Outcome, outcomeOf, type ScriptAction } from "./script.ts";
 import { type Earlier, mayAppear, mayBringAnything } from "../preflight.ts";
+import { isAbsence } from "../process/program.ts";
 import { checkInstalled, checkPrograms, isSystemFolder } from "../process/program_needs.ts";
 import { availableValues, checkValueFiles, skippedCheck } from "../value_files.ts";
 
@@ -77,6 +80,8 @@ export class OcfKind extends ProbingScriptKind {
    * logged only once.
    */
   #lastCode = 0;
+  /** The latest answer, so that a stop gets the same default parameters as its start. */
+  #metadata = NO_METADATA;
 
   constructor(config: OcfResource, context: ResourceContext) {
     super(config, context);
@@ -128,7 +133,9 @@ export class OcfKind extends ProbingScriptKind {
     // This is no refusal that shows that nothing has been started.
     if (unknown !== null) return { why: `${text}; ${unknown}`, refused: false };
     const isVague = action === "start" && code !== 0 && !HARD.includes(code);
-    const invalid = isVague ? await this.whyInvalid(signal).catch(() => null) : null;
+    const invalid = isVague
+      ? await this.whyInvalid(signal).catch((error) => this.#report("validate-all", error, signal))
+      : null;
     const outcome = outcomeOf(code, invalid === null ? text : `${text}; ${invalid}`);
     return { ...outcome, isHard: HARD.includes(code) };
   }
@@ -155,15 +162,35 @@ export class OcfKind extends ProbingScriptKind {
   }
 
   async #whyRefused(signal: AbortSignal): Promise<string | null> {
-    return whyPromotable(this.#config, await this.#describe(signal));
+    await this.#readMetadata(signal);
+    return whyPromotable(this.#config, this.#metadata);
+  }
+
+  /** Never rejects, because a stop and a health check must run without new metadata too. */
+  async #describe(signal: AbortSignal): Promise<AgentMetadata> {
+    await this.#readMetadata(signal).catch((error) => this.#report("meta-data", error, signal));
+    return this.#metadata;
   }
 
   /**
-   * Returns empty metadata on failure, so that the resource agent still runs. `bascule check`
-   * reports the problem.
+   * A resource agent without metadata still runs, and `bascule check` reports it. The next action
+   * reports a missing agent.
    */
-  async #describe(signal: AbortSignal): Promise<AgentMetadata> {
-    return await readMetadata(this.#config, signal).catch(() => NO_METADATA);
+  async #readMetadata(signal: AbortSignal): Promise<void> {
+    try {
+      this.#metadata = await readMetadata(this.#config, signal);
+    } catch (error) {
+      if (!(error instanceof NoMetadata) && !isAbsence(error)) throw error;
+    }
+  }
+
+  /** Logs the failure of an action that only informs, unless it was aborted. */
+  #report(action: string, error: unknown, signal: AbortSignal): null {
+    const text = `${this.#config.id}: the action ${action} could not be run: ${
+      errorMessage(error)
+    }`;
+    if (!signal.aborted) this.context.log("warning", text);
+    return null;
   }
 
   /**

@@ -55,12 +55,16 @@ export interface AgentMetadata {
   readonly timeouts: Readonly<Record<string, number>>;
 }
 
+/** The resource agent has run, but its action `meta-data` has failed. */
+export class NoMetadata extends Error {}
+
 /** Asks the agent of a resource, and again after each upgrade. Rejects if it does not answer. */
 export async function readMetadata(
   config: OcfResource,
   signal: AbortSignal,
 ): Promise<AgentMetadata> {
   const path = agentPath(config);
+  // The attempt to run the agent reports why its file cannot be examined.
   const stamp = await Deno.stat(path).then(stampOfInfo, () => "");
   const known = cache.get(path);
   const xml = known?.stamp === stamp ? known.xml : await askForMetadata(config, signal);
@@ -79,7 +83,7 @@ async function askForMetadata(config: OcfResource, signal: AbortSignal): Promise
       if (from === "stdout") lines.push(line);
     },
   }, signal);
-  if (code !== 0) throw new Error(text);
+  if (code !== 0) throw new NoMetadata(text);
   return lines.join("\n");
 }
 
