@@ -152,7 +152,7 @@ await deviceTest(
     await site.agent().start(never());
     await must(["umount", loop.path]);
     // Other tests would take a detached loop device, so the record is made older instead.
-    const [file] = (await must(["find", site.runtimeDir, "-name", "mounted.*"])).split("\n");
+    const [file] = (await must(["find", site.runtimeDir, "-name", "disk.*"])).split("\n");
     const record = JSON.parse(await Deno.readTextFile(file!));
     record.started.generation = "earlier";
     await Deno.writeTextFile(file!, JSON.stringify(record));

@@ -52,7 +52,7 @@ export class MountDevice {
   constructor(config: MountResource, context: ResourceContext) {
     this.#config = config;
     this.#context = context;
-    const path = context.runtimeDir && `${context.runtimeDir}/mounted.${fileNameOf(config.path)}`;
+    const path = context.runtimeDir && `${context.runtimeDir}/disk.${fileNameOf(config.path)}`;
     this.#record = new BootRecord(path, context.log);
   }
 
