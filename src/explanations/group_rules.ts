@@ -326,9 +326,9 @@ export const RESOURCE_RULES = {
     "If the resource only needs more time to stop, increase its `stop_timeout`.",
   ),
   "stop-unclean": actNow(
-    "A resource survived a forced stop and may still be running. The group is banned from the " +
-      "node.",
-    "Stop the resource manually, then run `bascule cleanup GROUP`.",
+    "A resource survived a forced stop and may still be running, or writes for a shared disk may " +
+      "still be queued. The group is banned from the node.",
+    "Stop the resource manually or repair the disk, then run `bascule cleanup GROUP`.",
   ),
   "suspend-failed": actNow(
     "A virtual IP address could not be removed from its interface after the lease was lost.",
