@@ -161,13 +161,15 @@ async function stopRunning(resources: readonly Member[]): Promise<Swept> {
     if (state === "stopped") continue;
     const stop = (forced: boolean) => limited(stopTimeout, (signal) => kind.stop(signal, forced));
     try {
-      await stop(false).catch(() => stop(true));
-      removed.push(
-        state === "running"
-          ? `stopped ${id}, which was already running (started manually, at boot or by the ` +
-            "previous agent process)"
-          : `stopped ${id} because it may have been partly running: ${reason}`,
+      const forced = await stop(false).then(
+        () => "",
+        (error) => stop(true).then(() => `. The stop had to be forced: ${errorMessage(error)}`),
       );
+      const text = state === "running"
+        ? `stopped ${id}, which was already running (started manually, at boot or by the ` +
+          "previous agent process)"
+        : `stopped ${id} because it may have been partly running: ${reason}`;
+      removed.push(text + forced);
     } catch (error) {
       failed.push(`${id}: ${errorMessage(error)}`);
     }

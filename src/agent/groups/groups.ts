@@ -420,7 +420,7 @@ export class Groups {
         this.#ledger.update(managed);
         // A start that a crash interrupts leaves resources behind too.
         const isListed = (epoch > 0 || !isStopped(runner)) &&
-          list.write(resources, configured(), changing?.standings);
+          list.write(resources, configured(), changing?.standings, context.log);
         guard?.setAdoptableEpoch(isListed ? changing?.epoch ?? epoch : 0, epoch > 0);
       },
     });

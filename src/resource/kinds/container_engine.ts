@@ -1,5 +1,6 @@
 /** Controls Podman or Docker through the commands that both support. */
 
+import { hasErrorCode } from "../../base/errors.ts";
 import type { ContainerResource } from "../../config/types.ts";
 import { type ChildOptions, type CommandResult, runCommand } from "../process/child.ts";
 import { findProgram } from "../process/program.ts";
@@ -187,7 +188,8 @@ export function localPid({ id, pid }: Pick<ContainerState, "id" | "pid">): numbe
     if (read(`${pid}/cgroup`).includes(id)) return pid;
     const parent = /^PPid:\s*(\d+)/m.exec(read(`${pid}/status`))?.[1];
     return read(`${parent}/cmdline`).includes(id) ? pid : 0;
-  } catch {
+  } catch (error) {
+    if (!hasErrorCode(error, "ENOENT", "ESRCH", "EACCES", "EPERM")) throw error;
     return 0;
   }
 }

@@ -156,6 +156,7 @@ export abstract class ScriptKind implements ResourceKind {
     try {
       return [this.command("start"), this.command("stop")];
     } catch {
+      // The script is missing, which its stop has reported.
       return [];
     }
   }

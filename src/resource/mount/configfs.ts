@@ -1,4 +1,5 @@
 /** Access to configfs, through which the lock managers of the kernel are configured. */
+import { ignoreMissing } from "../../os/best_effort.ts";
 import { mountTable } from "../../os/disk/mount_table.ts";
 import { runCommand } from "../process/child.ts";
 
@@ -34,6 +35,6 @@ export function read(path: string): Promise<string> {
 
 /** Returns the names of the folders in a folder, which need not exist. */
 export async function foldersIn(path: string): Promise<string[]> {
-  const entries = await Array.fromAsync(Deno.readDir(path)).catch(() => []);
+  const entries = await Array.fromAsync(Deno.readDir(path)).catch(ignoreMissing) ?? [];
   return entries.filter(({ isDirectory }) => isDirectory).map(({ name }) => name);
 }

@@ -80,7 +80,7 @@ export class HiddenFiles {
     if (this.#hasBegun) return;
     this.#hasBegun = true;
     void this.#inTurn(async () => {
-      if (await Deno.stat(this.#sizes).catch(() => null)) return;
+      if (await Deno.stat(this.#sizes).catch(ignoreMissing)) return;
       if ((await mountTable()).some(({ path }) => path === this.#path)) return;
       const { sizes, changed } = await this.#list(() => {});
       for (const { path } of changed) sizes.delete(path);
@@ -124,7 +124,7 @@ export class HiddenFiles {
     const intake = (await transportOf(DEFAULT_SENDMAIL, signal).catch(() => null))?.intake;
     if (intake && data.some(({ path }) => isWithin(`${this.#path}/${path}`, intake))) {
       this.#intake = intake;
-      await Deno.writeTextFile(this.#mailRecord, intake).catch(() => {});
+      await Deno.writeTextFile(this.#mailRecord, intake).catch((error) => this.#warn(error));
     }
     return `hides ${count(files, "new or changed file")}${files > 1 ? ", such as" : ":"} ${
       quote((data[0] ?? changed[0]!).path)
@@ -146,17 +146,22 @@ export class HiddenFiles {
   }
 
   async #load(): Promise<void> {
-    this.#intake = await Deno.readTextFile(this.#mailRecord).catch(() => "") || null;
-    this.#report = await Deno.readTextFile(this.#record).catch(() => "") || null;
+    const read = (path: string) =>
+      Deno.readTextFile(path).catch(ignoreMissing).catch((error) => this.#warn(error));
+    this.#intake = await read(this.#mailRecord) || null;
+    this.#report = await read(this.#record) || null;
   }
 
   #inTurn(work: () => Promise<unknown>): Promise<unknown> {
     return this.#work = (this.#work ?? this.#load()).then(work).catch((error) => {
       // `begin` creates the stamp only once.
-      if (hasErrorCode(error, "EEXIST")) return;
-      const why = errorMessage(error);
-      this.#context.log("warning", `cannot record the local files in ${this.#path}: ${why}`);
+      if (!hasErrorCode(error, "EEXIST")) this.#warn(error);
     });
+  }
+
+  #warn(error: unknown): undefined {
+    const why = errorMessage(error);
+    this.#context.log("warning", `cannot record the local files in ${this.#path}: ${why}`);
   }
 }
 

@@ -1,4 +1,5 @@
 /** The flushes that a mount's stop must await, because they keep it busy and no signal interrupts them. */
+import { errorMessage } from "../../base/errors.ts";
 import type { MountResource } from "../../config/types.ts";
 import { afterRunning } from "../../os/process/running_time.ts";
 import { whenAborted } from "../../os/process/timers.ts";
@@ -28,7 +29,8 @@ export class MountFlushes {
     const environment = childEnvironment(this.#context, id);
     const sync = { command: ["sync", "-f", path], environment, onLine: () => {} };
     await (this.#command ??= Child.spawn(sync)
-      .then((child) => child.exited.then(() => child.outputEnded()), () => {})
+      .then((child) => child.exited.then(() => child.outputEnded()))
+      .catch((error) => this.#context.log("warning", `${id}: cannot flush: ${errorMessage(error)}`))
       .finally(() => this.#command = null));
   }
 

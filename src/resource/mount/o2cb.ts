@@ -5,7 +5,7 @@
 import { hasErrorCode } from "../../base/errors.ts";
 import { HIGHEST_NODE_NUMBER, O2CB_INTERVAL, type O2cbConfig } from "../../config/lock_types.ts";
 import { MissingPrerequisite } from "../process/prerequisite_watch.ts";
-import { locateProgram } from "../process/program.ts";
+import { isLookupFailure, locateProgram } from "../process/program.ts";
 import { CONFIGFS, foldersIn, mountOnce, PATH, read, run } from "./configfs.ts";
 
 const NAME = "bascule";
@@ -41,7 +41,8 @@ export function attributesOf(
 
 /** Rejects if this machine lacks the software for OCFS2, or uses it for another cluster. */
 export async function checkO2cb(signal: AbortSignal): Promise<void> {
-  await locateProgram("mount.ocfs2", PATH).catch(() => {
+  await locateProgram("mount.ocfs2", PATH).catch((error) => {
+    if (!isLookupFailure(error)) throw error;
     throw new MissingPrerequisite("cannot find mount.ocfs2. Install ocfs2-tools");
   });
   if (!await isLoaded()) {

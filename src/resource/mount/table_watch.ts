@@ -38,6 +38,7 @@ export function sameAs(mount: Mount | undefined): (other: Mount | undefined) => 
 export function watchMount(mount: Mount, changed: Watch["changed"]): () => void {
   if (following === undefined) {
     const own = following = new AbortController();
+    // The health checks still notice a change that this misses, and the next start watches again.
     followMountChanges(() => compare(own.signal).catch(() => {}), own.signal).catch(() => {
       if (following === own) following = undefined;
     });

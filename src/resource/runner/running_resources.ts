@@ -3,6 +3,8 @@
  * configuration file that lists different ones.
  */
 import { existsSync } from "node:fs";
+import { errorMessage } from "../../base/errors.ts";
+import type { ResourceLog } from "../kind.ts";
 import { firstChanged } from "../../config/changes/resource_changes.ts";
 import type { ResourceConfig } from "../../config/types.ts";
 import { tryRemove } from "../../os/best_effort.ts";
@@ -22,6 +24,7 @@ const ENDLESS = { endless: true };
 export class RunningResources {
   readonly #path: string;
   #written: Configured & { readonly standings: string | undefined } | null = null;
+  #hasWarned = false;
 
   constructor(runtimeDir: string, group: string, prefix = "resources") {
     this.#path = `${runtimeDir}/${prefix}.${group}`;
@@ -66,6 +69,7 @@ export class RunningResources {
     resources: readonly ResourceConfig[],
     now: Configured,
     standings?: readonly Standing[],
+    log?: ResourceLog,
   ): boolean {
     const [old, next] = [this.#written, { ...now, resources, standings: standings?.join() }];
     const isSame = old?.resources === resources && old.textHash === now.textHash;
@@ -77,9 +81,12 @@ export class RunningResources {
         (_, value) => value === Infinity ? ENDLESS : value,
       );
       replaceVolatileFile(this.#path, text, { mode: 0o600 });
-      this.#written = next;
+      [this.#written, this.#hasWarned] = [next, false];
       return true;
-    } catch {
+    } catch (error) {
+      const text = `cannot update ${this.#path}, so a restarted agent could not adopt the group`;
+      if (!this.#hasWarned) log?.("warning", `${text}: ${errorMessage(error)}`);
+      this.#hasWarned = true;
       return false;
     }
   }

@@ -1,7 +1,7 @@
 /** Checks in advance that this host has everything that libvirt needs to create a domain. */
 import type { XmlElement } from "@rgrove/parse-xml";
 import { type Earlier, mayAppear } from "../preflight.ts";
-import { locateProgram } from "../process/program.ts";
+import { isLookupFailure, locateProgram } from "../process/program.ts";
 import { virsh } from "./domain.ts";
 import { emulatedTpm } from "./firmware_paths.ts";
 import { attributesOf, select } from "./xml.ts";
@@ -18,7 +18,8 @@ export async function checkHostNeeds(domain: XmlElement, before: Earlier): Promi
     });
   }
   for (const program of emulatedTpm(domain) ? ["swtpm", "swtpm_setup"] : []) {
-    await locateProgram(program, `${DAEMON_PATH}:${Deno.env.get("PATH")}`).catch(() => {
+    await locateProgram(program, `${DAEMON_PATH}:${Deno.env.get("PATH")}`).catch((error) => {
+      if (!isLookupFailure(error)) throw error;
       throw new Error(`the guest's TPM needs ${program}. Install swtpm and swtpm-tools`);
     });
   }

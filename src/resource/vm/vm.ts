@@ -318,8 +318,9 @@ export class VmKind implements ResourceKind {
   /** Returns when the guest has powered off, or cannot react to the power button. */
   async #shutDown(qemu: ProcessIdentity, signal: AbortSignal): Promise<void> {
     const { name } = this.#config;
+    let refusal = "";
     for (let pressAt = 0; isRunning(qemu); await pause(POLL_MS, signal)) {
-      if (signal.aborted) throw new Error("the guest has not shut down");
+      if (signal.aborted) throw new Error(`the guest has not shut down${refusal}`);
       if (runningMs() < pressAt) continue;
       pressAt = runningMs() + SHUTDOWN_INTERVAL;
       // An inherited guest may have paused only because its export was gone for a moment.
@@ -334,7 +335,8 @@ export class VmKind implements ResourceKind {
       if (state.startsWith("pmsuspended")) {
         await virsh(["dompmwakeup", name], signal).catch(() => {});
       }
-      await virsh(["shutdown", name], signal).catch(() => {});
+      refusal = await virsh(["shutdown", name], signal)
+        .then(() => "", (error) => signal.aborted ? refusal : ` (${errorMessage(error)})`);
     }
   }
 }
