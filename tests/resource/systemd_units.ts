@@ -19,6 +19,13 @@ export async function systemctl(...args: string[]): Promise<void> {
   assert.equal(code, 0, `systemctl ${args.join(" ")}: ${new TextDecoder().decode(stderr)}`);
 }
 
+/** Runs a shell script that must succeed, and returns its output. */
+export async function shell(script: string): Promise<string> {
+  const { code, stdout, stderr } = await new Deno.Command("sh", { args: ["-ec", script] }).output();
+  assert.equal(code, 0, `${script}: ${new TextDecoder().decode(stderr)}`);
+  return new TextDecoder().decode(stdout).trim();
+}
+
 /**
  * Writes a service unit with these lines, and returns its resource. systemd loads new units without
  * a reload.

@@ -193,7 +193,9 @@ export class GroupGuard implements ResourceGuard {
   /** Runs `sweep`, and then kills whatever remains under the guards of previous agent processes. */
   async sweep<T>(sweep: () => Promise<T>): Promise<T> {
     const cells = this.#left.splice(0);
-    const swept = await sweepGuarded(this.#options.program, cells, sweep);
+    const warn = (text: string) =>
+      this.#options.note({ level: "warning", rule: "resource", text, known: {} });
+    const swept = await sweepGuarded(this.#options.program, cells, sweep, warn);
     for (const cell of cells) this.#reportAndRemove(cell);
     return swept;
   }

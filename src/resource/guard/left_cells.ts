@@ -68,6 +68,7 @@ export async function sweepGuarded<T>(
   program: string,
   cells: readonly Cell[],
   sweep: () => Promise<T>,
+  warn: (text: string) => void,
 ): Promise<T> {
   const guard = async (cell: Cell) => {
     if (cell.get("done") === 0) await new GuardProcess(program, cell, true).ended;
@@ -83,7 +84,7 @@ export async function sweepGuarded<T>(
   await Promise.all(cells.map(guard));
   // A container's scope stays blocked until its engine has confirmed the stop.
   const units = cells.flatMap((cell) => cell.entries("unit"));
-  uninstallDropIns(units.filter((unit) => !unit.endsWith(".scope")));
+  uninstallDropIns(units.filter((unit) => !unit.endsWith(".scope")), warn);
   return swept;
 }
 

@@ -5,6 +5,7 @@ import type { ProcessIdentity } from "../../os/process/process.ts";
 import type { Caveat } from "../caveat.ts";
 import { ExitWatch } from "../process/exit_watch.ts";
 import { ProbedStart } from "../process/probed_start.ts";
+import { isAbsence } from "../process/program.ts";
 import type { Health, ResourceContext, StopResult } from "../kind.ts";
 import { startWithAddress } from "../guard/script_address.ts";
 import { ManagedUnits } from "../systemd/managed_units.ts";
@@ -81,7 +82,13 @@ export abstract class ProbingScriptKind extends ScriptKind {
     // stop does not run the script for a service that has stopped.
     const isDone = unit !== undefined && await this.#units.stopForShutdown(unit, signal, !forced) &&
       !forced && (await super.leftover(signal)).state === "stopped";
-    const result = await this.#starts.stop(() => super.stop(signal, forced || isDone));
+    const result = await this.#starts.stop(() => super.stop(signal, forced || isDone))
+      .catch(async (error) => {
+        // The stop remains a failure, because the script may have had more to undo than its unit.
+        const isFinal = !signal.aborted && (forced || isAbsence(error));
+        if (isFinal) await this.#units.release(signal, forced);
+        throw error;
+      });
     await this.#release(signal, forced);
     if (this.address !== undefined) this.context.guard?.dropScriptAddress(this.address);
     return result;

@@ -1,5 +1,6 @@
 /** The `systemd` resource: a systemd unit. */
 
+import { errorMessage } from "../../base/errors.ts";
 import type { SystemdResource } from "../../config/types.ts";
 import type { ProcessIdentity } from "../../os/process/process.ts";
 import type { Caveat } from "../caveat.ts";
@@ -102,9 +103,9 @@ export class SystemdKind implements ResourceKind {
     if (!isDown(state) || Number(state.Job) > 0) return { state: "running" };
     // A part that has a drop-in was started for another resource.
     const parts = await showParts(state, signal);
-    return {
-      state: parts.every((part) => isDown(part) || hasDropIn(part.Id)) ? "stopped" : "running",
-    };
+    const runs = parts.some((part) => !isDown(part) && !hasDropIn(part.Id)) ||
+      await this.#units.hasRemains(signal);
+    return { state: runs ? "running" : "stopped" };
   }
 
   stray(signal: AbortSignal): Promise<Health> {
@@ -151,7 +152,10 @@ export class SystemdKind implements ResourceKind {
       });
       return code === 0 ? null : text;
     } catch (error) {
-      if (signal.aborted) await cancelJob(unit);
+      if (!signal.aborted) throw error;
+      await cancelJob(unit).catch((cause) =>
+        this.#context.log("warning", `${id}: cannot cancel its ${action}: ${errorMessage(cause)}`)
+      );
       throw error;
     }
   }

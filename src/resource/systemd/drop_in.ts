@@ -1,5 +1,7 @@
 /** The runtime drop-in that a unit has from its start by the cluster until its stop. */
 
+import { errorMessage, hasErrorCode } from "../../base/errors.ts";
+import { ifExists, ignoreMissing } from "../../os/best_effort.ts";
 import { dropInPath, hasDropIn, RUNTIME_UNITS } from "../process/unit_mark.ts";
 
 export { dropInPath, hasDropIn, RUNTIME_UNITS };
@@ -21,6 +23,8 @@ export interface DropIn {
   readonly hasShell?: boolean;
   /** Replaces the unit's TimeoutStartSec=, within which a recovery has not ended. */
   readonly startSeconds?: number | undefined;
+  /** What the stop must undo; see `started_units.ts`. */
+  readonly record?: object;
 }
 
 /** A mount point, and the file system that must be visible there if that is known. */
@@ -30,6 +34,17 @@ export interface NeededMount {
   readonly source?: string;
   readonly type?: string;
 }
+
+/** These lines are comments, so they can change without a reload of systemd. */
+const NOTES = { mount: "# Mount:", record: "# Started: " } as const;
+
+/**
+ * Skips a start if another file system covers a mount. The start continues if findmnt fails, or if
+ * the drop-in has been removed.
+ */
+const FILE_SYSTEM_CONDITION = `ExecCondition=+/bin/sh -c '! grep -s "^${NOTES.mount}" "$$0" | ` +
+  'while read -r hash note column value path; do findmnt -nrvN 1 -o $$column -M "$$path" | ' +
+  `tail -n 1 | grep -vxF $$value; done | grep -q .' ${dropInPath("%n")}`;
 
 /** Keeps systemd from expanding specifiers in a path. */
 export function literal(path: string): string {
@@ -41,25 +56,28 @@ export function startBlockPath(unit: string): string {
   return `${RUNTIME_UNITS}/${unit}.d/bascule-lease-expired`;
 }
 
+/** The setting in [Unit] that makes a unit obey its start block. */
+export const LEASE_ASSERTION = `AssertPathExists=!${startBlockPath("%n")}`;
+/** An automatic restart skips the assertion in newer versions of systemd, but not this command. */
+export const LEASE_CONDITION = `ExecCondition=+/usr/bin/test ! -e ${startBlockPath("%n")}`;
+/** Without a login session, logind does not move a daemon that "su -" starts out of the unit. */
+export const NO_SESSION = "Environment=XDG_SESSION_CLASS=none";
+
 /** The content of a drop-in. */
 export function dropInText(dropIn: DropIn): string {
-  const { unit, isMonitored, before, mounts = [], hasShell, startSeconds } = dropIn;
-  const block = startBlockPath("%n");
+  const { unit, isMonitored, before, mounts = [], hasShell, startSeconds, record } = dropIn;
   const service = [
     "[Service]",
-    // Without a login session, logind does not move a daemon that "su -" starts out of the unit.
-    "Environment=XDG_SESSION_CLASS=none",
-    // An automatic restart skips the assertion in newer versions of systemd, but not this command.
-    ...isMonitored
-      ? ["Restart=no", "RestartForceExitStatus="]
-      : [`ExecCondition=+/usr/bin/test ! -e ${block}`],
+    NO_SESSION,
+    ...isMonitored ? ["Restart=no", "RestartForceExitStatus="] : [LEASE_CONDITION],
     ...startSeconds === undefined ? [] : [`TimeoutStartSec=${startSeconds}`],
-    ...hasShell ? mounts.flatMap(fileSystemCondition) : [],
+    ...hasShell && mounts.length > 0 ? [FILE_SYSTEM_CONDITION, ...mounts.flatMap(mountNote)] : [],
   ];
   return [
     "# Written by bascule when it started this unit, and removed when it stops the unit.",
+    ...record === undefined ? [] : [NOTES.record + JSON.stringify(record)],
     "[Unit]",
-    `AssertPathExists=!${block}`,
+    LEASE_ASSERTION,
     ...mounts.map(({ path }) => `ConditionPathIsMountPoint=${literal(path)}`),
     ...before === null ? [] : [`Before=${before}`],
     ...unit.endsWith(".service") ? service : [],
@@ -67,8 +85,8 @@ export function dropInText(dropIn: DropIn): string {
   ].join("\n");
 }
 
-/** Skips a start if another file system covers the mount. If findmnt fails, the start continues. */
-function fileSystemCondition({ path, device, source = "", type }: NeededMount): string[] {
+/** The column of findmnt and the value that it must show for a mount point. */
+function mountNote({ path, device, source = "", type }: NeededMount): string[] {
   if (device === undefined) return [];
   // A mapped or virtual device may get another number if an administrator sets it up again.
   const expected = /^\/dev\/mapper\/[\w.+-]+$/.test(source)
@@ -76,19 +94,42 @@ function fileSystemCondition({ path, device, source = "", type }: NeededMount): 
     : device.startsWith("0:")
     ? `FSTYPE ${type}`
     : `MAJ:MIN ${device}`;
-  const script = '! findmnt -nrvN 1 -o $$1 -M "$$0" | tail -n 1 | grep -qvxF $$2';
-  const word = literal(JSON.stringify(path)).replaceAll("$", () => "$$");
-  return [`ExecCondition=+/bin/sh -c '${script}' ${word} ${expected}`];
+  return [`${NOTES.mount} ${expected} ${path}`];
+}
+
+/** The part of a drop-in that systemd loads. */
+export function settingsIn(text: string): string {
+  return text.replace(/^#.*\n/gm, "");
+}
+
+/** Whether the drop-in in systemd's memory requires a mount point that the wanted one does not. */
+export function mayRefuseStart(loaded: string, wanted: string): boolean {
+  const needs = (text: string) => new Set(text.match(/^ConditionPathIsMountPoint=.*/gm));
+  return !needs(loaded).isSubsetOf(needs(wanted));
+}
+
+/** The content of a unit's drop-in, or null if it has none. Throws. */
+function readDropIn(unit: string): string | null {
+  return ifExists(() => Deno.readTextFileSync(dropInPath(unit))) ?? null;
+}
+
+/** The `record` of a unit's drop-in, if it has one. Throws. */
+export function recordOf(unit: string): unknown {
+  const line = readDropIn(unit)?.split("\n").find((each) => each.startsWith(NOTES.record));
+  return line && JSON.parse(line.slice(NOTES.record.length));
+}
+
+/** Replaces the `record` of a unit's drop-in, if it has one. Throws. */
+export function updateRecord(unit: string, record: object): void {
+  const line = new RegExp(`^${NOTES.record}.*`, "m");
+  const text = readDropIn(unit)?.replace(line, () => NOTES.record + JSON.stringify(record));
+  if (text !== undefined) writeUnitFile(dropInPath(unit), text);
 }
 
 /** Writes a file that systemd may read at any moment, and returns its previous content. Throws. */
 export function writeUnitFile(path: string, text: string): string | null {
-  let previous: string | null = null;
-  try {
-    previous = Deno.readTextFileSync(path);
-  } catch {
-    Deno.mkdirSync(path.slice(0, path.lastIndexOf("/")), { recursive: true, mode: 0o755 });
-  }
+  const previous = ifExists(() => Deno.readTextFileSync(path)) ?? null;
+  Deno.mkdirSync(path.slice(0, path.lastIndexOf("/")), { recursive: true, mode: 0o755 });
   if (previous === text) return previous;
   Deno.writeTextFileSync(`${path}~`, text, { mode: 0o644 });
   // With an old date, systemd does not ask for a reload when the same file is written again.
@@ -97,24 +138,33 @@ export function writeUnitFile(path: string, text: string): string | null {
   return previous;
 }
 
-/** Allows the unit to start again. */
+/** Allows the unit to start again. Throws. */
 export function removeStartBlock(unit: string): void {
-  remove(startBlockPath(unit));
+  removeEntry(startBlockPath(unit));
 }
 
-/** Removes the drop-in and the start block, and returns whether there was a drop-in. */
-export function removeDropIn(unit: string): boolean {
-  const existed = remove(dropInPath(unit));
-  removeStartBlock(unit);
-  if (existed) remove(`${RUNTIME_UNITS}/${unit}.d`);
-  return existed;
-}
-
-function remove(path: string): boolean {
+/** Removes the drop-in and the start block, and returns whether it has removed one. Never throws. */
+export function removeDropIn(unit: string, warn?: (text: string) => void): boolean {
   try {
+    const existed = removeEntry(dropInPath(unit));
+    removeStartBlock(unit);
+    if (existed) removeEntry(`${RUNTIME_UNITS}/${unit}.d`);
+    return existed;
+  } catch (error) {
+    warn?.(`cannot remove the drop-in of ${unit}, so its gate may be open: ${errorMessage(error)}`);
+    return false;
+  }
+}
+
+/** Removes a file or an empty directory, and returns whether there was one. Throws. */
+export function removeEntry(path: string): boolean {
+  try {
+    // A missing file is no error even for a user who could not remove it.
+    Deno.lstatSync(path);
     Deno.removeSync(path);
     return true;
-  } catch {
-    return false; // The file does not exist, or the directory has other drop-ins.
+  } catch (error) {
+    if (!hasErrorCode(error, "ENOTEMPTY")) ignoreMissing(error);
+    return false;
   }
 }

@@ -1,17 +1,30 @@
 /** The units of one resource: the unit that it names, and the parts of that unit. */
 
 import { existsSync } from "node:fs";
+import { errorMessage } from "../../base/errors.ts";
+import { listed } from "../../base/format.ts";
 import type { ResourceBase } from "../../config/types.ts";
 import { monotonicMs } from "../../os/clock.ts";
 import type { ProcessIdentity } from "../../os/process/process.ts";
 import { pause, withTimeout } from "../../os/process/timers.ts";
 import type { Health, ResourceContext } from "../kind.ts";
-import { unitProcesses, unitProcessesInAnyHierarchy } from "./unit_processes.ts";
+import { unitProcessesInAnyHierarchy } from "./unit_processes.ts";
 import { endFound } from "../process/marked.ts";
-import { isDown, showParts, showUnit, systemctl, unitsIn, type UnitState } from "./systemctl.ts";
-import { type NeededMount, removeStartBlock } from "./drop_in.ts";
+import {
+  isDown,
+  isUp,
+  showParts,
+  showUnit,
+  systemctl,
+  unitsIn,
+  type UnitState,
+} from "./systemctl.ts";
+import { type NeededMount, removeStartBlock, updateRecord } from "./drop_in.ts";
 import { RefusedStarts } from "./refused_starts.ts";
 import { installDropIns, uninstallDropIns } from "./reload.ts";
+import { announceStart, PATIENCE_MS } from "./safe_reload.ts";
+import { mayRunWithoutReload } from "./start_gate.ts";
+import { StartedUnits } from "./started_units.ts";
 import { isShuttingDown, prepareShutdownOrder, type ShutdownOrder } from "./shutdown_order.ts";
 import { isStartExtended, raisedTimeout } from "./start_extension.ts";
 import { UnitHealth } from "./unit_health.ts";
@@ -32,6 +45,8 @@ export class ManagedUnits {
   readonly #units = new Set<string>();
   /** The states in which the units were claimed. They locate the processes during a start or stop. */
   #claimed: UnitState[] = [];
+  readonly #started: StartedUnits;
+  #announcement: Disposable | undefined;
   readonly #refused: RefusedStarts;
   #order: ShutdownOrder | null = null;
   #isSilent = false;
@@ -41,6 +56,7 @@ export class ManagedUnits {
     this.health = new UnitHealth(config, context, watch);
     this.#config = config;
     this.#context = context;
+    this.#started = new StartedUnits(config.id, context);
     this.#refused = new RefusedStarts(context);
   }
 
@@ -53,6 +69,7 @@ export class ManagedUnits {
   async claim(state: UnitState, signal: AbortSignal): Promise<void> {
     this.#units.clear();
     this.#claimed = [];
+    this.#announcement?.[Symbol.dispose]();
     this.health.end();
     if (state.LoadState !== "loaded") return;
     const mounts = (this.#context.before ?? []).filter(mountPointOf);
@@ -64,13 +81,25 @@ export class ManagedUnits {
     );
     this.#order = await prepareShutdownOrder(signal).catch((error) => this.#warn(error, signal));
     await this.#claim([state, ...await this.#newParts(state, signal)], state, signal);
+    if (!isUp(state)) this.#announcement = await announceStart(state.Id, signal);
   }
 
   /** Must follow the start, after which systemd may know more parts and a different cgroup. */
   async started(state: UnitState, signal: AbortSignal): Promise<void> {
+    this.#announcement?.[Symbol.dispose]();
     if (state.LoadState !== "loaded") return;
     this.#context.guard?.addUnit(this.#config.id, state);
+    try {
+      if (this.#units.has(state.Id)) updateRecord(state.Id, await this.#started.recordFor(state));
+    } catch (error) {
+      this.#log(`cannot record the start of ${state.Id}: ${errorMessage(error)}`);
+    }
     await this.#claim(await this.#newParts(state, signal), state, signal);
+  }
+
+  /** Whether anything runs that a start has begun, whatever the name of the resource means now. */
+  async hasRemains(signal: AbortSignal): Promise<boolean> {
+    return await this.#started.remain(signal);
   }
 
   /** Clears the start limits, which make systemd refuse a unit after a few failures. */
@@ -97,11 +126,30 @@ export class ManagedUnits {
    * waits only for the unit, and a socket or timer leaves its service running.
    */
   async finishStop(state: UnitState, signal: AbortSignal, forced: boolean): Promise<void> {
-    for (;; state = await showUnit(state.Id, signal)) {
-      const units = [state, ...await showParts(state, signal)];
-      const running = units.filter((unit) => !isDown(unit)).map(({ Id }) => Id);
-      if (running.length === 0) return await this.release(signal, forced, units);
-      await systemctl(["stop", ...forced ? ["--no-block"] : [], "--", ...running], signal);
+    await this.#finish(state, signal, forced);
+  }
+
+  /**
+   * Like `finishStop` for an init script that has not stopped its unit. The script may not use the
+   * unit, or it may have been replaced, so only the units that still have processes are stopped.
+   */
+  async release(signal: AbortSignal, forced: boolean): Promise<void> {
+    await this.#finish(null, signal, forced);
+  }
+
+  async #finish(named: UnitState | null, signal: AbortSignal, forced: boolean): Promise<void> {
+    this.#announcement?.[Symbol.dispose]();
+    for (;; named &&= await showUnit(named.Id, signal)) {
+      const started = await this.#started.show(signal);
+      const units = named ? [named, ...await showParts(named, signal), ...started] : started;
+      const running = new Set(
+        units.filter((unit) => !isDown(unit) && (named || unitProcessesInAnyHierarchy(unit).length))
+          .map(({ Id }) => Id),
+      );
+      if (running.size === 0) return await this.#endRemains(units, signal, forced);
+      // During a shutdown, an ordinary stop would wait for the agent's exit.
+      const mode = await isShuttingDown(signal) ? ["--job-mode=ignore-dependencies"] : [];
+      await systemctl(["stop", ...mode, ...forced ? ["--no-block"] : [], "--", ...running], signal);
       // SIGKILL is repeated, because commands that run afterwards, such as ExecStopPost, may hang too.
       if (forced) await systemctl(["kill", "--signal=SIGKILL", "--", ...running], signal);
       await pause(DOWN_INTERVAL, signal);
@@ -110,16 +158,22 @@ export class ManagedUnits {
 
   /**
    * Ends the processes that the stopped units have left, as with KillMode=process, and returns the
-   * units to systemd. `known` adds units that this agent process may not have started.
+   * units to systemd.
    */
-  async release(signal: AbortSignal, forced: boolean, known: UnitState[] = []): Promise<void> {
-    const states = [...known];
-    for (const unit of this.#units.difference(new Set(known.map(({ Id }) => Id)))) {
-      states.push(await showUnit(unit, signal));
-    }
-    const find = () => states.filter(isDown).flatMap(unitProcesses);
+  async #endRemains(units: UnitState[], signal: AbortSignal, forced: boolean): Promise<void> {
+    // If two running units have become one, systemd knows only one of their cgroups.
+    const places = [
+      ...units.filter(isDown).flatMap((unit) => [unit, { ...unit, ControlGroup: "" }]),
+      ...this.#started.places(),
+    ];
+    const find = () => {
+      const found = places.flatMap(unitProcessesInAnyHierarchy);
+      return [...new Map(found.map((each) => [each.pid, each])).values()];
+    };
     await endFound(this.#config.id, find, this.#context, signal, forced);
-    uninstallDropIns(states.map(({ Id }) => Id));
+    await this.#started.untilDevicesAreFree(signal);
+    uninstallDropIns(new Set([...units, ...places].map(({ Id }) => Id)), (text) => this.#log(text));
+    this.#started.forget();
     this.#units.clear();
     this.#claimed = [];
   }
@@ -154,9 +208,13 @@ export class ManagedUnits {
     const health = look(either);
     try {
       const late = pause(SHARES.check * this.#config.monitorTimeout, either).then(() => null);
+      // A rejection is passed on below, unless systemd does not answer.
       const early = await Promise.race([health.catch(() => null), late]);
       if (early?.state === "running") {
-        await Promise.race([this.#refused.repeat(this.#units, either).catch(() => {}), late]);
+        const repeated = this.#refused.repeat(this.#units, either).catch((error) => {
+          if (!either.aborted) this.#log(`cannot repeat a refused start: ${errorMessage(error)}`);
+        });
+        await Promise.race([repeated, late]);
       }
       if (early !== null || !this.health.lives || await this.#answers(either)) {
         this.#isSilent = false;
@@ -200,8 +258,9 @@ export class ManagedUnits {
   }
 
   async #claim(states: readonly UnitState[], main: UnitState, signal: AbortSignal): Promise<void> {
-    const { id, monitorInterval } = this.#config;
-    const units = states.map((state) => {
+    const { id, monitorInterval, startTimeout } = this.#config;
+    const records = await Promise.all(states.map((state) => this.#started.recordFor(state)));
+    const units = states.map((state, index) => {
       const unit = state.Id;
       this.#units.add(unit);
       this.#claimed.push(state);
@@ -213,9 +272,24 @@ export class ManagedUnits {
       const hasShell = state.RootDirectory + state.RootImage === "" && existsSync("/bin/sh");
       const [mounts, before] = [this.#mounts, this.#targetFor(state)];
       const startSeconds = raisedTimeout(state, this.#context.leastStartTime?.() ?? 0);
-      return { state, dropIn: { unit, isMonitored, mounts, hasShell, before, startSeconds } };
+      const record = records[index]!;
+      const dropIn = { unit, isMonitored, mounts, hasShell, before, startSeconds, record };
+      return { state, dropIn, mayRun: mayRunWithoutReload(state) };
     });
-    await installDropIns(units, signal).catch((error) => this.#warn(error, signal));
+    // The wait is part of the start, which must keep most of its time.
+    const patience = Math.min(PATIENCE_MS, startTimeout / 5);
+    const endangered = await installDropIns(units, patience, (text) => this.#log(text), signal)
+      .catch((error) => this.#warn(error, signal));
+    if (!endangered?.length) return;
+    this.#context.log(
+      "info",
+      `${id}: systemd will load the unit's drop-in later, because a reload could now disturb ` +
+        listed(endangered),
+    );
+  }
+
+  #log(text: string): void {
+    this.#context.log("warning", `${this.#config.id}: ${text}`);
   }
 
   #targetFor({ Id, After }: UnitState): string | null {

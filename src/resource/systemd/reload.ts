@@ -1,50 +1,126 @@
 /**
- * Installs and removes drop-ins with as few reloads of systemd as possible. A reload can take
- * seconds, and most units need none, because systemd unloads a stopped unit that nothing refers to.
+ * Makes systemd use the drop-ins with as few reloads as possible. Most units need none, because systemd
+ * unloads a stopped unit that nothing refers to. A reload that could harm another unit is postponed,
+ * and the unit starts without waiting for it, unless it could then escape its guard or be refused.
  */
 
-import { withTimeout } from "../../os/process/timers.ts";
-import { showProperty, systemctl, unitsIn, type UnitState } from "./systemctl.ts";
+import { errorMessage } from "../../base/errors.ts";
+import { listed } from "../../base/format.ts";
+import { readTextOrEmpty } from "../../os/best_effort.ts";
+import { unlessAborted, withTimeout } from "../../os/process/timers.ts";
+import { shared } from "../../os/process/turns.ts";
+import { endangeredUnits, reload, RELOAD_TIMEOUT_MS, untilNone } from "./safe_reload.ts";
+import { isDown, showProperty, unitsIn, type UnitState } from "./systemctl.ts";
 import {
   type DropIn,
   dropInPath,
   dropInText,
+  mayRefuseStart,
   removeDropIn,
   RUNTIME_UNITS,
+  settingsIn,
   writeUnitFile,
 } from "./drop_in.ts";
 
-/** A removal is loaded after this delay, so that it delays no stop or restart. In milliseconds. */
-const REMOVAL_DELAY = 2_000;
-/** How long that reload may take, in milliseconds. */
-const RELOAD_TIMEOUT_MS = 120_000;
+/** The interval at which a postponed reload is tried again, in milliseconds. */
+export const RETRY_INTERVAL = 2_000;
 
-/** The last drop-in of each unit, which systemd may still have in memory after its removal. */
-const written = new Map<string, string>();
-const removed = new Set<string>();
+/** A unit whose files have changed since systemd may have loaded it. */
+interface Change {
+  /** The drop-in that systemd may have in memory, if that is known. */
+  readonly loaded: string | null;
+  /** Whether systemd itself notices the change, and can tell whether it needs a reload. */
+  readonly isRemoval: boolean;
+  /** Whether a start has waited so long for the reload that other units no longer count. */
+  readonly isOverdue?: boolean;
+  readonly warn?: ((text: string) => void) | undefined;
+}
+
+const changes = new Map<string, Change>();
 let timer: ReturnType<typeof setTimeout> | undefined;
 
-/** Writes the drop-ins of units, given their states before, and makes systemd use them. Throws. */
+/** Returns the units that a reload could have harmed. Groups that start together share one reload. */
+const loadChanges = shared(() =>
+  withTimeout(RELOAD_TIMEOUT_MS, async (signal) => {
+    const known = [...changes];
+    const isNeeded = known.some(([, { isRemoval }]) => !isRemoval) ||
+      (await showProperty("NeedDaemonReload", [...changes.keys()], signal)).includes("yes");
+    const isOverdue = known.some(([, change]) => change.isOverdue);
+    const endangered = isNeeded && !isOverdue ? await endangeredUnits(signal) : [];
+    if (endangered.length > 0) return endangered;
+    if (isNeeded) await reload(signal);
+    for (const [unit, change] of known) {
+      if (changes.get(unit) === change) changes.delete(unit);
+      // It is unknown whether the reload has read the files before or after their latest change.
+      else changes.set(unit, { ...changes.get(unit) ?? change, loaded: null });
+    }
+    return [];
+  }), 0);
+
+/** The delay also keeps the reload after a stop from slowing the next stop or a restart. */
+function loadLater(): void {
+  clearTimeout(timer);
+  if (changes.size === 0) return;
+  timer = setTimeout(() => {
+    loadChanges().then(loadLater, (error) => {
+      // The next start or stop tries again.
+      for (const [unit, { warn }] of changes) {
+        warn?.(`cannot reload systemd, so ${unit} keeps its old settings: ${errorMessage(error)}`);
+      }
+    });
+  }, RETRY_INTERVAL);
+  Deno.unrefTimer(timer);
+}
+
+/** A unit that is about to start or has been adopted. */
+interface Claim {
+  /** Its state before the drop-in is written. */
+  readonly state: UnitState;
+  readonly dropIn: DropIn;
+  /** Whether it may run with the files that systemd has in memory. */
+  readonly mayRun: boolean;
+}
+
+/**
+ * Writes the drop-ins of units, and makes systemd use them. Returns the units for whose sake that has
+ * been postponed. A reload that cannot be postponed waits for `patience` milliseconds. Throws.
+ */
 export async function installDropIns(
-  units: readonly { readonly state: UnitState; readonly dropIn: DropIn }[],
+  claims: readonly Claim[],
+  patience: number,
+  warn: (text: string) => void,
   signal: AbortSignal,
-): Promise<void> {
-  const missing: string[] = [];
-  let isOutdated = false;
-  for (const { state, dropIn } of units) {
-    const [path, text] = [dropInPath(dropIn.unit), dropInText(dropIn)];
-    const previous = writeUnitFile(path, text) ?? written.get(dropIn.unit);
-    written.set(dropIn.unit, text);
-    removed.delete(dropIn.unit);
-    if (!unitsIn(state.DropInPaths).includes(path)) missing.push(dropIn.unit);
-    else isOutdated ||= previous !== text;
+): Promise<string[]> {
+  const [missing, urgent]: [string[], string[]] = [[], []];
+  for (const { state, dropIn, mayRun } of claims) {
+    const [unit, text] = [dropIn.unit, dropInText(dropIn)];
+    const previous = writeUnitFile(dropInPath(unit), text);
+    const isLoaded = unitsIn(state.DropInPaths).includes(dropInPath(unit));
+    const loaded = !isLoaded ? "" : changes.has(unit) ? changes.get(unit)!.loaded : previous;
+    changes.delete(unit);
+    if (loaded !== null && settingsIn(loaded) === settingsIn(text)) continue;
+    changes.set(unit, { loaded, isRemoval: false, warn });
+    if (!isLoaded) missing.push(unit);
+    if (!mayRun || isDown(state) && mayRefuseStart(loaded ?? "", text)) urgent.push(unit);
   }
-  if (!isOutdated) {
-    const loaded = (await showProperty("DropInPaths", missing, signal)).flatMap(unitsIn);
-    if (missing.every((unit) => loaded.includes(dropInPath(unit)))) return;
+  try {
+    const paths = (await showProperty("DropInPaths", missing, signal)).flatMap(unitsIn);
+    for (const unit of missing) if (paths.includes(dropInPath(unit))) changes.delete(unit);
+    if (!claims.some(({ state }) => changes.has(state.Id))) return [];
+    const load = () => unlessAborted(loadChanges(), signal);
+    const waiting = urgent.find((unit) => changes.has(unit));
+    if (waiting === undefined) return await load();
+    const endangered = await untilNone(load, patience, signal);
+    if (endangered.length === 0) return [];
+    warn(
+      `${waiting} needs a reload of systemd, and can wait no longer for ${listed(endangered)}, ` +
+        'whose start or stop may therefore fail. Run "bascule apply" to update the start gates',
+    );
+    changes.set(waiting, { loaded: null, isRemoval: false, isOverdue: true, warn });
+    return await load();
+  } finally {
+    loadLater();
   }
-  const { code, text } = await systemctl(["daemon-reload"], signal);
-  if (code !== 0) throw new Error(text);
 }
 
 /**
@@ -57,21 +133,22 @@ export async function refreshDropInCache(signal: AbortSignal): Promise<void> {
   await showProperty("LoadState", ["bascule-nonexistent.service"], signal);
 }
 
-/** Removes the drop-ins of stopped units. */
-export function uninstallDropIns(units: Iterable<string>): void {
-  for (const unit of units) if (removeDropIn(unit)) removed.add(unit);
-  if (removed.size === 0) return;
-  clearTimeout(timer);
-  timer = setTimeout(() => void loadRemovals(), REMOVAL_DELAY);
-  Deno.unrefTimer(timer);
+/** Removes the drop-ins of stopped units. Never throws. */
+export function uninstallDropIns(units: Iterable<string>, warn?: (text: string) => void): void {
+  for (const unit of units) {
+    // If the file cannot be read, the next start merely reloads systemd.
+    const loaded = changes.has(unit)
+      ? changes.get(unit)!.loaded
+      : readTextOrEmpty(dropInPath(unit));
+    if (removeDropIn(unit, warn)) changes.set(unit, { loaded, isRemoval: true, warn });
+  }
+  loadLater();
 }
 
-/** If this fails, systemctl tells the administrator that the unit needs a reload. */
-async function loadRemovals(): Promise<void> {
-  const units = [...removed];
-  removed.clear();
-  await withTimeout(RELOAD_TIMEOUT_MS, async (signal) => {
-    const needs = await showProperty("NeedDaemonReload", units, signal);
-    if (needs.includes("yes")) await systemctl(["daemon-reload"], signal);
-  }).catch(() => {});
+/** Makes systemd forget other removed files of these units, at once if that harms no unit. Throws. */
+export async function loadRemovals(units: readonly string[]): Promise<void> {
+  for (const unit of units) {
+    changes.set(unit, { ...changes.get(unit), isRemoval: false, loaded: null });
+  }
+  await loadChanges().finally(loadLater);
 }

@@ -19,6 +19,7 @@ export function watchStalls(timeout: number, extend: (milliseconds: number) => v
   const timer = setInterval(() => {
     if (!isAsking) {
       isAsking = true;
+      // Only the delay matters. The operation's own commands report any error.
       systemctl(["show", "--property=Version"], done.signal).catch(() => {})
         .then(() => isAsking = false);
     } else if ((granted += step) <= MAX_STALL_MS) extend(step);

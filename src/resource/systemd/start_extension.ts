@@ -74,6 +74,7 @@ export function watchExtensions(
   const done = new AbortController();
   let due = performance.now() + timeout - step;
   const ask = async () => {
+    // If systemd cannot be asked, the start ends at its timeout and reports that.
     const isGranted = await isExtended(done.signal).catch(() => false);
     if (done.signal.aborted) return;
     if (isGranted) extend(step);

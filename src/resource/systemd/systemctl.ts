@@ -1,5 +1,7 @@
 /** Controls systemd through the systemctl command. */
 
+import { existsSync } from "node:fs";
+import { errorMessage } from "../../base/errors.ts";
 import { pause, withTimeout } from "../../os/process/timers.ts";
 import { type CommandResult, runCommand } from "../process/child.ts";
 
@@ -42,6 +44,8 @@ export interface UnitState {
   readonly Type: string;
   /** The last start command, as `{ path=/bin/true ; argv[]=… }`. */
   readonly ExecStart: string;
+  readonly PIDFile: string;
+  readonly NotifyAccess: string;
   readonly RemainAfterExit: string;
   readonly Restart: string;
   /** A time span such as `1min 30s`, or `infinity`. An extension does not change it. */
@@ -95,6 +99,8 @@ const NOTHING: UnitState = {
   MainPID: "0",
   Type: "",
   ExecStart: "",
+  PIDFile: "",
+  NotifyAccess: "",
   RemainAfterExit: "",
   Restart: "",
   TimeoutStartUSec: "",
@@ -234,6 +240,17 @@ export async function showProperty(
   return values;
 }
 
+/** The units that have a running or waiting job. */
+export async function unitsWithJobs(signal: AbortSignal): Promise<string[]> {
+  const units: string[] = [];
+  const { code, text } = await systemctl(["list-jobs", "--no-legend", "--full"], signal, (line) => {
+    const [, unit] = /^\s*\d+\s+(\S+\.\w+)\s/.exec(line) ?? [];
+    if (unit !== undefined) units.push(unit);
+  });
+  if (code !== 0) throw new Error(text);
+  return units;
+}
+
 /** The members of a list. systemctl quotes a member with a backslash, as in `part@my\x2ddb`. */
 export function unitsIn(list: string): string[] {
   return (list.match(/"(?:[^"\\]|\\.)*"|\S+/g) ?? [])
@@ -242,44 +259,34 @@ export function unitsIn(list: string): string[] {
 
 /**
  * Returns the last lines that a unit's processes logged to journald during its latest invocation.
+ * Never rejects, because the lines only explain another failure.
  */
 export async function lastJournalLines({ InvocationID }: UnitState): Promise<string[]> {
   if (InvocationID === "") return [];
   const lines: string[] = [];
   const match = `_SYSTEMD_INVOCATION_ID=${InvocationID}`;
-  await bestEffort((signal) =>
+  await withTimeout(QUERY_TIMEOUT_MS, (signal) =>
     runCommand({
       command: ["journalctl", "--quiet", "--no-pager", "--output=cat", "--lines=30", match],
       environment: { LC_ALL: "C.UTF-8" },
       onLine: (line, from) => {
         if (from === "stdout") lines.push(line);
       },
-    }, signal)
-  );
+    }, signal)).catch((error) => lines.unshift(`cannot read the journal: ${errorMessage(error)}`));
   return lines;
 }
 
-/** Cancels the pending job of a unit, if it has one. */
+/** Cancels the pending job of a unit, if it has one. Rejects if systemd does not answer promptly. */
 export function cancelJob(unit: string): Promise<void> {
-  return bestEffort(async (signal) => {
+  return withTimeout(QUERY_TIMEOUT_MS, async (signal) => {
     const { Job } = await showUnit(unit, signal);
     if (Number(Job) > 0) await systemctl(["cancel", Job], signal);
   });
 }
 
-/** Runs an auxiliary action with a short timeout, and ignores its failure. */
-async function bestEffort(action: (signal: AbortSignal) => Promise<unknown>): Promise<void> {
-  await withTimeout(QUERY_TIMEOUT_MS, action).catch(() => {});
-}
-
 /** Whether this machine was booted with systemd, using the test of sd_booted(3). */
 export function hasSystemd(): boolean {
-  try {
-    Deno.statSync("/run/systemd/system");
-    return true;
-  } catch {
-    return false;
-  }
+  return existsSync("/run/systemd/system");
 }
 
 /** The reason why a unit with this LoadState cannot be started, or null. */

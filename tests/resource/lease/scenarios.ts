@@ -19,15 +19,10 @@ import { showProperty, showUnit } from "../../../src/resource/systemd/systemctl.
 import { configOf, edited } from "../../config/sample.ts";
 import { eventually, lives, never, numberIn, testContext, TIMES } from "../fixtures.ts";
 import { agentCommand, GuardedGroup, installLauncher } from "../guarded_group.ts";
+import { shell } from "../systemd_units.ts";
 
 const DIR = "/run/agent";
 const SLEEPS = "ExecStart=/bin/sleep 1000";
-
-async function shell(script: string): Promise<string> {
-  const { code, stdout, stderr } = await new Deno.Command("sh", { args: ["-ec", script] }).output();
-  assert.equal(code, 0, `${script}: ${new TextDecoder().decode(stderr)}`);
-  return new TextDecoder().decode(stdout).trim();
-}
 
 function unit(name: string, ...lines: string[]): SystemdResource {
   Deno.writeTextFileSync(`/etc/systemd/system/${name}.service`, `[Service]\n${lines.join("\n")}\n`);
