@@ -1,4 +1,6 @@
 /** Finds a service's own error in the journal and in the log files of the sandbox. */
+import { hasErrorCode } from "../../base/errors.ts";
+import { ifExists } from "../../os/best_effort.ts";
 import { runToEnd } from "../../os/process/run_program.ts";
 import { hasSystemd } from "../../resource/systemd/systemctl.ts";
 
@@ -10,14 +12,14 @@ const JOURNAL_TIMEOUT_MS = 60_000;
 export type LogSizes = ReadonlyMap<string, number>;
 
 export function logSizes(directory = "/var/log", sizes = new Map<string, number>()): LogSizes {
-  try {
-    for (const { name, isFile, isDirectory } of Deno.readDirSync(directory)) {
-      const path = `${directory}/${name}`;
-      if (isDirectory && name !== "journal") logSizes(path, sizes);
-      if (isFile && /([._]log|\.err|\.out)$/.test(name)) sizes.set(path, Deno.statSync(path).size);
-    }
-  } catch {
-    // The directory does not exist, or a service has just removed a file.
+  // A service may remove its files at any time.
+  for (
+    const { name, isFile, isDirectory } of ifExists(() => [...Deno.readDirSync(directory)]) ?? []
+  ) {
+    const path = `${directory}/${name}`;
+    if (isDirectory && name !== "journal") logSizes(path, sizes);
+    if (!isFile || !/([._]log|\.err|\.out)$/.test(name)) continue;
+    ifExists(() => sizes.set(path, Deno.statSync(path).size));
   }
   return sizes;
 }
@@ -25,7 +27,11 @@ export function logSizes(directory = "/var/log", sizes = new Map<string, number>
 /** An overlay would copy the whole of a file into memory when a service appends to it. */
 export async function emptyLargeLogs(): Promise<void> {
   for (const [path, size] of logSizes()) {
-    if (size > LARGE_BYTES) await Deno.writeTextFile(path, "").catch(() => {});
+    if (size <= LARGE_BYTES) continue;
+    await Deno.writeTextFile(path, "").catch((error) => {
+      // The file is immutable, or may only be appended to.
+      if (!hasErrorCode(error, "EPERM", "EACCES")) throw error;
+    });
   }
 }
 

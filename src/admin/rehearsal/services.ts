@@ -130,7 +130,9 @@ class Services {
     } catch (error) {
       const mask = (text: string) =>
         this.#members.reduce((rest, { config }) => maskSecrets(rest, config), text);
-      const output = causeLines((await this.#evidence().catch(() => [])).map(mask));
+      const evidence = await this.#evidence()
+        .catch((cause) => [`cannot read the logs of the sandbox: ${errorMessage(cause)}`]);
+      const output = causeLines(evidence.map(mask));
       const reason = mask(errorMessage(error)).slice(0, KEPT.reason).toWellFormed();
       return { outcome: "failed", reason, output };
     }
