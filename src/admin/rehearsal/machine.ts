@@ -4,11 +4,13 @@ import type { RehearsalOrder } from "../../agent/rehearsal/rehearsal_process.ts"
 import { whyNoEnclosure } from "../../backup/attach/enclosure_needs.ts";
 import { readTextOrEmpty } from "../../os/best_effort.ts";
 import { whyNoFuse } from "../../os/device/fuse_file.ts";
+import { labelOfFile } from "../../os/disk/attributes.ts";
 import { mountTable } from "../../os/disk/mount_table.ts";
 import { listAddresses, listInterfaces } from "../../os/net/netlink.ts";
 import { runToEnd } from "../../os/process/run_program.ts";
+import { selinuxMode } from "../../os/process/selinux.ts";
 import { systemPath } from "../../resource/process/busybox.ts";
-import { locateProgram } from "../../resource/process/program.ts";
+import { isLookupFailure, locateProgram } from "../../resource/process/program.ts";
 import { hasSystemd } from "../../resource/systemd/systemctl.ts";
 import { type Machine, overlaidPaths } from "./sandbox.ts";
 
@@ -29,7 +31,9 @@ export async function whyNoSandbox(hasVolumes: boolean): Promise<string | null> 
   const obstacle = (hasVolumes ? whyNoFuse() : null) ?? await whyNoEnclosure();
   if (obstacle !== null) return obstacle;
   for (const [program, source] of [["ip", "iproute2"], ["nsenter", "util-linux"]] as const) {
-    const path = await locateProgram(program, systemPath()).catch(() => null);
+    const path = await locateProgram(program, systemPath()).catch((error) =>
+      isLookupFailure(error) ? null : Promise.reject(error)
+    );
     if (path === null) return `the program ${program} is missing. Install ${source}`;
   }
   const { outcome } = await runToEnd(["unshare", "--user", "true"], PROBE_TIMEOUT_MS);
@@ -60,5 +64,6 @@ export async function describeMachine({ config, plan }: RehearsalOrder): Promise
     interfaces: new Map(interfaces.filter(([name, own]) => own.length > 0 || named.includes(name))),
     settings: new Map(settings.filter(([, value]) => value !== "")),
     systemd: hasSystemd() ? SYSTEMD.find((path) => existsSync(path)) ?? "systemd" : null,
+    label: selinuxMode() === "enforcing" ? await labelOfFile("/") : "",
   };
 }

@@ -11,6 +11,7 @@ import { mountPointOf } from "../../config/constraints/kind_traits.ts";
 import { isBind } from "../../config/groups/bind_mounts.ts";
 import type { ResourceConfig } from "../../config/types.ts";
 import { deviceOf, isWithin, type Mount, visibleOn } from "../../os/disk/mount_table.ts";
+import { scriptInOwnDomain } from "../../os/process/selinux.ts";
 
 /** This directory exists only in the sandbox. It has the order, the report and the volumes. */
 export const INSIDE = "/run/bascule-rehearsal";
@@ -48,6 +49,11 @@ export interface Machine {
   readonly settings: ReadonlyMap<string, string>;
   /** The executable of systemd, or null if the machine does not run it. */
   readonly systemd: string | null;
+  /**
+   * The SELinux label of all files in the overlays, or "" for their own. No program then enters the
+   * domain of a service, which could use neither the sandbox's /run nor its systemd.
+   */
+  readonly label: string;
 }
 
 /** Nothing may be written to an overlay before `pivot_root`, as a symbolic link could lead out. */
@@ -60,7 +66,8 @@ for path; do
   if [ -d "$path" ]; then
     mkdir "$layer" "$layer.work"; cd "$path"
     chown "$(stat -c %u:%g .)" "$layer"; chmod "$(stat -c %a .)" "$layer"
-    mount -n -t overlay -o "nodev,lowerdir=.,upperdir=$layer,workdir=$layer.work" bascule "$root$path"
+    options=nodev,lowerdir=.,upperdir=$layer,workdir=$layer.work\${label:+,context=\\"$label\\"}
+    mount -n -t overlay -o "$options" bascule "$root$path"
   elif [ -f "$path" ]; then
     cp -p "$path" "$layer"; mount -n --bind "$layer" "$root$path"
   fi
@@ -134,6 +141,7 @@ export function sandboxCommand(
   const mapped = 'read -r pid _ </proc/self/stat; echo "$pid" >&9; read -r _; ' +
     'exec unshare --mount --ipc --uts --cgroup sh -ec "$0" "$1" </dev/null';
   const script = `echo 0 >${shellLine(`${cgroup}/cgroup.procs`)}
+label=${shellLine(machine.label)}
 ${ROOT}
 mkfifo ${INSIDE}/up ${INSIDE}/down
 ${shellLine(...unshare, "sh", "-ec", mapped)} "$0" "$mask" 9>${INSIDE}/up <${INSIDE}/down &
@@ -145,7 +153,7 @@ for map in uid_map gid_map; do
 done
 nsenter -t "$pid" -p -n sh -ec ${shellLine(KERNEL_FILES)}
 echo >&8; read -r _`;
-  return ["sh", "-ec", script, initScript(machine, program), ...machine.paths];
+  return ["sh", "-ec", scriptInOwnDomain(script), initScript(machine, program), ...machine.paths];
 }
 
 /** The program is not a unit, so that it keeps the agent's environment and limits. */

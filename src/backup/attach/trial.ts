@@ -6,6 +6,7 @@ import { findSignatures, HEAD_BYTES } from "../../disk/signatures.ts";
 import { FuseFile } from "../../os/device/fuse_file.ts";
 import { afterRunning, watchPauses } from "../../os/process/running_time.ts";
 import { spawnOrdinary } from "../../os/process/scheduling.ts";
+import { scriptInOwnDomain } from "../../os/process/selinux.ts";
 import { forEachLine } from "../../resource/process/output/lines.ts";
 import { volumeShape } from "../session.ts";
 import type { WritableView } from "./view.ts";
@@ -105,7 +106,9 @@ export async function runTrial(
     `directory=${directories[index]}; ${command ? mount : check}`
   ).join("; ");
   // The shell stays as the first process of the namespace, which does not receive ordinary signals.
-  const script = command ? `${steps || ":"}; "$@"; exit` : steps;
+  // The subshell ends the choice of the SELinux domain, so the command makes its usual transition.
+  const tools = scriptInOwnDomain(steps || ":");
+  const script = command ? `(${tools}); "$@"; exit` : tools;
   let [lastLine, ioError] = ["", null as string | null];
   for (const { view } of images) view.onError = (why) => ioError ??= why;
   await using open = new AsyncDisposableStack();
@@ -113,7 +116,7 @@ export async function runTrial(
   const enclosed = "--pdeathsig KILL unshare --mount --propagation slave sh -ec".split(" ");
   const first = trial.passesExecutable ? `exec ${EXECUTABLE_FD}</proc/$PPID/exe\n` : "";
   const child = spawnOrdinary("setpriv", {
-    args: [...enclosed, first + ENCLOSURE, script, ...command ?? []],
+    args: [...enclosed, scriptInOwnDomain(first + ENCLOSURE), script, ...command ?? []],
     env: {
       ...environment,
       PATH: `${Deno.env.get("PATH") ?? "/usr/bin:/bin"}:/usr/sbin:/sbin`,

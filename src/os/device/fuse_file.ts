@@ -9,6 +9,7 @@ import { ERRNO } from "../errno.ts";
 import { lastErrno, libc } from "../libc.ts";
 import { setNonblocking } from "../net/sockets.ts";
 import { spawnOrdinary } from "../process/scheduling.ts";
+import { inOwnDomain } from "../process/selinux.ts";
 import { sleep } from "../process/timers.ts";
 
 const OPCODE = { GETATTR: 3, SETATTR: 4, OPEN: 14, READ: 15, WRITE: 16, STATFS: 17, INIT: 26 };
@@ -67,7 +68,7 @@ export class FuseFile implements AsyncDisposable {
   async mount(path: string, pid?: number): Promise<void> {
     const [program, ...args] = [
       ...(pid === undefined ? [] : ["nsenter", "--mount", `--target=${pid}`]),
-      ...["mount", "-i", "-n", "-t", "fuse", "-o", OPTIONS, "bascule", path],
+      ...inOwnDomain(["mount", "-i", "-n", "-t", "fuse", "-o", OPTIONS, "bascule", path]),
     ];
     // The runtime accepts a descriptor, although its types do not.
     const stdin = this.#fd as unknown as "inherit";

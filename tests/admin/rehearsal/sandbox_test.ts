@@ -16,6 +16,13 @@ const PROGRAM = `list='for name in kernel/core_pattern net/ipv4/ip_nonlocal_bind
 sh -c "$list" plain
 unshare --mount sh -c "umount -l /proc/sys; mount -t proc proc /proc; $list" protected
 unshare --pid --fork --mount sh -c "mount -t proc proc /proc; $list" private`;
+const MACHINE = {
+  paths: ["/"],
+  interfaces: new Map(),
+  settings: new Map(),
+  systemd: null,
+  label: "",
+};
 
 skippedFor(whyNot(["root", "ip", "nsenter"], PROBE))(
   "a new /proc in the sandbox does not make the machine's kernel settings writable",
@@ -24,8 +31,7 @@ skippedFor(whyNot(["root", "ip", "nsenter"], PROBE))(
     const cgroup = makeCgroup(`sandbox-${crypto.randomUUID().slice(0, 8)}`).directory;
     const set = await Deno.makeTempDir({ prefix: "bsc-" });
     try {
-      const machine = { paths: ["/"], interfaces: new Map(), settings: new Map(), systemd: null };
-      const command = sandboxCommand(machine, cgroup, ["sh", "-c", PROGRAM]);
+      const command = sandboxCommand(MACHINE, cgroup, ["sh", "-c", PROGRAM]);
       const args = [
         "60",
         "unshare",
@@ -53,8 +59,7 @@ testUnless(
   whyNotOn("Debian 13") ?? whyNot(["nsenter"], PROBE),
   "the sandbox starts with the mount program of Debian 13",
   async () => {
-    const machine = { paths: ["/"], interfaces: new Map(), settings: new Map(), systemd: null };
-    const command = sandboxCommand(machine, "/sys/fs/cgroup/sandbox", ["findmnt", "-n", "/sys"]);
+    const command = sandboxCommand(MACHINE, "/sys/fs/cgroup/sandbox", ["findmnt", "-n", "/sys"]);
     const script = `mkdir /sys/fs/cgroup/sandbox /run/set
       export BASCULE_SET=/run/set BASCULE_VOLUMES= BASCULE_ORDER=
       exec timeout 60 unshare --mount --pid --kill-child --mount-proc "$@"`;
