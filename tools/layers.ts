@@ -118,6 +118,7 @@ export const SUBLAYERS: Readonly<Record<string, readonly string[]>> = {
   "src/admin": [
     "installed_files.ts",
     "own_addresses.ts",
+    "scan_errors.ts",
     "witness_instances.ts",
     "witness_account",
     "config_differences.ts",

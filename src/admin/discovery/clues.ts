@@ -9,7 +9,7 @@ import { showProperty, unitsIn } from "../../resource/systemd/systemctl.ts";
 import { filesBelow, writtenFile } from "./contents.ts";
 import type { Clue } from "./directories.ts";
 import { type Account, accounts, homeClues } from "./homes.ts";
-import { warnUnlessGone } from "./process_errors.ts";
+import { warnUnlessGone } from "../scan_errors.ts";
 import type { Service } from "./service.ts";
 import { documentRootsIn } from "./settings.ts";
 

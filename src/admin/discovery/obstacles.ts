@@ -16,7 +16,7 @@ import { openLinks } from "../../resource/mount/file_users.ts";
 import { gatedUnitOf } from "../../resource/systemd/start_gate.ts";
 import { isUp, showParts, showUnit, showUnits } from "../../resource/systemd/systemctl.ts";
 import { followsInterfaces } from "./probe.ts";
-import { warnUnlessGone } from "./process_errors.ts";
+import { warnUnlessGone } from "../scan_errors.ts";
 import { nameOf, type Service } from "./service.ts";
 import { refersTo } from "./settings.ts";
 

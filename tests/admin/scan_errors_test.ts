@@ -1,6 +1,6 @@
 /** The errors of a scan of `/proc`. */
 import assert from "node:assert/strict";
-import { warnUnlessGone } from "../../../src/admin/discovery/process_errors.ts";
+import { warnUnlessGone } from "../../src/admin/scan_errors.ts";
 
 Deno.test("only an error that does not mean a vanished process or file is reported", async () => {
   const warnings = new Set<string>();

@@ -1,6 +1,6 @@
 /** Handles the errors of a scan of `/proc`, which must continue with the other processes. */
-import { hasErrorCode } from "../../base/errors.ts";
-import { reasonOf } from "../../os/disk/file_errors.ts";
+import { hasErrorCode } from "../base/errors.ts";
+import { reasonOf } from "../os/disk/file_errors.ts";
 
 /** Returns a handler for `.catch`. A process may exit, or close a file, at any time. */
 export function warnUnlessGone(pid: number, warnings: Set<string>): (error: unknown) => undefined {
