@@ -108,7 +108,7 @@ export class Lab {
   static async create(plan: Plan, emulated: boolean): Promise<Lab> {
     const image = plan.installed
       ? await installedImage(plan.installed, plan.policy)
-      : await guestImage(plan.packages);
+      : { ...await guestImage(plan.packages), kernelArguments: plan.kernelArguments ?? [] };
     const executable = await Deno.readFile(await basculeExecutable());
     const namespace = await NetworkNamespace.create();
     const lab = new Lab(plan, await Deno.makeTempDir({ prefix: "bsc-lab-" }), namespace, [

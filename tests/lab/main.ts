@@ -38,6 +38,7 @@ import { POLICIES } from "./trials/policies.ts";
 import { POWER } from "./trials/power.ts";
 import { RESCUE } from "./trials/rescue.ts";
 import { SNAPSHOTS } from "./trials/snapshots.ts";
+import { SOCKET_LABELS } from "./trials/socket_labels.ts";
 import { STALE_DATA } from "./trials/stale_data.ts";
 import { STOPS } from "./trials/stops.ts";
 import { UNSYNCED_FILES } from "./trials/unsynced_files.ts";
@@ -74,6 +75,7 @@ const trialsOn = (debian: Debian) => [
   serverLifeOn(debian),
   ...guidesOn(debian),
   ...POLICIES,
+  SOCKET_LABELS,
 ];
 const NAMES = Map.groupBy(trialsOn(DEBIAN[12]), ({ plan }) => plan.installed !== undefined);
 const namesOf = (installed: boolean) => NAMES.get(installed)!.map(({ name }) => name).join(", ");

@@ -51,6 +51,8 @@ export interface Plan {
   readonly installed?: Debian;
   /** The security policy that installed guests enforce. */
   readonly policy?: Policy;
+  /** Arguments for the kernels of minimal guests. */
+  readonly kernelArguments?: readonly string[];
   /** The witness runs this system under QEMU, whatever the data nodes run. */
   readonly witness?: System;
   /** The second data node runs this system under QEMU. */

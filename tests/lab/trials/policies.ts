@@ -90,13 +90,33 @@ async function servesConfined(lab: Lab, context: RegExp): Promise<void> {
   for (const guest of [lab.a, lab.b]) await guest.must("bascule check --host");
 }
 
-/** Breaks when the copy loses its labels, or a rehearsal passes although the policy does not apply to it. */
+/**
+ * Breaks when the copy loses its labels, when the policy keeps a rehearsal from running, or when that
+ * passes although the policy does not apply to it.
+ */
 async function keepsLabels(site: Site): Promise<void> {
   assert.match(await mustRun(site, "node2", contextOf("mariadb")), /:mysqld_t:/);
   assert.match(await mustRun(site, "node2", "stat -c %C /var/lib/mysql/ibdata1"), /:mysqld_db_t:/);
   const { stdout, stderr } = await site.run("node1", "bascule rehearse db");
-  assert.match(stdout + stderr, /not possible|incomplete[^]*SELinux policy/);
+  assert.match(stdout + stderr, /incomplete[^]*SELinux policy/);
+  await usesOwnTools(site);
   await mustRun(site, "node2", MOUNT_ANYWHERE);
+}
+
+const BACKUP =
+  `printf '[volumes.db.backup]\\nto = "/var/tmp/backups"\\n' >>/etc/bascule/bascule.toml
+bascule apply --yes`;
+
+/** Breaks when the policy refuses the label of a device's socket, or confines a restore test. */
+async function usesOwnTools(site: Site): Promise<void> {
+  const sockets = "stat -L -c '%F %C' /proc/$(systemctl show -P MainPID bascule)/fd/* || :";
+  assert.match(await mustRun(site, "node2", sockets), /^socket .*:kernel_t:/m);
+  await mustRun(site, "node2", "bascule snapshot create db one");
+  await mustRun(site, "node2", 'blkid -p "$(bascule snapshot attach db one)" | grep ext4');
+  await mustRun(site, "node2", "bascule snapshot detach db one; bascule snapshot delete db one");
+  for (const node of ["node1", "node2"]) await mustRun(site, node, "mkdir /var/tmp/backups");
+  await mustRun(site, "node1", BACKUP);
+  await mustRun(site, "node2", "bascule backup run db; bascule backup test db");
 }
 
 /** Breaks when the profile that only node1 had is not copied to node2, or not loaded there. */
