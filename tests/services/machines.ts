@@ -1,14 +1,14 @@
-/** Two Debian servers and a witness, which is also the client. */
+/** Two Debian servers, a witness that can also be the client, and an optional server elsewhere. */
 import assert from "node:assert/strict";
 import { dirname } from "node:path";
-import { Network, type Outcome, run } from "../e2e/network.ts";
+import { must, Network, type Outcome, run } from "../e2e/network.ts";
 import { sh } from "../shell.ts";
 import { Host } from "../soak/host/host.ts";
 
 /** The name of the group and of its volume. */
 export const GROUP = "app";
 export const SIZE_MIB = 512;
-const NUMBERS = { node1: 1, node2: 2, witness: 9 } as const;
+const NUMBERS = { node1: 1, node2: 2, vault: 8, witness: 9 } as const;
 const COMMAND_TIMEOUT_MS = 20 * 60_000;
 /** The stand-in for the NBD driver waits this long for a busy agent. */
 const DEVICE_DEADTIME_MS = 10_000;
@@ -27,39 +27,57 @@ export type Name = keyof typeof NUMBERS;
 /** The machines of one test. */
 export class Machines {
   readonly #network: Network;
+  readonly #debian: string;
+  readonly #cgroup: string;
+  readonly #installed = new Map<Name, Host>();
   readonly #running = new Map<Name, Host>();
 
-  private constructor(network: Network) {
+  private constructor(network: Network, debian: string, cgroup: string) {
     this.#network = network;
+    this.#debian = debian;
+    this.#cgroup = cgroup;
   }
 
-  static async create(): Promise<Machines> {
+  /** Each machine is a copy of the root `debian`. */
+  static async create(debian: string, cgroup: string): Promise<Machines> {
     const plan = Object.entries(NUMBERS)
       .map(([name, number]) => ({ name, number, networks: [0, 1] as const }));
-    return new Machines(await Network.create(plan));
+    return new Machines(await Network.create(plan), debian, cgroup);
   }
 
-  /** Installs a copy of a Debian root, and boots it. */
-  async boot(name: Name, debian: string, cgroup: string): Promise<void> {
+  /** Installs a machine that is off, and boots it. Its previous system and its replica are erased. */
+  async install(name: Name): Promise<void> {
     const { directory } = this.#network;
-    const host = new Host(name, this.#network, `${cgroup}/${name}`);
-    await sh(directory, `mkdir -p etc ${name}/etc ${name}/run`);
-    await host.install(debian);
+    const host = new Host(name, this.#network, `${this.#cgroup}/${name}`);
+    const state = dirname(host.root);
+    if (this.#installed.has(name)) await sh("/", `umount -R ${state}; rmdir ${state}`);
+    await sh(directory, `rm -rf ${name}; mkdir -p etc ${name}/etc ${name}/run`);
+    await host.install(this.#debian);
     const names = Object.keys(NUMBERS)
       .map((each) => `${this.#network.address(each, 0)} ${each}.example.org ${each}`);
     host.write("/etc/hosts", ["127.0.0.1 localhost", ...names].join("\n"));
     if (name !== "witness") {
       host.device = { volume: GROUP, bytes: SIZE_MIB << 20, deadtime: DEVICE_DEADTIME_MS };
     }
+    this.#installed.set(name, host);
+    await this.powerOn(name);
+  }
+
+  /** Changes the files of a machine that is off. */
+  edit(name: Name, script: string): void {
+    this.#installed.get(name)!.edit(script);
+  }
+
+  async powerOn(name: Name): Promise<void> {
+    const { directory } = this.#network;
+    const host = this.#installed.get(name)!;
     await host.boot();
     this.#running.set(name, host);
+    await this.#network.plug(name, true);
     // The stand-in runs outside the machine, whose agent has the default runtime directory.
     const init = Deno.readTextFileSync(`${dirname(host.root)}/init`).trim();
     const socket = `${GROUP}.sock`;
-    await Deno.symlink(
-      `/proc/${init}/root/run/bascule/${socket}`,
-      `${directory}/${name}/run/${socket}`,
-    );
+    await sh(directory, `ln -sf /proc/${init}/root/run/bascule/${socket} ${name}/run`);
     await this.must(name, `${LOOP_DEVICES}; systemctl is-system-running --wait || :`);
   }
 
@@ -102,6 +120,10 @@ export class Machines {
     host.freeze();
     await this.#network.plug(name, false);
     await host.cutPower();
+    // The network namespace outlasts the system, and would keep its virtual IP addresses.
+    const reset = `ip -4 address flush dev eth0
+      ip address add ${this.#network.address(name, 0)}/24 dev eth0`;
+    await must(this.#network.on(name, ["sh", "-ec", reset]));
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -123,11 +145,9 @@ export async function playOnMachines<Settings extends { readonly debian: string 
   Deno.stdin.read(new Uint8Array(1)).then(() => Deno.exit(1));
   let failure = "";
   {
-    await using machines = await Machines.create();
+    await using machines = await Machines.create(settings.debian, cgroup);
     try {
-      for (const name of ["node1", "node2", "witness"] as const) {
-        await machines.boot(name, settings.debian, cgroup);
-      }
+      for (const name of ["node1", "node2", "witness"] as const) await machines.install(name);
       await play(machines, settings);
     } catch (error) {
       failure = `${error}\n${await machines.describe()}`;
