@@ -11,6 +11,7 @@ import type { ResourceConfig } from "../../src/config/types.ts";
 import { sleep } from "../../src/os/process/timers.ts";
 import { SystemdKind } from "../../src/resource/kinds/systemd.ts";
 import { dropInPath, startBlockPath, writeUnitFile } from "../../src/resource/systemd/drop_in.ts";
+import { ManagedUnits } from "../../src/resource/systemd/managed_units.ts";
 import { RETRY_INTERVAL } from "../../src/resource/systemd/reload.ts";
 import { gatePath, gateText, removeGates } from "../../src/resource/systemd/start_gate.ts";
 import { showUnit } from "../../src/resource/systemd/systemctl.ts";
@@ -144,6 +145,43 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     await old.kind.start(never());
     assert.equal(await restartOf("old"), "no");
     assert.match(old.context.lines.join(), /old\.service .* can wait no longer for db\.service/);
+  },
+
+  async "a start notices that a reload has just removed its previous drop-in"() {
+    const web = await loadedUnit("web", false);
+    await web.kind.start(never());
+    await web.kind.stop(never(), false);
+    const earlier = await showUnit("web", never());
+    await eventually("the removal is loaded", async () => await restartOf("web") === "always");
+    const finish = await beginBystander(BYSTANDERS.forking);
+    const finished = sleep(1_000).then(finish);
+    await new ManagedUnits(web.config, web.context).claim(earlier, never());
+    assert.equal(await restartOf("web"), "no");
+    await finished;
+  },
+
+  async "a unit that awaits its automatic restart delays no start"() {
+    const web = await loadedUnit("web", false);
+    unit("broken.service", ["Type=notify\nExecStart=/bin/false\nRestart=always\nRestartSec=1h"]);
+    await systemctl("start", "--no-block", "broken");
+    await shell("until systemctl show -p SubState broken | grep -q auto; do sleep 0.05; done");
+    await systemctl("start", "--no-block", "broken");
+    await web.kind.start(never());
+    assert.doesNotMatch(web.context.lines.join(), /broken/);
+  },
+
+  async "a longer timeout is loaded beside an endless start, but not beside that of a group"() {
+    const web = await loadedUnit("web", true, 5_000);
+    const kind = new SystemdKind(web.config, testContext({ leastStartTime: () => 600_000 }));
+    const timeout = async () => (await showUnit("web", never())).TimeoutStartUSec;
+    unit("hung.service", [SLEEPS, "Type=notify"]);
+    await systemctl("start", "--no-block", "hung");
+    const finish = await beginBystander(BYSTANDERS.extended);
+    await kind.start(never());
+    await kind.stop(never(), false);
+    await finish();
+    await kind.start(never());
+    assert.equal(await timeout(), "10min");
   },
 
   async "a drop-in in memory follows the mounts of the next start"() {

@@ -274,7 +274,7 @@ export class ManagedUnits {
       const startSeconds = raisedTimeout(state, this.#context.leastStartTime?.() ?? 0);
       const record = records[index]!;
       const dropIn = { unit, isMonitored, mounts, hasShell, before, startSeconds, record };
-      return { state, dropIn, mayRun: mayRunWithoutReload(state) };
+      return { state, dropIn, mayRun: mayRunWithoutReload };
     });
     // The wait is part of the start, which must keep most of its time.
     const patience = Math.min(PATIENCE_MS, startTimeout / 5);

@@ -1,7 +1,8 @@
 /**
  * Makes systemd use the drop-ins with as few reloads as possible. Most units need none, because systemd
  * unloads a stopped unit that nothing refers to. A reload that could harm another unit is postponed,
- * and the unit starts without waiting for it, unless it could then escape its guard or be refused.
+ * and the unit starts without waiting for it, unless it could then escape its guard, be refused or
+ * time out.
  */
 
 import { errorMessage } from "../../base/errors.ts";
@@ -10,11 +11,12 @@ import { readTextOrEmpty } from "../../os/best_effort.ts";
 import { unlessAborted, withTimeout } from "../../os/process/timers.ts";
 import { shared } from "../../os/process/turns.ts";
 import { endangeredUnits, reload, RELOAD_TIMEOUT_MS, untilNone } from "./safe_reload.ts";
-import { isDown, showProperty, unitsIn, type UnitState } from "./systemctl.ts";
+import { isDown, showProperty, showUnit, unitsIn, type UnitState } from "./systemctl.ts";
 import {
   type DropIn,
   dropInPath,
   dropInText,
+  hasDropIn,
   mayRefuseStart,
   removeDropIn,
   RUNTIME_UNITS,
@@ -78,7 +80,7 @@ interface Claim {
   readonly state: UnitState;
   readonly dropIn: DropIn;
   /** Whether it may run with the files that systemd has in memory. */
-  readonly mayRun: boolean;
+  readonly mayRun: (state: UnitState) => boolean;
 }
 
 /**
@@ -91,36 +93,67 @@ export async function installDropIns(
   warn: (text: string) => void,
   signal: AbortSignal,
 ): Promise<string[]> {
-  const [missing, urgent]: [string[], string[]] = [[], []];
-  for (const { state, dropIn, mayRun } of claims) {
+  for (const { state, dropIn } of claims) {
     const [unit, text] = [dropIn.unit, dropInText(dropIn)];
     const previous = writeUnitFile(dropInPath(unit), text);
-    const isLoaded = unitsIn(state.DropInPaths).includes(dropInPath(unit));
-    const loaded = !isLoaded ? "" : changes.has(unit) ? changes.get(unit)!.loaded : previous;
+    const loaded = !usesDropIn(state)
+      ? ""
+      : changes.has(unit)
+      ? changes.get(unit)!.loaded
+      : previous;
     changes.delete(unit);
     if (loaded !== null && settingsIn(loaded) === settingsIn(text)) continue;
     changes.set(unit, { loaded, isRemoval: false, warn });
-    if (!isLoaded) missing.push(unit);
-    if (!mayRun || isDown(state) && mayRefuseStart(loaded ?? "", text)) urgent.push(unit);
   }
   try {
-    const paths = (await showProperty("DropInPaths", missing, signal)).flatMap(unitsIn);
-    for (const unit of missing) if (paths.includes(dropInPath(unit))) changes.delete(unit);
+    const urgent = await urgentUnits(claims, warn, signal);
     if (!claims.some(({ state }) => changes.has(state.Id))) return [];
     const load = () => unlessAborted(loadChanges(), signal);
-    const waiting = urgent.find((unit) => changes.has(unit));
+    const slow = claims.filter(({ state, dropIn }) => isDown(state) && dropIn.startSeconds);
+    const waiting = [...urgent, ...slow.map(({ state }) => state.Id)]
+      .find((unit) => changes.has(unit));
     if (waiting === undefined) return await load();
     const endangered = await untilNone(load, patience, signal);
     if (endangered.length === 0) return [];
+    // A longer timeout can await the next attempt, because the job of a group's unit will end.
+    if (!urgent.includes(waiting) && endangered.some(hasDropIn)) return endangered;
     warn(
       `${waiting} needs a reload of systemd, and can wait no longer for ${listed(endangered)}, ` +
-        'whose start or stop may therefore fail. Run "bascule apply" to update the start gates',
+        "whose start or stop may therefore fail" +
+        (urgent.includes(waiting) ? '. Run "bascule apply" to update the start gates' : ""),
     );
     changes.set(waiting, { loaded: null, isRemoval: false, isOverdue: true, warn });
     return await load();
   } finally {
     loadLater();
   }
+}
+
+/**
+ * Returns the units that must not start before a reload. It asks systemd again, which may have been
+ * reloaded since the states were read. Any later reload finds the drop-ins that have been written.
+ */
+async function urgentUnits(
+  claims: readonly Claim[],
+  warn: (text: string) => void,
+  signal: AbortSignal,
+): Promise<string[]> {
+  const urgent = [];
+  for (const { state, dropIn, mayRun } of claims) {
+    const { unit } = dropIn;
+    const now = await showUnit(unit, signal);
+    if (usesDropIn(now) && !usesDropIn(state)) changes.delete(unit);
+    if (!usesDropIn(now) && usesDropIn(state)) {
+      changes.set(unit, { loaded: "", isRemoval: false, warn });
+    }
+    const mayBeRefused = mayRefuseStart(changes.get(unit)?.loaded ?? "", dropInText(dropIn));
+    if (!mayRun(now) || isDown(now) && mayBeRefused) urgent.push(unit);
+  }
+  return urgent;
+}
+
+function usesDropIn({ Id, DropInPaths }: UnitState): boolean {
+  return unitsIn(DropInPaths).includes(dropInPath(Id));
 }
 
 /**

@@ -46,11 +46,16 @@ export async function endangeredUnits(signal: AbortSignal): Promise<string[]> {
   const busy = await unitsWithJobs(signal);
   // A waiting job may begin at any moment, but only the cluster's own jobs cannot wait forever.
   const services = (await showUnits(busy.filter((unit) => unit.endsWith(".service")), signal))
-    .filter(({ Id, ActiveState }) => ActiveState.endsWith("ing") || hasDropIn(Id));
+    .filter((unit) => isJobRunning(unit) || hasDropIn(unit.Id));
   const imminent = announced.keys().filter((unit) =>
     !busy.includes(unit) && runningMs() - announced.get(unit)! < ANNOUNCEMENT_MS
   );
   return [...services.filter(isHarmedByReload).map(({ Id }) => Id), ...imminent];
+}
+
+/** A unit also counts as activating while it merely waits for its RestartSec=. */
+function isJobRunning({ ActiveState, SubState }: UnitState): boolean {
+  return ActiveState.endsWith("ing") && !SubState.startsWith("auto-restart");
 }
 
 /** Reloads systemd, whichever units that harms. Throws. */
