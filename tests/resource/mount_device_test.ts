@@ -164,3 +164,49 @@ await deviceTest(
     assert.equal(await site.sourceOn(site.elsewhere), loop.device);
   },
 );
+
+await deviceTest(
+  "ext4",
+  "a stop ends both the recorded disk and the one that has replaced it",
+  async (loop) => {
+    await using site = await linked(loop);
+    for (const successor of ["none", "sweeps", "adopts"]) {
+      let kind = site.agent();
+      await site.point(loop.device);
+      await kind.start(never());
+      // An administrator, or an older version, replaces the disk. The old one is still in use.
+      await must(["umount", loop.path]);
+      await must(["mount", loop.device, site.elsewhere]);
+      await site.point(site.clone);
+      await must(["mount", site.clone, loop.path]);
+      if (successor !== "none") kind = site.agent();
+      if (successor === "sweeps") assert.equal((await kind.leftover()).state, "running");
+      if (successor === "adopts") {
+        kind.inherit();
+        assert.equal((await kind.monitor(never())).state, "running");
+      }
+      assert.deepEqual(await kind.stop(never(), false), CLEAN, successor);
+      assert.equal(await site.sourceOn(), undefined, successor);
+      const left = successor === "adopts" ? loop.device : undefined;
+      assert.equal(await site.sourceOn(site.elsewhere), left, successor);
+    }
+  },
+);
+
+await deviceTest("btrfs", "a btrfs is followed to the disk that replaces its own", async (loop) => {
+  await using site = await linked(loop);
+  await must(["truncate", "--size=400M", `${loop.directory}/clone`]);
+  await must(["losetup", "--set-capacity", site.clone]);
+  const kind = site.agent();
+  await kind.start(never());
+  await must(["btrfs", "replace", "start", "-Bf", loop.device, site.clone, loop.path]);
+  await site.point(site.clone);
+  // The old disk has a new use.
+  await must(["mkfs.ext4", "-qF", loop.device]);
+  await must(["mount", loop.device, site.elsewhere]);
+  assert.deepEqual(await kind.stop(never(), false), CLEAN);
+  assert.deepEqual([await site.sourceOn(), await site.sourceOn(site.elsewhere)], [
+    undefined,
+    loop.device,
+  ]);
+}, ["btrfs"]);

@@ -21,7 +21,6 @@ import {
   isOverlayOn,
   type Mount,
   mountTable,
-  systemMountPoint,
   withSubmounts,
 } from "../../os/disk/mount_table.ts";
 import { signalUsers, usersOfMounts, whyBusy } from "./mount_users.ts";
@@ -112,7 +111,7 @@ export class MountKind implements ResourceKind {
     const isOurs = await this.#device.matcher();
     const table = await mountTable();
     const there = table.findLast((mount) => mount.path === path);
-    const home = this.#systemMountPoint(table, isOurs);
+    const home = this.#device.systemMountPoint(table, isOurs);
     if (home !== undefined) {
       const fix = "Correct the device setting, or unmount it";
       throw new Error(`${device} is already mounted on ${home} outside the cluster. ${fix}`);
@@ -150,15 +149,6 @@ export class MountKind implements ResourceKind {
     this.#health = new MountHealth(this.#config, mount);
   }
 
-  #systemMountPoint(
-    table: readonly Mount[],
-    isOurs: (mount: Mount) => boolean,
-  ): string | undefined {
-    const { path, volume } = this.#config;
-    const paths = table.filter(isOurs).map((mount) => mount.path);
-    return systemMountPoint(paths, path, volume !== undefined || this.#device.isTaken);
-  }
-
   async ready(): Promise<void> {
     const { device, volume } = this.#config;
     await checkMountNeeds(this.#config, this.#context.node);
@@ -184,7 +174,7 @@ export class MountKind implements ResourceKind {
         this.#isInterrupted = false;
       }
       // In maintenance mode, an administrator may have mounted the device that has the name now.
-      await this.#device.release();
+      if (await this.#device.release()) await this.stray();
       if (forced) return await this.#force(patience, signal);
       await whenThawed(this.#config.path, patience);
       const why = await this.#unmount(patience, BUSY_TIMEOUT_MS);
@@ -197,6 +187,10 @@ export class MountKind implements ResourceKind {
     // A disk that gets no requests makes no progress, and a search can be slow on a busy machine.
     const { clean } = await withStallTimeout(device, signal, stop, limit, () => this.#isSearching);
     const isKnownFree = await this.#device.release();
+    if (clean && isKnownFree && (await this.stray()).state === "running") {
+      // The device that has the name now was mounted while the recorded one was still in use.
+      return await this.stop(signal, forced);
+    }
     const mustAsk = clean && !isKnownFree && this.#context.requiresFence?.();
     const why = mustAsk ? await this.whyStillWriting() : null;
     if (why !== null) this.#context.log("error", needsFence(why, this.#context.node));
@@ -222,10 +216,13 @@ export class MountKind implements ResourceKind {
     const isOurs = await this.#device.matcher();
     const paths = [...await mountTable(), ...await this.#foreign()].filter(isOurs)
       .map((mount) => mount.path);
-    const isOwn = this.#systemMountPoint(await mountTable(), isOurs) !== undefined;
+    const isOwn = this.#device.systemMountPoint(await mountTable(), isOurs) !== undefined;
     this.#device.isTaken = volume !== undefined || paths.includes(path) && !isOwn;
     this.#device.isTaken &&= (await this.#mounts()).length > 0 ||
       (await this.#foreign()).length > 0;
+    // The named device is hidden from the matcher while a recorded one is still in use.
+    const there = (await mountTable()).findLast((mount) => mount.path === path);
+    if (there && !isOurs(there) && await this.#device.isNamed(there)) this.#device.isTaken = true;
     return { state: this.#device.isTaken ? "running" : "stopped" };
   }
 
@@ -340,7 +337,9 @@ export class MountKind implements ResourceKind {
     const isOurs = await this.#device.matcher();
     const table = await mountTable();
     const own = table.findLast((mount) => mount.path === path && isOurs(mount));
-    if (own === undefined && !this.#device.isTaken || this.#systemMountPoint(table, isOurs)) {
+    if (
+      own === undefined && !this.#device.isTaken || this.#device.systemMountPoint(table, isOurs)
+    ) {
       return [];
     }
     const all = withSubmounts(table, await this.#belongs());

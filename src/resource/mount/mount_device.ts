@@ -10,7 +10,13 @@
 import type { MountResource } from "../../config/types.ts";
 import { generationOf, pathOfDevice } from "../../os/disk/block_devices.ts";
 import { isClaimed } from "../../os/disk/claimed.ts";
-import { blockDeviceNumber, deviceOf, type Mount, mountTable } from "../../os/disk/mount_table.ts";
+import {
+  blockDeviceNumber,
+  deviceOf,
+  type Mount,
+  mountTable,
+  systemMountPoint,
+} from "../../os/disk/mount_table.ts";
 import { type FileUser, holdersOf } from "./file_users.ts";
 import { BootRecord } from "../boot_record.ts";
 import type { ResourceContext, VolumeDevice } from "../kind.ts";
@@ -107,6 +113,19 @@ export class MountDevice {
         mount.source === name && (recorded === undefined || isVirtual(deviceOf(mount)));
   }
 
+  /** Where the machine uses the device for itself, or undefined. `isOurs` is from `matcher`. */
+  systemMountPoint(table: readonly Mount[], isOurs: (mount: Mount) => boolean): string | undefined {
+    const { path, volume } = this.#config;
+    const paths = table.filter(isOurs).map((mount) => mount.path);
+    return systemMountPoint(paths, path, volume !== undefined || this.isTaken);
+  }
+
+  /** Whether a mount shows the device to which the name leads now, which need not be the recorded one. */
+  async isNamed(mount: Mount): Promise<boolean> {
+    const name = this.#name;
+    return name !== null && deviceOf(mount) === await blockDeviceNumber(name);
+  }
+
   /** Records the named device, before a start lets any program use it. */
   async record(): Promise<void> {
     const number = await blockDeviceNumber(this.#config.device);
@@ -179,6 +198,7 @@ export class MountDevice {
   async #current(): Promise<Recorded | undefined> {
     if (this.volume !== undefined) return undefined;
     if (this.#isAdopting) await this.#adopt();
+    if (isVirtual(this.#recorded?.shown?.device ?? "")) await this.#followMember();
     const recorded = this.#recorded;
     if (recorded === undefined) return undefined;
     // The number of a device that no agent saw released may belong to another disk by now.
@@ -187,10 +207,19 @@ export class MountDevice {
     return this.#recorded;
   }
 
+  /** A mounted btrfs can give up the recorded disk, and the mount table then shows another member. */
+  async #followMember(): Promise<void> {
+    const [disks, shown] = [await this.#disksOnPath(), this.#recorded?.shown];
+    const mount = disks.find(({ device, type }) => device === shown?.device && type === shown.type);
+    if (mount && mount.source !== shown!.source) this.#store(deviceOf(mount), mount);
+  }
+
   /** Later mounts on the path only cover the one that a start has made. */
   async #adopt(): Promise<void> {
     const [mount] = await this.#disksOnPath();
-    if (mount && this.#recorded === undefined) this.#store(deviceOf(mount), mount);
+    // An older version may have mounted the named device since the record was written.
+    const isOurs = mount && (await this.isNamed(mount) || this.#recorded === undefined);
+    if (isOurs) this.#store(deviceOf(mount), mount);
     this.#isAdopting = false;
   }
 
