@@ -38,8 +38,8 @@ function standInSync(dir: string) {
   };
 }
 
-/** An agent process that has swept its leftovers. Its disposal stops nothing, like a crash. */
-async function agent(dir: string, resources: ResourceConfig[]) {
+/** An agent process that sweeps its leftovers. Its disposal stops nothing, like a crash. */
+async function agent(dir: string, resources: ResourceConfig[], isStillSweeping = false) {
   const base = configOf(edited());
   const group = { ...base.groups[0]!, resources, requiresFence: true as const };
   const [events, notes] = [[] as ClusterEvent[], [] as string[]];
@@ -51,8 +51,10 @@ async function agent(dir: string, resources: ResourceConfig[]) {
       note: ({ text }: { text: string }) => void notes.push(text),
       sweepDevices: () => Promise.resolve(),
     } as unknown as GroupsPorts,
+    isStillSweeping,
   );
-  await groups.sweep();
+  const swept = groups.sweep();
+  if (!isStillSweeping) await swept;
   const next = async (pattern: RegExp) => {
     const find = () => events.find(({ type }) => pattern.test(type));
     await until(`${pattern}`, find, { timeout: 2 * PATIENT });
@@ -129,6 +131,16 @@ Deno.test(
     assert.equal(await second.start(), "startFailed");
     assert.equal(await second.stop(), false);
     assert.match(second.notes.at(-1)!, /may still be queued .* only after it has fenced a$/);
+  }),
+);
+
+// Breaks when a node is fenced and banned because its stop has ended together with its cleanup.
+Deno.test(
+  "a restarted agent releases its group as soon as its cleanup has ended",
+  withSync(async (dir) => {
+    await crashWhileRunning(dir, [service(dir)]);
+    await using second = await agent(dir, [service(dir)], true);
+    assert.equal(await second.stop(), true, second.notes.join("\n"));
   }),
 );
 

@@ -66,6 +66,8 @@ export class Leftovers {
   #strays: readonly string[] = [];
   /** The newest sweep, while it is in progress. */
   #sweeping: Promise<Swept> | null = null;
+  /** Resolves when the newest complete cleanup has ended, and `mayRun` shows its result. */
+  #cleanup = Promise.resolve();
   /** The stop of removed resources beside a running group, while it is in progress. */
   #stoppingRemoved: Promise<void> | null = null;
   #timer: ReturnType<typeof setTimeout> | undefined;
@@ -80,6 +82,7 @@ export class Leftovers {
       name: init.group,
       hasRun: init.list.exists,
       members: () => init.runner.members,
+      cleanup: () => this.#cleanup,
       hasLeftovers: () => this.mayRun || this.isUnmonitored,
       refuse: (why) => init.note("error", "stop-unclean", needsFence(why, init.node)),
     });
@@ -256,11 +259,15 @@ export class Leftovers {
     clearTimeout(this.#timer);
   }
 
+  #sweepAll(isHeld = this.#init.inMaintenance): Promise<void> {
+    return this.#cleanup = this.#cleanUp(isHeld);
+  }
+
   /**
    * Disconnects the kernel devices before stopping the resources, so that no stop blocks on a
    * device.
    */
-  async #sweepAll(isHeld = this.#init.inMaintenance): Promise<void> {
+  async #cleanUp(isHeld: () => boolean): Promise<void> {
     const { sweepDevices } = this.#init;
     this.#unswept = false;
     const begins = this.#known.then(() => !(this.#unswept = isHeld()));

@@ -17,6 +17,8 @@ export interface WritingGroup {
   /** Whether an earlier agent process has started it since the boot. */
   readonly hasRun: boolean;
   members(): readonly Member[];
+  /** Resolves when the cleanup of leftovers has ended. */
+  cleanup(): Promise<void>;
   /** Whether a resource may be running outside the group's runner. */
   hasLeftovers(): boolean;
   /** Reports why the group is not released. */
@@ -55,6 +57,7 @@ export class QueuedWrites {
 
   /** Awaits the writes after a clean stop, and returns whether they have ended. Never rejects. */
   async permitRelease(): Promise<boolean> {
+    await this.#group.cleanup();
     const why = await this.#whyInUse() ?? await this.#whyUnwritten();
     if (why !== null) this.#group.refuse(why);
     return why === null;
