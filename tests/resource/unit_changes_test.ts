@@ -16,6 +16,7 @@ const SCENARIOS = {
     "a start notices that a reload has just removed its previous drop-in",
     "a unit that awaits its automatic restart delays no start",
     "a longer timeout is loaded beside an endless start, but not beside that of a group",
+    "apply updates the gates only after a start that has been given more time",
     "a drop-in in memory follows the mounts of the next start",
     "a unit with the drop-in of release 0.6.0 is adopted during another start",
   ],

@@ -7,6 +7,7 @@
 
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
+import { installGates } from "../../src/admin/apply/host/start_gates.ts";
 import type { ResourceConfig } from "../../src/config/types.ts";
 import { sleep } from "../../src/os/process/timers.ts";
 import { SystemdKind } from "../../src/resource/kinds/systemd.ts";
@@ -15,6 +16,7 @@ import { ManagedUnits } from "../../src/resource/systemd/managed_units.ts";
 import { RETRY_INTERVAL } from "../../src/resource/systemd/reload.ts";
 import { gatePath, gateText, removeGates } from "../../src/resource/systemd/start_gate.ts";
 import { showUnit } from "../../src/resource/systemd/systemctl.ts";
+import { configOf, edited } from "../config/sample.ts";
 import { eventually, never, numberIn, testContext } from "./fixtures.ts";
 import { activeState, config, shell, systemctl, unit, untilState } from "./systemd_units.ts";
 
@@ -182,6 +184,15 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     await finish();
     await kind.start(never());
     assert.equal(await timeout(), "10min");
+  },
+
+  async "apply updates the gates only after a start that has been given more time"() {
+    await loadedUnit("web", false);
+    const cluster = configOf(edited(['"ip:192.0.2.3/24"', '"systemd:web"']));
+    const finish = await beginBystander(BYSTANDERS.extended);
+    await sleep(2_500);
+    await Promise.all([installGates(cluster, cluster.nodes[0]!.name), sleep(1_500).then(finish)]);
+    assert.match((await showUnit("web", never())).DropInPaths, /zz-bascule-gate/);
   },
 
   async "a drop-in in memory follows the mounts of the next start"() {

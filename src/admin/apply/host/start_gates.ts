@@ -7,6 +7,7 @@ import { layoutOf } from "../../../config/groups/origin.ts";
 import type { Config } from "../../../config/types.ts";
 import { withTimeout } from "../../../os/process/timers.ts";
 import { dropInPath, writeUnitFile } from "../../../resource/systemd/drop_in.ts";
+import { awaitHarmlessReload } from "../../../resource/systemd/safe_reload.ts";
 import {
   gatedUnitOf,
   gatePath,
@@ -79,6 +80,8 @@ export async function needsGates(
 
 /** Writes the missing gates. This does not affect a running unit. */
 export async function installGates(config: Config, node: string): Promise<void> {
+  // The wait comes first, because the agent assumes that systemd has loaded the text of each gate.
+  await awaitHarmlessReload();
   for (const [unit, text] of await missingGates(config, node)) writeUnitFile(gatePath(unit), text);
   await syncFileSystem("/etc/systemd");
   await new GateRecord(config.paths.state).update(mainUnits(config, node));
