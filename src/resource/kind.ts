@@ -191,6 +191,8 @@ export interface ResourceKind {
   stop(signal: AbortSignal, forced: boolean): Promise<StopResult>;
   /** Why the kernel may still write to its shared disk although it has stopped, or null. */
   whyStillWriting?(): Promise<string | null>;
+  /** Receives its settings after a push that does not restart it. Never throws. */
+  follow?(config: ResourceConfig): void;
   /** Runs one health check of the resource. */
   monitor(signal: AbortSignal): Promise<Health>;
   /** Passes on, as its output, what a running service has written to a log of another program. */

@@ -75,7 +75,10 @@ export async function sweepLeftovers(
         const links = resource.mac ? await sweepVirtualMac(context.group, resource.mac) : [];
         removed.push(...links.map((name) => `removed interface ${name}, ${LEFT}`));
       } else if (resource.kind === "route") {
-        if (deleteRoute(resource)) removed.push(`removed ${resource.id}, ${LEFT}`);
+        // The previous configuration may have given the route the other protocol.
+        const { isBehindZero: _, ...plain } = resource;
+        const routes = [plain, ...plain.metric ? [{ ...plain, isBehindZero: true as const }] : []];
+        if (routes.filter(deleteRoute).length > 0) removed.push(`removed ${resource.id}, ${LEFT}`);
       } else if (resource.kind === "process") {
         const pids = await killMarked(resource.id, instance);
         if (pids.length === 0) continue;

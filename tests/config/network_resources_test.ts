@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { diffLines } from "./diff_lines.ts";
 import { configOf, edited, problemsOf } from "./sample.ts";
 
 const problems = (resources: string, rest = "") =>
@@ -52,6 +53,11 @@ Deno.test("configuration: two groups can route one destination with different me
   const first = (rest: string) =>
     configOf(edited(['"ip:192.0.2.3/24"', route(v4)]) + rest).groups[0];
   assert.deepEqual(first(other(route(v4, 5))), first(""));
+  const second = (rest: string) => configOf(edited(['"ip:192.0.2.3/24"', route(v4, 5)]) + rest);
+  assert.doesNotMatch(
+    diffLines(second(""), second(other(route(v4))), "a").live.join(),
+    /groups\.web/,
+  );
 });
 
 Deno.test("configuration: IPsrcaddr is valid, but has a warning with its replacement", () => {

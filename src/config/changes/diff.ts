@@ -172,11 +172,12 @@ function groupsDiffer(
   );
 }
 
-/** Replaces each provider by its name, because its settings are compared separately. */
+/** Omits the settings of providers, which are compared separately, and the marks of routes. */
 function withNames(group: GroupConfig) {
-  const resources = group.resources.map((one) =>
-    isProvided(one) ? { ...one, provider: one.provider.name } : one
-  );
+  const resources = group.resources.map((one) => {
+    if (one.kind === "route") return { ...one, isBehindZero: undefined };
+    return isProvided(one) ? { ...one, provider: one.provider.name } : one;
+  });
   return { ...group, resources };
 }
 

@@ -77,6 +77,8 @@ function textOf(resource: ResourceConfig | undefined): string | undefined {
     isMonitored: resource.monitorInterval > 0 && hasOwnStatus(resource),
     ...(isProvided(resource) && { provider: true }),
     ...(resource.kind === "mount" && { flush: null }),
+    // Another group causes this mark, which a running route follows.
+    ...(resource.kind === "route" && { isBehindZero: null }),
     ...(resource.kind === "vm" && { migration: null }),
   });
 }

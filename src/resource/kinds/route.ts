@@ -1,7 +1,7 @@
 /** The `route` resource: a route that exists only while the node holds the group's lease. */
 
 import { errorMessage } from "../../base/errors.ts";
-import type { RouteResource } from "../../config/resource_types.ts";
+import type { ResourceConfig, RouteResource } from "../../config/resource_types.ts";
 import { listAddresses } from "../../os/net/netlink.ts";
 import { addRoute, deleteRoute, routeDeletion } from "../../os/net/routes.ts";
 import { pause } from "../../os/process/timers.ts";
@@ -19,7 +19,7 @@ const ATTEMPTS = { count: 10, spacing: 100 } as const;
 
 /** IPv4 routes have no lifetime, so the guard removes the route if the agent cannot. */
 export class RouteKind implements ResourceKind {
-  readonly #config: RouteResource;
+  #config: RouteResource;
   readonly #context: ResourceContext;
   #isStarted = false;
   /** Undefined while the route is stopped or suspended. */
@@ -36,6 +36,21 @@ export class RouteKind implements ResourceKind {
     this.#context.guard?.addWithdrawal(this.#config.id, routeDeletion(this.#config));
     this.#isStarted = true;
     this.resume();
+  }
+
+  /** Changes the route's protocol, before a new group's cleanup can delete the route with its own. */
+  follow(config: ResourceConfig): void {
+    const former = this.#config;
+    if (config.kind !== "route" || config.isBehindZero === former.isBehindZero) return;
+    this.#config = config;
+    if (!this.#isStarted) return;
+    this.#context.guard?.addWithdrawal(config.id, routeDeletion(config));
+    this.#put(false);
+    try {
+      deleteRoute(former);
+    } catch (error) {
+      this.#context.log("warning", `${config.id}: ${errorMessage(error)}`);
+    }
   }
 
   preflight(before: Earlier): void {

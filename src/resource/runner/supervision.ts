@@ -24,5 +24,6 @@ export function retune(
 ): void {
   for (const [index, resource] of resources.entries()) {
     Object.assign(SETTINGS.get(resource)!, supervisionOf(configs[index]!));
+    resource.follow?.(configs[index]!);
   }
 }

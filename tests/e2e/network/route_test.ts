@@ -1,7 +1,7 @@
 /** Routes and virtual MAC addresses go with the lease, whatever happens to the agent. */
 import assert from "node:assert/strict";
 import { long } from "../../long.ts";
-import { type Cluster, DEADTIME, VIRTUAL_ADDRESS, withCluster } from "../cluster.ts";
+import { type Cluster, DEADTIME, LONG_DEADTIME, VIRTUAL_ADDRESS, withCluster } from "../cluster.ts";
 import { e2eTest, must, run } from "../network.ts";
 import type { Node } from "../node.ts";
 
@@ -116,5 +116,28 @@ long(e2eTest)("replication keeps the node's own address as its source", ["ss"], 
     assert.match(links, /^(.* 10\.88\.0\.1:.*\n)+$/);
     await must(alpha.command("move", "web", "beta"));
     await cluster.waitInSync(beta);
+  });
+});
+
+// Breaks when the route of one group restarts the service of another, or deletes its route.
+long(e2eTest)("a group with the same route comes and goes without a restart", [], () => {
+  const route = '{ kind = "route", destination = "default", gateway = "10.88.0.100", metric = 10 }';
+  const app = '{ kind = "process", name = "app", command = ["sleep", "999"] }';
+  return withCluster({ resources: [route, app], deadtime: LONG_DEADTIME }, async (cluster) => {
+    const { alpha, network, configuration } = cluster;
+    await cluster.start();
+    const [alone, from] = [Deno.readTextFileSync(configuration), alpha.log.length];
+    const second = `[groups.two]\nprefer = ["alpha"]\nresources = [${
+      route.replace("= 10", "= 0")
+    }]\n`;
+    for (const [text, protocols] of [[alone + second, "98,97"], [alone, "98"]] as const) {
+      Deno.writeTextFileSync(configuration, text);
+      await must(alpha.command("config", "push"));
+      await cluster.until(`the routes have the protocols ${protocols}`, async () => {
+        const routes = await must(network.on("alpha", ["ip", "route", "show", "default"]));
+        return routes.match(/(?<=proto )\d+/g)?.join() === protocols;
+      });
+    }
+    assert.doesNotMatch(alpha.log.slice(from), /web: (process|route):|Cleanup on/);
   });
 });
