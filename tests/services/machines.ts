@@ -13,8 +13,8 @@ const COMMAND_TIMEOUT_MS = 20 * 60_000;
 /** The stand-in for the NBD driver waits this long for a busy agent. */
 const DEVICE_DEADTIME_MS = 10_000;
 /** `apply` fills a volume through a loop device. */
-const LOOP_DEVICES =
-  "mknod /dev/loop-control c 10 237; for n in {0..255}; do mknod /dev/loop$n b 7 $n; done";
+export const LOOP_DEVICES = "[ -e /dev/loop-control ] || " +
+  "{ mknod /dev/loop-control c 10 237; for n in {0..255}; do mknod /dev/loop$n b 7 $n; done; }";
 
 /** A script for a Debian root, after which root can log in to every copy of it. */
 export const MUTUAL_LOGIN = `systemctl disable ssh.service

@@ -24,6 +24,8 @@ const APPEND_TABLE: Help = {
 };
 const IN_DATA: Change = ["/reports/june.ods", REPORT];
 const ACTIVE_NODE = { "the node whose replica is Primary": "node1" } as const;
+const NEWEST_BACKUP =
+  `$(bascule backup list ${GROUP} --json | grep -oP '"id": ?\\K\\d+' | sort -n | tail -1)`;
 const SAME_KEYS = "All machines have the same key, which vault accepts already.";
 
 /** Creates the service's account with the IDs in a copy of `/etc/passwd`. */
@@ -166,7 +168,6 @@ export const UNDO_RESYNC: Play = {
     await cluster.machines.powerOn("node1");
     await cluster.until("node1", ({ volumes }) => volumes[0]?.connection === "StandAlone");
     await cluster.on("node1", `bascule volume discard ${GROUP} --yes --force`);
-    await cluster.settle();
     await cluster.configure((text) => text.replace(limit, ""));
     await cluster.on("node1", APPLY);
   },
@@ -176,7 +177,12 @@ export const LOSE_BOTH_REPLICAS: Play = {
   procedure: "backup/restoring: Recovering from the loss of both replicas",
   losesSnapshots: true,
   roles: { "one data node": "node1", "the other data node": "node2" },
+  // After a forced promotion, the repository has two histories, and "latest" is ambiguous.
+  changes: [[/\b17\b/g, NEWEST_BACKUP]],
   steps: {
+    "must not exist yet": {
+      byHand: (cluster, host) => cluster.on(host, `rm ${cluster.machines.disk(host)}`),
+    },
     "If the command refuses": { omits: { "--keep-data": "This is an option of the command." } },
     "does not start the group yet": { on: ["node1"] },
   },
@@ -255,6 +261,8 @@ export const START_FROM_OFFSITE: Play = {
     "create the mount points": {
       on: REMOTE_DATA_NODES,
       async byHand(cluster, host) {
+        // The client's package has created this account on vault.
+        await cluster.on(host, "! getent passwd redis || userdel redis");
         await createAccount(cluster, host);
         await cluster.on(
           host,

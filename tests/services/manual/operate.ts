@@ -1,6 +1,6 @@
 /** The procedures of docs/operate. */
 import assert from "node:assert/strict";
-import { GROUP, type Name } from "../machines.ts";
+import { GROUP, LOOP_DEVICES, type Name } from "../machines.ts";
 import { append, VIRTUAL } from "../service.ts";
 import { FILE } from "../trial.ts";
 import { type Cluster, DATA, isInSync, runsOn } from "./cluster.ts";
@@ -112,6 +112,19 @@ function withoutGroup(text: string): string {
 
 async function survivesReboot(cluster: Cluster): Promise<void> {
   await cluster.client.verify();
+  // The disk in /etc/fstab is a file, and these machines begin without loop devices.
+  const unit = append(
+    "/etc/systemd/system/loop.service",
+    ...[
+      "[Unit]",
+      "DefaultDependencies=no",
+      "Before=local-fs-pre.target",
+      "Wants=local-fs-pre.target",
+    ],
+    ...["[Service]", "Type=oneshot", "ExecStart=/bin/bash /root/loop.sh"],
+    ...["[Install]", "WantedBy=local-fs.target"],
+  );
+  await cluster.on("node1", `${append("/root/loop.sh", LOOP_DEVICES)}${unit}systemctl enable loop`);
   await cluster.machines.cutPower("node1");
   await cluster.machines.powerOn("node1");
   await cluster.on("node1", `ip address add ${VIRTUAL}/24 dev eth0`);
