@@ -37,6 +37,7 @@ user system_u roles system_r;
 sid kernel ${ID}:kernel_t sid security ${ID}:unlabeled_t sid unlabeled ${ID}:unlabeled_t\n`;
 
 const AGENT = `[Service]
+SyslogIdentifier=bascule
 ExecStart=
 ExecStart=/bin/bash -c 'printf ${ID}:agent_t >/proc/self/attr/exec; exec /usr/local/bin/bascule run'
 `;
@@ -104,6 +105,7 @@ export const SOCKET_LABELS: Trial = {
     spareDisk: true,
     store: "/dev/vdd",
     tools: ["checkpolicy"],
+    packages: ["dash"],
     kernelArguments: ["security=selinux", "enforcing=0"],
   },
   async play(lab) {
