@@ -12,6 +12,7 @@ import type { Pending } from "./facts.ts";
 import { type Job, recheck, recordRevision } from "./job.ts";
 import { isCutOff, isUsed } from "./plan/agents.ts";
 import type { Ports } from "./ports.ts";
+import { type Phase, PHASES } from "./recovery.ts";
 import { checkKeeper, checkStopped } from "./release_checks.ts";
 import { copyServiceFiles } from "./service_transfer.ts";
 import { describeStep, type Step, STEP_KINDS } from "./steps.ts";
@@ -29,30 +30,38 @@ const CLEANUP_MS = 10_000;
 
 /** The steps towards one configuration. */
 export class Execution {
-  /** Whether this run, or an interrupted one, has begun to take resources from the system. */
-  hasTakenOver: boolean;
-  /** Whether the nodes keep the copied files, so that only an undo can take them back. */
-  isCommitted = false;
-  /** Whether the groups have been seen running with the configuration. */
-  isVerified = false;
-  /** Whether further work follows the plan, so that the caller must call {@link finish}. */
-  keepsRecord = false;
   readonly #ports: Ports;
   readonly #watch: Watch;
-  /** A failing group keeps moving between nodes, which must not stop its rescue. */
-  readonly #isRestoring: boolean;
-  /** A return to an earlier revision clears the failures of the groups that it changes. */
-  readonly #isReturning: boolean;
+  #phase: Phase;
 
-  constructor(ports: Ports, readonly job: Job, isRestoring = false) {
+  constructor(ports: Ports, readonly job: Job, phase: "prepared" | "undoing" = "prepared") {
     this.#ports = ports;
-    this.hasTakenOver = job.survey.hosts.some(({ pending }) => pending?.taken?.length);
     this.#watch = new Watch(ports, job.survey);
-    this.#isRestoring = isRestoring;
-    this.#isReturning = isRestoring || job.choices.provenance?.returnsTo !== undefined;
+    this.#phase = phase;
+    if (job.survey.hosts.some(({ pending }) => pending?.taken?.length)) this.#reach("taken-over");
+  }
+
+  get phase(): Phase {
+    return this.#phase;
+  }
+
+  /** A failing group keeps moving between nodes, which must not stop its rescue. */
+  get #isRestoring(): boolean {
+    return this.#phase === "undoing";
+  }
+
+  /** A return to an earlier revision clears the failures of the groups that it changes. */
+  get #isReturning(): boolean {
+    return this.#isRestoring || this.job.choices.provenance?.returnsTo !== undefined;
+  }
+
+  #reach(phase: Phase): void {
+    if (PHASES.indexOf(phase) > PHASES.indexOf(this.#phase)) this.#phase = phase;
   }
 
   /**
+   * Carries out the plan. The record of the run remains until {@link finish}.
+   *
    * @param done the number of steps of the same stage that have preceded the plan
    * @param later the number of those that follow it
    */
@@ -67,7 +76,6 @@ export class Execution {
       await this.#perform(step);
     }
     await this.#ports.beforeStep?.();
-    if (!this.keepsRecord) await this.finish();
   }
 
   /** Erases the record of the run. The latest survey must have been for its configuration. */
@@ -100,13 +108,13 @@ export class Execution {
       case "confirm-failover":
         return await confirmFailover(this.#ports, this.job, step);
       case "gate-units":
-        this.hasTakenOver ||= step.volume !== undefined;
+        if (step.volume !== undefined) this.#reach("taken-over");
         return await nodes.order(step.node, step);
       case "take-over":
-        this.hasTakenOver = true;
+        this.#reach("taken-over");
         return await nodes.order(step.node, step);
       case "finish-copy":
-        this.hasTakenOver = true;
+        this.#reach("taken-over");
         await nodes.order(step.node, step);
         // This throws if a node was lost during the pass. The undo is simplest before an agent has the disk.
         return void await Promise.all(this.job.survey.hosts.map(({ node }) => nodes.status(node)));
@@ -210,7 +218,7 @@ export class Execution {
     await this.#recheck();
     // The record of the failed run stays, so that an interrupted restore can be repeated.
     if (!this.#isRestoring) await this.#remember(pending);
-    this.isCommitted = true;
+    this.#reach("committed");
     const [{ nodes }, { survey, plan }] = [this.#ports, this.job];
     await recordRevision(this.#ports, this.job);
     // The agent of version 0.3.0 always starts with the file.
@@ -279,7 +287,7 @@ export class Execution {
         const isStage = choices.provenance?.goal !== undefined;
         await this.#watch.groups(target, pending.groups, isStage, pending.guarded);
         if (await this.#startNewGroups()) await this.#watch.groups(target, pending.groups);
-        this.isVerified = true;
+        this.#reach("verified");
         break;
       } catch (error) {
         if (!(error instanceof GroupFailed) || retried.has(error.group)) throw error;

@@ -1,6 +1,6 @@
 /** The planner and the executor against a model: an interruption at every order, and refusals. */
 import assert from "node:assert/strict";
-import { Restored } from "../../../src/admin/apply/run.ts";
+import { Restored } from "../../../src/admin/apply/undo.ts";
 import { describeInterruptions } from "../../../src/admin/apply/steps.ts";
 import { CommandError } from "../../../src/base/exit.ts";
 import { Host, Killed, Model } from "./model.ts";

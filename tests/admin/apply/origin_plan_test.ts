@@ -5,7 +5,7 @@ import { obstaclesToReturn } from "../../../src/admin/apply/plan/copy_return.ts"
 import { makePlan } from "../../../src/admin/apply/plan/plan.ts";
 import { releasePlan, resumedUndo, undoSetUpSteps } from "../../../src/admin/apply/plan/release.ts";
 import { Situation } from "../../../src/admin/apply/plan/situation.ts";
-import { Restored } from "../../../src/admin/apply/run.ts";
+import { Restored } from "../../../src/admin/apply/undo.ts";
 import type { Plan } from "../../../src/admin/apply/steps.ts";
 import { configOf } from "../../config/sample.ts";
 import { Killed, type Model } from "./model.ts";
