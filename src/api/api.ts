@@ -16,7 +16,7 @@ import { METRICS_TYPE, metricsText } from "../status/metrics/text.ts";
 import type { ScriptArguments } from "../status/script_arguments.ts";
 import type { MergedLog } from "../status/timeline/types.ts";
 import type { ConfigStatus, StatusDocument } from "../status/types.ts";
-import { afterRunning } from "../os/process/running_time.ts";
+import { pause, whenAborted } from "../os/process/timers.ts";
 import { type AgentCommand, checkCommand } from "./commands.ts";
 
 export { COMMAND_TIMEOUT, SOCKET };
@@ -81,7 +81,8 @@ export function serveApi(
     );
   }
   const timeout = options.commandTimeout ?? COMMAND_TIMEOUT;
-  const serve = () => serveOnce(runtimeDir, (request) => answer(request, provider, timeout));
+  const serve = () =>
+    serveOnce(runtimeDir, (request, closed) => answer(request, provider, timeout, closed));
   let serving = serve();
   let change = Promise.resolve();
   const renew = async () => {
@@ -114,7 +115,7 @@ interface Serving {
 
 function serveOnce(
   runtimeDir: string,
-  handler: (request: Request) => Promise<Response>,
+  handler: (request: Request, closed: AbortSignal) => Promise<Response>,
 ): Serving {
   const path = `${runtimeDir}/${SOCKET}`;
   // The owners of NBD exports must be able to reach their sockets, regardless of the agent's umask.
@@ -128,9 +129,11 @@ function serveOnce(
       );
     }
     removeStale(path);
-    const server = listenPrivately(path, handler);
+    const closed = new AbortController();
+    const server = listenPrivately(path, (request) => handler(request, closed.signal));
     let closing: Promise<void> | undefined;
     const close = async () => {
+      closed.abort();
       await server.shutdown();
       lock.close();
     };
@@ -181,6 +184,7 @@ async function answer(
   request: Request,
   provider: StatusProvider,
   commandTimeout: number,
+  closed: AbortSignal,
 ): Promise<Response> {
   const url = new URL(request.url);
   const route = ROUTES.get(url.pathname);
@@ -189,7 +193,7 @@ async function answer(
     return errorResponse(405, `${url.pathname} requires ${route.method}, not ${request.method}`);
   }
   try {
-    return await route.answer({ request, url, provider, commandTimeout });
+    return await route.answer({ request, url, provider, commandTimeout, closed });
   } catch (error) {
     return errorResponse(500, errorMessage(error));
   }
@@ -200,6 +204,8 @@ interface RequestContext {
   readonly url: URL;
   readonly provider: StatusProvider;
   readonly commandTimeout: number;
+  /** Is aborted when the server begins to wait for its last requests. */
+  readonly closed: AbortSignal;
 }
 
 interface Route {
@@ -253,7 +259,7 @@ function answerAllEvents({ url, provider }: RequestContext): Response {
 }
 
 async function answerCommand(
-  { request, provider, commandTimeout }: RequestContext,
+  { request, url, provider, commandTimeout, closed }: RequestContext,
 ): Promise<Response> {
   const body = await readBody(request);
   if (body === undefined) {
@@ -269,23 +275,26 @@ async function answerCommand(
     }
     throw error;
   }
-  const late = Promise.withResolvers<undefined>();
-  const cancel = afterRunning(commandTimeout, () => late.resolve(undefined));
+  const isLimited = url.searchParams.get("wait") !== "all";
+  const answered = new AbortController();
+  const late = isLimited
+    ? pause(commandTimeout, answered.signal)
+    : whenAborted(AbortSignal.any([closed, answered.signal])).then(() => {});
   try {
     const warnings: string[] = [];
-    const error = await Promise.race([provider.command(command, warnings), late.promise]);
+    const error = await Promise.race([provider.command(command, warnings), late]);
     if (error === undefined) {
-      const seconds = commandTimeout / 1000;
+      const when = isLimited ? `after ${commandTimeout / 1000} s` : "before the socket was closed,";
       return errorResponse(
         504,
-        `the command has not finished after ${seconds} s and is still in progress. To follow ` +
+        `the command has not finished ${when} and is still in progress. To follow ` +
           'it, run "bascule status"',
       );
     }
     if (error !== null) return errorResponse(409, error);
     return Response.json(warnings.length === 0 ? {} : { warnings });
   } finally {
-    cancel();
+    answered.abort();
   }
 }
 

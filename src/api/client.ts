@@ -8,6 +8,8 @@ import type { StatusDocument } from "../status/types.ts";
 export const SOCKET = "agent.sock";
 /** The agent responds to a command within this many milliseconds, even if it has not finished. */
 export const COMMAND_TIMEOUT = 60_000;
+/** On this route, the agent responds only when the command has finished or the agent stops. */
+export const UNLIMITED_COMMAND = "/v1/command?wait=all";
 
 /**
  * How long the client waits for a response. A query is answered from memory, so a delay means that
@@ -54,7 +56,9 @@ export async function request(
 ): Promise<unknown> {
   const socket = `${runtimeDir}/${SOCKET}`;
   // Avoid `setTimeout`, which would make the runtime load the timers of Node.js.
-  const limit = AbortSignal.timeout(TIMEOUT_MS[method]);
+  const limit = path === UNLIMITED_COMMAND
+    ? new AbortController().signal
+    : AbortSignal.timeout(TIMEOUT_MS[method]);
   try {
     const { status, text } = await exchange(socket, method, path, body, limit);
     const answer: unknown = JSON.parse(text);

@@ -1,6 +1,7 @@
 /** Sends a command that the agent refuses if it would cause an outage. */
-import { AgentRefused, askAgent } from "./client.ts";
+import { AgentRefused } from "./client.ts";
 import type { AgentCommand } from "./commands.ts";
+import { awaitCommand } from "./long_command.ts";
 
 /**
  * Resolves to the agent's warnings. With `force`, the outage is accepted. Agents up to version 0.4.0
@@ -12,12 +13,7 @@ export async function askForced(
   force: boolean,
 ): Promise<readonly string[]> {
   try {
-    const answer = await askAgent(
-      runtime,
-      "POST",
-      "/v1/command",
-      force ? { ...command, force } : command,
-    );
+    const answer = await awaitCommand(runtime, { ...command, ...(force && { force }) });
     return (answer as { readonly warnings?: readonly string[] }).warnings ?? [];
   } catch (error) {
     const { cause } = error as Error;
