@@ -127,6 +127,7 @@ export const SUBLAYERS: Readonly<Record<string, readonly string[]>> = {
     "restart",
     "volume",
     "drill",
+    "later_commands.ts",
     "switchover.ts",
     "rehearsal",
     "update",

@@ -4,7 +4,7 @@
  * settings file. The agent has answered by then, so the command itself brings the group back.
  */
 import { askAgent, askStatus, statusIfRunning } from "../api/client.ts";
-import { awaitMove } from "../api/long_move.ts";
+import { awaitCommand } from "../api/long_command.ts";
 import { waitFor } from "../api/wait.ts";
 import { CommandError } from "../base/exit.ts";
 import { sanitizeLogLine } from "../base/log_line.ts";
@@ -13,20 +13,25 @@ import type { OperatorCommand } from "../protocol/operator_command.ts";
 import { groupsThatNeed } from "../status/health/command_forecast.ts";
 import type { GroupStatus, StatusDocument } from "../status/types.ts";
 import { expectsEvidence, failureOn, hasServed } from "./drill/confirmation.ts";
+import { LaterCommands } from "./later_commands.ts";
 
 const POLL_MS = 200;
-/** A service that needs longer than this is slow, but has not failed. In milliseconds. */
+/** A started service that needs longer than this is slow, but has not failed. In milliseconds. */
 const WATCH_MS = 45_000;
+/** How long a failed group is awaited, apart from its stops and starts. In milliseconds. */
 const RETURN_MS = 120_000;
 
-type Switchover = Extract<OperatorCommand, { type: "move" | "standby" }>;
-type Printer = Pick<Terminal, "printLine">;
+/** A command that moves groups. */
+export type Switchover = Extract<OperatorCommand, { type: "move" | "standby" }>;
+type Printer = Pick<Terminal, "printError">;
 
 /** The result of one look at the cluster. */
 export interface Sight {
   /** A moved group whose failure makes the command fail. */
   readonly failed: GroupStatus | undefined;
   readonly isSettled: boolean;
+  /** The names of the moved groups. */
+  readonly groups: readonly string[];
   readonly warnings: readonly string[];
 }
 
@@ -42,9 +47,11 @@ export async function switchOver(
 ): Promise<readonly string[]> {
   const before = await askStatus(runtime);
   const from = originOf(before, command);
+  const later = new LaterCommands(runtime);
   try {
-    await awaitMove(runtime, command, terminal);
-    return from === null ? [] : await watch(runtime, command, before, from, terminal);
+    await awaitCommand(runtime, command, terminal.printError);
+    later.includeLocal();
+    return from === null ? [] : await watch(runtime, command, before, from, later, terminal);
   } catch (error) {
     const now = await statusIfRunning(runtime);
     const output = (now?.groups ?? []).flatMap((group) => newFailures(before, group))
@@ -55,10 +62,15 @@ export async function switchOver(
   }
 }
 
+/** Whether the command returns a group that fails on its new node. */
+export function mayReturnGroups(command: Switchover): boolean {
+  return !command.force && (command.type === "move" || command.on);
+}
+
 /** The node to which the groups return after a failure, or null if nothing returns. */
 function originOf({ groups }: StatusDocument, command: Switchover): string | null {
-  if (command.force) return null;
-  if (command.type === "standby") return command.on ? command.node : null;
+  if (!mayReturnGroups(command)) return null;
+  if (command.type === "standby") return command.node;
   return groups.find(({ name }) => name === command.group)?.owner ?? null;
 }
 
@@ -67,6 +79,7 @@ async function watch(
   command: Switchover,
   before: StatusDocument,
   from: string,
+  later: LaterCommands,
   terminal: Printer,
 ): Promise<readonly string[]> {
   const { failed, warnings } = await waitFor(POLL_MS, async (waited) => {
@@ -74,6 +87,11 @@ async function watch(
     // The move itself has succeeded, even if the local agent has stopped since.
     if (now === null) return { failed: undefined, warnings: [] };
     const sight = sightOf(before, now, from, command.type);
+    const request = await later.find({ groups: sight.groups, node: from });
+    if (request !== null) {
+      terminal.printError(`${request}, so this command no longer watches the moved groups`);
+      return { failed: undefined, warnings: sight.warnings };
+    }
     return sight.failed || sight.isSettled || waited >= WATCH_MS ? sight : undefined;
   });
   if (failed === undefined) return warnings;
@@ -96,17 +114,22 @@ async function bringBack(
   from: string,
   terminal: Printer,
 ): Promise<string | null> {
-  const { node, mayReturn } = await waitFor(POLL_MS, async (waited) => {
+  const later = new LaterCommands(runtime);
+  later.includeLocal();
+  let idlePolls = 0;
+  const { node, mayReturn } = await waitFor(POLL_MS, async () => {
     const status = await askStatus(runtime);
     const { state, owner = null, failed = {} } = groupIn(status, group) ?? {};
     const isServing = state === "running" && owner !== null && !Object.hasOwn(failed, owner);
     if (isServing) return { node: owner, mayReturn: mayReturnTo(status, from) };
-    const isOver = waited >= RETURN_MS || Object.hasOwn(failed, from);
+    if (state !== "starting" && state !== "stopping") idlePolls++;
+    const isOver = idlePolls * POLL_MS >= RETURN_MS || Object.hasOwn(failed, from);
     return isOver ? { node: null, mayReturn: false } : undefined;
   });
   if (node === from || !mayReturn) return node;
+  if (await later.find({ groups: [group], node: from }) !== null) return node;
   try {
-    await awaitMove(runtime, { type: "move", group, to: from }, terminal);
+    await awaitCommand(runtime, { type: "move", group, to: from }, terminal.printError);
     await askAgent(runtime, "POST", "/v1/command", { type: "unmove", group });
   } catch (error) {
     // The failure on the target remains the cause that the command reports.
@@ -139,7 +162,8 @@ export function sightOf(
     return !expectsEvidence(old, group.owner) || hasServed(group, group.owner) ||
       group.state === "failed" || group.state === "running" && warningOf(group) !== null;
   });
-  return { failed, isSettled, warnings: moved.flatMap(({ group }) => warningOf(group) ?? []) };
+  const warnings = moved.flatMap(({ group }) => warningOf(group) ?? []);
+  return { failed, isSettled, groups: moved.map(({ group }) => group.name), warnings };
 }
 
 /** A node that is about to go down would interrupt the group again. */

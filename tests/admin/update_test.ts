@@ -20,6 +20,8 @@ class Model {
   time = 0;
   calls = 0;
   interruptAt = Infinity;
+  /** The call of a port at which the process receives a signal that it survives. */
+  signalAt = Infinity;
   exitCode = (_node: string) => 0;
   downFor = 3;
   /** The node on which the group cannot start. */
@@ -165,7 +167,12 @@ class Model {
       if (++this.calls === this.interruptAt) throw new Interrupted();
       return Reflect.apply(port, undefined, args);
     }]);
-    return { ...Object.fromEntries(counted), say() {}, now: () => this.time };
+    return {
+      ...Object.fromEntries(counted),
+      say() {},
+      now: () => this.time,
+      isInterrupted: () => this.calls >= this.signalAt,
+    };
   }
 }
 
@@ -261,4 +268,25 @@ Deno.test("a group whose required check fails on the updated node returns to the
   [model.lifetime, model.failsCheck] = [4, true];
   await assert.rejects(model.run(), /node1 has left standby mode/);
   assert.equal(model.owner, "node1");
+});
+
+Deno.test("after a signal at any point, an update changes no further node, but returns a failing group", async () => {
+  const begin = () => {
+    const model = new Model("witness");
+    model.progress = { ...model.progress, done: ["witness"] };
+    model.lifetime = 4;
+    return model;
+  };
+  const whole = begin();
+  await assert.rejects(whole.run(), NodeNeeded);
+  for (let call = 1; call <= whole.calls; call++) {
+    const model = begin();
+    model.interruptAt = call;
+    await assert.rejects(model.run(), Interrupted);
+    const signalled = Object.assign(begin(), { signalAt: call });
+    await assert.rejects(signalled.run(), CommandError);
+    // Only the step whose last check had passed may still begin.
+    assert.ok(signalled.log.length <= model.log.length + 1, `${call}: ${signalled.log}`);
+    assert.equal(signalled.owner, "node1", `${call}: ${signalled.log}`);
+  }
 });

@@ -236,6 +236,33 @@ withDirectory("a drill clears its move target when its terminal is closed", asyn
   }
 });
 
+drills(
+  "a drill that has lost its terminal still returns a group that does not work",
+  async (agent) => {
+    const mismatch = {
+      epoch: 1,
+      found: "HTTP status 403",
+      reference: "a",
+      expected: "HTTP status 200",
+    };
+    let judgedAt = Infinity;
+    agent.spans = [];
+    agent.more = () => ({
+      epoch: agent.commands.length,
+      evidence: [{ node: "a" }, { node: "b", ...(Date.now() > judgedAt && { mismatch }) }],
+    });
+    const drill = command("drill", "web", "--yes", "--runtime-dir", agent.dir).spawn();
+    const move = agent.onMove;
+    agent.onMove = (to) => {
+      drill.kill("SIGHUP");
+      judgedAt = Math.min(judgedAt, Date.now() + 1000);
+      return move(to);
+    };
+    assert.equal((await drill.output()).code, 1);
+    assert.deepEqual([agent.owner, agent.movedTo], ["a", null]);
+  },
+);
+
 Deno.test("a client downtime that far exceeds the phases is explained", () => {
   const outage = (...phases: object[]) => ({ totalMs: 270, phases }) as unknown as Outage;
   const unchecked = outage({ kind: "vote" }, { kind: "settle", subject: "process:app" });

@@ -1,11 +1,12 @@
 /** Moves a group along the route of a drill, and measures each move. */
 import { askAgent, askStatus } from "../../api/client.ts";
-import { awaitMove, isStillRunning } from "../../api/long_move.ts";
+import { awaitCommand, isStillRunning } from "../../api/long_command.ts";
 import { waitFor } from "../../api/wait.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import type { Terminal } from "../../base/terminal.ts";
 import { groupsNamed } from "../../config/constraints/instances.ts";
 import { isPrimaryGroup } from "../../config/constraints/shared.ts";
+import { Attendance, interruptedText } from "../../os/process/attendance.ts";
 import type { OperatorCommand } from "../../protocol/operator_command.ts";
 import { primaryGroups } from "../../status/health/survey.ts";
 import { sanitizeLogLine } from "../../base/log_line.ts";
@@ -47,7 +48,9 @@ export interface Move {
   readonly outage: Outage | null;
 }
 
-/** The drill of one group. It can be interrupted at any time. */
+type Report = (moves: readonly Move[]) => void;
+
+/** The drill of one group. After an interrupt, it makes only the move that returns a failed group. */
 export class Drill {
   /**
    * Whether the group leaves a node as soon as the agents report that its endpoint does not answer.
@@ -59,7 +62,7 @@ export class Drill {
   readonly #probe: Probe | undefined;
   readonly #terminal: Omit<Terminal, "confirm">;
   readonly #moves: Move[] = [];
-  #interrupted = false;
+  #attendance: Attendance | undefined;
   /** Set if the group has reached a node and does not work there, so that it must return. */
   #mustReturn = false;
   /**
@@ -122,36 +125,36 @@ export class Drill {
   }
 
   /** Performs the moves, passes them to `report`, and returns the exit code. */
-  async run(
-    { home, stops }: Route,
-    movedBefore: string | null,
-    report: (moves: readonly Move[]) => void,
-  ): Promise<number> {
-    const interrupt = () => this.#interrupt();
-    // SIGHUP arrives when the terminal or its connection is closed.
-    const signals = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
-    for (const signal of signals) Deno.addSignalListener(signal, interrupt);
-    let problem: string | null = null;
-    try {
-      problem = await this.#travel({ home, stops });
-      report(this.#moves);
-      if (problem !== null) this.#terminal.printError(problem);
-      if (this.#probesWrongService) {
-        this.#terminal.printError(
-          `The probe never failed while ${this.#name} was moving, so it is reaching a different ` +
-            "service. Use an address that belongs to the group",
-        );
-      }
-      const isHome = await this.#cleanUp(home, movedBefore);
-      const succeeded = this.#moves.length === stops.length && problem === null && isHome &&
-        !this.#probesWrongService;
-      if (succeeded) {
-        this.#terminal.printLine(`The drill succeeded. ${this.#name} is running on ${home} again`);
-      }
-      return succeeded ? EXIT.done : EXIT.failed;
-    } finally {
-      for (const signal of signals) Deno.removeSignalListener(signal, interrupt);
+  async run(route: Route, movedBefore: string | null, report: Report): Promise<number> {
+    const notice = interruptedText(`when ${this.#name} is serving or has returned`);
+    using attendance = this.#attendance = new Attendance(() => this.#terminal.printError(notice));
+    return await attendance.during(
+      this.#perform(route, movedBefore, report),
+      `The drill was abandoned. Check "bascule status", then run "bascule unmove ${this.#name}"`,
+    );
+  }
+
+  get #interrupted(): boolean {
+    return this.#attendance?.isInterrupted === true;
+  }
+
+  async #perform(route: Route, movedBefore: string | null, report: Report): Promise<number> {
+    const { home, stops } = route;
+    const problem = await this.#travel(route);
+    report(this.#moves);
+    if (problem !== null) this.#terminal.printError(problem);
+    if (this.#probesWrongService) {
+      this.#terminal.printError(
+        `The probe never failed while ${this.#name} was moving, so it is reaching a different ` +
+          "service. Use an address that belongs to the group",
+      );
     }
+    const isHome = await this.#cleanUp(home, movedBefore);
+    const succeeded = this.#moves.length === stops.length && problem === null && isHome &&
+      !this.#probesWrongService;
+    if (!succeeded) return EXIT.failed;
+    this.#terminal.printLine(`The drill succeeded. ${this.#name} is running on ${home} again`);
+    return EXIT.done;
   }
 
   /** Returns a description of the first failure, or null. */
@@ -207,9 +210,10 @@ export class Drill {
     let problem: string | null = null;
     this.#lastTarget = to;
     try {
-      await awaitMove(this.#directory, { type: "move", group: this.#name, to }, this.#terminal);
+      const command = { type: "move", group: this.#name, to } as const;
+      await awaitCommand(this.#directory, command, this.#terminal.printLine);
     } catch (error) {
-      // A slow stop or start continues after the request has timed out. The next step waits for it.
+      // The move continues while the agent restarts. The next step waits for it.
       if (!isStillRunning(error as Error)) problem = `the move to ${to} failed: ${textOf(error)}`;
     }
     problem ??= await this.#settle(to);
@@ -294,8 +298,8 @@ export class Drill {
       if (left.length === 0 && this.#probe !== undefined && !await this.#probe()) {
         left = ["the probe gets no response"];
       }
-      // After an interrupt, stop waiting. The cleanup reports where the group is.
-      if (left.length === 0 || this.#interrupted) return null;
+      // An interrupt does not end this wait, because the group may have to return.
+      if (left.length === 0) return null;
       if (waitedMs > SETTLE_TIMEOUT_MS) {
         const waited = `${SETTLE_TIMEOUT_MS / 1000} s after the move`;
         return this.#giveUp(
@@ -365,19 +369,6 @@ export class Drill {
       );
       return false;
     }
-  }
-
-  #interrupt(): void {
-    if (this.#interrupted) {
-      this.#terminal.printError(
-        `Drill aborted. Check "bascule status", then run "bascule unmove ${this.#name}"`,
-      );
-      Deno.exit(EXIT.failed);
-    }
-    this.#interrupted = true;
-    this.#terminal.printError(
-      "Interrupted. Waiting for the current move to finish. Interrupt again to exit immediately",
-    );
   }
 
   async #status(): Promise<StatusDocument> {

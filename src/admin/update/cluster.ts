@@ -1,7 +1,7 @@
 /** Connects a rolling update to the running cluster. */
 import { problemText } from "../../status/health/problem.ts";
 import { askStatus, statusIfRunning } from "../../api/client.ts";
-import { isStillRunning } from "../../api/long_move.ts";
+import { isStillRunning } from "../../api/long_command.ts";
 import { CommandError } from "../../base/exit.ts";
 import type { Interactive } from "../../base/terminal.ts";
 import { pause } from "../../os/process/timers.ts";
@@ -40,13 +40,13 @@ export function portsOf(
   machines: Machines,
   { run: command, terminal }: Interactive & { readonly run: string },
   file: ProgressFile,
-): RolloutPorts {
+): Omit<RolloutPorts, "isInterrupted"> {
   return {
     status: () => statusIfRunning(runtime),
     async standby(node, on) {
       await switchOver(runtime, { type: "standby", node, on }, terminal).catch(
         (error) => {
-          // A long switchover continues after the answer, and the next step waits for it.
+          // The switchover continues while the agent restarts, and the next step waits for it.
           if (!isStillRunning(error)) throw error;
         },
       );

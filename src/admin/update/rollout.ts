@@ -34,6 +34,8 @@ export interface RolloutPorts {
   save(progress: Progress): void;
   /** Shows a line to the administrator. */
   say(line: string): void;
+  /** Whether the administrator wants the update to stop, or has lost the terminal. */
+  isInterrupted(): boolean;
   /** Sleeps between two polls. */
   pause(): Promise<void>;
   /** Milliseconds of a monotonic clock. */
@@ -78,6 +80,7 @@ export class Rollout {
       }
       const [next] = remainingNodes(await this.#awaitHealth(null), done);
       if (next === undefined) return "complete";
+      this.#stopIfInterrupted();
       this.#ports.say(`Updating ${next.node} (${next.role}).`);
       this.#record({ node: next.node, step: next.role === "witness" ? "run" : "standby" });
     }
@@ -88,6 +91,7 @@ export class Rollout {
     const ports = this.#ports;
     if (step === "standby") {
       await this.#awaitHealth(node);
+      this.#stopIfInterrupted();
       await this.#enterStandby(node);
       this.#record({ node, step: "run" });
     } else if (step === "run") {
@@ -119,6 +123,7 @@ export class Rollout {
   async #runCommand(node: string): Promise<void> {
     await this.#awaitIdle(node);
     await this.#watchUpdated(node);
+    this.#stopIfInterrupted();
     this.#ports.say(`${node}: running the command.`);
     const code = await this.#ports.run(node);
     if (code !== 0) throw new CommandError(`the command exited with code ${code} on ${node}`);
@@ -152,6 +157,7 @@ export class Rollout {
     const isOld = (id: string | null) => id !== null && before?.includes(id);
     if (isOld(await ports.bootId(node))) {
       await this.#awaitIdle(node);
+      this.#stopIfInterrupted();
       ports.say(`${node}: rebooting.`);
       await ports.reboot(node);
       if (node === this.#settings.self) return false;
@@ -198,6 +204,8 @@ export class Rollout {
       const problems = status === null ? null : obstacles(status, excused);
       if (problems?.length === 0) return status!;
       if (status !== null && excused !== null) await this.#stopIfNeeded(status, excused);
+      // Only the step "run" follows a switchover that may have to be taken back.
+      if (this.#progress.current?.step !== "run") this.#stopIfInterrupted();
       const text = summaryOf(problems, this.#settings.self);
       const isNews = text.replace(FIGURES, "") !== said.replace(FIGURES, "");
       if (isNews || text !== said && ports.now() - saidAt >= REPORT_INTERVAL) {
@@ -232,9 +240,14 @@ export class Rollout {
   async #until(failure: string, probe: () => Promise<boolean>): Promise<void> {
     const { timeout } = this.#settings;
     for (const since = this.#ports.now(); !await probe(); await this.#ports.pause()) {
+      this.#stopIfInterrupted();
       if (this.#ports.now() - since < timeout) continue;
       throw new CommandError(`${failure} within ${timeout / 1000} s`);
     }
+  }
+
+  #stopIfInterrupted(): void {
+    if (this.#ports.isInterrupted()) throw new CommandError("the update was interrupted");
   }
 
   #record(current: Current | null): void {

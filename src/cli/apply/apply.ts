@@ -15,14 +15,15 @@ import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { nodeName, volumeName } from "../base/names.ts";
 import { statIfExists } from "../../os/disk/file_errors.ts";
-import { Attendance, Output, readAnswer } from "./attendance.ts";
+import { Output, readAnswer, UndoOffer } from "./dialogue.ts";
 import type { Ports } from "../../admin/apply/ports.ts";
 import { prepareReturn } from "../../admin/apply/way_back.ts";
 import { checkAmong } from "../../admin/remote/copy.ts";
 import type { Course } from "../../admin/apply/course.ts";
 import { isStandalone } from "../../admin/apply/host/programs.ts";
 import { recordRevision, requireApproved } from "../../admin/apply/job.ts";
-import { canUndo, execute, Restored } from "../../admin/apply/run.ts";
+import { canUndo, execute } from "../../admin/apply/run.ts";
+import { Restored } from "../../admin/apply/undo.ts";
 import { type Subject, subjectOf, type SubjectOptions } from "../../admin/apply/subject.ts";
 import { shareHistory } from "../../admin/apply/shared_history.ts";
 import { drillNewGroups } from "../../admin/apply/first_drill.ts";
@@ -236,23 +237,24 @@ async function apply(options: ApplyOptions, report: Report, output: Output): Pro
     await askToContinue(output);
     requireApproved((await plan()).plan, steps);
   }
-  return await carryOut(ports, job, report, new Attendance(output, canUndo(job)));
+  return await carryOut(ports, job, report, new UndoOffer(output, canUndo(job)));
 }
 
 async function carryOut(
   ports: Ports & { readonly nodes: Fleet },
   job: Course,
   report: Report,
-  attendance: Attendance,
+  { attendance, wantsUndo }: UndoOffer,
 ): Promise<number> {
   const { choices: { release }, plan: { revision } } = job;
   const confirmedAt = ports.now();
   report.outcome = "failed";
   await attendance.during(
-    execute({ ...ports, wantsUndo: attendance.wantsUndo }, job).catch((error) => {
+    execute({ ...ports, wantsUndo }, job).catch((error) => {
       if (!(error instanceof CommandError) || error instanceof Restored) throw error;
       throw new CommandError(`${error.message}\nFix the cause, then run the same command again`);
     }),
+    'the run was abandoned, and is not verified. Run "bascule status"',
   );
   report.outcome = "applied";
   if (release !== undefined) {

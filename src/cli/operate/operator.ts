@@ -15,7 +15,9 @@ import { afterResyncs, type Lag, laggingReplicas } from "../../status/lagging_re
 import type { GroupStatus, StatusDocument } from "../../status/types.ts";
 import { askForced } from "../../api/forced_command.ts";
 import { hasAgentButInvalidConfig, runtimeDirectory } from "../../api/runtime_directory.ts";
-import { switchOver } from "../../admin/switchover.ts";
+import { mayReturnGroups, type Switchover, switchOver } from "../../admin/switchover.ts";
+import { awaitCommand } from "../../api/long_command.ts";
+import { Attendance, interruptedText } from "../../os/process/attendance.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { groupName, nodeName } from "../base/names.ts";
@@ -134,7 +136,7 @@ export async function runStandby(
   const earlier = on ? await askStatus(runtimeDirectory(options)) : undefined;
   const how = options.force && { force: true };
   const command = { type: "standby", node, on, ...how } as const;
-  for (const warning of await switchOver(runtimeDirectory(options), command, TERMINAL)) {
+  for (const warning of await switchOverAttended(options, command)) {
     printError(
       `warning: ${warning}\nTo return the group, run "bascule unstandby ${node}" and move it`,
     );
@@ -186,7 +188,7 @@ export async function runMove(
   const { group, to, cold, force } = options;
   const how = { ...(to !== undefined && { to }), ...(cold && { cold }), ...(force && { force }) };
   const command = { type: "move", group, ...how } as const;
-  for (const warning of await switchOver(runtimeDirectory(options), command, TERMINAL)) {
+  for (const warning of await switchOverAttended(options, command)) {
     printError(`warning: ${warning}\nTo return the group, move it to its previous node`);
   }
   const owner = to ?? (await groups(options)).find(({ name }) => name === group)?.owner;
@@ -268,5 +270,20 @@ async function groups(options: GlobalOptions): Promise<readonly GroupStatus[]> {
 }
 
 async function sendCommand(options: GlobalOptions, command: OperatorCommand): Promise<void> {
-  await askAgent(runtimeDirectory(options), "POST", "/v1/command", command);
+  await awaitCommand(runtimeDirectory(options), command, printError);
+}
+
+/** A command that would return a failed group does so even after its terminal is gone. */
+async function switchOverAttended(
+  options: GlobalOptions,
+  command: Switchover,
+): Promise<readonly string[]> {
+  const run = () => switchOver(runtimeDirectory(options), command, TERMINAL);
+  if (!mayReturnGroups(command)) return await run();
+  const notice = interruptedText("when the moved groups are serving or have returned");
+  using attendance = new Attendance(() => printError(notice));
+  return await attendance.during(
+    run(),
+    'the command was abandoned, so a group that fails may not return. Run "bascule status"',
+  );
 }

@@ -14,7 +14,8 @@ import type { StatusDocument } from "../../status/types.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { durationOf, type GlobalOptions, sshOptions, yesOption } from "../base/options.ts";
-import { printLine } from "../base/output.ts";
+import { printError, printLine } from "../base/output.ts";
+import { Attendance, interruptedText } from "../../os/process/attendance.ts";
 import type { SshOptions } from "../../os/process/ssh.ts";
 import { Machines } from "../../admin/update/machines.ts";
 import { remainingNodes } from "../../admin/update/plan.ts";
@@ -85,7 +86,12 @@ export async function runUpdate(options: UpdateOptions): Promise<number> {
   confirm("Update these nodes?", options.yes === true);
   const settings = { self, reboot: options.reboot, timeout, watch };
   const again = howToContinue(self, options.startOver);
-  const outcome = await new Rollout(ports, settings, progress).run().catch((error) => {
+  const notice = interruptedText("before its next step, after it has watched any moved groups");
+  using attendance = new Attendance(() => printError(notice));
+  const isInterrupted = () => attendance.isInterrupted;
+  const rollout = new Rollout({ ...ports, isInterrupted }, settings, progress);
+  const abandoned = "the update was abandoned, so a group that fails may not return";
+  const outcome = await attendance.during(rollout.run(), abandoned).catch((error) => {
     throw error instanceof CommandError ? stopped(error, file.read(), again) : error;
   });
   if (outcome === "rebooting") {

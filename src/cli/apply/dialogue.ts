@@ -1,8 +1,5 @@
-/**
- * Keeps a run independent of its terminal. The run may stop the address through which the administrator
- * has logged in, and must still be able to undo itself.
- */
-import { CommandError } from "../../base/exit.ts";
+/** The output and the questions of `bascule apply`, which never block its sessions with the nodes. */
+import { Attendance } from "../../os/process/attendance.ts";
 import { pause, sleep } from "../../os/process/timers.ts";
 
 /** The run continues if the offer to undo it has no answer after this long. */
@@ -43,28 +40,18 @@ export async function readAnswer(): Promise<string> {
   return new TextDecoder().decode(line.subarray(0, length ?? 0)).trim();
 }
 
-/** Receives the signals of the terminal for the rest of the process. */
-export class Attendance {
-  /** Whether the terminal has been closed. */
-  isAlone = false;
+/** Answers Ctrl-C with the offer to undo the run. A hangup or SIGTERM lets the run continue. */
+export class UndoOffer {
+  /** It lasts for the rest of the process. */
+  readonly attendance: Attendance = new Attendance(() => this.#interrupt());
   readonly #output: Output;
   readonly #canUndo: boolean;
-  readonly #left = Promise.withResolvers<void>();
-  readonly #closed = new AbortController();
-  #interrupts = 0;
   #answered: Promise<unknown> = Promise.resolve();
   #wantsUndo = false;
-  #hasLeft = false;
 
   constructor(output: Output, canUndo: boolean) {
     this.#output = output;
     this.#canUndo = canUndo;
-    void this.#left.promise.then(() => this.#hasLeft = true);
-    Deno.addSignalListener("SIGINT", () => this.#interrupt());
-    Deno.addSignalListener("SIGHUP", () => {
-      this.isAlone = true;
-      this.#closed.abort();
-    });
   }
 
   /** See `Ports.wantsUndo`. */
@@ -73,25 +60,8 @@ export class Attendance {
     return this.#wantsUndo;
   };
 
-  /** Returns the result of the steps, unless the administrator insists on leaving before. */
-  during<T>(steps: Promise<T>): Promise<T> {
-    const left = this.#left.promise.then(() => {
-      throw new CommandError('the run was abandoned, and is not verified. Run "bascule status"');
-    });
-    return Promise.race([steps, left]);
-  }
-
-  /** Returns the result of a mere wait, or undefined after Ctrl-C or a hangup. */
-  async whileAttended<T>(wait: () => Promise<T>): Promise<T | undefined> {
-    this.#interrupts = 1;
-    if (this.isAlone || this.#hasLeft) return undefined;
-    this.#closed.signal.addEventListener("abort", () => this.#left.resolve());
-    return await Promise.race([wait(), this.#left.promise.then(() => undefined)]);
-  }
-
   #interrupt(): void {
     const { printError } = this.#output;
-    if (this.#interrupts++ > 0) return this.#left.resolve();
     const leaving = "To abandon the run in its present state, press Ctrl-C again.";
     if (!this.#canUndo) printError(`\nThe run cannot be undone, so it continues. ${leaving}`);
     else if (Deno.stdin.isTerminal()) this.#answered = this.#offerUndo(leaving);
@@ -103,8 +73,8 @@ export class Attendance {
     const answer = readAnswer().then((word) => {
       // Another Ctrl-C repeats a declined offer.
       if (word === "yes") this.#wantsUndo = true;
-      else this.#interrupts = 0;
+      else this.attendance.forgetCtrlC();
     });
-    await Promise.race([answer, pause(ANSWER_TIMEOUT_MS, this.#closed.signal)]);
+    await Promise.race([answer, pause(ANSWER_TIMEOUT_MS, this.attendance.gone)]);
   }
 }

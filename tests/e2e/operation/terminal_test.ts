@@ -1,0 +1,119 @@
+/** Commands that can take a move back do so even after their terminal is gone. */
+import assert from "node:assert/strict";
+import { long } from "../../long.ts";
+import { type Cluster, withCluster } from "../cluster.ts";
+import { e2eTest, must } from "../network.ts";
+import { withOwnFiles } from "../own_files.ts";
+
+/** On a node with the file `broken`, the service exits a second after its start. */
+const APP = `{ kind = "process", name = "app", restarts = 1, command = ["/bin/sh", "-c", ` +
+  `'[ -e "$BASCULE_RUNTIME_DIR/broken" ] || exec sleep 900; sleep 1; exit 1'] }`;
+/** Its stop waits until the file `hold` is gone. */
+const SLOW =
+  `{ kind = "command", name = "slow", start = ["true"], stop_timeout = "3m", stop = ["sh", "-c", ` +
+  `'cd "$BASCULE_RUNTIME_DIR"; touch stopping; while [ -e hold ]; do sleep 0.05; done'] }`;
+
+const test = long(e2eTest);
+const withService = (body: (cluster: Cluster) => Promise<void>) => () =>
+  withCluster({ resources: [SLOW, APP] }, body);
+
+/** Starts a command on alpha, and calls `meanwhile` while the group is stopping there. */
+async function moving(
+  cluster: Cluster,
+  words: string[],
+  meanwhile: (child: Deno.ChildProcess) => unknown,
+) {
+  const { alpha } = cluster;
+  const [hold, stopping] = ["hold", "stopping"].map((name) => `${alpha.directory}/run/${name}`);
+  await cluster.waitUntilDrillable(alpha);
+  await must(["rm", "-f", stopping]);
+  Deno.writeTextFileSync(hold, "");
+  const [program, ...args] = alpha.command(...words);
+  const child = new Deno.Command(program, { args, stdin: "null", stdout: "null", stderr: "piped" })
+    .spawn();
+  const ended = child.output();
+  await cluster.until(
+    "the group is stopping",
+    () => Deno.stat(stopping).then(() => true, () => false),
+  );
+  await meanwhile(child);
+  Deno.removeSync(hold);
+  const { code, stderr } = await ended;
+  return { code, stderr: new TextDecoder().decode(stderr) };
+}
+
+test(
+  "after each signal, every planned move returns a group that fails",
+  ["ssh", "sshd"],
+  withService(async (cluster) => {
+    const { alpha, beta } = cluster;
+    const update = ["update", "--run", "true", "--yes", await withOwnFiles(cluster)];
+    await cluster.start();
+    Deno.writeTextFileSync(`${beta.directory}/run/broken`, "");
+    for (const words of [["standby"], ["move", "web"], ["drill", "web", "--yes"], update]) {
+      for (const signal of ["SIGHUP", "SIGTERM", "SIGINT"] as const) {
+        const { code, stderr } = await moving(cluster, words, (child) => child.kill(signal));
+        assert.equal(code, 1, `${words[0]} after ${signal}: ${stderr}`);
+        assert.match(stderr, /failed on beta/);
+        const { groups: [group], nodes: [node] } = (await alpha.status())!;
+        assert.deepEqual([group.owner, group.state, group.movedTo, node.state], [
+          "alpha",
+          "running",
+          null,
+          "online",
+        ]);
+        await must(alpha.command("cleanup", "web"));
+      }
+    }
+  }),
+);
+
+test(
+  "a later command on another node ends the watch of a standby",
+  [],
+  withService(async (cluster) => {
+    // Breaks when a forgotten process lets a node take groups while an administrator works on it.
+    const { alpha, beta, witness } = cluster;
+    await cluster.start();
+    Deno.writeTextFileSync(`${beta.directory}/run/broken`, "");
+    let repeated;
+    const { stderr } = await moving(cluster, ["standby"], (child) => {
+      child.kill("SIGHUP");
+      repeated = cluster.waitForOwner(beta).then(() =>
+        witness.bascule("standby", "alpha", "--force")
+      );
+    });
+    await repeated;
+    assert.match(stderr, /no longer watches the moved groups/);
+    await cluster.until(
+      "the group has failed",
+      async () => (await beta.group())?.failed?.beta !== undefined,
+    );
+    assert.equal((await alpha.status())!.nodes[0]!.state, "standby");
+  }),
+);
+
+test(
+  "a second Ctrl-C abandons a move, and a stop of more than a minute does not",
+  [],
+  withService(async (cluster) => {
+    const { alpha, beta } = cluster;
+    await cluster.start();
+    const abandoned = await moving(cluster, ["move", "web"], async (child) => {
+      const presses = setInterval(() => child.kill("SIGINT"), 500);
+      await child.status.finally(() => clearInterval(presses));
+    });
+    assert.equal(abandoned.code, 1);
+    assert.match(abandoned.stderr, /press Ctrl-C again\.\nthe command was abandoned/);
+    await cluster.waitForOwner(beta);
+    await cluster.waitInSync(beta);
+    await must(alpha.command("move", "web", "alpha"));
+    const slow = await moving(
+      cluster,
+      ["move", "web"],
+      () => new Promise((end) => setTimeout(end, 70_000)),
+    );
+    assert.equal(slow.code, 0, slow.stderr);
+    assert.equal((await beta.group())?.owner, "beta");
+  }),
+);
