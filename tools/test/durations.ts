@@ -285,6 +285,7 @@ export const LONG_SECONDS: Readonly<Record<string, number>> = {
   "tests/e2e/backup/snapshot_test.ts": 30,
   "tests/e2e/network/imported_routes_test.ts": 80,
   "tests/e2e/operation/live_changes_test.ts": 80,
+  "tests/e2e/operation/terminal_test.ts": 180,
   "tests/e2e/situations/part_1_test.ts": 60,
   "tests/e2e/situations/part_2_test.ts": 60,
   "tests/e2e/situations/part_3_test.ts": 60,

@@ -36,6 +36,8 @@ export const ONLY_LONG: Readonly<Record<string, string>> = {
     "Each test waits for three trials. tests/dataplane/path_judge_test.ts simulates them.",
   "tests/services/installers_test.ts":
     "It installs dnf and zypper. tests/admin/apply/preparation_plan_test.ts reads their output.",
+  "tests/e2e/operation/terminal_test.ts":
+    "tests/e2e/operation/drill_test.ts interrupts a drill, and tests/cli/drill_run_test.ts closes its terminal.",
   "tests/services/manual_test.ts":
     "It follows some thirty procedures. tests/docs/procedures_test.ts checks that it fits the pages.",
   "tests/services/packaged_test.ts":
