@@ -12,6 +12,7 @@ import { ORDER_MUTATIONS } from "./order_mutations.ts";
 import { OUTAGE_MUTATIONS } from "./outage_mutations.ts";
 import { OWN_MUTATIONS } from "./own_mutations.ts";
 import { PLACEMENT_MUTATIONS } from "./placement_mutations.ts";
+import { PUSH_MUTATIONS } from "./push_mutations.ts";
 import { REGISTER_MUTATIONS } from "./register_mutations.ts";
 import { REMNANT_MUTATIONS } from "./remnant_mutations.ts";
 import { RESTART_MUTATIONS } from "./restart_mutations.ts";
@@ -44,6 +45,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...VOTER_MUTATIONS,
   ...MAINTENANCE_MUTATIONS,
   ...REMNANT_MUTATIONS,
+  ...PUSH_MUTATIONS,
   ...REUNION_MUTATIONS,
   ...INTEGRITY_MUTATIONS,
   ...EARLY_FLUSH_MUTATIONS,

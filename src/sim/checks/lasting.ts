@@ -11,6 +11,7 @@ import { Violation } from "../ground/violation.ts";
 import type { Machine } from "../machine/machine.ts";
 import { areInContact, clusterOf, hasMajority, isClearCut, isObstructed } from "./contact.ts";
 import { groupOn } from "./differing_files.ts";
+import { FileWatch } from "./file_watch.ts";
 import { ableToRun, mustLeave, type Watched } from "./required_groups.ts";
 import { ShrinkWatch } from "./shrink_watch.ts";
 import { isRetired, ownerOf } from "./health.ts";
@@ -41,9 +42,11 @@ const STEP = 1 / 8;
 export function watchReadiness(world: Watched): void {
   const { schedule, options: { deadtime, theme } } = world;
   const shrinks = theme === "uplinks" ? new ShrinkWatch(world) : null;
+  const files = world.options.edits > 0 ? new FileWatch(world) : null;
   const look = () => {
     world.pair.look();
     shrinks?.look();
+    files?.look();
     schedule.after(STEP * deadtime, look);
   };
   look();

@@ -22,6 +22,7 @@ export const THEMES = [
   "snapshots",
   "cables",
   "remnants",
+  "outdated",
   "uplinks",
   "roles",
   "guarded",
@@ -113,6 +114,12 @@ const SKETCHES: Readonly<Record<Theme, (random: SeededRandom) => Sketch>> = {
     edits: 1,
     slowStop: 6,
     sometimes: [...OUTAGES, "move", "maintenance", "replicationCut", "slowVotes"],
+  }),
+  outdated: (random) => ({
+    layout: random.pick([WEB, "app@n2=ip2", `${NO_VOLUME};app@n2=ip2`, ...WEB_AND_APP]),
+    ...(random.is(0.2) ? FENCING : { runners: random.pick([2, 2, 3]) }),
+    edits: random.pick([2, 2, 3]),
+    sometimes: ["kill", "isolate", "pairCut", "move"],
   }),
   ties: (random) => ({
     layout: `${random.pick([WEB, NO_VOLUME, NO_VOLUME])};app@n1=job2,ip2`,
