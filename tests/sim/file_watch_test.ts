@@ -6,8 +6,11 @@ import { parseWorld } from "../../src/sim/world_file.ts";
 /** Keeps the agents from learning that their peers have returned to an earlier file. */
 function hideReturns({ network }: World): void {
   const send = network.send.bind(network);
-  network.send = (from, to, frame) =>
-    send(from, to, { ...frame, body: { ...frame.body, left: undefined } } as typeof frame);
+  network.send = (from, to, frame) => {
+    if (frame.body.type !== "HEARTBEAT") return send(from, to, frame);
+    const { left: _left, ...body } = frame.body;
+    send(from, to, { ...frame, body });
+  };
 }
 
 Deno.test("a file that all reachable nodes have been given must be pushed", () => {
