@@ -102,6 +102,7 @@ export class Injector {
       machine.release();
       machine.voteDisk.latency = null;
       machine.broken.clear();
+      machine.sensors.inUse.clear();
       Object.assign(machine.ailment, { fails: 0, hangs: 0, lies: 0 });
       const isNamed = hasNode(variants[this.#settled]!, machine.name);
       const isOld = isNamed && machine.isOlderThan(protocol);
