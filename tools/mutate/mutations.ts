@@ -19,6 +19,7 @@ import { RESTART_MUTATIONS } from "./restart_mutations.ts";
 import { RESYNC_MUTATIONS } from "./resync_mutations.ts";
 import { REUNION_MUTATIONS } from "./reunion_mutations.ts";
 import { SNAPSHOT_MUTATIONS } from "./snapshot_mutations.ts";
+import { TURN_MUTATIONS } from "./turn_mutations.ts";
 import { VOLUME_MUTATIONS } from "./volume_mutations.ts";
 import { VOTER_MUTATIONS } from "./voter_mutations.ts";
 import { GFS2_MUTATIONS } from "./gfs2_mutations.ts";
@@ -37,6 +38,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...RESTART_MUTATIONS,
   ...PLACEMENT_MUTATIONS,
   ...ORDER_MUTATIONS,
+  ...TURN_MUTATIONS,
   ...LASTING_FAULT_MUTATIONS,
   ...SNAPSHOT_MUTATIONS,
   ...DISK_MUTATIONS,
