@@ -20,7 +20,7 @@ const ROWS: readonly Row[] = [
   ["turn-never-ends", WORLDS, TURNS, "tenure!.turn!.since >= TURN", "tenure!.turn!.since < 0"],
   [
     "owner-disregards-retried-groups",
-    WORLDS,
+    STORIES,
     COLOCATION,
     'phase === "idle" || isReachablePeer',
     'phase === "idle"',
