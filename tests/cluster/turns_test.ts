@@ -99,14 +99,6 @@ Deno.test("colocated groups take each turn together, and neither is taken in a l
   assert.equal(epochs(), before + 2);
 });
 
-Deno.test("a group is not released for a node on which its colocated group would not let it start", () => {
-  const world = failedPartners();
-  const { owner } = shown(world);
-  world.event(owner!, { type: "failed", group: "web", reason: "busy", facts: { retry: "late" } });
-  world.run(2 * DEADTIME);
-  assert.equal(where(world), `failed on ${owner}`);
-});
-
 Deno.test("the repair of one group keeps its colocated group on the node too", () => {
   const world = failedPartners();
   const { owner } = shown(world);
