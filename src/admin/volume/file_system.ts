@@ -183,7 +183,8 @@ async function clusterLocks(
       throw new CommandError(`cannot start o2cb on ${node}: ${error.message}`);
     },
   );
-  return { [Symbol.asyncDispose]: () => stopHeartbeats(name, device, signal) };
+  // A refusal is normal while the file system is mounted, and its stop then ends the heartbeat.
+  return { [Symbol.asyncDispose]: () => stopHeartbeats(name, device, signal, () => {}) };
 }
 
 function sizeOf(device: string): number {
