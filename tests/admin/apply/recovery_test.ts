@@ -1,17 +1,23 @@
 /** What follows the failure of a run, in every phase and for every cause. */
 import assert from "node:assert/strict";
-import { PHASES, recoveryOf } from "../../../src/admin/apply/recovery.ts";
+import { type Cause, type Change, PHASES, recoveryOf } from "../../../src/admin/apply/recovery.ts";
 
 const running = [{ node: "a", id: "systemd:app", wasRunning: true }];
 const idle = [{ node: "a", id: "systemd:app", wasRunning: false }];
 const EDIT = { previous: "the file", guarded: ["old"], returnsCopies: false };
 const SETUP = { previous: null, guarded: [], returnsCopies: false, isSetUp: true };
 
-const CAUSES = ["request", "harm", { failedGroup: "old" }, { failedGroup: "new" }, "other"];
+const CAUSES: Cause[] = [
+  "request",
+  "harm",
+  { failedGroup: "old" },
+  { failedGroup: "new" },
+  "other",
+];
 const LETTERS = { "leave": "-", "restore": "R", "undo-setup": "U" };
 
 /** Each word is a phase, and each of its letters is the recovery for one of the causes. */
-const TABLE = [
+const TABLE: [name: string, change: Change, expected: string][] = [
   ["an edit", EDIT, "-RR-- RRR-- RRR-- RRR-- -----"],
   ["an edit that takes a unit over", { ...EDIT, taken: running }, "-RR-- RRR-- RRR-- RRR-- -----"],
   [

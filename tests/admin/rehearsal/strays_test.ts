@@ -9,7 +9,10 @@ Deno.test("a rehearsal neither causes nor hides the report of a stray copy", asy
     config: { kind: "lsb", id: "lsb:web", monitorInterval: 1000, monitorTimeout: 600_000 },
     kind: { stray: () => Promise.resolve({ state: "running" }) },
   } as unknown as Member;
-  const strays = new StraySearch(() => [member], () => ({ runsElsewhere: () => true }));
+  const strays = new StraySearch(
+    () => [member],
+    () => ({ runsElsewhere: () => true, log() {}, node: "a" }),
+  );
   const search = () => strays.search().then(() => strays.found);
   const duringRehearsal = async () => {
     const gone = Promise.withResolvers<void>();

@@ -24,11 +24,11 @@ async function moving(
   meanwhile: (child: Deno.ChildProcess) => unknown,
 ) {
   const { alpha } = cluster;
-  const [hold, stopping] = ["hold", "stopping"].map((name) => `${alpha.directory}/run/${name}`);
+  const [hold, stopping] = [`${alpha.directory}/run/hold`, `${alpha.directory}/run/stopping`];
   await cluster.waitUntilDrillable(alpha);
   await must(["rm", "-f", stopping]);
   Deno.writeTextFileSync(hold, "");
-  const [program, ...args] = alpha.command(...words);
+  const [program = "", ...args] = alpha.command(...words);
   const child = new Deno.Command(program, { args, stdin: "null", stdout: "null", stderr: "piped" })
     .spawn();
   const ended = child.output();
@@ -56,7 +56,7 @@ test(
         assert.equal(code, 1, `${words[0]} after ${signal}: ${stderr}`);
         assert.match(stderr, /failed on beta/);
         const { groups: [group], nodes: [node] } = (await alpha.status())!;
-        assert.deepEqual([group.owner, group.state, group.movedTo, node.state], [
+        assert.deepEqual([group?.owner, group?.state, group?.movedTo, node?.state], [
           "alpha",
           "running",
           null,
