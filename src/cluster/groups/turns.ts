@@ -19,7 +19,7 @@ import {
 } from "../state/cluster_state.ts";
 import { type Group, isLeaving, isRetrying, type ReadonlyGroup } from "../state/group_state.ts";
 import type { Trial } from "../state/lifecycle.ts";
-import { FIRST_PAUSE } from "./failures/failures.ts";
+import { FIRST_PAUSE, setRest } from "./failures/failures.ts";
 import { holdsLease } from "./lease/lease.ts";
 import { isPlaced, withConstraints } from "./placement/colocation.ts";
 import { gatherFacts, gatherGroupFacts } from "./placement/facts.ts";
@@ -130,7 +130,7 @@ function askForUsers(state: ClusterState, { tenure, config }: Group): void {
 
 function beginRest(state: ClusterState, group: Group): void {
   const lastTurn = knownGroup(state, group)?.epoch ?? 0;
-  group.failures.ban &&= { ...group.failures.ban, restsUntil: state.now + TURN, lastTurn };
+  setRest(group, { restsUntil: state.now + TURN, lastTurn });
   requestHeartbeat(state);
 }
 
@@ -140,11 +140,10 @@ function driveRest(state: ClusterState, group: Group): void {
   if (ban?.restsUntil === undefined) return;
   const team = teamOf(state, group);
   if (team.some(({ tenure }) => tenure?.turn?.endedFor !== undefined)) {
-    group.failures.ban = { ...ban, restsUntil: state.now + TURN };
-    return;
+    return setRest(group, { restsUntil: state.now + TURN });
   }
   const isTaken = team.some((each) => each.phase === "idle" && holderOf(state, each) !== null);
   if (state.now < ban.restsUntil && (isTaken || waitingTrials(state, group).length > 0)) return;
-  group.failures.ban = { ...ban, restsUntil: undefined };
+  setRest(group, { restsUntil: undefined });
   requestHeartbeat(state);
 }

@@ -211,3 +211,11 @@ export function forgetGroupFailures(group: Group): void {
   liftBan(group);
   group.failures.count = 0;
 }
+
+/** Changes the rest that follows this node's turn (see `groups/turns.ts`), if the node is banned. */
+export function setRest(
+  group: Group,
+  rest: { readonly restsUntil: number | undefined; readonly lastTurn?: number },
+): void {
+  group.failures.ban &&= { ...group.failures.ban, ...rest };
+}
