@@ -308,7 +308,6 @@ function handleEvent(state: ClusterState, event: ClusterEvent): void {
     case "flushed":
     case "stopped":
     case "failed":
-    case "usersFound":
       return handleRunnerReport(state, event);
     case "prerequisiteRestored":
       return handlePrerequisiteRestored(state, event.group);

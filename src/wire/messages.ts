@@ -201,7 +201,6 @@ const heartbeat = shapeOf<Heartbeat>()(object({
   }, "drop")),
   applying: optional(flag),
   pushed: optional(pushedGroups),
-  left: optional(id),
   layout: optional(map(name, list(id))),
   reservations: optional(list(reservation)),
   oldFile: optional(list(name)),
