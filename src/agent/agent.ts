@@ -38,6 +38,7 @@ import { KnownFiles } from "./state/known_files.ts";
 import { PushWatch } from "./push_watch.ts";
 import { effectiveSettings } from "../cluster/queries.ts";
 import { withRefusals } from "./push_refusals.ts";
+import { findUsers } from "./groups/outside_users.ts";
 import { ReadinessWatch } from "./groups/readiness.ts";
 import { Reception, type ReceptionPorts } from "./links/reception.ts";
 import { pastFailures, startGroup } from "./group_start.ts";
@@ -335,6 +336,7 @@ export class Agent {
         this.#dispatch({ type: "holdKept", durable: await storeHold(paths.state, length) }),
       sweep: (group, reason) => this.#groups.abandonAdoption(group, reason),
       search: (group) => void this.#groups.search(group),
+      findUsers: (group) => void findUsers(group, this.#groups.running, paths).then(event),
       retry: (group, order) => this.#groups.retry(group, order),
       deferStarts: (group, on) => this.#groups.deferStarts(group, on),
       migration: (effect) => this.#groups.migration(effect),

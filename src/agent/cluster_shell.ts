@@ -55,6 +55,8 @@ export interface ClusterPorts {
   sweep(group: string, reason: string): void;
   /** Stops stray copies of a group's resources; answered by `searched`. */
   search(group: string): void;
+  /** Looks for processes outside a group that use its mounts; answered by `usersFound`. */
+  findUsers(group: string): void;
   /** Starts the failed resources again; answered by `started` or `startFailed`. */
   retry(group: string, order: { readonly after: number; readonly probation: number }): void;
   /** While this is on, no resource of the group is started or restarted. */
@@ -305,6 +307,7 @@ export class ClusterShell {
       case "sweep":
         return ports.sweep(effect.group, effect.reason);
       case "search":
+      case "findUsers":
       case "suspend":
       case "resume":
         return ports[effect.type](effect.group);
@@ -336,10 +339,8 @@ export class ClusterShell {
         return ports.start(effect.group, effect.record, effect.part);
       case "stop":
         return ports.stop(effect.group, effect.epoch, effect.forced);
-      case "lease": {
-        const { group, epoch, until, kept, forVolumes } = effect;
-        return ports.lease(group, epoch, until, kept, forVolumes);
-      }
+      case "lease":
+        return this.#passLease(effect);
       case "assign":
       case "roster":
         return ports.share(effect);
@@ -361,6 +362,10 @@ export class ClusterShell {
       case "note":
         return ports.note(effect.note);
     }
+  }
+
+  #passLease({ group, epoch, until, kept, forVolumes }: PromptEffect & { type: "lease" }): void {
+    this.#ports.lease(group, epoch, until, kept, forVolumes);
   }
 
   #endShutdown(): void {

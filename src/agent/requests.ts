@@ -2,6 +2,7 @@
 import type { AgentCommand } from "../api/commands.ts";
 import type { Acknowledgements } from "./health/acknowledgements.ts";
 import { formatChange } from "../config/changes/change_text.ts";
+import { referral } from "../cluster/queries.ts";
 import type { ClusterEvent } from "../protocol/events.ts";
 import type { LogEvent } from "../protocol/messages.ts";
 import type { OperatorCommand } from "../protocol/operator_command.ts";
@@ -111,7 +112,8 @@ export class Requests {
       const { found, problem, differences: { refused, restart } } = file();
       if (problem !== null) return problem;
       if (found?.hash === command.hash && refused.length > 0) {
-        return `the configuration was not pushed: ${refused.map(formatChange).join("\n")}`;
+        return referral(state, found) ??
+          `the configuration was not pushed: ${refused.map(formatChange).join("\n")}`;
       }
       const broken = found?.hash === command.hash ? await this.#brokenCheck(found) : null;
       if (broken !== null) return `the configuration was not pushed, because ${broken}`;

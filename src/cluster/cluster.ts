@@ -308,6 +308,7 @@ function handleEvent(state: ClusterState, event: ClusterEvent): void {
     case "flushed":
     case "stopped":
     case "failed":
+    case "usersFound":
       return handleRunnerReport(state, event);
     case "prerequisiteRestored":
       return handlePrerequisiteRestored(state, event.group);

@@ -25,7 +25,7 @@ import { isUnread, withConstraints } from "./groups/placement/colocation.ts";
 import { silenceStep } from "./liveness.ts";
 import { rankCandidates, type RankedCandidate } from "./ownership/candidates.ts";
 import { decideFromGroupFacts } from "./ownership/decide.ts";
-import { retrying } from "./ownership/last_resort.ts";
+import { futureResorts, retrying } from "./ownership/last_resort.ts";
 import { countVotes, hasQuorum, type Votes } from "./register/quorum.ts";
 import { silentVotersProblem } from "./register/silent_voters.ts";
 import {
@@ -121,7 +121,7 @@ export interface GroupView {
   readonly unready: Readonly<Record<string, string>>;
   readonly unreadyCauses: Readonly<Record<string, Cause>>;
   /** The candidates, best first, each with any reason why it cannot run the group. */
-  readonly candidates: readonly RankedCandidate[];
+  readonly candidates: readonly (RankedCandidate & { readonly lastResort?: true })[];
 }
 
 /** A fence as `status` shows it. */
@@ -326,6 +326,7 @@ function groupView(state: ReadonlyState, group: ReadonlyGroup, now: number): Gro
     }
     if (alive && failed !== null) failures[node] = failed;
   }
+  const resorts = futureResorts(facts);
   return {
     name,
     owner: group.servesAsSoleReplica ? state.self.node : record?.owner?.node ?? null,
@@ -341,7 +342,9 @@ function groupView(state: ReadonlyState, group: ReadonlyGroup, now: number): Gro
     oldFile: facts.nodes.filter(({ alive, oldFile }) => alive && oldFile).map(({ node }) => node),
     unready,
     unreadyCauses,
-    candidates: rankCandidates(withConstraints(state, group, facts)),
+    candidates: rankCandidates(withConstraints(state, group, facts)).map((each) =>
+      resorts.includes(each.node) ? { ...each, lastResort: true } : each
+    ),
   };
 }
 

@@ -238,7 +238,8 @@ export const LIFECYCLE_RULES = {
     "A retry of a failed group has failed. The event is recorded only if the reason is new.",
   ),
   "retry-elsewhere": informational(
-    "A failed group leaves the node that was retrying it, because a better node is available.",
+    "A failed group leaves the node that was retrying it, because a better node is available or " +
+      "its turn has ended.",
   ),
   "failed-held": actSoon(
     "A resource failed in maintenance mode. The cluster takes no action until maintenance mode " +

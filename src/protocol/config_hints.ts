@@ -112,6 +112,8 @@ export interface ConfigHints {
    * may not.
    */
   readonly pushed?: PushedGroups;
+  /** The hash of the last push, if the sender has run that configuration but no longer has it. */
+  readonly left?: string;
   /** The groups that the sender does not take, because it missed a push that changed them. */
   readonly oldFile?: readonly string[];
   /**

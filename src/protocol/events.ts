@@ -148,6 +148,8 @@ export type ClusterEvent =
   | { readonly type: "handoverPrepared"; readonly group: string }
   /** The answer to a `testTarget` effect: why a start would fail, or null. */
   | { readonly type: "targetTested"; readonly id: string; readonly reason: string | null }
+  /** The answer to a `findUsers` effect. A search that has failed counts as a use. */
+  | { readonly type: "usersFound"; readonly group: string; readonly isUsed: boolean }
   /** The answer to a `search` effect. */
   | { readonly type: "searched"; readonly group: string }
   /** Answers an `enforceLeases` effect that has `on`. With `hasStrays`, a stop has failed. */
@@ -197,6 +199,8 @@ export type ClusterEffect =
   | { readonly type: "sweep"; readonly group: string; readonly reason: string }
   /** Stop resources of the group that run although this node has not started them. Answered by `searched`. */
   | { readonly type: "search"; readonly group: string }
+  /** Find out whether a process outside the group uses its mounts. Answered by `usersFound`. */
+  | { readonly type: "findUsers"; readonly group: string }
   /** While this is on, no resource of the group is started or restarted. */
   | { readonly type: "deferStarts"; readonly group: string; readonly on: boolean }
   /** The local voter state is outdated. Move it aside and exit. */

@@ -4,6 +4,9 @@ import type { Cause } from "../base/causes.ts";
 /** The longest pause before a retry that is not costly, in milliseconds. */
 export const MAX_RETRY_PAUSE = 30_000;
 
+/** The milliseconds after which a banned node lets another one retry a group. It then rests for as long. */
+export const TURN = 45_000;
+
 /** Whether a node waits for a costly retry. The remaining time of a short pause may be rounded up. */
 export function isLongPause(retryIn: number): boolean {
   return retryIn > MAX_RETRY_PAUSE + 1;

@@ -223,6 +223,8 @@ export interface GroupFailure extends Omit<Failure, "resource" | "retry" | "symp
   readonly retryIn?: number;
   /** With `retryIn`: the milliseconds for which the group has served on the node, for its rank. */
   readonly servedFor?: number;
+  /** With `retryIn`: the epoch of the node's latest turn, or 0. A node of 0.6.0 does not state it. */
+  readonly lastTurn?: number;
   /** The reason why the latest retry has failed, if it differs from `reason`. */
   readonly latest?: string;
   /**

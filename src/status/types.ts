@@ -349,6 +349,8 @@ export interface CandidateStatus {
    */
   readonly against: string | null;
   readonly objection?: Objection;
+  /** The node is banned, but would run the group if no other node could. */
+  readonly lastResort?: true;
   /**
    * The number of the group's ping targets that the node reaches, or null if unknown. `of` is the
    * total.

@@ -43,6 +43,7 @@ const sentFailure = object({
   againIn: optional(count),
   retryIn: optional(count),
   servedFor: optional(count),
+  lastTurn: optional(count),
   latest: optional(phrase),
   released: optional(flag),
 }, "drop");

@@ -201,6 +201,7 @@ const heartbeat = shapeOf<Heartbeat>()(object({
   }, "drop")),
   applying: optional(flag),
   pushed: optional(pushedGroups),
+  left: optional(id),
   layout: optional(map(name, list(id))),
   reservations: optional(list(reservation)),
   oldFile: optional(list(name)),

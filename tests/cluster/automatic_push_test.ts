@@ -128,7 +128,7 @@ Deno.test("a node that has missed one change does not keep the next one from bei
 });
 
 // Breaks when a stale copy on one node makes an outdated node part of the majority.
-Deno.test("a return to an earlier file is pushed only when all nodes run it", () => {
+Deno.test("an outdated node and a stale copy do not push an earlier file", () => {
   const world = pushedWorld();
   changeWithoutB(world, COPIED);
   world.crash("a");
@@ -154,4 +154,36 @@ Deno.test("a file that another node has declared superseded is not pushed withou
   world.crash("a");
   world.run(6 * DEADTIME);
   assert.equal(pushed(world, "b"), COPIED.hash);
+});
+
+for (const [mode, shape] of Object.entries(MODES)) {
+  // Breaks when the absent node returns as the only one with the cluster's configuration.
+  Deno.test(`${mode}: a change that is taken back without one node is pushed`, () => {
+    const first = makeConfig({ ...shape, volume: false, bootAlone: mode === "survivor" });
+    const world = started(first, CHECKED);
+    world.copy({ ...first, hash: "copied" }, [...world.nodes.keys()]);
+    assert.equal(execute(world, "a", { type: "push", hash: "copied" }), null);
+    changeWithoutB(world, first);
+    if (mode === "survivor") world.run(first.cluster.initdead);
+    assert.equal(pushed(world), first.hash);
+    world.start("b");
+    world.run(4 * DEADTIME);
+    assert.notEqual(missedPush(world.node("b").state!), null);
+    // Breaks when b pushes its file, because it has once left the one that is now the cluster's.
+    world.crash("a");
+    world.run(8 * DEADTIME);
+    assert.equal(pushed(world, "b"), first.hash);
+  });
+}
+
+// Breaks when the last report of the lost node keeps the restored file outdated.
+Deno.test("a change is taken back although a node is lost between the restarts", () => {
+  const earlier = makeConfig({ hash: "earlier", groups: ["mail"] });
+  const world = started(earlier, CHECKED);
+  restart(world, COPIED, ["w", "b", "a"]);
+  restart(world, earlier, ["a"]);
+  assert.deepEqual(world.node("a").state!.oldFile, ["mail"]);
+  world.crash("b");
+  restart(world, earlier, ["w"]);
+  assert.equal(pushed(world), earlier.hash);
 });

@@ -136,6 +136,8 @@ Deno.test("if two nodes start simultaneously with different configurations, one 
 
 Deno.test("a push starts no resource that another node still runs in its old group", () => {
   const world = watched(withJob("web"));
+  // Only an undo is not refused for the layout of node a.
+  world.node("w").state!.ran = [withJob("app").hash];
   for (const config of [withJob(null), withJob("app")]) {
     world.copy(config, ["a"], false);
     world.copy(config, ["b", "w"]);

@@ -66,13 +66,23 @@ Deno.test("taking a group again drops the old epoch's requests, but keeps a plan
   const running: Lifecycle = {
     phase: "running",
     service: { kind: "sole" },
-    tenure: { deferredFailure: { reason: "crashed" }, retryAt: null, memberRequests: [request] },
+    tenure: {
+      deferredFailure: { reason: "crashed" },
+      retryAt: null,
+      turn: null,
+      memberRequests: [request],
+    },
     pendingStopReason: "moved",
   };
   assert.deepEqual(nextState(running, { type: "retake", ...EPOCH, service: { kind: "all" } }), {
     phase: "starting",
     service: { kind: "all" },
-    tenure: { deferredFailure: { reason: "crashed" }, retryAt: null, memberRequests: [] },
+    tenure: {
+      deferredFailure: { reason: "crashed" },
+      retryAt: null,
+      turn: null,
+      memberRequests: [],
+    },
     pendingStopReason: "moved",
   });
 });

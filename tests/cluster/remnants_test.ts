@@ -226,7 +226,9 @@ for (const [mode, shape] of Object.entries(MODES)) {
       if (mode === "survivor" && world.cuts.size > 0) continue;
       world.run(6 * DEADTIME);
       // The fault may have interrupted the command.
-      move.push("app", world.nodes.has("w") ? "w" : world.node("b").agent ? "b" : "a");
+      // A node that was restarted with the new file leaves the push to the other one.
+      const isFit = world.node("b").agent !== null && fault !== "b restarts";
+      move.push("app", world.nodes.has("w") ? "w" : isFit ? "b" : "a");
       move.awaitArrival(`if ${fault} at ${time} ms`);
     }
   });

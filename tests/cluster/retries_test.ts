@@ -2,51 +2,28 @@
 import assert from "node:assert/strict";
 import { canFailOver } from "../../src/agent/group_placement.ts";
 import { PROBATION } from "../../src/cluster/groups/retries.ts";
-import type { Config, GroupConfig } from "../../src/config/types.ts";
+import type { Config } from "../../src/config/types.ts";
 import { MAX_RETRY_PAUSE } from "../../src/protocol/failure.ts";
-import { DEADTIME, type Shape } from "./configs.ts";
+import { DEADTIME } from "./configs.ts";
 import { ask, constrained, count, places, settled } from "./constraint_world.ts";
+import {
+  BAN,
+  breakOn,
+  cluster,
+  RECOVERY,
+  repair,
+  resourcesOn,
+  shown,
+  where,
+} from "./failing_world.ts";
 import { edited, execute } from "./operator.ts";
 import { World } from "./world.ts";
-
-const BAN = 600_000;
-/** The longest time from a repair to the end of the next retry. */
-const RECOVERY = MAX_RETRY_PAUSE + PROBATION.first + DEADTIME;
-
-function cluster(groups: Record<string, Partial<GroupConfig>> = {}, shape: Shape = {}): World {
-  return settled(constrained(groups, { failureTimeout: BAN, ...shape }));
-}
-
-/** Ends the group's service on these nodes, and makes its further starts fail. */
-function breakOn(world: World, nodes: string, group = "web", how: "start" | "exit" = "start") {
-  for (const node of nodes) {
-    world.node(node).broken.set(group, how);
-    world.node(node).agent?.groups.get(group)?.services.forEach((each) => each.sicken());
-  }
-  world.run(4 * DEADTIME);
-}
-
-function repair(world: World, nodes: string): void {
-  for (const node of nodes) world.node(node).broken.clear();
-}
-
-function shown(world: World, node = "w", group = "web") {
-  return world.view(node).groups.find(({ name }) => name === group)!;
-}
-
-function where(world: World, group = "web"): string {
-  const { state, owner } = shown(world, "w", group);
-  return `${state} on ${owner}`;
-}
-
-function resourcesOn(world: World, node: string): string {
-  return world.node(node).agent!.groups.get("web")!.resources().map(({ state }) => state).join();
-}
 
 for (const how of ["start", "exit"] as const) {
   Deno.test(`a service that fails at each ${how} stays failed, and returns after a repair`, () => {
     // Breaks when a start that does not last counts as a recovery, which sends alerts at each retry.
     const world = cluster();
+    world.node("a").sensors.inUse.set("web", 0);
     breakOn(world, "ab", "web", how);
     world.run(4 * DEADTIME);
     const { epoch, failed } = shown(world);
@@ -153,6 +130,7 @@ Deno.test("a group that keeps failing after its recovery must run for longer, un
 Deno.test("a costly retry is not awaited if another node can retry, or a prerequisite returns", () => {
   for (const other of ["banned", "down"]) {
     const world = cluster();
+    world.node("a").sensors.inUse.set("web", 0);
     breakOn(world, "ab");
     if (other === "down") world.crash("b");
     world.run(70 * DEADTIME);
@@ -223,6 +201,7 @@ Deno.test("a cleanup retries at once, and stops no volume", () => {
 
 Deno.test("maintenance mode and a stop suspend the retries", () => {
   const world = cluster();
+  world.node("a").sensors.inUse.set("web", 0);
   breakOn(world, "ab");
   assert.equal(ask(world, { type: "maintenance", on: true }), null);
   world.run(DEADTIME);
@@ -350,4 +329,12 @@ Deno.test("a later group does not wait for a group that is being retried", () =>
   breakOn(world, "ab");
   assert.equal(ask(world, { type: "move", group: "app", to: "b" }), null);
   assert.deepEqual([where(world), where(world, "app")], ["failed on a", "running on b"]);
+});
+
+Deno.test("a failed group moves to a free node if its never_with group has the preferred one", () => {
+  const shape = { nodes: [..."abcw"], witnesses: ["w"], volume: false };
+  const world = cluster({ app: { neverWith: ["web"] } }, shape);
+  assert.equal(places(world), "a b");
+  breakOn(world, "b", "app");
+  assert.equal(places(world), "a c");
 });

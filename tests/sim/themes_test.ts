@@ -17,6 +17,7 @@ const REACHES: Readonly<Record<Theme, readonly Rule[]>> = {
   push: ["config", "first-take"],
   settings: ["config", "change-voter"],
   remnants: ["config"],
+  outdated: ["config"],
   ties: ["operator-stop"],
   placement: ["failback", "connectivity"],
   log: ["resync-done"],

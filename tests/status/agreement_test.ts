@@ -102,7 +102,6 @@ for (
     "stop node2",
     "standby node2",
     "disk node2 fails; write 1",
-    "services node2 fail; move web node2",
   ]
 ) {
   Deno.test(`no command trusts the passive node after: ${history}`, () => {
@@ -111,6 +110,13 @@ for (
     }
   });
 }
+
+Deno.test("no command moves a group to a banned node, although a failover would", () => {
+  for (const cluster of [THREE, PLAIN]) {
+    const found = answers([cluster, "services node2 fail; move web node2", "DEGRADED"]);
+    assertAll(found, false, ["health", "outlook"]);
+  }
+});
 
 Deno.test("no command trusts a node that clients cannot reach", () => {
   // Breaks when apply stops a working group for a move that the other commands refuse.

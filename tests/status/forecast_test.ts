@@ -18,6 +18,8 @@ function inject(stage: Stage, { kind, node, name }: SingleFailure): void {
     disk: `disk ${node} fails volume=${name}`,
     link: `cut ${node} link=${link}`,
   };
+  // A failover to a last resort succeeds only if the cause of its ban has ended.
+  for (const { name } of stage.machines) perform(stage, `services ${name} work`);
   perform(stage, commands[kind]);
   // A disk fails only when it is used.
   for (const { name } of stage.config.volumes) perform(stage, `write 2 volume=${name}`);

@@ -49,6 +49,12 @@ export const WORLDS: readonly World[] = [
     "DEGRADED",
     'groups.app.together_with = ["web"]',
   ],
+  [
+    `${THREE} groups=app`,
+    "services node2 fail; move web node2",
+    "DEGRADED",
+    'groups.app.together_with = ["web"]',
+  ],
   [`${THREE} volume=none groups=batch`, "", "OK", 'groups.batch.never_with = ["web"]'],
 ];
 

@@ -12,12 +12,14 @@ import { ORDER_MUTATIONS } from "./order_mutations.ts";
 import { OUTAGE_MUTATIONS } from "./outage_mutations.ts";
 import { OWN_MUTATIONS } from "./own_mutations.ts";
 import { PLACEMENT_MUTATIONS } from "./placement_mutations.ts";
+import { PUSH_MUTATIONS } from "./push_mutations.ts";
 import { REGISTER_MUTATIONS } from "./register_mutations.ts";
 import { REMNANT_MUTATIONS } from "./remnant_mutations.ts";
 import { RESTART_MUTATIONS } from "./restart_mutations.ts";
 import { RESYNC_MUTATIONS } from "./resync_mutations.ts";
 import { REUNION_MUTATIONS } from "./reunion_mutations.ts";
 import { SNAPSHOT_MUTATIONS } from "./snapshot_mutations.ts";
+import { TURN_MUTATIONS } from "./turn_mutations.ts";
 import { VOLUME_MUTATIONS } from "./volume_mutations.ts";
 import { VOTER_MUTATIONS } from "./voter_mutations.ts";
 import { GFS2_MUTATIONS } from "./gfs2_mutations.ts";
@@ -36,6 +38,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...RESTART_MUTATIONS,
   ...PLACEMENT_MUTATIONS,
   ...ORDER_MUTATIONS,
+  ...TURN_MUTATIONS,
   ...LASTING_FAULT_MUTATIONS,
   ...SNAPSHOT_MUTATIONS,
   ...DISK_MUTATIONS,
@@ -44,6 +47,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...VOTER_MUTATIONS,
   ...MAINTENANCE_MUTATIONS,
   ...REMNANT_MUTATIONS,
+  ...PUSH_MUTATIONS,
   ...REUNION_MUTATIONS,
   ...INTEGRITY_MUTATIONS,
   ...EARLY_FLUSH_MUTATIONS,

@@ -244,8 +244,10 @@ export class Execution {
     let since: number | undefined;
     await this.#watch.until(async (statuses) => {
       const able = statuses.filter(({ quorum }) => quorum.have);
-      // A node that is only now joining the cluster cannot push.
-      const via = able.find(({ config }) => config?.running !== hash) ?? able[0];
+      // A node that is only now joining the cluster cannot push, and an outdated one may refuse.
+      const behind = able.filter(({ config }) => config?.running !== hash);
+      const via = behind.find(({ config }) => config?.running === config?.pushed) ?? behind[0] ??
+        able[0];
       if (via === undefined) return `${self} has no quorum. Check the addresses and the firewall`;
       // An undo must not be refused. Otherwise a node may have failed since the plan was made.
       const force = this.#isRestoring || this.job.choices.provenance?.undoes !== undefined;

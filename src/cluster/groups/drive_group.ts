@@ -40,6 +40,7 @@ import { warmUpAhead } from "./warm_up.ts";
 import { afterPush } from "./transition/volume_changes.ts";
 import { driveHandover, successorAtShutdown, successorFor } from "./stopping/handover.ts";
 import { afterTargetTest } from "./target_tests.ts";
+import { driveTurn } from "./turns.ts";
 
 /** Applies all rules to one group. */
 export function driveGroup(state: ClusterState, group: Group): void {
@@ -84,6 +85,7 @@ function advanceStartOrStop(state: ClusterState, group: Group): void {
   driveArrival(state, group);
   if (group.phase === "taken" && holdsLease(state, group)) startTaken(state, group);
   driveRetry(state, group);
+  driveTurn(state, group);
   if (isShutDown(state, group)) {
     leave(state, group, "the agent is shutting down", successorAtShutdown(state, group));
   }

@@ -31,6 +31,7 @@ import { logOutOfOrderStart } from "./placement/start_order.ts";
 import { noteRunning, watchArrival } from "./start_announcement.ts";
 import { abandonHandover, endHandover } from "./stopping/handover.ts";
 import { beginStop, depose, endTenure, handleStopped } from "./stopping/stop_group.ts";
+import { handleUsers } from "./turns.ts";
 
 /** Begins, continues or ends this node's ownership as the known-chosen record requires. */
 export function followRecord(state: ClusterState, group: Group): void {
@@ -200,7 +201,7 @@ export function handleRunnerReport(
   state: ClusterState,
   event: Extract<
     ClusterEvent,
-    { type: "started" | "startFailed" | "flushed" | "stopped" | "failed" }
+    { type: "started" | "startFailed" | "flushed" | "stopped" | "failed" | "usersFound" }
   >,
 ): void {
   const group = state.groups.get(event.group);
@@ -219,6 +220,8 @@ export function handleRunnerReport(
       abandonHandover(group);
       if (group.phase !== "starting" && group.phase !== "running") return;
       return handleGroupFailure(state, group, { ...event.facts, reason: event.reason });
+    case "usersFound":
+      return handleUsers(state, group, event.isUsed);
     case "flushed":
       return endHandover(group);
     case "stopped":

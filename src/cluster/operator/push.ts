@@ -4,6 +4,7 @@ import { awaitedStop, stoppingRemnants } from "../register/remnants.ts";
 import { type ClusterState, knownCluster } from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
 import { isRunByAll, lacksFile, pushRefusal, pushWaitsFor } from "../voters/config_push.ts";
+import { refusalByPeers } from "../voters/push_basis.ts";
 import {
   clusterChange,
   ensureCurrent,
@@ -42,8 +43,8 @@ export function push(
         error: "a different configuration has since been pushed and replaces this one",
       };
     }
-    const missing = lacksFile(state, config);
-    // Wait briefly, because the file may have just been copied and agents only poll it.
+    const missing = refusalByPeers(state, config) ?? lacksFile(state, config);
+    // Wait briefly, because the other agents may be about to read a file or to report a change.
     if (missing !== null && state.now - pending.at < COPY_TIMEOUT_MS) return "waiting";
     const error = missing ?? pushRefusal(state, config);
     return error === null ? clusterChange("push", record, { config: hash }) : { done: true, error };

@@ -118,6 +118,8 @@ export interface GroupFacts {
    * null.
    */
   readonly bare?: boolean;
+  /** The retry for which this node has ended its turn (see `groups/turns.ts`). */
+  readonly turnEndedFor?: { readonly group: string; readonly node: string } | undefined;
   /**
    * The local replicas are durably marked as the only up-to-date ones, so no other node can take
    * the group.

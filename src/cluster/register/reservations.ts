@@ -243,6 +243,9 @@ export function statedReservations(
   const { config, membership, self, acceptor, remnants } = state;
   const heard = [...membership.peers.values()].filter((peer) => isAlive(peer) && peer.heartbeat);
   const files = [self, ...heard].flatMap(({ node }) => fileOf(state, node) ?? []);
+  // A node that is about to apply this file may know neither the other group nor its owner.
+  const next = state.file?.config;
+  if (next) files.push({ node: self.node, config: next.hash, layout: layoutOf(next) });
   const conflicts = new Set(files.flatMap((file) => {
     const others = ofOtherFiles(state, file);
     if (others.length === 0) return [];

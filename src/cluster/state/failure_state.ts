@@ -14,6 +14,10 @@ export interface Ban extends Failure {
   readonly retryAt: number;
   /** The number of short pauses that have followed the first one. */
   readonly retries: number;
+  /** The epoch in which this node's latest turn has ended (see `groups/turns.ts`). */
+  readonly lastTurn?: number;
+  /** Until this time, the node leaves the retries to the others. */
+  readonly restsUntil?: number | undefined;
   /** The failure of the latest retry, if it differs from the first failure. */
   readonly latest?: Failure | undefined;
 }

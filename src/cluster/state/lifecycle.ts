@@ -31,12 +31,27 @@ export interface MemberRequest {
   readonly at: number;
 }
 
+/** The retry of a failed group on a banned node. */
+export interface Trial {
+  readonly group: string;
+  readonly node: string;
+}
+
+/** The period in which this node retries a failed group (see `groups/turns.ts`). */
+interface Turn {
+  since: number;
+  /** Whether a process outside the group uses its mounts. */
+  mounts: "unknown" | "asked" | "used" | { readonly unusedAt: number };
+  endedFor?: Trial;
+}
+
 /** A tenure is one period in which this node owns the group. Its data is discarded when it ends. */
 export interface Tenure {
   /** A failure in maintenance mode, which is handled when that mode ends. */
   deferredFailure: Failure | null;
   /** When the latest retry of a failed group is due, or null if the group is not being retried. */
   retryAt: number | null;
+  turn: Turn | null;
   readonly memberRequests: MemberRequest[];
 }
 
@@ -162,7 +177,7 @@ export function nextState(state: Lifecycle, event: LifecycleEvent): Lifecycle | 
 }
 
 function afterIdle(event: LifecycleEvent): Lifecycle | null {
-  const tenure = { deferredFailure: null, retryAt: null, memberRequests: [] };
+  const tenure = { deferredFailure: null, retryAt: null, turn: null, memberRequests: [] };
   const fresh = { tenure, pendingStopReason: null };
   if (event.type === "take") return { phase: "taken", service: event.service, ...fresh };
   if (event.type !== "startAsSole") return null;

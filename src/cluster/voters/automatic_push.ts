@@ -51,7 +51,7 @@ function isDue(state: ReadonlyState, record: ClusterRecord): boolean {
   // A node that has the pushed file on its disk is still going to apply it.
   const files = [state.file?.config.hash, ...reachable.map((peer) => peer.heartbeat!.fileHash)];
   if (record.config !== undefined && files.includes(record.config)) return false;
-  return reachable.length === peers.length || mayOmitNodes(state, reachable);
+  return reachable.length === peers.length || mayOmitNodes(state, record, reachable);
 }
 
 /**
@@ -68,15 +68,25 @@ function needsAdministrator(state: ReadonlyState, { voters, maintenance }: Clust
  * The absent nodes may be the only ones that have the current file, while the others have missed its
  * push or were reinstalled. Their agreement is then no evidence, so the file must be known to be newer.
  */
-function mayOmitNodes(state: ReadonlyState, reachable: readonly ReadonlyPeer[]): boolean {
+function mayOmitNodes(
+  state: ReadonlyState,
+  { config }: ClusterRecord,
+  reachable: readonly ReadonlyPeer[],
+): boolean {
+  if (!hasListened(state)) return false;
+  const haveAllLeft = config !== undefined && state.ran.includes(config) &&
+    reachable.every(({ heartbeat }) => heartbeat!.left === config);
+  // Among several nodes, one has seen the last push. A single node may have left that file earlier.
+  if (haveAllLeft && reachable.length > 0) return true;
   const isSuperseded = missedPush(state) !== null ||
     reachable.some(({ heartbeat }) => heartbeat!.oldFile !== undefined);
-  return hasListened(state) && hasMovedOn(state) && !isSuperseded;
+  return (haveAllLeft || hasMovedOn(state)) && !isSuperseded;
 }
 
 /**
  * Whether this node ran the cluster's configuration before it first ran its present one. Before the
- * first push, the node's first file stands for the cluster's.
+ * first push, the node's first file stands for the cluster's. A return to an earlier file does not
+ * count, because one stale copy would then form a majority with an outdated node.
  */
 function hasMovedOn(state: ReadonlyState): boolean {
   const { ran, pushed } = state;

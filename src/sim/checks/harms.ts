@@ -18,7 +18,8 @@ export class Harms {
   /**
    * Records a fault that begins now. A duration of null is permanent.
    *
-   * @param what `NODE` for all its services, `NODE group NAME` or `NODE volume NAME`
+   * @param what `NODE` for all its services, `NODE group NAME`, `NODE dependent NAME` or
+   * `NODE volume NAME`
    */
   add(what: string, duration: number | null): void {
     const { now, options: { deadtime } } = this.#world;
@@ -29,14 +30,20 @@ export class Harms {
   explainsBan(machine: Machine, group: GroupConfig): boolean {
     const { agent, now, rate } = machine;
     const ban = agent!.state.groups.get(group.name)?.failures.ban;
+    if (!ban) return false;
     // The added millisecond covers rounding in the conversion from the machine's clock.
-    return !!ban && this.affects(machine, group, this.#world.now - (now - ban.at) / rate + 1);
+    const at = this.#world.now - (now - ban.at) / rate + 1;
+    return this.#has([`${machine.name} dependent ${group.name}`], at) ||
+      this.affects(machine, group, at);
   }
 
   /** Whether a fault of the group's services or disks on a machine is in effect at a time. */
   affects({ name }: Machine, group: GroupConfig, at = this.#world.now): boolean {
     const volumes = ownVolumes(group).map((volume) => `${name} volume ${volume}`);
-    const causes = [name, `${name} group ${group.name}`, ...volumes];
+    return this.#has([name, `${name} group ${group.name}`, ...volumes], at);
+  }
+
+  #has(causes: readonly string[], at: number): boolean {
     return this.#all.some(({ what, from, until }) =>
       causes.includes(what) && from <= at && at <= until
     );

@@ -11,7 +11,9 @@ import { Violation } from "../ground/violation.ts";
 import type { Machine } from "../machine/machine.ts";
 import { areInContact, clusterOf, hasMajority, isClearCut, isObstructed } from "./contact.ts";
 import { groupOn } from "./differing_files.ts";
-import { ableToRun, mustLeave, type Watched } from "./required_groups.ts";
+import { FileWatch } from "./file_watch.ts";
+import { ableToRun, isBrokenOn, mustLeave, type Watched } from "./required_groups.ts";
+import { RetryWatch } from "./retry_watch.ts";
 import { ShrinkWatch } from "./shrink_watch.ts";
 import { isRetired, ownerOf } from "./health.ts";
 import { attachedVolumes, isPrimaryGroup } from "../../config/constraints/shared.ts";
@@ -27,6 +29,8 @@ const PATIENCE = {
 } as const;
 /** The further milliseconds for which a group may be down if only a banned node can run it. */
 const RETRY_TIME = MAX_RETRY_PAUSE + PROBATION.longest;
+/** The further milliseconds for each turn that a node on which a service is still broken may have first. */
+const TURN_TIME = 50_000;
 /** The cluster is at rest when nothing has changed for this many deadtimes. */
 const REST = 6;
 /** A group flaps if it is started or resumed more often than this under the same faults. */
@@ -41,9 +45,13 @@ const STEP = 1 / 8;
 export function watchReadiness(world: Watched): void {
   const { schedule, options: { deadtime, theme } } = world;
   const shrinks = theme === "uplinks" ? new ShrinkWatch(world) : null;
+  const files = world.options.edits > 0 ? new FileWatch(world) : null;
+  const retries = new RetryWatch(world);
   const look = () => {
+    retries.look();
     world.pair.look();
     shrinks?.look();
+    files?.look();
     schedule.after(STEP * deadtime, look);
   };
   look();
@@ -150,7 +158,9 @@ class GroupWatch {
     outage.avoidable += elapsed;
     if (isBooting(able)) outage.initdead = world.file.cluster.initdead / world.options.deadtime;
     const group = groupOn(able, name)!;
-    if (world.harms.explainsBan(able, group)) outage.retry = RETRY_TIME / world.options.deadtime;
+    if (world.harms.explainsBan(able, group)) {
+      outage.retry = Math.max(outage.retry, this.#retryTime() / world.options.deadtime);
+    }
     if (outage.avoidable < this.#patience + outage.initdead + outage.retry) return false;
     if (this.#awaitsClient()) return false;
     const shown = view(able.agent!.state, able.now).groups.find((each) => each.name === name)!;
@@ -159,6 +169,15 @@ class GroupWatch {
       `${problem} from ${outage.since.toFixed(0)} to ${world.now.toFixed(0)} ms, although ` +
         `${able.name} could serve it; ${able.name} shows ${shown.state}: ${shown.why.why.text}`,
     );
+  }
+
+  /** The milliseconds in which a banned node must have had its turn, and have run the group. */
+  #retryTime(): number {
+    const world = this.#world;
+    const broken = world.machines.filter((machine) =>
+      world.file.groups.some((group) => isBrokenOn(world, machine, group))
+    );
+    return RETRY_TIME + broken.length * TURN_TIME;
   }
 
   #isMisplaced(elapsed: number): boolean {

@@ -59,16 +59,32 @@ function mustRetry(world: Watched, machine: Machine, group: GroupConfig): boolea
   if (world.survivors && owner && !areInContact(world, machine, world.machine(owner.node))) {
     return false;
   }
-  // The group may stay on any node that is still broken, and no other group moves for a retry.
-  if (world.machines.some((each) => world.harms.affects(each, group))) return false;
-  const { partners, rivals } = constraintsOf(state.config.groups, group.name);
-  const placeOf = (name: string) => groupRecordOf(world, name)?.owner?.node;
+  if (isBrokenOn(world, machine, group)) return false;
+  const { partners, rivals, placed } = constraintsOf(state.config.groups, group.name);
+  // A node that clients cannot reach serves nobody, so it gets no turn from one that they can reach.
+  const holder = owner && world.machine(owner.node);
+  if (holder && isUnplugged(machine) && !isUnplugged(holder) && isBrokenOn(world, holder, group)) {
+    return false;
+  }
+  const isUnderRepair = ({ agent, sensors: { inUse } }: Machine) =>
+    placed.some((name) => inUse.has(name) && agent?.state.groups.get(name)?.phase === "starting");
+  if (world.machines.some((each) => each !== machine && isUnderRepair(each))) return false;
+  if (isUnderRepair(machine) && rivals.some((name) => machine.sensors.inUse.has(name))) {
+    return false;
+  }
+  // No group that runs is moved for a retry.
+  const placeOf = (name: string) => ownerOf(world, name)?.name;
   const isInTheWay = rivals.some((name) => placeOf(name) === machine.name) ||
     partners.some((name) =>
       name !== group.name && (placeOf(name) ?? machine.name) !== machine.name
     );
   return !isInTheWay && canDecide(world, machine) && canServe(world, machine, group, true) &&
     !isBarredByFiles(world, machine, group);
+}
+
+/** Whether an attempt to run the group on a machine may fail because of an injected fault. */
+export function isBrokenOn(world: Watched, machine: Machine, group: GroupConfig): boolean {
+  return world.harms.affects(machine, group) || machine.breakageOf(group.name) !== undefined;
 }
 
 function fitsConstraints(world: Watched, machine: Machine, group: GroupConfig): boolean {

@@ -87,6 +87,21 @@ const EDITS: readonly Edit[] = [
   taking((word) => word.startsWith("job"), true),
 ];
 
+/** Adds a group that has a process, or moves the last resource of the last group to the first. */
+const [addService, moveService]: readonly [Edit, Edit] = [
+  ({ groups, name, address, random }) => {
+    if (name === undefined || groups.length === 3) return null;
+    const resources = [address, address.replace("ip", "job1")];
+    return [...groups, { name, prefer: random.pick(["n1", "n2"]), resources }];
+  },
+  (desk) => {
+    const [other, group] = [desk.groups[0]!, desk.groups.at(-1)!];
+    return group === other
+      ? null
+      : taking((word) => !isVolume(word), true)({ ...desk, group, other });
+  },
+];
+
 /** Switches `everywhere` of the last group, or changes its `nodes`. It has only a process. */
 const PLACEMENT_EDITS: readonly Edit[] = [
   ({ groups }) => {
@@ -126,6 +141,7 @@ export function planEdits(world: World, later: ScheduleFault): void {
   const { seed, edits, deadtime, layout, spare, mode, theme } = world.options;
   const random = SeededRandom.named(seed, "edits");
   if (theme === "remnants") return planTwoPushes(world, random, later);
+  if (theme === "outdated") return planMissedChanges(world, random, later);
   if (theme === "settings") return planSettings(world, random, later);
   const choices = () =>
     theme === "instances"
@@ -189,6 +205,41 @@ function planTwoPushes(
   }
 }
 
+/**
+ * One node is away during some of the changes, and gets none of their files. Each change is made by
+ * a push on any node or by restarts, and may take the previous one back.
+ */
+function planMissedChanges(world: World, random: SeededRandom, later: ScheduleFault): void {
+  const { edits, layout: first, deadtime } = world.options;
+  const during = (least: number, most: number) => deadtime * random.between(least, most);
+  const all = world.config.nodes.map(({ name }) => name);
+  const away = random.pick(all);
+  let [before, current] = [parseLayout(first), parseLayout(first)];
+  for (let left = edits; left > 0; left--) {
+    const isFirst = left === edits;
+    const rollsBack = !isFirst && random.is(0.4);
+    const choices = random.is(0.4) ? EDITS : [isFirst ? addService : moveService];
+    [before, current] = [current, rollsBack ? before : edited(current, random, choices)];
+    const layout = formatLayout(current);
+    let at = world.options.duration - left * EDIT_TIME * deadtime + during(0, 1);
+    const isMissed = random.is(isFirst || rollsBack ? 0.7 : 0.2);
+    const nodes = all.filter((node) => node !== away || !isMissed);
+    const down = left === 1 && random.is(0.5) ? null : during(7, 10);
+    if (isMissed) later(at, { fault: "shutdown", node: away, down, reboot: false });
+    later(at += during(1.2, 1.5), { fault: "edit", nodes, layout });
+    if (random.is(rollsBack ? 0.3 : 0.8)) {
+      const node = nodes.includes(away) && random.is(0.5) ? away : random.pick(nodes);
+      const command = { type: "push", hash: layout } as const;
+      later(at += during(0.1, 0.5), { fault: "command", node, command });
+      if (random.is(0.7)) continue;
+    }
+    for (const node of random.is(0.7) ? nodes.toReversed() : nodes) {
+      at += during(1, 2);
+      later(at, { fault: "shutdown", node, down: during(0.1, 0.5), reboot: false });
+    }
+  }
+}
+
 /** Copies, pushes and restarts. A node may be away or crash, and the restarts may stop halfway. */
 function planRollout(
   world: World,
@@ -210,7 +261,9 @@ function planRollout(
   }
   let at = during(1.2, 1.5);
   later(at, { fault: "edit", nodes, layout });
-  const node = all.find((each) => each !== away)!;
+  const present = all.filter((each) => each !== away);
+  const pusher = SeededRandom.named(options.seed, `push of ${layout}`);
+  const node = pusher.is(0.5) ? present[0]! : pusher.pick(present);
   const push = { fault: "command", node, command: { type: "push", hash: layout } } as const;
   // Agents also get a file by being restarted, which is the only way for those of older releases.
   const restartsFirst = options.seed % 2 === 1 && affectedGroups(before!, file!).size > 0;

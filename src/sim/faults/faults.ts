@@ -7,6 +7,7 @@
  *
  * @module
  */
+import type { Breakage } from "../machine/service.ts";
 import type { OperatorCommand } from "../../protocol/operator_command.ts";
 import type { Readings } from "../machine/sensors.ts";
 import type { RepairOrder } from "../../volume/integrity_types.ts";
@@ -196,12 +197,14 @@ export type Fault =
     readonly group: string;
     readonly for: Duration;
   }
-  /** The services of a group exit. Until `for`, they cannot start, or exit soon after each start. */
+  /** The services of a group exit, and are broken until `for`. */
   | {
     readonly fault: "breaks";
     readonly node: string;
     readonly group: string;
-    readonly how: "start" | "exit";
+    readonly how: Breakage;
+    /** An administrator works in the group's mounts meanwhile. */
+    readonly isAttended?: boolean;
     readonly for: Duration;
   }
   /** A group could not be stopped, so the machine resets itself. The next run remembers the failure. */

@@ -30,7 +30,8 @@ export function harmHost(world: World, machine: Machine, fault: HostFault, undo:
   const agent = machine.agent!;
   if ("group" in fault) {
     const duration = "down" in fault ? fault.down : fault.fault === "breaks" ? fault.for : 0;
-    world.harms.add(`${machine.name} group ${fault.group}`, duration);
+    const kind = fault.fault === "breaks" && fault.how === "dependent" ? "dependent" : "group";
+    world.harms.add(`${machine.name} ${kind} ${fault.group}`, duration);
   }
   switch (fault.fault) {
     case "serviceDies": {
@@ -65,7 +66,11 @@ export function harmHost(world: World, machine: Machine, fault: HostFault, undo:
     case "breaks":
       machine.broken.set(fault.group, fault.how);
       machine.onMain(() => agent.groups.get(fault.group)?.services.forEach((it) => it.sicken()));
-      return undo(fault.for, () => machine.broken.delete(fault.group));
+      if (fault.isAttended) machine.sensors.inUse.set(fault.group, world.now);
+      return undo(fault.for, () => {
+        machine.broken.delete(fault.group);
+        machine.sensors.inUse.delete(fault.group);
+      });
     case "selfFence": {
       const { group } = fault;
       const record = world.registers.newest(`group:${group}`) as GroupRecord | undefined;

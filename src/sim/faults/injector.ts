@@ -102,6 +102,7 @@ export class Injector {
       machine.release();
       machine.voteDisk.latency = null;
       machine.broken.clear();
+      machine.sensors.inUse.clear();
       Object.assign(machine.ailment, { fails: 0, hangs: 0, lies: 0 });
       const isNamed = hasNode(variants[this.#settled]!, machine.name);
       const isOld = isNamed && machine.isOlderThan(protocol);
@@ -420,8 +421,11 @@ export class Injector {
       for (const { name } of this.#world.file.groups) this.#forced(name);
     }
     if (command.type === "confirmOff") this.#world.machine(command.node).guards.clear();
-    const answered = (error: string | null) =>
+    const answered = (error: string | null) => {
       this.#world.say("sim", () => `... ${command.type}: ${error ?? "done"}`);
+      const [, named] = /Run "bascule config push" on (\S+)$/.exec(error ?? "") ?? [];
+      if (named) this.#after(0, () => this.#sendCommand(this.#world.machine(named), command));
+    };
     machine.onMain(() => {
       const refusal = command.type === "push" ? refusalOfPush(agent, command.hash) : null;
       if (refusal === null) agent.command(command, answered);

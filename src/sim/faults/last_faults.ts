@@ -148,12 +148,34 @@ const TYPICAL_FAILURES: Readonly<Record<string, readonly Step[]>> = {
     cutSomeWays,
     killStandby,
   ],
+  retries: [nothing],
   uplinks: [severUplink],
   roles: [({ node }) => ({ fault: "readings", node, failing: [ROLE.name], for: null })],
   snapshots: [failStore],
   ties: [cutSomeWays],
   volumes: [stopOwner],
 };
+
+/**
+ * Breaks one group after the other on every data node. The failure ends on only some nodes, and the second
+ * group may also need the first.
+ */
+function breakServices(world: World, random: SeededRandom, later: ScheduleFault): void {
+  const { deadtime } = world.options;
+  for (const [index, { name: group }] of world.file.groups.entries()) {
+    const kind = index === 0 ? "broken" : random.pick(["broken", "broken", "dependent", "well"]);
+    if (kind === "well") continue;
+    const how = kind === "dependent" ? kind : random.pick(["start", "exit"] as const);
+    const delay = deadtime * random.between(0, 3);
+    for (const { name: node } of world.machines.filter(({ witness }) => !witness)) {
+      const duration = kind === "dependent" || random.is(0.5)
+        ? null
+        : deadtime * random.between(1, 5);
+      const fault = { fault: "breaks", node, group, how, isAttended: random.is(0.1) } as const;
+      later(delay + random.between(0, 1), { ...fault, for: duration });
+    }
+  }
+}
 
 /** Begins the three steps now. */
 export function drawLastFaults(world: World, later: ScheduleFault): void {
@@ -167,6 +189,7 @@ export function drawLastFaults(world: World, later: ScheduleFault): void {
   };
   take(world.options.checks && random.is(0.5) ? failChecks : random.pick(WEAKENINGS));
   if (world.options.storeSlots > 0 && random.is(0.3)) take(failStore);
+  if (theme === "retries" && random.is(0.8)) breakServices(world, random, later);
   const { begin, moments } = random.pick(OPERATIONS);
   const moment = moments.length > 0 && random.is(0.8) ? random.pick(moments) : null;
   const failure = random.pick((random.is(0.5) && TYPICAL_FAILURES[theme]) || FAILURES);

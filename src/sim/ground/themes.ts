@@ -22,6 +22,7 @@ export const THEMES = [
   "snapshots",
   "cables",
   "remnants",
+  "outdated",
   "uplinks",
   "roles",
   "guarded",
@@ -51,6 +52,7 @@ const TROUBLE = 12;
 /** The values that the theme `settings` pushes. Its faults and time limits follow the longest. */
 export const DEADTIMES: readonly number[] = [1500, 2500, 4000];
 
+const TOGETHER = "app:togetherWith:web";
 const OUTAGES: readonly FaultName[] = ["kill", "fuse", "shutdown", "isolate", "pairCut", "oneWay"];
 /** Faults that delay the requests of an attachment. */
 const STALLS: readonly FaultName[] = [
@@ -114,6 +116,12 @@ const SKETCHES: Readonly<Record<Theme, (random: SeededRandom) => Sketch>> = {
     slowStop: 6,
     sometimes: [...OUTAGES, "move", "maintenance", "replicationCut", "slowVotes"],
   }),
+  outdated: (random) => ({
+    layout: random.pick([WEB, "app@n2=ip2", `${NO_VOLUME};app@n2=ip2`, ...WEB_AND_APP]),
+    ...(random.is(0.2) ? FENCING : { runners: random.pick([2, 2, 3]) }),
+    edits: random.pick([2, 2, 3]),
+    sometimes: ["kill", "isolate", "pairCut", "move"],
+  }),
   ties: (random) => ({
     layout: `${random.pick([WEB, NO_VOLUME, NO_VOLUME])};app@n1=job2,ip2`,
     ties: random.pick([
@@ -128,7 +136,7 @@ const SKETCHES: Readonly<Record<Theme, (random: SeededRandom) => Sketch>> = {
   }),
   retries: (random) => ({
     layout: `${random.pick([WEB, WEB, NO_VOLUME])};app@n1=job2,ip2`,
-    ties: random.pick(["", "", "app:togetherWith:web", "app:after:web", "app:neverWith:web"]),
+    ties: random.pick(["", "app:after:web", "app:neverWith:web", TOGETHER, TOGETHER]),
     ...(random.is(0.2) ? FENCING : { runners: random.pick([2, 2, 3]), guards: random.is(0.3) }),
     // No ban ends before the world does.
     failureTimeout: 1000,

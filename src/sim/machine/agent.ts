@@ -311,6 +311,7 @@ export class Agent {
       case "prepareHandover":
       case "flush":
       case "testTarget":
+      case "findUsers":
         return this.#later(PREPARATION_MS, machine.sensors.answerTo(effect));
       case "warmUp":
         return;
@@ -332,8 +333,7 @@ export class Agent {
       case "commandDone":
         return this.#answers.get(effect.id)?.(effect.error ?? null);
       case "maintenance":
-        for (const group of this.groups.values()) group.hold(effect.on);
-        return machine.guards.hold(effect.on);
+        return this.#hold(effect.on);
       case "enforceLeases":
         return machine.guards.enforceLeases(this, effect.on);
       case "config":
@@ -348,6 +348,11 @@ export class Agent {
       case "note":
         return world.note(machine.name, effect.note);
     }
+  }
+
+  #hold(on: boolean): void {
+    for (const group of this.groups.values()) group.hold(on);
+    this.machine.guards.hold(on);
   }
 
   #stopStrays(effect: Extract<PromptEffect, { type: "sweep" | "search" }>): void {

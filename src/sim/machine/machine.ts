@@ -17,13 +17,14 @@ import { receiveAsReleased } from "./first_release.ts";
 import { Guards, type GuardWorld } from "./guards.ts";
 import { KeptConfig } from "./kept_config.ts";
 import { Sensors } from "./sensors.ts";
-import type { ServiceFaults } from "./service.ts";
+import type { Breakage, ServiceFaults } from "./service.ts";
 import { Thread } from "./thread.ts";
 
 /** The parts of the simulated world that a machine uses. */
 export interface MachineWorld extends AgentWorld, GuardWorld {
   /** Checks that no group runs twice. It is called after every action on a main thread. */
   checkOneOwner(): void;
+  readonly machines: readonly Machine[];
 }
 
 /** The wall-clock time at the start of a simulation, in milliseconds. */
@@ -97,7 +98,7 @@ export class Machine {
   readonly formerFiles = new Map<number, Config>();
   /** The current fault rates of this machine's services. */
   readonly ailment: ServiceFaults = { fails: 0, hangs: 0, lies: 0 };
-  readonly broken = new Map<string, "start" | "exit">();
+  readonly broken = new Map<string, Breakage>();
   readonly main = new Thread();
   readonly worker = new Thread();
   /** The number of effects until the agent is killed, or -1 if no crash is scheduled. */
@@ -409,6 +410,14 @@ export class Machine {
   /** Whether the voter behaves like that of the first release. */
   get isReleased(): boolean {
     return this.witness && this.world.options.releasedWitnesses;
+  }
+
+  /** How the services of a group fail at present, if they do. */
+  breakageOf(group: string): Breakage | undefined {
+    const how = this.broken.get(group);
+    if (how !== "dependent") return how;
+    const needed = this.configuration().groups[0]!.name;
+    return this.world.machines.some((each) => each.runs(needed)) ? undefined : how;
   }
 
   /** Whether all resources of the group are running on this machine. */

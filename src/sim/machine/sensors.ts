@@ -43,6 +43,8 @@ export class Sensors {
   barred: PastFailure | null = null;
   /** The agent whose checks have had their first results. */
   #checked: Host["agent"] = null;
+  /** The groups in whose mounts an administrator is working, each with the time at which that began. */
+  readonly inUse = new Map<string, number>();
   /** The time from which the pinger has missed enough replies to report a severed path. */
   #pingsFailAt = 0;
 
@@ -79,10 +81,16 @@ export class Sensors {
     schedule.after(delay, () => this.#machine.onMain(() => this.#tellResults()));
   }
 
-  /** Answers an effect that prepares a planned move. */
+  /** Answers an effect that precedes a planned move. */
   answerTo(
-    effect: Extract<ClusterEffect, { type: "prepareHandover" | "flush" | "testTarget" }>,
+    effect: Extract<
+      ClusterEffect,
+      { type: "prepareHandover" | "flush" | "testTarget" | "findUsers" }
+    >,
   ): ClusterEvent {
+    if (effect.type === "findUsers") {
+      return { ...effect, type: "usersFound", isUsed: this.inUse.has(effect.group) };
+    }
     if (effect.type === "flush") return { ...effect, type: "flushed" };
     if (effect.type === "prepareHandover") return { ...effect, type: "handoverPrepared" };
     return {

@@ -18,11 +18,17 @@ export interface ServiceFaults {
   lies: number;
 }
 
+/**
+ * A broken service cannot `start`, or will `exit` soon after each start. A `dependent` one fails only while
+ * the first group of the configuration is down.
+ */
+export type Breakage = "start" | "exit" | "dependent";
+
 /** The parts of the simulated machine that a service uses. */
 export interface ServiceHost extends Host {
   readonly ailment: ServiceFaults;
-  /** The groups whose services cannot `start`, or `exit` soon after each start. */
-  readonly broken: ReadonlyMap<string, "start" | "exit">;
+  /** How the services of a group fail on this machine at present, if they do. */
+  breakageOf(group: string): Breakage | undefined;
 }
 
 /** One simulated service or address. */
@@ -80,8 +86,8 @@ export class Service implements SimulatedResource {
     if (this.#breakage !== undefined) this.die();
   }
 
-  get #breakage(): "start" | "exit" | undefined {
-    return this.#machine.broken.get(this.#group);
+  get #breakage(): Breakage | undefined {
+    return this.#machine.breakageOf(this.#group);
   }
 
   run(action: Action, finish: (result: Result) => void, idle?: () => void): Abort {
@@ -106,9 +112,10 @@ export class Service implements SimulatedResource {
         if (over) return;
         if (lies) return end({});
         if (action === "start" && this.#breakage !== undefined) {
-          if (this.#breakage === "start") return end({ failure: `${this.#id} is broken` });
+          if (this.#breakage !== "exit") return end({ failure: `${this.#id} is broken` });
           this.#later(random.between(50, 500), () => this.sicken());
         }
+        if (action === "monitor" && this.#breakage === "dependent") this.#up = false;
         if (action === "start") this.#up = !fails || random.is(0.5);
         else if (action !== "monitor" && (!fails || random.is(0.5))) this.#up = false;
         if (fails) end({ failure: `${this.#id} refuses to ${action}` });

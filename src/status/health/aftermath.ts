@@ -67,7 +67,9 @@ export class Aftermath {
   }
 
   #place(group: GroupStatus): string | undefined {
-    if (group.ties === undefined) return this.#stays(group) ? group.owner! : this.takers(group)[0];
+    if (group.ties === undefined) {
+      return this.#stays(group) ? group.owner! : this.takers(group)[0] ?? this.#resorts(group)[0];
+    }
     // Leave a group that continues without quorum out of the placement, as the other nodes would.
     const isApart = (each: GroupStatus) => this.#stays(each) && !this.#hasQuorum(each.owner!);
     if (isApart(group)) return group.owner!;
@@ -80,7 +82,26 @@ export class Aftermath {
       const nodes = [...(at === undefined ? [] : [at]), ...this.takers(each)];
       return [{ name, partners: each.ties.partners, rivals: each.ties.rivals, nodes, at }];
     });
-    return place(claims).get(group.name);
+    const places = place(claims);
+    const { partners, rivals } = group.ties;
+    // No group moves for a retry.
+    return places.get(group.name) ??
+      this.#resorts(group).find((node) =>
+        rivals.every((name) => places.get(name) !== node) &&
+        partners.every((name) => (places.get(name) ?? node) === node)
+      );
+  }
+
+  /** The banned nodes that would take the group after the failure. Planned work relies on none of them. */
+  #resorts(group: GroupStatus): string[] {
+    const { maintenance, quorum: { mode } } = this.#survey.document;
+    // A banned survivor cannot know that the active node has failed.
+    if (this.#isSettled || maintenance || mode === "survivor" && !this.#node(group.owner ?? "")) {
+      return [];
+    }
+    return this.#successors(group).filter(({ objection: _ban, ...candidate }) =>
+      candidate.lastResort && this.#objection(group, { ...candidate, against: null }) === null
+    ).map(({ node }) => node);
   }
 
   /** Explains why no other node would take over a group. */

@@ -39,7 +39,8 @@ export function forecastOf(survey: Survey): Readiness[] {
     const lack = memoryLack(survey, failover, group);
     const reason = ready ? null : failover.reason(group);
     const doubt = ready &&
-      (mismatchDoubt(group) ?? rehearsalDoubt(survey, name) ?? doubtAbout(survey.document, group) ??
+      (banDoubt(group, failover.nodeOf(group)) ?? mismatchDoubt(group) ??
+        rehearsalDoubt(survey, name) ?? doubtAbout(survey.document, group) ??
         lack?.text ?? uncheckedDoubt(survey, group));
     const without = leftBehind(survey, group)?.detail;
     return {
@@ -53,6 +54,11 @@ export function forecastOf(survey: Survey): Readiness[] {
       ...lastRehearsals(survey, name),
     };
   });
+}
+
+function banDoubt({ candidates = [] }: GroupStatus, successor?: string): string | undefined {
+  const isBanned = candidates.some(({ node, lastResort }) => node === successor && lastResort);
+  return isBanned ? `it has failed on ${successor}, which is only a last resort` : undefined;
 }
 
 /** Returns every part that works now and could affect the group. */

@@ -106,7 +106,8 @@ async function crashesWithEdit(
   assert.ok(await forgetRunningConfig(node.state));
   node.start();
   await cluster.until("the agent is back", async () => (await node.status())?.quorum.have === true);
-  await say(node, "config", "push");
+  // A node that already runs the new file cannot tell what it changes.
+  await say(cluster.witness, "config", "push");
   assert.equal(await services(cluster, node), 1);
   Deno.writeTextFileSync(`${cluster.network.directory}/actions`, "");
   await say(node, "maintenance", "off");

@@ -1,5 +1,7 @@
 /** A service fails on both nodes because its volume is full, and an administrator deletes a file. */
 import assert from "node:assert/strict";
+import { sleep } from "../../../src/os/process/timers.ts";
+import { TURN } from "../../../src/protocol/failure.ts";
 import { long } from "../../long.ts";
 import { type Cluster, RESTART_DEADTIME, withCluster } from "../cluster.ts";
 import { FILES, keepMounts, NEEDS, shell } from "../mounted_volume.ts";
@@ -90,5 +92,22 @@ long(e2eTest)(
     assert.equal(await cluster.epoch(alpha), epoch + 1);
     assert.doesNotMatch(alpha.log, /leftover-swept|guard-ended/);
     await repair(cluster, alpha);
+  }),
+);
+
+long(e2eTest)(
+  "a failed group stays while a shell is in its mount, and is then retried on the other node",
+  NEEDS,
+  withFullVolume(async (cluster) => {
+    const { alpha, beta } = cluster;
+    const epoch = await cluster.epoch(alpha);
+    const { code } = await inside(alpha, `cd mnt && sleep ${TURN / 1000 + 10}`);
+    assert.deepEqual([code, await cluster.epoch(alpha)], [0, epoch]);
+    // The shell has earned alpha a second turn.
+    await sleep(TURN / 2);
+    await cluster.until("beta has the mount", async () => {
+      return (await inside(beta, "test -e mnt/filler")).code === 0;
+    });
+    await repair(cluster, beta);
   }),
 );

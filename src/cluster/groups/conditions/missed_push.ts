@@ -96,11 +96,13 @@ function isRolledBack({ membership, pushed }: ReadonlyState, { candidates }: Gro
  * Returns the heartbeat fields about the last push. They are also sent while a peer is unreachable,
  * because that peer may take a group as soon as it returns.
  */
-export function statedPush(state: ReadonlyState): Pick<ConfigHints, "pushed" | "oldFile"> {
+export function statedPush(state: ReadonlyState): Pick<ConfigHints, "pushed" | "left" | "oldFile"> {
   const { oldFile, ran } = state;
-  if (oldFile.length > 0) return { oldFile };
   const config = pushedConfig(state);
-  if (config === null) return {};
+  if (config === null) {
+    const left = ran.find((hash) => hash === knownCluster(state)?.config);
+    return { ...(oldFile.length > 0 && { oldFile }), ...(left !== undefined && { left }) };
+  }
   const { hash, groups } = config;
   const allRunIt = [...state.membership.peers.values()].every((peer) =>
     isAlive(peer) && peer.heartbeat?.configHash === hash

@@ -22,7 +22,7 @@ import { type Group, isRetrying, type ReadonlyGroup } from "../../state/group_st
 /** The maximum length of a ban, as a multiple of `failure_timeout`. */
 const MAX_BAN_FACTOR = 16;
 /** The pause before the first retry, in milliseconds. It doubles with each further retry. */
-const FIRST_PAUSE = 1_000;
+export const FIRST_PAUSE = 1_000;
 
 /**
  * Records a failure that the runner has reported. A failed retry only prolongs the ban, so that the
@@ -210,4 +210,12 @@ export function liftBan(group: Group): void {
 export function forgetGroupFailures(group: Group): void {
   liftBan(group);
   group.failures.count = 0;
+}
+
+/** Changes the rest that follows this node's turn (see `groups/turns.ts`), if the node is banned. */
+export function setRest(
+  group: Group,
+  rest: { readonly restsUntil: number | undefined; readonly lastTurn?: number },
+): void {
+  group.failures.ban &&= { ...group.failures.ban, ...rest };
 }

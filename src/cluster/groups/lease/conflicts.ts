@@ -13,6 +13,7 @@ import {
 } from "../../register/reservations.ts";
 import type { ReadonlyState } from "../../state/cluster_state.ts";
 import type { ReadonlyGroup } from "../../state/group_state.ts";
+import { isAlive } from "../../state/peer_state.ts";
 import { decidesApart } from "../../state/quorum_policy.ts";
 
 /**
@@ -100,16 +101,20 @@ export function reservationAgainst(state: ReadonlyState, config: Config): Reserv
 }
 
 /**
- * The reservations that the recent grants of the other voters imply. A voter reports only conflicts with
- * files that are running, and the local voter need not be among those that grant a lease.
+ * The reservations that recent leases imply. The local voter need not be among those that grant a
+ * lease, and it never is for a group that this node's file lacks.
  */
 function grantedElsewhere(state: ReadonlyState): Reservation[] {
-  return [...state.groups.values()].flatMap(({ lease, config: { name: group } }) =>
-    [...lease.seenGrants.values()].flatMap(({ grant: { node }, at }) => {
-      const isRecent = node !== state.self.node && state.now - at < state.timing.deadtime;
-      const file = isRecent ? fileOf(state, node) : null;
-      if (file === null || !Object.hasOwn(file.layout, group)) return [];
-      return [{ group, node, config: file.config, resources: file.layout[group]! }];
-    })
+  const seen = [...state.groups.values()].flatMap(({ lease, config: { name: group } }) =>
+    [...lease.seenGrants.values()].filter(({ at }) => state.now - at < state.timing.deadtime)
+      .map(({ grant: { node } }) => ({ group, node }))
   );
+  const asked = [...state.membership.peers.values()].filter(isAlive).flatMap((
+    { node, heartbeat },
+  ) => Object.keys(heartbeat?.asks ?? {}).map((group) => ({ group, node })));
+  return [...seen, ...asked].flatMap(({ group, node }) => {
+    const file = node === state.self.node ? null : fileOf(state, node);
+    if (file === null || !Object.hasOwn(file.layout, group)) return [];
+    return [{ group, node, config: file.config, resources: file.layout[group]! }];
+  });
 }

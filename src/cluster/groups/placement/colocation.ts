@@ -161,11 +161,15 @@ export function violatedConstraint(
   return partner === undefined ? null : `is not the node of group ${partner} (together_with)`;
 }
 
-/** Adds to each node's facts the colocation constraint that rules it out, if any. */
+/**
+ * Adds to each node's facts the colocation constraint that rules it out, if any. With `running`, the
+ * groups that are only being retried are no obstacle.
+ */
 export function withConstraints(
   state: ReadonlyState,
   group: ReadonlyGroup,
   input: OwnershipInput,
+  obstacles: "all" | "running" = "all",
 ): OwnershipInput {
   if (!isPlaced(state, group)) return input;
   // A group that no node can take has no placement yet, and may need a resync to any node.
@@ -176,11 +180,11 @@ export function withConstraints(
   const nodes = input.nodes.map((facts) => {
     // A node that is out of contact has its turn before the banned nodes, under the same constraints.
     const isApart = facts.cutOff || facts.isHeardElsewhere;
-    const tie = isResort(facts) || !hasNodes && isApart
-      ? violatedConstraint(group, facts.node, placesForRetry(state, group, places))
-      : hasNodes
-      ? violatedConstraint(group, facts.node, (name) => places.get(name))
-      : null;
+    const isRetry = isResort(facts) || !hasNodes && isApart;
+    const placeOf = isRetry && obstacles === "all"
+      ? placesForRetry(state, group, places, !isApart && facts.node !== state.self.node)
+      : (name: string) => places.get(name);
+    const tie = isRetry || hasNodes ? violatedConstraint(group, facts.node, placeOf) : null;
     return tie === null ? facts : { ...facts, tie };
   });
   return { ...input, nodes };
@@ -188,14 +192,17 @@ export function withConstraints(
 
 /**
  * A group that is being retried has no place, but other retries must respect its node. If two such
- * groups were taken at the same time, only the one of lower priority gives way.
+ * groups were taken at the same time, only the one of lower priority gives way. An owner judges a
+ * reachable peer as that peer does, because it would otherwise release a group that it must take again.
  */
 function placesForRetry(
   state: ReadonlyState,
   { phase, config, constraints: { placed } }: ReadonlyGroup,
   places: Places,
+  isReachablePeer: boolean,
 ): (group: string) => string | undefined {
-  const respected = phase === "idle" ? placed : placed.slice(0, placed.indexOf(config.name));
+  const respectsAll = phase === "idle" || isReachablePeer;
+  const respected = respectsAll ? placed : placed.slice(0, placed.indexOf(config.name));
   return (name) =>
     places.get(name) ??
       (respected.includes(name) ? occupiedBy(state, state.groups.get(name)!) : undefined);

@@ -101,6 +101,9 @@ function asOwner(state: ReadonlyState, group: ReadonlyGroup, input: OwnershipInp
   if (own.why.rule === "standby") {
     return release("standby", `${node} is in standby mode, so the group ${goes}`, to);
   }
+  if (own.why.rule === "retry-elsewhere") {
+    return release("retry-elsewhere", `The group has failed on ${node}, so it ${goes}`, to);
+  }
   const against = violatedConstraint(group, node, (name) => places.get(name));
   // Do not move during a push. With different configurations, each of two colocated groups would
   // consider the other immovable and follow it.

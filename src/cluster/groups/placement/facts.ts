@@ -159,15 +159,15 @@ export function shortened({ groups }: ReadonlyState, reason: string): string {
 export function statedFailure(state: ReadonlyState, group: ReadonlyGroup): GroupFailure | null {
   const { ban: failed, count: failures, servedFor } = group.failures;
   if (failed === null) return null;
-  const { reason, cause, code, output, latest, retryAt } = failed;
-  const retryIn = Math.max(0, Math.ceil(retryAt - state.now));
+  const { reason, cause, code, output, latest, retryAt, restsUntil = 0, lastTurn = 0 } = failed;
+  const retryIn = Math.max(0, Math.ceil(Math.max(retryAt, restsUntil) - state.now));
   const stated = {
     reason,
     ...(cause && { cause }),
     ...(code && { code }),
     ...(output && { output }),
     ...(latest && { latest: latest.reason }),
-    ...(retryAt < Infinity && { retryIn, servedFor }),
+    ...(retryAt < Infinity && { retryIn, servedFor, lastTurn }),
     count: failures,
   };
   if (failed.until === Infinity) {
@@ -246,6 +246,7 @@ export function gatherGroupFacts(state: ReadonlyState, group: ReadonlyGroup): Gr
       cluster?.maintenance === true && group.servesAsSoleReplica,
     part: group.isStoppedWithVolumes ? null : group.volumeSubset,
     bare: group.isStoppedWithVolumes,
+    turnEndedFor: group.tenure?.turn?.endedFor,
     sole: isSole(state, group),
     confirmedOff: group.lease.confirmedOff,
     freeFor: freeSince === null ? null : now - freeSince,
