@@ -4,6 +4,7 @@
  * current or as its pending one. An existing member may be one generation behind, but it cannot
  * take over until it has caught up.
  */
+import { isDeepStrictEqual } from "node:util";
 import type { GroupRecord } from "../../protocol/messages.ts";
 import { newestSuperblock } from "../../volume/disk/superblock.ts";
 import { Violation } from "../ground/violation.ts";
@@ -57,7 +58,7 @@ export class InSyncWatch {
       if (record === undefined || before?.version === record.version) continue;
       this.#seen.set(name, record);
       for (const volume of Object.keys(record.volumes)) {
-        this.#check(record, before, volume);
+        if (!this.#isObsolete(record, before, volume)) this.#check(record, before, volume);
         if (before === undefined || before.epoch === record.epoch) continue;
         const upToDate = before.volumes[volume]?.upToDate ?? [];
         this.#former.set(volume, { epoch: record.epoch, upToDate });
@@ -96,6 +97,18 @@ export class InSyncWatch {
         `the new Primary on ${machine.name}, which did not wait for ${keeper.replicaId},`,
       );
     }
+  }
+
+  /**
+   * A command such as `cleanup` repeats the set of a record, even if the volume has since served another
+   * group. No take may use that set (see `ownership/record_volumes.ts`).
+   */
+  #isObsolete(record: GroupRecord, before: GroupRecord | undefined, volume: string): boolean {
+    if (before?.epoch !== record.epoch) return false;
+    if (!isDeepStrictEqual(before.volumes[volume], record.volumes[volume])) return false;
+    return this.#seen.values().some(({ epoch, volumes }) =>
+      epoch > record.epoch && Object.hasOwn(volumes, volume)
+    );
   }
 
   #check({ version, volumes }: GroupRecord, before: GroupRecord | undefined, volume: string): void {
