@@ -85,6 +85,9 @@ export function checkUnderLastingFaults(world: Watched, lead: number): void {
     throw new Violation("flapping", `the cluster does not stabilize within ${LIMIT} × deadtime`);
   }
   checkQuorumClaims(world);
+  // A group under repair is not required to run, so the cluster is at rest before a turn could end.
+  const isRepairing = world.machines.some(({ sensors }) => sensors.inUse.size > 0);
+  if (isRepairing) schedule.run(world.now + TURN_TIME + MAX_RETRY_PAUSE);
 }
 
 /** Changes whenever an agent begins or ends, or a route or a disk fails or is repaired. */
