@@ -130,3 +130,30 @@ Deno.test("a node of 0.6.0 is given the turn of one group, but not that of coloc
     assert.equal(owners(world, 1.5 * TURN).length, "app" in groups ? 1 : 2);
   }
 });
+
+/** A failed group on a, whose other node hears nobody. */
+function besideDeafNode(isRepairing = false): World {
+  const world = cluster({}, { volume: false });
+  for (const route of ["a>b", "w>b"]) world.cuts.add(route);
+  world.run(4 * DEADTIME);
+  if (isRepairing) world.node("a").sensors.inUse.set("web", 0);
+  breakOn(world, "a");
+  world.run(4 * DEADTIME);
+  return world;
+}
+
+Deno.test("a group is released only once a turn for a node that is out of contact", () => {
+  const world = besideDeafNode();
+  const { epoch, owner } = shown(world);
+  assert.equal(owner, "a");
+  world.run(TURN / 2);
+  assert.equal(shown(world).epoch, epoch);
+  world.until("a releases web", () => shown(world).owner === null, TURN);
+});
+
+Deno.test("a group is not released during a repair for a node that is out of contact", () => {
+  const world = besideDeafNode(true);
+  const { epoch } = shown(world);
+  world.run(1.5 * TURN);
+  assert.deepEqual([shown(world).epoch, where(world)], [epoch, "failed on a"]);
+});

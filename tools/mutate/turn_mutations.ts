@@ -79,7 +79,7 @@ const ROWS: readonly Row[] = [
     "rest-outlasts-the-other-node",
     STORIES,
     TURNS,
-    " && (isTaken || waitingTrials(state, group).length > 0)",
+    " && (isTaken || isAwaited())",
     "",
   ],
   [
@@ -93,8 +93,8 @@ const ROWS: readonly Row[] = [
     "longest-service-does-not-go-first",
     { seeds: 1, test: "tests/cluster/retries_test.ts" },
     TURNS,
-    "failed.length === 0 ||",
-    "failed.length >= 0 ||",
+    "|| failed.length === 0",
+    "|| failed.length >= 0",
   ],
   [
     "failed-group-waits-for-the-node-of-its-rival",
@@ -110,6 +110,8 @@ const ROWS: readonly Row[] = [
     "candidate.lastResort &&",
     "false &&",
   ],
+  ["turn-ends-at-each-pause-for-a-deaf-node", STORIES, TURNS, "...isApart &&", "...false &&"],
+  ["long-rest-for-a-deaf-node", STORIES, TURNS, "isEarly || !isApart", "true"],
 ];
 
 export const TURN_MUTATIONS: readonly Mutation[] = ROWS.map((

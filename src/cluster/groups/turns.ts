@@ -27,6 +27,8 @@ import { groupsNamed, holderOf } from "./placement/group_location.ts";
 
 /** The milliseconds for which the finding that no other process uses a group's mounts is trusted. */
 const UNUSED_FOR = 3_000;
+/** The deadtimes for which a node rests for one that is out of contact, and may be unable to act. */
+const REST_FOR_APART = 2;
 
 /** Begins or ends this node's turn, or the rest that follows it. */
 export function driveTurn(state: ClusterState, group: Group): void {
@@ -47,7 +49,7 @@ export function driveTurn(state: ClusterState, group: Group): void {
   const unchecked = settled.filter((each) => !isUnused(state, each));
   if (unchecked.length > 0) return unchecked.forEach((each) => askForUsers(state, each));
   for (const each of held) each.tenure!.turn!.endedFor = next;
-  for (const each of team) beginRest(state, each);
+  for (const each of team) beginRest(state, each, next);
 }
 
 /** Handles the answer to `findUsers`. A process in the mounts may be a repair, which gets a new turn. */
@@ -74,9 +76,15 @@ function nextTrial(state: ClusterState, group: Group, held: readonly Group[]): T
   if (held.every(({ tenure }) => state.now - tenure!.turn!.since >= TURN)) {
     return waitingTrials(state, group)[0];
   }
+  if (held.some(({ tenure }) => tenure!.turn!.mounts === "used")) return;
+  // A node that is out of contact may have no ban, so it need not wait for its first chance.
+  const apart = held.filter(({ failures }) =>
+    state.now - (failures.ban!.apartAt ?? -Infinity) >= TURN
+  )
+    .map((each) => apartTrial(state, each)).find((trial) => trial !== undefined);
   // The node on which a group has served longest goes first.
   const failed = held.filter((each) => hasJustFailed(state, each));
-  if (failed.length === 0 || held.some(({ tenure }) => tenure!.turn!.mounts === "used")) return;
+  if (apart !== undefined || failed.length === 0) return apart;
   return waitingTrials(state, group).find((trial) =>
     failed.some((each) =>
       each.config.name === trial.group &&
@@ -111,10 +119,18 @@ function trialsOf(state: ReadonlyState, group: ReadonlyGroup): Trial[] {
   // A node of 0.6.0 does not move several groups together, and could take and release one in a loop.
   const takesTurns = (node: string) => factsOf(input, node)!.failed!.lastTurn !== undefined;
   const free = withConstraints(state, group, input, "running");
-  return lastResorts(free).filter((node) => takesTurns(node) || now.includes(node))
-    .concat(eligibleApart(free) ?? [])
+  const due = lastResorts(free).filter((node) => takesTurns(node) || now.includes(node))
     .filter((node) => lostNetworks(input, node) <= lostNetworks(input, state.self.node))
     .map((node) => ({ group: group.config.name, node }));
+  const apart = apartTrial(state, group);
+  return apart === undefined ? due : [...due, apart];
+}
+
+function apartTrial(state: ReadonlyState, group: ReadonlyGroup): Trial | undefined {
+  const input = gatherFacts(state, group);
+  if (!input.nodes.some(({ isHeardElsewhere }) => isHeardElsewhere)) return;
+  const node = eligibleApart(withConstraints(state, group, input, "running"));
+  return node === undefined ? undefined : { group: group.config.name, node, isApart: true };
 }
 
 function isUnused({ now }: ReadonlyState, { tenure }: ReadonlyGroup): boolean {
@@ -128,9 +144,9 @@ function askForUsers(state: ClusterState, { tenure, config }: Group): void {
   emit(state, { type: "findUsers", group: config.name });
 }
 
-function beginRest(state: ClusterState, group: Group): void {
+function beginRest(state: ClusterState, group: Group, { isApart }: Trial): void {
   const lastTurn = knownGroup(state, group)?.epoch ?? 0;
-  setRest(group, { restsUntil: state.now + TURN, lastTurn });
+  setRest(group, { restsUntil: state.now + TURN, lastTurn, ...isApart && { apartAt: state.now } });
   requestHeartbeat(state);
 }
 
@@ -143,7 +159,9 @@ function driveRest(state: ClusterState, group: Group): void {
     return setRest(group, { restsUntil: state.now + TURN });
   }
   const isTaken = team.some((each) => each.phase === "idle" && holderOf(state, each) !== null);
-  if (state.now < ban.restsUntil && (isTaken || waitingTrials(state, group).length > 0)) return;
+  const isEarly = state.now - (ban.restsUntil - TURN) < REST_FOR_APART * state.timing.deadtime;
+  const isAwaited = () => waitingTrials(state, group).some(({ isApart }) => isEarly || !isApart);
+  if (state.now < ban.restsUntil && (isTaken || isAwaited())) return;
   setRest(group, { restsUntil: undefined });
   requestHeartbeat(state);
 }

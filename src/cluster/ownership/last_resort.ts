@@ -78,11 +78,7 @@ export function decideAsLastResort(input: OwnershipInput, best: string | undefin
     isWaiting || lostNetworks(input, other) < lostNetworks(input, node);
   const to = best ?? lastResorts(input).find((other) => other !== node && isBetter(other));
   if (to !== undefined) return release("retry-elsewhere", `${failed}, so it moves to ${to}`, to);
-  // This node takes the group again when its pause ends, unless the other node has taken it.
-  const apart = failure.retryIn === 0 ? undefined : eligibleApart(input);
-  if (apart === undefined) return retrying(node, failure);
-  const text = `${failed}, so it is released for ${apart}, which only other nodes can reach`;
-  return release("retry-elsewhere", text, undefined);
+  return retrying(node, failure);
 }
 
 /**

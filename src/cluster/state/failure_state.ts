@@ -16,6 +16,8 @@ export interface Ban extends Failure {
   readonly retries: number;
   /** The epoch in which this node's latest turn has ended (see `groups/turns.ts`). */
   readonly lastTurn?: number;
+  /** When this node last ended its turn for a node that is out of contact. */
+  readonly apartAt?: number;
   /** Until this time, the node leaves the retries to the others. */
   readonly restsUntil?: number | undefined;
   /** The failure of the latest retry, if it differs from the first failure. */

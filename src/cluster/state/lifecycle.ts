@@ -35,6 +35,8 @@ export interface MemberRequest {
 export interface Trial {
   readonly group: string;
   readonly node: string;
+  /** Only other nodes can reach the node, so it is unknown whether it will take the group. */
+  readonly isApart?: true;
 }
 
 /** The period in which this node retries a failed group (see `groups/turns.ts`). */

@@ -215,7 +215,7 @@ export function forgetGroupFailures(group: Group): void {
 /** Changes the rest that follows this node's turn (see `groups/turns.ts`), if the node is banned. */
 export function setRest(
   group: Group,
-  rest: { readonly restsUntil: number | undefined; readonly lastTurn?: number },
+  rest: Pick<Ban, "restsUntil" | "lastTurn" | "apartAt">,
 ): void {
   group.failures.ban &&= { ...group.failures.ban, ...rest };
 }
