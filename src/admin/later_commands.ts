@@ -2,6 +2,7 @@
 import { askAgent } from "../api/client.ts";
 import { ROUTE } from "../api/merged_events.ts";
 import { CommandError } from "../base/exit.ts";
+import type { OperatorCommand } from "../protocol/operator_command.ts";
 import type { MergedEvent, MergedLog } from "../status/timeline/types.ts";
 
 /** The groups and the node for which a command counts. */
@@ -10,22 +11,21 @@ export interface Subjects {
   readonly node: string;
 }
 
-/** Follows the commands of other nodes from now on, and the local ones from {@link includeLocal}. */
+/** Follows the commands of all nodes from now on. */
 export class LaterCommands {
   readonly #runtime: string;
   readonly #commands: MergedEvent[] = [];
   /** A node that reconnects also delivers its earlier events. */
   readonly #since = Date.now();
-  /** The local agent logs the watching command too, and any others that it derives from it. */
-  #localSince = Infinity;
+  /** The watching command. The agent may log it again until it has begun to stop a group. */
+  #own: OperatorCommand | undefined;
+  #hasSeenOwn = false;
   #cursor = "";
 
-  constructor(runtime: string) {
+  /** @param own is a command that the caller is about to send to the local agent */
+  constructor(runtime: string, own?: OperatorCommand) {
     this.#runtime = runtime;
-  }
-
-  includeLocal(): void {
-    this.#localSince = Date.now();
+    this.#own = own;
   }
 
   /** Describes a command for one of the subjects, or returns null if none is known. */
@@ -42,14 +42,24 @@ export class LaterCommands {
       const path = `${ROUTE}?cursor=${encodeURIComponent(this.#cursor)}`;
       const log = await askAgent(this.#runtime, "GET", path) as MergedLog;
       this.#cursor = log.cursor;
-      for (const event of log.events.filter(({ rule }) => rule === "command")) {
-        const isLocal = (event.by ?? event.node) === log.node;
-        const since = isLocal ? this.#localSince : this.#since;
-        if (Date.parse(event.time) > since) this.#commands.push(event);
+      for (const event of log.events) {
+        if (Date.parse(event.time) >= this.#since) this.#note(event, log.node);
       }
     } catch (error) {
       // The next request returns these events too.
       if (!(error instanceof CommandError)) throw error;
     }
   }
+
+  #note(event: MergedEvent, self: string): void {
+    if (event.rule === "stop" && this.#hasSeenOwn) this.#own = undefined;
+    if (event.rule !== "command") return;
+    const isLocal = (event.by ?? event.node) === self;
+    if (isLocal && this.#own && isEventOf(event, this.#own)) this.#hasSeenOwn = true;
+    else this.#commands.push(event);
+  }
+}
+
+function isEventOf({ known }: MergedEvent, command: OperatorCommand): boolean {
+  return Object.entries(command).every(([key, value]) => known[key] === `${value}`);
 }

@@ -47,10 +47,9 @@ export async function switchOver(
 ): Promise<readonly string[]> {
   const before = await askStatus(runtime);
   const from = originOf(before, command);
-  const later = new LaterCommands(runtime);
+  const later = new LaterCommands(runtime, command);
   try {
     await awaitCommand(runtime, command, terminal.printError);
-    later.includeLocal();
     return from === null ? [] : await watch(runtime, command, before, from, later, terminal);
   } catch (error) {
     const now = await statusIfRunning(runtime);
@@ -115,7 +114,6 @@ async function bringBack(
   terminal: Printer,
 ): Promise<string | null> {
   const later = new LaterCommands(runtime);
-  later.includeLocal();
   let idlePolls = 0;
   const { node, mayReturn } = await waitFor(POLL_MS, async () => {
     const status = await askStatus(runtime);

@@ -94,6 +94,27 @@ test(
 );
 
 test(
+  "a standby that is repeated on the same node during the move ends the first watch",
+  [],
+  withService(async (cluster) => {
+    const { alpha, beta } = cluster;
+    await cluster.start();
+    Deno.writeTextFileSync(`${beta.directory}/run/broken`, "");
+    let repeated;
+    const { stderr } = await moving(cluster, ["standby"], async (child) => {
+      child.kill("SIGHUP");
+      repeated = alpha.bascule("standby");
+      await cluster.until("the agent has logged both commands", async () => {
+        const { stdout } = await alpha.bascule("events");
+        return stdout.split("An administrator requested").length > 2;
+      });
+    });
+    await repeated;
+    assert.match(stderr, /no longer watches the moved groups/);
+  }),
+);
+
+test(
   "a second Ctrl-C abandons a move, and a stop of more than a minute does not",
   [],
   withService(async (cluster) => {
