@@ -290,3 +290,15 @@ Deno.test("after a signal at any point, an update changes no further node, but r
     assert.equal(signalled.owner, "node1", `${call}: ${signalled.log}`);
   }
 });
+
+Deno.test("after a signal, an update does not return a node to the standby mode that was ended", async () => {
+  const model = new Model("witness");
+  model.progress = {
+    began: "",
+    done: ["witness", "node2"],
+    current: { node: "node1", step: "run" },
+  };
+  model.signalAt = 0;
+  await assert.rejects(model.run(), /the update was interrupted/);
+  assert.deepEqual([model.log, [...model.standby]], [[], []]);
+});

@@ -91,7 +91,6 @@ export class Rollout {
     const ports = this.#ports;
     if (step === "standby") {
       await this.#awaitHealth(node);
-      this.#stopIfInterrupted();
       await this.#enterStandby(node);
       this.#record({ node, step: "run" });
     } else if (step === "run") {
@@ -110,6 +109,7 @@ export class Rollout {
 
   async #enterStandby(node: string): Promise<void> {
     const ports = this.#ports;
+    this.#stopIfInterrupted();
     ports.say(`${node}: entering standby mode.`);
     try {
       await ports.standby(node, true);
