@@ -69,7 +69,7 @@ export function mayStillStart(state: ReadonlyState, group: ReadonlyGroup): boole
   const isPausing = holder !== null && isRetriedOn(state, group, holder) &&
     factsOf(facts, holder)?.failed?.retryIn !== 0;
   // A node that holds the group only for a resync starts nothing. The target of that resync may
-  // start the group later, but not without a quorum.
+  // start the group later, but only if both nodes have a quorum.
   const isResyncing = holder !== null && nodeReports(state, holder, "volumesOnly", group);
   if (holder !== null && !isPausing && !isResyncing) return true;
   const input = withConstraints(state, group, facts);
@@ -77,7 +77,8 @@ export function mayStillStart(state: ReadonlyState, group: ReadonlyGroup): boole
   if (isPausing && !isResyncing) return false;
   const { record } = input;
   const plans = record === null ? [] : resyncPlans(input, record, group.config.candidates);
-  const hasPlan = plans.some(({ target }) => !factsOf(input, target)?.cutOff);
+  const hasQuorum = (node: string) => !factsOf(input, node)?.cutOff;
+  const hasPlan = plans.some(({ source, target }) => hasQuorum(source) && hasQuorum(target));
   if (isResyncing) return hasPlan;
   return hasPlan || lastResorts(input).length > 0 ||
     input.nodes.some(({ node, alive, replicas, rating }) =>
