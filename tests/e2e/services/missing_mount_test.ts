@@ -16,6 +16,8 @@ case $1 in
 esac`;
 const DAEMON =
   "redis-server redis.conf --pidfile $PWD/manual.pid; until redis-cli ping; do sleep 0.05; done";
+/** Redis closes its connections before it has exited, and keeps the mount busy until then. */
+const UNMOUNT = "./db stop; until umount mnt; do sleep 0.05; done";
 
 /** Redis on a bind mount. The directory underneath the mount is an empty database. */
 class Scene {
@@ -111,7 +113,7 @@ e2eTest(
       ];
       await scene.start();
       await must(alpha.command("maintenance", "on"));
-      await scene.removeStorage("./db stop; umount mnt");
+      await scene.removeStorage(UNMOUNT);
       // Breaks when the return of the mount is enough, although a stray copy has the port.
       await scene.sh(alpha, DAEMON.replace("--pidfile", "--dir $PWD --pidfile"));
       await scene.sh(alpha, "mount --bind storage mnt");
@@ -121,7 +123,7 @@ e2eTest(
       await cluster.until("the repair is reported", async () =>
         (await alpha.bascule("health")).code !== 4);
 
-      await scene.removeStorage(`./db stop; umount mnt; ${DAEMON}`);
+      await scene.removeStorage(`${UNMOUNT}; ${DAEMON}`);
       assert.equal((await alpha.bascule("health")).code, 4);
       // Breaks when a regained lease or an adoption restores the address.
       const isFrozen = async () =>
@@ -149,7 +151,7 @@ e2eTest(
       await scene.expectData();
 
       await must(alpha.command("maintenance", "on"));
-      await scene.removeStorage(`./db stop; umount mnt; ${DAEMON}; mount --bind storage mnt`);
+      await scene.removeStorage(`${UNMOUNT}; ${DAEMON}; mount --bind storage mnt`);
       await scene.expectSilence();
       await must(alpha.command("maintenance", "off"));
       await scene.expectData();
