@@ -12,6 +12,7 @@ const UPLINK_WORLDS: Finder = { seeds: 300, theme: "uplinks" };
 const CHECKS: Finder = { seeds: 1, test: "tests/cluster/checks_test.ts" };
 const CABLES: Finder = { seeds: 1, test: "tests/cluster/client_network_test.ts" };
 const INSTANCES: Finder = { seeds: 1, test: "tests/cluster/instances_test.ts" };
+const DOUBTS: Finder = { seeds: 1, test: "tests/cluster/doubtful_nodes_test.ts" };
 
 const DECIDE = "ownership/decide.ts";
 const CANDIDATES = "ownership/candidates.ts";
@@ -106,6 +107,9 @@ const ROWS: readonly (readonly [string, Finder, file: string, before: string, af
     "isRooted = mayStay",
     "isRooted = false",
   ],
+  ["a-doubtful-node-is-awaited", DOUBTS, DECIDE, "whyDoubtful(input, first) !== null", "false"],
+  ["a-doubtful-node-blocks-retries", DOUBTS, DECIDE, "whyDoubtful(input, node) === null", "true"],
+  ["a-node-without-the-group-receives-it", DOUBTS, CANDIDATES, "!facts?.lacksGroup", "true"],
 ];
 
 export const PLACEMENT_MUTATIONS: readonly Mutation[] = ROWS.map(

@@ -49,16 +49,24 @@ export function rankCandidates(
   return sortByScore(input, ranked);
 }
 
-/**
- * The candidates as targets of a planned move. A node that is cut off may try to take a group that
- * has no owner, which costs the others only their turn, but no running group is stopped for it.
- */
+/** The candidates as targets of a planned move. */
 export function rankReceivers(input: OwnershipInput): RankedCandidate[] {
   return rankCandidates(input).map((ranked) =>
-    ranked.against === null && factsOf(input, ranked.node)?.cutOff
-      ? { ...ranked, against: "does not receive all heartbeats (check its network and firewall)" }
-      : ranked
+    ranked.against === null ? { ...ranked, against: whyDoubtful(input, ranked.node) } : ranked
   );
+}
+
+/**
+ * Returns the reason why an eligible node may never take the group, or null. Such a node keeps its
+ * rank for a group that has no owner, which costs the others only their turn. No running group is
+ * stopped for it, and no node waits longer than that turn.
+ */
+export function whyDoubtful(input: OwnershipInput, node: string): string | null {
+  const facts = factsOf(input, node);
+  if (facts?.cutOff) return "does not receive all heartbeats (check its network and firewall)";
+  if (!facts?.lacksGroup) return null;
+  return 'runs a configuration without this group (run "bascule apply" on a node that has the ' +
+    "current file)";
 }
 
 /** Sorts by client networks, then by the score from pings and checks, then by the power supply. */

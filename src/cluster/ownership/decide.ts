@@ -17,6 +17,7 @@ import {
   rankReceivers,
   riskOf,
   sortByScore,
+  whyDoubtful,
 } from "./candidates.ts";
 import { none, release, wait } from "./decision.ts";
 import { firstTake } from "./first_take.ts";
@@ -322,12 +323,9 @@ function decideByRank(input: OwnershipInput, record: GroupRecord): Decision {
       known,
     );
   }
-  // After a forced stop, this node could take the group at once, while the others await its lease.
-  const isWorse = sameIncarnation(record.owner, self) ? whyLessReachable : whyLessConnected;
   const forPart = parts.length > 0;
   const patience = rank * input.delayPerRank + (forPart ? input.settleTime : 0) +
-    startupAllowance(input, record, first) +
-    (isWorse(input, self.node, first) ? DISCONNECTED_WAIT * input.settleTime : 0);
+    startupAllowance(input, record, first) + networkAllowance(input, record, first);
   if (input.waitedFor < patience) {
     const waits = rank === 0
       ? wait(
@@ -345,11 +343,11 @@ function decideByRank(input: OwnershipInput, record: GroupRecord): Decision {
 
 /**
  * The nodes that may take the group, in the order of their turns. The banned nodes that may retry it
- * get a turn if no other node is eligible, or if the others are cut off and may never take theirs.
+ * get a turn if no other node is eligible, or if the others may never take theirs.
  */
 function ableAmong(input: OwnershipInput, ranked: readonly RankedCandidate[]): string[] {
   const able = ranked.filter(({ against }) => against === null).map(({ node }) => node);
-  if (able.some((node) => !factsOf(input, node)!.cutOff)) return able;
+  if (able.some((node) => whyDoubtful(input, node) === null)) return able;
   const resorts = lastResorts(input).filter((node) => ranked.some((each) => each.node === node));
   return [...able, ...resorts];
 }
@@ -372,6 +370,14 @@ function isMeantForSelf(
 function startupAllowance(input: OwnershipInput, record: GroupRecord, first: string): number {
   if (record.owner !== null || record.wanted !== first || first === input.self.node) return 0;
   return factsOf(input, first)!.aliveFor < 2 * input.settleTime ? input.settleTime : 0;
+}
+
+/** The further time that a node gets if clients reach it better than the local node. */
+function networkAllowance(input: OwnershipInput, record: GroupRecord, first: string): number {
+  if (whyDoubtful(input, first) !== null) return 0;
+  // After a forced stop, this node could take the group at once, while the others await its lease.
+  const isWorse = sameIncarnation(record.owner, input.self) ? whyLessReachable : whyLessConnected;
+  return isWorse(input, input.self.node, first) ? DISCONNECTED_WAIT * input.settleTime : 0;
 }
 
 /**

@@ -71,6 +71,8 @@ export interface NodeFacts {
   readonly conflict?: string;
   /** A peer that is heard, but has no quorum or receives nothing from this node. */
   readonly cutOff?: boolean;
+  /** A peer that runs a configuration without the group. It may be about to apply one that has it. */
+  readonly lacksGroup?: boolean;
   /** A peer that is not in contact with this node, although another peer hears it. */
   readonly isHeardElsewhere?: boolean;
   /** The node is a peer that is not a voter yet, so it learns of a release late or not at all. */

@@ -11,6 +11,7 @@ import type {
 import type { GroupFacts, NodeFacts, OwnershipInput } from "../../ownership/input.ts";
 import { decidesAlone } from "../../register/pair_quorum.ts";
 import { hasQuorum } from "../../register/quorum.ts";
+import { fileOf } from "../../register/reservations.ts";
 import { slowestVote } from "../../register/retry.ts";
 import {
   groupOfRegister,
@@ -341,6 +342,7 @@ function nodeFacts(
     oldFile: peer.heartbeat?.oldFile?.includes(group.config.name) ?? false,
     bystander: isBystander(state, peer),
     cutOff: alive && isCutOff(state, peer),
+    lacksGroup: alive && lacksGroup(state, node, group),
     isHeardElsewhere: isHeardElsewhere(state, peer),
     joining: isJoining(state, node),
     replicas: peer.heartbeat?.replicas ?? {},
@@ -358,6 +360,11 @@ function isBystander({ config }: ReadonlyState, { node, heartbeat }: ReadonlyPee
 function isCutOff({ now, timing }: ReadonlyState, peer: ReadonlyPeer): boolean {
   return !isMutuallyReachable(peer, timing) ||
     peer.heartbeat?.cutOff === true && now - peer.aliveSince >= timing.deadtime;
+}
+
+function lacksGroup(state: ReadonlyState, node: string, { config }: ReadonlyGroup): boolean {
+  const file = fileOf(state, node);
+  return file !== null && !Object.hasOwn(file.layout, config.name);
 }
 
 /** The other nodes get a further deadtime to notice that a peer has died. */
