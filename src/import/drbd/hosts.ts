@@ -64,7 +64,9 @@ function deviceOf(item: Item | undefined, number: number): Pick<Disk, "device" |
   const at = args.indexOf("minor");
   const given = at === 0 ? undefined : args[0];
   const minor = at < 0 ? /(?<!\d)\d+$/.exec(given ?? `${number}`)?.[0] : args[at + 1];
-  if (!/^\d+$/.test(minor ?? "")) refuseValue(item!, 'a device such as /dev/drbd0 or "minor 0"');
+  if (!/^\d{1,15}$/.test(minor ?? "")) {
+    refuseValue(item!, 'a device such as /dev/drbd0 or "minor 0"');
+  }
   item?.takeAt(0, at, at + 1);
   return { device: `/dev/drbd${minor}`, path: given ?? `/dev/drbd${minor}` };
 }
@@ -134,7 +136,7 @@ function endOf(item: Item, { node, address: own }: Host): string | undefined {
   const { args } = item;
   let address = own;
   if (args[1] === "address") address = takeEndpoint(item.takeAt(1), 2);
-  else if (args[1] === "port") address = own?.replace(/\d+$/, item.takeAt(1, 2).args[2] ?? "");
+  else if (args[1] === "port") address = own?.replace(/\d+$/, takePort(item));
   if (address !== undefined) node.addresses.add(hostOf(address));
   const via = args.indexOf("via");
   if (via >= 0) {
@@ -146,4 +148,9 @@ function endOf(item: Item, { node, address: own }: Host): string | undefined {
     );
   }
   return address;
+}
+
+function takePort(host: Item): string {
+  const port = host.takeAt(1, 2).args[2] ?? "";
+  return /^\d{1,5}$/.test(port) ? port : refuseValue(host, "given a port number");
 }

@@ -125,3 +125,20 @@ export function takeScore(item: Item | undefined): number {
 export function isPassiveRole(role: string | undefined): boolean {
   return /^(slave|unpromoted|stopped)$/i.test(role ?? "");
 }
+
+const MAX_REPETITIONS = 5;
+
+/**
+ * Compiles a pattern. Returns undefined if it is invalid, or has POSIX classes (which JavaScript
+ * misreads). The same applies to repeated groups and to many repetitions, which can take years to match.
+ */
+export function patternOf(text: string): RegExp | undefined {
+  const repetitions = text.match(/[*+?{]/g)?.length ?? 0;
+  if (repetitions > MAX_REPETITIONS || /\[:|\)[*+{]/.test(text)) return undefined;
+  try {
+    return new RegExp(text);
+  } catch (error) {
+    if (error instanceof SyntaxError) return undefined;
+    throw error;
+  }
+}

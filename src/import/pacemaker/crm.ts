@@ -130,11 +130,19 @@ export function readCrm(file: SourceFile): Item {
       const unknown = addUnknown(root, [keyword, ...words.until(END)], place);
       if (keyword === "commit") unknown.dismiss("it is a command of the crm shell");
     } else refuse(place, 'this line is not a statement of "crm configure show"');
+    if (element !== root) refuseLooseEquals(words);
     const rest = words.place;
     if (!words.isDone) addUnknown(element, words.until(END), rest);
   }
   nest(resources, members);
   return root;
+}
+
+/** The crm shell rejects `name = value` too, so no cluster has had such a setting. */
+function refuseLooseEquals({ all }: Words): void {
+  const loose = all.find(({ text }) => text.startsWith("="));
+  if (loose === undefined) return;
+  refuse(loose.place, 'remove the spaces around "=", because the crm shell requires name=value');
 }
 
 /** The shell prints an element as XML if its own syntax cannot express the element. */
@@ -211,7 +219,7 @@ function readClauses(words: Words, element: Item): void {
   while (!words.isDone) {
     const { place, word } = words;
     const set = SETS.get(word);
-    if (word.includes("=")) {
+    if (splitPair(word) !== undefined) {
       // The keyword "params" is optional.
       readSet(words, addElement(element, "instance_attributes", undefined, place));
     } else if (set !== undefined) {

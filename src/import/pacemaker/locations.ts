@@ -2,7 +2,7 @@
 
 import type { Draft, GroupDraft, NodeDraft } from "../result/draft.ts";
 import type { Item } from "../tree/item.ts";
-import { enter, INFINITY, isPassiveRole, takeAttribute, takeScore } from "./cib.ts";
+import { enter, INFINITY, isPassiveRole, patternOf, takeAttribute, takeScore } from "./cib.ts";
 import { membersOf, resolve } from "./constraints.ts";
 import type { Primitive, Resources } from "./resources.ts";
 import { truthOf } from "../tree/values.ts";
@@ -31,7 +31,14 @@ export function readLocation(constraint: Item, scope: Scope): void {
     );
   }
   const sets = membersOf(constraint, [["rsc"]], "role");
-  const ids = [...sets.flatMap((set) => set.ids), ...matching(constraint, resources)];
+  const matched = matching(constraint, resources);
+  if (matched === undefined) {
+    return constraint.lose(
+      "only a simple rsc-pattern can be translated; write a constraint for each resource, and " +
+        "import the file again",
+    );
+  }
+  const ids = [...sets.flatMap((set) => set.ids), ...matched];
   const found = resolve(constraint, ids, resources, 1);
   if (found === undefined) return;
   const primitives = [...found.values()].map((reference) => reference.primitives[0]!);
@@ -90,19 +97,17 @@ export function readOptIn(
   }
 }
 
-function matching(constraint: Item, { references }: Resources): readonly string[] {
+/** The IDs that the pattern of a constraint selects, or undefined if it cannot be evaluated. */
+function matching(constraint: Item, { references }: Resources): readonly string[] | undefined {
   const pattern = takeAttribute(constraint, "rsc-pattern");
   if (pattern === undefined) return [];
   const isNegated = pattern.startsWith("!");
-  try {
-    const expression = new RegExp(pattern.slice(Number(isNegated)));
-    // A pattern applies only to top-level resources.
-    return [...references].filter(([id, { primitives: [first] }]) =>
-      first?.top.value === id && expression.test(id) !== isNegated
-    ).map(([id]) => id);
-  } catch {
-    return constraint.refuse(`rsc-pattern is not a regular expression: ${pattern}`);
-  }
+  const expression = patternOf(pattern.slice(Number(isNegated)));
+  if (expression === undefined) return undefined;
+  // A pattern applies only to top-level resources.
+  return [...references].filter(([id, { primitives: [first] }]) =>
+    first?.top.value === id && expression.test(id) !== isNegated
+  ).map(([id]) => id);
 }
 
 function addScore(

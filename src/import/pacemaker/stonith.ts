@@ -1,6 +1,6 @@
 /** Reads Pacemaker's resources of class `stonith`, its fencing properties and its fencing topology. */
 
-import { enter, type Pairs, takeAttribute } from "./cib.ts";
+import { enter, type Pairs, patternOf, takeAttribute } from "./cib.ts";
 import { dismissOperation, operationsOf, type Primitive } from "./resources.ts";
 import { IN_FILE, secretFile } from "./secrets.ts";
 import type { Draft } from "../result/draft.ts";
@@ -158,16 +158,4 @@ function readLevel(source: Item, draft: Draft): void {
   draft.fenceLevels.push({ source, target, index: index ? takeInteger(index) : 1, ids });
   if (target !== undefined) return;
   source.lose("only a level for the name of a node, or for a simple pattern, can be translated");
-}
-
-/**
- * Compiles a pattern. Returns undefined if it is invalid, or has POSIX classes (which JavaScript
- * misreads) or repeated groups (which can be very slow).
- */
-function patternOf(text: string): RegExp | undefined {
-  try {
-    return /\[:|\)[*+{]/.test(text) ? undefined : new RegExp(text);
-  } catch {
-    return undefined;
-  }
 }
