@@ -66,6 +66,30 @@ Deno.test("import: a script that depends on keepalived is reported", () => {
   assert.match(notes("/opt/c"), /\/opt\/c, which the import could not read/);
 });
 
+Deno.test("import: a check that only tests keepalived is to be removed", () => {
+  // Breaks when the advice keeps a required check that can never pass.
+  const notes = (script: string) => tracked("script", Array(2).fill("script /opt/c"), script).notes;
+  for (
+    const script of [
+      "killall -0 keepalived",
+      "systemctl is-active keepalived",
+      "pidof nginx && pidof keepalived",
+      "kill -0 $(cat /run/keepalived.pid)",
+      "test -e /run/keepalived.pid",
+    ]
+  ) {
+    assert.match(
+      notes(script),
+      /line 1 of \/opt\/c tests keepalived.* remove the check if/,
+      script,
+    );
+    assert.doesNotMatch(notes(script), /nonzero/, script);
+  }
+  const stops = notes("pid=$(pidof keepalived)\npidof nginx || kill $pid");
+  assert.match(stops, /must exit with a nonzero status/);
+  assert.doesNotMatch(stops, /remove the check/);
+});
+
 Deno.test("import: a tracked process keeps its weight and its delays", () => {
   const result = (body: string) => tracked("process", Array(2).fill(`process p\n${body}`));
   assert.deepEqual(result("").uses, [{ name: "c" }]);

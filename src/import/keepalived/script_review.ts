@@ -20,6 +20,7 @@ const OPERATES =
 const ASSIGNS = /^\s*\w+=["']?(\S*\/(s?bin|init\.d)\/)?keepalived(\.service)?["']?\s*$/;
 /** The signal 0 only tests a process, and SIGHUP makes keepalived reload its file. */
 const ENDS = /\b(stop|restart|p?kill(all)?(?! +-(s +)?(0|1|(SIG)?HUP)\b))\b/;
+const TESTS = /\b(status|is-active|pgrep|pidof|ps|p?kill(all)? +-(s +)?0)\b|\.pid\b/;
 /** The commands that take an address away without keepalived's help. */
 const DISCONNECTS =
   /\b(ifdown|reboot|poweroff|ip +a\w* +(del\w*|flush)|(ip +l\w* +set|ifconfig) .*\bdown)(?![\w./-])/;
@@ -28,6 +29,8 @@ const NO_FAILOVER = "Stopping keepalived no longer causes a failover";
 const ADVICE = {
   check: `${NO_FAILOVER}. The script must exit with a nonzero status instead, and the group must ` +
     "list the check without a weight",
+  test: "A test of keepalived always fails after the migration, and the cluster monitors its own " +
+    "agents. Remove that test, and remove the check if it tests nothing else",
   other: `${NO_FAILOVER}, and starting it would duplicate the virtual IP addresses`,
   balancer: "A restart of keepalived no longer causes a failover; give the group a check instead",
 } as const;
@@ -60,15 +63,18 @@ function review(item: Item, draft: Draft): void {
   const { lines, unread } = readProgram(item.value, draft.surroundings);
   // A keepalived that remains as a load balancer has a check, which notices all but a restart.
   const remains = !draft.oldUnits.has("keepalived");
-  const advice = remains ? ADVICE.balancer : item.name === "script" ? ADVICE.check : ADVICE.other;
+  const isCheck = item.name === "script";
+  const advice = remains ? ADVICE.balancer : isCheck ? ADVICE.check : ADVICE.other;
   const canRestart = lines.some(({ code }) => /\b(re)?start\b/.test(code));
   const use = remains && !canRestart ? undefined : lines.find(usesKeepalived);
   if (use !== undefined) {
     const where = use.where ?? `${shown(item)}: the command`;
-    const problem = remains
-      ? "may restart keepalived"
-      : "operates or tests keepalived, which no longer runs";
-    draft.notes.failover.add(`${where} ${problem}. ${advice}`);
+    const finding = remains
+      ? `may restart keepalived. ${advice}`
+      : isCheck && onlyTests(lines)
+      ? `tests keepalived, which no longer runs. ${ADVICE.test}`
+      : `operates or tests keepalived, which no longer runs. ${advice}`;
+    draft.notes.failover.add(`${where} ${finding}`);
   }
   for (const path of unread) {
     const act = remains ? "restart" : "stop, start or test";
@@ -76,6 +82,11 @@ function review(item: Item, draft: Draft): void {
       `check that ${path}, which the import could not read, does not ${act} keepalived. ${advice}`,
     );
   }
+}
+
+/** Whether a program tests keepalived, and has no command that could end it. */
+function onlyTests(lines: readonly CodeLine[]): boolean {
+  return lines.some(({ code }) => TESTS.test(code)) && !lines.some(({ code }) => ENDS.test(code));
 }
 
 function usesKeepalived({ code }: CodeLine): boolean {
