@@ -1,18 +1,25 @@
 /** Includes are followed on disk, by the reader that also substitutes keepalived's variables. */
 
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
 import { dirname } from "node:path";
 import { readFiles } from "../../src/cli/import/old_files.ts";
 import { importConfiguration } from "../../src/import/import.ts";
 import { NOWHERE } from "./importing.ts";
 
 /** Writes the files, and imports the named ones. `DIR` stands for their directory. */
-function importedFrom(files: Readonly<Record<string, string>>, ...names: string[]): string {
+function importedFrom(
+  files: Readonly<Record<string, string | Uint8Array>>,
+  ...names: string[]
+): string {
   const directory = Deno.makeTempDirSync({ prefix: "bascule-import-" });
   try {
-    for (const [name, text] of Object.entries(files)) {
+    for (const [name, content] of Object.entries(files)) {
       Deno.mkdirSync(dirname(`${directory}/${name}`), { recursive: true });
-      Deno.writeTextFileSync(`${directory}/${name}`, text.replaceAll("DIR", directory));
+      const bytes = typeof content === "string"
+        ? Buffer.from(content.replaceAll("DIR", directory))
+        : content;
+      Deno.writeFileSync(`${directory}/${name}`, bytes);
     }
     const { text } = importConfiguration(
       readFiles(names.map((it) => `${directory}/${it}`)),
@@ -85,4 +92,12 @@ Deno.test("import: reports tell the included files of two nodes apart", () => {
   const main = instance(`${ADDRESS}\ninclude part`);
   const files = { "a/main": main, "a/part": "smtp_alert", "b/main": main, "b/part": "smtp_alert" };
   assert.match(importedFrom(files, "b/main", "a/main"), /DIR\/a\/part:1, .*DIR\/b\/part:1, /);
+});
+
+Deno.test("import: a file in UTF-16 is read like one in UTF-8", () => {
+  const text = instance(ADDRESS);
+  const littleEndian = Buffer.from(`\ufeff${text.replaceAll("\n", "\r\n")}`, "utf16le");
+  for (const main of [littleEndian, Buffer.from(littleEndian).swap16()]) {
+    assert.equal(importedFrom({ main }, "main"), importedFrom({ main: text }, "main"));
+  }
 });

@@ -9,6 +9,8 @@ import { reasonOf } from "../../os/disk/file_errors.ts";
 /** A configuration has a few kilobytes, so a much larger file is a mistake. */
 const MAX_BYTES = 16 << 20;
 const SECTOR = 512;
+/** The encodings by their byte-order marks. Windows PowerShell saves the output of ssh in UTF-16. */
+const ENCODINGS = new Map([["fffe", "utf-16le"], ["feff", "utf-16be"]]);
 
 /**
  * Reads the files. Those that they include are read when the import asks for them. A file that is
@@ -55,8 +57,12 @@ function readText(name: string): string {
     if (size > MAX_BYTES) {
       throw new Error(`it is too large for a configuration file (${size} bytes)`);
     }
+    const bytes = Deno.readFileSync(name);
     // Old files are often in Latin-1, at least in comments, so invalid bytes are tolerated.
-    return new TextDecoder().decode(Deno.readFileSync(name)).replace(/\r\n?/g, "\n");
+    return new TextDecoder(ENCODINGS.get(bytes.subarray(0, 2).toHex())).decode(bytes).replace(
+      /\r\n?/g,
+      "\n",
+    );
   } catch (error) {
     const why = error instanceof Deno.errors.NotFound ? "no such file" : reasonOf(error);
     throw new CommandError(`${name}: cannot be read: ${why}`, EXIT.usage);
