@@ -1,9 +1,10 @@
 import assert from "node:assert/strict";
 import { VoterStore } from "../../src/agent/state/voter_store.ts";
 import type { VoterLogRecord } from "../../src/protocol/messages.ts";
-import { decodeMark } from "../../src/wire/voter_log.ts";
+import { decodeMark, encodeMark } from "../../src/wire/voter_log.ts";
 import { storeHold } from "../../src/agent/state/hold_file.ts";
 import { withFullPool } from "../os/full_pool.ts";
+import { logOfVersion1 } from "../wire/voter_log_v1.ts";
 
 const IDENTITY: VoterLogRecord = { kind: "identity", voterId: "5eed" };
 
@@ -207,27 +208,15 @@ withDirectory("after a failed write nothing more is appended", async (dir) => {
   store.close();
 });
 
-withDirectory(
-  "the log switches to version 2 only when it gets a record that older releases cannot read",
-  async (dir) => {
-    // Breaks when an older program considers the log damaged, or a downgrade is impossible although
-    // no group was ever stopped.
-    const version = () => Deno.readFileSync(`${dir}/voter.log`)[7];
-    await write(dir, IDENTITY);
-    assert.equal(version(), 1);
-    const stop: VoterLogRecord = {
-      kind: "accept",
-      register: "group:web",
-      ballot: { n: 1, node: "a", incarnation: 1 },
-      proposal: { value: { version: 2, epoch: 1, owner: null, volumes: {}, stopped: true } },
-    };
-    await write(dir, stop);
-    assert.deepEqual([version(), structuredClone(read(dir).records), version()], [2, [
-      IDENTITY,
-      stop,
-    ], 2]);
-  },
-);
+withDirectory("a log of version 1 is read, and is rewritten as version 2", async (dir) => {
+  const bytes = logOfVersion1(1, [IDENTITY]);
+  Deno.mkdirSync(dir);
+  Deno.writeFileSync(`${dir}/voter.log`, bytes);
+  Deno.writeFileSync(`${dir}/voter.mark`, encodeMark({ generation: 1, length: bytes.length }));
+  await write(dir, promise(1));
+  assert.equal(Deno.readFileSync(`${dir}/voter.log`)[7], 2);
+  assert.deepEqual(structuredClone(read(dir).records), [IDENTITY, promise(1)]);
+});
 
 withDirectory("each outdated voter state is kept aside, and accepts no more votes", async (dir) => {
   for (const number of [1, 2]) {

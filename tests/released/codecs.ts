@@ -20,6 +20,7 @@ import { type Channel, channelOf, encryptFragment, openFragment } from "../../sr
 import { openFrame, signFrame } from "../../src/wire/frame.ts";
 import * as replication from "../../src/wire/replication.ts";
 import { decodeMark, encodeMark, readLog, writeLog } from "../../src/wire/voter_log.ts";
+import { logOfVersion1 } from "../wire/voter_log_v1.ts";
 
 /** The examples are untyped data, so that renaming a property in the sources cannot change them. */
 export interface Codec {
@@ -180,7 +181,11 @@ export const CODECS: Readonly<Record<string, Codec>> = {
     },
   },
   "voter log": {
-    encode: (records) => writeLog(2, records).bytes,
+    // The releases wrote version 1 until a group was stopped.
+    encode: (records) =>
+      JSON.stringify(records).includes('"stopped"')
+        ? writeLog(2, records).bytes
+        : logOfVersion1(2, records),
     decode: (bytes) => readLog(bytes, { generation: 2, length: bytes.length }).records,
   },
   "voter mark": { encode: encodeMark, decode: decodeMark },

@@ -1,7 +1,6 @@
 /**
  * Stores for how long this voter must refuse takes after a restart, because the next agent process
- * may have a shorter deadtime than a window that is still open. This is a separate file because
- * older versions must still be able to read the voter's log.
+ * may have a shorter deadtime than a window that is still open.
  */
 import { statePath } from "../../base/state_entries.ts";
 import { HOLD } from "../../cluster/queries.ts";

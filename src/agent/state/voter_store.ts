@@ -27,7 +27,6 @@ import {
   decodeMark,
   encodeMark,
   type LogState,
-  logVersionFor,
   MARK_BYTES,
   readLog,
   recordSlot,
@@ -156,10 +155,7 @@ export class VoterStore {
     if (this.#isClosed) throw new AgentError(`the voter's log in ${this.#dir} is closed`);
     this.#isAppending = true;
     try {
-      const version = Math.max(this.#state.version, logVersionFor(records));
-      if (this.#state.length > this.#rewriteAbove || version > this.#state.version) {
-        await this.#compact(version);
-      }
+      if (this.#state.length > this.#rewriteAbove) await this.#compact();
       const offset = this.#state.length;
       const pieces: Uint8Array[] = [];
       for (const record of records) {
@@ -226,13 +222,9 @@ export class VoterStore {
   }
 
   /** The heartbeats continue meanwhile. The sync of the next record also allocates the zeros. */
-  async #compact(version: number): Promise<void> {
+  async #compact(): Promise<void> {
     await this.#log.truncate(this.#state.length);
-    const { bytes, state } = writeLog(
-      this.#state.generation + 1,
-      [...this.#live.values()],
-      version,
-    );
+    const { bytes, state } = writeLog(this.#state.generation + 1, [...this.#live.values()]);
     // Closing a file that has been replaced would free its blocks on this thread.
     this.#log.close();
     this.#log = await replaceUrgentFile(this.#dir, LOG, bytes);
