@@ -19,11 +19,7 @@ export class UnfitProgram extends Error {
 /** The versions of the cluster protocol that this program supports. */
 export const SUPPORTED_PROTOCOLS: ProtocolRange = { least: 1, newest: 2 };
 
-/**
- * The first protocol version in which a record can mark a group as stopped. It adds nothing else,
- * so the first `stop` command activates it and the leader does not. Until then, nodes can be
- * downgraded.
- */
+/** The first protocol version in which a record can mark a group as stopped. */
 export const STOPPED_GROUPS_SINCE = 2;
 
 /** Returns the protocol version of a cluster record. Records of version 1 omit the field. */

@@ -1,28 +1,28 @@
 /** Tests the `stop` and `start` commands, and adding a group with a push. */
 import assert from "node:assert/strict";
 import { knownGroup } from "../../src/cluster/state/cluster_state.ts";
+import { SUPPORTED_PROTOCOLS } from "../../src/protocol/versions.ts";
 import { ask, constrained, count, places, settled } from "./constraint_world.ts";
 
 const TWO = constrained({ app: {} });
 const stop = (group: string) => ({ type: "stop", group } as const);
 const start = (group: string) => ({ type: "start", group } as const);
 
-Deno.test("the first stop raises the protocol version, and fails if a node may not support it", () => {
-  // Breaks when an upgrade alone prevents a downgrade, or an old voter receives a record that it
-  // rejects.
-  const mixed = settled(TWO, ["b"]);
-  assert.match(ask(mixed, stop("web"))!, /version 2 .*: b runs an older version \(upgrade it\)$/);
-  assert.equal(ask(mixed, start("web")), null);
-  assert.deepEqual([places(mixed), mixed.view("a").protocol.inForce], ["a a", 1]);
-  const world = settled(TWO);
+Deno.test("a stop is refused until all nodes are online and support protocol 2", () => {
+  // Breaks when a voter receives a record that it rejects.
+  const world = settled(TWO, ["b"]);
+  const shown = () => [places(world), world.view("a").protocol.inForce];
+  assert.match(ask(world, stop("web"))!, /requires version 2 .* start or upgrade the agents/);
+  assert.equal(ask(world, start("web")), null);
+  assert.deepEqual(shown(), ["a a", 1]);
   world.crash("b");
-  world.crash("w");
-  world.start("w");
-  assert.match(ask(world, stop("web"))!, /b is unreachable/);
+  assert.deepEqual(shown(), ["a a", 1]);
+  assert.match(ask(world, stop("web"))!, /requires version 2/);
+  world.node("b").speaks = SUPPORTED_PROTOCOLS;
   world.start("b");
-  assert.deepEqual([places(world), world.view("a").protocol.inForce], ["a a", 1]);
+  assert.deepEqual(shown(), ["a a", 2]);
   assert.equal(ask(world, stop("web")), null);
-  assert.deepEqual([places(world), world.view("a").protocol.inForce], ["- a", 2]);
+  assert.deepEqual(shown(), ["- a", 2]);
 });
 
 Deno.test("a group stays stopped through restarts and a failover, while its volume is still served", () => {

@@ -13,7 +13,7 @@ import { retrying } from "../ownership/last_resort.ts";
 import { type ClusterState, knownCluster, knownGroup } from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
 import { type Group, isPinned } from "../state/group_state.ts";
-import { protocolBlockers, protocolChange } from "../voters/protocol_upgrade.ts";
+import { raiseProtocol } from "../voters/protocol_upgrade.ts";
 import { ensureCurrent, explainWait, markRecorded, refuse } from "./progress.ts";
 
 /**
@@ -44,13 +44,14 @@ export function stopOrStart(state: ClusterState, pending: PendingCommand, group:
     );
   }
   if (protocolOf(cluster) < STOPPED_GROUPS_SINCE) {
-    const against = protocolBlockers(state, cluster, STOPPED_GROUPS_SINCE);
-    return against === null
-      ? { register: "cluster", change: protocolChange(state, cluster, STOPPED_GROUPS_SINCE) }
-      : refuse(
-        `stopping a group requires version ${STOPPED_GROUPS_SINCE} of the cluster protocol on every ` +
-          `node: ${against}`,
-      );
+    // The leader would raise the version too, but may not have done so yet.
+    const change = raiseProtocol(state, cluster);
+    if (change !== null) return { register: "cluster", change };
+    return refuse(
+      `stopping a group requires version ${STOPPED_GROUPS_SINCE} of the cluster protocol, which the ` +
+        'cluster adopts once all nodes are online and support it. Run "bascule health", and start ' +
+        "or upgrade the agents that it reports",
+    );
   }
   const change = plainChange(pending.command.type, rest, stops ? { stopped: true } : {});
   return { register: group.register, change };
