@@ -50,7 +50,7 @@ export const STATE_SECTIONS = {
       "safeguard",
       "The cluster's name and the fingerprints of its keys. The agent does not start if neither matches.",
     ),
-    "links": ofNode("agent", "cache", "The peers' addresses, and which peers cannot decrypt."),
+    "links": ofNode("agent", "cache", "The peers' addresses."),
     "probe": ofNode("agent", "cache", "An empty file that tests whether the disk is writable."),
   },
   "Configuration": {

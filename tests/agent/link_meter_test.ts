@@ -14,7 +14,6 @@ class End {
   incarnation = 1;
   sent = 0;
   /** Whether the node runs a version that sends no probes. */
-  old = false;
 
   /** @param offset by how much its clock is ahead */
   constructor(readonly node: string, public offset: number) {
@@ -52,7 +51,7 @@ class Pair {
   #send(from: End, to: End, path: Path): void {
     const { node, incarnation } = from;
     const plain = { node, incarnation, body: { type: "HEARTBEAT" } } as Frame;
-    const frame = from.old ? plain : from.meter.stamp(plain, this.#now + from.offset);
+    const frame = from.meter.stamp(plain, this.#now + from.offset);
     from.sent++;
     for (const link of [0, 1]) {
       for (const at of path(node, link, from.sent).map((delay) => this.#now + delay)) {
@@ -127,16 +126,6 @@ Deno.test("the reboot of a peer is not loss, and the counters continue", () => {
   pair.run(2000, healthy);
   assert.deepEqual(pair.seenBy(pair.node1)[0], { received: 13, lost: 0, loss: 0, roundTripMs: 2 });
   assert.equal(pair.seenBy(pair.node2)[0].roundTripMs, 2);
-});
-
-Deno.test("a peer that sends no probes has no measurements, also after a downgrade", () => {
-  const pair = new Pair();
-  for (const old of [true, false, true]) {
-    pair.node2.restart();
-    pair.node2.old = old;
-    pair.run(2000, healthy);
-    assert.equal(Object.keys(pair.seenBy(pair.node1)[0]).length, old ? 0 : 4);
-  }
 });
 
 Deno.test("extreme numbers cost no time, and links that a node does not have are not measured", () => {

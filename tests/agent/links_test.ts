@@ -13,7 +13,7 @@ import { withFullPool } from "../os/full_pool.ts";
  * The first node's port. The second node uses the next one. Both are outside the ephemeral range.
  */
 const PORT = 26_940;
-const NO_MEMORY = { decrypts: () => true, address: () => null, setAddress: () => {} };
+const NO_MEMORY = { address: () => null, setAddress: () => {} };
 
 /** The sample configuration, reduced to two nodes with one loopback link each. */
 function onLoopback(hosts: readonly [string, string]): Config {

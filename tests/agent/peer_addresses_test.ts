@@ -62,14 +62,14 @@ Deno.test("a heartbeat from before this agent's start is answered only briefly",
 Deno.test("what a link has learned survives a restart, and a damaged file is ignored", async () => {
   const directory = Deno.makeTempDirSync();
   try {
-    for (const damaged of ["", "null", '{"unencrypted":5}']) {
+    for (const damaged of ["", "null", '{"addresses":5}']) {
       Deno.writeTextFileSync(`${directory}/links`, damaged);
-      const first = new LinkMemory(directory, ["a", "b"]);
-      first.setDecrypts("a", true);
+      const first = new LinkMemory(directory);
       first.setAddress("a", at("2001:db8::1"));
       await first.close();
-      const next = new LinkMemory(directory, ["a", "b", "c"]);
-      assert.deepEqual(["a", "b", "c"].map((node) => next.decrypts(node)), [true, false, true]);
+      const next = new LinkMemory(directory);
+      const { unencrypted } = JSON.parse(Deno.readTextFileSync(`${directory}/links`));
+      assert.deepEqual(unencrypted, [], "0.6.0 requires this key after a rollback");
       assert.deepEqual([next.address("a"), next.address("b")], [at("2001:db8::1"), null]);
     }
   } finally {

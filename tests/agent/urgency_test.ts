@@ -44,7 +44,7 @@ Deno.test("the exchange of events is postponed during a move", async () => {
   using _move = endlessMove();
   const config = makeConfig();
   const membership = createMembership(config.nodes, "a", 0);
-  Object.assign(membership.peers.get("b")!, { liveness: "alive", heartbeat: { exchange: 1 } });
+  Object.assign(membership.peers.get("b")!, { liveness: "alive", heartbeat: {} });
   const times = [performance.now()];
   const exchange = new Exchange(
     {

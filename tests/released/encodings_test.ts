@@ -80,10 +80,12 @@ const READERS: Record<string, (directory: string, path: string) => unknown> = {
   "restore-test-data.json": (directory) => new RestoreRecordFile(directory, "data").read(),
   "links": async (directory, path) => {
     // Any change rewrites the file from what was parsed.
-    const memory = new LinkMemory(directory, []);
+    // The agent learns from their heartbeats which peers cannot decrypt, and ignores that list.
+    const { unencrypted } = readJson(path);
+    const memory = new LinkMemory(directory);
     memory.setAddress("unknown", null);
     await memory.close();
-    return readJson(path);
+    return { ...readJson(path), unencrypted };
   },
   "peer-events.json": (directory) => JSON.parse(copiesText(readCopies(directory, 9000), 0)),
   "replica-data.json": (_, path) => replicaStateShape(readJson(path), path),

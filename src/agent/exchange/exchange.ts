@@ -24,7 +24,7 @@ import { COPIES_FILE, copiesText, readCopies } from "../../status/timeline/store
 import type { MergedLog, SourceState } from "../../status/timeline/types.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { type NodeReport, reportOf } from "../../status/web/node_report.ts";
-import { channelOf, CONNECTIONS_VERSION } from "../../wire/exchange.ts";
+import { channelOf } from "../../wire/exchange.ts";
 import type { ConnectionLists } from "../connections/connection_lists.ts";
 import type { HealthWatch } from "../health/health_watch.ts";
 import { ComparisonOnDemand } from "./comparison/on_demand.ts";
@@ -220,18 +220,16 @@ export class Exchange {
     this.#timer = setTimeout(() => this.#guarded(() => this.#pump()), this.#timerAt - now);
   }
 
-  /** An older agent would report the datagrams as foreign traffic, so it is sent none. */
   #recipients(): ReadonlyPeer[] {
     return [...this.#parts.state.membership.peers.values()].filter((peer) =>
-      peer.liveness === "alive" && peer.heartbeat?.exchange !== undefined
+      peer.liveness === "alive" && peer.heartbeat !== null
     );
   }
 
   /** A witness never has a virtual IP address, and may be at the end of a slow line. */
   #listRecipients(): ReadonlyPeer[] {
     const { nodes } = this.#parts.state.config;
-    return this.#recipients().filter(({ node, heartbeat }) =>
-      heartbeat!.exchange! >= CONNECTIONS_VERSION &&
+    return this.#recipients().filter(({ node }) =>
       nodes.some(({ name, witness }) => name === node && !witness)
     );
   }
@@ -257,7 +255,6 @@ export class Exchange {
 
   #stateOf(peer: ReadonlyPeer, now: number): SourceState {
     if (!isAlive(peer)) return "unreachable";
-    if (peer.heartbeat !== null && peer.heartbeat.exchange === undefined) return "unsupported";
     if (this.#sessionWith(peer).isCurrent(now)) return "current";
     return isOnlySerial(this.#parts, peer) ? "serial" : "behind";
   }

@@ -1,8 +1,8 @@
 /**
  * Keeps a heartbeat link working despite an MTU mismatch, where long datagrams are lost and only
  * short ones arrive. An end that stops receiving datagrams sends a minimal request for fragments. It does
- * so only for a few seconds, or when it is asked itself, because an older version counts the request
- * as foreign traffic. The other end then also sends each long datagram in fragments. Whole datagrams are
+ * so only for a few seconds, or when it is asked itself, because a peer that is down needs none.
+ * The other end then also sends each long datagram in fragments. Whole datagrams are
  * always sent too, and the arrival of one ends the requests. A reassembled datagram is authenticated
  * like any other.
  *

@@ -115,8 +115,10 @@ export class KeyRing {
   /**
    * Returns a function that signs and encodes the frame for a recipient. Recipients with the same
    * keys share one datagram.
+   *
+   * @param readsOnlyPlain whether a node can neither decrypt nor decompress a frame
    */
-  signer(frame: Frame, inflates = (_node: string) => false): Signer {
+  signer(frame: Frame, readsOnlyPlain = (_node: string) => false): Signer {
     const { body } = frame;
     const signed = new Map<string, Uint8Array>();
     return (node, encrypts) => {
@@ -125,16 +127,11 @@ export class KeyRing {
       // A single key need not be listed, because the frame's signature identifies it.
       const tells = body.type === "HEARTBEAT" && ids.length > 1;
       const whole = tells ? { ...frame, body: { ...body, keys: ids } } : frame;
-      const variant = `${id} ${ids} ${inflates(node)} ${encrypts}`;
+      const inflates = !readsOnlyPlain(node);
+      const isEncrypted = encrypts && inflates;
+      const variant = `${id} ${ids} ${inflates} ${isEncrypted}`;
       const datagram = signed.get(variant) ??
-        signFrame(
-          id,
-          keys.get(id)!,
-          this.#cluster,
-          whole,
-          inflates(node),
-          encrypts ? nonce() : null,
-        );
+        signFrame(id, keys.get(id)!, this.#cluster, whole, inflates, isEncrypted ? nonce() : null);
       signed.set(variant, datagram);
       return datagram;
     };

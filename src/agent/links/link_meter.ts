@@ -1,7 +1,6 @@
 /**
  * Measures the loss and the round-trip time of each heartbeat link. No packets are added for this:
- * the measurements use the optional `probe` field of heartbeats, which older agents neither send
- * nor read. No decision depends on the results.
+ * the measurements use the `probe` field of heartbeats. No decision depends on the results.
  *
  * **Loss.** Heartbeats are numbered, and each one is sent over every link. A heartbeat is lost on a
  * link if it has not arrived there one deadtime after it, or a later one, arrived on any link. The
@@ -106,8 +105,7 @@ export class LinkMeter {
   hear({ node, incarnation, body }: Frame, link: number, shared: number, now: number): void {
     if (body.type !== "HEARTBEAT" || link >= shared) return;
     const { probe } = body;
-    // The peer may have been downgraded, and its old figures must not appear to be current.
-    if (probe === undefined) return void this.#peers.delete(node);
+    if (probe === undefined) return;
     const peer = this.#peerOf(node, shared);
     if (peer.incarnation !== incarnation) {
       // This heartbeat is not counted, because it may have passed unnoticed on another link.

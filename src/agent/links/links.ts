@@ -61,7 +61,7 @@ interface OwnLink {
   timer?: ReturnType<typeof setTimeout>;
 }
 
-type PeerMemory = Pick<LinkMemory, "decrypts" | "address" | "setAddress">;
+type PeerMemory = Pick<LinkMemory, "address" | "setAddress">;
 
 /** The name changes with the peer's configured address, so that a learned one is then forgotten. */
 interface NamedPath {
@@ -92,11 +92,10 @@ export class Links {
     const now = monotonicMs();
     for (const [peer, paths] of this.#paths) {
       if (to !== "*" && to !== peer) continue;
-      const isCurrentVersion = this.#memory.decrypts(peer);
       for (const [link, named] of paths.entries()) {
         // A serial line is fast enough only with compression, which encryption would defeat.
-        const datagram = sign(peer, isCurrentVersion && named !== null);
-        const probes = isCurrentVersion && datagram.length > SHORT_DATAGRAM &&
+        const datagram = sign(peer, named !== null);
+        const probes = datagram.length > SHORT_DATAGRAM &&
           named?.path.takeFragmentProbe(now);
         this.#carrier(link)?.send(named?.path.destinations(now) ?? [], datagram, probes);
       }

@@ -25,7 +25,7 @@ const OWN_VARIABLES = [STOPS, LOAD_IN_REAL_TIME];
  */
 const DEFERRED = [SIGNAL.SIGHUP, SIGNAL.SIGINT, SIGNAL.SIGTERM];
 const FIT = /^fit: cluster protocol (\d+) to (\d+)$/;
-/** A separate line, because older agents accept no addition to the first one. */
+/** A separate line, because an agent accepts no addition to the first one. */
 const HURRIED = "loaded in real time";
 
 /** The lines that `run --dry-run` prints if the program could start. */
@@ -36,7 +36,7 @@ export function dryRunSuccessLines({ least, newest }: ProtocolRange): string[] {
 /** The result of a successful dry run. */
 export interface DryRun {
   readonly protocols: ProtocolRange;
-  /** Whether the program has loaded in real time. Version 0.4.0 does not, as it has no time limit. */
+  /** Whether the program has loaded in real time. */
   readonly isHurried: boolean;
 }
 

@@ -75,7 +75,7 @@ Deno.test("ledger entries are sent in an extra heartbeat, and only while a peer'
   const sent = () =>
     notifications.frames(heartbeat("a")).map(({ body }) => (body as { notices: Gossip }).notices);
   await until("request 1 arrives", () => recipient.requests.length === 1);
-  // The first peer runs an older version, and the second sends something unknown.
+  // The first peer has no channels, and the second sends something unknown.
   notifications.hear(heartbeat("b"));
   notifications.hear(heartbeat("w", { future: true }));
   assert.equal(sent().length, 1);

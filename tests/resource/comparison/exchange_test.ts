@@ -29,31 +29,29 @@ Deno.test("the newest edition arrives once despite losses and copies, and then n
   assert.deepEqual([received, queue], [[edition.bytes.toHex()], []]);
 });
 
-Deno.test("an older peer is sent nothing, and a silent peer is reported", async () => {
+Deno.test("a silent peer is reported", async () => {
   using folder = await folderWith("touch conf");
   const config = configWith(`compare = ["${folder.path}"]`);
   const [node = "", other = ""] = config.groups[0]!.candidates;
-  for (const exchange of [2, 3]) {
-    const membership = createMembership(config.nodes, node, 0);
-    Object.assign(membership.peers.get(other)!, { liveness: "alive", heartbeat: { exchange } });
-    let [now, sent] = [0, 0];
-    const comparison = new Comparison({
-      state: { self: { node, incarnation: 1 }, config, membership },
-      keys: { keysFor: () => ({ active: 1, keys: new Map([[1, new Uint8Array(32)]]) }) },
-      links: { sendExchange: () => void sent++ },
-    }, () => now);
-    comparison.follow(subjectsOf(config));
-    await until("the scan ends", () => {
-      comparison.tick();
-      return comparison.status[0]!.nodes.length > 0;
-    });
-    assert.equal(comparison.status[0]!.gaps.length, 0);
-    comparison.close();
-    now = SCAN_TIMEOUT + 1;
+  const membership = createMembership(config.nodes, node, 0);
+  Object.assign(membership.peers.get(other)!, { liveness: "alive", heartbeat: {} });
+  let [now, sent] = [0, 0];
+  const comparison = new Comparison({
+    state: { self: { node, incarnation: 1 }, config, membership },
+    keys: { keysFor: () => ({ active: 1, keys: new Map([[1, new Uint8Array(32)]]) }) },
+    links: { sendExchange: () => void sent++ },
+  }, () => now);
+  comparison.follow(subjectsOf(config));
+  await until("the scan ends", () => {
     comparison.tick();
-    const [gap] = comparison.status[0]!.gaps;
-    assert.deepEqual([gap!.node, !gap!.unsupported, sent > 0], [other, exchange > 2, exchange > 2]);
-  }
+    return comparison.status[0]!.nodes.length > 0;
+  });
+  assert.equal(comparison.status[0]!.gaps.length, 0);
+  comparison.close();
+  now = SCAN_TIMEOUT + 1;
+  comparison.tick();
+  const [gap] = comparison.status[0]!.gaps;
+  assert.deepEqual([gap!.node, !gap!.unsupported, sent > 0], [other, true, true]);
 });
 
 Deno.test("a scan that hangs is reported, and no second one is started", async () => {

@@ -15,7 +15,7 @@ import { differencesOf, unmatched } from "../../../status/comparison/differences
 import { scopeOf } from "../../../status/comparison/scope.ts";
 import type { Gap, GroupComparison } from "../../../status/comparison/types.ts";
 import { logText } from "../../../status/logging.ts";
-import { type Fragment, INVENTORIES_VERSION } from "../../../wire/exchange.ts";
+import type { Fragment } from "../../../wire/exchange.ts";
 import { type ExchangeParts, isOnlySerial, sendFragment } from "../envelope.ts";
 import type { Profiles } from "../../profiles/profile_store.ts";
 import {
@@ -156,7 +156,7 @@ export class Comparison {
         found.set(node, inventory);
         if (inventory.failure !== undefined) gaps.push({ node, reason: inventory.failure });
       } else if (leads.length > 0 && this.#isOverdue(node)) {
-        // Without leads, only a node that has the profile makes a list. Version 0.4.0 has none.
+        // Without leads, only a node that has the profile makes a list.
         const reason = why ?? `${self.node} has received no list of files from ${node}`;
         gaps.push({ node, reason, ...(why !== null && { unsupported: true as const }) });
       }
@@ -173,11 +173,7 @@ export class Comparison {
     return this.#now() - this.#expected.get(node)! > SCAN_TIMEOUT;
   }
 
-  /** An older agent would report the datagrams as foreign traffic. */
   #whyNot(peer: ReadonlyPeer): string | null {
-    if ((peer.heartbeat?.exchange ?? 0) < INVENTORIES_VERSION) {
-      return `${peer.node} runs an older version of bascule`;
-    }
     return isOnlySerial(this.#parts, peer) ? `only a serial link reaches ${peer.node}` : null;
   }
 
