@@ -1,5 +1,5 @@
 /** Finds the reasons against a push that depend on the state of the cluster or of this node. */
-import { type ReadonlyState, renameRefusal, versionRefusal } from "../cluster/queries.ts";
+import { type ReadonlyState, renameRefusal, timingRefusal } from "../cluster/queries.ts";
 import type { Change } from "../config/changes/change.ts";
 import { canonical } from "../config/syntax/canonical.ts";
 import type { Config } from "../config/types.ts";
@@ -12,7 +12,7 @@ export function withRefusals(state: ReadonlyState, read: FileState): FileState {
   const file = withDetachments(state, read);
   if (file.found === null) return file;
   const reasons = {
-    cluster: versionRefusal(state, file.found),
+    cluster: timingRefusal(state, file.found),
     groups: renameRefusal(state, file.found),
     volumes: tlsRefusal(state, file.found),
   };

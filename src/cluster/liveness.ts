@@ -79,11 +79,10 @@ export function receiveFrame(state: ClusterState, link: number, frame: Frame): P
     if (rejectSecondMachine(state, peer, frame)) return null;
     beginRun(state, peer, frame.incarnation);
   }
-  if (rejectOtherDeadtime(state, peer, frame)) {
-    counters.otherDeadtime++;
-    return null;
+  if (frame.body.type === "HEARTBEAT") {
+    peer.statesTiming = frame.body.timing !== undefined;
+    logDuplicateSelf(state, peer, frame.body);
   }
-  if (frame.body.type === "HEARTBEAT") logDuplicateSelf(state, peer, frame.body);
   if (!acceptSequenceNumber(state, peer, link, frame.seq)) return null;
   const newest = frame.seq > peer.highest;
   if (newest) peer.highest = frame.seq;
@@ -115,26 +114,6 @@ function keepHeartbeat(state: ClusterState, peer: Peer, seq: number, heartbeat: 
   peer.heartbeat = heartbeat;
   peer.heartbeatSeq = seq;
   peer.heartbeatAt = state.now;
-}
-
-/**
- * Whether the peer has a different `deadtime`, and is too old to adapt to this node. Its last
- * heartbeat decides for its other frames.
- */
-function rejectOtherDeadtime(state: ClusterState, peer: Peer, { body }: Frame): boolean {
-  if (body.type !== "HEARTBEAT") return peer.otherDeadtime;
-  const [{ deadtime }, wasRejected] = [state.config.cluster, peer.otherDeadtime];
-  peer.statesTiming = body.timing !== undefined;
-  peer.otherDeadtime = !peer.statesTiming && body.deadtime !== deadtime;
-  if (wasRejected || !peer.otherDeadtime) return peer.otherDeadtime;
-  const text = `${peer.node} has a deadtime of ${body.deadtime} ms, but ${state.self.node} has ` +
-    `${deadtime} ms. ${state.self.node} rejects the heartbeats of ${peer.node}, whose older ` +
-    `version requires equal values. Upgrade bascule on ${peer.node}, or copy the same ` +
-    "configuration file to every node and restart the agents";
-  logEvent(state, "error", "other-deadtime", text, { deadtime: body.deadtime, own: deadtime }, {
-    node: peer.node,
-  });
-  return true;
 }
 
 function logProtocolMismatch(state: ClusterState, peer: Peer, protocol: number): void {
@@ -188,7 +167,6 @@ function beginRun(
   peer.formerHeard = peer.heartbeat !== null ? peer.lastHeard : peer.formerHeard;
   peer.incarnation = incarnation;
   forgetSecondMachine(peer);
-  peer.otherDeadtime = false;
   peer.highest = 0;
   peer.seen.fill(0);
   peer.heartbeat = null;

@@ -36,6 +36,6 @@ export { isUnderWay } from "./state/migration_state.ts";
 export { isAlive, type ReadonlyPeer } from "./state/peer_state.ts";
 export { type ClusterView, type GroupView, view } from "./view.ts";
 export { copiedVoter, votedLog } from "./voters/copied_voter.ts";
-export { renameRefusal, versionRefusal } from "./voters/config_push.ts";
+export { renameRefusal, timingRefusal } from "./voters/config_push.ts";
 export { referral } from "./voters/push_basis.ts";
 export { effectiveSettings } from "./voters/pair_growth.ts";

@@ -50,10 +50,6 @@ export const LINK_RULES = {
       "heartbeats.",
     "Compare `/etc/bascule/key` and the cluster name on all nodes.",
   ),
-  "other-deadtime": actNow(
-    "The node has an older version and a different `deadtime`, so its heartbeats are rejected.",
-    "Upgrade the node, or copy the same configuration file to every node and restart the agents.",
-  ),
   "other-protocol": actNow(
     "The node uses a version of the cluster protocol that the local agent does not support.",
     "Upgrade bascule on the node that has the older version.",

@@ -47,11 +47,11 @@ export interface GroupHints {
   readonly endsMaintenance?: number;
   /** By group: the sender's successor in a switchover, see `groups/stopping/handover.ts`. */
   readonly offers?: Readonly<Record<string, Offer>>;
-  /** By group: the epoch of the offer for which the sender is prepared. Sent even if empty. */
+  /** By group: the epoch of the offer for which the sender is prepared. 0.6.0 needs it even if empty. */
   readonly prepared?: Readonly<Record<string, number>>;
   /** The sender's unanswered requests, see `groups/target_tests.ts`. */
   readonly tests?: readonly TestRequest[];
-  /** The sender's answers. `failure` is empty after a success. Sent even if there are none. */
+  /** The sender's answers. `failure` is empty after a success. 0.6.0 needs the list even if empty. */
   readonly tested?: readonly { readonly id: string; readonly failure: string }[];
   /** Own groups that are stopping. Other nodes only use it to measure the downtime of a move. */
   readonly stopping?: readonly string[];
@@ -68,7 +68,7 @@ export interface GroupHints {
   readonly cutOff?: boolean;
   /** See `groups/record/volume_uses.ts`. */
   readonly volumeUses?: readonly VolumeUse[];
-  /** `survivor`: by group, see `register/claims.ts`. Sent even if empty, since earlier releases send none. */
+  /** `survivor`: by group, see `register/claims.ts`. Sent even if empty. */
   readonly claims?: Readonly<Record<string, Claim>>;
   /**
    * In `survivor` mode, by group: an epoch of the sender that was replaced with an earlier one when

@@ -164,10 +164,7 @@ export interface Grant extends NodeIncarnation {
   readonly epoch: number;
   /** Sequence number of the owner's heartbeat that is granted. */
   readonly seq: number;
-  /**
-   * For how many milliseconds the voter refuses takes from any incarnation of that node. The first
-   * release does not send it.
-   */
+  /** For how many milliseconds the voter refuses takes from any incarnation of that node. */
   readonly window?: number;
 }
 
@@ -275,10 +272,7 @@ export interface Heartbeat extends ConfigHints, GroupHints, MigrationHints {
   readonly known: Readonly<
     Record<string, { readonly version: number; readonly ballot: Ballot }>
   >;
-  /**
-   * The sender's configured `deadtime` in milliseconds. It must match unless the sender has
-   * `timing`, because leases of different lengths would allow two owners.
-   */
+  /** The sender's configured `deadtime` in milliseconds. */
   readonly deadtime: number;
   readonly timing?: StatedTiming;
   readonly voterId: string;

@@ -1,7 +1,7 @@
 /** The placement of groups when the network of their virtual IP addresses fails. */
 import assert from "node:assert/strict";
 import { DEADTIME, type Shape } from "./configs.ts";
-import { execute, logged, MODES, started } from "./operator.ts";
+import { execute, logged, MODES } from "./operator.ts";
 import { constrained, places, settled } from "./constraint_world.ts";
 import type { World } from "./world.ts";
 import { FailoverObserver } from "../../src/status/failovers/observer.ts";
@@ -193,20 +193,6 @@ Deno.test("maintenance mode and on_network_loss keep the group in place", () => 
   assert.equal(places(world), "a");
   execute(world, "w", { type: "maintenance", on: false });
   assert.equal(places(world), "b");
-});
-
-Deno.test("a node of an earlier version, which reports no network faults, is not considered better connected", () => {
-  const world = started(constrained({}, { failback: "now" }), {
-    wire: (frame, from) => {
-      if (frame.body.type !== "HEARTBEAT" || from !== "b") return frame;
-      const { network: _unknown, ...body } = frame.body;
-      return { ...frame, body };
-    },
-  });
-  assert.equal(places(world), "a");
-  new Switch(world).set("a", "unplugged");
-  world.run(LONG);
-  assert.equal(logged(world, "stop"), 0);
 });
 
 /** Returns a cluster that replicates over the client network. The simulator checks every write. */

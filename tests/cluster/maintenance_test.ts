@@ -238,17 +238,6 @@ Deno.test("the start waits three deadtimes for a node that has not learned that 
   world.until("a serves", () => world.owner() === "a", 2 * DEADTIME);
 });
 
-Deno.test("an older agent, which reports no search for stray services, does not delay the start", () => {
-  const world = downInMaintenance(settled({}, (frame, from) => {
-    if (from !== "b" || frame.body.type !== "HEARTBEAT") return frame;
-    const { searching: _, ...body } = frame.body;
-    return { ...frame, body };
-  }));
-  slowSearch(world, "b");
-  assert.equal(ask(world, "a", OFF), null);
-  world.until("a serves", () => world.owner() === "a", 2 * KEEPALIVE);
-});
-
 Deno.test("maintenance ends although the node that confirmed the command dies at once", () => {
   for (let seed = 1; seed <= 12; seed++) {
     const world = started(makeConfig({ volume: false }), { seed });

@@ -1,8 +1,6 @@
 /** Tests the holds and the adoption of resources that allow an agent to restart in place. */
 import assert from "node:assert/strict";
-import type { Frame } from "../../src/protocol/messages.ts";
 import { HOLD, refusalLasts } from "../../src/cluster/register/windows.ts";
-import { withoutHolds } from "../../src/sim/machine/first_release.ts";
 import { restartInPlace } from "../../src/sim/machine/restart.ts";
 import { DEADTIME, makeConfig, type Shape } from "./configs.ts";
 import type { Wire } from "./devices.ts";
@@ -33,7 +31,6 @@ function refusalOf(world: World): string {
 const adoptions = (world: World) => world.node("a").world.adoptions;
 const hasNoted = (world: World, node: string, rule: string) =>
   world.node(node).notes.some((note) => note.rule === rule);
-const ofReleasedVoters = (frame: Frame) => frame.node === "a" ? frame : withoutHolds(frame);
 
 Deno.test("a restart in place may take longer than deadtime, with or without maintenance mode", () => {
   for (const on of [false, true]) {
@@ -96,19 +93,12 @@ Deno.test("a sole owner restarts in place without any other node", () => {
   assert.equal(adoptions(world), 1);
 });
 
-Deno.test("a restart in place is refused if the voters are too old or the peer would fence the node", () => {
-  assert.match(refusalOf(serving({}, ofReleasedVoters)), /older version: b, w/);
+Deno.test("a restart in place is refused if the voters do not extend the lease or the peer would fence the node", () => {
+  const unasked: Wire = (frame) =>
+    frame.body.type === "HEARTBEAT" ? { ...frame, body: { ...frame.body, hold: 0 } } : frame;
+  assert.match(refusalOf(serving({}, unasked)), /did not extend .*down or slow: b, w/);
   const pair = { nodes: ["a", "b"], witnesses: [], quorum: "fencing" } as const;
   assert.match(refusalOf(serving(pair)), /would consider a dead/);
-});
-
-Deno.test("resources are not adopted after a crash if the voters run the first release", () => {
-  const world = serving({}, ofReleasedVoters);
-  world.crash("a");
-  world.start("a");
-  assert.ok(!world.node("a").guards.runsOn("web"));
-  world.until("a serves", () => world.owner() === "a", DEADTIME);
-  assert.equal(adoptions(world), 0);
 });
 
 Deno.test("taking the group after a restart in place does not shorten the extended lease", () => {

@@ -286,7 +286,7 @@ Deno.test("a costly retry waits as long as the ban, which doubles", () => {
   assert.deepEqual([where(world), pause()], ["failed on a", 80]);
 });
 
-Deno.test("a node whose heartbeat offers no retry is not chosen, as with version 0.5.0", () => {
+Deno.test("a node whose heartbeat offers no retry is not chosen", () => {
   const world = new World({
     config: constrained({}, { failureTimeout: BAN }),
     wire: (frame) =>

@@ -286,7 +286,7 @@ Deno.test("reunion: a group without volumes stays on the node that finished star
 });
 
 Deno.test("reunion: with a peer that reports no claims the later epoch continues, and no write is lost", () => {
-  // Breaks when a reunion waits for a release that knows no claims.
+  // Breaks when a reunion waits for claims that never arrive.
   const pair = parted(ONE_WRITER["a wrote while b was starting"]!);
   pair.wire = (frame) => {
     if (frame.body.type !== "HEARTBEAT") return frame;

@@ -140,7 +140,7 @@ Deno.test("a node that has already rebooted does not shut down a second time", (
   assert.equal(world.node("b").state!.shutdown, null);
 });
 
-Deno.test("a cluster shutdown reports a node of an earlier version, which keeps running", () => {
+Deno.test("a cluster shutdown reports a node that does not follow, and keeps running", () => {
   const world = started(makeConfig(), {
     wire: (frame, _, to) => {
       if (to !== "b" || frame.body.type !== "HEARTBEAT") return frame;

@@ -97,15 +97,6 @@ Deno.test("a target that never answers has failed", () => {
   assert.match(execute(world, "a", MOVE)!, /did not finish within 30 s. Nothing was moved/);
 });
 
-Deno.test("a target with an older version is judged by its periodic test", () => {
-  const world = rewriting(withProvider(), ({ tests: _tests, tested: _tested, ...rest }) => rest);
-  for (const unready of [true, false]) {
-    world.node("b").sensors.set({ unready });
-    world.run(DEADTIME);
-    assert.match(String(execute(world, "a", MOVE)), unready ? /would fail/ : /^null$/);
-  }
-});
-
 Deno.test("a postponed failback does not keep a group from following its partner", () => {
   // Breaks when web has stopped, and waits forever for mail to leave the same node.
   for (const cause of ["failure", "force"]) {

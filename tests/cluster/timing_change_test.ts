@@ -1,7 +1,6 @@
 /** Changes `deadtime` and `keepalive` in a running cluster. */
 import assert from "node:assert/strict";
 import type { Config, QuorumMode } from "../../src/config/types.ts";
-import { withoutHolds } from "../../src/sim/machine/first_release.ts";
 import { FULL } from "../size.ts";
 import { DEADTIME, makeConfig } from "./configs.ts";
 import { type Fault, interruptions, Trial } from "./interrupted.ts";
@@ -129,28 +128,12 @@ Deno.test("an owner gets no lease from voters whose refusal windows are shorter 
   world.run(2 * LONG);
 });
 
-Deno.test("deadtime cannot be pushed while a node runs an older version", () => {
-  const wire = (frame: Parameters<typeof withoutHolds>[0]) =>
-    frame.node === "w" ? withoutHolds(frame) : frame;
-  const world = started(makeConfig(), { wire });
-  assert.match(execute(world, "a", prepare(world, LONG))!, /w runs an older version. Upgrade/);
-});
-
-Deno.test("an older agent with a different deadtime is ignored, and its peer logs the reason", () => {
-  const world = started(makeConfig(), { wire: withoutHolds });
-  world.crash("b");
-  world.node("b").file = makeConfig({ hash: "long", deadtime: 3 * DEADTIME });
-  world.start("b");
-  world.run(5 * DEADTIME);
-  assert.equal(world.owner(), "a");
-  assert.equal(world.view("b").quorum.have, false);
-  const said = world.node("a").notes.filter(({ rule }) => rule === "other-deadtime");
-  assert.deepEqual(said.map(({ node }) => node), ["b"]);
-  assert.match(said[0]!.text, /3000 ms, but . has 1000 ms.*copy the same conf/);
-  world.crash("b");
-  world.node("b").file = world.config;
-  world.start("b");
-  world.until("b is back", () => world.view("a").nodes[1]?.state === "online", 3 * DEADTIME);
+Deno.test("deadtime cannot be pushed while a node has never been heard", () => {
+  const world = started(makeConfig());
+  for (const name of ["a", "w"]) world.crash(name);
+  world.start("a");
+  world.run(3 * DEADTIME);
+  assert.match(execute(world, "a", prepare(world, LONG))!, /until w has reported its heartbeat/);
 });
 
 Deno.test("heartbeats keep their shorter interval until the shorter leases have ended", () => {

@@ -70,21 +70,6 @@ Deno.test("a Primary stays with a user that cannot follow it", () => {
   settlesOn(shared, "n1");
 });
 
-Deno.test("a Primary does not move to a version that would hand it back", () => {
-  const shared = cluster("n1");
-  const { world, world: { network } } = shared;
-  const send = network.send.bind(network);
-  network.send = (from, to, frame) => {
-    if (frame.body.type !== "HEARTBEAT" || from.name !== "n2") return send(from, to, frame);
-    const { followsUsers: _unknown, ...network } = frame.body.network!;
-    send(from, to, { ...frame, body: { ...frame.body, network } });
-  };
-  shared.injector.inject({ fault: "readings", node: "n1", unplugged: true, for: null });
-  shared.served("n2");
-  world.schedule.run(world.now + 3000);
-  assert.equal(ownerOf(world, "@data")?.name, "n1");
-});
-
 /** Turns the shared volume `logs` into an asynchronous volume of group web. */
 function withAsynchronousLogs(config: Config): Config {
   const { shared: _shared, ...logs } = config.volumes[1]!;

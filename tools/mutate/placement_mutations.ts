@@ -97,8 +97,8 @@ const ROWS: readonly (readonly [string, Finder, file: string, before: string, af
     "a-primary-ignores-its-users",
     UPLINK_WORLDS,
     "groups/conditions/followed_users.ts",
-    "hasOlder ? []",
-    "true ? []",
+    "isPrimaryGroup(config.name) ?",
+    "false ?",
   ],
   [
     "a-partner-draws-to-a-second-primary",

@@ -101,26 +101,6 @@ export const RESTART_MUTATIONS: readonly Mutation[] = [
     }],
   },
   {
-    number: 205,
-    name: "hold-assumed-without-a-grant",
-    ...held({ releasedWitnesses: true }),
-    patches: [{
-      file: LEASE,
-      before: "given.window)",
-      after: "given.window ?? askedHold(state).hold)",
-    }],
-  },
-  {
-    number: 206,
-    name: "old-voters-assumed-to-keep-windows",
-    ...STORIES,
-    patches: [{
-      file: LEASE,
-      before: "given.window)",
-      after: "given.window ?? state.timing.deadtime)",
-    }],
-  },
-  {
     number: 207,
     name: "adopts-stale-leftovers",
     seeds: 20,

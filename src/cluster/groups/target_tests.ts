@@ -93,9 +93,6 @@ function resultOf(state: ClusterState, move: Move, since: number): string | null
   const { group: { config: { name, resources } }, to } = move;
   const known = knownFailure(state, move);
   if (known === undefined && !resources.some(isProvided)) return "";
-  const peer = state.membership.peers.get(to);
-  // An older version would never answer.
-  if (peer !== undefined && peer.heartbeat?.tested === undefined) return known ?? "";
   const last = state.targetTests.requests.get(`${name} ${to}`);
   if (last !== undefined && last.at >= since) return last.result;
   const id = `${state.self.node}/${state.self.incarnation}/${++state.targetTests.count}`;

@@ -79,7 +79,7 @@ export function statedHandovers(state: ReadonlyState): Pick<GroupHints, "offers"
   const offers: Record<string, Offer> = {};
   const prepared: Record<string, number> = {};
   for (const [name, { handover, preparation }] of state.groups) {
-    if (handover?.offer) offers[name] = handover.offer;
+    if (handover) offers[name] = handover.offer;
     if (preparation?.isDone) prepared[name] = preparation.epoch;
   }
   return Object.keys(offers).length === 0 ? { prepared } : { offers, prepared };

@@ -121,7 +121,7 @@ function awaitedFor(
     );
     if (voters.length - missing.length >= majorityOf(voters.length)) continue;
     return `a majority of the voters did not extend the lease of group ${config.name} for the ` +
-      `restart (down, slow, or running an older version: ${missing.join(", ")})`;
+      `restart (down or slow: ${missing.join(", ")})`;
   }
   if (!hasQuorum(state)) return null;
   const busy = [...state.registers.values()].find(({ doubt, attempt }) => doubt || attempt?.change);

@@ -58,7 +58,6 @@ export function confirmEndWithOwners(
   return refusal(state, pending, text);
 }
 
-/** Agents before version 0.3.0 never report `unleased`, so they confirm by reading the record. */
 function hasConfirmed(state: ReadonlyState, { heartbeat }: ReadonlyPeer): boolean {
   return heartbeat !== null && !heartbeat.unleased &&
     (heartbeat.known["cluster"]?.version ?? 0) >= knownCluster(state)!.version;

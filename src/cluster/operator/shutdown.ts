@@ -31,6 +31,6 @@ export function shutDown(
   if (others === "") return { done: true };
   return refuse(
     `${self.node} is shutting down, but ${others} did not follow and may take over its groups. ` +
-      `An agent of an earlier version does not follow. Run "systemctl stop bascule" on ${others}`,
+      `Run "systemctl stop bascule" on ${others}`,
   );
 }

@@ -94,7 +94,7 @@ export function weighClaims(
   const peer = others.length === 1 ? state.membership.peers.get(others[0]!) : undefined;
   if (peer === undefined || !mayContinue(group, earlier, later)) return "later";
   const { heartbeat } = peer;
-  // An earlier release reports no claims, and lets the later epoch continue when it proposes.
+  // A peer without claims never yields to an earlier epoch, so both nodes would keep serving.
   if (heartbeat !== null && heartbeat.claims === undefined) return "later";
   // The promise may have overtaken the first heartbeat after the partition.
   if (!isMutuallyReachable(peer, state.timing)) return "undecided";

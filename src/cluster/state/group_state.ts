@@ -32,7 +32,7 @@ export interface Search {
 export interface Handover {
   readonly to: string;
   readonly epoch: number;
-  readonly offer: Offer | null;
+  readonly offer: Offer;
   step: "offered" | "flushing" | "done";
   /** The time limit of the step. */
   until: number;

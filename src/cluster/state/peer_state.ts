@@ -65,8 +65,6 @@ export interface Peer {
   unfit: string | null;
   /** The peer has lost votes that it cast, so its vote does not count. */
   hasLostVotes: boolean;
-  /** This incarnation uses a different `deadtime`, so all its frames are dropped. */
-  otherDeadtime: boolean;
   /** Its last heartbeat had `timing`. Unlike that heartbeat, this is kept after a fence. */
   statesTiming: boolean;
   /** A higher incarnation that is being rejected as a possible second machine, or null. */
@@ -108,8 +106,8 @@ export interface FrameCounters {
   unconfirmed: number;
   /** Frames with an unsupported protocol version. */
   otherProtocol: number;
-  /** Frames from an agent with a different `deadtime`. */
-  otherDeadtime: number;
+  /** No frame is dropped for its `deadtime`. The key belongs to the documented status. */
+  readonly otherDeadtime: 0;
   /** Frames from a higher incarnation while the previous one is still sending. */
   secondMachine: number;
 }
@@ -184,7 +182,6 @@ export function createPeer(node: string, links: number, now: number): Peer {
     heartbeatAt: now,
     unfit: null,
     hasLostVotes: false,
-    otherDeadtime: false,
     statesTiming: false,
     second: null,
   };

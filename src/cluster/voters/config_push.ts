@@ -171,7 +171,7 @@ export function pushRefusal(state: ReadonlyState, config: Config): string | null
     }
   }
   return config.nodes.some(({ name }) => name === state.self.node)
-    ? versionRefusal(state, config) ?? renameRefusal(state, config)
+    ? timingRefusal(state, config) ?? renameRefusal(state, config)
     : `${state.self.node} is not in the new configuration. Run "bascule config push" on a node ` +
       "that remains in the cluster";
 }
@@ -199,19 +199,17 @@ export function renameRefusal(state: ReadonlyState, config: Config): string | nu
   return null;
 }
 
-/** Older versions, which report no `timing`, cannot change `deadtime` or `quorum` while running. */
-export function versionRefusal(state: ReadonlyState, { cluster, nodes }: Config): string | null {
+/** A new `deadtime` or `quorum` is safe only if every node has shown that it adapts to its peers. */
+export function timingRefusal(state: ReadonlyState, { cluster, nodes }: Config): string | null {
   const key = (["deadtime", "quorum"] as const).find((it) =>
     cluster[it] !== state.pushed.cluster[it]
   );
-  const old = state.membership.peers.values().find(({ node, statesTiming }) =>
+  const unheard = state.membership.peers.values().find(({ node, statesTiming }) =>
     !statesTiming && nodes.some(sameName(node))
-  );
-  if (key === undefined || old === undefined) return null;
-  return `cluster.${key} cannot change while ${old.node} ` +
-    (old.heartbeat === null
-      ? "is unreachable and may run an older version. Start its agent first"
-      : "runs an older version. Upgrade it first");
+  )?.node;
+  if (key === undefined || unheard === undefined) return null;
+  return `cluster.${key} cannot change until ${unheard} has reported its heartbeat times to ` +
+    `${state.self.node}. Start or upgrade the agent on ${unheard} first`;
 }
 
 /**

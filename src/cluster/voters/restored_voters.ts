@@ -55,11 +55,7 @@ export function checkVoterProgress(state: ClusterState, peer: Peer, heartbeat: H
   const { voterId, votes, forgot = {}, era = 0 } = heartbeat;
   checkOwnProgress(state, peer.node, forgot[state.self.node]);
   const before = state.seenVotes.get(peer.node);
-  if (votes === undefined) {
-    // Older releases report no progress, but a voter with a new ID cannot have lost any votes.
-    if (before?.voterId !== voterId) peer.hasLostVotes = false;
-    return;
-  }
+  if (votes === undefined) return;
   const run = peer.incarnation;
   // Compare the progress at the peer's start. Its current progress proves nothing, because any new
   // ballot advances it.

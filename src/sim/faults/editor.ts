@@ -265,7 +265,7 @@ function planRollout(
   const pusher = SeededRandom.named(options.seed, `push of ${layout}`);
   const node = pusher.is(0.5) ? present[0]! : pusher.pick(present);
   const push = { fault: "command", node, command: { type: "push", hash: layout } } as const;
-  // Agents also get a file by being restarted, which is the only way for those of older releases.
+  // Agents also get a file by being restarted.
   const restartsFirst = options.seed % 2 === 1 && affectedGroups(before!, file!).size > 0;
   at += during(0.1, 0.5);
   if (!restartsFirst) later(at, push);

@@ -31,7 +31,7 @@ export interface Options {
   readonly spare: boolean;
   /**
    * Whether an agent runs the configuration that it had applied after a crash. Otherwise it uses the
-   * file, as older releases do, and as an agent does that could not store its configuration.
+   * file, as an agent does that could not store its configuration.
    */
   readonly keepsConfig: boolean;
   readonly links: number;
@@ -97,8 +97,6 @@ export interface Options {
   readonly codecs: boolean;
   /** Whether resources outlive their agent under a guard, so that the next agent can adopt them. */
   readonly guards: boolean;
-  /** Whether witnesses use the voting behaviour of the first release. */
-  readonly releasedWitnesses: boolean;
   /**
    * The constraints between groups, such as `app:after:web,batch:neverWith:web`. A group that
    * appears only here is created without volumes.
@@ -194,7 +192,6 @@ export const DEFAULT_OPTIONS: Options = {
   commits: "",
   codecs: false,
   guards: false,
-  releasedWitnesses: false,
   ties: "",
   newGroup: false,
   theme: "",
@@ -252,7 +249,6 @@ function withGuards(options: Options): Options {
   return {
     ...options,
     guards: true,
-    releasedWitnesses: random.is(0.25),
     weights: { ...weights, restart: 3 * weights.restart, crashLoop: 2 * weights.crashLoop },
     duration: scale * options.duration,
     keepalive: scale * options.keepalive,

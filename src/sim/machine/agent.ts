@@ -18,7 +18,6 @@ import type { OperatorCommand } from "../../protocol/operator_command.ts";
 import type { Config } from "../../config/types.ts";
 import type { AgentHost, ShowRegisters } from "./agent_host.ts";
 import { fileEvent } from "./file_event.ts";
-import { withoutHolds } from "./first_release.ts";
 import { GroupShell } from "./group_shell.ts";
 import { RemnantReports } from "./remnant_reports.ts";
 import { VolumeShell } from "./volume_shell.ts";
@@ -369,8 +368,7 @@ export class Agent {
     const { world } = machine;
     world.consensus.sent(effect.frame.body);
     if (effect.frame.body.type === "PREPARE") world.onPrepare(machine.name);
-    const frame = machine.isReleased ? withoutHolds(effect.frame) : effect.frame;
-    world.network.send(machine, effect.to, frame);
+    world.network.send(machine, effect.to, effect.frame);
   }
 
   #lease(

@@ -67,8 +67,6 @@ export interface AgentHost extends GroupHost, PlaneHost {
   knownFiles: FileMemory;
   readonly keptConfig: KeptConfig;
   keptHold: number;
-  /** Whether the voter behaves like that of the first release. */
-  readonly isReleased: boolean;
   /** The number of effects until the agent is killed, or -1 if no crash is scheduled. */
   readonly fuse: number;
   /** Kills the agent. With `power`, the machine also loses power. */

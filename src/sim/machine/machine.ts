@@ -13,7 +13,6 @@ import { corruptedLog, truncatedLog } from "../hardware/damaged_logs.ts";
 import type { Disk } from "../hardware/disk.ts";
 import { Agent } from "./agent.ts";
 import type { AgentHost, AgentWorld } from "./agent_host.ts";
-import { receiveAsReleased } from "./first_release.ts";
 import { Guards, type GuardWorld } from "./guards.ts";
 import { KeptConfig } from "./kept_config.ts";
 import { Sensors } from "./sensors.ts";
@@ -403,13 +402,7 @@ export class Machine {
   receive(link: number, frame: Frame): void {
     const { agent } = this;
     if (agent === null) return;
-    if (this.isReleased) this.onMain(() => receiveAsReleased(agent, link, frame));
-    else this.onMain(() => agent.dispatch({ type: "frame", link, frame }));
-  }
-
-  /** Whether the voter behaves like that of the first release. */
-  get isReleased(): boolean {
-    return this.witness && this.world.options.releasedWitnesses;
+    this.onMain(() => agent.dispatch({ type: "frame", link, frame }));
   }
 
   /** How the services of a group fail at present, if they do. */

@@ -6,7 +6,6 @@ import { attachedVolumes, isPrimaryGroup } from "../../../config/constraints/sha
 import type { GroupConfig } from "../../../config/types.ts";
 import type { GroupIn, ReadonlyState } from "../../state/cluster_state.ts";
 import type { ReadonlyGroup } from "../../state/group_state.ts";
-import { isAlive } from "../../state/peer_state.ts";
 
 /** The group, or the instances of the group, that are attached to a shared volume. */
 export function groupsUsing<State extends ReadonlyState>(
@@ -22,13 +21,7 @@ export function followedUsers<State extends ReadonlyState>(
   state: State,
   { config, volumes }: ReadonlyGroup,
 ): GroupIn<State>[] {
-  if (!isPrimaryGroup(config.name)) return [];
-  // Version 0.3.0 ranks the nodes without the users, and would hand the Primary back for ever.
-  const hasOlder = config.candidates.some((node) => {
-    const peer = state.membership.peers.get(node);
-    return peer?.heartbeat && isAlive(peer) && !peer.heartbeat.network?.followsUsers;
-  });
-  return hasOlder ? [] : groupsUsing(state, volumes[0]!.name);
+  return isPrimaryGroup(config.name) ? groupsUsing(state, volumes[0]!.name) : [];
 }
 
 /** The settings by which the candidates of a group are ranked. */

@@ -3,7 +3,6 @@ import { type ClientInterface, disconnections } from "../../../protocol/client_n
 import type { NetworkFacts } from "../../ownership/input.ts";
 import { knownGroup, type ReadonlyState } from "../../state/cluster_state.ts";
 import type { ReadonlyGroup } from "../../state/group_state.ts";
-import { isAlive } from "../../state/peer_state.ts";
 import { followedUsers } from "./followed_users.ts";
 import { recoveryTime } from "./interface_faults.ts";
 
@@ -48,18 +47,9 @@ export function watchedInterfaces(state: ReadonlyState, group: ReadonlyGroup): C
 
 /** Colocated groups need the networks of each other, and a Primary needs those of its users. */
 function watchedGroups(state: ReadonlyState, group: ReadonlyGroup): string[] {
-  if (hasOlderCandidate(state, group)) return [];
   const served = [group, ...followedUsers(state, group)];
   return served.flatMap(({ constraints }) => constraints.partners).filter((name) => {
     const each = state.groups.get(name)!;
     return each.config.onNetworkLoss === undefined && !knownGroup(state, each)?.stopped;
-  });
-}
-
-/** Version 0.2.0 would not report the same fault, and would hand the group back for ever. */
-function hasOlderCandidate({ membership }: ReadonlyState, { config }: ReadonlyGroup): boolean {
-  return config.candidates.some((node) => {
-    const peer = membership.peers.get(node);
-    return peer?.heartbeat && isAlive(peer) && peer.heartbeat.network === undefined;
   });
 }

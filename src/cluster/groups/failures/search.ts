@@ -6,8 +6,7 @@
  *
  * A node reports `searching` from the step in which it learns of the record that requests the
  * search. A heartbeat that knows this record and does not list the group therefore means
- * "finished". Older agents never list a group, so they delay a start only until they have read the
- * record.
+ * "finished".
  */
 import { stopTimeOf } from "../../../config/constraints/resource_times.ts";
 import type { GroupHints } from "../../../protocol/group_hints.ts";

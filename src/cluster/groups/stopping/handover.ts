@@ -48,12 +48,10 @@ export function beginHandover(state: ClusterState, group: Group, to: string): vo
   // A guest that has migrated is already paused.
   if (peer === undefined || migrationOf(group.config)) return;
   if (group.phase !== "running" || group.service?.kind !== "all") return;
-  // An older version would never answer.
-  const answers = peer.heartbeat?.prepared !== undefined;
   group.lastHandover = {
     to,
     epoch: group.epoch,
-    offer: answers ? { node: to, incarnation: peer.incarnation, epoch: group.epoch } : null,
+    offer: { node: to, incarnation: peer.incarnation, epoch: group.epoch },
     step: "offered",
     until: state.now + PATIENCE.least + PATIENCE.perGroup * state.groups.size,
   };
@@ -124,7 +122,8 @@ export function awaitsHandover(state: ReadonlyState, group: ReadonlyGroup): bool
 }
 
 function awaitsSuccessor(state: ReadonlyState, { handover, config }: ReadonlyGroup): boolean {
-  const offer = handover?.offer;
-  const peer = offer && state.membership.peers.get(offer.node);
+  if (handover === null) return false;
+  const { offer } = handover;
+  const peer = state.membership.peers.get(offer.node);
   return !!peer && isAlive(peer) && peer.heartbeat?.prepared?.[config.name] !== offer.epoch;
 }

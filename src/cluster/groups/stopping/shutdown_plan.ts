@@ -22,7 +22,7 @@ import { isAdoptable, type ReadonlyGroup } from "../../state/group_state.ts";
 import { isAlive, type ReadonlyPeer } from "../../state/peer_state.ts";
 import { totalStopTime } from "./stop_time.ts";
 
-/** Deadtimes within which a reachable node follows a plan, unless it is of an earlier version. */
+/** Deadtimes within which a reachable node follows a plan. */
 const FOLLOWS_WITHIN = 2;
 
 /** Announces the shutdown. The groups then stop automatically, see `drive_group.ts`. */
