@@ -14,7 +14,12 @@ import { SystemdKind } from "../../src/resource/kinds/systemd.ts";
 import { dropInPath, startBlockPath, writeUnitFile } from "../../src/resource/systemd/drop_in.ts";
 import { ManagedUnits } from "../../src/resource/systemd/managed_units.ts";
 import { RETRY_INTERVAL } from "../../src/resource/systemd/reload.ts";
-import { gatePath, gateText, removeGates } from "../../src/resource/systemd/start_gate.ts";
+import {
+  gatePath,
+  gateText,
+  installedGates,
+  removeGates,
+} from "../../src/resource/systemd/start_gate.ts";
 import { showUnit } from "../../src/resource/systemd/systemctl.ts";
 import { configOf, edited } from "../config/sample.ts";
 import { eventually, never, numberIn, testContext } from "./fixtures.ts";
@@ -215,6 +220,32 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     // Only a start for which systemd would require a former mount point waits.
     await shell("umount '/run/my data' '/run/my data'; mount -t tmpfs data /run/new");
     await Promise.all([after("/run/new").start(never()), sleep(500).then(finish)]);
+  },
+
+  async "a path may end with a character that systemd treats specially"() {
+    const main = "web.service";
+    unit(main, [SLEEPS, "Restart=always"]);
+    const definition = Deno.readTextFileSync(`/etc/systemd/system/${main}`);
+    for (const path of ["/run/a\\", "/run/b\\\\", "/run/c ", "/run/%d\\ "]) {
+      const program = `${path}bin/${path.slice("/run/".length)}`;
+      await shell(
+        `mkdir '${path}' '${path}bin'; touch '${program}'; mount -t tmpfs data '${path}'`,
+      );
+      writeUnitFile(gatePath(main), gateText({ main, owner: path, program, definition }));
+      await shell("systemctl daemon-reload; systemctl start web");
+      assert.equal(await activeState("web"), "inactive", path);
+      await shell("systemctl show --property=Environment web | grep -q XDG_SESSION_CLASS");
+      assert.deepEqual([...await installedGates(path)], [[main, main]]);
+
+      const before = [{ kind: "mount", path } as ResourceConfig];
+      const kind = new SystemdKind(config(main), testContext({ before }));
+      await kind.start(never());
+      await shell("systemctl restart web");
+      assert.equal(await activeState("web"), "active", path);
+      await shell(`mount -t ramfs cover '${path}'; systemctl restart web`);
+      assert.equal(await activeState("web"), "inactive", path);
+      await kind.stop(never(), false);
+    }
   },
 
   async "a unit with the drop-in of release 0.6.0 is adopted during another start"() {

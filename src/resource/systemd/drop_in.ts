@@ -51,6 +51,29 @@ export function literal(path: string): string {
   return path.replaceAll("%", "%%");
 }
 
+/** A path as the whole value of a condition, which systemd neither unquotes nor unescapes. */
+export function conditionPath(path: string): string {
+  return literal(atEndOfLine(path));
+}
+
+/**
+ * systemd strips a final space, and joins a line that ends with a backslash to the next one. A
+ * further slash prevents both, and systemd and findmnt ignore it.
+ */
+function atEndOfLine(path: string): string {
+  return /[\\ ]$/.test(path) ? `${path}/` : path;
+}
+
+/** A text as one word of a list. */
+export function quotedWord(text: string): string {
+  return `"${literal(text).replace(/["\\]/g, "\\$&")}"`;
+}
+
+/** A text as one argument of a command, in which systemd would also expand variables. */
+export function commandWord(text: string): string {
+  return /^[\w.-]+$/.test(text) ? text : quotedWord(text.replaceAll("$", () => "$$"));
+}
+
 /** The guard creates this file while the group has no lease. */
 export function startBlockPath(unit: string): string {
   return `${RUNTIME_UNITS}/${unit}.d/bascule-lease-expired`;
@@ -78,7 +101,7 @@ export function dropInText(dropIn: DropIn): string {
     ...record === undefined ? [] : [NOTES.record + JSON.stringify(record)],
     "[Unit]",
     LEASE_ASSERTION,
-    ...mounts.map(({ path }) => `ConditionPathIsMountPoint=${literal(path)}`),
+    ...mounts.map(({ path }) => `ConditionPathIsMountPoint=${conditionPath(path)}`),
     ...before === null ? [] : [`Before=${before}`],
     ...unit.endsWith(".service") ? service : [],
     "",
@@ -94,7 +117,7 @@ function mountNote({ path, device, source = "", type }: NeededMount): string[] {
     : device.startsWith("0:")
     ? `FSTYPE ${type}`
     : `MAJ:MIN ${device}`;
-  return [`${NOTES.mount} ${expected} ${path}`];
+  return [`${NOTES.mount} ${expected} ${atEndOfLine(path)}`];
 }
 
 /** The part of a drop-in that systemd loads. */

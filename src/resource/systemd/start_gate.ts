@@ -14,6 +14,7 @@ import type { ResourceConfig } from "../../config/types.ts";
 import { ignoreMissing, readTextOrEmpty } from "../../os/best_effort.ts";
 import { withTimeout } from "../../os/process/timers.ts";
 import {
+  conditionPath,
   dropInPath,
   LEASE_ASSERTION,
   LEASE_CONDITION,
@@ -72,7 +73,7 @@ export function gateText({ main, owner, program, definition = "" }: Gate): strin
   const permits = literal(permitPath(main.replaceAll("\\", "\\\\"), "*"));
   const conditions = program === undefined || ALTERNATIVE.test(definition)
     ? [`ConditionPathExistsGlob=${permits}`]
-    : [`ConditionPathExistsGlob=|${permits}`, `ConditionPathExists=|!${literal(program)}`];
+    : [`ConditionPathExistsGlob=|${permits}`, `ConditionPathExists=|!${conditionPath(program)}`];
   const isService = /^\s*\[Service\]/m.test(definition);
   // A unit with its own root directory may lack the program of the condition.
   const restarts = /^\s*Restart\s*=\s*(always|on-)/m.test(definition) &&
@@ -88,6 +89,8 @@ export function gateText({ main, owner, program, definition = "" }: Gate): strin
     LEASE_ASSERTION,
     `X-BasculeUnit=${main}`,
     `X-BasculeState=${owner}`,
+    // The owner is read back literally. An empty line keeps a backslash from joining the next one.
+    ...owner.endsWith("\\") ? [""] : [],
     ...isService ? ["[Service]", NO_SESSION, ...restarts ? [LEASE_CONDITION] : []] : [],
     "",
   ].join("\n");

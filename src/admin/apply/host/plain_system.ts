@@ -10,7 +10,7 @@ import { mountTable } from "../../../os/disk/mount_table.ts";
 import { announceAddress } from "../../../os/net/packet.ts";
 import { withTimeout } from "../../../os/process/timers.ts";
 import { interfaceOf } from "../../../resource/kinds/ip.ts";
-import { literal } from "../../../resource/systemd/drop_in.ts";
+import { commandWord, quotedWord } from "../../../resource/systemd/drop_in.ts";
 import { hasSystemd, showParts } from "../../../resource/systemd/systemctl.ts";
 import { install } from "./installation.ts";
 import { runProgram, syncFileSystem } from "./programs.ts";
@@ -41,7 +41,7 @@ Before=${later.join(" ")}
 [Service]
 Type=oneshot
 RemainAfterExit=yes
-ExecStart=ip address replace ${address}/${prefix} dev ${on.name}
+ExecStart=ip address replace ${address}/${prefix} dev ${commandWord(on.name)}
 
 [Install]
 WantedBy=multi-user.target
@@ -117,7 +117,7 @@ async function mountAtBoot(config: Config, node: string, mount: MountResource): 
  */
 function requireMount(unit: string, path: string): void {
   const file = `${UNITS}/${unit}.d/zz-bascule-mounts.conf`;
-  const line = `RequiresMountsFor="${literal(path).replace(/["\\]/g, "\\$&")}"\n`;
+  const line = `RequiresMountsFor=${quotedWord(path)}\n`;
   const text = ifExists(() => Deno.readTextFileSync(file)) ??
     "# Written when bascule handed this service to the operating system.\n[Unit]\n";
   if (text.includes(line)) return;
