@@ -16,7 +16,7 @@ import type { BackupSettings } from "./backup_types.ts";
 import { Claims } from "./values/claims.ts";
 import { readCluster, readPaths } from "./sections/cluster.ts";
 import { readGroups } from "./groups/groups.ts";
-import { heartbeatBytes, slowSerialWarning, whyTooLarge } from "./sections/heartbeat_size.ts";
+import { checkSize, heartbeatBytes, slowSerialWarning } from "./sections/heartbeat_size.ts";
 import { hiddenFiles, withDevices } from "./groups/mounts.ts";
 import { withClusterMounts } from "./groups/cluster_mounts.ts";
 import { readNotify } from "./sections/notify.ts";
@@ -113,8 +113,7 @@ function readRoot(
   for (const warning of hidden) problems.warning(groupsTable!.at, warning);
   checkStores(groups, volumes.volumes, groupsTable?.at, problems);
   const listed = { nodes: nodes.nodes, volumes: volumes.volumes, groups };
-  const tooLarge = whyTooLarge(listed);
-  if (groupsTable !== undefined && tooLarge !== null) problems.error(groupsTable.at, tooLarge);
+  checkSize(listed, groupsTable?.at, problems);
   const optional = readOptional(reader, nodes, volumes, groupsTable?.value, problems);
   if (written === undefined) return undefined;
   const slow = slowSerialWarning(nodes.nodes, heartbeatBytes(listed), written.deadtime);

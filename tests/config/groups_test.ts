@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { configOf, edited, problemsOf, reports, SAMPLE } from "./sample.ts";
+import { configOf, edited, problemsOf, reports, SAMPLE, withIdleVolumes } from "./sample.ts";
 
 // Tests the messages for errors in `[groups]`.
 
@@ -94,4 +94,14 @@ Deno.test("configuration: more groups than fit into a heartbeat are rejected", (
   assert.deepEqual(problemsOf(`${SAMPLE}\n${groups.slice(1).join("\n")}\n`), []);
   const long = groups.slice(1).join("\n").replaceAll("groups.g", `groups.${"g".repeat(60)}`);
   assert.match(problemsOf(`${SAMPLE}\n${long}\n`)[0]!, /these names do not fit into a heartbeat/);
+});
+
+Deno.test("configuration: too many volumes without groups are reported, but can be loaded", () => {
+  // Breaks when an agent no longer starts with a file that release 0.6.0 has run.
+  assert.match(
+    problemsOf(withIdleVolumes(201))[0]!,
+    /warning: .* 201 volumes, but the limit is 200/,
+  );
+  assert.equal(configOf(withIdleVolumes(201)).volumes.length, 201);
+  assert.doesNotMatch(problemsOf(withIdleVolumes(200)).join(), /limit/);
 });

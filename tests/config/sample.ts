@@ -61,6 +61,17 @@ export function edited(...edits: readonly Edit[]): string {
   }, SAMPLE);
 }
 
+/** The nodes of the sample with this many volumes, and without groups. */
+export function withIdleVolumes(count: number): string {
+  const volumes = Array.from({ length: count }, (_, n) =>
+    `[volumes.v${n}]
+size = "1GiB"
+replicas.a = { disk = "/dev/vg/v${n}", address = "192.0.2.1:${7000 + n}" }
+replicas.b = { disk = "/dev/vg/v${n}", address = "192.0.2.2:${7000 + n}" }
+`);
+  return SAMPLE.slice(0, SAMPLE.indexOf("[volumes.")) + volumes.join("");
+}
+
 /** The problems of a text as the user sees them, without the file name. */
 export function problemsOf(text: string): string[] {
   return parseConfig(text, "").problems.map((problem) => formatProblem("", problem).slice(1));

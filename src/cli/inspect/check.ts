@@ -11,6 +11,7 @@ import { option } from "@optique/core/primitives";
 import { whyNoTls } from "../../agent/tls/tls_library.ts";
 import { checkKeyFile } from "../../config/secrets/key_file.ts";
 import { loadConfig } from "../../config/load.ts";
+import { whyTooLarge } from "../../config/sections/heartbeat_size.ts";
 import { formatProblem } from "../../config/syntax/problem.ts";
 import { checkTlsFiles } from "../../config/secrets/tls_files.ts";
 import { type PermissionProblem, permissionProblems } from "../../config/secrets/trust.ts";
@@ -77,6 +78,10 @@ export async function runCheck(
     // disks.
     const noNbd = options.host ? whyNoNbdModule() : null;
     if (noNbd !== null) printError(`warning: this machine cannot mount volumes, because ${noNbd}`);
+    return EXIT.usage;
+  }
+  if (whyTooLarge(config) !== null) {
+    printError(`${options.config}: the cluster exceeds its limits; the key file was not checked`);
     return EXIT.usage;
   }
   if (options.host || options.node !== undefined) localNode(config, options);

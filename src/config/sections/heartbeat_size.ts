@@ -5,6 +5,7 @@
 
 import type { GroupConfig, NodeConfig, VolumeConfig } from "../types.ts";
 import { resultKey } from "../constraints/check_results.ts";
+import { type Place, type Problems, WHOLE_FILE } from "../syntax/problem.ts";
 
 /** The most groups, volumes and resources of a cluster, and the most resources of one group. */
 export const LIMITS = { groups: 200, volumes: 200, resources: 2000, inGroup: 1000 } as const;
@@ -17,6 +18,17 @@ interface Listed {
   readonly nodes: readonly NodeConfig[];
   readonly volumes: readonly VolumeConfig[];
   readonly groups: readonly GroupConfig[];
+}
+
+/**
+ * Reports a cluster that is too large. Without a table of groups, that is only a warning, because an
+ * agent must start with every file that a release has run. `bascule check` refuses both.
+ */
+export function checkSize(listed: Listed, groups: Place | undefined, problems: Problems): void {
+  const tooLarge = whyTooLarge(listed);
+  if (tooLarge === null) return;
+  if (groups === undefined) problems.warning(WHOLE_FILE, tooLarge);
+  else problems.error(groups, tooLarge);
 }
 
 /** Returns the reason why a cluster is too large, or null if it is within the limits. */
