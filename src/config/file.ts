@@ -61,7 +61,7 @@ export function readText(path: string, problems: Problems = new Problems()): str
  * Reads a whole file, or returns undefined if it exceeds the limit. The size cannot be checked in
  * advance, because a device may be endless and report no size.
  */
-function readAtMost(path: string, most: number): Uint8Array | undefined {
+export function readAtMost(path: string, most: number): Uint8Array | undefined {
   const file = Deno.openSync(path);
   try {
     const buffer = new Uint8Array(most + 1);

@@ -5,6 +5,7 @@ import { Buffer } from "node:buffer";
 import { dirname } from "node:path";
 import { readFiles } from "../../src/cli/import/old_files.ts";
 import { importConfiguration } from "../../src/import/import.ts";
+import { ran, sh } from "../shell.ts";
 import { NOWHERE } from "./importing.ts";
 
 /** Writes the files, and imports the named ones. `DIR` stands for their directory. */
@@ -99,5 +100,21 @@ Deno.test("import: a file in UTF-16 is read like one in UTF-8", () => {
   const littleEndian = Buffer.from(`\ufeff${text.replaceAll("\n", "\r\n")}`, "utf16le");
   for (const main of [littleEndian, Buffer.from(littleEndian).swap16()]) {
     assert.equal(importedFrom({ main }, "main"), importedFrom({ main: text }, "main"));
+  }
+});
+
+Deno.test("import: an input that reports no size is read only up to the limit", async () => {
+  // Breaks when a disk that is named by mistake fills the memory.
+  const directory = await Deno.makeTempDir({ prefix: "bascule-import-" });
+  try {
+    await sh(directory, "mkfifo pipe");
+    const writer = ran(["sh", "-c", "exec head -c 20000000 /dev/zero >pipe"], { cwd: directory });
+    try {
+      assert.throws(() => readFiles([`${directory}/pipe`]), /too large for a configuration file/);
+    } finally {
+      await writer;
+    }
+  } finally {
+    await Deno.remove(directory, { recursive: true });
   }
 });

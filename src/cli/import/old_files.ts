@@ -1,5 +1,6 @@
 /** Reads the files of the old cluster, and the facts about it that this machine has. */
 import { basename, dirname, isAbsolute, join, resolve } from "node:path";
+import { readAtMost } from "../../config/file.ts";
 import { parseIp } from "../../config/values/address.ts";
 import type { HostFacts } from "../../import/result/draft.ts";
 import type { SourceFile } from "../../import/tree/item.ts";
@@ -52,12 +53,13 @@ export function readFiles(paths: readonly string[]): SourceFile[] {
 
 function readText(name: string): string {
   try {
-    const { size, isDirectory } = Deno.statSync(name);
-    if (isDirectory) throw new Error("it is a directory. Specify the files in it");
-    if (size > MAX_BYTES) {
-      throw new Error(`it is too large for a configuration file (${size} bytes)`);
+    if (Deno.statSync(name).isDirectory) {
+      throw new Error("it is a directory. Specify the files in it");
     }
-    const bytes = Deno.readFileSync(name);
+    const bytes = readAtMost(name, MAX_BYTES);
+    if (bytes === undefined) {
+      throw new Error(`it is too large for a configuration file (more than ${MAX_BYTES} bytes)`);
+    }
     // Old files are often in Latin-1, at least in comments, so invalid bytes are tolerated.
     return new TextDecoder(ENCODINGS.get(bytes.subarray(0, 2).toHex())).decode(bytes).replace(
       /\r\n?/g,
