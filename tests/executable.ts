@@ -6,7 +6,6 @@
  * @module
  */
 import { compile } from "../tools/compile/compile.ts";
-import { currentInstallation } from "../tools/compile/denort.ts";
 
 const ROOT = new URL("../", import.meta.url).pathname.replace(/\/$/, "");
 const SOURCES = ["src", "config", "main.ts", "deno.json", "deno.lock", "tools/compile"];
@@ -38,13 +37,7 @@ async function buildIfOld(): Promise<string> {
     await lock.lock(true);
     const changed = Math.max(...SOURCES.map((source) => lastChange(`${ROOT}/${source}`)));
     if (lastChange(executable) >= changed) return executable;
-    await compile({
-      root: ROOT,
-      entry: `${ROOT}/main.ts`,
-      output: executable,
-      surroundings: await currentInstallation(),
-      say: () => {},
-    });
+    await compile({ root: ROOT, entry: `${ROOT}/main.ts`, output: executable, say: () => {} });
     // Use the sources' timestamp from before the build, so that an edit during the build causes
     // another one. Add a millisecond, because the conversion to seconds may round down.
     await Deno.utime(executable, (changed + 1) / 1000, (changed + 1) / 1000);

@@ -1,16 +1,9 @@
 import assert from "node:assert/strict";
 import { compile } from "../../tools/compile/compile.ts";
-import { type DenoInstallation, findDenort } from "../../tools/compile/denort.ts";
 import { testWith } from "../needs.ts";
 import { sh } from "../shell.ts";
 
 const ROOT = new URL("../../", import.meta.url).pathname.replace(/\/$/, "");
-const NOWHERE: DenoInstallation = {
-  denortBin: undefined,
-  denoDir: "/nonexistent",
-  version: "1.2.3",
-  target: "x86_64-unknown-linux-gnu",
-};
 
 /** Runs `step` with a temporary directory. */
 async function withFolder(step: (folder: string) => Promise<void>): Promise<void> {
@@ -49,14 +42,12 @@ testWith("cc")(
     await withFolder(async (folder) => {
       const probe = `${folder}/probe`;
       const said: string[] = [];
-      const form = await compile({
+      await compile({
         root: ROOT,
         entry: `${ROOT}/tests/tools/fixtures/probe.ts`,
         output: probe,
-        surroundings: NOWHERE,
         say: (line) => said.push(line),
       });
-      assert.equal(form, "launcher");
       assert.equal(said.length, 1);
 
       // Run it among invalid project files and with an empty home directory.
@@ -172,24 +163,9 @@ testWith("cc")("a bundling failure names the entry file and leaves no output", a
       root: ROOT,
       entry: `${folder}/missing.ts`,
       output: `${folder}/out`,
-      surroundings: NOWHERE,
       say: () => {},
     };
     await assert.rejects(compile(options), /cannot bundle .*missing\.ts/);
     assert.deepEqual([...Deno.readDirSync(folder)], [], "no half-written file stays behind");
-  });
-});
-
-Deno.test("denort is found only in the local cache or at the configured path", async () => {
-  await withFolder(async (folder) => {
-    const at = { ...NOWHERE, denoDir: folder };
-    assert.equal(findDenort(at), undefined);
-    const cached = `${folder}/dl/release/v1.2.3/denort-x86_64-unknown-linux-gnu.zip`;
-    await Deno.mkdir(cached.replace(/\/[^/]*$/, ""), { recursive: true });
-    await Deno.writeTextFile(cached, "");
-    assert.equal(findDenort(at), cached);
-    assert.equal(findDenort({ ...at, version: "1.2.4" }), undefined);
-    assert.equal(findDenort({ ...at, denortBin: cached }), cached);
-    assert.throws(() => findDenort({ ...at, denortBin: `${folder}/none` }), /correct or unset it/);
   });
 });

@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import { shellLine } from "../../src/base/quote.ts";
 import { VERSION } from "../../src/cli/inspect/version.ts";
-import { currentInstallation } from "../../tools/compile/denort.ts";
 import { ROOT, textOf } from "../../tools/source_tree.ts";
 import { makeCertificates } from "../dataplane/certificates.ts";
 import { ran, sh, testWhere } from "../shell.ts";
@@ -38,7 +37,8 @@ async function addDeno(dir: string): Promise<void> {
 // `report` do.
 testWhere("which npm", "the npm package runs inside another project", async (dir) => {
   await unpack(dir);
-  const env = { XDG_CACHE_HOME: `${dir}/cache`, DENO_DIR: (await currentInstallation()).denoDir };
+  const [, info] = await ran([Deno.execPath(), "info", "--json"]);
+  const env = { XDG_CACHE_HOME: `${dir}/cache`, DENO_DIR: JSON.parse(info).denoDir };
   const bascule = async (...args: string[]) =>
     (await ran([`${dir}/bascule`, ...args], { cwd: `${dir}/other`, env })).join();
   assert.match(await bascule("version"), /^1,.*no Deno executable/);

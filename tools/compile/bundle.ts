@@ -63,9 +63,3 @@ function withLazySegmenter(module: string): string {
 export function startupOf({ entry, commit }: Bundle, read: string): string {
   return `globalThis.builtFrom = ${JSON.stringify(commit)};\n${loaderOf(entry, read)}`;
 }
-
-/** The bundle as one ES module that contains all chunks, for `deno compile`. */
-export function selfContained(program: Bundle): string {
-  return `const chunks = new Map(${JSON.stringify([...program.chunks])});\n` +
-    startupOf(program, "(name) => chunks.get(name)");
-}
