@@ -2,7 +2,7 @@
  * Selects the proxy of a request from the environment. Unlike in curl, a variable in capitals takes
  * precedence, and a proxy without a port has the default port of its scheme.
  */
-import { parseIpv4, parseIpv6 } from "../../base/ip.ts";
+import { BlockList, isIPv4, isIPv6 } from "node:net";
 
 /** A proxy, and the login that it needs. */
 export interface HttpProxy {
@@ -41,14 +41,16 @@ function variable(name: string): string {
 /** An exemption is `*`, a domain with its subdomains, an address or a network. */
 function covers(exemption: string, host: string): boolean {
   if (exemption === "*") return true;
-  const address = bitsOf(host);
-  if (address === undefined) return `.${host}`.endsWith(`.${exemption.replace(/^\./, "")}`);
-  const [, base = "", length = Infinity] = /^([^/]+)(?:\/(\d+))?$/.exec(exemption) ?? [];
-  const network = bitsOf(base);
-  return network?.length === address.length && address.startsWith(network.slice(0, Number(length)));
+  const family = familyOf(host);
+  if (family === undefined) return `.${host}`.endsWith(`.${exemption.replace(/^\./, "")}`);
+  const [, base = "", length = Infinity] = /^([^/%]+)(?:\/(\d+))?$/.exec(exemption) ?? [];
+  if (familyOf(base) !== family) return false;
+  const network = new BlockList();
+  network.addSubnet(base, Math.min(Number(length), family === "ipv4" ? 32 : 128), family);
+  return network.check(host, family);
 }
 
-function bitsOf(text: string): string | undefined {
-  const bytes = parseIpv4(text) ?? parseIpv6(text);
-  return bytes && Array.from(bytes, (byte) => byte.toString(2).padStart(8, "0")).join("");
+function familyOf(text: string): "ipv4" | "ipv6" | undefined {
+  if (isIPv4(text)) return "ipv4";
+  return isIPv6(text) ? "ipv6" : undefined;
 }

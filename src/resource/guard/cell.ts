@@ -292,8 +292,3 @@ export class Cell {
     Atomics.store(this.#words, WORDS.indexOf(word), BigInt(Math.floor(value)));
   }
 }
-
-/** Encodes bytes as the text of an entry. */
-export function hexOf(bytes: Uint8Array): string {
-  return Buffer.from(bytes).toString("hex");
-}

@@ -21,7 +21,7 @@ import { pause } from "../../os/process/timers.ts";
 import { inTurn } from "../../os/process/turns.ts";
 import { POLL_MS } from "../process/process_group.ts";
 import type { KeptAddress } from "../service_address.ts";
-import { Cell, DISMISSED, FIRED, hexOf, NEVER } from "./cell.ts";
+import { Cell, DISMISSED, FIRED, NEVER } from "./cell.ts";
 import { STABLE_AFTER_MS } from "./crash_loop.ts";
 import { GuardProcess } from "./guard_process.ts";
 import {
@@ -277,12 +277,12 @@ export class GroupGuard implements ResourceGuard {
 
   /** A script of the group adds this address, or has added it. */
   addScriptAddress(resource: string, address: string): void {
-    this.#life?.cell.claim(resource, "scriptAddress", hexOf(ipBytes(address)));
+    this.#life?.cell.claim(resource, "scriptAddress", ipBytes(address).toHex());
   }
 
   /** The script has removed its address. */
   dropScriptAddress(address: string): void {
-    this.#life?.cell.strike("scriptAddress", hexOf(ipBytes(address)));
+    this.#life?.cell.strike("scriptAddress", ipBytes(address).toHex());
   }
 
   /**
@@ -300,9 +300,9 @@ export class GroupGuard implements ResourceGuard {
   }
 
   #claim(resource: string, kind: "address" | "withdrawal", message: Uint8Array): void {
-    this.#addresses.set(resource, [kind, hexOf(message)]);
+    this.#addresses.set(resource, [kind, message.toHex()]);
     this.#life ??= this.#begin();
-    this.#life?.cell.claim(resource, kind, hexOf(message));
+    this.#life?.cell.claim(resource, kind, message.toHex());
   }
 
   /**

@@ -117,6 +117,25 @@ Deno.test("the environment selects a proxy by scheme, except for the hosts in no
   }
 });
 
+Deno.test("a network in no_proxy covers only its own family, and a malformed one nothing", () => {
+  for (
+    const [no_proxy, host, isExempt] of [
+      ["2001:db8::/32", "[2001:db8:1::1]", true],
+      ["2001:db8::/32", "[2001:db9::1]", false],
+      ["192.0.2.77/24", "192.0.2.1", true],
+      ["192.0.2.1/99", "192.0.2.1", true],
+      ["192.0.2.1/99", "192.0.2.2", false],
+      ["0.0.0.0/0", "192.0.2.1", true],
+      ["::/0", "192.0.2.1", false],
+      ["192.0.2.0/x,192.0.2,192.0.2.01,192.0.2.0/", "192.0.2.1", false],
+      ["fe80::1%eth0", "[fe80::1]", false],
+    ] as const
+  ) {
+    using _variables = environment({ http_proxy: "proxy:3128", no_proxy });
+    assert.equal(defaultProxy(new URL(`http://${host}`)) === null, isExempt, no_proxy);
+  }
+});
+
 Deno.test("a proxy variable in capitals takes precedence, and gains no port", () => {
   using _variables = environment({ http_proxy: "lower:3128", no_proxy: "" });
   Deno.env.set("HTTP_PROXY", "upper");
