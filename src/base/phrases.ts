@@ -10,7 +10,7 @@ export function withoutVolume(volume: string, message: string): string {
   return message.replace(aboutVolume(volume, ""), "");
 }
 
-/** Appends the duration of an operation to its entry in the event log. Older versions parse it. */
+/** Appends the duration of an operation to its entry in the event log. */
 export function withElapsed(text: string, milliseconds: number): string {
   return `${text} in ${(milliseconds / 1000).toFixed(1)} s`;
 }

@@ -1,7 +1,4 @@
-/**
- * Formats configuration changes. The commands of versions up to 0.3.0 parse these lines, which
- * `tests/released/text_test.ts` checks.
- */
+/** Formats configuration changes. */
 import type { Change, ChangeFacts, Differences, ReportedDifferences } from "./change.ts";
 
 /** Formats a change, as in `cluster.keepalive was "1s", becomes "2s"`. */

@@ -22,7 +22,7 @@ export interface Item {
   readonly name: string;
   /** A version or an id. For a file or a program it is a digest, which must never be shown. */
   readonly value: string;
-  /** Who can read a file according to its mode. Version 0.4.0 compares this text. */
+  /** Who can read a file according to its mode. Nodes compare this text. */
   readonly access?: string;
   /** Those of the inventory's `readers` whom the kernel refuses. */
   readonly denied?: readonly Denial[];
@@ -43,7 +43,7 @@ export interface Inventory {
   /** The paths that were searched. A file elsewhere is not known to be missing. */
   readonly roots: readonly string[];
   readonly items: readonly Item[];
-  /** The accounts of the profile. They would not fit into `items`, which version 0.4.0 limits. */
+  /** The accounts of the profile. They would not fit into `items`, whose number peers limit. */
   readonly accounts?: readonly Item[];
   /** The users as whom the files were opened. */
   readonly readers?: readonly string[];
