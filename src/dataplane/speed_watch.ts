@@ -2,7 +2,6 @@
 import { ioCounters } from "../disk/block_device.ts";
 import { degradedPathText, slowDiskText, type SlowParts } from "../protocol/slow_parts.ts";
 import type { VolumeReport } from "../volume/types.ts";
-import { SPEED_SINCE } from "../wire/link_versions.ts";
 import type { WorkerInit } from "./control/messages.ts";
 import type { IoStats } from "./memory/io_stats.ts";
 import type { ReplicationEvents } from "./peers/link_events.ts";
@@ -66,7 +65,7 @@ export class SpeedWatch {
     const { write, flush } = work;
     const before = this.#deviceRequests;
     if (write.requests + flush.requests > 0) {
-      this.#links.sendControl(0, { type: "DISK_TIMES", write, flush }, SPEED_SINCE);
+      this.#links.sendControl(0, { type: "DISK_TIMES", write, flush });
       this.#deviceRequests = this.#countDeviceRequests();
     }
     this.disk.review(now, work, this.#deviceRequests - before);

@@ -65,8 +65,6 @@ export class VolumeContext {
   readonly corruption = new RecentCorruption();
   /** The number of consecutive repairs that could not be read back. */
   futileRepairs = 0;
-  /** Whether the version of the last connected peer has the messages about damaged blocks. */
-  peerHeals = false;
   /** Whether the last connected Secondary has announced that its disk has no volatile cache. */
   peerWritesThrough = false;
   /** Limits the rate of resyncs and verifications, to protect the latency of clients. */

@@ -47,7 +47,7 @@ export function layerPort(context: VolumeContext, parts: ReportedParts): LayerPo
       context.readFailed(text, { offset });
     },
     heal: (chunk, done) => upkeep.heal(chunk * CHUNK_BLOCKS, done),
-    peerLends: () => context.peerHeals && (source.streaming || target.followedSession !== 0),
+    peerLends: () => source.streaming || target.followedSession !== 0,
     flush: (done) => context.flushDisk(done),
     note: (level, rule, text, known) => context.logEvent(level, rule, text, known),
   };

@@ -92,7 +92,7 @@ export interface VolumeIo {
    */
   writeMeta(tag: number, offset: number, bytes: Uint8Array): void;
   /** A counter that has changed since the last call if the disk has worked on its outstanding I/O. */
-  diskWork(): number | undefined;
+  diskWork(): number;
   /**
    * Ensures that the disks have space for `size` bytes of data and `metadata` bytes of metadata,
    * extending backing files if necessary. Returns null, or the problem and its fix.

@@ -112,7 +112,7 @@ export class Upkeep {
 
   /** Begins to carry out an order on the Primary. Returns null, or the reason for refusing it. */
   repair({ keep, zero, block }: RepairOrder): string | null {
-    const { damage, node, peerNode, peerHeals, serving, draining, init } = this.#context;
+    const { damage, node, peerNode, serving, draining, init } = this.#context;
     const { source, verify, requests } = this.#parts;
     const [first, end] = block === undefined ? [0, Infinity] : [block, block + 1];
     const side = keep === node ? "own" : keep === peerNode ? "peer" : null;
@@ -127,7 +127,6 @@ export class Upkeep {
       return `the replica on ${peerNode} is disconnected or out of sync. Check "bascule volume ` +
         `status ${init.name}"`;
     }
-    if (side !== null && !peerHeals) return `upgrade bascule on ${peerNode} first`;
     if (side !== null && block === undefined && damage.value.unlisted) {
       const refusal = verify.begin(side, true);
       if (refusal !== null) return refusal;

@@ -9,8 +9,7 @@
  */
 import { createCipheriv } from "node:crypto";
 import type { DirectionKeys } from "./link_keys.ts";
-import { KeySchedule, recordsPerKey } from "./link_encryption.ts";
-import { PROOFS_SINCE } from "./link_versions.ts";
+import { KeySchedule, RECORDS_PER_KEY } from "./link_encryption.ts";
 
 const PROOF_AT = 36;
 const PROOF_BYTES = 16;
@@ -51,7 +50,7 @@ class Direction {
   readonly #tag = new Uint8Array(PROOF_BYTES);
 
   constructor(key: Uint8Array, gmac: Gmac) {
-    this.#keys = new KeySchedule(key, recordsPerKey(PROOFS_SINCE));
+    this.#keys = new KeySchedule(key, RECORDS_PER_KEY);
     this.#gmac = gmac;
   }
 

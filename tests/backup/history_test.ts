@@ -13,7 +13,6 @@ import { labelOfCopy, standsIn } from "../../src/wire/copy_origin.ts";
 import type { SnapshotLabel } from "../../src/wire/snapshot_frames.ts";
 import { labelOf, test } from "./images.ts";
 import { Life } from "./model/life.ts";
-import { Replicas } from "./model/replicas.ts";
 import { open } from "./repositories.ts";
 
 function backup(id: number, origin: Partial<SnapshotLabel> = {}, lineage = "one") {
@@ -66,22 +65,6 @@ test("only backups made between the last clean verification and the repair are s
   assert.deepEqual(await copies.suspects(0), [2]);
   await backUp();
   assert.deepEqual(await copies.suspects(1), [2]);
-});
-
-// Breaks when a difference is reported for ever, because the Primary does not know the audit.
-Deno.test("a resync from a Primary that runs an older version clears a reported difference", () => {
-  const replicas = new Replicas(1);
-  const { world } = replicas.pair;
-  world.onDeliver = (_, message) => Reflect.deleteProperty(message, "audit");
-  const older = world.nodes[1].volume!;
-  older.connected = older.connected.bind(older, 0, 7);
-  world.nodes[0].disk.write(5, 7, true);
-  replicas.operate("verify");
-  assert.equal(replicas.report(0).differs, true);
-  replicas.move();
-  replicas.synchronize();
-  assert.equal(replicas.report(0).differs, undefined);
-  assert.notEqual(replicas.pair.superblock(0).overwritten, undefined);
 });
 
 // Breaks when the backup of discarded data, or an old result, passes for the present volume.

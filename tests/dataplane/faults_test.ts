@@ -92,6 +92,28 @@ Deno.test("a link that is cut repeatedly loses no write, and the peer stays in t
     assert.deepEqual(warned, [...new Set(warned)]);
   }));
 
+// Breaks when a peer that is too old makes clients wait, or misses writes after its upgrade.
+Deno.test("a peer with only older link versions is refused, and the Primary serves alone", () =>
+  withProxiedPair({}, async (pair, proxy, client) => {
+    // Both ends then see what an older peer causes: a HELLO with versions 1 to 7, and its refusal.
+    proxy.edit = (chunk) => {
+      if (new TextDecoder().decode(chunk.subarray(0, 5)) === "BSLK\x01") chunk.set([0, 1, 0, 7], 8);
+    };
+    proxy.cut();
+    const data = await writeAll(client, 64, 16 * 1024);
+    await client.flush();
+    assert.deepEqual(pair.upToDate, [pair.a.report.replicaId]);
+    const advice = /upgrade it to 0\.6\.0 first/;
+    await pair.a.until("the reason", () => advice.test(pair.a.report.peers[0]!.why ?? ""));
+    const refusals = () => pair.b.notes.filter(({ text }) => advice.test(text));
+    await pair.b.until("two refusals", () => refusals().length >= 2);
+    assert.deepEqual(refusals().slice(0, 2).map(({ level }) => level), ["warning", "debug"]);
+    proxy.edit = () => {};
+    await pair.a.until("the peer has joined", () => pair.upToDate.length === 2);
+    assert.deepEqual(await client.read(0, data.length), data);
+    pair.assertSame();
+  }));
+
 Deno.test("a flipped bit ends the session, is logged, and is not written to disk", () =>
   withProxiedPair({ timeout: LONG_TIMEOUT }, async (pair, proxy, client) => {
     proxy.damageAbove = 20_000;

@@ -20,6 +20,8 @@ export class LinkProxy {
   refused = 0;
   /** One bit is flipped in the next chunk for the target that is longer than this. */
   damageAbove = Infinity;
+  /** Modifies each chunk for the target in place. */
+  edit: (chunk: Uint8Array) => void = () => {};
   readonly #listener: Deno.TcpListener;
   readonly #target: number;
   readonly #connections = new Set<Deno.TcpConn>();
@@ -85,6 +87,7 @@ export class LinkProxy {
         const count = await from.read(buffer);
         if (count === null) break;
         await this.#held?.promise;
+        if (forward) this.edit(buffer.subarray(0, count));
         if (this.watchFor !== null && contains(buffer.subarray(0, count), this.watchFor)) {
           this.seen = true;
         }

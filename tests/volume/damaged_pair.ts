@@ -17,17 +17,12 @@ export class DamagedPair {
   readonly pair: Pair;
   readonly records = [new Map<number, Uint32Array>(), new Map<number, Uint32Array>()] as const;
   primary = 0;
-  /** The link version of later connections. */
-  version: number | undefined;
 
   constructor(options: WorldOptions = {}) {
     const open: typeof openVolume = (io, init, metadata) => {
       const node = init.node === "alpha" ? 0 : 1;
       const seals = sealStore(this.records[node], node, () => this.pair.world);
-      const volume = openVolume({ ...io, seals }, { ...init, probesDisk: true }, metadata);
-      const connected = volume.connected.bind(volume);
-      volume.connected = (peer) => connected(peer, this.version);
-      return volume;
+      return openVolume({ ...io, seals }, { ...init, probesDisk: true }, metadata);
     };
     this.pair = Pair.settled({ extents: 2, onIoError: "detach", ...options, open });
     this.write(0, 2048);

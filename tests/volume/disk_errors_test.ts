@@ -360,22 +360,6 @@ Deno.test("a Secondary whose disk fails or fills up never stops the Primary", ()
   }
 });
 
-Deno.test("a Primary does not detach its disk if the peer's protocol version lacks DETACH", () => {
-  const pair = Pair.settled({ onIoError: "detach" });
-  const [alpha] = pair.world.nodes;
-  const connected = alpha.volume!.connected.bind(alpha.volume);
-  alpha.volume!.connected = (peer) => connected(peer, 1);
-  pair.world.setLink(false);
-  pair.world.run(20);
-  pair.world.setLink(true);
-  pair.settle(2000);
-  alpha.disk.writeError = EIO;
-  const write = pair.world.request(0, Write, 3);
-  pair.settle(500);
-  assert.equal(write.answered, null);
-  assert.equal(alpha.report!.throughPeer, false);
-});
-
 /**
  * Returns a pair that is resynchronizing 600 blocks to beta, of which alpha cannot read the `bad`
  * ones.

@@ -3,7 +3,6 @@ import assert from "node:assert/strict";
 import { SeededRandom } from "../../src/sim/ground/seeded_random.ts";
 import { RequestKind } from "../../src/volume/types.ts";
 import { FrameKind } from "../../src/wire/link_frames.ts";
-import { HEALING_SINCE } from "../../src/wire/link_versions.ts";
 import { Committer } from "./committer.ts";
 import { DamagedPair, EIO } from "./damaged_pair.ts";
 import { isFrame, type Request, type WorldOptions } from "./harness.ts";
@@ -301,15 +300,6 @@ Deno.test("an early flush does not settle a later removal from the damage list",
   finish(client, requests[0]!);
   assert.deepEqual(requests.map(({ answered }) => answered), [0, 0, 0]);
   assert.deepEqual(pair.superblock(BETA).annex!.damage.disputed, []);
-});
-
-Deno.test("a commit saves its round trip with a peer of an older link version too", () => {
-  const damaged = new DamagedPair({ volatileCache: true });
-  damaged.version = HEALING_SINCE - 1;
-  damaged.pair.world.setLink(false);
-  damaged.synchronize();
-  const client = new Committer({}, damaged.pair).learn("11FU");
-  assert.equal(client.run("11FU"), 3);
 });
 
 Deno.test("nothing is flushed early on a peer that is being resynchronized", () => {

@@ -104,21 +104,18 @@ Deno.test("a write to a lost block is acknowledged only after both replicas have
   }
 });
 
-Deno.test("a resync records no loss while the whole disk is unreadable, or for an older peer", () => {
-  for (const isOld of [false, true]) {
-    const it = new DamagedPair();
-    const [{ disk }] = it.nodes;
-    it.pair.world.setLink(false);
-    const value = it.write(33);
-    if (isOld) [it.version = 7, disk.badBlocks.add(33)];
-    else disk.readError = EIO;
-    it.pair.world.setLink(true);
-    it.pair.settle(25_000);
-    assert.deepEqual([it.pair.cluster.register.upToDate.length, it.integrity().lost], [1, []]);
-    [disk.readError = 0, disk.badBlocks.clear()];
-    it.synchronize();
-    assert.deepEqual(it.values(33), [value, value]);
-  }
+Deno.test("a resync records no loss while the whole disk is unreadable", () => {
+  const it = new DamagedPair();
+  const [{ disk }] = it.nodes;
+  it.pair.world.setLink(false);
+  const value = it.write(33);
+  disk.readError = EIO;
+  it.pair.world.setLink(true);
+  it.pair.settle(25_000);
+  assert.deepEqual([it.pair.cluster.register.upToDate.length, it.integrity().lost], [1, []]);
+  disk.readError = 0;
+  it.synchronize();
+  assert.deepEqual(it.values(33), [value, value]);
 });
 
 Deno.test("a write to a part of an unreadable block fails no disk", () => {
@@ -169,18 +166,15 @@ Deno.test("a write to a disputed block reaches a replica that has missed it", ()
   }
 });
 
-Deno.test("a new disk and an older peer receive the disputed blocks", () => {
-  for (const isOld of [false, true]) {
-    const it = disputed();
-    const { world } = it.pair;
-    it.pair.fail(1, false);
-    it.write(41);
-    const disk = new FakeDisk(world.format(1, "cccccccc"), world.layout.size, {});
-    if (isOld) it.version = 7;
-    else Object.assign(it.nodes[1], { replicaId: "cccccccc", disk });
-    it.revive();
-    assert.deepEqual([it.values(33), it.integrity(1).disputed], [[ROT, ROT], []]);
-  }
+Deno.test("a new disk receives the disputed blocks", () => {
+  const it = disputed();
+  const { world } = it.pair;
+  it.pair.fail(1, false);
+  it.write(41);
+  const disk = new FakeDisk(world.format(1, "cccccccc"), world.layout.size, {});
+  Object.assign(it.nodes[1], { replicaId: "cccccccc", disk });
+  it.revive();
+  assert.deepEqual([it.values(33), it.integrity(1).disputed], [[ROT, ROT], []]);
 });
 
 Deno.test("a dispute does not keep the Primary from detaching a failed disk", () => {
@@ -199,22 +193,6 @@ Deno.test("a choice also resolves the differences for which the list has no room
   assert.equal(it.pair.superblock(1).annex!.damage.unlisted, true);
   it.operate("repair", { keep: "beta" });
   assert.deepEqual([it.read(0, 2048), it.nodes[0].report!.differs], [[GOOD], undefined]);
-});
-
-Deno.test("an older peer takes part in the repair of unreadable blocks", () => {
-  const it = new DamagedPair();
-  it.version = 7;
-  it.pair.world.setLink(false);
-  it.pair.settle(100);
-  it.pair.world.onDeliver = (_, message) =>
-    assert.ok("type" in message ? !/DAMAGE|SEAL|STAMP|HEAL/.test(message.type) : message.flags < 3);
-  it.synchronize();
-  [it.bad(0, 33), it.bad(1, 34), it.rot(1, 35)];
-  it.operate("verify");
-  assert.deepEqual([33, 34, 35].map((block) => it.values(block)[1]), [GOOD, GOOD, ROT]);
-  it.operate("verify-repair");
-  assert.deepEqual([it.read(32, 16), it.values(35)], [[GOOD], [GOOD, GOOD]]);
-  assert.equal(it.nodes[0].report!.differs, undefined);
 });
 
 for (const isBusy of [false, true]) {

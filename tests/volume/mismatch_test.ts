@@ -217,7 +217,7 @@ Deno.test("much wrong data is disputed if the twin has had errors too", () => {
   ]]);
 });
 
-Deno.test("version 0.4.0 finds no scrubFrom, and so drops the stamps", () => {
+Deno.test("a program that knows no terms finds no scrubFrom, and so drops the stamps", () => {
   const page = encodeSuperblock(sealed().pair.superblock(0), 1);
   assert.doesNotMatch(new TextDecoder().decode(page), /scrubFrom/);
   assert.equal(typeof decodeSuperblock(page).superblock!.scrubFrom, "number");
@@ -242,11 +242,11 @@ Deno.test("a block that a seal has proved wrong stays listed after a write remov
   assert.deepEqual(it.values(33), [ROT, GOOD]);
 });
 
-function sealDuringResize(isReleased: boolean): DamagedPair {
+Deno.test("a seal that crosses a resize causes no mismatch", () => {
+  // Breaks when the Secondary, which grows first, applies the seal of a shorter extent.
   const it = new DamagedPair({ extents: 2.5 });
   let [holds, isHeld] = [true, false];
   it.pair.world.filter = (to, message) => {
-    if (isReleased && "sums" in message) delete (message as { blocks?: number }).blocks;
     const { kind, offset, length } = message as { kind: number; offset: number; length: number };
     const isLast = to === 0 && kind === FrameKind.Differs && offset + length === 10 << 20;
     isHeld ||= isLast;
@@ -259,14 +259,7 @@ function sealDuringResize(isReleased: boolean): DamagedPair {
   holds = false;
   it.pair.settle(1500);
   [it.failOver(), it.revive(), it.operate("verify")];
-  return it;
-}
-
-Deno.test("a seal that crosses a resize causes no mismatch, even if it is from version 0.4.0", () => {
-  // Breaks when the Secondary, which grows first, applies the seal of a shorter extent.
-  for (const isReleased of [false, true]) {
-    assert.equal(sealDuringResize(isReleased).integrity().mismatched, undefined);
-  }
+  assert.equal(it.integrity().mismatched, undefined);
 });
 
 Deno.test("a choice that the seal confirms leaves the seal", () => {

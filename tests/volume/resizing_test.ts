@@ -174,22 +174,6 @@ Deno.test("a replica that is promoted during a resize grows together with its ne
   assert.deepEqual(sizes(pair), [LARGE, LARGE]);
 });
 
-Deno.test("a peer whose protocol version lacks RESIZE is not asked to grow", () => {
-  const pair = Pair.settled();
-  const { world } = pair;
-  const [alpha] = world.nodes;
-  const volume = alpha.volume!;
-  const { connected } = volume;
-  volume.connected = (peer) => connected.call(volume, peer, 2);
-  world.setLink(false);
-  pair.settle(50);
-  world.setLink(true);
-  pair.settle(2000);
-  enlarge(pair);
-  pair.settle(500);
-  assert.match(problem(pair)!, /beta runs an older version.*Upgrade beta first/);
-});
-
 Deno.test("a replica that is promoted by force grows to its configured size before it serves", () => {
   // Breaks when an enlarged file system does not mount on the only remaining replica.
   const pair = Pair.settled();

@@ -13,7 +13,7 @@ export class TimedDisk {
   speed = { requestsPerSecond: Infinity, mibPerSecond: Infinity, latency: 0 };
   /** The flushes from this time on never end. */
   hangsAt = Infinity;
-  /** `never` is a peer of version 0.4.0, and `always` a device that other programs keep busy. */
+  /** `never` is a disk whose progress is invisible, and `always` a device that other programs keep busy. */
   showsWork: "never" | "truly" | "always" = "truly";
   readonly flushTimes: number[] = [];
   readonly #cached = new Set<number>();
@@ -48,7 +48,7 @@ export class TimedDisk {
       },
       diskWork: () => {
         const { now } = pair().world;
-        if (this.showsWork === "never") return undefined;
+        if (this.showsWork === "never") return 0;
         if (this.showsWork === "always") return now;
         return Math.floor(Math.min(now, this.#busyUntil, this.hangsAt));
       },

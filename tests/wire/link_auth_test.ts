@@ -174,13 +174,25 @@ Deno.test("the handshake selects the newest common version, and fails if there i
     return acceptor().consume(hello);
   };
   const { newest } = LINK_VERSIONS;
-  assert.equal(chosen(1, 1), 1);
-  assert.equal(chosen(1, 2), 2);
+  assert.equal(chosen(1, 8), 8, "the offer of 0.6.0");
   assert.equal(chosen(1, newest + 2), newest);
   assert.equal(chosen(newest, newest + 2), newest);
   assert.equal(reasonOf(offered(newest + 1, newest + 2)), "version");
   assert.equal(reasonOf(offered(0, 0)), "version");
-  assert.equal(reasonOf(offered(4, 1)), "version");
+  assert.equal(reasonOf(offered(newest, 1)), "version");
+});
+
+// Breaks when a node that is too old for the link only seems to close its connections.
+Deno.test("an older peer is refused in both roles, with the intermediate step of the upgrade", () => {
+  const { hello, challenge } = transcript();
+  assert.deepEqual([...hello.subarray(8, 10)], [0, 1], "an older acceptor must accept the offer");
+  const refusal = acceptor().consume(hello.with(11, 7));
+  const answers = [refusal.send, challenge.with(9, 7)].map((bytes) => initiator().consume(bytes));
+  for (const step of [refusal, ...answers]) {
+    assert.ok(step.outcome === "refused" && step.reason === "version");
+    assert.match(step.detail, /upgrade it to 0\.6\.0 first/);
+  }
+  assert.deepEqual(answers.map(({ send }) => send.length), [0, 0]);
 });
 
 Deno.test("an encrypted link gets new keys for each connection, and both ends must enable encryption", () => {
@@ -253,10 +265,6 @@ Deno.test("frames are authenticated if either end requests it, unless the link i
 });
 
 Deno.test("an end that requires authenticated frames cannot be downgraded to plain frames", () => {
-  const old = initiator().opening.slice();
-  new DataView(old.buffer).setUint16(10, 5);
-  assert.equal(reasonOf(acceptor().consume(old)), "more");
-  assert.equal(reasonOf(acceptor({ b: { authenticate: true } }).consume(old)), "version");
   const one = initiator({ a: { authenticate: true } });
   const withoutFlag = one.opening.with(-1, 0);
   assert.equal(reasonOf(one.consume(acceptor().consume(withoutFlag).send)), "proof");

@@ -6,7 +6,7 @@ import {
   PLAIN_GCM,
   PLAINTEXT_BYTES,
   RECORD_OVERHEAD,
-  recordsPerKey,
+  RECORDS_PER_KEY,
 } from "../../src/wire/link_encryption.ts";
 import { encrypted, opened } from "./records.ts";
 
@@ -50,7 +50,7 @@ Deno.test("an invalid record length is reported before the record's content arri
   assert.equal(new Opener(KEY).sizeOf(Uint8Array.of(0, 0)), 0);
 });
 
-Deno.test("both ends renew the key at the same record, from link version 5 on", () => {
+Deno.test("both ends renew the key at the same record", () => {
   const [encryptor, opener] = [new Encryptor(KEY, PLAIN_GCM, 3), new Opener(KEY, PLAIN_GCM, 3)];
   const withFirstKey = new Opener(KEY);
   for (let count = 0; count < 10; count++) {
@@ -58,5 +58,5 @@ Deno.test("both ends renew the key at the same record, from link version 5 on", 
     assert.equal(opened(opener, record)?.[0], count);
     assert.equal(opened(withFirstKey, record) !== null, count < 3);
   }
-  assert.deepEqual([4, 5].map(recordsPerKey), [Infinity, 2 ** 23]);
+  assert.equal(RECORDS_PER_KEY, 2 ** 23, "the previous release renews its key at this record");
 });

@@ -89,7 +89,7 @@ const TABLE: readonly (readonly [name: string, finder: Finder, ...changes: Chang
   ["resync-never-gives-up", "voidAndSwitchover", [RESYNC, "this.#diskWorks && ", "false && "]],
   ["damage-not-sent", "voidAndSwitchover", [
     "volume/source/damage_exchange.ts",
-    "!context.peerHeals",
+    "!link.streaming",
     "true",
   ]],
   ["void-block-read", "voidAndSwitchover", ["volume/requests/read.ts", "!damage.isEmpty", "false"]],

@@ -65,8 +65,8 @@ export const VOLUME_MUTATIONS: readonly Mutation[] = [
       after: "    if (!link.streaming || at ===",
     }, {
       file: JOINING,
-      before: "bitmap.count > 0 || !context.peerHeals",
-      after: "!context.peerHeals",
+      before: "if (bitmap.count > 0) {",
+      after: "if (false) {",
     }],
   },
   {

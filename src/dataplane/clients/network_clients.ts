@@ -7,7 +7,7 @@
  *
  * A node that loses power cannot do that, so the Primary also reports each client to its peer at
  * once. The next Primary passes them to `agent/connections`, whose own list may lack the newest
- * clients, and is not sent by releases before 0.4.0.
+ * clients.
  *
  * @module
  */

@@ -11,8 +11,8 @@ import type { LinkKeys, LinkNames } from "../../wire/link_auth.ts";
  * The link events that a volume receives. They are never delivered during a call from the volume.
  */
 export interface ReplicationEvents {
-  /** The connection that `dial` requested is established, with this protocol version. */
-  connected(peer: number, version: number): void;
+  /** The connection that `dial` requested is established. */
+  connected(peer: number): void;
   /** The peer has opened a connection to this node. */
   accepted(peer: number): void;
   /** The current connection was lost or could not be established. */

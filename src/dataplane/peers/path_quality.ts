@@ -3,7 +3,6 @@ import type { ReplicationAddress } from "../../config/types.ts";
 import { InterfaceCounters, interfaceOf } from "../../os/net/interface_load.ts";
 import { sentTraffic } from "../../os/net/tcp_info.ts";
 import type { DegradedPath } from "../../protocol/slow_parts.ts";
-import { SPEED_SINCE } from "../../wire/link_versions.ts";
 import { PathJudge, type Traffic } from "../speed/path_judge.ts";
 import type { PathTrial } from "./path_trial.ts";
 import { addressText, type PeerPaths } from "./peer_paths.ts";
@@ -52,7 +51,7 @@ export class PathQuality {
     this.#observe(now, link, index);
     const round = this.#round;
     if (round === undefined) {
-      if (link.version >= SPEED_SINCE && this.judge.isTrialDue(now)) {
+      if (this.judge.isTrialDue(now)) {
         this.#round = { since: now, counters: new InterfaceCounters(now), trials: all.map(start) };
       }
       return current;

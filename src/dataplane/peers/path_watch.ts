@@ -1,6 +1,5 @@
 /** Moves an open link to another address or packet size when its path fails or recovers. */
 import type { ReplicationAddress } from "../../config/types.ts";
-import { SPEED_SINCE } from "../../wire/link_versions.ts";
 import type { ReplicationEvents } from "./link_events.ts";
 import type { StartTrial } from "./path_quality.ts";
 import { addressText } from "./peer_paths.ts";
@@ -54,12 +53,10 @@ function probeAddresses(
   entry.probedAt = host.now;
   probe.start(addresses, host.tuning, host.now, (address) => {
     if (entry.link !== link || !link.open || (stalled && !link.stalled)) return;
-    if (!stalled && host.measuresPaths && link.version >= SPEED_SINCE) {
-      if (!entry.quality.judge.requestReturn(host.now)) {
-        // Ask again while the result of the trial is valid, however long the pause has become.
-        if (!entry.quality.judge.faultOf(0)) entry.probedAt = -Infinity;
-        return;
-      }
+    if (!stalled && host.measuresPaths && !entry.quality.judge.requestReturn(host.now)) {
+      // Ask again while the result of the trial is valid, however long the pause has become.
+      if (!entry.quality.judge.faultOf(0)) entry.probedAt = -Infinity;
+      return;
     }
     if (!stalled) paths.choose(address);
     // An address that has just stalled may do so again although it accepts connections, so the

@@ -7,6 +7,7 @@ import { Slab } from "../../os/memory.ts";
 import { encodeInetSockaddr, localEndpoint, tuneTcp } from "../../os/net/sockets.ts";
 import type { DegradedPath } from "../../protocol/slow_parts.ts";
 import type { VolumeReport } from "../../volume/types.ts";
+import { VERSION_ADVICE } from "../../wire/link_advice.ts";
 import { type LinkKeys, type LinkNames, TRIAL_PREFIX } from "../../wire/link_auth.ts";
 import type { ControlMessage } from "../../wire/link_frames.ts";
 import type { DataHeader } from "../../wire/replication.ts";
@@ -68,6 +69,7 @@ export class Replication implements Completion, ReplicationHost, PathHost {
   readonly #accepting: boolean[];
   readonly #open: OpenSocket;
   #now: number;
+  #hasWarnedOfVersion = false;
 
   constructor(
     plane: ReplicationEvents & Pick<ReplicationHost, "engine" | "operations" | "pool">,
@@ -179,13 +181,9 @@ export class Replication implements Completion, ReplicationHost, PathHost {
     this.#peers[peer]!.link?.sendData(header, buffer, at, head);
   }
 
-  /**
-   * See `VolumeIo.sendControl`. The message is dropped unless the link has at least protocol
-   * version `since`.
-   */
-  sendControl(peer: number, message: ControlMessage, since = 0): void {
-    const link = this.#peers[peer]?.link;
-    if (link && link.version >= since) link.sendControl(message);
+  /** See `VolumeIo.sendControl`. */
+  sendControl(peer: number, message: ControlMessage): void {
+    this.#peers[peer]?.link?.sendControl(message);
   }
 
   /** Adds any detected MTU mismatch to a volume's report. */
@@ -309,7 +307,7 @@ export class Replication implements Completion, ReplicationHost, PathHost {
         const text = `the replication link to ${entry.node} uses ${entry.paths.text}`;
         this.#events.note("info", "link-path", text, entry.node);
       }
-      return this.#events.connected(link.peer, link.version);
+      return this.#events.connected(link.peer);
     }
     entry.triesNextAddress = false;
     entry.wanted = false;
@@ -322,8 +320,8 @@ export class Replication implements Completion, ReplicationHost, PathHost {
   failed(link: ReplicaLink, why: string, wasOpen: boolean, errno = 0): void {
     const entry = link.peer < 0 ? undefined : this.#peers[link.peer];
     if (entry === undefined || entry.link !== link) {
-      if (link.initiator) return;
-      return this.#events.note("debug", "link-refused", `refused a connection: ${why}`, "");
+      if (!link.initiator) this.#logRefusal(why);
+      return;
     }
     entry.link = null;
     const { node, paths } = entry;
@@ -339,6 +337,14 @@ export class Replication implements Completion, ReplicationHost, PathHost {
     if (link.initiator && (!wasOpen || errno === ERRNO.ETIMEDOUT)) paths.recordFailure(this.#now);
     if (link.initiator && !wasOpen && paths.hasNext) entry.triesNextAddress = true;
     else entry.lost = why;
+  }
+
+  /** Anybody can connect, so the only warning is the first one about an incompatible version. */
+  #logRefusal(why: string): void {
+    const warns = !this.#hasWarnedOfVersion && why.endsWith(VERSION_ADVICE);
+    if (warns) this.#hasWarnedOfVersion = true;
+    const level = warns ? "warning" : "debug";
+    this.#events.note(level, "link-refused", `refused a connection: ${why}`, "");
   }
 
   removed(link: ReplicaLink): void {

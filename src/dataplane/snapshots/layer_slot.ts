@@ -11,7 +11,6 @@ import { TAG_LIMIT } from "../../volume/tags.ts";
 import type { ReplicaCommand, VolumeInit, VolumeIo } from "../../volume/types.ts";
 import type { Volume } from "../../volume/volume.ts";
 import type { ControlMessage } from "../../wire/link_frames.ts";
-import { SNAPSHOTS_SINCE } from "../../wire/link_versions.ts";
 import type { WorkerInit, WorkerMessage } from "../control/messages.ts";
 import type { Replication } from "../peers/replication.ts";
 import { SnapshotService } from "./service.ts";
@@ -129,7 +128,7 @@ export class LayerSlot {
       message.type === "ROLLBACK";
     if (!asks || this.#layer !== null) return this.volume.control(peer, message);
     const answer = { type: "SNAPSHOTTED", id: message.id, problem: NO_STORE } as const;
-    this.#host.links.sendControl(peer, answer, SNAPSHOTS_SINCE);
+    this.#host.links.sendControl(peer, answer);
   }
 
   /** The connection to the peer has ended or has been replaced. */

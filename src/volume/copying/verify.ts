@@ -37,8 +37,6 @@ const REST = { factor: 9, longest: 1000 } as const;
 export interface VerifyHost extends WalkHost, SealingHost {
   /** Whether the peer is connected, is in the in-sync set and is not being resynchronized. */
   readonly verifiable: boolean;
-  /** Starts a resync of the dirty blocks. */
-  repair(): void;
   /** Sends the audit to the peer, together with the record. */
   recordChanged(): void;
   readonly healer: Healer;
@@ -143,8 +141,6 @@ export class Verify extends BlockWalk {
     } else if (context.now >= this.#scheduleAt) {
       this.#scheduleAt = context.now + SCHEDULE_MS;
       const { every, repair } = context.init.verify;
-      // With an older peer, the next resync would overwrite any difference that a scrub finds.
-      if (every === null && !context.peerHeals) return;
       if (context.wallClock < (nextScrubAt(context) ?? Infinity)) return;
       this.begin(every !== null && repair ? "own" : null, false);
     }
@@ -282,11 +278,9 @@ export class Verify extends BlockWalk {
     this.context.changed = true;
     if (!verify) return;
     const { differing, repair, unread = 0 } = verify;
-    // Differences are dirty blocks if they were found together with an older version.
-    const copying = repair && bitmap.count > 0;
     if (damage.overflows === this.#overflows) damage.markComplete();
     damage.commit();
-    const repaired = differing > 0 && !damage.hasDisputes && (copying || bitmap.count === 0);
+    const repaired = differing > 0 && !damage.hasDisputes && bitmap.count === 0;
     this.#finishing = true;
     bitmapWriter.flush(() => {
       this.#finishing = false;
@@ -320,7 +314,6 @@ export class Verify extends BlockWalk {
       const fix = level === "error" ? '. Run "bascule health", which shows what to do' : "";
       const text = `verification finished: ${found}${left}${wrong}${fix}`;
       this.context.logEvent(level, "verify-done", text, { differing, repair });
-      if (copying && this.#host.verifiable) this.#host.repair();
     });
   }
 }

@@ -53,8 +53,7 @@ export function expectRepair(context: VolumeContext, told: Audit | undefined): b
   const { audit } = context.superblock.value;
   const { disputed, unlisted } = context.damage.value;
   if (!audit?.differs || disputed.length > 0 && !unlisted) return false;
-  // An older Primary will not report the repair, but it sends no cut before the resync has ended.
-  context.superblock.update({ overwritten: audit.period, audit: told ? audit : repaired(audit) });
+  context.superblock.update({ overwritten: audit.period });
   return true;
 }
 
@@ -116,16 +115,14 @@ export function recordMismatch(
   if (isFirst) context.logEvent("error", "checksum-mismatch", text, { block: first, offset });
 }
 
-/** Protects a differing block. An older peer knows a difference only as a dirty block. */
+/** Protects a differing block. */
 export function recordDispute(context: VolumeContext, block: number): void {
   const { damage } = context;
   // A block that has become readable again must not be zeroed together with the lost ones.
   const isFound = damage.lostIn(block, block + 1).length > 0 &&
     damage.copiesOf(block) === Copies.Both;
   if (isFound) damage.remove(block);
-  if (context.peerHeals) return damage.dispute(block);
-  context.bitmap.set(block, 1);
-  context.bitmapWriter.flush(() => {});
+  damage.dispute(block);
 }
 
 /** Records a block that no replica can supply. Returns false if the list is full. */
@@ -141,7 +138,7 @@ export function recordLoss(context: VolumeContext, block: number, copies?: Copie
 
 /**
  * Turns the disputed blocks into dirty ones, except those that the peer lists in `kept`. This is for
- * a peer whose data has been replaced or discarded, or whose version knows no disputes.
+ * a peer whose data has been replaced or discarded.
  */
 export function waiveDisputes({ damage, bitmap, layout }: VolumeContext, kept?: Damage): void {
   const gaps = [0, 0, ...kept?.disputed ?? [], layout.blocks];

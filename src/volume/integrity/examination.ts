@@ -173,7 +173,8 @@ export class Examination {
 
   /** Compares the copies with the seal. Returns null unless the chunk has a valid one. */
   *#weighing(findings: readonly Finding[]): Steps<Evidence | null> {
-    const [{ seals, bitmap: { stamps }, peerHeals }, { first }] = [this.#context, this.#subject];
+    const { seals, bitmap: { stamps } } = this.#context;
+    const { first } = this.#subject;
     let seal = null as number | null;
     yield (next) =>
       seals.sumOf(first / CHUNK_BLOCKS, (sum) => {
@@ -181,7 +182,7 @@ export class Examination {
         next();
       });
     const isConfirmed = stamps.isConfirmed(this.#extent);
-    const peer = peerHeals ? this.#peer : null;
+    const peer = this.#peer;
     const isShared = peer !== null && (yield peer.compareStamp(this.#extent));
     if (peer !== null && !isShared) stamps.dropUnconfirmed(first);
     if (seal === null || !isConfirmed && !isShared) return null;
@@ -230,10 +231,10 @@ export class Examination {
 
   /** The seal of either replica would turn against an administrator's choice later. */
   *#unsealing(): Steps {
-    const { bitmap, bitmapWriter, peerHeals } = this.#context;
+    const { bitmap, bitmapWriter } = this.#context;
     bitmap.stamps.drop(this.#extent);
     yield (next) => bitmapWriter.flush(next);
-    if (this.#peer !== null && peerHeals) yield this.#peer.compareStamp(this.#extent);
+    if (this.#peer !== null) yield this.#peer.compareStamp(this.#extent);
   }
 
   /** Rewrites the wrong blocks of one side. Neighbours with the same reason share a write. */

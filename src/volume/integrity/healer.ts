@@ -194,7 +194,7 @@ export class Healer implements Healing {
 
   #peerSteps(op: Op, job: Running): PeerSteps {
     const [context, { session }, seq] = [this.#context, job, this.#table.seqOf(op)];
-    const { io, header, peerHeals, bitmap: { stamps } } = context;
+    const { io, header, bitmap: { stamps } } = context;
     const ask = (kind: Reply, send: () => void, piece?: Piece): Step => (next) => {
       job.awaited = { kind, piece, next };
       op.peer = PeerState.Sent;
@@ -202,7 +202,7 @@ export class Healer implements Healing {
       send();
     };
     const frame = (kind: FrameKind, { offset, length }: Piece, flags: number) =>
-      header.of(kind, session, seq, offset, length, peerHeals ? flags : flags & FLAG_FUA);
+      header.of(kind, session, seq, offset, length, flags);
     const stamp = (extent: number): ControlMessage => (
       { type: "STAMP", session, seq, extent, stamp: stamps.of(extent) }
     );

@@ -30,8 +30,8 @@ export class Sealing {
 
   /** The pass will read all of the extent that begins with this block, and has locked none of it. */
   reading(first: number): void {
-    const { bitmap, layout, peerHeals, io } = this.#context;
-    if (first % EXTENT_BLOCKS !== 0 || !peerHeals || io.seals === undefined) return;
+    const { bitmap, layout, io } = this.#context;
+    if (first % EXTENT_BLOCKS !== 0 || io.seals === undefined) return;
     const left = Math.min(EXTENT_BLOCKS, layout.blocks - first);
     this.#open.set(first / EXTENT_BLOCKS, { crcs: new Uint32Array(left), left });
     bitmap.stamps.watch(first / EXTENT_BLOCKS);

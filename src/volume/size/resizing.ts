@@ -8,7 +8,7 @@
  * again.
  */
 import type { ControlMessage } from "../../wire/link_frames.ts";
-import { PEER, type VolumeContext } from "../context.ts";
+import type { VolumeContext } from "../context.ts";
 import { lineageAfter, type Promote } from "../history/promotion.ts";
 import type { GrowthReport, ReplicaCommand } from "../types.ts";
 import type { Growth } from "./growth.ts";
@@ -20,9 +20,6 @@ const RETRY = 1000;
  * configuration too.
  */
 const START_DELAY_MS = 200;
-
-/** The first version of the replication protocol that supports online resizing. */
-const VERSION_RESIZE = 3;
 
 /** The parts of the replication link that a resize uses. */
 export interface ResizeLink {
@@ -45,8 +42,6 @@ export class Resizing {
   readonly #context: VolumeContext;
   readonly #growth: Growth;
   readonly #link: ResizeLink;
-  /** The protocol version of the current replication connection. */
-  linkVersion = 0;
   /** The configured size in bytes. */
   #configuredSize: number;
   #state = State.Idle;
@@ -204,16 +199,9 @@ export class Resizing {
     this.#growth.reserve(size, (problem) => {
       if (problem !== null) return this.#finish(problem);
       if (!this.#context.hasPeer) return this.#commit();
-      const { role, layout, init } = this.#context;
+      const { role, layout } = this.#context;
       const { session, streaming } = this.#link;
       if (role !== "Primary" || !streaming) return this.#finish(this.#absent);
-      if (this.linkVersion < VERSION_RESIZE) {
-        const peer = init.peers[PEER]!;
-        return this.#finish(
-          `${peer} runs an older version of bascule that cannot resize a volume online. ` +
-            `Upgrade ${peer} first`,
-        );
-      }
       this.#session = session;
       this.#state = State.Asked;
       this.#link.sendControl({ type: "RESIZE", session, from: layout.size, size });

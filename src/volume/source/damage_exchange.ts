@@ -23,7 +23,7 @@ export class DamageExchange {
     this.#link = link;
     this.#parts = parts;
     context.damage.onCommit = () => {
-      if (!link.streaming || !context.peerHeals) return;
+      if (!link.streaming) return;
       link.sendControl({ type: "DAMAGE", session: link.session, damage: context.damage.value });
     };
   }

@@ -20,8 +20,7 @@ export function sendOperation(
   const seq = table.seqOf(op);
   const kind = op.frameKind;
   // A write that protocol A has acknowledged early has no buffer from which to repeat it.
-  const isRepeatable = op.rescue !== Rescue.None && context.peerHeals &&
-    (op.fua || context.init.protocol !== "A");
+  const isRepeatable = op.rescue !== Rescue.None && (op.fua || context.init.protocol !== "A");
   const isDurable = op.fua && needsDurableCopy(context, op);
   const flags = op.writes ? (isDurable ? FLAG_FUA : 0) | (isRepeatable ? FLAG_PARTIAL : 0) : 0;
   op.peer = PeerState.Sent;

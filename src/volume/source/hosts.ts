@@ -34,7 +34,6 @@ export function walksHost(
       return source.verifiable;
     },
     recordChanged: () => source.recordChanged(),
-    repair: () => source.repair(),
     healer,
     sendSeal: (extent, sums, blocks) =>
       source.sendControl({

@@ -78,7 +78,7 @@ export class LinkWatch {
     if (needsAnswer && this.#askedAt === Infinity) this.#askedAt = this.#sentAt;
   }
 
-  /** Handles the counter of a PONG. Version 0.4.0 sends none. */
+  /** Handles the counter of a PONG. */
   ponged(diskWork: number | undefined): void {
     if (this.#diskWork !== undefined && diskWork !== this.#diskWork) {
       this.#progressed(this.#diskWorkAt);

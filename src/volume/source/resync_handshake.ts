@@ -207,9 +207,7 @@ export class ResyncHandshake {
     if (outcome === "full") bitmap.set(0, layout.blocks);
     if ((welcome.mark ?? 0) > (own.mark ?? 0)) superblock.update({ mark: welcome.mark! });
     learnAudit(context, welcome.audit);
-    if (outcome === "full" || discarded || !context.peerHeals) {
-      waiveDisputes(context, welcome.damage);
-    }
+    if (outcome === "full" || discarded) waiveDisputes(context, welcome.damage);
     const known = { ...host.logFacts(), verdict: outcome, reason, dirtyBlocks: bitmap.count };
     const text = resyncText(context, decision) + discarded;
     context.logEvent("info", "sync-decision", text, known);

@@ -4,7 +4,7 @@ import { type ControlMessage, FrameKind } from "../../wire/link_frames.ts";
 import type { DataHeader } from "../../wire/replication.ts";
 import { PEER, type VolumeContext } from "../context.ts";
 import { BLOCK_BYTES, EXTENT_BLOCKS } from "../disk/layout.ts";
-import { CHUNK_BLOCKS, EXTENT_CHUNKS } from "../disk/seals.ts";
+import { EXTENT_CHUNKS } from "../disk/seals.ts";
 import { keepRejected, rewrite } from "../integrity/medium.ts";
 import type { BufferHandle } from "../types.ts";
 import type { LateErrors } from "./late_errors.ts";
@@ -29,7 +29,7 @@ export class RepairServer {
   /** Asks the Primary to examine the chunk of a block. `done` is called whatever the result is. */
   ask(block: number, done: () => void): void {
     const [session, seq] = [this.#session(), ++this.#seq];
-    if (session === 0 || !this.#context.peerHeals) return done();
+    if (session === 0) return done();
     this.#asked.set(seq, { session, done });
     this.#context.io.sendControl(PEER, { type: "HEAL", session, seq, block });
   }
@@ -48,11 +48,7 @@ export class RepairServer {
     else if (message.type === "SEAL") {
       const { extent, sums, blocks } = message;
       // The Secondary grows first. The seal of a shorter extent has zeroes for the new chunks.
-      const hasLength = blocks === undefined
-        ? !sums.slice(0, Math.ceil(layout.blocks / CHUNK_BLOCKS) - extent * EXTENT_CHUNKS).includes(
-          0,
-        )
-        : blocks === layout.blocks;
+      const hasLength = blocks === layout.blocks;
       const fits = hasLength && extent < layout.extents && sums.length === EXTENT_CHUNKS;
       if (fits) seals.add(extent, Uint32Array.from(sums));
     } else if (message.type === "STAMP") {

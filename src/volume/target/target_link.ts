@@ -10,7 +10,6 @@ import { type ControlMessage, FrameKind } from "../../wire/link_frames.ts";
 import { type DataHeader, FLAG_COMPARE } from "../../wire/replication.ts";
 import { PEER, type VolumeContext } from "../context.ts";
 import { BLOCK_BYTES } from "../disk/layout.ts";
-import { waiveDisputes } from "../history/differences.ts";
 import { splitViewOf } from "../disconnect_reason.ts";
 import type { BufferHandle, ConnectionState, WalkProgress } from "../types.ts";
 import { Comparer } from "./comparer.ts";
@@ -346,7 +345,6 @@ export class TargetLink {
               if (connection === this.#link && this.#connected) {
                 this.#sourceId = hello.replicaId;
                 this.#epoch = hello.epoch;
-                context.peerHeals = hello.heals === true;
                 this.#welcome(hello.session);
               }
               done();
@@ -362,7 +360,6 @@ export class TargetLink {
     this.#session = session;
     this.#open = true;
     context.changed = true;
-    if (!context.peerHeals) waiveDisputes(context);
     this.#send(welcomeOf(context, session));
     sendDirty(context, session);
   }

@@ -31,6 +31,5 @@ export function welcomeOf(context: VolumeContext, session: number): ControlMessa
 
 /** Returns the reply to PING. */
 export function pongOf({ io }: VolumeContext, session: number): ControlMessage {
-  const diskWork = io.diskWork();
-  return { type: "PONG", session, ...(diskWork !== undefined && { diskWork }) };
+  return { type: "PONG", session, diskWork: io.diskWork() };
 }
