@@ -5,10 +5,12 @@ import { CommandError } from "../base/exit.ts";
 import type { OperatorCommand } from "../protocol/operator_command.ts";
 import type { MergedEvent, MergedLog } from "../status/timeline/types.ts";
 
-/** The groups and the node for which a command counts. */
+/** The groups and the nodes for which a command counts. */
 export interface Subjects {
   readonly groups: readonly string[];
-  readonly node: string;
+  readonly nodes: readonly string[];
+  /** Only commands of these types count. By default, all do. */
+  readonly types?: readonly OperatorCommand["type"][];
 }
 
 /** Follows the commands of all nodes from now on. */
@@ -17,23 +19,33 @@ export class LaterCommands {
   readonly #commands: MergedEvent[] = [];
   /** A node that reconnects also delivers its earlier events. */
   readonly #since = Date.now();
+  /** A restarted agent delivers all events again. */
+  readonly #noted = new Set<string>();
   /** The watching command. The agent may log it again until it has begun to stop a group. */
   #own: OperatorCommand | undefined;
   #hasSeenOwn = false;
   #cursor = "";
 
-  /** @param own is a command that the caller is about to send to the local agent */
-  constructor(runtime: string, own?: OperatorCommand) {
+  constructor(runtime: string) {
     this.#runtime = runtime;
+  }
+
+  /**
+   * Excludes a command that the caller is about to send to the local agent. If the caller has sent
+   * another one before, it must have called `find` since.
+   */
+  expect(own: OperatorCommand): void {
     this.#own = own;
+    this.#hasSeenOwn = false;
   }
 
   /** Describes a command for one of the subjects, or returns null if none is known. */
-  async find({ groups, node }: Subjects): Promise<string | null> {
+  async find({ groups, nodes, types }: Subjects): Promise<string | null> {
     await this.#fetch();
-    const command = this.#commands.find(({ known }) =>
-      known["node"] === node || groups.includes(String(known["group"]))
-    );
+    const command = this.#commands.find(({ known: { type, node, group } }) => {
+      const isForSubject = nodes.some((it) => it === node) || groups.some((it) => it === group);
+      return isForSubject && (types === undefined || types.some((each) => each === type));
+    });
     return command?.text ?? null;
   }
 
@@ -43,7 +55,10 @@ export class LaterCommands {
       const log = await askAgent(this.#runtime, "GET", path) as MergedLog;
       this.#cursor = log.cursor;
       for (const event of log.events) {
-        if (Date.parse(event.time) >= this.#since) this.#note(event, log.node);
+        const key = `${event.node} ${event.loggedTime ?? event.time} ${event.text}`;
+        if (Date.parse(event.time) < this.#since || this.#noted.has(key)) continue;
+        this.#noted.add(key);
+        this.#note(event, log.node);
       }
     } catch (error) {
       // The next request returns these events too.

@@ -9,20 +9,26 @@ import { waitFor } from "../api/wait.ts";
 import { CommandError } from "../base/exit.ts";
 import { sanitizeLogLine } from "../base/log_line.ts";
 import type { Terminal } from "../base/terminal.ts";
-import type { OperatorCommand } from "../protocol/operator_command.ts";
 import { groupsThatNeed } from "../status/health/command_forecast.ts";
 import type { GroupStatus, StatusDocument } from "../status/types.ts";
 import { expectsEvidence, failureOn, hasServed } from "./drill/confirmation.ts";
 import { LaterCommands } from "./later_commands.ts";
+import {
+  awaitSwitchover,
+  informedStatus,
+  type Resumable,
+  type Switchover,
+} from "./resumed_switchover.ts";
 
 const POLL_MS = 200;
 /** A started service that needs longer than this is slow, but has not failed. In milliseconds. */
 const WATCH_MS = 45_000;
 /** How long a failed group is awaited, apart from its stops and starts. In milliseconds. */
 const RETURN_MS = 120_000;
+const UNWATCHED = "the moved groups are no longer watched, because the local agent has stopped " +
+  'or lost its quorum. Run "bascule status" on another node';
 
-/** A command that moves groups. */
-export type Switchover = Extract<OperatorCommand, { type: "move" | "standby" }>;
+export type { Switchover };
 type Printer = Pick<Terminal, "printError">;
 
 /** The result of one look at the cluster. */
@@ -44,13 +50,24 @@ export async function switchOver(
   runtime: string,
   command: Switchover,
   terminal: Printer,
+  later = new LaterCommands(runtime),
 ): Promise<readonly string[]> {
   const before = await askStatus(runtime);
   const from = originOf(before, command);
-  const later = new LaterCommands(runtime, command);
   try {
-    await awaitCommand(runtime, command, terminal.printError);
-    return from === null ? [] : await watch(runtime, command, before, from, later, terminal);
+    if (from === null) {
+      later.expect(command);
+      await awaitCommand(runtime, command, terminal.printError);
+      return [];
+    }
+    const groups = command.type === "move"
+      ? [command.group]
+      : before.groups.filter(({ owner }) => owner === from).map(({ name }) => name);
+    const resumable = { command, from, subjects: { groups, nodes: [from] }, later };
+    const refusal = await awaitSwitchover(runtime, resumable, terminal.printError);
+    const warnings = await watch(runtime, resumable, before, terminal);
+    if (refusal !== null) throw refusal;
+    return warnings;
   } catch (error) {
     const now = await statusIfRunning(runtime);
     const output = (now?.groups ?? []).flatMap((group) => newFailures(before, group))
@@ -75,18 +92,16 @@ function originOf({ groups }: StatusDocument, command: Switchover): string | nul
 
 async function watch(
   runtime: string,
-  command: Switchover,
+  { command, from, subjects, later }: Resumable,
   before: StatusDocument,
-  from: string,
-  later: LaterCommands,
   terminal: Printer,
 ): Promise<readonly string[]> {
   const { failed, warnings } = await waitFor(POLL_MS, async (waited) => {
-    const now = await statusIfRunning(runtime);
+    const now = await informedStatus(runtime, subjects.groups);
     // The move itself has succeeded, even if the local agent has stopped since.
-    if (now === null) return { failed: undefined, warnings: [] };
+    if (now === null) return { failed: undefined, warnings: [UNWATCHED] };
     const sight = sightOf(before, now, from, command.type);
-    const request = await later.find({ groups: sight.groups, node: from });
+    const request = await later.find({ groups: sight.groups, nodes: [from] });
     if (request !== null) {
       terminal.printError(`${request}, so this command no longer watches the moved groups`);
       return { failed: undefined, warnings: sight.warnings };
@@ -116,7 +131,8 @@ async function bringBack(
   const later = new LaterCommands(runtime);
   let idlePolls = 0;
   const { node, mayReturn } = await waitFor(POLL_MS, async () => {
-    const status = await askStatus(runtime);
+    const status = await informedStatus(runtime, [group]);
+    if (status === null) throw new CommandError(`group ${group} has failed, and ${UNWATCHED}`);
     const { state, owner = null, failed = {} } = groupIn(status, group) ?? {};
     const isServing = state === "running" && owner !== null && !Object.hasOwn(failed, owner);
     if (isServing) return { node: owner, mayReturn: mayReturnTo(status, from) };
@@ -125,7 +141,7 @@ async function bringBack(
     return isOver ? { node: null, mayReturn: false } : undefined;
   });
   if (node === from || !mayReturn) return node;
-  if (await later.find({ groups: [group], node: from }) !== null) return node;
+  if (await later.find({ groups: [group], nodes: [from] }) !== null) return node;
   try {
     await awaitCommand(runtime, { type: "move", group, to: from }, terminal.printError);
     await askAgent(runtime, "POST", "/v1/command", { type: "unmove", group });
@@ -145,7 +161,8 @@ export function sightOf(
 ): Sight {
   const moved = now.groups.flatMap((group) => {
     const old = groupIn(before, group.name);
-    const wasRunning = old?.owner === from && old.state === "running";
+    // Other nodes learn of the end of a start only with the next heartbeat.
+    const wasRunning = old?.owner === from && ["starting", "running"].includes(old.state);
     const hasLeft = wasRunning && (group.owner !== from || group.epoch !== old.epoch);
     return hasLeft && group.instanceOf === undefined ? [{ group, old }] : [];
   });

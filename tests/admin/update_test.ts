@@ -1,7 +1,7 @@
 /** The steps of `bascule update` on a model of a cluster, interrupted at every point. */
 import assert from "node:assert/strict";
 import type { Progress } from "../../src/admin/update/progress_file.ts";
-import { NodeNeeded, Rollout } from "../../src/admin/update/rollout.ts";
+import { NodeNeeded, Rollout, TakenOver } from "../../src/admin/update/rollout.ts";
 import { CommandError } from "../../src/base/exit.ts";
 import { howToContinue } from "../../src/cli/operate/update.ts";
 
@@ -34,6 +34,8 @@ class Model {
    * Whether the failure after `lifetime` polls comes from a required check instead of a resource.
    */
   failsCheck = false;
+  /** The node or group for which an administrator gives a command after the switchover. */
+  commanded = "";
   failed: Record<string, string> = {};
   progress: Progress = { began: "", done: [], current: null };
 
@@ -86,6 +88,7 @@ class Model {
     };
     return {
       node: this.self,
+      version: "0.7.0",
       quorum: { have: true, mode: "majority", votes: 3 - this.down.size, expected: 3 },
       volumes: [],
       nodes: NODES.map((name) => ({
@@ -153,6 +156,8 @@ class Model {
           throw new CommandError("group web could not start");
         }
       },
+      laterCommand: ({ nodes, groups }: Record<"nodes" | "groups", string[]>) =>
+        this.owner !== "node1" && [...nodes, ...groups].includes(this.commanded) ? "Asked" : null,
       run: (node: string) => (this.#disturb("run", node), this.exitCode(node)),
       bootId: (node: string) => this.down.has(node) ? null : `${this.boots.get(node)}`,
       reboot: (node: string) => {
@@ -301,4 +306,24 @@ Deno.test("after a signal, an update does not return a node to the standby mode 
   model.signalAt = 0;
   await assert.rejects(model.run(), /the update was interrupted/);
   assert.deepEqual([model.log, [...model.standby]], [[], []]);
+});
+
+Deno.test("a later command ends the watch, unless an attended update may be waiting for it", async () => {
+  // Breaks when a forgotten update lets a node take groups while an administrator works on it.
+  const cases = [
+    { commanded: "node1", isAttended: true, outcome: TakenOver },
+    { commanded: "node1", isAttended: false, outcome: TakenOver },
+    { commanded: "web", isAttended: false, outcome: TakenOver },
+    { commanded: "web", isAttended: true, outcome: NodeNeeded },
+    { commanded: "node2", isAttended: false, outcome: NodeNeeded },
+  ];
+  for (const { commanded, isAttended, outcome } of cases) {
+    const model = Object.assign(new Model("witness"), { commanded, lifetime: 4, owner: "node2" });
+    model.standby.add("node1");
+    model.signalAt = isAttended ? Infinity : 0;
+    const current = { node: "node1", step: "run" } as const;
+    model.progress = { began: "", done: ["witness", "node2"], current };
+    await assert.rejects(model.run(), outcome);
+    assert.deepEqual([model.log, model.standby.has("node1")], [[], outcome === TakenOver]);
+  }
 });

@@ -375,4 +375,7 @@ Deno.test("a planned move waits until the group serves, and fails if the group f
   cluster.group = serving;
   cluster.move("node1");
   assert.equal(look({ state: "online" }, "move")[0], "web");
+  // The node of the command may not have heard yet that the group had finished its start.
+  const starting = { ...before, groups: [{ ...before.groups[0]!, state: "starting" as const }] };
+  assert.equal(sightOf(starting, cluster.document(), "node1", "move").failed?.name, "web");
 });

@@ -1,6 +1,6 @@
 /** Moves a group along the route of a drill, and measures each move. */
 import { askAgent, askStatus } from "../../api/client.ts";
-import { awaitCommand, isStillRunning } from "../../api/long_command.ts";
+import { isStillRunning } from "../../api/long_command.ts";
 import { waitFor } from "../../api/wait.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import type { Terminal } from "../../base/terminal.ts";
@@ -19,6 +19,8 @@ import {
   type Route,
   routeOf,
 } from "../../status/health/drill_checks.ts";
+import { LaterCommands, type Subjects } from "../later_commands.ts";
+import { awaitSwitchover } from "../resumed_switchover.ts";
 import { awaitsReference, canConfirm, failureOn, hasServed } from "./confirmation.ts";
 import { awaitOutage, certainDowntime } from "./phases.ts";
 import { AgentWatch, ClientWatch, type Probe } from "./watch.ts";
@@ -63,6 +65,9 @@ export class Drill {
   readonly #terminal: Omit<Terminal, "confirm">;
   readonly #moves: Move[] = [];
   #attendance: Attendance | undefined;
+  #later!: LaterCommands;
+  /** The group and its original node. A later command for either ends the drill. */
+  #subjects!: Subjects;
   /** Set if the group has reached a node and does not work there, so that it must return. */
   #mustReturn = false;
   /**
@@ -126,6 +131,8 @@ export class Drill {
 
   /** Performs the moves, passes them to `report`, and returns the exit code. */
   async run(route: Route, movedBefore: string | null, report: Report): Promise<number> {
+    this.#later = new LaterCommands(this.#directory);
+    this.#subjects = { groups: [this.#name], nodes: [route.home] };
     const notice = interruptedText(`when ${this.#name} is serving or has returned`);
     using attendance = this.#attendance = new Attendance(() => this.#terminal.printError(notice));
     return await attendance.during(
@@ -136,6 +143,12 @@ export class Drill {
 
   get #interrupted(): boolean {
     return this.#attendance?.isInterrupted === true;
+  }
+
+  /** Describes the command with which an administrator has taken over, or returns null. */
+  async #takeover(): Promise<string | null> {
+    const request = await this.#later.find(this.#subjects);
+    return request && `${request}, so the drill no longer moves or watches ${this.#name}`;
   }
 
   async #perform(route: Route, movedBefore: string | null, report: Report): Promise<number> {
@@ -200,6 +213,8 @@ export class Drill {
 
   /** Performs and measures one move. Returns a description of the failure, or null. */
   async #move(from: string, to: string): Promise<string | null> {
+    const takeover = await this.#takeover();
+    if (takeover !== null) return takeover;
     this.#terminal.printLine(`${from} → ${to} …`);
     const before = await this.#status();
     const { resources = [] } = before.groups.find(({ name }) => name === this.#name) ?? {};
@@ -207,16 +222,7 @@ export class Drill {
     using waiting = target ? await WaitingClient.connect(target) : null;
     const agents = new AgentWatch(this.#name, { from, to }, () => this.#status());
     const client = this.#probe && new ClientWatch(this.#probe);
-    let problem: string | null = null;
-    this.#lastTarget = to;
-    try {
-      const command = { type: "move", group: this.#name, to } as const;
-      await awaitCommand(this.#directory, command, this.#terminal.printLine);
-    } catch (error) {
-      // The move continues while the agent restarts. The next step waits for it.
-      if (!isStillRunning(error as Error)) problem = `the move to ${to} failed: ${textOf(error)}`;
-    }
-    problem ??= await this.#settle(to);
+    const problem = await this.#requestMove(from, to) ?? await this.#settle(to);
     const polledMs = await agents.stop();
     const clientDowntimeMs = await client?.stop() ?? null;
     const waitingDelayMs = waiting && client && problem === null
@@ -248,10 +254,22 @@ export class Drill {
     return problem;
   }
 
+  /** Returns a description of the failure of the move command, or null. */
+  async #requestMove(from: string, to: string): Promise<string | null> {
+    this.#lastTarget = to;
+    const command = { type: "move", group: this.#name, to } as const;
+    const resumable = { command, from, subjects: this.#subjects, later: this.#later };
+    const error = await awaitSwitchover(this.#directory, resumable, this.#terminal.printLine)
+      .catch((error: Error) => error);
+    // The move continues without the local agent. The next step waits for it.
+    if (error === null || isStillRunning(error)) return null;
+    return `the move to ${to} failed: ${textOf(error)}`;
+  }
+
   /**
    * Waits until the group is running or has failed, or until the timeout, and returns its status.
    */
-  async #waitUntilStable(timeout = SETTLE_TIMEOUT_MS): Promise<GroupStatus> {
+  async #waitUntilStable(timeout: number): Promise<GroupStatus> {
     let heard = performance.now();
     return await waitFor(POLL_INTERVAL_MS, async (waitedMs) => {
       try {
@@ -274,6 +292,8 @@ export class Drill {
   async #settle(node: string, awaitsEvidence = false): Promise<string | null> {
     let isMarked = false;
     return await waitFor(POLL_INTERVAL_MS, async (waitedMs) => {
+      const takeover = await this.#takeover();
+      if (takeover !== null) return takeover;
       let left: string[];
       try {
         const document = await this.#status();
@@ -336,9 +356,12 @@ export class Drill {
     const back = `bascule move ${this.#name} ${home}`;
     const unmove = `bascule unmove ${this.#name}`;
     try {
-      const { owner, state, movedTo = null, failures = {} } = await this.#waitUntilStable();
+      // A group that an administrator has stopped would never become stable.
+      const timeout = await this.#takeover() === null ? SETTLE_TIMEOUT_MS : 0;
+      const { owner, state, movedTo = null, failures = {} } = await this.#waitUntilStable(timeout);
       const isHome = owner === home && state === "running";
-      if (movedTo !== null && movedTo !== this.#lastTarget) {
+      const laterMove = await this.#later.find({ ...this.#subjects, types: ["move"] });
+      if (movedTo !== null && (movedTo !== this.#lastTarget || laterMove !== null)) {
         this.#terminal.printError(
           `Another administrator moved ${this.#name} to ${movedTo} during the drill. That move stays in effect`,
         );

@@ -6,6 +6,7 @@ import { CommandError } from "../../base/exit.ts";
 import type { Interactive } from "../../base/terminal.ts";
 import { pause } from "../../os/process/timers.ts";
 import { reportedHealth } from "../../status/health/health.ts";
+import { LaterCommands } from "../later_commands.ts";
 import { switchOver } from "../switchover.ts";
 import type { Machines } from "./machines.ts";
 import { areTransient, obstacles } from "./plan.ts";
@@ -41,16 +42,19 @@ export function portsOf(
   { run: command, terminal }: Interactive & { readonly run: string },
   file: ProgressFile,
 ): Omit<RolloutPorts, "isInterrupted"> {
+  let later = new LaterCommands(runtime);
   return {
     status: () => statusIfRunning(runtime),
     async standby(node, on) {
-      await switchOver(runtime, { type: "standby", node, on }, terminal).catch(
+      later = new LaterCommands(runtime);
+      await switchOver(runtime, { type: "standby", node, on }, terminal, later).catch(
         (error) => {
           // The switchover continues while the agent restarts, and the next step waits for it.
           if (!isStillRunning(error)) throw error;
         },
       );
     },
+    laterCommand: (subjects) => later.find(subjects),
     run: (node) => machines.run(node, command),
     bootId: (node) => machines.bootId(node),
     reboot: (node) => machines.reboot(node),

@@ -8,6 +8,7 @@ import { problemText } from "../../status/health/problem.ts";
 import type { Problem } from "../../status/health_types.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { CommandError } from "../../base/exit.ts";
+import type { Subjects } from "../later_commands.ts";
 import { areTransient, obstacles, remainingNodes, strandedGroup } from "./plan.ts";
 import type { Current, Progress } from "./progress_file.ts";
 
@@ -18,12 +19,17 @@ const FIGURES = /\b\d+/g;
 /** The update has stopped and has left no node in standby mode, because a group needs that node. */
 export class NodeNeeded extends CommandError {}
 
+/** The update has stopped and has left the node as it was, because an administrator has taken over. */
+export class TakenOver extends CommandError {}
+
 /** The cluster operations that a rolling update uses. */
 export interface RolloutPorts {
   /** The status on the local node; null while its agent does not answer. */
   status(): Promise<StatusDocument | null>;
   /** Resolves when the groups have left the node. */
   standby(node: string, on: boolean): Promise<void>;
+  /** Describes an administrator's command that has followed the last call of `standby`, if any. */
+  laterCommand(subjects: Subjects): Promise<string | null>;
   /** Runs the administrator's command on a node, and resolves to its exit code. */
   run(node: string): Promise<number>;
   /** Identifies the current boot of a node; null while it is unreachable. */
@@ -69,7 +75,7 @@ export class Rollout {
    * Resolves to `rebooting` if the local node is about to reboot.
    *
    * @throws {CommandError} at the first doubt; the node that was being updated stays in standby mode,
-   * unless the error is a {@linkcode NodeNeeded}
+   * unless the error is a {@linkcode NodeNeeded} or a {@linkcode TakenOver}
    */
   async run(): Promise<"complete" | "rebooting"> {
     for (;;) {
@@ -201,11 +207,13 @@ export class Rollout {
     let [said, saidAt, since] = ["", 0, ports.now()];
     for (;; await ports.pause()) {
       const status = await ports.status();
+      // Only the step "run" follows a switchover that may have to be taken back.
+      const isWatching = this.#progress.current?.step === "run";
+      if (isWatching && status !== null) await this.#stopIfTakenOver(status);
       const problems = status === null ? null : obstacles(status, excused);
       if (problems?.length === 0) return status!;
       if (status !== null && excused !== null) await this.#stopIfNeeded(status, excused);
-      // Only the step "run" follows a switchover that may have to be taken back.
-      if (this.#progress.current?.step !== "run") this.#stopIfInterrupted();
+      if (!isWatching) this.#stopIfInterrupted();
       const text = summaryOf(problems, this.#settings.self);
       const isNews = text.replace(FIGURES, "") !== said.replace(FIGURES, "");
       if (isNews || text !== said && ports.now() - saidAt >= REPORT_INTERVAL) {
@@ -218,6 +226,21 @@ export class Rollout {
         `the cluster has not become healthy in time: ${text.replace(/\.$/, "")}`,
       );
     }
+  }
+
+  /**
+   * Stops at a later command for the current node. A command for a group ends only an interrupted
+   * update, because an attended one may be waiting for it, as for a cleanup.
+   */
+  async #stopIfTakenOver(status: StatusDocument): Promise<void> {
+    const { node } = this.#progress.current!;
+    const groups = status.groups
+      .filter(({ candidates }) => candidates?.some((each) => each.node === node))
+      .map(({ name }) => name);
+    const subjects = { nodes: [node], groups: this.#ports.isInterrupted() ? groups : [] };
+    const request = await this.#ports.laterCommand(subjects);
+    if (request === null) return;
+    throw new TakenOver(`${request}, so the update no longer watches or changes ${node}`);
   }
 
   /**

@@ -20,7 +20,7 @@ import type { SshOptions } from "../../os/process/ssh.ts";
 import { Machines } from "../../admin/update/machines.ts";
 import { remainingNodes } from "../../admin/update/plan.ts";
 import { type Progress, ProgressFile } from "../../admin/update/progress_file.ts";
-import { NodeNeeded, Rollout } from "../../admin/update/rollout.ts";
+import { NodeNeeded, Rollout, TakenOver } from "../../admin/update/rollout.ts";
 import type { Interactive } from "../../base/terminal.ts";
 import { localNode, openConfig } from "../../config/selection.ts";
 import { confirm } from "../base/terminal.ts";
@@ -124,7 +124,7 @@ export function howToContinue(self: string, startOver: boolean): string {
 
 function stopped(error: CommandError, progress: Progress | null, again: string): CommandError {
   const { node, step } = progress?.current ?? {};
-  const state = node === undefined || error instanceof NodeNeeded
+  const state = node === undefined || error instanceof NodeNeeded || error instanceof TakenOver
     ? ""
     : ` at the step "${step}" of ${node}. A data node stays in standby mode meanwhile`;
   return new CommandError(

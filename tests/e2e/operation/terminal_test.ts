@@ -17,18 +17,19 @@ const test = long(e2eTest);
 const withService = (body: (cluster: Cluster) => Promise<void>) => () =>
   withCluster({ resources: [SLOW, APP] }, body);
 
-/** Starts a command on alpha, and calls `meanwhile` while the group is stopping there. */
+/** Starts a command, by default on alpha, and calls `meanwhile` while the group is stopping on alpha. */
 async function moving(
   cluster: Cluster,
   words: string[],
   meanwhile: (child: Deno.ChildProcess) => unknown,
+  caller = cluster.alpha,
 ) {
   const { alpha } = cluster;
   const [hold, stopping] = [`${alpha.directory}/run/hold`, `${alpha.directory}/run/stopping`];
   await cluster.waitUntilDrillable(alpha);
   await must(["rm", "-f", stopping]);
   Deno.writeTextFileSync(hold, "");
-  const [program = "", ...args] = alpha.command(...words);
+  const [program = "", ...args] = caller.command(...words);
   const child = new Deno.Command(program, { args, stdin: "null", stdout: "null", stderr: "piped" })
     .spawn();
   const ended = child.output();
@@ -111,6 +112,68 @@ test(
     });
     await repeated;
     assert.match(stderr, /no longer watches the moved groups/);
+  }),
+);
+
+test(
+  "a later command ends a drill and an update, which then leave the group where it is",
+  ["ssh", "sshd"],
+  withService(async (cluster) => {
+    const { alpha, beta, witness } = cluster;
+    const update = ["update", "--run", "true", "--yes", await withOwnFiles(cluster)];
+    await cluster.start();
+    const cases = [
+      { words: ["drill", "web", "--yes"], later: ["move", "web", "beta"], movedTo: "beta" },
+      { words: ["drill", "web", "--yes"], later: ["cleanup", "web"], movedTo: null },
+      { words: update, later: ["standby", "alpha", "--force"], movedTo: null },
+    ];
+    for (const { words, later, movedTo } of cases) {
+      let given;
+      const { code, stderr } = await moving(cluster, words, async () => {
+        const requests = async () =>
+          (await alpha.bascule("events", "--all", "--last", "1000")).stdout.split("requested");
+        const { length } = await requests();
+        given = beta.bascule(...later);
+        await cluster.until("alpha knows of it", async () => (await requests()).length > length);
+      });
+      await given;
+      assert.equal(code, 1, stderr);
+      assert.match(stderr, new RegExp(`so the ${words[0]} no longer`));
+      const group = await witness.group();
+      assert.deepEqual([group?.owner, group?.movedTo], ["beta", movedTo], stderr);
+      if (words === update) break;
+      await cluster.waitInSync(beta);
+      await must(alpha.command("move", "web", "alpha"));
+      await must(alpha.command("unmove", "web"));
+    }
+    assert.equal((await alpha.status())!.nodes[0]!.state, "standby");
+  }),
+);
+
+test(
+  "a command whose agent crashes during the move still judges the group on its new node",
+  [],
+  withService(async (cluster) => {
+    // Breaks when the command ends with its connection, and the group stays down on the new node.
+    const { alpha, beta, witness } = cluster;
+    await cluster.start();
+    const crash = async () => {
+      await witness.kill();
+      witness.start();
+    };
+    Deno.writeTextFileSync(`${beta.directory}/run/broken`, "");
+    for (const words of [["standby", "alpha"], ["move", "web"], ["drill", "web", "--yes"]]) {
+      const { code, stderr } = await moving(cluster, words, crash, witness);
+      assert.equal(code, 1, stderr);
+      assert.match(stderr, /failed on beta/);
+      const { groups: [group], nodes: [node] } = (await alpha.status())!;
+      assert.deepEqual([group?.owner, group?.state, node?.state], ["alpha", "running", "online"]);
+      await must(alpha.command("cleanup", "web"));
+    }
+    Deno.removeSync(`${beta.directory}/run/broken`);
+    const { code, stderr } = await moving(cluster, ["move", "web"], crash, witness);
+    assert.equal(code, 0, stderr);
+    assert.equal((await beta.group())?.owner, "beta");
   }),
 );
 
