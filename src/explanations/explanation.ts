@@ -9,6 +9,13 @@ export interface Explanation {
   readonly remedy?: string;
 }
 
+/** How soon an administrator should act, in words. */
+export const URGENCIES: Readonly<Record<Explanation["urgency"], string>> = {
+  none: "No action is needed",
+  soon: "Act within a day",
+  now: "Act immediately",
+};
+
 /** An event that needs no action. */
 export function informational(means: string): Explanation {
   return { urgency: "none", means };

@@ -1,10 +1,10 @@
 /** Generates `docs/reference/commands.md`. */
 import { type CommandEntry, globalItems, type Item } from "../../src/cli/help/catalog.ts";
-import { exampleLines, wrap } from "../../src/cli/help/pages.ts";
+import { WIDTH, wrapped } from "../../src/base/wrapped.ts";
+import { exampleLines } from "../../src/cli/help/pages.ts";
 import { TASKS } from "../../src/cli/help/tasks.ts";
 import { commandEntries, EXIT_CODES } from "./command_reference.ts";
 
-const WIDTH = 100;
 /** An option that this many commands describe in the same words is listed only once. */
 const MIN_COMMON_USES = 4;
 
@@ -50,10 +50,10 @@ function commandBlocks(entry: CommandEntry, common: ReadonlyMap<string, string>)
   const options = entry.options.filter(([term, text]) => common.get(term) !== text);
   return [
     `${name.includes(" ") ? "###" : "##"} bascule ${name}`,
-    wrap(prose(`${brief} ${description}`).trim().split(" "), WIDTH).join("\n"),
+    wrapped(prose(`${brief} ${description}`).trim().split(" "), "", "").join("\n"),
     // Lines break between options, never between an option and its value.
     ...(synopsis
-      ? ["```text\n" + wrap(synopsis.split(/ (?=[[(]|--)/), WIDTH, "    ").join("\n") + "\n```"]
+      ? ["```text\n" + wrapped(synopsis.split(/ (?=[[(]|--)/), "", "    ").join("\n") + "\n```"]
       : []),
     ...(options.length === 0 ? [] : [table("Argument or option", options)]),
     ...(examples.length === 0 ? [] : [["```sh", ...examples, "```"].join("\n")]),

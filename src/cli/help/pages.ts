@@ -1,4 +1,5 @@
 /** Lays out the help for the program, for a family and for a command. */
+import { wrapped } from "../../base/wrapped.ts";
 import {
   type CommandEntry,
   GLOBAL_TERMS,
@@ -17,19 +18,19 @@ const TERM_WIDTH = 24;
 /** The help that a new administrator sees first. It fits a screen of 80 columns and 24 lines. */
 export function overviewPage(program: CommandEntry, width: number): string {
   return pageOf([
-    wrap(program.brief.split(" "), width),
+    wrapped(program.brief.split(" "), "", "", width),
     [usageLine(program)],
     ...lists([["Common commands", memberItems(program, COMMON_COMMANDS)]], width),
     [
       'Run "bascule COMMAND --help" for the options and an example.',
       'Run "bascule help --all" for all commands and global options.',
-    ].flatMap((line) => wrap(line.split(" "), width)),
+    ].flatMap((line) => wrapped(line.split(" "), "", "", width)),
   ]);
 }
 
 /** The complete help for `entry`, for a screen of `width` columns. */
 export function helpPage(entry: CommandEntry, width: number): string {
-  const paragraph = (text: string) => text === "" ? [] : wrap(text.split(" "), width);
+  const paragraph = (text: string) => text === "" ? [] : wrapped(text.split(" "), "", "", width);
   const examples = exampleLines(entry, width - 2).map((line) => `  ${line}`);
   const isOption = ([term]: Item) => term.startsWith("-");
   const globals = GLOBAL_TERMS.map(({ names }) => names.at(-1)).join(", ");
@@ -73,20 +74,8 @@ export function termText({ names, value, isRequired, repeats }: Term): string {
 /** The examples of a command. A long one is continued as in a shell, so that it can be pasted. */
 export function exampleLines({ examples }: CommandEntry, width: number): string[] {
   return examples.flatMap((example) =>
-    wrap(example.split(/ (?=--)/), width - 2, "    ").join(" \\\n").split("\n")
+    wrapped(example.split(/ (?=--)/), "", "    ", width - 2).join(" \\\n").split("\n")
   );
-}
-
-/** Fills lines with words, and indents all lines but the first. */
-export function wrap(words: readonly string[], width: number, indent = ""): string[] {
-  const lines: string[] = [];
-  for (const word of words) {
-    const line = lines.at(-1);
-    if (line === undefined) lines.push(word);
-    else if (line.length + 1 + word.length > width) lines.push(indent + word);
-    else lines[lines.length - 1] = `${line} ${word}`;
-  }
-  return lines;
 }
 
 type List = readonly [heading: string, items: readonly Item[]];
@@ -107,7 +96,10 @@ function lists(all: readonly List[], width: number): string[][] {
   const lengths = all.flatMap(([, items]) => items.map(([term]) => term.length));
   const longest = Math.max(0, ...lengths.filter((length) => length <= TERM_WIDTH));
   const linesOf = ([term, text]: Item) =>
-    [...(term.length > longest ? [""] : []), ...wrap(text.split(" "), width - longest - 4)]
+    [
+      ...(term.length > longest ? [""] : []),
+      ...wrapped(text.split(" "), "", "", width - longest - 4),
+    ]
       .map((line, index) => `  ${(index === 0 ? term : "").padEnd(longest)}  ${line}`.trimEnd());
   return all.map(([heading, items]) => section(heading, items.flatMap(linesOf)));
 }

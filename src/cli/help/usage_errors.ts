@@ -4,7 +4,8 @@
  */
 import { nearest } from "../../config/syntax/suggest.ts";
 import { type CommandEntry, GLOBAL_TERMS, invocation, lastWord, type Term } from "./catalog.ts";
-import { termText, usageLine, wrap } from "./pages.ts";
+import { wrapped } from "../../base/wrapped.ts";
+import { termText, usageLine } from "./pages.ts";
 
 /** The words by which administrators know some commands from other cluster managers. */
 const SYNONYMS: Readonly<Record<string, readonly string[]>> = {
@@ -44,7 +45,7 @@ export function usageError(entry: CommandEntry, error: string, width: number): s
   return [
     `${invocation(entry)}: ${error}`,
     usageLine(entry),
-    ...(names === "" ? [] : wrap(`Commands: ${names}`.split(" "), width, "  ")),
+    ...(names === "" ? [] : wrapped(`Commands: ${names}`, "", "  ", width)),
     entry.name === "" ? 'See "bascule help --all".' : `See "${invocation(entry)} --help".`,
   ].join("\n");
 }

@@ -2,11 +2,11 @@
 import { allKeys, type KeyReference, keysNamed } from "../../config/key_reference.ts";
 import type { CodeInfo } from "../../explanations/code_info.ts";
 import type { Explanation } from "../../explanations/explanation.ts";
-import { URGENCIES } from "../../explanations/page.ts";
+import { URGENCIES } from "../../explanations/explanation.ts";
 import { type Code, CODES } from "../../explanations/problem_codes.ts";
 import { RULES } from "../../explanations/rules.ts";
-import { severityText } from "../../status/health/page.ts";
-import { wrapped } from "./problem_lines.ts";
+import { severityText } from "../../status/health/time_limits.ts";
+import { wrapped } from "../../base/wrapped.ts";
 
 /** The meanings of a name. `link-down`, for example, is both a problem code and an event rule. */
 export interface Term {

@@ -2,6 +2,7 @@
 import { sanitizeLogLine } from "../../base/log_line.ts";
 import { acknowledgementText, apartFromAcknowledged } from "../../status/health/acknowledged.ts";
 import { count } from "../../base/format.ts";
+import { WIDTH, wrapped } from "../../base/wrapped.ts";
 import type {
   ClusterHealth,
   Problem,
@@ -14,26 +15,6 @@ import { evidenceLines } from "../../status/health/evidence_lines.ts";
 import { noticeKinds } from "../../status/health/notices.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { rehearsedLines } from "../../status/rehearsal_status.ts";
-
-/** The width that `status` and `health` do not exceed, except with a very long path in a command. */
-export const WIDTH = 100;
-
-/** Breaks a text into lines. The first begins with `first`, and the others with `indent`. */
-export function wrapped(text: string, first = "", indent = "  "): string[] {
-  const lines = [];
-  let [line, isEmpty] = [first, true];
-  // A quoted command stays on one line, so that it can be copied.
-  for (const word of text.match(/"bascule [^"\n]{1,70}"\S*|\S+/g) ?? []) {
-    if (!isEmpty && line.length + 1 + word.length > WIDTH) {
-      lines.push(line);
-      [line, isEmpty] = [indent, true];
-    }
-    line += isEmpty ? word : ` ${word}`;
-    isEmpty = false;
-    for (; line.length > WIDTH; line = indent + line.slice(WIDTH)) lines.push(line.slice(0, WIDTH));
-  }
-  return [...lines, line];
-}
 
 /** Returns a line such as "DEGRADED: 2 problems (1 planned)". */
 export function verdictLine({ verdict, problems }: ClusterHealth): string {

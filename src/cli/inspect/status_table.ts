@@ -4,6 +4,7 @@
  * @module
  */
 
+import { WIDTH, wrapped } from "../../base/wrapped.ts";
 import type {
   GroupStatus,
   NodeStatus,
@@ -20,14 +21,7 @@ import { isNotice } from "../../status/health/notices.ts";
 import { batteryText } from "../../status/health/power_problems.ts";
 import { isOutside } from "../../status/health/quorum_problems.ts";
 import type { ClusterHealth, Readiness } from "../../status/health_types.ts";
-import {
-  forecastLines,
-  noticeLines,
-  problemLines,
-  verdictLine,
-  WIDTH,
-  wrapped,
-} from "./problem_lines.ts";
+import { forecastLines, noticeLines, problemLines, verdictLine } from "./problem_lines.ts";
 import { endpointPhrases } from "../../status/endpoints/wording.ts";
 import { isInstance, writtenName } from "../../config/constraints/instances.ts";
 import { isPrimaryGroup } from "../../config/constraints/shared.ts";

@@ -8,7 +8,7 @@ import { message } from "@optique/core/message";
 import { optional } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
 import { string } from "@optique/core/valueparser";
-import { AgentRefused, askAgent, askStatus } from "../../api/client.ts";
+import { askAgent, askStatus } from "../../api/client.ts";
 import type { AcknowledgeCommand } from "../../api/commands.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { listed } from "../../base/format.ts";
@@ -20,7 +20,7 @@ import { defineCommand } from "../base/command.ts";
 import type { GlobalOptions } from "../base/options.ts";
 import { printError, printLine } from "../base/output.ts";
 import { findRuntimeDirectory } from "../inspect/local_status.ts";
-import { wrapped } from "../inspect/problem_lines.ts";
+import { wrapped } from "../../base/wrapped.ts";
 
 const SECONDS: Readonly<Record<string, number>> = { s: 1, m: 60, h: 3600, d: 86_400 };
 /** How the command waits for the other nodes. */
@@ -131,10 +131,7 @@ function listing(status: StatusDocument): string[] {
 }
 
 async function send(runtime: string, command: AcknowledgeCommand): Promise<number> {
-  await askAgent(runtime, "POST", "/v1/command", command).catch((error) => {
-    if (!(error.cause instanceof AgentRefused) || error.cause.status !== 400) throw error;
-    throw new CommandError('the running agent is too old for this command. Run "bascule restart"');
-  });
+  await askAgent(runtime, "POST", "/v1/command", command);
   let status = await askStatus(runtime);
   const pending = () => status.acknowledgementsPending ?? [];
   const isAwaited = () =>

@@ -1,11 +1,10 @@
 /** Decides whether bascule can replace the old cluster, and lists the reasons and the steps. */
 
+import { WIDTH, wrapped } from "../../base/wrapped.ts";
 import { count } from "../../base/format.ts";
 import type { Account, Entry } from "../tree/account.ts";
 import type { Severity } from "../tree/item.ts";
 import type { Draft } from "./draft.ts";
-
-const WIDTH = 100;
 
 const KEEP_OLD_CLUSTER = "Leave the old cluster software running. It must never manage a " +
   "resource that bascule also manages.";
@@ -70,13 +69,7 @@ function merged(entries: readonly Entry[]): string[] {
 
 /** Wraps a text so that it fits in a comment. Later lines are indented as far as `first`. */
 export function wrap(text: string, first = ""): string[] {
-  const lines: string[] = [];
   // A control character would end the comment or control the terminal.
-  for (const word of text.replace(/\p{Cc}+/gu, " ").split(" ")) {
-    const line = lines.at(-1);
-    if (line === undefined) lines.push(first + word);
-    else if (line.length + word.length + 3 > WIDTH) lines.push(" ".repeat(first.length) + word);
-    else lines[lines.length - 1] += ` ${word}`;
-  }
-  return lines;
+  const words = text.replace(/\p{Cc}+/gu, " ").split(" ");
+  return wrapped(words, first, " ".repeat(first.length), WIDTH - "# ".length);
 }

@@ -2,7 +2,7 @@
  * Records when each problem began, and turns a planned problem into an alarm if it lasts too long.
  * Advice that can lose data is withheld until its reason has lasted.
  */
-import { LIMITS } from "../../explanations/code_info.ts";
+import { type CodeInfo, LIMITS } from "../../explanations/code_info.ts";
 import { type Code, CODES, hasTrait } from "../../explanations/problem_codes.ts";
 import { count } from "../../base/format.ts";
 import type { ClusterHealth, Problem, Remedy } from "../health_types.ts";
@@ -113,7 +113,7 @@ function limitOf(
   progress: string,
   { nodes, maintenance }: StatusDocument,
 ): number {
-  // Older agents do not send the progress of a resync.
+  // Without its progress, a long resync cannot be told from one that has stalled.
   if (code === "resync-running" && progress === "") return LIMITS.work;
   const { limit } = CODES[code as Code];
   if (limit !== undefined || !planned) return limit ?? Infinity;
@@ -145,4 +145,10 @@ function findDelay({ subject: { kind, name } }: Problem, { node, groups }: Statu
     )
     : manual(kind === "node" ? name : node, 'Fix the cause that "bascule events" shows');
   return remedy("Find the cause of the delay", step);
+}
+
+/** The severity of a code with its time limit, as in "warning, planned for 5 minutes". */
+export function severityText({ severity, planned, limit }: CodeInfo): string {
+  const duration = limit === undefined ? "" : ` for ${limitText(limit)}`;
+  return `${severity}${planned ? ", planned" : ""}${duration}`;
 }
