@@ -1,6 +1,6 @@
 /** The problem reference is generated from the codes. `BASCULE_REWRITE=1` regenerates the page. */
 import assert from "node:assert/strict";
-import { problemsPage } from "../../src/status/health/page.ts";
+import { problemsPage } from "../../tools/problems_page.ts";
 
 const PAGE = new URL("../../docs/reference/problems.md", import.meta.url);
 

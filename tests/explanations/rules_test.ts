@@ -1,7 +1,7 @@
 /** The event reference matches the rules. `BASCULE_REWRITE=1` regenerates the page. */
 
 import assert from "node:assert/strict";
-import { messagesPage } from "../../src/explanations/page.ts";
+import { messagesPage } from "../../tools/events_page.ts";
 import { RULES } from "../../src/explanations/rules.ts";
 import { filesUnder, textOf } from "../../tools/source_tree.ts";
 

@@ -1,13 +1,6 @@
 /** Generates the event reference, `docs/reference/events.md`, from the rules. */
-import type { Explanation } from "./explanation.ts";
-import { CHAPTERS } from "./rules.ts";
-
-/** How soon an administrator should act, in words. */
-export const URGENCIES: Readonly<Record<Explanation["urgency"], string>> = {
-  none: "No action is needed",
-  soon: "Act within a day",
-  now: "Act immediately",
-};
+import type { Explanation } from "../src/explanations/explanation.ts";
+import { CHAPTERS } from "../src/explanations/rules.ts";
 
 const OPENING = `# Event reference
 

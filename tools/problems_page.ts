@@ -1,7 +1,6 @@
 /** Generates the reference of problem codes, `docs/reference/problems.md`. */
-import type { CodeInfo } from "../../explanations/code_info.ts";
-import { CODES } from "../../explanations/problem_codes.ts";
-import { limitText } from "./time_limits.ts";
+import { CODES } from "../src/explanations/problem_codes.ts";
+import { severityText } from "../src/status/health/time_limits.ts";
 
 const OPENING = `# Problem reference
 
@@ -25,12 +24,6 @@ const STOPS_UPDATE = {
   waits: "until it ends",
   ignores: "no",
 } as const;
-
-/** The severity of a code with its time limit, as in "warning, planned for 5 minutes". */
-export function severityText({ severity, planned, limit }: CodeInfo): string {
-  const duration = limit === undefined ? "" : ` for ${limitText(limit)}`;
-  return `${severity}${planned ? ", planned" : ""}${duration}`;
-}
 
 /** Returns the whole page. */
 export function problemsPage(): string {
