@@ -133,6 +133,10 @@ export const NODE_CODES = {
     LIMITS.work,
     "The executable of a node has been replaced, but its agent still runs the previous one.",
   ),
+  "agent-unsupported": warning(
+    { update: "stops", apply: "ignores", traits: [] },
+    "The agent of a node is older than 0.6.0, which this version does not work with.",
+  ),
   "witness-lacks-access": warning(
     { update: "stops", apply: "waits", traits: [] },
     "A confined witness may not read a configuration file or key file that was copied to it.",
@@ -285,7 +289,7 @@ export const NODE_CODES = {
   ),
   "comparison-unsupported": info(
     { update: "ignores", apply: "ignores", traits: [] },
-    "A node is not compared, because its agent is older or only a serial link reaches it.",
+    "A node is not compared, because only a serial link reaches it.",
   ),
   "file-differs": info(
     { update: "ignores", apply: "ignores", traits: [] },

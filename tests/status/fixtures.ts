@@ -11,6 +11,7 @@ import { reportOf } from "../../src/status/web/node_report.ts";
 export const DOCUMENT: StatusDocument = {
   cluster: "web",
   node: "node1",
+  version: "0.7.0",
   quorum: { have: true, mode: "majority", votes: 2, expected: 3 },
   nodes: [
     {

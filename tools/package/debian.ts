@@ -17,7 +17,7 @@ import {
 } from "./content.ts";
 import { outputOf } from "../programs.ts";
 
-const SCRIPTS = ["postinst", "prerm", "postrm"];
+const SCRIPTS = ["preinst", "postinst", "prerm", "postrm"];
 
 /** Writes the package atomically into a folder, and returns its path. */
 export function writePackage(
@@ -76,8 +76,11 @@ ${DESCRIPTION.replace(/^$/gm, ".").replace(/^/gm, " ")}
     "DEBIAN/conffiles": SETTINGS.map((path) => `/${path}\n`).join(""),
     "DEBIAN/md5sums": files.filter(([path]) => !SETTINGS.includes(path))
       .map(([path, data]) => `${createHash("md5").update(data).digest("hex")}  ${path}\n`).join(""),
-    ...Object.fromEntries(
-      SCRIPTS.map((name) => [`DEBIAN/${name}`, textOf(`tools/package/debian/${name}.sh`)]),
-    ),
+    ...Object.fromEntries(SCRIPTS.map((name) => [`DEBIAN/${name}`, scriptOf(name)])),
   };
+}
+
+function scriptOf(name: string): string {
+  return textOf(`tools/package/debian/${name}.sh`)
+    .replace("@REFUSE_OLD_AGENTS@", () => textOf("tools/package/refuse_old_agents.sh"));
 }

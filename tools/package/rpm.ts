@@ -44,7 +44,9 @@ export function writeRpm(
 
 function specOf({ version, date, maintainer = MAINTAINER }: Release): string {
   const [weekday, day, month, year] = date.toUTCString().split(/,? /);
+  const refusal = textOf("tools/package/refuse_old_agents.sh").replaceAll("%", "%%");
   return textOf("tools/package/rpm/bascule.spec")
+    .replace("@REFUSE_OLD_AGENTS@", () => refusal)
     .replaceAll("@VERSION@", version)
     .replaceAll("@MAINTAINER@", () => maintainer.replaceAll("%", "%%"))
     .replace("@DESCRIPTION@", DESCRIPTION)

@@ -1,13 +1,13 @@
 /** The connection to the session on one node: a child process locally, and ssh otherwise. */
 import { selfCommand } from "../../os/process/self.ts";
-import { CommandError, EXIT } from "../../base/exit.ts";
+import { CommandError } from "../../base/exit.ts";
 import { shellQuote } from "../../base/quote.ts";
 import { currentAuthor } from "../../revisions/revision.ts";
 import { resolved } from "../own_addresses.ts";
 import { lastErrorLine, type SshOptions, startOn } from "../../os/process/ssh.ts";
 import { Channel, Disconnected, logIn, NO_SUCH_COMMAND, type Protocol } from "../remote/channel.ts";
 import { isStandalone } from "./host/programs.ts";
-import { type Greeting, MARK, type Reply, type Request, SESSION_LEVEL } from "./requests.ts";
+import { type Greeting, MARK, type Reply, type Request } from "./requests.ts";
 
 /** A step can include mkfs, or a stop and a start of the agent with five minutes each. */
 const PROTOCOL: Protocol = { mark: MARK, replyTimeoutMs: 900_000, explainEnd };
@@ -35,8 +35,6 @@ type Identity = Omit<Greeting, "action" | "origin">;
 
 /** Its errors do not include the name of the node. */
 export class Connection {
-  /** Whether the session understands every request of this version. */
-  isCurrent = false;
   readonly #channel: Channel<Request, Reply>;
   #pings: ReturnType<typeof setInterval> | undefined;
 
@@ -100,8 +98,7 @@ export class Connection {
     try {
       // The session speaks first, so that no request is mistaken for a part of the upload.
       await this.#channel.receive();
-      this.isCurrent =
-        Number(await this.ask({ action: "greet", ...identity, origin })) >= SESSION_LEVEL;
+      await this.ask({ action: "greet", ...identity, origin });
     } catch (error) {
       await this.close();
       throw error;
@@ -127,6 +124,5 @@ async function explainEnd(
   stderr: Promise<string>,
 ): Promise<Disconnected> {
   if (signal !== null) return new Disconnected("the node does not respond", code);
-  const tooOld = "the installed bascule is too old for this command. Upgrade it";
-  return new Disconnected(code === EXIT.usage ? tooOld : lastErrorLine(await stderr), code);
+  return new Disconnected(lastErrorLine(await stderr), code);
 }

@@ -12,7 +12,7 @@ import type { HostPort } from "../../base/ip.ts";
 
 /** The prefix of every message, which includes the version of this protocol. */
 export const MARK = "bascule-apply-1 ";
-/** The reply to the greeting, which says what a session can do. Version 0.3.0 replies with null. */
+/** The reply to the greeting. A sender of version 0.6.0 refuses drafts and revisions without it. */
 export const SESSION_LEVEL = 2;
 /** The path at which the executable is installed on a node that has none. */
 export const PROGRAM = "/usr/local/bin/bascule";

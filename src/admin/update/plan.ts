@@ -6,7 +6,7 @@
  */
 import { groupsThatNeed } from "../../status/health/command_forecast.ts";
 import { meaningOf } from "../../explanations/problem_codes.ts";
-import { reportedHealth } from "../../status/health/health.ts";
+import { healthWithOldAgents } from "../../status/health/health.ts";
 import type { Problem } from "../../status/health_types.ts";
 import type { GroupStatus, StatusDocument } from "../../status/types.ts";
 import { isActiveNode } from "../../status/health/survey.ts";
@@ -35,7 +35,7 @@ export function remainingNodes(status: StatusDocument, done: readonly string[]):
  * standby mode or down, because the other nodes are serving without it.
  */
 export function obstacles(status: StatusDocument, excused: string | null): Problem[] {
-  return reportedHealth(status).problems.filter(
+  return healthWithOldAgents(status).problems.filter(
     ({ code, severity, subject, stops, acknowledged }) => {
       const { update } = meaningOf(code);
       if (update === "ignores") return false;

@@ -1,6 +1,7 @@
 /** Finds the agent for `health` and `status`, which monitoring runs every few seconds. */
 import { hasSocket } from "../../api/client.ts";
 import { evidentRuntime, readText } from "../../config/file.ts";
+import { nodesWithOldAgents } from "../../status/health/old_agents.ts";
 import type { ClusterHealth } from "../../status/health_types.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import type { GlobalOptions } from "../base/global_options.ts";
@@ -17,11 +18,10 @@ export async function findRuntimeDirectory(options: GlobalOptions): Promise<stri
   return (await import("../../api/runtime_directory.ts")).runtimeDirectory(options);
 }
 
-/** Like `reportedHealth`, but loads the model of health only for an agent of version 0.5.0 or older. */
+/** Like `healthWithOldAgents`, but loads the model of health only if there is such an agent. */
 export async function findHealth(document: StatusDocument): Promise<ClusterHealth> {
-  const isCurrent = document.nodes.some(({ version }) => version !== undefined);
-  if (isCurrent && document.health) return document.health;
-  return (await import("./older_agent.ts")).healthOfOlderAgent(document);
+  if (document.health && nodesWithOldAgents(document).length === 0) return document.health;
+  return (await import("../../status/health/health.ts")).healthWithOldAgents(document);
 }
 
 /** A pipe can be read only once, so it is left to the parser. */

@@ -2,12 +2,15 @@
 import { shellLine } from "../../base/quote.ts";
 import { restartKind } from "../../config/changes/restart_kind.ts";
 import type { Problem } from "../health_types.ts";
+import { nodesWithOldAgents, OLDEST_SUPPORTED } from "./old_agents.ts";
 import { manual, problem, remedy, restart, run } from "./problem.ts";
 import type { Report, Survey } from "./survey.ts";
 
 /** Returns the problems that the agents report about themselves. */
 export function agentProblems(survey: Survey): Problem[] {
+  const peers = nodesWithOldAgents(survey.document).filter((it) => it !== survey.document.node);
   return [
+    ...peers.map(unsupportedAgent),
     ...survey.reports("agent-outdated").map((each) => outdatedAgent(survey.document.quorum, each)),
     ...survey.reports("status-port-failed").map(failedPort),
     ...survey.reports("witness-lacks-access").map(lackOfAccess),
@@ -20,8 +23,21 @@ export function lacksAccess(survey: Survey, node: string, file: "configuration" 
   return survey.reports("witness-lacks-access", file).some((each) => each.node === node);
 }
 
+/** The problem of a node whose agent is too old to work with this version. */
+export function unsupportedAgent(node: string): Problem {
+  return problem("agent-unsupported", "node", node, {
+    summary: `The agent on ${node} is older than ${OLDEST_SUPPORTED}`,
+    consequence:
+      "This version does not work with such an agent, so replication and failovers may fail",
+    remedies: [remedy(
+      `Upgrade every node to ${OLDEST_SUPPORTED} first`,
+      manual(node, `Install version ${OLDEST_SUPPORTED}, and restart the agent`),
+    )],
+  });
+}
+
 /** The problem of an agent whose executable has been replaced. Its value is the agent's service. */
-export function outdatedAgent(
+function outdatedAgent(
   { mode }: { readonly mode: string },
   { node, detail, values: [service = ""] = [] }: Omit<Report, "code" | "name">,
 ): Problem {

@@ -8,7 +8,7 @@
 import type { GroupStatus, StatusDocument } from "../types.ts";
 import { isResyncGroup } from "../../config/constraints/resync_group.ts";
 import { withAcknowledgements } from "./acknowledged.ts";
-import { agentProblems } from "./agent_problems.ts";
+import { agentProblems, unsupportedAgent } from "./agent_problems.ts";
 import { hostProblems } from "./host_problems.ts";
 import { CODES, hasTrait } from "../../explanations/problem_codes.ts";
 import { comparisonProblems } from "./comparison_problems.ts";
@@ -18,6 +18,7 @@ import { fenceProblems } from "./fence_problems.ts";
 import { forecastOf } from "./forecast.ts";
 import { groupProblems } from "./group_problems.ts";
 import { nodeProblems } from "./node_problems.ts";
+import { nodesWithOldAgents } from "./old_agents.ts";
 import { powerProblems } from "./power_problems.ts";
 import { manual, problem, remedy } from "./problem.ts";
 import { quorumProblems } from "./quorum_problems.ts";
@@ -94,9 +95,17 @@ export function judged(found: readonly Problem[]): Pick<ClusterHealth, "verdict"
   return { verdict: verdictOf(problems), problems };
 }
 
-/** Returns the health that the agent reported, or computes it if the agent is too old for that. */
+/** Returns the health in the document, or computes it if the document has none. */
 export function reportedHealth(document: StatusDocument): ClusterHealth {
   return document.health ?? healthOf(document);
+}
+
+/** Adds the unsupported agents to the health of an agent that may be too old to report them. */
+export function healthWithOldAgents(document: StatusDocument): ClusterHealth {
+  const health = reportedHealth(document);
+  const unreported = nodesWithOldAgents(document).map(unsupportedAgent)
+    .filter(({ id }) => health.problems.every((each) => each.id !== id));
+  return { ...health, ...judged([...health.problems, ...unreported]) };
 }
 
 /** The group in which `bascule apply` synchronizes a volume has no clients, so its loss is no outage. */

@@ -1,18 +1,23 @@
-/** Three machines with the Debian package of the last release are upgraded and rolled back. */
+/** Three machines with the Debian package of a release are upgraded and rolled back. */
 import assert from "node:assert/strict";
 import meta from "../../../deno.json" with { type: "json" };
 import { NbdConnection } from "../../../src/nbd_client/nbd_connection.ts";
+import type { Problem } from "../../../src/status/health_types.ts";
 import { NATIVE } from "../../../tools/compile/architectures.ts";
 import { writePackage } from "../../../tools/package/debian.ts";
 import { ROOT } from "../../../tools/source_tree.ts";
 import { blocks, Ledger } from "../../e2e/ledger.ts";
 import { basculeExecutable } from "../../executable.ts";
+import { must } from "../../e2e/network.ts";
 import { long } from "../../long.ts";
+import { whyNot } from "../../needs.ts";
 import { releasedExecutable } from "../../released/releases.ts";
 import { until } from "../../wait.ts";
 import { type Administrator, LONG_LEASE, siteTest } from "./site.ts";
 
 const BLOCKS_PER_STEP = 128;
+/** The commit of version 0.5.0. */
+const OLD = "6c17572";
 
 /** The machines share the files of the test's machine, so dpkg gets a /usr of its own, and nothing else. */
 const PREPARE = `mount -o remount,bind,ro /
@@ -151,3 +156,80 @@ long(siteTest)("the package upgrades and rolls back a cluster in place", async (
     await Deno.remove(folder, { recursive: true });
   }
 }, { programs: ["dpkg", "tar", "xz"] });
+
+/** Version 0.5.0 has no archive of sources, so it is built from the history. */
+async function buildOldRelease(folder: string): Promise<string> {
+  const [sources, executable] = [`${folder}/sources`, `${folder}/bascule`];
+  await must(["git", "-C", ROOT, "archive", "--prefix=sources/", "-o", `${sources}.tar`, OLD]);
+  await must(["tar", "--extract", "--file", `${sources}.tar`, "--directory", folder]);
+  const compile = [`${sources}/tools/compile/compile.ts`, `${sources}/main.ts`, executable];
+  const deno = [Deno.execPath(), "run", "-A", "--config", `${sources}/deno.json`];
+  await must([...deno, ...compile], 180_000);
+  return executable;
+}
+
+async function refuseOldAgents(admin: Administrator, old: Package, current: Package) {
+  const rollout = new Rollout(admin);
+  const expectRefusals = async (host: string, named: string) => {
+    const before = await admin.sh(host, "cksum /usr/bin/bascule");
+    const commands = [
+      `dpkg --force-depends -i ${current.path}`,
+      `${current.executable} apply --upgrade --yes`,
+    ];
+    for (const command of commands) {
+      const { code, stderr } = await admin.site.run(host, command);
+      assert.equal(code, 1, stderr);
+      assert.deepEqual(stderr.match(/(?<=on ).*(?= is older than 0\.6\.0)/g), [named], stderr);
+      assert.match(stderr, /Upgrade every node to 0\.6\.0 first/);
+    }
+    assert.equal(await admin.sh(host, "cksum /usr/bin/bascule"), before);
+    const { stdout } = await admin.site.run(host, `${current.executable} health`);
+    assert.match(stdout, new RegExp(`^DEGRADED[^]*The agent on ${named} is older than`));
+  };
+  for (const host of ["node1", "node2", "witness"]) {
+    await admin.sh(host, PREPARE);
+    await rollout.install(host, old);
+  }
+  await admin.init();
+  await admin.edit(LONG_LEASE);
+  // That version has no option to decline the drill.
+  admin.declinesDrill = false;
+  await admin.apply("applied");
+  const pids = await admin.pids();
+  await expectRefusals("node1", "node1");
+
+  for (const host of ["node2", "node1"]) {
+    await admin.sh(host, `install ${await releasedExecutable()} /usr/bin/bascule; bascule restart`);
+    await admin.awaitHealth(host, "^OK");
+  }
+  await expectRefusals("node2", "witness");
+
+  await admin.sh("witness", "systemctl stop bascule");
+  await admin.sh("node2", "until bascule status | grep -q '^witness *offline'; do sleep 0.2; done");
+  await rollout.install("node2", current);
+  await admin.sh("witness", "systemctl start bascule");
+  await admin.sh("node2", "until bascule status | grep -q '^witness *online'; do sleep 0.2; done");
+  await admin.sh("node2", "bascule restart");
+  await admin.awaitHealth("node1", "^OK");
+  const { health, quorum } = JSON.parse(await admin.sh("node2", "bascule status --json"));
+  assert.ok(health.problems.some(({ id }: Problem) => id === "agent-unsupported:witness"));
+  assert.equal(quorum.votes, 3);
+  assert.equal(await admin.pids(), pids);
+
+  await admin.sh("witness", "systemctl kill --signal=STOP bascule");
+  await rollout.install("witness", current);
+  await admin.sh("witness", `cmp /usr/bin/bascule ${current.executable}`);
+}
+
+const NO_HISTORY = whyNot(["git"], [`git -C ${ROOT} cat-file -e ${OLD}`, "the history in Git"]);
+
+// Breaks when an upgrade skips 0.6.0, or when an agent that is stopped or hangs prevents an upgrade.
+long(siteTest)("an agent of 0.5.0 prevents the upgrade while it is reachable", async (admin) => {
+  const folder = await Deno.makeTempDir({ dir: `${ROOT}/dist`, prefix: "packages-" });
+  try {
+    const old = await packageOf(await buildOldRelease(folder), "1", folder);
+    await refuseOldAgents(admin, old, await packageOf(await basculeExecutable(), "2", folder));
+  } finally {
+    await Deno.remove(folder, { recursive: true });
+  }
+}, { programs: ["dpkg", "tar", "xz"], skippedFor: NO_HISTORY });

@@ -161,13 +161,15 @@ interface Options {
   /** The further programs that the test uses. */
   readonly programs?: readonly string[];
   readonly system?: System;
+  /** A further reason why this machine cannot run the test. */
+  readonly skippedFor?: string | undefined;
 }
 
 /** Defines a test on fresh machines, which run Debian 13 by default. */
 export function siteTest(
   name: string,
   body: (admin: Administrator) => Promise<void>,
-  { more = [], programs = [], system }: Options = {},
+  { more = [], programs = [], system, skippedFor }: Options = {},
 ): void {
   const reason = namespacesMissing([
     "cc",
@@ -180,7 +182,7 @@ export function siteTest(
     ...programs,
   ]);
   testUnless(
-    reason ?? (systemdMissing || undefined),
+    reason ?? skippedFor ?? (systemdMissing || undefined),
     name,
     () =>
       withMachines(

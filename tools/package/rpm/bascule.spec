@@ -22,6 +22,7 @@ AutoReqProv: no
 Requires: libc.so.6(GLIBC_2.27)(64bit)
 Requires: libgcc_s.so.1()(64bit)
 Requires: /usr/bin/kill
+Requires(pre): coreutils, gawk, sed
 Recommends: kmod, openssh-clients, openssl-libs
 
 %description
@@ -30,6 +31,11 @@ Recommends: kmod, openssh-clients, openssl-libs
 %install
 mkdir -p %{buildroot}
 cp -a %{_topdir}/usr %{_topdir}/etc %{buildroot}
+
+%pre
+# A first installation is checked too, because it may replace a standalone executable.
+@REFUSE_OLD_AGENTS@
+refuse_old_agents
 
 %post
 if [ "$1" = 1 ] && [ ! -e /etc/bascule/bascule.toml ]; then
