@@ -132,18 +132,6 @@ Deno.test("only the command line imports the option parser", () => {
   assertNone(found.map(({ from }) => from), "define the options in src/cli, and pass their values");
 });
 
-Deno.test("only decoders import the patterns for the messages of released versions", () => {
-  // Breaks when code decides by the wording of a message. Send the fact as a field instead.
-  const importers = IMPORTS.filter(({ to }) => to === "src/base/released_text.ts").map(({ from }) =>
-    from
-  );
-  assert.deepEqual([...new Set(importers)].sort(), [
-    "src/api/released_answers.ts",
-    "src/backup/session.ts",
-    "src/wire/fault_shapes.ts",
-  ]);
-});
-
 Deno.test("every import that the layers permit is used", () => {
   const used = new Set(IMPORTS.map(({ from, to }) => `${layerOf(from)} → ${layerOf(to)}`));
   const permitted = [...LAYERS].flatMap(([from, all]) => all.map((to) => `${from} → ${to}`));

@@ -1,6 +1,5 @@
 /** Sends requests to the local agent over its unix socket. */
 import { CommandError, EXIT } from "../base/exit.ts";
-import { decodeAnswer, isUnknownRequest } from "./released_answers.ts";
 import { writeAll } from "../os/write_all.ts";
 import type { StatusDocument } from "../status/types.ts";
 
@@ -35,11 +34,6 @@ export class AgentRefused extends Error {
   constructor(message: string, readonly status: number) {
     super(message);
   }
-
-  /** Whether the agent is too old for the command. */
-  get isUnknownCommand(): boolean {
-    return isUnknownRequest(this.message);
-  }
 }
 
 /**
@@ -62,7 +56,7 @@ export async function request(
   try {
     const { status, text } = await exchange(socket, method, path, body, limit);
     const answer: unknown = JSON.parse(text);
-    if (status === 200) return decodeAnswer(path, answer);
+    if (status === 200) return answer;
     throw new AgentRefused(errorIn(answer) ?? `the agent returned HTTP status ${status}`, status);
   } catch (error) {
     if (error instanceof AgentRefused) throw error;

@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { releasedCause } from "../../src/base/released_text.ts";
 import { takenExport } from "../../src/agent/network/taken_ports.ts";
 import { configOf, edited } from "../config/sample.ts";
 
@@ -9,7 +8,6 @@ Deno.test("an export's port is reported as taken unless the agent itself may be 
   const { volumes } = configOf(edited(['"20GiB"', `"20GiB"\nexport = "tcp://127.0.0.1:${port}"`]));
   const message = await takenExport(volumes, "data", () => false) ?? "";
   assert.ok(message.startsWith(`volumes.data.export: TCP port ${port} on 127.0.0.1 `), message);
-  assert.equal(releasedCause("group-unready", message), "port-taken", "as released agents read it");
   // Breaks when the agent's own socket, which opens before its role is reported, counts as foreign.
   let probes = 0;
   assert.equal(await takenExport(volumes, "data", () => ++probes > 2), null);

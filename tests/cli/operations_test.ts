@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { releasedChange } from "../../src/base/released_text.ts";
 import { differenceLines } from "../../src/admin/config_differences.ts";
 import { changeLine, outcomeLines } from "../../src/cli/config/config_push.ts";
 import { explainGroup } from "../../src/cli/inspect/explain_group.ts";
@@ -188,7 +187,7 @@ Deno.test("config push lists the differences, the result and the agents to resta
     'Run "bascule restart" on each of these nodes, one at a time (its groups keep running)',
   ]);
   const [, handover] = outcomeLines({ ...DOCUMENT, nodes }, "bbbb", [
-    releasedChange("groups.web is taken out"),
+    { kind: "removed", section: "groups" },
   ]);
   assert.match(handover!, /systemctl restart bascule.*move to another node/);
   const change = {

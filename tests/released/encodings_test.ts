@@ -46,14 +46,6 @@ const ENCODINGS = Object.entries({
       .map(([format, examples]) => ({ version, format, examples }))
   );
 
-/** The decoder adds the cause to a finding of 0.2.0, which sends it only as text. */
-function understood(example: { findings?: { code: string }[] } | null): unknown {
-  const findings = example?.findings?.map((each) =>
-    each.code === "disk-failed" ? { cause: "disk-io", ...each } : each
-  );
-  return findings ? { ...example, findings } : example;
-}
-
 for (const { version, format, examples } of ENCODINGS) {
   // Breaks when the layout changes, a field is renamed or dropped, or a new field is required.
   Deno.test(`the encoding of ${version} is written and read: ${format}`, () => {
@@ -61,7 +53,7 @@ for (const { version, format, examples } of ENCODINGS) {
     for (const [sum, example] of Object.entries(examples)) {
       const bytes = encode(example);
       assert.equal(createHash("sha256").update(bytes).digest("hex"), sum);
-      assert.deepEqual(plain(decode(bytes)), understood(example));
+      assert.deepEqual(plain(decode(bytes)), example);
     }
   });
 }

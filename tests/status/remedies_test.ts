@@ -48,14 +48,11 @@ Deno.test("every node gives the same remedy for eight locked disks with long pat
   const own = remedies(eight(locked));
   assert.deepEqual(own.map(({ code }) => code), Array(8).fill("replica-unavailable"));
   const sent = forHeartbeat(findingsOf(eight(locked)));
-  // A released agent drops the cause, and reads the text.
-  for (const received of [sent, sent.map(({ cause: _, ...text }) => text)]) {
-    const findings = received.map((each) => finding(each, ""));
-    assert.deepEqual(
-      remedies({ ...eight(volume({})), node: "witness", ...node({ node1: { findings } }) }),
-      own,
-    );
-  }
+  const findings = sent.map((each) => finding(each, ""));
+  assert.deepEqual(
+    remedies({ ...eight(volume({})), node: "witness", ...node({ node1: { findings } }) }),
+    own,
+  );
 });
 
 Deno.test("an unknown cause never gets a remedy that replaces a disk", () => {

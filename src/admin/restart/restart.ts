@@ -1,5 +1,5 @@
 /** Restarts the local agent or one of its groups, and reports the outcome. */
-import { AgentRefused, askAgent, askStatus, statusIfRunning } from "../../api/client.ts";
+import { askAgent, askStatus, statusIfRunning } from "../../api/client.ts";
 import { runtimeDirectory } from "../../api/runtime_directory.ts";
 import { waitFor } from "../../api/wait.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
@@ -28,10 +28,12 @@ export async function runRestart(
   const directory = runtimeDirectory(options);
   const { last } = await eventsAfter(directory, 10 ** 14);
   const before = await askStatus(directory);
-  await askAgent(directory, "POST", "/v1/command", { type: "restart", group, resource, disconnect })
-    .catch(
-      explainOldAgent,
-    );
+  await askAgent(directory, "POST", "/v1/command", {
+    type: "restart",
+    group,
+    resource,
+    disconnect,
+  });
   if (group !== undefined) {
     reportGroup(terminal, before, group, resource);
     return EXIT.done;
@@ -67,15 +69,6 @@ function reportGroup(
     `The other instances were not restarted. To restart them, run this command on ${
       others.join(", ")
     }`,
-  );
-}
-
-function explainOldAgent(error: Error): never {
-  const { cause } = error;
-  if (!(cause instanceof AgentRefused && cause.isUnknownCommand)) throw error;
-  throw new CommandError(
-    'the running agent is too old to restart in place. Run "systemctl restart bascule" instead, ' +
-      "which moves its groups to another node",
   );
 }
 

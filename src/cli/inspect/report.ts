@@ -8,7 +8,6 @@ import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
 import { selfCommand } from "../../os/process/self.ts";
 import { errorMessage } from "../../base/errors.ts";
-import { redactReleasedChange } from "../../api/released_answers.ts";
 import { loadConfig } from "../../config/load.ts";
 import { withoutQueries } from "../../base/urls.ts";
 import { discreetUrl } from "../../config/sections/notify.ts";
@@ -110,6 +109,11 @@ async function printOutput(
     lines.push(`(${errorMessage(error)})`);
   }
   for (const line of lines) printLine(withoutValues(secrets.hide(line)));
+}
+
+/** Removes the values from a change that an earlier release has logged with its secrets. */
+function redactReleasedChange(line: string): string {
+  return line.replace(/ was .*, becomes .*/, " changes");
 }
 
 /**

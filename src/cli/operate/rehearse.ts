@@ -2,7 +2,7 @@
 import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
 import { argument, option } from "@optique/core/primitives";
-import { AgentRefused, askAgent, askStatus, statusIfRunning } from "../../api/client.ts";
+import { askAgent, askStatus, statusIfRunning } from "../../api/client.ts";
 import { runtimeDirectory } from "../../api/runtime_directory.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { sanitizeLogLine } from "../../base/log_line.ts";
@@ -48,10 +48,7 @@ async function runRehearse(
   const source = options.backup ? "backup" : "snapshot";
   const command: RehearseCommand = { type: "rehearse", group, source, id };
   const send = (body: RehearseCommand) => askAgent(directory, "POST", "/v1/command", body);
-  await send(command).catch((error) => {
-    if (!(error.cause instanceof AgentRefused && error.cause.isUnknownCommand)) throw error;
-    throw new CommandError('the running agent is too old for rehearsals. Run "bascule restart"');
-  });
+  await send(command);
   using listeners = new DisposableStack();
   const cancel = () => void send({ ...command, cancel: true }).catch(() => {});
   for (const signal of ["SIGINT", "SIGTERM"] as const) {

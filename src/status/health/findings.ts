@@ -5,7 +5,6 @@
  * @module
  */
 import { causeLines, OUTPUT_LIMITS } from "../../base/cause_lines.ts";
-import { fittedDetail } from "../../wire/fault_shapes.ts";
 import type { Cause } from "../../base/causes.ts";
 import type { Finding } from "../../protocol/config_hints.ts";
 import { degradedPathText, slowDiskText } from "../../protocol/slow_parts.ts";
@@ -28,7 +27,6 @@ function caused(code: Code, name: string, detail: string, cause: Cause = "unknow
   return { code, name, detail, cause };
 }
 
-/** Released agents read the values from `detail`, so its form is fixed. */
 function valued(
   code: Code,
   name: string,
@@ -103,7 +101,7 @@ export function forHeartbeat(findings: readonly Finding[]): Finding[] {
     const values = each.values?.map((value) => value.slice(0, DETAIL_CHARACTERS.each));
     return {
       ...each,
-      detail: fittedDetail(each, room),
+      detail: each.detail.length <= room ? each.detail : `${each.detail.slice(0, room - 1)}…`,
       ...(values && { values }),
       ...(output && { output }),
     };
@@ -124,7 +122,7 @@ function diskFindings(volume: VolumeStatus): Finding[] {
     ...(unresponsive ? [found("disk-unresponsive", name)] : []),
     ...(split === undefined ? [] : [
       discard
-        ? caused("split-brain", name, DISCARDED, "discarded")
+        ? caused("split-brain", name, "discarded", "discarded")
         : caused("split-brain", name, `${blocks} may differ (${split.reason})`),
     ]),
   ];
@@ -155,9 +153,6 @@ function upkeepFindings({ name, integrity }: VolumeStatus): Finding[] {
 
 /** Accompanies the finding `disk-failed` if the disk was refused. It is not a problem of its own. */
 export const WRONG_DISK = "wrong-disk";
-
-/** By this detail, released agents recognize the node whose changes are about to be overwritten. */
-const DISCARDED = "discarded";
 
 function replicationFindings(volume: VolumeStatus): Finding[] {
   const { name, frozen, standAlone, split, growth, peers, connection } = volume;

@@ -15,7 +15,7 @@ import { damageProblems } from "./damage_problems.ts";
 export function volumeProblems(survey: Survey, volume: VolumeStatus): Problem[] {
   const { name } = volume;
   const causes = [
-    ...failedDisks(survey, volume).map((each) =>
+    ...survey.reports("disk-failed", name).map((each) =>
       unavailable(survey, volume, each) ?? diskFailed(survey, volume, each)
     ),
     ...changedDisks(survey, volume),
@@ -61,26 +61,6 @@ export function volumeProblems(survey: Survey, volume: VolumeStatus): Problem[] 
       })
     ),
   ];
-}
-
-/**
- * An older agent sends no findings, but its peer learns the state of its disk over the replication
- * link. A node without an open replica cannot tell a failed disk from one that is being opened.
- */
-function failedDisks(survey: Survey, { name, role, peers, upToDate }: VolumeStatus): Report[] {
-  const reports = survey.reports("disk-failed", name);
-  const silent = peers.filter(({ node, disk }) =>
-    role !== "Unknown" && disk === "Diskless" && upToDate.length > 0 && !upToDate.includes(node) &&
-    survey.online.some((each) => each.name === node && each.findings === undefined) &&
-    !reports.some((each) => each.node === node)
-  );
-  const finding = {
-    code: "disk-failed",
-    name,
-    detail: "the replica is Diskless",
-    cause: "disk-io",
-  } as const;
-  return [...reports, ...silent.map(({ node }) => ({ ...finding, node }))];
 }
 
 /** Returns another node from which the replica on `node` could be rebuilt now. */
