@@ -24,8 +24,6 @@ if ("WorkerGlobalScope" in globalThis) {
   await (await import("./src/admin/rehearsal/job.ts")).serveRehearsal();
 } else if (Deno.args.join(" ") === "--job status") {
   await (await import("./src/status/web/job.ts")).serveStatusPort();
-} else if (Deno.args.join(" ") === "--inspect-host") {
-  await (await import("./src/admin/host_checks/inspection.ts")).answerOlderAgent();
 } else if (Deno.args.join(" ") === "rehearse --role services") {
   await (await import("./src/admin/rehearsal/services.ts")).runServices();
 } else {

@@ -60,8 +60,7 @@ export async function runRotateKey(
       status,
       timeoutMs,
       (held) => held.includes(id),
-      `has not loaded key ${id}. Check "bascule events" on that node, and restart its agent if ` +
-        "bascule was upgraded",
+      `has not loaded key ${id}. Check "bascule events" on that node`,
     );
     options.terminal.printLine(
       `Key ${id} is in use on ${before.nodes.map(({ name }) => name).join(", ")}`,
@@ -88,12 +87,9 @@ export async function runRotateKey(
  * nodes in the configuration file.
  */
 export function whyNoRotation(
-  { node, nodes, keys }: StatusDocument,
+  { nodes }: StatusDocument,
   named: readonly string[],
 ): string | null {
-  if (keys === undefined) {
-    return `the agent on ${node} is too old to report its keys. Restart it to load the installed version of bascule`;
-  }
   if (nodes.map(({ name }) => name).sort().join() !== named.toSorted().join()) {
     return 'the configuration file lists different nodes from the running configuration. Run "bascule apply" first';
   }

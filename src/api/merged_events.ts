@@ -6,7 +6,7 @@ import { askAgent } from "./client.ts";
 /** The route of the merged event log. */
 export const ROUTE = "/v1/events/all";
 
-/** Returns the events of all nodes, or null if the agent is unreachable or too old to have them. */
+/** Returns the events of all nodes, or null if the agent is unreachable. */
 export async function heldEvents(directory: string): Promise<readonly MergedEvent[] | null> {
   try {
     return (await askAgent(directory, "GET", ROUTE) as MergedLog).events;

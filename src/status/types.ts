@@ -52,7 +52,7 @@ export interface StatusDocument {
   readonly incarnation?: number;
   /** The rehearsals of the reporting node. */
   readonly rehearsals?: readonly RehearsalStatus[];
-  /** The verdict, the problems and the failover forecast. Older agents do not report it. */
+  /** The verdict, the problems and the failover forecast. */
   readonly health?: ClusterHealth;
   /** The agent has started so recently that it may not have heard from every running node. */
   readonly starting?: true;
@@ -226,9 +226,9 @@ export interface NodeStatus {
   readonly stopping?: true;
   /** The node's agent has just started and has not yet opened all of its replicas. */
   readonly opening?: true;
-  /** The conditions that only that node can see. Absent for the reporting node and older agents. */
+  /** The conditions that only that node can see. Absent for the reporting node. */
   readonly findings?: readonly Finding[];
-  /** Absent if the node can run no virtual machine, or has an older agent. */
+  /** Absent if the node can run no virtual machine. */
   readonly memory?: GuestMemory;
   /** The power supply, as the node last reported it. Absent if the node has no UPS. */
   readonly power?: StatedPower & { readonly low?: Readonly<Record<string, string>> };
@@ -242,7 +242,7 @@ export interface LinkStatus {
   readonly narrow?: boolean;
   /**
    * The node's heartbeats that arrived on this link since the reporting agent started. This key and
-   * the following ones are absent for the reporting node and for agents of older versions.
+   * the following ones are absent for the reporting node.
    */
   readonly received?: number;
   /** The node's heartbeats that did not arrive on this link in that time. */

@@ -32,10 +32,8 @@ withApi(
   },
 );
 
-withApi("events --all explains why it cannot be used", async ({ dir }) => {
+withApi("events --all cannot be combined with --with", async ({ dir }) => {
   const at = ["--all", "--runtime-dir", dir];
-  const [code, , err] = await bascule("events", ...at);
-  assert.deepEqual([code, /agent is too old for --all/.test(err)], [1, true]);
   assert.equal((await bascule("events", "--with", "-", ...at))[0], 2);
 });
 

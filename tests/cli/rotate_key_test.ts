@@ -20,7 +20,6 @@ Deno.test("rotate-key is refused if it could lock out a node", () => {
   assert.equal(whyNoRotation(statusWith({}), ["b", "a"]), null);
   assert.match(whyNoRotation(statusWith({}, "offline"), ["a", "b"])!, /^b is offline/);
   assert.match(whyNoRotation(statusWith({}), ["a"])!, /apply" first/);
-  assert.match(whyNoRotation(DOCUMENT, [])!, /too old/);
 });
 
 Deno.test("rotate-key names an agent that has not loaded the new key, and keeps the old key", async () => {

@@ -197,7 +197,13 @@ Deno.test("a long command is continued on the next line", () => {
   const nodes = HEALTHY.nodes.map((node, at) =>
     at < 2 ? node : { ...node, state: "offline" as const }
   );
-  const lines = statusLines({ ...HEALTHY, nodes, otherKey: true, paths: { key, config: "" } });
+  const lines = statusLines({
+    ...HEALTHY,
+    nodes,
+    otherKey: true,
+    otherKeyFrom: ["witness"],
+    paths: { key, config: "" },
+  });
   const at = lines.indexOf("    1. On node1, run:");
   assert.deepEqual(lines.slice(at + 1, at + 3).map((line) => line.trim()), [
     `scp -p '${key}' \\`,
@@ -205,7 +211,7 @@ Deno.test("a long command is continued on the next line", () => {
   ]);
 });
 
-withApi("health computes the verdict if the agent is too old to report it", async ({ dir }) => {
+withApi("health computes the verdict if the status has none", async ({ dir }) => {
   const [code, out, err] = await bascule("health", "--runtime-dir", dir);
   assert.deepEqual([code, err], [4, ""]);
   assert.match(out, /^DOWN: 4 problems \(2 planned\)\n\nCRITICAL group-down\n/);

@@ -35,6 +35,8 @@ function planOf(world: World, document: StatusDocument, edit: readonly string[])
   const hosts = document.nodes.filter(({ state }) => state !== "offline").map((
     { name: node, role },
   ): HostFacts => ({
+    ...{ revisions: [], fileHash: null, digests: {}, copies: [] },
+    ...{ originals: [], openCopies: [], needsGates: false },
     ...{ node, hasProgram: true, service: "installed", unstartable: null, hasVoted: true },
     ...{ remembers: [], texts: [text], history: [config.hash], pending: null, files: [] },
     ...{ missingMountPoints: [], filledMountPoints: [], services: [], strays: [], findings: [] },

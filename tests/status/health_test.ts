@@ -106,7 +106,11 @@ const SHARED: readonly (readonly [string, Change])[] = [
   ["DEGRADED voters-blocked:web", quorum({ problem: "a change is incomplete" })],
   ["DOWN key-mismatch:node1", { ...ALONE, otherKey: true, otherKeyFrom: ["node2", "witness"] }],
   ["DOWN key-mismatch:web", { ...PAIR, otherKey: true, otherKeyFrom: ["node2"] }],
-  ["DEGRADED key-mismatch:node2", { ...node({ node2: OFF }), otherKey: true }],
+  ["DEGRADED key-mismatch:node2", {
+    ...node({ node2: OFF }),
+    otherKey: true,
+    otherKeyFrom: ["node2"],
+  }],
   [
     "DEGRADED node-unreachable:node2 foreign-key:web",
     { ...node({ node2: OFF }), otherKey: true, otherKeyFrom: [] },
@@ -198,8 +202,6 @@ Deno.test("a replica that is still being opened is not a failed disk", () => {
   const peers = ["node1", "node2"].map((node) => ({ node, disk: "Diskless", outOfSyncBytes: 0 }));
   const opening = volume({ role: "Unknown", peers, upToDate: ["node2"] });
   assert.equal(ids(opening), "DEGRADED replica-out-of-sync:data:node1");
-  const failed = volume({ ...peer({ disk: "Diskless" }), upToDate: ["node1"] });
-  assert.equal(ids(failed), "DEGRADED disk-failed:data:node2");
 });
 
 Deno.test("link-down is reported for a late node with one link down, but not with all links down", () => {
@@ -278,10 +280,6 @@ Deno.test("agents are restarted for a pushed configuration in one problem, the a
   ) {
     assert.match(commands({ ...pushed, ...change })[1]!, /^node2: systemctl restart bascule; /);
   }
-  const older = { findings: [{ ...findings[0]!, name: "automatic" }] };
-  const done = { config: "bbbb" };
-  const mixed = node({ node1: done, node2: older, witness: done });
-  assert.equal(first({ ...config({ pushed: "bbbb", running: "bbbb" }), ...mixed }).planned, true);
   assert.equal(first(pushed).planned, undefined);
 });
 

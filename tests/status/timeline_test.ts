@@ -57,11 +57,10 @@ Deno.test("each node whose events are missing is named with the reason", () => {
   };
   assert.deepEqual(caveats("current"), []);
   assert.deepEqual(
-    (["behind", "unreachable", "unsupported", "serial"] as const).flatMap(caveats),
+    (["behind", "unreachable", "serial"] as const).flatMap(caveats),
     [
       "node1 is still receiving them",
       "node1 has no contact with node2",
-      "node2 runs an older version of bascule",
       "node1 reaches node2 only over a serial link",
     ].map((reason) => `The events of node2 are missing, because ${reason}.`),
   );

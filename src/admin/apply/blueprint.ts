@@ -109,8 +109,7 @@ export interface Blueprint extends WantedAccounts {
   readonly programs: readonly string[];
   readonly architecture: string;
   readonly obstacles: readonly string[];
-  /** Absent up to version 0.5.0. */
-  readonly machine?: OriginMachine;
+  readonly machine: OriginMachine;
   /** Present after an installation on the node that receives this blueprint. */
   readonly addition?: Addition;
 }
@@ -161,8 +160,8 @@ export interface PreparationFacts {
   readonly expected?: readonly string[];
   /** The directories of programs that are missing or differ. */
   readonly trees?: readonly (ProgramTree & Pick<Blueprint, "group" | "origin">)[];
-  /** What the node and each origin are to compare afterwards. Absent up to version 0.5.0. */
-  readonly copied?: readonly ({ readonly copied: Copied } & Pick<Blueprint, "group" | "origin">)[];
+  /** What the node and each origin are to compare afterwards. */
+  readonly copied: readonly ({ readonly copied: Copied } & Pick<Blueprint, "group" | "origin">)[];
   readonly obstacles: readonly string[];
   readonly notes: readonly string[];
 }

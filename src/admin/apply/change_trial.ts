@@ -56,14 +56,10 @@ function awaitsDelivery({ config }: Situation, host: HostFacts, name: string): b
 }
 
 async function tryOn(nodes: Nodes, situation: Situation, host: HostFacts): Promise<Trial> {
-  const { node, triesChanges } = host;
+  const { node } = host;
   const paths = changedFilesOn(situation, host);
   const names = newChecksOn(situation, node, paths).map(({ name }) => name);
   if (paths.length + names.length === 0) return { flaws: [], checks: [], notes: [] };
-  if (!triesChanges) {
-    const note = `The bascule on ${node} is too old to test changed scripts and new checks`;
-    return { flaws: [], checks: [], notes: [note] };
-  }
   const flaws = await nodes.probe(node, { action: "test-scripts", paths });
   const failures = await nodes.probe(node, { action: "run-checks", names });
   const found = paths.flatMap((path, at) => flaws[at] ? [`${node}: ${path} ${flaws[at]}`] : []);

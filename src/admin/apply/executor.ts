@@ -221,8 +221,7 @@ export class Execution {
     this.#reach("committed");
     const [{ nodes }, { survey, plan }] = [this.#ports, this.job];
     await recordRevision(this.#ports, this.job);
-    // The agent of version 0.3.0 always starts with the file.
-    for (const { node, status } of survey.hosts.filter(({ revisions }) => revisions)) {
+    for (const { node, status } of survey.hosts) {
       if (status === null) await nodes.order(node, { action: "use-file" });
     }
     for (const { action, node } of plan.steps) {

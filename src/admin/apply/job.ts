@@ -70,17 +70,17 @@ export function requireApproved({ obstacles, steps }: Plan, approved: readonly S
   );
 }
 
-/** Records the revision on each node that lacks it. Version 0.3.0 has no revisions. */
+/** Records the revision on each node that lacks it. */
 export async function recordRevision(
   { nodes }: Ports,
   { survey, plan, choices }: Job,
 ): Promise<void> {
   // A run that brings a revision to further nodes has not made it.
-  const made = survey.hosts.map(({ revisions }) => revisions?.[0])
+  const made = survey.hosts.map(({ revisions }) => revisions[0])
     .find((it) => it?.number === plan.revision && it.author !== undefined);
   const provenance = made ? provenanceOf(made) : choices.provenance ?? {};
   const order = { action: "record", number: plan.revision, provenance } as const;
   for (const { node, revisions } of survey.hosts) {
-    if (revisions && revisions[0]?.number !== plan.revision) await nodes.order(node, order);
+    if (revisions[0]?.number !== plan.revision) await nodes.order(node, order);
   }
 }

@@ -51,7 +51,7 @@ async function testPorts(
   }
   const paths = open.filter(({ reachedAt }) => reachedAt).flatMap((to) =>
     ends.filter(({ node, network }) =>
-      network === to.network && node !== to.node && situation.host(node)?.revisions
+      network === to.network && node !== to.node && situation.host(node)
     )
       .map((from) => ({ from, to: to.reachedAt!, peer: to.node }))
   );

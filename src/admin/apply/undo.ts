@@ -161,8 +161,6 @@ async function undoSetUp(ports: Ports, { target, choices, plan }: Job): Promise<
 }
 
 function previousRevisionOf({ target, survey, choices, plan }: Job): Revision | undefined {
-  // Version 0.3.0 cannot take the scripts of a revision.
-  if (survey.hosts.some(({ revisions }) => !revisions)) return undefined;
   return new Situation(target, survey, choices).revisions
     .find(({ number }) => number === plan.pending.previousRevision);
 }

@@ -15,7 +15,7 @@ import { runToEnd } from "../../os/process/run_program.ts";
 import { withTimeout } from "../../os/process/timers.ts";
 import type { Finding } from "../../protocol/config_hints.ts";
 import { type HostCheck, REPEATED, runChecks, textsOf } from "../../resource/host/host_check.ts";
-import { lowerPriority, openChannel, sendLine } from "../../resource/process/job_channel.ts";
+import { lowerPriority, openChannel } from "../../resource/process/job_channel.ts";
 import { hasSystemd, showUnit, whyNoUnit } from "../../resource/systemd/systemctl.ts";
 import { digestOf } from "../../status/notify/ledger.ts";
 import { ScriptArguments } from "../../status/script_arguments.ts";
@@ -29,13 +29,6 @@ export async function serveInspection(): Promise<never> {
   lowerPriority();
   const { order, finish } = await openChannel<InspectionOrder, Finding[]>();
   return finish(await inspect(order));
-}
-
-/** Answers an agent of version 0.4.0, which runs the installed executable instead of its own. */
-export async function answerOlderAgent(): Promise<never> {
-  lowerPriority();
-  sendLine(await inspect(await new Response(Deno.stdin.readable).json()));
-  Deno.exit(0);
 }
 
 /** Returns the findings, with the advice last. The name of a finding identifies its check. */

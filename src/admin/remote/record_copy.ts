@@ -8,10 +8,7 @@ export function nextRevision({ paths }: Config): Promise<number> {
   return new RevisionStore(paths.state).nextNumber().catch(() => 1);
 }
 
-/**
- * Does nothing without an author, or on a machine whose agent has never recorded a revision. A sender
- * of version 0.4.0 specifies no number.
- */
+/** Does nothing without an author, or on a machine whose agent has never recorded a revision. */
 export async function recordCopy(
   config: Config,
   node: string | undefined,

@@ -88,11 +88,6 @@ async function explainEnd(
   if (code === NO_SUCH_COMMAND) {
     return new CommandError("bascule was not found on that node. Install it");
   }
-  if (code === EXIT.usage) {
-    return new CommandError(
-      'the installed bascule is too old to receive files. Upgrade it, or copy the files with "scp -p"',
-    );
-  }
   const stderr = await messages;
   if (code === SSH_FAILED) return new Disconnected(lastErrorLine(stderr), code);
   return new (stderr.includes("sudo: ") ? SudoFailed : CommandError)(lastErrorLine(stderr));

@@ -33,7 +33,7 @@ export function lockFolderOf(file: string): Deno.FsFile {
   throw new CommandError(`${file} is locked, because ${reason}. The lock ends with that command`);
 }
 
-/** The process itself is asked, so that no record can outlive it, and older versions are named too. */
+/** The process itself is asked, so that no record can outlive it. */
 function describeHolder(pid: number): string {
   const [words = [], variables = []] = ["cmdline", "environ"]
     .map((name) => readTextOrEmpty(`/proc/${pid}/${name}`).split("\0"));

@@ -44,9 +44,7 @@ export async function runCopyFiles(options: Options): Promise<number> {
   }
   const files = await packServiceFiles(config, options.files);
   const parcel = { files, mounts: mountsOf(config), configFile: resolve(config.file) };
-  const type = files.some(({ acls, labels }) => acls ?? labels)
-    ? "stageServiceFilesWithAttributes"
-    : "stageServiceFiles";
+  const type = "stageServiceFilesWithAttributes";
   for (const { path, link } of files) {
     if (link === undefined || !await isDangling(path, parcel.mounts)) continue;
     terminal.printError(`${path} is a link to ${link}, which does not exist on ${self.name}.`);

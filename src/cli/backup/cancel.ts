@@ -5,10 +5,10 @@ import { argument } from "@optique/core/primitives";
 import { pauseAfter } from "../../backup/schedule/copy_times.ts";
 import { formatDuration } from "../../base/format.ts";
 import { type Command, defineCommand } from "../base/command.ts";
-import { CommandError, EXIT } from "../../base/exit.ts";
+import { EXIT } from "../../base/exit.ts";
 import { volumeName } from "../base/names.ts";
 import { printLine } from "../base/output.ts";
-import { storeOf, subjectOf, tell } from "../../api/snapshots.ts";
+import { subjectOf, tell } from "../../api/snapshots.ts";
 
 export const cancelCommand: Command = defineCommand(
   "cancel",
@@ -16,14 +16,7 @@ export const cancelCommand: Command = defineCommand(
   object({ volume: argument(volumeName, { description: message`The name of the volume.` }) }),
   async (options) => {
     const subject = subjectOf(options);
-    await tell(subject, "cancel", "backup").catch(async (error) => {
-      const store = await storeOf(subject).catch(() => null);
-      if (store === null || store.sets) throw error;
-      throw new CommandError(
-        `the agent on ${subject.node} is too old to cancel a backup. Run "bascule restart" on ` +
-          `${subject.node}, which also ends its scheduled backup`,
-      );
-    });
+    await tell(subject, "cancel", "backup");
     printLine(`volume ${options.volume}: any running backup has been cancelled`);
     const pause = pauseAfter(Date.now(), subject.volume.backup ?? {});
     if (pause > 0) printLine(`The schedule resumes in ${formatDuration(pause)}.`);

@@ -89,7 +89,7 @@ async function runHistory(options: GlobalOptions & { json: boolean }): Promise<n
   return EXIT.done;
 }
 
-/** Programs may rely on the two further states that version 0.4.0 has reported. */
+/** The change log of 0.6.0 promises programs the two further states. */
 export function jsonState(
   revisions: readonly Pick<Revision, "number" | "undoes" | "goal">[],
   { number, state }: { readonly number: number; readonly state: string },

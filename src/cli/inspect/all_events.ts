@@ -1,5 +1,5 @@
 /** Obtains the events of all nodes for `bascule events --all`. */
-import { AgentRefused, AgentUnreachable, askAgent } from "../../api/client.ts";
+import { AgentUnreachable, askAgent } from "../../api/client.ts";
 import { ROUTE } from "../../api/merged_events.ts";
 import { sleep } from "../../os/process/timers.ts";
 import { type JournalEntry, readJournal } from "../../status/journal_entries.ts";
@@ -30,12 +30,6 @@ export async function readAllEvents(
     return await askAgent(runtimeDirectory(options), "GET", ROUTE) as MergedLog;
   } catch (error) {
     if (!(error instanceof CommandError)) throw error;
-    if (error.cause instanceof AgentRefused && error.cause.status === 404) {
-      throw new CommandError(
-        'the running agent is too old for --all. Run "bascule restart" on this node to start the ' +
-          "installed version",
-      );
-    }
     if (!(error.cause instanceof AgentUnreachable) || needsAgent) throw error;
     const { nodes, paths: { state } } = openConfig(options);
     const stored = storedEvents(state, nodes.map(({ name }) => name));

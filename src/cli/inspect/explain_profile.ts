@@ -9,7 +9,7 @@ import type { GroupComparison } from "../../status/comparison/types.ts";
 /** A longer list is cut off. `--json` has all entries. */
 const SHOWN = 20;
 
-/** The profiles by group. An older agent has none. */
+/** The profiles by group. There are none if the agent does not answer. */
 export async function askProfiles(directory: string): Promise<Map<string, Profile>> {
   try {
     const profiles = await askAgent(directory, "GET", "/v1/profiles") as Record<string, Profile>;

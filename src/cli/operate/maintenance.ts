@@ -61,7 +61,6 @@ export async function runMaintenance(
     return EXIT.done;
   }
   const on = options.what === "on";
-  // Older agents refuse a command with a key that they do not know.
   const command = { type: "maintenance", on, ...(force && { force }) } as const;
   await askAgent(directory, "POST", "/v1/command", command);
   printLine(on ? BEGUN : ENDED.join("\n"));

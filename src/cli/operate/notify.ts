@@ -15,7 +15,7 @@ import { CommandError, EXIT } from "../../base/exit.ts";
 import type { GlobalOptions } from "../base/options.ts";
 import { printError, printLine } from "../base/output.ts";
 import { sendTest } from "../../agent/notify/test_message.ts";
-import { AgentRefused, request } from "../../api/client.ts";
+import { request } from "../../api/client.ts";
 import { localNode, openConfig } from "../../config/selection.ts";
 import type { Config } from "../../config/types.ts";
 import type { ConfigStatus } from "../../status/types.ts";
@@ -91,10 +91,7 @@ async function senderFor(config: Config, node: string): Promise<Send> {
   return (channel) =>
     request(runtime, "POST", "/v1/command", { type: "notifyTest", channel }).then(
       () => null,
-      (error) =>
-        error instanceof AgentRefused && error.status === 400
-          ? sendHere(channel, "has an older version")
-          : error.message,
+      (error) => error.message,
     );
 }
 

@@ -29,7 +29,7 @@ export async function awaitResync(
       for (const each of lags) printError(progressLine(status, each));
       reportAt = waited + REPORT;
     }
-    // A witness knows the progress only from the findings, in which an older agent omits it.
+    // A witness knows the progress only from the findings, which can lack it.
     const survey = new Survey(status);
     const done = lags.flatMap(({ volume }) => survey.reports("resync-running", volume))
       .map(({ values = [] }) => values.join(""));

@@ -76,7 +76,7 @@ export class ServiceRecords {
     }
   }
 
-  /** Takes the parts of a peer's heartbeat. An older version sends no records. */
+  /** Takes the parts of a peer's heartbeat. */
   hear(
     node: string,
     records: readonly ServiceRecord[] | undefined,

@@ -191,7 +191,6 @@ export class Aftermath {
       !this.#node(group.owner ?? "");
     // A constraint depends only on where other groups run, and so changes when they move.
     const isWaived = isPromoted || objection?.code === "constraint";
-    // The agents of old versions report no code.
     yield [objection?.code ?? "unfit", !isWaived && against];
     yield ["unreachable", !this.#node(node) && "is unreachable"];
     if (!this.#node(node)) return;

@@ -164,8 +164,6 @@ function restartRequired(survey: Survey): Problem[] {
   const kinds = reports.map(({ name }) => name);
   const moves = kinds.includes("switchover") ||
     restartKind(document.quorum.mode, []) !== "in-place";
-  // Only agents of earlier releases restart automatically.
-  const planned = kinds.every((kind) => kind === "automatic");
   const inPlace = (node: string) => run(node, "Restart the agent in place", "bascule restart");
   const order = nodes.length === 1
     ? "Restart the agent"
@@ -177,19 +175,11 @@ function restartRequired(survey: Survey): Problem[] {
       "restarted",
     details: [reports[0]!.detail],
     consequence: "Until then, the previous configuration remains in effect",
-    remedies: planned
-      ? [
-        remedy(
-          "The agents restart automatically. If that fails, restart them one at a time",
-          ...steps,
-        ),
-      ]
-      : preferApply(
-        survey,
-        remedy("Complete the change", apply(nodes[0]!, "Restart the agents in a safe order")),
-        remedy(order, ...steps),
-      ),
-    planned,
+    remedies: preferApply(
+      survey,
+      remedy("Complete the change", apply(nodes[0]!, "Restart the agents in a safe order")),
+      remedy(order, ...steps),
+    ),
   })];
 }
 

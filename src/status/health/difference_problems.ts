@@ -44,7 +44,7 @@ function unrepaired(survey: Survey, volume: VolumeStatus): Problem[] {
     const active = group?.owner ?? node;
     const other = survey.replicasOf(volume).find((each) => each !== active) ?? "the other node";
     if (values?.length) return disputed(name, active, other);
-    // An older version takes part, so the differing blocks are merely dirty.
+    // An earlier release has recorded the differing blocks merely as dirty.
     return problem("replicas-differ", "volume", name, {
       summary: `A verification has found that the replicas of volume ${name} differ`,
       consequence: "One replica is damaged, and snapshots and backups may contain the damage. " +

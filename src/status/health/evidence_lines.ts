@@ -22,7 +22,7 @@ export function evidenceLines(document: StatusDocument, readiness: Readiness): s
 /** This is not part of the forecast, because it is too costly for every evaluation of the health. */
 function canDrill(document: StatusDocument, { group: name, untested = [] }: Readiness): boolean {
   const group = document.groups.find((each) => each.name === name);
-  // A drill proves nothing about a node whose agent is too old to keep a record.
+  // A drill proves nothing about a node that has sent no record.
   if (!group?.evidence?.some(({ node }) => untested.includes(node))) return false;
   return drillBlockers(document, group).length === 0;
 }

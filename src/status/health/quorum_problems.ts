@@ -216,10 +216,8 @@ function notAMember({ document, stopped }: Survey): Problem {
 }
 
 /** Returns the offline nodes whose heartbeats fail authentication. */
-function wrongKeys({ document: { otherKey, otherKeyFrom }, offline }: Survey): string[] {
-  // An older agent does not report the sender.
-  return offline.map(({ name }) => name)
-    .filter((name) => otherKey && (otherKeyFrom?.includes(name) ?? true));
+function wrongKeys({ document: { otherKeyFrom = [] }, offline }: Survey): string[] {
+  return offline.map(({ name }) => name).filter((name) => otherKeyFrom.includes(name));
 }
 
 function keyMismatches(survey: Survey): Problem[] {
@@ -257,8 +255,8 @@ function keyMismatches(survey: Survey): Problem[] {
 }
 
 function otherKeyProblems(document: StatusDocument): Problem[] {
-  const { node, nodes, cluster, otherKey, otherKeyFrom, removedKeys = [], paths } = document;
-  const suspects = otherKeyFrom ?? nodes.filter(({ state }) => state === "offline");
+  const { node, cluster, otherKey, otherKeyFrom: suspects = [], removedKeys = [], paths } =
+    document;
   const removed = removedKeys.map((each) =>
     problem("key-removed", "node", each.node, {
       summary: removedKeySummary(each),

@@ -11,7 +11,7 @@ export interface Peer {
   readonly incarnation: number;
   readonly since: number;
   heardAt: number;
-  /** Null if the node has no channels or runs an older version. */
+  /** Null if the node has no channels. */
   gossip: Gossip | null;
   /** When the node last had the same ledger as the local node. */
   agreedAt: number;

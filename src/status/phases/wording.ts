@@ -73,8 +73,7 @@ export function totalText({ phases, totalMs }: Outage): string {
 /** One sentence for each limit of the measurement. */
 export function outageCaveats({ unreported, approximate }: Outage): string[] {
   const missing = `The measurements of ${listed(unreported)} are missing, so the times are ` +
-    "approximate. They arrive within seconds, unless the node is down, failed during the move " +
-    "or runs an older version.";
+    "approximate. They arrive within seconds, unless the node is down or failed during the move.";
   const undated = "Part of the outage was not observed, so the times are approximate.";
   return [...(unreported.length > 0 ? [missing] : []), ...(approximate ? [undated] : [])];
 }

@@ -84,8 +84,6 @@ function reasonFor(state: Exclude<SourceState, "current">, node: string, self: s
       return `${self} is still receiving them`;
     case "unreachable":
       return `${self} has no contact with ${node}`;
-    case "unsupported":
-      return `${node} runs an older version of bascule`;
     case "serial":
       return `${self} reaches ${node} only over a serial link`;
   }

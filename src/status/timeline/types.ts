@@ -20,7 +20,7 @@ export interface MergedEvent extends JournalEntry {
 }
 
 /** Whether the answering node receives the events of a node, or why it does not. */
-export type SourceState = "current" | "behind" | "unreachable" | "unsupported" | "serial";
+export type SourceState = "current" | "behind" | "unreachable" | "serial";
 
 /** How complete the events of one node are. */
 export interface LogSource {

@@ -166,7 +166,7 @@ Deno.test("a drill that is unsafe or unexpected is skipped without an error", as
     [differing("user", "uid 1", "uid 2"), /its data are in doubt\. The user app/],
     [ready({ hiddenFiles: ["/srv/upload"] }), /its data are in doubt/],
     [ready({}, { ...COMPARED, gaps: [{ node: "b", reason: "timeout" }] }), /compared: timeout/],
-    [ready({ evidence: [SERVED] }), /b runs an older version/],
+    [ready({ evidence: [SERVED] }), /b has not reported the tests/],
     [ready({ evidence: [{ node: "a" }, { node: "b" }] }), /no other node has got an answer/],
     [resyncing(), /more than 15 minutes/],
   ];

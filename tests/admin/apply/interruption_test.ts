@@ -123,14 +123,16 @@ Deno.test("the undo can be requested at any order", async () => {
 Deno.test("doubts about data and outdated files are refused before any order", async () => {
   const photos = (node: string, volume: string) => ({ hosts }: Model) =>
     hosts[node]!.disks.set(`/dev/${node}-${volume}`, { data: "photos" });
+  // While all agents run, the disks would be replaced one after the other.
+  const withoutStages = ({ hosts }: Model) => hosts.w!.running = null;
   const cases: [string, (model: Model) => unknown, RegExp][] = [
     [WITH_WAL, (model) => model.skipped = "b", /b is skipped, and its disk may have data/],
     [WITH_WAL, photos("b", "wal"), /holds photos.*--adopt wal=b/],
     [WITH_WAL, (it) => [photos("a", "wal")(it), photos("b", "wal")(it)], /both hold data/],
     [WITH_WAL, (it) => [photos("b", "wal")(it), it.adopt.set("wal", "a")], /no data to adopt/],
     [BASE, (it) => [photos("b", "data")(it), it.adopt.set("data", "b")], /but no replica/],
-    [BASE.replaceAll("-data", "-typo"), () => {}, /used this volume before/],
-    [BASE.replace("a-data", "new"), () => {}, /active node.*move web b/],
+    [BASE.replaceAll("-data", "-typo"), withoutStages, /used this volume before/],
+    [BASE.replace("a-data", "new"), withoutStages, /active node.*move web b/],
     [BASE.replace("8MiB", "9MiB"), (it) => it.skipped = "b", /cannot grow while b is skipped/],
     [
       BASE.replace("/srv", "/new"),
@@ -198,14 +200,15 @@ Deno.test("the plan lists indirect interruptions", async () => {
   };
   const cases: [string, (model: Model) => unknown, string][] = [
     [gain, () => {}, ""],
-    [gain, wasUsed, "web (volume:data, mount:/srv, systemd:app)"],
+    [gain, wasUsed, "web (volume:data, mount:/srv, systemd:app), web-resync (volume:wal)"],
     [appended("lsb:old"), ({ hosts }) => hosts.b!.strays = ["lsb:old"], "web (lsb:old)"],
     [WITH_WAL, ({ hosts }) => hosts.a!.dependents = ["systemd:x"], "web (systemd:app, systemd:x)"],
   ];
   for (const [text, change, expected] of cases) {
     const { steps, notes } = await (await edited(text, change)).apply("a", true);
     assert.equal(steps.map(describeInterruptions).join(""), expected);
-    assert.equal(/cannot fail over/.test(notes.join()), text.includes("wal"));
+    const isResyncStaged = expected.includes("web-resync");
+    assert.equal(/cannot fail over/.test(notes.join()), text.includes("wal") && !isResyncStaged);
   }
 });
 

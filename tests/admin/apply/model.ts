@@ -11,7 +11,7 @@ import type {
   Target,
 } from "../../../src/admin/apply/facts.ts";
 import type { Nodes, Ports } from "../../../src/admin/apply/ports.ts";
-import type { Order } from "../../../src/admin/apply/requests.ts";
+import type { Order, Probe } from "../../../src/admin/apply/requests.ts";
 import type { Plan } from "../../../src/admin/apply/steps.ts";
 import { formatDifferences } from "../../../src/config/changes/change_text.ts";
 import { diffConfigs } from "../../../src/config/changes/diff.ts";
@@ -114,8 +114,10 @@ export class Model implements Nodes {
     this.skipped = lost!;
   }
 
-  probe(): never {
-    assert.fail("these hosts report no revisions, so they count as too old for network tests");
+  /** No port is taken, every node is reachable, no script fails, and a copy ends at once. */
+  probe(_node: string, probe: Probe): Promise<null[]> {
+    const list = Object.values(probe).find(Array.isArray) ?? [probe];
+    return Promise.resolve(list.map(() => null));
   }
 
   order(node: string, order: Order): Promise<void> {
@@ -205,6 +207,13 @@ export class Model implements Nodes {
       texts: [host.applied ?? [], host.file ?? []].flat(),
       history: host.history,
       pending: host.pending,
+      revisions: [],
+      fileHash: host.file === null ? null : parsed(host.file).hash,
+      digests: {},
+      copies: [],
+      originals: [],
+      openCopies: [],
+      needsGates: false,
       files: host.file === text ? [] : [resolve(config.file)],
       replicas: config.volumes.flatMap(({ name, replicas }) =>
         replicas.filter((each) => each.node === node).map(({ disk }) => ({

@@ -87,10 +87,6 @@ export class Origin extends Model {
     return new Situation(target, await this.survey(target), choices);
   }
 
-  override probe(): never {
-    return [null] as never;
-  }
-
   override order(node: string, order: Order): Promise<void> {
     const { service, disks } = this.hosts.a!;
     if (service) this.version++;

@@ -53,7 +53,6 @@ async function surveyWith(more: Partial<HostFacts>, textOfB = TEXT) {
     .map((it) => ({
       ...it,
       revisions: [REVISION],
-      triesChanges: true,
       ...it.node === "b" && more,
     }));
   return { hosts, leaving: [] };

@@ -83,7 +83,6 @@ export async function obey(
         ? installCopyGates(config, node, order.volume)
         : installGates(config, node);
     case "start-agent":
-      // A sender of version 0.3.0 has not ordered this.
       await forgetRunningConfig(paths.state);
       await completeInstallation();
       await followConfig(config, node, "start");
@@ -96,8 +95,7 @@ export async function obey(
       return runVolumeResize({ ...options, volume: order.volume, filesystem });
     }
     case "command": {
-      // Senders up to version 0.5.0 do not say whether a push is an undo, and expect it to be forced.
-      const { force = order.command.type === "push", ...command } = order.command;
+      const { force = false, ...command } = order.command;
       return askForced(paths.runtime, command, force).then(() => ({}));
     }
     default:

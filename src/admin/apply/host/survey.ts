@@ -49,7 +49,7 @@ export async function surveyHost(
   node: string,
   files: readonly string[],
   blueprints: readonly Blueprint[] = [],
-): Promise<Omit<HostFacts, "hasProgram">> {
+): Promise<Omit<HostFacts, "hasProgram" | "copies">> {
   const status = await agentStatus(config.paths.runtime);
   if (status !== null) checkAgent(status, config, node);
   const replicas = [];

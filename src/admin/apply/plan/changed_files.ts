@@ -12,7 +12,7 @@ export function presentRevision({ revisions, status }: Situation): Revision | un
 
 /** The files that a node receives, and those that were edited on it since its last revision. */
 export function changedFilesOn({ config }: Situation, host: HostFacts): string[] {
-  const { files, digests = {}, revisions = [] } = host;
+  const { files, digests, revisions } = host;
   // A stage is not watched for long, so its files are still new to the last one.
   const last = revisions.find(({ isApplied, goal }) => isApplied && goal === undefined);
   const isEdited = (path: string) =>
@@ -29,7 +29,7 @@ export function changedFiles(situation: Situation, hosts = situation.hosts): str
 /** Whether the run changes a script of a revision, rather than bringing a node up to date. */
 export function changesScriptOf(situation: Situation, revision: Revision): boolean {
   const holders = situation.hosts.filter(({ revisions }) =>
-    revisions?.some(({ number, hash }) => number === revision.number && hash === revision.hash)
+    revisions.some(({ number, hash }) => number === revision.number && hash === revision.hash)
   );
   const changed = changedFiles(situation, holders);
   return revision.files.some(({ path, isStored }) => isStored && changed.includes(path));

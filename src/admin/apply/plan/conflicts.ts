@@ -47,14 +47,13 @@ function hasUnappliedEdit(
   { config, status, statuses, hosts }: Situation,
   host: HostFacts,
 ): boolean {
-  const { status: own, pending, revisions: [latest] = [], fileHash = own?.config?.file } = host;
-  // Nothing is known about the file of a node that is new, or that has an older version.
+  const { status: own, pending, revisions: [latest], fileHash } = host;
+  // Nothing is known about the file of a node that is new.
   if (!fileHash || own === null && latest === undefined) return false;
   const restored = pending?.previous && parseConfig(pending.previous, config.file).config?.hash;
-  const running = own?.config?.running ?? host.revisions?.find((it) => it.isApplied)?.hash;
+  const running = own?.config?.running ?? host.revisions.find((it) => it.isApplied)?.hash;
   // An edit with which only some agents were restarted is no revision, so no other copy of it exists.
-  const isKept = host.revisions === undefined ||
-    statuses.every((it) => it.config?.running === running) ||
+  const isKept = statuses.every((it) => it.config?.running === running) ||
     hosts.some((it) => pastOf(it).includes(fileHash));
   if (fileHash === running && isKept) return false;
   return ![config.hash, status?.config?.pushed, latest?.hash, pending?.hash, restored]
@@ -64,13 +63,12 @@ function hasUnappliedEdit(
 /** A script or certificate may be replaced only by someone who has had its present content. */
 function fileConflict(situation: Situation, file: Incoming, host: HostFacts): string | null {
   const { path, digest, from } = file;
-  const { node, revisions = [], revisions: [latest] = [], digests: { [path]: present } = {} } =
-    host;
+  const { node, revisions, revisions: [latest], digests: { [path]: present } } = host;
   const recorded = digestIn(latest, path);
   if (present === undefined || present === digest || recorded === undefined) return null;
   const has = (content: string) => (revision: Revision) => digestIn(revision, path) === content;
   if (present !== recorded) {
-    const isKept = situation.hosts.some((each) => each.revisions?.some(has(present)));
+    const isKept = situation.hosts.some((each) => each.revisions.some(has(present)));
     return isKept ? null : editText(path, node);
   }
   const earlier = revisions.findIndex((each) => !has(present)(each));
@@ -116,6 +114,6 @@ function outdatedFile(situation: Situation): string[] {
 }
 
 /** The hashes of the configurations that a node has run, the latest first. */
-function pastOf({ revisions = [], history }: HostFacts): string[] {
+function pastOf({ revisions, history }: HostFacts): string[] {
   return [...revisions.filter(({ isApplied }) => isApplied).map(({ hash }) => hash), ...history];
 }

@@ -11,7 +11,7 @@ import { type Situation, step } from "./situation.ts";
 import { groupVolumes } from "../../../config/constraints/volume_sets.ts";
 
 const KINDS = ["backup", "offsite"] as const;
-const UNKNOWN = { found: null, failure: "the installed bascule is too old" };
+const UNKNOWN = { found: null, failure: "no search has been made" };
 
 /** Why a new volume must not start empty, or null. */
 export function againstEmpty(situation: Situation, volume: VolumeConfig): string | null {
@@ -46,7 +46,7 @@ export function restoreStep(
 ): Step[] | string {
   const { node, path, disk } = home;
   const { restorable, found, failure }: Partial<CopyFacts> = situation.host(node)!.copies
-    ?.find((each) => each.volume === name && each.kind === "backup") ?? UNKNOWN;
+    .find((each) => each.volume === name && each.kind === "backup") ?? UNKNOWN;
   if (failure) {
     return `${node} cannot read ${backup!.to}: ${failure}. Make that location accessible`;
   }
@@ -88,7 +88,7 @@ function answersOf(situation: Situation, volume: VolumeConfig) {
   return KINDS.filter((kind) => volume[kind]).flatMap((kind) =>
     volume.replicas.toSorted((one, other) => isLocal(other) - isLocal(one)).map((replica) => {
       const { found, failure } = situation.host(replica.node)?.copies
-        ?.find((each) => each.volume === volume.name && each.kind === kind) ?? UNKNOWN;
+        .find((each) => each.volume === volume.name && each.kind === kind) ?? UNKNOWN;
       return { kind, to: volume[kind]!.to, node: replica.node, disk: replica.disk, found, failure };
     })
   );

@@ -100,14 +100,13 @@ export function hindranceOf(
   const lasting = differentVersion(status, name) ?? doubtAboutData(status, group);
   if (lasting !== undefined) return { reason: lasting, isFinal: true };
   const { candidates } = groupOf(config, name)!;
-  const { evidence } = group;
-  if (evidence === undefined) {
-    return { reason: `${status.node} runs an older version of bascule`, isFinal: true };
-  }
+  const { evidence = [] } = group;
   const [blocker] = drillBlockers(status, group);
   if (blocker !== undefined) return { reason: blocker };
   const silent = candidates.find((node) => evidence.every((each) => each.node !== node));
-  if (silent !== undefined) return { reason: `${silent} runs an older version of bascule` };
+  if (silent !== undefined) {
+    return { reason: `${silent} has not reported the tests of its services` };
+  }
   if (awaitsReference(group)) {
     return { reason: `no other node has got an answer from its endpoint on ${group.owner}` };
   }

@@ -1,6 +1,4 @@
 /** Predicts which services a step interrupts. In doubt, a service is listed. */
-import { isDeepStrictEqual } from "node:util";
-import { supervisionOf } from "../../../config/changes/resource_changes.ts";
 import type { ChangeFacts } from "../../../config/changes/change.ts";
 import { constraintsOf } from "../../../config/constraints/constraints.ts";
 import { checksOn } from "../../../config/constraints/check_results.ts";
@@ -67,9 +65,7 @@ export function interruptedByChange(situation: Situation): Interruption[] {
   const direct = situation.activeGroups.flatMap((group) => {
     const { changes: { live, restart }, groups = [] } = situation.differences(group.owner!);
     if (mayLeave(situation, group, [...live, ...restart])) return [whole(group)];
-    if (needsNewEpoch(situation, group) || restartsForSupervision(situation, group)) {
-      return [whole(group)];
-    }
+    if (needsNewEpoch(situation, group)) return [whole(group)];
     const { stops = [], restarts = [] } = groups.find((each) => each.group === group.name) ?? {};
     const exported = live.filter(disconnectsClients).map(({ name }) => `volume:${name}`)
       .filter((id) => whole(group).resources.includes(id));
@@ -104,19 +100,6 @@ export function interruptedByCleanup(
     names.includes(group.name) && failbackNodes(situation, group).some((it) => group.failed?.[it])
   );
   return withFollowers(situation, groups.map(whole));
-}
-
-/** An agent of version 0.3.0 or earlier restarts a resource whose timeouts or health checks change. */
-function restartsForSupervision(situation: Situation, { name, owner }: GroupStatus): boolean {
-  const { version = "", config } = situation.host(owner!)?.status ?? {};
-  const [before = [], after = []] = [situation.known(config?.running)?.config, situation.config]
-    .map((each) => each?.groups.find((group) => group.name === name)?.resources);
-  return /^0\.[1-3]\./.test(version) &&
-    before.some((was) =>
-      after.some((is) =>
-        is.id === was.id && !isDeepStrictEqual(supervisionOf(was), supervisionOf(is))
-      )
-    );
 }
 
 /** The NBD clients of a volume lose their connections when its export or device changes. */

@@ -50,7 +50,7 @@ function isOnlyOnOrigin(situation: Situation, { node, volume: name }: Taken): bo
   if (situation.host(node) === undefined) return false;
   const volume = config.volumes.find((it) => it.name === name)!;
   const own = sidesOf(situation, volume).find((it) => it.node === node)!;
-  const open = situation.host(node)!.openCopies?.find(({ disk }) => disk === own.path);
+  const open = situation.host(node)!.openCopies.find(({ disk }) => disk === own.path);
   return own.disk.holds === "replica"
     ? stateOf(own) === "adopted" && !isKnown(situation, volume)
     : open?.isReturnable ?? !isKnown(situation, volume);

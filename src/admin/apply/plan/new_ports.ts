@@ -49,10 +49,10 @@ export function endsOf({ nodes, volumes, status }: Config): End[] {
 
 /**
  * The configurations whose ports a node has opened before, or may have open now. Null if they are
- * unknown, or if the node's version cannot run the tests.
+ * unknown.
  */
 export function usedConfigs(situation: Situation, host: HostFacts | undefined): Config[] | null {
-  if (host?.revisions === undefined) return null;
+  if (host === undefined) return null;
   const { status, hasVoted, history } = host;
   // A broken link must not keep a stopped agent from being started.
   if (status === null) return hasVoted && (history.length > 0 || situation.status) ? null : [];

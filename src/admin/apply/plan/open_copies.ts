@@ -31,7 +31,7 @@ function isContinued({ config }: Situation, node: string, copy: OpenCopy): boole
 function returnsCopies({ hosts, config, choices }: Situation): boolean {
   const isFinal = choices.release === undefined && choices.provenance?.goal === undefined;
   const ids = config.groups.flatMap(({ resources }) => resources).map(({ id }) => id);
-  return hosts.every(({ node, pending, openCopies = [] }) =>
+  return hosts.every(({ node, pending, openCopies }) =>
     openCopies.every(({ isReturnable, volume, disk, layout }) =>
       isFinal && isReturnable && layout.every(({ path }) => !ids.includes(`mount:${path}`)) &&
       pending?.taken?.every((it) => !ids.includes(it.id) && (it.isCopy || !it.volume)) &&
@@ -45,7 +45,7 @@ function returnsCopies({ hosts, config, choices }: Situation): boolean {
 /** The obstacles for the copies that the configuration neither continues nor returns. */
 export function abandonedCopies(situation: Situation): string[] {
   if (isUndo(situation) || returnsCopies(situation)) return [];
-  return situation.hosts.flatMap(({ node, openCopies = [] }) =>
+  return situation.hosts.flatMap(({ node, openCopies }) =>
     openCopies.filter((it) => !isContinued(situation, node, it)).map((copy) => {
       const { disk, folder, isComplete, kept, layout } = copy;
       const [data, mounts] = isComplete
@@ -62,7 +62,7 @@ export function abandonedCopies(situation: Situation): string[] {
 /** Gives back the data and then the units that an interrupted copy has taken, and that no group has. */
 export function leftCopySteps(situation: Situation): Step[] {
   if (isUndo(situation) || !returnsCopies(situation)) return [];
-  const data = situation.hosts.flatMap(({ node, openCopies = [] }) =>
+  const data = situation.hosts.flatMap(({ node, openCopies }) =>
     openCopies.map(({ volume }) => step(node, { action: "give-back", service: `volume:${volume}` }))
   );
   return [...data, ...leftUnitSteps(situation)];
@@ -84,7 +84,7 @@ function leftUnitSteps(situation: Situation): Step[] {
 
 /** The obstacles to a release that would mount a disk over newer local files. */
 export function staleCopies({ hosts }: Situation): string[] {
-  return hosts.flatMap(({ node, originals = [] }) =>
+  return hosts.flatMap(({ node, originals }) =>
     originals.flatMap(({ volume, copy, flaws: [flaw] }) => {
       if (copy === "complete" && flaw !== undefined) return `volume ${volume}: on ${node}, ${flaw}`;
       if (copy !== "partial") return [];

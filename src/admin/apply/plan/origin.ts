@@ -24,7 +24,7 @@ export function copyOf(situation: Situation, volume: VolumeConfig): Copy | undef
   const { config, running, choices } = situation;
   const layout = layoutOf(config.groups, volume.name);
   const facts = layout &&
-    situation.host(layout.origin)?.originals?.find((it) => it.volume === volume.name);
+    situation.host(layout.origin)?.originals.find((it) => it.volume === volume.name);
   if (layout === undefined || facts === undefined) return undefined;
   if (facts.copy !== "none") return { ...layout, ...facts };
   const earlier = running?.groups.filter(({ name }) => name === layout.group.name) ?? [];

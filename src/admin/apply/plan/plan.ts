@@ -119,7 +119,7 @@ export function differencesOf(situation: Situation): string[] {
 
 /** A revision has only the checksum of a certificate or secret. */
 function secretNotes({ config, hosts }: Situation): string[] {
-  const replaced = hosts.flatMap(({ files, digests = {} }) => files.filter((it) => it in digests));
+  const replaced = hosts.flatMap(({ files, digests }) => files.filter((it) => it in digests));
   return [...new Set(replaced)]
     .filter((path) => !isScript(config, path) && groupsUsing(config, [path]).length > 0)
     .map((path) => `If a group fails with the new ${path}, the previous file is not restored`);

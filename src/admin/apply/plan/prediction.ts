@@ -88,13 +88,13 @@ function hostAfter(host: HostFacts, { stage, survey }: Done): HostFacts {
     status: host.status && statusAfter(host.status, stage),
     texts: [text, ...host.texts],
     revisions: [{
-      ...host.revisions![0]!,
+      ...host.revisions[0]!,
       hash: config.hash,
       text,
       isApplied: true,
       goal: text,
       files: [],
-    }, ...host.revisions!],
+    }, ...host.revisions],
     history: [config.hash, ...host.history],
     pending: null,
     files: [
@@ -102,7 +102,7 @@ function hostAfter(host: HostFacts, { stage, survey }: Done): HostFacts {
     ],
     replicas: host.replicas.map(filled),
     preparation: before.preparation ? undefined : host.preparation,
-    needsGates: !before.needsGates && host.needsGates === true,
+    needsGates: !before.needsGates && host.needsGates,
   };
 }
 

@@ -37,7 +37,7 @@ function marksOf({ name, resources }: GroupConfig): string[] {
 
 /** An attempt that was undone does not count, because its services have returned to the origin. */
 function formerConfigs({ file, paths }: Config, host: HostFacts): Config[] {
-  const { status, texts, history, revisions = [] } = host;
+  const { status, texts, history, revisions } = host;
   const parse = (text: string) => parseConfig(text, file, paths).config ?? [];
   // The undo of a setup stops the agents, and records no revision.
   const lasting = revisions.filter(({ number, isApplied, isCompleted }) =>
@@ -91,14 +91,6 @@ export function preparationSteps(situation: Situation): Step[] {
     if (facts === undefined) return [];
     obstacles.push(...facts.obstacles, ...renumberingObstacles(situation, node, facts));
     notes.push(...facts.notes);
-    if (facts.copied === undefined) {
-      notes.push(
-        `${node} or ${
-          listed(facts.origins)
-        } has an older bascule, which may miss settings of the ` +
-          "services and directories of their programs. To upgrade the nodes, add --upgrade",
-      );
-    }
     const work = preparationWork(facts);
     if (work.length > 0) {
       notes.push(

@@ -32,7 +32,7 @@ export function releasePlan(target: Target, survey: Survey, choices: Choices): P
       } could return and start the services, so no node can be skipped. Remove a lost node from the configuration first`,
     );
   }
-  obstacles.push(...tooOld(situation), ...abandonedCopies(situation), ...staleCopies(situation));
+  obstacles.push(...abandonedCopies(situation), ...staleCopies(situation));
   if (status?.maintenance) obstacles.push(IN_MAINTENANCE);
   if (statuses.some((each) => each.config?.running !== config.hash)) {
     obstacles.push('The cluster does not run this configuration. Run "bascule apply" first');
@@ -76,10 +76,9 @@ export function undoSetUpSteps(situation: Situation, taken: readonly Taken[]): S
   // Until a copy is complete, the originals are the data, even if its disk has failed.
   const hasOriginals = (volume: VolumeConfig, path: string) =>
     mounts.some((it) => it.isCopy && it.volume === volume.name) && !isKnown(situation, volume) &&
-    !situation.host(keeper)!.openCopies?.some((it) => it.disk === path && it.isComplete);
+    !situation.host(keeper)!.openCopies.some((it) => it.disk === path && it.isComplete);
   const checked = volumes.filter(isReplica);
   const [doubt] = [
-    ...tooOld(situation),
     ...checked.flatMap((volume) => doubtAbout(situation, volume, keeper) ?? []),
   ];
   const end = volumes.length === 0
@@ -147,11 +146,6 @@ function emptyPlan(hash: string): Plan {
 function isReleased({ status, hasVoted, fileHash, replicas }: HostFacts): boolean {
   return status === null && !hasVoted && fileHash === null &&
     replicas.every(({ disk }) => disk.holds !== "replica");
-}
-
-function tooOld({ hosts }: Situation): string[] {
-  return hosts.filter(({ revisions }) => !revisions)
-    .map(({ node }) => `the bascule on ${node} is too old to give its services back. Upgrade it`);
 }
 
 /** Returns resources to the operating system, in the reverse order of their take-over. */

@@ -78,7 +78,7 @@ export class Situation {
     // A node that was lost during a run keeps its record, although the others have finished.
     // The hash does not tell if only a script has changed, so the number is compared too.
     const isFinished = ({ revision = 0 }: Pending) =>
-      hosts.some(({ pending, history, revisions = [] }) =>
+      hosts.some(({ pending, history, revisions }) =>
         !pending && history[0] === config.hash &&
         (revisions.find((it) => it.isCompleted)?.number ?? revision) >= revision
       );
@@ -138,7 +138,7 @@ export class Situation {
       const running = this.known(status?.config?.running)?.config;
       if (!running) return [...this.differences(node).live, ...this.differences(node).restart];
       const { live, restart } = diffConfigs(running, this.config, node);
-      // An agent must keep reporting the internal key, which the commands of older versions expect.
+      // An agent must keep reporting the internal key, which the commands of version 0.6.0 expect.
       return [...live, ...restart].map((it) =>
         formatChange(it.key === "candidates" ? { ...it, key: "nodes" } : it)
       );

@@ -21,9 +21,8 @@ import { isStoppedByOperator } from "../../../status/health/survey.ts";
 /** The stages up to and including the target. There are none if it needs none, or none are possible. */
 export function stagesOf(situation: Situation): Stage[] {
   const { status, statuses, hosts, target, skipped } = situation;
-  // A stage replaces the edited file, and an older version could not keep the edit for a later run.
   const areReady = status?.quorum.have && skipped.length === 0 &&
-    hosts.every((it) => it.revisions && it.status);
+    hosts.every((it) => it.status);
   const start = situation.known(status?.config?.pushed ?? status?.config?.running);
   if (!areReady || start === undefined || start.config.hash === target.config.hash) return [];
   const { hash } = start.config;

@@ -57,7 +57,7 @@ export function replicationOf(dashboard: Dashboard, volume: VolumeStatus): Repli
   const group = document.groups.find(({ resources }) =>
     resources.some(({ id }) => id === `volume:${volume.name}`)
   );
-  // An older agent sends no report, but the active node of the group has the Primary.
+  // A node's report may be missing, but the active node of the group has the Primary.
   const owner = group?.state === "running" && !replica(group.owner) ? group.owner : null;
   const primary = nodes.find((node) => replica(node)?.role === "Primary") ?? owner;
   const best = replica(primary) ?? nodes.map(replica).find(Boolean);

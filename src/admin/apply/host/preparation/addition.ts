@@ -24,7 +24,7 @@ export async function wantedFiles(blueprint: Blueprint): Promise<ServiceFile[]> 
     if (!ownerless.some((path) => isWithin(file.path, path))) further.push(file);
   }
   return [...files, ...further]
-    .filter(({ path }) => !isInTrees(path, machine?.trees ?? []));
+    .filter(({ path }) => !isInTrees(path, machine.trees));
 }
 
 /** The packaged files that the administrator of the origin has deleted, such as a cron job. */
@@ -36,7 +36,7 @@ export async function deletedOnOrigin(
   if (files.length === 0 || database === null) return [];
   // Another version of the package may never have had the file.
   const same = (await database.installed()).filter(({ name, version }) =>
-    machine?.packages.some((each) => each.name === name && each.version === version)
+    machine.packages.some((each) => each.name === name && each.version === version)
   ).map(({ name }) => name);
   return [...await database.ownersOf(files)].filter(([, name]) => same.includes(name))
     .map(([path]) => path);

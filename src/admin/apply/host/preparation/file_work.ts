@@ -109,7 +109,7 @@ async function surplusFiles(
 ): Promise<string[]> {
   const { compare = [], compareExcept = [] } = config.groups.find(({ name }) => name === group)!;
   const [view, isExcepted] = [new FileView(mountsOf(config)), matcherOf(compareExcept)];
-  const replaced = [...displacedFolders(files), ...machine?.trees.map(({ path }) => path) ?? []];
+  const replaced = [...displacedFolders(files), ...machine.trees.map(({ path }) => path)];
   const isSkipped = (path: string) =>
     isExcepted(path) || isLocalFile(path, compare) || replaced.some((it) => isWithin(path, it));
   const names = [];

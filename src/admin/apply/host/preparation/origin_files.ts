@@ -34,7 +34,7 @@ export interface Packed {
  * Adds the links to directories on the way, and the compiled form of each table.
  *
  * @param links those outside /etc that are copied even if a package has the same path
- * @param trees are copied as a whole. Their files are only packed for a node with version 0.5.0.
+ * @param trees are copied as a whole. A file in them that cannot be packed is therefore no problem.
  */
 export async function packFiles(
   { config, view, database }: { config: Config; view: FileView; database: PackageDatabase | null },

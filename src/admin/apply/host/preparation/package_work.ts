@@ -222,7 +222,7 @@ async function createdPaths(
   const isInstalled = installedFileTest(config);
   const created = { ...recallProgress(config).created };
   for (const { group, machine } of blueprints) {
-    const roots = machine ? createdRoots(before, after, machine, installed) : [];
+    const roots = createdRoots(before, after, machine, installed);
     const own = roots.filter((path) => after.get(path) !== false || isInstalled(path));
     created[group] = [...new Set([...created[group] ?? [], ...own])];
   }

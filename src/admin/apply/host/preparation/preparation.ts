@@ -119,8 +119,7 @@ export async function inspectPreparation(
     origins: [...new Set(blueprints.map(({ origin }) => origin))],
     ...{ ...accounts, differing, surplus, changedLocally, trees, restarts, packages },
     expected: remainders.flatMap(({ expected }) => expected),
-    ...blueprints.every(({ machine }) => machine) &&
-      { copied: blueprints.map((each) => copiedOf(config, each, files)) },
+    copied: blueprints.map((each) => copiedOf(config, each, files)),
     notes: [
       ...accounts.notes.map((text) => `${node}: ${text}`),
       ...notes,
@@ -143,17 +142,15 @@ async function inspectRemainders(site: Site, { files, kept }: FileFacts): Promis
     installed: (await database?.installed() ?? []).map(({ name }) => name),
     missing: (await missingPackages(site, database)).map(({ name }) => name),
   };
-  const trees = blueprints.flatMap(({ machine }) => machine?.trees ?? []);
+  const trees = blueprints.flatMap(({ machine }) => machine.trees);
   const handled = [...files.filter(({ base64, link }) => (base64 ?? link) !== undefined), ...trees]
     .map(({ path }) => path).filter((path) => !kept.includes(path))
     .concat(OF_BASCULE, config.groups.flatMap(({ compareExcept = [] }) => compareExcept));
-  return [...Map.groupBy(blueprints, ({ origin }) => origin)].flatMap(([origin, all]) =>
-    all[0]!.machine === undefined ? [] : {
-      ...remainderOf(all[0]!.machine, own, handled),
-      ...{ origin, node: site.node, groups: all.map(({ group }) => group) },
-      isInstalling: own.missing.length > 0,
-    }
-  );
+  return [...Map.groupBy(blueprints, ({ origin }) => origin)].map(([origin, all]) => ({
+    ...remainderOf(all[0]!.machine, own, handled),
+    ...{ origin, node: site.node, groups: all.map(({ group }) => group) },
+    isInstalling: own.missing.length > 0,
+  }));
 }
 
 /** The plan could not know what the installation would create. */
@@ -173,7 +170,7 @@ function copiedOf(config: Config, blueprint: Blueprint, { kept }: FileFacts) {
   const { paths, except, trees } = unionOf(addition?.compared, {
     paths: files.map(({ path }) => path)
       .filter((path) => present.includes(path) && isLocalFile(path, []) && !path.endsWith(".db")),
-    trees: machine!.trees.map(({ path }) => path),
+    trees: machine.trees.map(({ path }) => path),
   });
   const copied = unionOf({
     paths: paths.filter((path) => !kept.includes(path)),

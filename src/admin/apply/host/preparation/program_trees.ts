@@ -75,7 +75,7 @@ export async function differingTrees(
   const found = new Map<string, DifferingTree>();
   const { received = {} } = recallProgress(config);
   for (const { group, origin, machine } of blueprints) {
-    for (const tree of machine?.trees ?? []) {
+    for (const tree of machine.trees) {
       const own = await digestOf(config, group, tree.path);
       const isReceived = own !== undefined && own === received[tree.path]?.own;
       if (own === tree.digest || isReceived && received[tree.path]!.planned === tree.digest) {

@@ -19,7 +19,7 @@ const ownerOf = ({ paths }: Config) => resolve(statePath(paths.state, "apply-ins
 
 /** The units do not exist yet, so each gate has the form that no condition of its unit can bypass. */
 export async function closeGates(config: Config, blueprints: readonly Blueprint[]): Promise<void> {
-  for (const { main, unit } of blueprints.flatMap(({ machine }) => machine?.units ?? [])) {
+  for (const { main, unit } of blueprints.flatMap(({ machine }) => machine.units)) {
     if (exists(gatePath(unit))) continue;
     writeUnitFile(gatePath(unit), gateText({ main, owner: ownerOf(config) }));
   }
