@@ -73,18 +73,3 @@ export function judgeBackups(
 export function expiredIds(judged: readonly JudgedBackup[]): number[] {
   return judged.filter(({ reasons }) => reasons.length === 0).map(({ id }) => id);
 }
-
-/** The backups that the request PRUNE of version 0.2.0 deletes. */
-export function prunedIds(
-  backups: readonly Listed[],
-  damaged: readonly number[],
-  keep: number,
-  lineage: string | undefined,
-): number[] {
-  return backups.toReversed().filter(({ id, head }) => {
-    if (lineage !== undefined && head !== null && head.lineage !== lineage) return false;
-    if (keep === 0) return true;
-    if (!damaged.includes(id)) keep--;
-    return false;
-  }).map(({ id }) => id);
-}

@@ -43,7 +43,8 @@ export const REPLICA_RULES = {
     "Fix the cause that the message reports.",
   ),
   "link-refused": informational(
-    "A replication connection was refused because it did not authenticate with the cluster key.",
+    "A replication connection was refused because it did not authenticate with the cluster key, " +
+      "or has no protocol version in common with this node.",
   ),
   "sync-decision": informational(
     "The replicas have determined which resync is needed: none, the changed blocks, or all blocks.",

@@ -22,8 +22,6 @@ export type Submit = (
 export interface RestoreGrant {
   readonly id: string;
   readonly mark: string;
-  /** False for the command of version 0.2.0, which writes as an ordinary client. */
-  readonly exclusive: boolean;
   /** The size of the volume in bytes. */
   readonly size: number;
 }
@@ -69,9 +67,9 @@ export class RestoreAccess {
   }
 
   /** Admits the restore that has set this mark, in place of any earlier one. */
-  admit(mark: string, exclusive: boolean): void {
+  admit(mark: string): void {
     const { io, port } = this.#keeper;
-    this.#grant = { id: io.randomId(), mark, exclusive, size: port.size() };
+    this.#grant = { id: io.randomId(), mark, size: port.size() };
   }
 
   /** Refuses all further requests of the present restore. */

@@ -60,8 +60,7 @@ export class Rollback {
 
   /** Whether clients must not write, because a rollback or restore has begun and not finished. */
   get excludesClients(): boolean {
-    return this.#run !== null ||
-      this.#keeper.port.rollback() !== undefined && this.restore.grant?.exclusive !== false;
+    return this.#run !== null || this.#keeper.port.rollback() !== undefined;
   }
 
   /** Whether a rollback is writing to the volume, or is about to. */
@@ -101,11 +100,11 @@ export class Rollback {
   }
 
   /** Marks the volume for a client that restores a backup, even if no store works. */
-  beginRestore({ name, exclusive }: LayerCommand & { what: "restore" }, done: Outcome): void {
+  beginRestore({ name }: LayerCommand & { what: "restore" }, done: Outcome): void {
     if (this.#refusal !== null) return done(this.#refusal);
     const isIntact = this.#keeper.port.rollback() === undefined;
     const admit = () => {
-      this.restore.admit(RESTORE_MARK + name, exclusive);
+      this.restore.admit(RESTORE_MARK + name);
       done(null);
     };
     this.restore.revoke();

@@ -157,7 +157,7 @@ export type LayerCommand =
     readonly stage?: RollbackStage;
   }
   /** Sets the mark of a rollback for the restore of the backup with this id. */
-  | { readonly what: "restore"; readonly name: string; readonly exclusive: boolean }
+  | { readonly what: "restore"; readonly name: string }
   /** Removes the mark of an unfinished rollback. */
   | { readonly what: "abandon" }
   /** Asks the agent of the Primary to create a snapshot. */

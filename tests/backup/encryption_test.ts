@@ -100,12 +100,9 @@ test("an append-only receiver accepts backups, and refuses all that could destro
   const bytes = new Uint8Array(2 * RANGE_BYTES).fill(3);
   for (const each of [bytes, randomBytes(8192)]) await save(repository, each);
   await expireBackups(repository, { keep: 1 }, TERMINAL);
-  // Breaks when the receiver refuses the PRUNE with which version 0.2.0 ends every backup.
-  await repository.call("PRUNE", { keep: 1, lineage: (await repository.manifest(1)).head.lineage });
   await repository.pin(2, true);
   const { sum } = await firstObject(repository, root);
   await assert.rejects(repository.delete([1]), /append-only/);
-  await assert.rejects(repository.call("PRUNE", { keep: 1 }), /append-only/);
   await assert.rejects(repository.pin(2, false), /append-only/);
   await assert.rejects(
     repository.call("PUT", sum, KEY.encrypt(sum, randomBytes(9))),

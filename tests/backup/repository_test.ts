@@ -4,8 +4,9 @@ import { standStill } from "../os/stand_still.ts";
 import { randomBytes } from "node:crypto";
 import { BusyError, RANGE_BYTES, sumOf } from "../../src/backup/patch.ts";
 import { BackupReceiver } from "../../src/backup/receiver.ts";
+import { OffsiteReceiver } from "../../src/backup/offsite/update.ts";
 import { Repository } from "../../src/backup/repository.ts";
-import { localTransport, receive } from "../../src/backup/session.ts";
+import { localTransport, receive, type Receiver } from "../../src/backup/session.ts";
 import { encodeMessage } from "../../src/backup/stream.ts";
 import { restorable } from "../../src/backup/transfer.ts";
 import { salvageToFile } from "../../src/backup/jobs/restore.ts";
@@ -198,4 +199,31 @@ test("a repository refuses a second writer, invalid names and unknown content", 
   await assert.rejects(open(root), /unsupported format/);
   await Deno.remove(`${root}/data/format`);
   await assert.rejects(open(root), /already contains other files/);
+});
+
+// Breaks when a sender of 0.6.0 refuses --salvage, or cannot list the volumes of a server.
+test("the receiver announces all features that a sender of 0.6.0 asks for", async (root) => {
+  assert.deepEqual(
+    await new BackupReceiver(root).perform("HELLO", null, NOTHING),
+    { appendOnly: false, volumes: true, salvage: true, oldVersions: true },
+  );
+});
+
+// Breaks when an old receiver gets as far as OPEN, and replaces a lost repository with an empty one.
+test("a receiver that is too old or of the wrong kind is refused before anything is opened", async (root) => {
+  const answering = (hello: () => unknown): Receiver => ({
+    perform: (type) => type === "HELLO" ? hello() : assert.fail(`${type} was sent`),
+    close() {},
+  });
+  const refuse = () => {
+    throw new Error("unknown request");
+  };
+  const cases = [
+    [answering(refuse), /older than 0\.6\.0, upgrade it/],
+    [answering(() => ({ appendOnly: false })), /too old\. Upgrade it to 0\.6\.0 or later/],
+    [new OffsiteReceiver(root), /serves only off-site copies/],
+  ] as const;
+  for (const [receiver, message] of cases) {
+    await assert.rejects(Repository.open(localTransport(receiver), "data", "write"), message);
+  }
 });

@@ -68,7 +68,7 @@ test("a backup can be read and pinned during another one, and is then not delete
     assert.deepEqual(await writer.delete([1, 3]), [1]);
     await expectBackup(reader, 1, images[0]!);
   }
-  await writer.call("PRUNE", { keep: 1 });
+  await writer.delete([1, 2]);
   assert.deepEqual(await idsOf(writer), [2, 4]);
   await expectBackup(writer, 2, images[1]!);
 });

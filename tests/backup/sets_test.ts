@@ -88,3 +88,16 @@ Deno.test("the last complete set survives every sequence of five runs", () => {
     }
   }
 });
+
+// Breaks when the copies of a group are committed one by one, so that they can be of different moments.
+Deno.test("a receiver that cannot prepare an update commits nothing, and must be upgraded", async () => {
+  const requests: string[] = [];
+  const perform = (type: string) => {
+    requests.push(type);
+    throw new Error(`the request ${type} is not supported`);
+  };
+  await using sender = new OffsiteSender(localTransport({ perform, close() {} }));
+  const sent = { patches: 0, compared: false, group: GROUP };
+  await assert.rejects(commitTogether(GROUP.map(() => [sender, sent])), /too old\. Upgrade it/);
+  assert.deepEqual(requests, ["PREPARE"]);
+});

@@ -51,7 +51,7 @@ testWhere("true", "a loss is reported although the agent fails to record it", as
   const node = nodeIn(dir);
   const seen = [{ place: placeOf("web", `${dir}/vault`), node: digestOf("a"), id: 2 }];
   const copied = { memory: { backup: { version: 1, seen } } };
-  const volumes = [{ name: "data", store: { lineage: "one", remembers: true, copied } }];
+  const volumes = [{ name: "data", store: { lineage: "one", copied } }];
   let answers = 0;
   await using _ = Deno.serve(
     { path: `${dir}/${SOCKET}`, onListen() {} },

@@ -87,7 +87,7 @@ Deno.test("a volume being restored admits only the latest restore, and no client
   const story = changed();
   const layer = story.world.nodes[0].volume as SnapshotLayer;
   const begin = () => {
-    story.order(0, { what: "restore", name: "1", exclusive: true });
+    story.order(0, { what: "restore", name: "1" });
     story.pair.settle(100);
     return layer.restoreGrant!.id;
   };
@@ -112,22 +112,9 @@ Deno.test("a volume being restored admits only the latest restore, and no client
   assert.equal(story.world.request(1, RequestKind.Write, 0).answered, 1);
 });
 
-// Breaks when the command of version 0.2.0 marks a volume and then cannot restore it.
-Deno.test("a restore that is not exclusive admits ordinary clients until a failover", () => {
-  const story = changed();
-  story.order(0, { what: "restore", name: "1", exclusive: false });
-  story.pair.settle(100);
-  const write = story.begin(5);
-  story.pair.settle(100);
-  assert.equal(write.answered, 0);
-  story.pair.fail(0, true);
-  story.pair.take(1);
-  assert.equal(story.world.request(1, RequestKind.Write, 0).answered, 1);
-});
-
 Deno.test("no snapshot is taken during a restore", () => {
   const story = changed();
-  story.order(0, { what: "restore", name: "1", exclusive: true });
+  story.order(0, { what: "restore", name: "1" });
   story.pair.settle(100);
   assert.match(story.snapshot("mixture")!, /restore has not finished/);
 });

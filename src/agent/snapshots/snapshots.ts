@@ -129,7 +129,7 @@ export class Snapshots {
 
   /** Carries out an administrator's command. Resolves to an error or null. */
   async command(
-    { volume, what, name, together, undo = true, exclusive = false, memory }: SnapshotCommand,
+    { volume, what, name, together, undo = true, memory }: SnapshotCommand,
     againstOverwriting: (volume: string) => Promise<string | null>,
   ): Promise<string | null> {
     const members = membersOf(volume, together);
@@ -143,7 +143,7 @@ export class Snapshots {
       return await rollBackTogether(this.#volumes, { members, name, undo }, obstacle);
     }
     if (what === "delete") return await this.#volumes.operate(volume, { what, name });
-    if (what === "restore") return await this.#volumes.operate(volume, { what, name, exclusive });
+    if (what === "restore") return await this.#volumes.operate(volume, { what, name });
     if (what === "cancel") return await cancelBackups(this.#cancelParts(), volume);
     if (what === "remember") {
       if (!memory || !isCopyKind(name)) return "remember requires a kind of copy and its memory";

@@ -21,7 +21,7 @@ export async function expireBackups(
   isCompleteSet = false,
   series?: Series,
 ): Promise<void> {
-  if (repository.features?.appendOnly) return;
+  if (repository.isAppendOnly) return;
   await deleteBackups(
     repository,
     expiredIds(await judgeHistory(repository, retention, isCompleteSet, series)),
@@ -146,10 +146,7 @@ async function deleteBackups(
   const spared = await repository.delete(ids);
   await reportOldVersions(repository, terminal);
   if (spared.length === 0) return;
-  const until = repository.features === null
-    ? "until bascule is upgraded on the backup server"
-    : "while they are in use";
-  terminal.printError(`These expired backups are kept ${until}: ${spared.join(", ")}`);
+  terminal.printError(`These expired backups are kept while they are in use: ${spared.join(", ")}`);
 }
 
 /** Pins or unpins the selected backups. */

@@ -18,7 +18,7 @@ export class NoIdentityError extends CommandError {}
 
 /** What this node knows about the configured destination. */
 export interface Knowledge extends Expectation {
-  readonly history: History & { readonly remembers?: boolean };
+  readonly history: History;
   readonly memory: CopyMemory | undefined;
   /** Why the agent could not be asked for the memory. */
   readonly unasked: NoIdentityError | undefined;
@@ -68,7 +68,7 @@ export async function revise(
   for (let attempt = 1;; attempt++) {
     const memory = await change(known);
     if (memory === null) return null;
-    if (!known.history.remembers) return `the agent on ${known.node} is too old or not running`;
+    if (known.unasked) return known.unasked.message;
     try {
       await tell(subject, "remember", kind, { memory });
       return null;
@@ -95,8 +95,5 @@ export function warnIfUnrecorded(why: string | null, terminal: Terminal): void {
 /** Fails an acceptance that the agents have not stored. */
 export function requireRecorded(why: string | null): void {
   if (why === null) return;
-  throw new CommandError(
-    `nothing was accepted: ${why}. The volume must be active, and the agents on both data nodes ` +
-      "must run version 0.4.0 or later",
-  );
+  throw new CommandError(`nothing was accepted: ${why}. The volume must be active`);
 }

@@ -60,12 +60,7 @@ export async function updateOffsite(options: RunOptions): Promise<void> {
         updates.push([sender, { ...sent, group }]);
       });
     }
-    if (!await commitTogether(updates)) {
-      options.terminal.printLine(
-        "warning: an interrupted update can leave copies of different moments until bascule is " +
-          "upgraded on the remote machine",
-      );
-    }
+    await explained(options.volume, () => commitTogether(updates));
     for (const [index, job] of jobs.entries()) {
       job.base = sources[index]!.label;
       const amounts = sources[index]!.summary(job.sender.sentBytes);

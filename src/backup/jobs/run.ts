@@ -79,16 +79,15 @@ function backUpAll(options: RunOptions, names: string[], onBegin = () => {}): Pr
     const [jobs, intact] = [[] as Job[], new Map<string, Listed[]>()];
     for (const index of new Set([names.indexOf(options.volume), ...names.keys()])) {
       const place = places[index]!;
-      if (place.salvage) requireSalvage(repositories[index]!);
       const job = await concerning(place, prepare(place, repositories[index]!, jobs.length > 0));
       if (job === null) return;
       jobs.push(job);
       if (names.length > 1) intact.set(place.volume, await concerning(place, job.intact()));
     }
     const volumes = namesOf(groupOf(jobs[0]!.subject, "backup"));
-    let isComplete = false;
+    const isSet = jobs.length > 1;
     const losses: string[] = [];
-    await withNewSnapshots("backup", jobs, options.terminal, async (sources, isSet) => {
+    await withNewSnapshots("backup", jobs, options.terminal, async (sources) => {
       onBegin();
       for (const [index, job] of jobs.entries()) {
         const group = isSet
@@ -102,19 +101,11 @@ function backUpAll(options: RunOptions, names: string[], onBegin = () => {}): Pr
         job.base = label;
         if (lost.length > 0) losses.push(aboutVolume(job.options.volume, incompleteText(id, lost)));
       }
-      isComplete = isSet;
     });
     // An incomplete backup is no success, and must not make any other backup expire.
     if (losses.length > 0) throw new CommandError(losses.join("\n"));
-    for (const job of jobs) await concerning(job.options, job.finish(isComplete));
+    for (const job of jobs) await concerning(job.options, job.finish(isSet));
   });
-}
-
-function requireSalvage({ features }: Repository): void {
-  if (features?.salvage) return;
-  throw new CommandError(
-    "the receiver does not support --salvage. Upgrade bascule on the backup server",
-  );
 }
 
 /** Resolves to null if no backup is due. `isWanted` is true if another volume's backup is due. */

@@ -12,8 +12,8 @@ export interface Claim extends OffsiteState {
 }
 
 /**
- * Throws if the copy belongs to another history. The sender checks this, so that the copy is protected
- * on an older receiver too. `historyFor` is called under the lock, and so covers the last update.
+ * Throws if the copy belongs to another history. `historyFor` is called under the lock, and so covers
+ * the last update.
  */
 export async function claimCopy(
   sender: OffsiteSender,

@@ -10,7 +10,7 @@ import { endRun, runsIn } from "./backup_runs.ts";
 import type { BackupSchedule } from "./backup_schedule.ts";
 import type { ScheduleContext } from "./schedule_context.ts";
 
-/** Forwarded in place of a snapshot's name. An older agent refuses the name, but stays connected. */
+/** Forwarded in place of a snapshot's name. No snapshot can have it. */
 export const CANCEL_NAME = ":cancel";
 
 /** What a cancellation needs from the agent. */
@@ -35,7 +35,7 @@ export async function cancelBackups(parts: CancelParts, volume: string): Promise
     other && volumes.operate(volume, { what: "forward", action: "backup", name: CANCEL_NAME }),
   ]);
   if (local !== null || !remote) return local;
-  const why = remote.includes(CANCEL_NAME) ? "its agent is too old" : withoutVolume(volume, remote);
+  const why = withoutVolume(volume, remote);
   return `volume ${volume}: backups were cancelled on ${node}, but not on ${other}: ${why}`;
 }
 

@@ -45,9 +45,7 @@ export class CopyJudge {
   /** Whether the newest copies of a set differ in their moment. `isIdle`: this node runs no copy. */
   isUnmatched(set: readonly CopyFacts[], isIdle: boolean): boolean {
     const moments = set.map(({ store }) => new Set(this.#bases(store).map(({ at }) => at)));
-    // No command could make a set while the other agent is of version 0.2.0.
-    const isUpgrading = set.some(({ store }) => store?.peer && !store.peer.sets);
-    if (isUpgrading || moments.some(({ size }) => size === 0)) return this.#isUnmatched = false;
+    if (moments.some(({ size }) => size === 0)) return this.#isUnmatched = false;
     const common = moments.reduce((one, other) => one.intersection(other));
     if (common.size === 0) return this.#isUnmatched = true;
     if (moments.every(({ size }) => size === 1)) return this.#isUnmatched = false;

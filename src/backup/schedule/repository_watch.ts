@@ -67,7 +67,7 @@ export class RepositoryWatch {
   /** Changes whenever the result may. It is null while no Primary could record a result. */
   #news(): string | null {
     const { role, frozen, store } = this.#parts.report() ?? {};
-    if (!store?.lineage || (role === "Primary" ? frozen : !store.peer?.remembers)) return null;
+    if (!store?.lineage || (role === "Primary" ? frozen : !store.peer)) return null;
     const { version, accepted, problem, others } = destinationOf(this.#parts, "backup");
     // The other node may have seen the repository vanish and return during one check of this node.
     // Its sighting is then the same as before, and only the version shows that the problem is stale.

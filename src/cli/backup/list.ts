@@ -79,7 +79,7 @@ export async function listBackups(repository: Repository, options: PlaceOptions)
   if (suspects.length > 0) printLine(suspectsText(suspects));
   const pins = backups.filter(({ pinned }) => pinned).map(({ id }) => id);
   if (pins.length > 0) printLine(`These backups are pinned: ${pins.join(", ")}`);
-  if (repository.features?.appendOnly) {
+  if (repository.isAppendOnly) {
     printLine(
       'The receiver is append-only. Only "bascule backup expire" on the server deletes backups.',
     );
