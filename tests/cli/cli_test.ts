@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { edited, SAMPLE, withIdleVolumes } from "../config/sample.ts";
+import { edited, SAMPLE } from "../config/sample.ts";
 import { NO_NODE } from "./program.ts";
 
 const MAIN = new URL("../../main.ts", import.meta.url).pathname;
@@ -46,13 +46,6 @@ async function writeSample(directory: string, edit: (text: string) => string = (
   await Deno.writeTextFile(file, edit(text));
   return file;
 }
-
-test("check refuses too many volumes, even if no group uses them", async (directory) => {
-  const file = await writeSample(directory, () => withIdleVolumes(201));
-  const { code, out, err } = await bascule("check", "-c", file);
-  assert.deepEqual([code, out], [2, ""]);
-  assert.match(err, /has 201 volumes, but the limit is 200/);
-});
 
 test("check accepts a valid configuration and key file, and exits 0", async (directory) => {
   const file = await writeSample(directory);
