@@ -2,8 +2,9 @@
  * The messages between a backup command and its receiver. Each has the length of its JSON (4 bytes,
  * big-endian), the length of its data (4 bytes), the JSON and the data.
  */
+import { Buffer } from "node:buffer";
 import { afterRunning } from "../os/process/running_time.ts";
-import { concat, encode, uint32 } from "../wire/link_messages.ts";
+import { encode, uint32 } from "../wire/link_messages.ts";
 import { BackupError } from "./patch.ts";
 
 /** The receiver's first output. A login script may print other text before it. */
@@ -21,7 +22,7 @@ export interface Message {
 /** Returns the bytes of a message. */
 export function encodeMessage({ json, data }: Message): Uint8Array<ArrayBuffer> {
   const text = encode(JSON.stringify(json));
-  return concat(uint32(text.length), uint32(data.length), text, data);
+  return Buffer.concat([uint32(text.length), uint32(data.length), text, data]);
 }
 
 /** Splits a stream into messages. Its methods must be called one at a time. */

@@ -1,6 +1,7 @@
 /**
  * Parses and builds the messages of the link's challenge. `link_auth.ts` describes their layout.
  */
+import { Buffer } from "node:buffer";
 
 const MAGIC = 0x42534c4b;
 const HEADER_BYTES = 8;
@@ -68,7 +69,7 @@ export function takeMessage(buffer: Uint8Array): MessageBytes | undefined {
   }
   const end = HEADER_BYTES + size;
   if (buffer.length < end) return undefined;
-  return { type: view.getUint8(4), whole: buffer.slice(0, end) };
+  return { type: view.getUint8(4), whole: buffer.subarray(0, end) };
 }
 
 /**
@@ -134,13 +135,13 @@ export function message(type: Type, ...parts: readonly (Uint8Array | number)[]):
     (sum, part) => sum + (typeof part === "number" ? part : part.length),
     0,
   );
-  return concat(uint32(MAGIC), Uint8Array.of(type, 0), uint16(announced), ...known);
+  return Buffer.concat([uint32(MAGIC), Uint8Array.of(type, 0), uint16(announced), ...known]);
 }
 
 /** Encodes a name with a one-byte length prefix. */
 export function prefixed(text: string): Uint8Array {
   const bytes = encode(text);
-  return concat(Uint8Array.of(bytes.length), bytes);
+  return Buffer.concat([Uint8Array.of(bytes.length), bytes]);
 }
 
 /** Encodes text as UTF-8. */
@@ -155,15 +156,4 @@ export function uint16(value: number): Uint8Array {
 /** Encodes a number as four big-endian bytes. */
 export function uint32(value: number): Uint8Array {
   return Uint8Array.of(value >>> 24, value >>> 16, value >>> 8, value);
-}
-
-/** Concatenates the parts into a new buffer. */
-export function concat(...parts: readonly Uint8Array[]): Uint8Array<ArrayBuffer> {
-  const whole = new Uint8Array(parts.reduce((sum, part) => sum + part.length, 0));
-  let at = 0;
-  for (const part of parts) {
-    whole.set(part, at);
-    at += part.length;
-  }
-  return whole;
 }

@@ -74,7 +74,7 @@ Deno.test("the handshake accepts chunks of any size and returns the bytes that f
       said.push(...step.send);
       at += size;
     }
-    assert.deepEqual(Uint8Array.from(said), challenge);
+    assert.deepEqual(said, [...challenge]);
     assert.deepEqual([...step.rest, ...all.subarray(at)], [...frames]);
   }));
 });
@@ -119,7 +119,7 @@ Deno.test("a reflected HELLO or a reflected proof is refused", () => {
   // Send the acceptor's own proof back as the initiator's proof.
   const two = acceptor();
   two.consume(hello);
-  const borrowed = proof.slice();
+  const borrowed = Uint8Array.from(proof);
   borrowed.set(challenge.subarray(challenge.length - 32), borrowed.length - 32);
   assert.equal(reasonOf(two.consume(borrowed)), "proof");
 });
@@ -142,7 +142,7 @@ Deno.test("the handshake fails on at least one side if any single bit is flipped
   const { hello, challenge, proof } = transcript();
   for (const [part, whole] of [hello, challenge, proof].entries()) {
     for (let bit = 0; bit < whole.length * 8; bit++) {
-      const spoiled = whole.slice();
+      const spoiled = Uint8Array.from(whole);
       spoiled[bit >> 3]! ^= 1 << (bit & 7);
       const [one, two] = [initiator(), acceptor()];
       const b1 = two.consume(part === 0 ? spoiled : hello);
@@ -167,7 +167,7 @@ Deno.test("the handshake selects the newest common version, and fails if there i
     return new DataView(step.send.buffer, step.send.byteOffset).getUint16(8);
   };
   const offered = (oldest: number, newest: number) => {
-    const hello = initiator().opening.slice();
+    const hello = Uint8Array.from(initiator().opening);
     const view = new DataView(hello.buffer);
     view.setUint16(8, oldest);
     view.setUint16(10, newest);

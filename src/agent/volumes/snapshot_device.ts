@@ -2,13 +2,14 @@
  * Provides a snapshot as a read-only /dev/nbdN. The command connects to the agent's snapshot socket
  * and passes the connection to the kernel, so no process has to stay behind.
  */
+import { Buffer } from "node:buffer";
 import { snapshotSocket } from "../../config/sections/snapshots.ts";
 import type { Config } from "../../config/types.ts";
 import { connectNbd, disconnectNbd } from "../../os/device/nbd_device.ts";
 import { check, closeQuietly, libc, OsError } from "../../os/libc.ts";
 import { encodeUnixSockaddr, setNonblocking, unixSocket } from "../../os/net/sockets.ts";
 import { withKernelLabel } from "../../os/process/selinux.ts";
-import { concat, encode, uint32 } from "../../wire/link_messages.ts";
+import { encode, uint32 } from "../../wire/link_messages.ts";
 import { whenUnused } from "../../resource/mount/device_users.ts";
 import { DeviceOwner, indexOf } from "../../disk/device_owner.ts";
 import { loadNbdModule } from "../../resource/host/nbd_module.ts";
@@ -107,7 +108,7 @@ function negotiate(fd: number, socket: string, name: string): { size: number; fl
     uint32(name.length),
     encode(name),
   ];
-  const request = concat(uint32(FIXED_NEWSTYLE_WITHOUT_ZEROES), ...option);
+  const request = Buffer.concat([uint32(FIXED_NEWSTYLE_WITHOUT_ZEROES), ...option]);
   check(libc.write(fd, request, request.length), "write", socket);
   const reply = new Uint8Array(GREETING_BYTES + 10);
   if (libc.recvfrom(fd, reply, reply.length, MSG_WAITALL, null, null) !== reply.length) {

@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { sameBytes } from "../../base/bytes.ts";
+import { Buffer } from "node:buffer";
 
 export const ETHERTYPE_ARP = 0x0806;
 export const ETHERTYPE_IPV6 = 0x86dd;
@@ -20,6 +20,8 @@ const OVERRIDE_FLAG = 0x20;
 const TARGET_LINK_ADDRESS_OPTION = 2;
 const BROADCAST = new Uint8Array(6).fill(0xff);
 const NO_MAC = new Uint8Array(6);
+/** Ethernet, IPv4, the lengths of their addresses, and the first byte of the operation. */
+const ARP_HEADER = Uint8Array.of(0, 1, 0x08, 0x00, 6, 4, 0);
 const NO_IPV4 = new Uint8Array(4);
 /** ff02::1, all nodes of the link. */
 const ALL_NODES = Uint8Array.of(0xff, 2, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1);
@@ -80,20 +82,22 @@ export function arpClaimant(
   ip: Uint8Array,
 ): Uint8Array | undefined {
   if (frame.length < 42 || frame[12] !== 0x08 || frame[13] !== 0x06) return undefined;
-  if (!sameBytes(frame.subarray(14, 21), [0, 1, 0x08, 0x00, 6, 4, 0])) return undefined;
+  if (Buffer.compare(frame.subarray(14, 21), ARP_HEADER) !== 0) return undefined;
   const senderMac = frame.slice(22, 28);
   const senderIp = frame.subarray(28, 32);
-  if (sameBytes(senderMac, ownMac)) return undefined;
-  const claims = sameBytes(senderIp, ip);
-  const probes = frame[21] === ARP_REQUEST && sameBytes(senderIp, NO_IPV4) &&
-    sameBytes(frame.subarray(38, 42), ip);
+  if (Buffer.compare(senderMac, ownMac) === 0) return undefined;
+  const claims = Buffer.compare(senderIp, ip) === 0;
+  const probes = frame[21] === ARP_REQUEST && Buffer.compare(senderIp, NO_IPV4) === 0 &&
+    Buffer.compare(frame.subarray(38, 42), ip) === 0;
   return claims || probes ? senderMac : undefined;
 }
 
 /** Whether a frame that has a claimant only asks for the address, and does not use it. */
 export function isProbe(frame: Uint8Array): boolean {
   const isArp = frame[12] === 0x08;
-  return isArp ? sameBytes(frame.subarray(28, 32), NO_IPV4) : frame[54] === NEIGHBOUR_SOLICITATION;
+  return isArp
+    ? Buffer.compare(frame.subarray(28, 32), NO_IPV4) === 0
+    : frame[54] === NEIGHBOUR_SOLICITATION;
 }
 
 function icmpv6(
@@ -184,9 +188,9 @@ export function neighbourClaimant(
   // proves that the sender is on this link.
   if (frame.length < 78 || frame[12] !== 0x86 || frame[13] !== 0xdd) return undefined;
   if (frame[20] !== ICMPV6 || frame[21] !== 255 || frame[55] !== 0) return undefined;
-  if (!sameBytes(frame.subarray(62, 78), ip)) return undefined;
+  if (Buffer.compare(frame.subarray(62, 78), ip) !== 0) return undefined;
   const senderMac = frame.slice(6, 12);
-  if (sameBytes(senderMac, ownMac)) return undefined;
+  if (Buffer.compare(senderMac, ownMac) === 0) return undefined;
   const fromNobody = frame.subarray(22, 38).every((byte) => byte === 0);
   const claims = frame[54] === NEIGHBOUR_ADVERTISEMENT ||
     (frame[54] === NEIGHBOUR_SOLICITATION && fromNobody);
