@@ -1,8 +1,9 @@
-/** A service fails on both nodes because its volume is full, and an administrator deletes a file. */
+/** A service fails on both nodes, mostly because its volume is full, and its cause then ends. */
 import assert from "node:assert/strict";
 import { sleep } from "../../../src/os/process/timers.ts";
 import { TURN } from "../../../src/protocol/failure.ts";
 import { long } from "../../long.ts";
+import { LAST_RELEASE, releasedExecutable } from "../../released/releases.ts";
 import { type Cluster, RESTART_DEADTIME, withCluster } from "../cluster.ts";
 import { FILES, keepMounts, NEEDS, shell } from "../mounted_volume.ts";
 import { e2eTest, must, run } from "../network.ts";
@@ -111,3 +112,43 @@ long(e2eTest)(
     await repair(cluster, beta);
   }),
 );
+
+/** The service exits at once on a node that has the file `broken`, which ends it too. */
+const FRAGILE = `{ kind = "process", name = "app", restarts = 0, command = ${
+  shell("while [ ! -e broken ]; do sleep 0.2; done; exit 1")
+} }`;
+
+// The released node gives up its turn only for a node that has served longer, which alpha has.
+for (
+  const [released, repaired] of [["beta", "beta"], ["beta", "alpha"], ["alpha", "alpha"]] as const
+) {
+  long(e2eTest)(
+    `with ${released} on ${LAST_RELEASE}, a group that has failed twice returns on ${repaired}`,
+    ["xz", "cc"],
+    () =>
+      withCluster(
+        { sizeMiB: 16, deadtime: RESTART_DEADTIME, resources: [FRAGILE] },
+        async (cluster) => {
+          const { alpha, beta, witness } = cluster;
+          cluster[released].executable = await releasedExecutable();
+          await cluster.start();
+          await sleep(3000);
+          for (const node of [beta, alpha]) Deno.writeTextFileSync(`${node.directory}/broken`, "");
+          const isRetriedOn = async ({ name }: Node) => {
+            const group = await witness.group();
+            return group?.owner === name && Object.keys(group.failed ?? {}).length === 2;
+          };
+          await cluster.until("alpha retries the group", () => isRetriedOn(alpha));
+          await sleep(TURN / 2);
+          if (released === "beta") {
+            await cluster.until("beta has its turn", () => isRetriedOn(beta));
+          }
+          Deno.removeSync(`${cluster[repaired].directory}/broken`);
+          await sleep(TURN / 2);
+          await cluster.waitForOwner(cluster[repaired]);
+          // Breaks when the two versions take and release the group in a loop.
+          assert.ok((await witness.group())!.epoch <= 5, witness.log);
+        },
+      ),
+  );
+}
