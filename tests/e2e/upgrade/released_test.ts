@@ -189,12 +189,9 @@ async function openReleased(release: string): Promise<void> {
     await b.bascule("move", "web", "serveur-a");
     await until("a serves", () => runs(a));
     assert.equal(await contentAt(a), content);
-    if (status !== null) {
-      const released = JSON.parse(status);
-      await checkStatusKeys(a, b, released);
-      // A higher protocol would prevent a rollback. The archive of 0.6.0 still has protocol 1.
-      assert.equal((await b.status())!.protocol!.inForce, released.protocol.inForce);
-    }
+    // Some archives still have protocol 1. A protocol above 2 would prevent a rollback to 0.6.0.
+    await until("protocol 2 is in use", async () => (await b.status())?.protocol?.inForce === 2);
+    if (status !== null) await checkStatusKeys(a, b, JSON.parse(status));
   } catch (error) {
     const logs = nodes.map(({ name, log }) => `--- ${name}\n${log.slice(-3000)}`).join("\n");
     const kept = keepLogs(nodes.flatMap(({ logFiles }) => logFiles));
