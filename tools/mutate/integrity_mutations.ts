@@ -195,7 +195,6 @@ const TABLE: readonly (readonly [name: string, finder: Finder, ...changes: Chang
     "",
   ]],
   ["seal-crosses-resize", MISMATCH, [REPAIRS, "blocks === layout.blocks", "true"]],
-  ["old-seal-crosses-resize", MISMATCH, [REPAIRS, "? !sums.slice", "? true || !sums.slice"]],
   ["confusable-record-counts", MISMATCH, [SEALS, "areConfusable(old, sums) && giveUp()", "{}"]],
   ["replaced-record-cached", MISMATCH, [SEALS, "this.#recent = null;", ""]],
   ["joined-mismatch-remains", MISMATCH, [

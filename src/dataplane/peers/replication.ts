@@ -7,7 +7,6 @@ import { Slab } from "../../os/memory.ts";
 import { encodeInetSockaddr, localEndpoint, tuneTcp } from "../../os/net/sockets.ts";
 import type { DegradedPath } from "../../protocol/slow_parts.ts";
 import type { VolumeReport } from "../../volume/types.ts";
-import { VERSION_ADVICE } from "../../wire/link_advice.ts";
 import { type LinkKeys, type LinkNames, TRIAL_PREFIX } from "../../wire/link_auth.ts";
 import type { ControlMessage } from "../../wire/link_frames.ts";
 import type { DataHeader } from "../../wire/replication.ts";
@@ -28,6 +27,7 @@ import {
   type Peer,
   resetQuality,
 } from "./peer.ts";
+import { RefusalLog } from "./refusal_log.ts";
 import { LINK_BYTES, ReplicaLink, type ReplicationHost } from "./replica_link.ts";
 import { RELAY_PREFIX } from "../../wire/attachment_frames.ts";
 import type { ReplicationSettings } from "./settings.ts";
@@ -68,8 +68,8 @@ export class Replication implements Completion, ReplicationHost, PathHost {
   /** For each listener, whether an accept is outstanding. */
   readonly #accepting: boolean[];
   readonly #open: OpenSocket;
+  readonly #refusals = new RefusalLog();
   #now: number;
-  #hasWarnedOfVersion = false;
 
   constructor(
     plane: ReplicationEvents & Pick<ReplicationHost, "engine" | "operations" | "pool">,
@@ -320,7 +320,7 @@ export class Replication implements Completion, ReplicationHost, PathHost {
   failed(link: ReplicaLink, why: string, wasOpen: boolean, errno = 0): void {
     const entry = link.peer < 0 ? undefined : this.#peers[link.peer];
     if (entry === undefined || entry.link !== link) {
-      if (!link.initiator) this.#logRefusal(why);
+      if (!link.initiator) this.#refusals.add(why, this.#events);
       return;
     }
     entry.link = null;
@@ -337,14 +337,6 @@ export class Replication implements Completion, ReplicationHost, PathHost {
     if (link.initiator && (!wasOpen || errno === ERRNO.ETIMEDOUT)) paths.recordFailure(this.#now);
     if (link.initiator && !wasOpen && paths.hasNext) entry.triesNextAddress = true;
     else entry.lost = why;
-  }
-
-  /** Anybody can connect, so the only warning is the first one about an incompatible version. */
-  #logRefusal(why: string): void {
-    const warns = !this.#hasWarnedOfVersion && why.endsWith(VERSION_ADVICE);
-    if (warns) this.#hasWarnedOfVersion = true;
-    const level = warns ? "warning" : "debug";
-    this.#events.note(level, "link-refused", `refused a connection: ${why}`, "");
   }
 
   removed(link: ReplicaLink): void {
