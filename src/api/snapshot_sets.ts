@@ -5,7 +5,6 @@ import { writtenName } from "../config/constraints/instances.ts";
 import { attachedVolumes } from "../config/constraints/shared.ts";
 import { pause } from "../os/process/timers.ts";
 import type { CopyKind } from "../snapshot/names.ts";
-import { askStatus } from "./client.ts";
 import { storeOf, type Subject, tell } from "./snapshots.ts";
 
 /** How often to poll for a new snapshot, and the milliseconds between two attempts. */
@@ -57,18 +56,14 @@ export function selectMembers(
   return members;
 }
 
-/** Takes a snapshot of all members at one moment. Resolves to false if an agent is too old for that. */
+/** Takes a snapshot of all members at one moment. */
 export async function takeTogether(
   members: readonly Subject[],
   what: "create" | CopyKind,
   name: string,
-): Promise<boolean> {
+): Promise<void> {
   const first = members[0]!;
-  if (members.length === 1) return await tell(first, what, name).then(() => true);
-  const status = await askStatus(first.config.paths.runtime);
-  const { role, store } = status.volumes.find((each) => each.name === first.volume.name) ?? {};
-  const involved = role === "Primary" ? [store] : [store, store?.peer];
-  if (involved.some((each) => each !== undefined && !each.sets)) return false;
+  if (members.length === 1) return void await tell(first, what, name);
   await tell(first, what, name, { together: namesOf(members) });
   // Wait until every volume lists the snapshot. On a passive node, the reply can arrive before
   // that.
@@ -76,5 +71,4 @@ export async function takeTogether(
     const stores = await Promise.all(members.map(storeOf));
     if (stores.every(({ snapshots }) => snapshots.some((each) => each.name === name))) break;
   }
-  return true;
 }

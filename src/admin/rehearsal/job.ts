@@ -93,9 +93,7 @@ async function rehearse(channel: Channel): Promise<RehearsalResult> {
     return result;
   }
   try {
-    if (!await takeTogether(subjects, "create", snapshot)) {
-      throw new Error("the agent on the active node must be upgraded first");
-    }
+    await takeTogether(subjects, "create", snapshot);
     for (const subject of subjects) {
       const connection = await openExport(subject, snapshot);
       const [size, rangeBytes] = [connection.info.size, SNAPSHOT_RANGE_BYTES];

@@ -26,13 +26,7 @@ import {
   tell,
   timeOf,
 } from "../../api/snapshots.ts";
-import {
-  groupOf,
-  namesOf,
-  selectMembers,
-  takeTogether,
-  volumesText,
-} from "../../api/snapshot_sets.ts";
+import { groupOf, namesOf, selectMembers, takeTogether } from "../../api/snapshot_sets.ts";
 import { groupOption } from "../base/options.ts";
 
 const volume = argument(volumeName, {
@@ -84,12 +78,7 @@ export const snapshotCommands: readonly Command[] = [
 ];
 
 async function create(members: readonly Subject[], name = timeName()): Promise<number> {
-  if (!await takeTogether(members, "create", name)) {
-    throw new CommandError(
-      `snapshot ${name} could not be taken of ${volumesText(namesOf(members))} at one moment, ` +
-        "because an agent is too old. Upgrade and restart the agents of both data nodes",
-    );
-  }
+  await takeTogether(members, "create", name);
   for (const member of members) await reportCreation(member, name);
   return EXIT.done;
 }
